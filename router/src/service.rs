@@ -43,7 +43,7 @@ pub enum BuildError {
 }
 
 /// A timeout that never expires in practice.
-const FOR_EVER: Duration = Duration::from_secs(10 * 365 * 86_400);
+const FOREVER: Duration = Duration::from_secs(10 * 365 * 86_400);
 
 /// The listeners of one worker.
 #[derive(Debug, Default)]
@@ -131,7 +131,7 @@ impl Router {
             shared: shared.clone(),
         };
         let control = runtime::Builder::new_current_thread().enable_all().build()?;
-        let watch_cancel = CancellationToken::new();
+        let poll_cancel = CancellationToken::new();
         let ran = thread::scope(|scope| {
             let spawn = |(at, listeners)| {
                 let (common, tls, limiter, cancel) = (common.clone(), tls.clone(), limiter.clone(), cancel.clone());
@@ -146,14 +146,14 @@ impl Router {
             let seeds = shared.options.nodes.clone().into();
             let callers = callers(&shared.options);
             let follow = thread::Builder::new().name("router-watch".into()).spawn_scoped(scope, || {
-                control.block_on(cache::watch(view, callers, seeds, watch_cancel.clone()));
+                control.block_on(cache::poll_state(view, callers, seeds, poll_cancel.clone()));
             });
             let (workers, follow) = match (workers, follow) {
                 (Ok(workers), Ok(follow)) => (workers, follow),
                 // If a thread cannot be started, stop the threads that are already running.
                 (Err(error), _) | (_, Err(error)) => {
                     cancel.cancel();
-                    watch_cancel.cancel();
+                    poll_cancel.cancel();
                     return Err(BuildError::Threads(error));
                 }
             };
@@ -162,7 +162,7 @@ impl Router {
                 outcome =
                     outcome.and(worker.join().unwrap_or_else(|_| Err(io::Error::other("a router worker panicked"))));
             }
-            watch_cancel.cancel();
+            poll_cancel.cancel();
             let _ = follow.join();
             outcome.map_err(BuildError::Threads)
         });
@@ -202,15 +202,16 @@ fn run_worker(
         let api = Arc::new(Api::new(shared, cache, common.rest, router));
         let serve_rest = |listener| serve(listener, api.clone(), tls.clone(), serving, limiter.clone(), stop.clone());
         // Redis has no idle timeout by default, and connection pools and subscribers rely on that.
-        let patient = ServeOptions { idle_timeout: FOR_EVER, ..serving };
-        let serve_redis =
-            |listener| serve(listener, redis_front.clone(), tls.clone(), patient, limiter.clone(), stop.clone());
+        let without_idle_timeout = ServeOptions { idle_timeout: FOREVER, ..serving };
+        let serve_redis = |listener| {
+            serve(listener, redis_front.clone(), tls.clone(), without_idle_timeout, limiter.clone(), stop.clone())
+        };
         let (rest, redis) = (rest?.into_iter().map(serve_rest), redis?.into_iter().map(serve_redis));
         let serving = async {
-            let bringing = redis_front.listen();
+            let subscriptions = redis_front.listen();
             tokio::select! {
                 _ = async { tokio::join!(join_all(rest), join_all(redis), stopping) } => {}
-                () = bringing => {}
+                () = subscriptions => {}
             }
             api.finish_transactions().await;
         };

@@ -96,7 +96,7 @@ impl Client {
     /// Runs the state poll until `cancel` is triggered, starting with the addresses in `seeds`.
     pub async fn watch(&self, seeds: Vec<String>, cancel: CancellationToken) {
         let callers = Callers::new(CallersOptions::default(), Arc::clone(&self.connector.0));
-        cache::watch(self.view.clone(), callers, seeds.into(), cancel).await;
+        cache::poll_state(self.view.clone(), callers, seeds.into(), cancel).await;
     }
 
     /// Returns the cluster state of this router's current view.
@@ -234,10 +234,10 @@ impl Client {
         deadline: Deadline,
     ) -> Answer {
         let op = One { key, backend: Some(self.backend), action };
-        let mut told = None;
-        let mut on_outcome = |_: usize, outcome: Outcome<'_>| told = Some(answer(outcome));
+        let mut result = None;
+        let mut on_outcome = |_: usize, outcome: Outcome<'_>| result = Some(answer(outcome));
         self.cache.run_in(namespace, (reads, deadline), &std::slice::from_ref(&op), &mut on_outcome).await;
-        told.expect("each operation has an outcome")
+        result.expect("each operation has an outcome")
     }
 }
 

@@ -221,7 +221,7 @@ mod tests {
         metrics.record("/api/cache/set", 422, None);
         metrics.record("/nowhere/else", 404, None);
         metrics.dispatch.hedged_reads.inc();
-        metrics.dispatch.copy_reads.inc_by(3);
+        metrics.dispatch.replica_reads.inc_by(3);
         let text = metrics.render(7, 3, true).unwrap();
         for line in [
             "ringhold_router_requests_total{route=\"/api/cache/get/\",status=\"2xx\"} 1",

@@ -47,12 +47,14 @@ pub use admission::{Authentication, Secret};
 pub use bulk::Removed;
 pub use capacity::{Capacity, Estimate, Estimator, Evicted, Evictions, Footprint, Limit, LimitScope};
 pub use changes::{Batch, Event, Listener, Notice, Position, ResetCause};
-pub use cluster::{ViewCell, watch};
+/// Another name for [`poll_state`].
+pub use cluster::poll_state as watch;
+pub use cluster::{ViewCell, poll_state};
 #[cfg(any(test, feature = "mock-cluster"))]
 #[doc(hidden)]
 pub use dispatch::mock_cluster;
 pub use dispatch::{Afterwards, Counters, Coverage, Entry, Filter, OwnWrites, Page, PageRequest, Reads, Tagged};
-pub use pubsub::{Feed, MessageId};
+pub use pubsub::{Feed, Mailbox, MessageId};
 pub(crate) use rate_limit::network_of;
 pub use rate_limit::{Demand, RateLimit, RateLimitStatus};
 pub use request::{

@@ -27,10 +27,13 @@ const THROTTLE_PAUSES: (Duration, Duration) = (Duration::from_millis(20), Durati
 
 /// A handle to an open mailbox: one worker's subscriptions at a node, with the messages that wait for it.
 #[derive(Debug)]
-pub struct Feed {
+pub struct Mailbox {
     id: u64,
     node: NodeId,
 }
+
+/// Another name for [`Mailbox`].
+pub type Feed = Mailbox;
 
 /// Identifies a published message.
 pub type MessageId = (RouterId, u64);
@@ -49,7 +52,7 @@ impl Cache {
             if nodes.is_empty() {
                 break;
             }
-            let on_outcome = |node| async move {
+            let publish_at = |node| async move {
                 let attempt = Deadline::after(ATTEMPT_WAIT).earlier(deadline);
                 match self.dispatcher.call(node, Method::PubSub, request, attempt).await {
                     // The node is alive, so there is no reason to ask the leader about it.
@@ -57,16 +60,16 @@ impl Cache {
                     frame => decode::<PublishReply>(&frame.ok()?).ok().map(Ok),
                 }
             };
-            let told = self.dispatcher.ask_lease_holders(nodes.iter().copied(), on_outcome, deadline).await;
-            if !told.missing.is_empty() {
+            let polled = self.dispatcher.ask_lease_holders(nodes.iter().copied(), publish_at, deadline).await;
+            if !polled.missing.is_empty() {
                 return Err(Failure::unknown(Reason::Unavailable));
             }
-            let busy: Vec<NodeId> = told.answers.iter().filter_map(|answer| answer.err()).collect();
-            let clients = told.answers.iter().flatten().filter_map(|answer| answer.receivers);
+            let busy: Vec<NodeId> = polled.responses.iter().filter_map(|response| response.err()).collect();
+            let clients = polled.responses.iter().flatten().filter_map(|response| response.receivers);
             has_lease |= clients.clone().next().is_some();
             receivers += clients.sum::<u64>();
             asked.extend(nodes.into_iter().filter(|node| !busy.contains(node)));
-            let newest = told.answers.iter().flatten().map(|answer| answer.view).max().unwrap_or_default();
+            let newest = polled.responses.iter().flatten().map(|response| response.view).max().unwrap_or_default();
             if self.dispatcher.view.load().index() < newest && !self.dispatcher.view.at_least(newest, deadline).await {
                 return Err(Failure::unknown(Reason::DeadlinePassed));
             }
@@ -81,17 +84,17 @@ impl Cache {
     }
 
     /// Opens a mailbox without subscriptions at a random serving node.
-    pub async fn open_feed(&self, deadline: Deadline) -> Result<Feed, Failure> {
+    pub async fn open_feed(&self, deadline: Deadline) -> Result<Mailbox, Failure> {
         self.check_pubsub(deadline).await?;
         let view = self.dispatcher.view.load_full();
         let nodes: Vec<NodeId> = view.active_nodes().collect();
         let start = rand::random_range(0..nodes.len().max(1));
         for node in nodes.iter().cycle().skip(start).take(nodes.len()) {
-            let feed = Feed { id: rand::random(), node: *node };
+            let mailbox = Mailbox { id: rand::random(), node: *node };
             let attempt = Deadline::after(ATTEMPT_WAIT).earlier(deadline);
-            if self.change_feed(&feed, (true, Vec::new()), attempt).await.is_ok() {
+            if self.change_feed(&mailbox, (true, Vec::new()), attempt).await.is_ok() {
                 let reached = self.dispatcher.barrier(view.index(), deadline).await;
-                return reached.missing.is_empty().then_some(feed).ok_or(Failure::not_applied(Reason::Unavailable));
+                return reached.missing.is_empty().then_some(mailbox).ok_or(Failure::not_applied(Reason::Unavailable));
             }
         }
         Err(Failure::not_applied(Reason::Unavailable))
@@ -103,48 +106,48 @@ impl Cache {
     /// The mailbox may have been closed.
     pub async fn change_feed(
         &self,
-        feed: &Feed,
+        mailbox: &Mailbox,
         (is_new, topics): (bool, Vec<(Topic, u64)>),
         deadline: Deadline,
     ) -> Result<(), Failure> {
-        let request = PubSubRequest::Subscribe { feed: feed.id, is_new, topics };
-        let frame = self.call_feed(feed, &request, deadline).await?;
-        decode::<FeedReply<'_>>(&frame).is_ok_and(|reply| reply.is_open).then_some(()).ok_or_else(over)
+        let request = PubSubRequest::Subscribe { feed: mailbox.id, is_new, topics };
+        let frame = self.call_mailbox(mailbox, &request, deadline).await?;
+        decode::<FeedReply<'_>>(&frame).is_ok_and(|reply| reply.is_open).then_some(()).ok_or_else(mailbox_closed)
     }
 
     /// Closes a mailbox whose subscriptions have moved to another node, so that its node can stop. Needs
     /// `FeatureLevel::V3`.
-    pub async fn close_feed(&self, feed: &Feed, deadline: Deadline) -> Result<(), Failure> {
-        self.call_feed(feed, &PubSubRequest::Close { feed: feed.id }, deadline).await.map(drop)
+    pub async fn close_feed(&self, mailbox: &Mailbox, deadline: Deadline) -> Result<(), Failure> {
+        self.call_mailbox(mailbox, &PubSubRequest::Close { feed: mailbox.id }, deadline).await.map(drop)
     }
 
-    /// Waits up to `wait` for messages, and passes each to `hear`. `from` is the sequence number of the next message,
-    /// and is advanced. Returns whether the mailbox's node is about to stop. Nodes of earlier releases report neither
-    /// that nor message ids.
+    /// Waits up to `wait` for messages, and passes each to `on_message`. `from` is the sequence number of the next
+    /// message, and is advanced. Returns whether the mailbox's node is about to stop. Nodes of earlier releases report
+    /// neither that nor message ids.
     ///
     /// # Errors
     /// The mailbox is closed, and messages may have been lost.
     pub async fn listen(
         &self,
-        feed: &Feed,
+        mailbox: &Mailbox,
         from: &mut u64,
         wait: Duration,
-        mut hear: impl FnMut(&Message<'_>, Option<MessageId>) + Send,
+        mut on_message: impl FnMut(&Message<'_>, Option<MessageId>) + Send,
     ) -> Result<bool, Failure> {
         let (is_movable, wait_ms) =
             (self.dispatcher.view.load().state.level >= FeatureLevel::V3, wait.as_millis() as u32);
         let request = match is_movable {
-            true => PubSubRequest::ListenMovable { feed: feed.id, from: *from, wait_ms },
-            false => PubSubRequest::Listen { feed: feed.id, from: *from, wait_ms },
+            true => PubSubRequest::ListenMovable { feed: mailbox.id, from: *from, wait_ms },
+            false => PubSubRequest::Listen { feed: mailbox.id, from: *from, wait_ms },
         };
-        let frame = self.call_feed(feed, &request, Deadline::after(wait + LISTEN_SLACK)).await?;
+        let frame = self.call_mailbox(mailbox, &request, Deadline::after(wait + LISTEN_SLACK)).await?;
         let reply = match is_movable {
             true => decode(&frame),
             false => decode(&frame).map(|feed| MovableFeedReply { feed, ..MovableFeedReply::default() }),
         };
         let MovableFeedReply { feed, ids, is_leaving } =
-            reply.ok().filter(|reply| reply.feed.is_open).ok_or_else(over)?;
-        feed.messages.iter().enumerate().for_each(|(at, message)| hear(message, ids.get(at).copied()));
+            reply.ok().filter(|reply| reply.feed.is_open).ok_or_else(mailbox_closed)?;
+        feed.messages.iter().enumerate().for_each(|(at, message)| on_message(message, ids.get(at).copied()));
         *from += feed.messages.len() as u64;
         Ok(is_leaving)
     }
@@ -162,21 +165,28 @@ impl Cache {
             let frame = self.dispatcher.nodes.call(view, node, Method::PubSub, request, attempt).await;
             decode::<Vec<(Topic, u64)>>(&frame.ok()?).ok()
         };
-        let told = self.dispatcher.ask_lease_holders(view.active_nodes(), ask, deadline).await;
-        match told.missing.is_empty() {
-            true => Ok(told.answers.into_iter().flatten().filter(|(topic, _)| topic.namespace == namespace).collect()),
+        let polled = self.dispatcher.ask_lease_holders(view.active_nodes(), ask, deadline).await;
+        match polled.missing.is_empty() {
+            true => {
+                Ok(polled.responses.into_iter().flatten().filter(|(topic, _)| topic.namespace == namespace).collect())
+            }
             false => Err(Failure::not_applied(Reason::NoAnswer)),
         }
     }
 
-    async fn call_feed(&self, feed: &Feed, request: &PubSubRequest<'_>, deadline: Deadline) -> Result<Bytes, Failure> {
+    async fn call_mailbox(
+        &self,
+        mailbox: &Mailbox,
+        request: &PubSubRequest<'_>,
+        deadline: Deadline,
+    ) -> Result<Bytes, Failure> {
         loop {
-            match self.dispatcher.call(feed.node, Method::PubSub, request, deadline).await {
+            match self.dispatcher.call(mailbox.node, Method::PubSub, request, deadline).await {
                 // Retry, because load from other clients must not disconnect subscribers.
                 Err(CallError::Overloaded | CallError::Fault(Fault::Overloaded)) if !deadline.has_passed() => {
                     tokio::time::sleep(OVERLOAD_PAUSE).await;
                 }
-                frame => return frame.map_err(|_| over()),
+                frame => return frame.map_err(|_| mailbox_closed()),
             }
         }
     }
@@ -190,6 +200,6 @@ impl Cache {
     }
 }
 
-fn over() -> Failure {
+fn mailbox_closed() -> Failure {
     Failure::unknown(Reason::Unavailable)
 }

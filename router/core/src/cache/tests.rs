@@ -21,11 +21,11 @@ fn cache(mock: &MockCluster, authentication: Option<&Authentication>) -> Cache {
 }
 
 async fn run(cache: &Cache, caller: &Caller, namespace: &str, ops: &dyn Operations) -> Vec<(usize, OwnedOutcome)> {
-    let mut told = Vec::new();
+    let mut outcomes = Vec::new();
     let call = Call { caller, namespace, reads: Reads::Fresh, deadline: soon() };
-    let mut on_outcome = |at: usize, outcome: Outcome<'_>| told.push((at, held(&outcome)));
+    let mut on_outcome = |at: usize, outcome: Outcome<'_>| outcomes.push((at, held(&outcome)));
     cache.run(call, ops, &mut on_outcome).await.expect("there is a way to the cluster");
-    told
+    outcomes
 }
 
 /// Scripts all nodes to report a lease and the applied index `index`, and to respond to other calls with `point`.
@@ -55,12 +55,12 @@ async fn keys_that_are_not_the_callers_fail_alone_and_in_their_place() {
     let mock = MockCluster::start(state);
     let cache = cache(&mock, Some(&Authentication::default()));
     let caller = cache.identify(Some(&text), HERE).await;
-    let told = run(&cache, &caller, "default", &&[get(1), get(0), get(2), get(0), get(3)][..]).await;
-    assert!(told.iter().map(|(at, _)| *at).eq(0..5));
-    let is_closed =
+    let outcomes = run(&cache, &caller, "default", &&[get(1), get(0), get(2), get(0), get(3)][..]).await;
+    assert!(outcomes.iter().map(|(at, _)| *at).eq(0..5));
+    let is_forbidden =
         |outcome: &OwnedOutcome| matches!(outcome, OwnedOutcome::Failed(Failure { reason: Reason::Forbidden(_), .. }));
     assert_eq!(
-        told.iter().map(|(_, outcome)| is_closed(outcome)).collect::<Vec<_>>(),
+        outcomes.iter().map(|(_, outcome)| is_forbidden(outcome)).collect::<Vec<_>>(),
         [true, false, true, false, true]
     );
     assert_eq!(mock.asked(1, Method::Point)[0].point().ops.len(), 2);
@@ -73,17 +73,17 @@ async fn a_namespace_that_nobody_has_written_to_holds_nothing() {
     let delete = |when| Action::Delete { n: 0, when };
     let ops = [Action::Get, delete(Vec::new()), delete(vec![Condition::Present])];
     let ops = ops.map(|action| One { key: "a", backend: None, action });
-    let told = run(&cache(&mock, None), &Caller::anyone(HERE), "other", &&ops[..]).await;
+    let outcomes = run(&cache(&mock, None), &Caller::anyone(HERE), "other", &&ops[..]).await;
     let unmet = Conflict::Unmet { at: 0, version: None };
     assert_eq!(
-        told,
+        outcomes,
         [(0, OwnedOutcome::Miss), (1, OwnedOutcome::Deleted { found: false }), (2, OwnedOutcome::Conflict(unmet))]
     );
     assert_eq!(mock.points(1), 0);
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_the_owners_refuse_for_a_removed_namespace_is_done_in_the_next_one_of_its_name() {
+async fn operations_on_a_removed_namespace_are_retried_in_its_successor() {
     const NEXT: NamespaceId = NamespaceId(12);
     fn renamed(mut state: ClusterState) -> ClusterState {
         let namespace = state.namespaces.remove(&SPACE.0).expect("it is there");
@@ -101,8 +101,8 @@ async fn what_the_owners_refuse_for_a_removed_namespace_is_done_in_the_next_one_
         mock.view.offer(renamed(alike(12, 3, &[1])));
     };
     let ops = &ops[..];
-    let (told, ()) = tokio::join!(run(&cache, &caller, "default", &ops), news);
-    assert!(matches!(&told[..], [(0, OwnedOutcome::Hit(_)), (1, OwnedOutcome::Hit(_))]), "{told:?}");
+    let (outcomes, ()) = tokio::join!(run(&cache, &caller, "default", &ops), news);
+    assert!(matches!(&outcomes[..], [(0, OwnedOutcome::Hit(_)), (1, OwnedOutcome::Hit(_))]), "{outcomes:?}");
     assert_eq!(mock.points(1), 2);
 }
 

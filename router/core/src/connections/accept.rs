@@ -68,13 +68,13 @@ pub async fn serve<F: Front>(
     cancel: CancellationToken,
 ) {
     let mut connections = JoinSet::new();
-    let mut welcome = |(stream, peer, counted): Accepted| {
+    let mut spawn_connection = |(stream, peer, counted): Accepted| {
         // Reap the tasks of closed connections.
         while connections.try_join_next().is_some() {}
         let (front, tls) = (front.clone(), tls.clone());
         let activity = counted.activity.clone();
         activity.runs_in(connections.spawn(async move {
-            greet((stream, peer), &*front, tls, options, &counted.activity).await;
+            serve_connection((stream, peer), &*front, tls, options, &counted.activity).await;
             drop(counted);
         }));
     };
@@ -84,14 +84,14 @@ pub async fn serve<F: Front>(
             accepted = accept(&listener, &limiter, &cancel) => accepted,
         };
         if let Some(accepted) = accepted {
-            welcome(accepted);
+            spawn_connection(accepted);
         }
     }
     // Drain the listen backlog: the kernel has completed these connections, and they may already carry requests.
     for _ in 0..BACKLOG {
         let Some(accepted) = unconstrained(accept(&listener, &limiter, &cancel)).now_or_never() else { break };
         if let Some(accepted) = accepted {
-            welcome(accepted);
+            spawn_connection(accepted);
         }
     }
     drop(listener);
@@ -125,7 +125,7 @@ async fn accept(listener: &TcpListener, limiter: &ConnectionLimiter, cancel: &Ca
     }
 }
 
-async fn greet<F: Front>(
+async fn serve_connection<F: Front>(
     (stream, peer): (TcpStream, SocketAddr),
     front: &F,
     tls: Option<Arc<Tls>>,
@@ -149,11 +149,11 @@ async fn serve_encrypted<F: Front>(
     options: ServeOptions,
     activity: &Arc<Activity>,
 ) {
-    let greeted = tokio::select! {
+    let handshake = tokio::select! {
         () = activity.last_call() => return,
-        greeted = tokio::time::timeout(options.head_timeout, tls.accept(stream)) => greeted,
+        handshake = tokio::time::timeout(options.head_timeout, tls.accept(stream)) => handshake,
     };
-    match greeted {
+    match handshake {
         Ok(Ok(stream)) => serve_stream((stream, peer), front, options, activity).await,
         Ok(Err(error)) => tracing::debug!(%error, "the TLS handshake with a client failed"),
         Err(_) => tracing::debug!("the TLS handshake with a client timed out"),

@@ -37,7 +37,7 @@ pub struct Activity {
     /// Whether the client has pub/sub subscriptions. A subscriber never counts as idle, however long it sends nothing.
     is_subscriber: AtomicBool,
     /// The limiter that counts the connection, and its number there.
-    place: Option<(ConnectionLimiter, u64)>,
+    registration: Option<(ConnectionLimiter, u64)>,
     /// The tenant that the limiter counts the connection for. It is cached here, so that most requests do not take the
     /// limiter's lock.
     tenant: Mutex<Option<Tenant>>,
@@ -79,20 +79,27 @@ impl Activity {
     }
 
     #[inline]
-    pub(super) fn counted(leave: CancellationToken, place: Option<(ConnectionLimiter, u64)>) -> Arc<Self> {
+    pub(super) fn counted(leave: CancellationToken, registration: Option<(ConnectionLimiter, u64)>) -> Arc<Self> {
         let (is_subscriber, tenant, task) = Default::default();
-        Arc::new(Self { phase: Mutex::new(Phase::New(Instant::now())), leave, is_subscriber, place, tenant, task })
+        Arc::new(Self {
+            phase: Mutex::new(Phase::New(Instant::now())),
+            leave,
+            is_subscriber,
+            registration,
+            tenant,
+            task,
+        })
     }
 
     /// Returns whether [`Self::assign`] would have nothing to do for this tenant.
     #[inline]
     pub fn is_assigned(&self, tenant: Option<Tenant>) -> bool {
-        tenant.is_none() || self.place.is_none() || *self.tenant.lock() == tenant
+        tenant.is_none() || self.registration.is_none() || *self.tenant.lock() == tenant
     }
 
     /// Counts the connection for the tenant that uses it. On a full router this waits until the tenant may have another connection.
     pub async fn assign(&self, tenant: Option<Tenant>) {
-        let (Some(tenant), Some((limiter, number))) = (tenant, &self.place) else { return };
+        let (Some(tenant), Some((limiter, number))) = (tenant, &self.registration) else { return };
         if *self.tenant.lock() != Some(tenant) {
             Box::pin(limiter.assign(*number, tenant)).await;
             *self.tenant.lock() = Some(tenant);

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::{
     activity::LAST_CALL,
-    places::{Place, check_last_call},
+    table::{OpenConnection, check_last_call},
 };
 use crate::cache::Tenant;
 
@@ -44,17 +44,17 @@ struct Group {
 }
 
 impl Census {
-    pub(super) fn take(open: &HashMap<u64, Place>) -> Self {
+    pub(super) fn take(open: &HashMap<u64, OpenConnection>) -> Self {
         let mut groups = HashMap::<Option<u64>, Group>::new();
-        for (number, place) in open.iter().filter(|(_, place)| place.has_regular_slot()) {
-            let group = groups.entry(place.tenant.map(|tenant| tenant.group)).or_default();
+        for (number, entry) in open.iter().filter(|(_, entry)| entry.has_regular_slot()) {
+            let group = groups.entry(entry.tenant.map(|tenant| tenant.group)).or_default();
             group.size += 1;
-            let count = group.members.entry(place.tenant).or_default();
+            let count = group.members.entry(entry.tenant).or_default();
             *count += 1;
             if *count > group.largest.0 {
-                group.largest = (*count, place.tenant);
+                group.largest = (*count, entry.tenant);
             }
-            let idle = place.activity.idle_since().map(|since| (since, *number));
+            let idle = entry.activity.idle_since().map(|since| (since, *number));
             group.longest_idle = group.longest_idle.into_iter().chain(idle).min();
         }
         let mut idle = BTreeMap::new();

@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     activity::Activity,
-    places::{Place, Places, Slot},
+    table::{ConnectionTable, OpenConnection, Slot},
 };
 use crate::cache::{Tenant, network_of};
 
@@ -34,7 +34,7 @@ pub struct ConnectionLimiter {
     max: usize,
     /// The open connections. The lock is taken when a connection opens, closes or changes its tenant, not for every
     /// request.
-    places: Arc<Mutex<Places>>,
+    table: Arc<Mutex<ConnectionTable>>,
 }
 
 /// A guard that counts a connection against the limits until it is dropped.
@@ -49,7 +49,7 @@ impl ConnectionLimiter {
     /// Creates a limiter for `total` connections, and `max` per address. If `max` is 0, only the total is limited.
     pub fn new(total: usize, max: usize) -> Self {
         let slots = Arc::new(Semaphore::new(total.min(Semaphore::MAX_PERMITS)));
-        Self { slots, overflow: None, max, places: Arc::default() }
+        Self { slots, overflow: None, max, table: Arc::default() }
     }
 
     /// Enables fair sharing among tenants if `has_tenants` is set, which requires authentication.
@@ -73,8 +73,8 @@ impl ConnectionLimiter {
             if let Ok(slot) = tokio::time::timeout(wait, slot.as_mut()).await {
                 return slot;
             }
-            let mut places = self.places.lock();
-            let made = if self.overflow.is_some() { places.close_overflow() } else { places.make_room(None) };
+            let mut table = self.table.lock();
+            let made = if self.overflow.is_some() { table.close_overflow() } else { table.make_room(None) };
             wait = made.err().unwrap_or(LEAVE_WAIT);
         }
     }
@@ -84,25 +84,26 @@ impl ConnectionLimiter {
     /// connection.
     pub(super) fn enter(&self, address: IpAddr, leave: CancellationToken) -> Option<CountedConnection> {
         let address = network_of(address);
-        let mut places = self.places.lock();
-        let count = places.counts.get(&address).copied().unwrap_or_default();
+        let mut table = self.table.lock();
+        let count = table.counts.get(&address).copied().unwrap_or_default();
         if self.max != 0 && count >= self.max {
-            places.make_room(Some(address)).ok()?;
+            table.make_room(Some(address)).ok()?;
         }
-        *places.counts.entry(address).or_default() += 1;
-        let number = places.next;
-        places.next += 1;
+        *table.counts.entry(address).or_default() += 1;
+        let number = table.next;
+        table.next += 1;
         let activity = Activity::counted(leave, Some((self.clone(), number)));
-        let place = Place { address, activity: activity.clone(), tenant: None, slot: None, since: Instant::now() };
-        places.open.insert(number, place);
+        let entry =
+            OpenConnection { address, activity: activity.clone(), tenant: None, slot: None, since: Instant::now() };
+        table.open.insert(number, entry);
         Some(CountedConnection { limiter: self.clone(), number, activity })
     }
 
     /// Counts a connection for a tenant, and waits until it has a regular slot.
     pub(super) async fn assign(&self, number: u64, tenant: Tenant) {
-        let is_in_overflow = self.places.lock().open.get_mut(&number).is_some_and(|place| {
-            place.tenant = Some(tenant);
-            !place.has_regular_slot()
+        let is_in_overflow = self.table.lock().open.get_mut(&number).is_some_and(|entry| {
+            entry.tenant = Some(tenant);
+            !entry.has_regular_slot()
         });
         if !is_in_overflow {
             return;
@@ -112,10 +113,10 @@ impl ConnectionLimiter {
         loop {
             if let Ok(permit) = tokio::time::timeout(wait, free.as_mut()).await {
                 let slot = permit.ok().map(|permit| Slot { _permit: permit, is_overflow: false });
-                self.places.lock().occupy(number, slot);
+                self.table.lock().occupy(number, slot);
                 return;
             }
-            let Err(early) = self.places.lock().displace(number, tenant) else { return };
+            let Err(early) = self.table.lock().displace(number, tenant) else { return };
             wait = early.max(LEAVE_WAIT);
         }
     }
@@ -124,18 +125,18 @@ impl ConnectionLimiter {
 impl CountedConnection {
     /// Keeps a slot until the connection ends.
     pub(super) fn occupy(&self, slot: Slot) {
-        self.limiter.places.lock().occupy(self.number, Some(slot));
+        self.limiter.table.lock().occupy(self.number, Some(slot));
     }
 }
 
 impl Drop for CountedConnection {
     fn drop(&mut self) {
-        let mut places = self.limiter.places.lock();
-        let Some(Place { address, .. }) = places.open.remove(&self.number) else { return };
-        if let Some(count) = places.counts.get_mut(&address) {
+        let mut table = self.limiter.table.lock();
+        let Some(OpenConnection { address, .. }) = table.open.remove(&self.number) else { return };
+        if let Some(count) = table.counts.get_mut(&address) {
             *count -= 1;
             if *count == 0 {
-                places.counts.remove(&address);
+                table.counts.remove(&address);
             }
         }
     }
@@ -154,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_network_of_version_6_shares_its_places() {
+    fn an_ipv6_network_shares_one_connection_limit() {
         let limiter = ConnectionLimiter::new(9, 1);
         let [one, other, stranger] =
             ["2001:db8:1:2::1", "2001:db8:1:2:3::9", "2001:db8:1:3::1"].map(|text| text.parse().unwrap());
@@ -165,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_has_so_many_places_and_those_that_are_left_are_free_again() {
+    fn an_address_is_limited_and_closed_connections_no_longer_count() {
         let limiter = ConnectionLimiter::new(9, 2);
         let (first, second) = (enter(&limiter, ONE), enter(&limiter, ONE));
         assert!(first.is_some() && second.is_some());
@@ -173,7 +174,7 @@ mod tests {
         drop(first);
         assert!(enter(&limiter, ONE).is_some());
         drop(second);
-        assert!(limiter.places.lock().counts.is_empty() && limiter.places.lock().open.is_empty());
+        assert!(limiter.table.lock().counts.is_empty() && limiter.table.lock().open.is_empty());
         let open = ConnectionLimiter::new(9, 0);
         let counted: Vec<_> = (0..100).map(|_| enter(&open, ONE)).collect();
         assert!(counted.iter().all(Option::is_some));
@@ -186,7 +187,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_full_router_asks_the_one_that_was_idle_longest_to_leave_and_nobody_who_is_busy() {
+    async fn a_full_router_closes_the_longest_idle_connection_and_no_busy_one() {
         let limiter = ConnectionLimiter::new(3, 0);
         let mut taken = Vec::new();
         for _ in 0..3 {
@@ -283,20 +284,20 @@ mod tests {
         let _newcomer = accept(&limiter).await;
         assert!(start.elapsed() >= LAST_CALL, "each has time to log in");
         assert!(tasks.try_join_next().is_some() && tasks.try_join_next().is_none());
-        assert!(limiter.places.lock().open.contains_key(&0), "a regular slot is not taken");
+        assert!(limiter.table.lock().open.contains_key(&0), "a regular slot is not taken");
     }
 
     #[tokio::test(start_paused = true)]
     async fn waiting_connections_share_their_scans_of_the_table() {
         let limiter = ConnectionLimiter::new(1, 0).with_tenants(true);
         let _seated = take_all(&limiter, 0, 0).await;
-        let before = limiter.places.lock().scans;
+        let before = limiter.table.lock().scans;
         let wait = async |group| {
             let connection = accept(&limiter).await;
             connection.activity.assign(Some(Tenant { group, credential: group })).await;
         };
         assert!(tokio::time::timeout(LAST_CALL, futures_util::future::join_all((1..200).map(wait))).await.is_err());
-        let scans = limiter.places.lock().scans - before;
+        let scans = limiter.table.lock().scans - before;
         assert!((1..=11).contains(&scans), "{scans}");
     }
 }

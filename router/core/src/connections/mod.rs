@@ -1,7 +1,7 @@
 //! Client connection handling that all front ends share: listeners, TLS, connection limits, timeouts, graceful shutdown
 //! and the access log.
 //!
-//! Reading order: `listen` → `accept` → `connection_limiter`, `places`, `census` and `activity` → `timed_io` → `tls` →
+//! Reading order: `listen` → `accept` → `connection_limiter`, `table`, `census` and `activity` → `timed_io` → `tls` →
 //! `access_log`.
 
 mod accept;
@@ -10,7 +10,7 @@ mod activity;
 mod census;
 mod connection_limiter;
 mod listen;
-mod places;
+mod table;
 mod timed_io;
 mod tls;
 

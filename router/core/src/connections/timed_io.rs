@@ -33,7 +33,7 @@ const LINGER: Duration = Duration::from_secs(2);
 /// The size of the buffer into which input is drained, in bytes.
 const LINGER_BYTES: usize = 16 * 1024;
 /// The minimum growth of the read buffer in bytes, which is enough for a head and a small body.
-const ROOM_BYTES: usize = 8 * 1024;
+const READ_BYTES_MIN: usize = 8 * 1024;
 
 /// A stream with timeouts. A stalled write or an incomplete head fails with `TimedOut`, and an idle timeout appears as
 /// the end of the stream.
@@ -47,11 +47,11 @@ pub struct TimedIo<S> {
     /// Wakes an idle connection when it is asked to close.
     leave: Pin<Box<WaitForCancellationFutureOwned>>,
     /// The timer for read timeouts. It is reset lazily, so its deadline is often earlier than the current timeout.
-    reading: Option<Pin<Box<Sleep>>>,
+    read_timer: Option<Pin<Box<Sleep>>>,
     /// The timer for a blocked write.
-    waiting: Option<Pin<Box<Sleep>>>,
+    write_timer: Option<Pin<Box<Sleep>>>,
     /// The timer for the lingering close.
-    lingering: Option<Pin<Box<Sleep>>>,
+    linger_timer: Option<Pin<Box<Sleep>>>,
     /// Whether the connection has timed out while idle, in which case there is no input to drain.
     is_over: bool,
 }
@@ -59,9 +59,9 @@ pub struct TimedIo<S> {
 impl<S: AsyncRead + AsyncWrite + Unpin> TimedIo<S> {
     /// Wraps `stream` in the timeouts of `options`.
     pub fn new(stream: S, activity: Arc<Activity>, options: ServeOptions) -> Self {
-        let (reading, waiting, lingering) = (None, None, None);
+        let (read_timer, write_timer, linger_timer) = (None, None, None);
         let (inbox, leave) = (BytesMut::new(), Box::pin(activity.told_to_leave()));
-        Self { stream, inbox, activity, options, leave, reading, waiting, lingering, is_over: false }
+        Self { stream, inbox, activity, options, leave, read_timer, write_timer, linger_timer, is_over: false }
     }
 
     /// Returns a duration after which any of the connection's read timeouts has expired.
@@ -74,17 +74,21 @@ impl<S: AsyncRead + AsyncWrite + Unpin> TimedIo<S> {
     /// read, where 0 means the end of the stream.
     pub fn poll_fill(&mut self, bytes: usize, context: &mut Context<'_>) -> Poll<io::Result<usize>> {
         let missing = bytes.saturating_sub(self.inbox.len());
-        if self.inbox.capacity() - self.inbox.len() < missing.max(ROOM_BYTES / 4) {
+        if self.inbox.capacity() - self.inbox.len() < missing.max(READ_BYTES_MIN / 4) {
             // The slack keeps the end of a large value, and what follows it, from doubling the inbox.
-            self.inbox.reserve(if missing > ROOM_BYTES / 2 { missing + ROOM_BYTES / 2 } else { ROOM_BYTES });
+            self.inbox.reserve(if missing > READ_BYTES_MIN / 2 {
+                missing + READ_BYTES_MIN / 2
+            } else {
+                READ_BYTES_MIN
+            });
         }
         let polled = pin!(self.stream.read_buf(&mut self.inbox)).poll(context);
-        if polled.is_pending() { self.watch_peer(context).map_ok(|()| 0) } else { polled }
+        if polled.is_pending() { self.poll_read_timeout(context).map_ok(|()| 0) } else { polled }
     }
 
     /// Restarts the write timeout, because the peer has made other progress.
     pub fn restart_write_stall(&mut self) {
-        self.waiting = None;
+        self.write_timer = None;
     }
 
     /// Puts consumed bytes back at the front of the inbox, for another parser to read.
@@ -108,7 +112,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> TimedIo<S> {
     }
 
     /// Applies the current phase's timeout to a read that has no data.
-    fn watch_peer(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+    fn poll_read_timeout(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let ServeOptions { head_timeout, idle_timeout, .. } = self.options;
         let phase = self.activity.phase();
         let end = match phase {
@@ -130,10 +134,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> TimedIo<S> {
     /// Is ready once `end` has passed. Every request moves `end` later, so to save work the timer is reset, and the
     /// clock read, only when the timer fires.
     fn sleep_until(&mut self, end: Instant, context: &mut Context<'_>) -> Poll<()> {
-        if self.reading.as_ref().is_some_and(|timer| !timer.is_elapsed() && timer.deadline() <= end) {
+        if self.read_timer.as_ref().is_some_and(|timer| !timer.is_elapsed() && timer.deadline() <= end) {
             return Poll::Pending;
         }
-        let timer = self.reading.get_or_insert_with(|| Box::pin(sleep_until(end)));
+        let timer = self.read_timer.get_or_insert_with(|| Box::pin(sleep_until(end)));
         while Instant::now() < end {
             if timer.is_elapsed() || timer.deadline() > end {
                 timer.as_mut().reset(end);
@@ -145,7 +149,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> TimedIo<S> {
 
     /// Discards input until the peer closes the connection or [`LINGER`] has passed.
     fn linger(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        let end = self.lingering.get_or_insert_with(|| Box::pin(sleep(LINGER)));
+        let end = self.linger_timer.get_or_insert_with(|| Box::pin(sleep(LINGER)));
         if end.as_mut().poll(context).is_ready() {
             return Poll::Ready(());
         }
@@ -159,13 +163,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> TimedIo<S> {
         }
     }
 
-    fn watch<T>(&mut self, context: &mut Context<'_>, polled: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
+    fn with_write_timeout<T>(&mut self, context: &mut Context<'_>, polled: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
         if polled.is_ready() {
-            self.waiting = None;
+            self.write_timer = None;
             return polled;
         }
         let stall = self.options.write_stall;
-        let sleep = self.waiting.get_or_insert_with(|| Box::pin(sleep(stall)));
+        let sleep = self.write_timer.get_or_insert_with(|| Box::pin(sleep(stall)));
         if sleep.deadline() < Instant::now() {
             return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
         }
@@ -188,7 +192,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for TimedIo<S> {
         }
         let polled = Pin::new(&mut self.stream).poll_read(context, buffer);
         if polled.is_pending() {
-            return self.watch_peer(context);
+            return self.poll_read_timeout(context);
         }
         self.activity.heard();
         polled
@@ -198,7 +202,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for TimedIo<S> {
 impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for TimedIo<S> {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let polled = Pin::new(&mut self.stream).poll_write(context, bytes);
-        self.watch(context, polled)
+        self.with_write_timeout(context, polled)
     }
 
     fn poll_write_vectored(
@@ -207,7 +211,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for TimedIo<S> {
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let polled = Pin::new(&mut self.stream).poll_write_vectored(context, slices);
-        self.watch(context, polled)
+        self.with_write_timeout(context, polled)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -221,7 +225,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for TimedIo<S> {
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if self.lingering.is_none() {
+        if self.linger_timer.is_none() {
             ready!(Pin::new(&mut self.stream).poll_shutdown(context))?;
         }
         if self.is_over {

@@ -123,7 +123,7 @@ impl Caller {
 
     /// Checks that a cache key matches the caller's key patterns, if it has any.
     pub fn check_key(&self, key: &str) -> Result<(), Failure> {
-        if self.grant().is_none_or(|grant| grant.opens(key)) {
+        if self.grant().is_none_or(|grant| grant.allows_key(key)) {
             return Ok(());
         }
         let detail = "The cache key matches none of the patterns to which the API key is limited";

@@ -15,7 +15,7 @@ use super::{
 use crate::cache::rate_limit::Ledger;
 
 /// The maximum number of concurrent view updates that unknown API keys may trigger.
-const LOOKS_MAX: usize = 2;
+const VIEW_UPDATES_MAX: usize = 2;
 
 /// The authentication settings, which apply in addition to the API keys in the cluster state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -35,11 +35,11 @@ pub struct Admission {
     /// Whether authentication is on.
     pub is_on: bool,
     /// The hash of the bootstrap key from the settings.
-    first_key: Option<SecretHash>,
+    bootstrap_key: Option<SecretHash>,
     tokens: Option<Tokens>,
     everything: Arc<Grant>,
     /// Limits the view updates for unknown API keys. Without a permit, the key is rejected at once.
-    pub(in crate::cache) looks: Semaphore,
+    pub(in crate::cache) view_updates: Semaphore,
     /// The rate limit accounts of callers and namespaces at this router.
     pub(in crate::cache) ledger: Ledger,
     /// The default limit of requests per minute, for callers whose key has none of its own. 0 means unlimited.
@@ -56,10 +56,10 @@ impl Admission {
         };
         Self {
             is_on: settings.is_some(),
-            first_key: settings.and_then(|settings| Some(secret::hash(&settings.api_key.as_ref()?.0))),
+            bootstrap_key: settings.and_then(|settings| Some(secret::hash(&settings.api_key.as_ref()?.0))),
             tokens: settings.and_then(tokens),
             everything: Arc::new(Grant::everything()),
-            looks: Semaphore::new(LOOKS_MAX),
+            view_updates: Semaphore::new(VIEW_UPDATES_MAX),
             ledger: Ledger::default(),
             requests_per_minute,
             counter_wait,
@@ -69,7 +69,7 @@ impl Admission {
     /// Identifies the owner of an API key or token.
     pub(in crate::cache) fn recognise(&self, keys: &Keys, text: &str, now_ms: u64) -> Identity {
         let hash = secret::hash(text);
-        if self.first_key.is_some_and(|first| secret::is_same(&first, &hash)) {
+        if self.bootstrap_key.is_some_and(|first| secret::is_same(&first, &hash)) {
             return Identity::Holder(self.everything.clone(), None, None);
         }
         let found = match (secret::id_in(text), &self.tokens) {
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_first_key_opens_a_new_cluster() {
+    fn only_the_bootstrap_key_is_accepted_in_a_new_cluster() {
         let settings = Authentication { api_key: Some(Secret("first".into())), ..Authentication::default() };
         let gate = Admission::new(Some(&settings), 0, Duration::ZERO);
         assert!(is_known(&gate, "first"));
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn without_any_secret_in_the_settings_nothing_is_open() {
+    fn without_a_configured_secret_no_key_is_accepted() {
         let gate = Admission::new(Some(&Authentication::default()), 0, Duration::ZERO);
         for wrong in ["", "x", "a.b.c"] {
             assert!(!is_known(&gate, wrong), "{wrong:?}");

@@ -59,7 +59,7 @@ impl Grant {
 
     /// Returns whether the grant includes this cache key.
     #[inline]
-    pub(super) fn opens(&self, key: &str) -> bool {
+    pub(super) fn allows_key(&self, key: &str) -> bool {
         self.patterns.as_ref().is_none_or(|patterns| patterns.iter().any(|pattern| pattern.matches(key)))
     }
 
@@ -85,7 +85,7 @@ mod tests {
     const READ: Scopes = Scopes { read: true, write: false, admin: false };
 
     #[test]
-    fn scopes_hold_what_they_say() {
+    fn each_scope_allows_only_its_calls() {
         let grant = |read, write, admin| Grant { scopes: Scopes { read, write, admin }, ..Grant::default() };
         let opened = |grant: &Grant| {
             [Scope::Read, Scope::Write, Scope::ReadWrite, Scope::Admin]
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bound_grant_reaches_no_further() {
+    fn a_restricted_grant_rejects_calls_beyond_its_reach() {
         let bound = Grant { scopes: READ, namespaces: Some(vec!["a".into()]), ..Grant::default() };
         let reached = |grant: &Grant, reach, namespace| grant.check(Scope::Read, reach, Some(namespace)).is_ok();
         assert!(reached(&bound, Reach::Keys, "a") && reached(&bound, Reach::Namespace, "a"));
@@ -109,7 +109,7 @@ mod tests {
         let narrow = Grant { scopes: READ, patterns: Some(vec![pattern]), ..Grant::default() };
         assert!(reached(&narrow, Reach::Keys, "a") && !reached(&narrow, Reach::Namespace, "a"));
         assert!(!reached(&narrow, Reach::Cluster, "a"));
-        assert!(narrow.opens("user:1") && !narrow.opens("admin:1"));
+        assert!(narrow.allows_key("user:1") && !narrow.allows_key("admin:1"));
         let closed = Grant { scopes: READ, namespaces: Some(Vec::new()), ..Grant::default() };
         assert!(!reached(&closed, Reach::Keys, "default"), "an empty list opens nothing");
     }

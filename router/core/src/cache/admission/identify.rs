@@ -12,14 +12,14 @@ use crate::cache::{
 };
 
 /// The longest wait for a newer view that may contain an unknown API key.
-const LOOK_WAIT: Duration = Duration::from_millis(500);
+const REFRESH_TIMEOUT: Duration = Duration::from_millis(500);
 /// The interval at which a waiting caller's credential is checked. Revocation and expiry must take effect within a
 /// second.
 const LAPSE_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// The interval at which newly used API keys are reported to the cluster.
-const USES_PAUSE: Duration = Duration::from_secs(20);
+const REPORT_INTERVAL: Duration = Duration::from_secs(20);
 /// The timeout of the proposal that reports used API keys.
-const NOTE_WAIT: Duration = Duration::from_secs(5);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Cache {
     /// Identifies the caller at `address` by its API key or token.
@@ -31,7 +31,7 @@ impl Cache {
         let recognise = || self.admission.recognise(&self.dispatcher.view.load().keys, text, wall_ms());
         let mut identity = recognise();
         if matches!(identity, Identity::Unknown) && id_in(text).is_some() {
-            Box::pin(self.look_anew()).await;
+            Box::pin(self.refresh_keys()).await;
             identity = recognise();
         }
         Caller::new(address, identity)
@@ -70,11 +70,11 @@ impl Cache {
 
     /// Updates the view, which lacks all API keys right after startup, and may lack a key that another router has just
     /// created. Only a few updates run at a time, so that a flood of invalid keys cannot overload the nodes.
-    async fn look_anew(&self) {
-        let deadline = Deadline::after(LOOK_WAIT);
+    async fn refresh_keys(&self) {
+        let deadline = Deadline::after(REFRESH_TIMEOUT);
         if self.dispatcher.view.load().index() == 0 {
             let _ = self.await_view(deadline).await;
-        } else if let Ok(_slot) = self.admission.looks.try_acquire() {
+        } else if let Ok(_slot) = self.admission.view_updates.try_acquire() {
             let _ = self.dispatcher.catch_up(deadline).await;
         }
     }
@@ -82,13 +82,13 @@ impl Cache {
     /// Periodically reports to the cluster which API keys this router has seen in use. Never returns.
     pub async fn note_uses(&self) {
         loop {
-            tokio::time::sleep(USES_PAUSE).await;
+            tokio::time::sleep(REPORT_INTERVAL).await;
             let view = self.dispatcher.view.load_full();
-            let uses = view.keys.unnoted_uses(&view.state);
+            let uses = view.keys.unreported_uses(&view.state);
             if !uses.is_empty() {
                 let command = Command::Access(AccessCommand::NoteUses { uses });
                 // If the proposal fails, the next round reports the same uses again.
-                let _ = self.dispatcher.propose(command, Deadline::after(NOTE_WAIT)).await;
+                let _ = self.dispatcher.propose(command, Deadline::after(REPORT_TIMEOUT)).await;
             }
         }
     }

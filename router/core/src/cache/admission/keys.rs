@@ -80,7 +80,7 @@ impl Keys {
     }
 
     /// Returns the keys whose last use on this router is more than a minute newer than the cluster state records.
-    pub(crate) fn unnoted_uses(&self, state: &ClusterState) -> Vec<(KeyId, u64)> {
+    pub(crate) fn unreported_uses(&self, state: &ClusterState) -> Vec<(KeyId, u64)> {
         let fresh = |(id, entry): (&KeyId, &Entry)| {
             let used = entry.used_at_ms.load(Relaxed);
             let noted = state.keys.get(id)?.last_used_ms.unwrap_or_default();
@@ -133,16 +133,16 @@ mod tests {
     }
 
     #[test]
-    fn both_texts_of_a_rotated_key_hold_until_the_old_one_ends() {
+    fn both_secrets_of_a_rotated_key_are_valid_until_the_old_one_expires() {
         let keys = Keys::of(&state(1, vec![known_as(1, Some(500)), known_as(2, None)], None), &Arc::default());
-        let opens = |byte: u8, now_ms| keys.find(ID, &SecretHash([byte; 32]), now_ms).is_some();
-        assert!(opens(1, 499) && !opens(1, 500));
-        assert!(opens(2, 499) && opens(2, 500) && !opens(3, 1));
+        let is_valid = |byte: u8, now_ms| keys.find(ID, &SecretHash([byte; 32]), now_ms).is_some();
+        assert!(is_valid(1, 499) && !is_valid(1, 500));
+        assert!(is_valid(2, 499) && is_valid(2, 500) && !is_valid(3, 1));
         assert!(keys.find(KeyId(8), &SecretHash([2; 32]), 1).is_none());
     }
 
     #[test]
-    fn a_key_that_expired_opens_nothing() {
+    fn an_expired_key_is_rejected() {
         let keys = Keys::of(&state(1, vec![known_as(1, None)], Some(500)), &Arc::default());
         assert!(keys.find(ID, &SecretHash([1; 32]), 499).is_some());
         assert!(keys.find(ID, &SecretHash([1; 32]), 500).is_none());
@@ -152,12 +152,12 @@ mod tests {
     fn uses_outlive_a_change_of_keys_and_are_noted_once_a_minute() {
         let mut replicated = state(1, vec![known_as(1, None)], None);
         let keys = Keys::of(&replicated, &Arc::default());
-        assert_eq!(keys.unnoted_uses(&replicated), []);
+        assert_eq!(keys.unreported_uses(&replicated), []);
         keys.find(ID, &SecretHash([1; 32]), 1_000_000);
         replicated.keys_changed_at = 2;
         let keys = Keys::of(&replicated, &keys);
-        assert_eq!(keys.unnoted_uses(&replicated), [(ID, 1_000_000)]);
+        assert_eq!(keys.unreported_uses(&replicated), [(ID, 1_000_000)]);
         replicated.keys.get_mut(&ID).unwrap().last_used_ms = Some(990_000);
-        assert_eq!(keys.unnoted_uses(&replicated), []);
+        assert_eq!(keys.unreported_uses(&replicated), []);
     }
 }

@@ -11,7 +11,7 @@ use ringhold_model::{KeyId, cluster::SecretHash};
 use subtle::ConstantTimeEq;
 
 /// The prefix of every API key, by which people and secret scanners can recognise one.
-const MARK: &str = "rh_";
+const PREFIX: &str = "rh_";
 /// The number of hexadecimal digits in a key id.
 const ID_DIGITS: usize = 16;
 /// The number of random bytes in a secret. It is too many to guess, so an unsalted, fast hash is safe to store.
@@ -49,12 +49,12 @@ pub fn new_id() -> Option<KeyId> {
 pub fn new_text(id: KeyId) -> Option<Secret> {
     let mut bytes = [0; SECRET_BYTES];
     SystemRandom::new().fill(&mut bytes).ok()?;
-    Some(Secret(format!("{MARK}{}_{}", id_text(id), URL_SAFE_NO_PAD.encode(bytes))))
+    Some(Secret(format!("{PREFIX}{}_{}", id_text(id), URL_SAFE_NO_PAD.encode(bytes))))
 }
 
 /// Returns the id inside an API key, or `None` if the text does not have the format of one.
 pub(in crate::cache) fn id_in(text: &str) -> Option<KeyId> {
-    let (id, secret) = text.strip_prefix(MARK)?.split_once('_')?;
+    let (id, secret) = text.strip_prefix(PREFIX)?.split_once('_')?;
     parse_id(id).filter(|_| !secret.is_empty())
 }
 
@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_new_text_holds_its_id_and_is_never_the_same() {
+    fn a_new_secret_contains_its_id_and_is_unique() {
         let id = new_id().unwrap();
         let (one, other) = (new_text(id).unwrap(), new_text(id).unwrap());
         assert_ne!(one, other);

@@ -47,7 +47,7 @@ pub(super) struct Tokens {
 #[derive(Clone)]
 struct Verified {
     /// The token's grant, or `None` if the token is for another audience.
-    opens: Option<Arc<Grant>>,
+    grant: Option<Arc<Grant>>,
     ends_at_s: f64,
 }
 
@@ -120,7 +120,7 @@ impl Tokens {
             return None;
         }
         if claims.aud.as_ref().is_some_and(|audience| !self.is_among(audience)) {
-            return Some(Verified { opens: None, ends_at_s: claims.exp });
+            return Some(Verified { grant: None, ends_at_s: claims.exp });
         }
         let patterns =
             claims.key_patterns.as_ref().map(|texts| texts.iter().map(|text| Pattern::parse(text)).collect());
@@ -128,7 +128,7 @@ impl Tokens {
         let holder = holder(claims.sub.as_deref(), signed).into();
         let grant =
             Grant { holder, per_minute: None, scopes: claims.scopes(), namespaces: claims.namespaces, patterns };
-        Some(Verified { opens: Some(Arc::new(grant)), ends_at_s: claims.exp })
+        Some(Verified { grant: Some(Arc::new(grant)), ends_at_s: claims.exp })
     }
 
     fn is_among(&self, audience: &Audience) -> bool {
@@ -142,7 +142,7 @@ impl Tokens {
 impl Verified {
     fn identity(self) -> Identity {
         let ends_at_ms = Some((self.ends_at_s * 1_000.0) as u64);
-        self.opens.map_or(Identity::Misdirected, |grant| Identity::Holder(grant, ends_at_ms, None))
+        self.grant.map_or(Identity::Misdirected, |grant| Identity::Holder(grant, ends_at_ms, None))
     }
 }
 
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_goes_by_its_subject() {
+    fn a_token_is_named_after_its_subject() {
         let holder = |claims: &str| found(&signed("s", HEADER, claims)).unwrap().holder.to_string();
         assert_eq!(holder(r#"{"exp": 1000001, "sub": "ann"}"#), "token of ann");
         let (none, other) = (holder(r#"{"exp": 1000001}"#), holder(r#"{"exp": 1000002}"#));
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_that_names_its_audience_is_taken_by_nobody_else() {
+    fn a_token_for_another_audience_is_rejected() {
         let (ours, none): (&[&str], &[&str]) = (&["cache", "https://api"], &[]);
         for (audience, by_us, by_the_nameless) in [
             ("", true, true),
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_surely_good_is_refused() {
+    fn invalid_tokens_are_rejected() {
         let good = r#"{"exp": 2000000, "scopes": ["admin"]}"#;
         assert!(found(&signed("s", HEADER, good)).is_some());
         let unsigned = |header: &str| format!("{}.{}.", URL_SAFE_NO_PAD.encode(header), URL_SAFE_NO_PAD.encode(good));
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_that_was_good_ends_all_the_same() {
+    fn a_cached_token_still_expires() {
         let tokens = Tokens::new(&Secret("s".into()), &[]);
         let token = signed("s", HEADER, r#"{"exp": 1000001}"#);
         let hash = secret::hash(&token);

@@ -15,7 +15,7 @@ use ringhold_rpc::Deadline;
 use crate::cache::{Afterwards, Cache, Coverage, Failure, Filter};
 
 /// The timeout for collecting the nodes' statistics at the start of a clear.
-const FIGURES_WAIT: Duration = Duration::from_millis(250);
+const STATS_TIMEOUT: Duration = Duration::from_millis(250);
 /// The pattern and tags of a fence that covers all items.
 const EVERYTHING: (Option<&str>, &[&str]) = (Some("*"), &[]);
 
@@ -55,11 +55,11 @@ impl Cache {
         afterwards: Afterwards,
         deadline: Deadline,
     ) -> Result<Removed, Failure> {
-        let figures_deadline = Deadline::after(FIGURES_WAIT).earlier(deadline);
-        let figures = self.node_stats(Some(filter.namespace), figures_deadline);
+        let stats_deadline = Deadline::after(STATS_TIMEOUT).earlier(deadline);
+        let stats = self.node_stats(Some(filter.namespace), stats_deadline);
         let removal = self.dispatcher.remove_all(filter, caller, afterwards, deadline);
         let removal = self.dispatcher.behind_fence(with_holds(filter), EVERYTHING, deadline, removal);
-        let (before, cleared) = join(figures, removal).await;
+        let (before, cleared) = join(stats, removal).await;
         let cleared = cleared?;
         let (count, is_done) = (cleared.total.count, cleared.is_done());
         let estimate = estimate(&cleared.total.coverage, &cleared.reached, &before, filter).filter(|_| is_done);
@@ -127,11 +127,11 @@ fn estimate(
     before: &[(NodeId, Option<NodeStats>)],
     filter: Filter<'_>,
 ) -> Option<u64> {
-    let told = || before.iter().filter_map(|(node, stats)| Some((node, stats.as_ref()?)));
-    let is_told = counted.missing.iter().all(|missing| told().any(|(node, _)| node == missing));
-    let spaces = told().flat_map(|(_, stats)| &stats.spaces);
+    let reported = || before.iter().filter_map(|(node, stats)| Some((node, stats.as_ref()?)));
+    let is_reported = counted.missing.iter().all(|missing| reported().any(|(node, _)| node == missing));
+    let spaces = reported().flat_map(|(_, stats)| &stats.spaces);
     let cleared = spaces.filter(|space| space.namespace == filter.namespace && space.backend == filter.backend);
-    (!counted.is_complete() && reached.is_complete() && is_told).then(|| cleared.map(|space| space.items).sum())
+    (!counted.is_complete() && reached.is_complete() && is_reported).then(|| cleared.map(|space| space.items).sum())
 }
 
 #[cfg(test)]
@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_not_counted_yet_is_told_from_the_figures_of_before() {
+    fn an_unfinished_count_is_estimated_from_earlier_statistics() {
         let filter = Filter { namespace: NamespaceId(1), backend: Backend::Memory, pattern: None };
         let stats = |items| {
             let space = SpaceStats { items, ..SpaceStats::empty(filter.namespace, filter.backend) };

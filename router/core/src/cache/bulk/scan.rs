@@ -29,11 +29,11 @@ impl Cache {
     /// nodes limit how long they search. If few keys match, this function stops after half of the remaining time and
     /// returns a short page.
     pub async fn whole_page(&self, request: PageRequest<'_>, deadline: Deadline) -> Result<Page, Failure> {
-        let patience = Deadline::after(deadline.remaining() / 2);
+        let give_up_at = Deadline::after(deadline.remaining() / 2);
         let mut whole = self.page(request, deadline).await?;
         while let Some(from_hash) = whole.next_hash
             && whole.entries.len() < request.records_max
-            && !patience.has_passed()
+            && !give_up_at.has_passed()
         {
             let records_max = request.records_max - whole.entries.len();
             let more = self.page(PageRequest { from_hash, records_max, ..request }, deadline).await;

@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn evictions_are_told_under_the_limit_that_caused_most() {
+    fn evictions_are_reported_under_the_limit_that_caused_most() {
         let causes = EvictionCauses { max_items: 7, max_memory: 2, room_for_copies: 1, lowered_limit: 90 };
         assert_eq!(by_cause(causes, 5, 0), Some(Evicted { count: 10, by: "max_items", limit: Some(5) }));
         assert_eq!(by_cause(EvictionCauses { lowered_limit: 90, ..EvictionCauses::default() }, 5, 0), None);

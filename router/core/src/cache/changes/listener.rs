@@ -76,7 +76,8 @@ impl Listener {
                     return self.replay().await;
                 }
                 self.replay = None;
-                self.ahead_since = (own.stamp > live.stamp).then(|| self.ahead_since.unwrap_or_else(Instant::now));
+                self.ahead_since =
+                    (own.feed_index > live.feed_index).then(|| self.ahead_since.unwrap_or_else(Instant::now));
                 if self.ahead_since.is_none() && !std::mem::replace(&mut self.is_ready, true) {
                     return Notice::Ready;
                 }
@@ -114,7 +115,7 @@ impl Listener {
         let from = self.position.clone().unwrap_or_default();
         let start = || (Box::new(Merge::resume(&self.dispatcher, &self.feed.namespace, from)), None);
         let (merge, returned_at) = self.replay.get_or_insert_with(start);
-        returned_at.take().into_iter().for_each(|returned_at| merge.excuse(returned_at.elapsed()));
+        returned_at.take().into_iter().for_each(|returned_at| merge.extend_timeouts(returned_at.elapsed()));
         match merge.next().await {
             Ok(batch) => {
                 (self.position, *returned_at) = (Some(batch.end.clone()), Some(Instant::now()));

@@ -54,21 +54,21 @@ pub(super) struct Merge {
 struct Horizon {
     view_index: u64,
     /// The state's feed index. The merge cannot advance beyond it without a newer state.
-    stamp: u64,
+    feed_index: u64,
     /// The nodes to read, each with the feed index up to which it is required.
     nodes: BTreeMap<NodeId, u64>,
 }
 
 impl Horizon {
-    fn of(view: &View, stamp: u64) -> Self {
+    fn of(view: &View, feed_index: u64) -> Self {
         let mut nodes: BTreeMap<NodeId, u64> = view.active_nodes().map(|node| (node, 0)).collect();
-        nodes.extend(view.state.deposed_at.iter().filter(|(_, at)| **at > stamp));
+        nodes.extend(view.state.deposed_at.iter().filter(|(_, at)| **at > feed_index));
         nodes.extend(view.state.ranges.iter().filter_map(|range| Some((range.primary?, u64::MAX))));
-        Self { view_index: view.index(), stamp: view.state.feed_index(), nodes }
+        Self { view_index: view.index(), feed_index: view.state.feed_index(), nodes }
     }
 
-    fn matters(&self, node: NodeId, stamp: u64) -> bool {
-        self.nodes.get(&node).is_some_and(|until| stamp < *until)
+    fn is_required(&self, node: NodeId, feed_index: u64) -> bool {
+        self.nodes.get(&node).is_some_and(|until| feed_index < *until)
     }
 }
 
@@ -80,18 +80,19 @@ impl Merge {
         if view.state.level < FeatureLevel::V3 || view.holders() == 0 {
             return None;
         }
-        let (feed, stamp) = (Position::feed_id(view.state.cluster, namespace), view.state.feed_index());
-        let mut merge = Self::resume(dispatcher, namespace, Position { feed, stamp, cursors: BTreeMap::new() });
-        merge.horizon = Horizon::of(&view, stamp);
+        let (feed, feed_index) = (Position::feed_id(view.state.cluster, namespace), view.state.feed_index());
+        let mut merge = Self::resume(dispatcher, namespace, Position { feed, feed_index, cursors: BTreeMap::new() });
+        merge.horizon = Horizon::of(&view, feed_index);
         let ends = merge.horizon.nodes.keys().map(|node| {
-            let timeout = if merge.horizon.matters(*node, stamp) { READ_TIMEOUT } else { OPTIONAL_TIMEOUT };
-            read(dispatcher.clone(), *node, merge.request(stamp, ChangesStart::End), timeout).map(|end| (*node, end))
+            let timeout = if merge.horizon.is_required(*node, feed_index) { READ_TIMEOUT } else { OPTIONAL_TIMEOUT };
+            read(dispatcher.clone(), *node, merge.request(feed_index, ChangesStart::End), timeout)
+                .map(|end| (*node, end))
         });
         for (node, end) in join_all(ends.collect::<Vec<_>>()).await {
             let source = match end {
                 Response::Page(page) => Source::new(Some(page.first), page.stamp),
-                _ if merge.horizon.matters(node, stamp) => return None,
-                _ => Source::new(None, stamp),
+                _ if merge.horizon.is_required(node, feed_index) => return None,
+                _ => Source::new(None, feed_index),
             };
             merge.sources.insert(node, source);
         }
@@ -119,7 +120,7 @@ impl Merge {
 
     /// Extends the timeouts by `pause`, a time during which the merge was not polled and the nodes could not respond to
     /// it.
-    pub(super) fn excuse(&mut self, pause: Duration) {
+    pub(super) fn extend_timeouts(&mut self, pause: Duration) {
         let timers = self.sources.values_mut().map(|source| &mut source.awaited_since).chain([&mut self.behind_since]);
         timers.flatten().for_each(|since| *since += pause);
     }
@@ -156,9 +157,9 @@ impl Merge {
     fn follow_view(&mut self) {
         let view = self.dispatcher.view.load();
         if view.index() != self.horizon.view_index {
-            self.horizon = Horizon::of(&view, self.position.stamp);
+            self.horizon = Horizon::of(&view, self.position.feed_index);
             for node in self.horizon.nodes.keys() {
-                let new = || Source::new(self.position.cursors.get(node).copied(), self.position.stamp);
+                let new = || Source::new(self.position.cursors.get(node).copied(), self.position.feed_index);
                 self.sources.entry(*node).or_insert_with(new);
             }
         }
@@ -179,18 +180,21 @@ impl Merge {
     fn take_batch(&mut self) -> Option<Batch> {
         let (start, mut events) = (self.position.clone(), Vec::new());
         loop {
-            let stamp = if FailPoint::MergeWithoutStamps.is_set() { u64::MAX } else { self.position.stamp };
+            let feed_index = if FailPoint::MergeWithoutStamps.is_set() { u64::MAX } else { self.position.feed_index };
             for (node, source) in &mut self.sources {
                 let room = BATCH_EVENTS_MAX - events.len();
-                events.extend(std::iter::from_fn(|| source.take(*node, stamp)).take(room));
+                events.extend(std::iter::from_fn(|| source.take(*node, feed_index)).take(room));
             }
-            let mattering =
-                self.sources.iter().filter(|(node, source)| self.horizon.matters(**node, source.lowest_stamp()));
-            let reached = mattering.map(|(_, source)| source.lowest_stamp()).fold(self.horizon.stamp, u64::min);
-            if reached <= self.position.stamp {
+            let required = self
+                .sources
+                .iter()
+                .filter(|(node, source)| self.horizon.is_required(**node, source.lowest_feed_index()));
+            let reached =
+                required.map(|(_, source)| source.lowest_feed_index()).fold(self.horizon.feed_index, u64::min);
+            if reached <= self.position.feed_index {
                 break;
             }
-            (self.position.stamp, self.behind_since) = (reached, None);
+            (self.position.feed_index, self.behind_since) = (reached, None);
         }
         self.note_cursors();
         if !events.is_empty() {
@@ -211,12 +215,13 @@ impl Merge {
 
     /// Copies the cursors of the required nodes into the position.
     fn note_cursors(&mut self) {
-        let mattering = self.sources.iter().filter(|(node, _)| self.horizon.matters(**node, self.position.stamp));
-        self.position.cursors = mattering.filter_map(|(node, source)| Some((*node, source.cursor?))).collect();
+        let required =
+            self.sources.iter().filter(|(node, _)| self.horizon.is_required(**node, self.position.feed_index));
+        self.position.cursors = required.filter_map(|(node, source)| Some((*node, source.cursor?))).collect();
     }
 
-    fn request(&self, stamp: u64, start: ChangesStart) -> ChangesRequest {
-        ChangesRequest { namespace: self.namespace.to_string(), reader: self.reader, stamp, start }
+    fn request(&self, feed_index: u64, start: ChangesStart) -> ChangesRequest {
+        ChangesRequest { namespace: self.namespace.to_string(), reader: self.reader, stamp: feed_index, start }
     }
 
     fn start_reads(&mut self) {
@@ -224,10 +229,10 @@ impl Merge {
         let due = self
             .sources
             .iter_mut()
-            .filter_map(|(node, source)| Some((*node, source.begin_read()?, source.stamp, source.cursor)));
-        for (node, pause, stamp, cursor) in due.collect::<Vec<_>>() {
+            .filter_map(|(node, source)| Some((*node, source.begin_read()?, source.feed_index, source.cursor)));
+        for (node, pause, feed_index, cursor) in due.collect::<Vec<_>>() {
             let read =
-                read(self.dispatcher.clone(), node, self.request(stamp, ChangesStart::From(cursor)), READ_TIMEOUT);
+                read(self.dispatcher.clone(), node, self.request(feed_index, ChangesStart::From(cursor)), READ_TIMEOUT);
             self.reads.push(Box::pin(async move {
                 if !pause.is_zero() {
                     sleep(pause).await;
@@ -241,11 +246,11 @@ impl Merge {
     fn deadline(&mut self) -> Option<Instant> {
         let now = Instant::now();
         for (node, source) in &mut self.sources {
-            let is_awaited = !source.has_entries() && self.horizon.matters(*node, source.stamp);
+            let is_awaited = !source.has_entries() && self.horizon.is_required(*node, source.feed_index);
             source.awaited_since = is_awaited.then(|| source.awaited_since.unwrap_or(now));
         }
-        let highest = self.sources.values().map(|source| source.stamp).fold(self.horizon.stamp, u64::max);
-        self.behind_since = (highest > self.position.stamp).then(|| self.behind_since.unwrap_or(now));
+        let highest = self.sources.values().map(|source| source.feed_index).fold(self.horizon.feed_index, u64::max);
+        self.behind_since = (highest > self.position.feed_index).then(|| self.behind_since.unwrap_or(now));
         let timers = self.sources.values().map(|source| source.awaited_since).chain([self.behind_since]);
         timers.flatten().min().map(|since| since + SILENCE_MAX)
     }

@@ -84,5 +84,5 @@ pub struct Event {
     pub change: ChangeEvent,
     node: NodeId,
     cursor: LogCursor,
-    stamp: u64,
+    feed_index: u64,
 }

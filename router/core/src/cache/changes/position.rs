@@ -21,7 +21,8 @@ const BYTES_MAX: usize = 750;
 pub struct Position {
     /// Identifies the cluster and the namespace.
     pub(super) feed: u32,
-    pub(super) stamp: u64,
+    #[serde(rename = "stamp")]
+    pub(super) feed_index: u64,
     /// The cursor in each node's log. A node without a cursor is read from the position's feed index, which may repeat
     /// events.
     pub(super) cursors: BTreeMap<NodeId, LogCursor>,
@@ -34,7 +35,7 @@ impl Position {
 
     /// Advances the position past `event`, which must be the next event.
     pub fn pass(&mut self, event: &Event) {
-        self.stamp = self.stamp.max(event.stamp);
+        self.feed_index = self.feed_index.max(event.feed_index);
         self.cursors.insert(event.node, event.cursor.after(1));
     }
 
@@ -43,20 +44,21 @@ impl Position {
         if other.has_reached(self) {
             return self.clone_from(other);
         }
-        self.stamp = self.stamp.max(other.stamp);
+        self.feed_index = self.feed_index.max(other.feed_index);
         for (node, cursor) in &other.cursors {
             self.cursors.entry(*node).and_modify(|own| *own = (*own).max(*cursor)).or_insert(*cursor);
         }
     }
 
     pub(super) fn has_passed(&self, event: &Event) -> bool {
-        event.stamp < self.stamp || self.cursors.get(&event.node).is_some_and(|own| event.cursor < *own)
+        event.feed_index < self.feed_index || self.cursors.get(&event.node).is_some_and(|own| event.cursor < *own)
     }
 
     /// Returns whether this position has passed every event that `other` has passed.
     pub(super) fn has_reached(&self, other: &Self) -> bool {
         let is_reached = |(node, cursor)| self.cursors.get(node).is_some_and(|own| own >= cursor);
-        self.stamp > other.stamp || (self.stamp == other.stamp && other.cursors.iter().all(is_reached))
+        self.feed_index > other.feed_index
+            || (self.feed_index == other.feed_index && other.cursors.iter().all(is_reached))
     }
 
     /// Encodes the position as URL-safe text of less than 1 KiB. In a very large cluster, some cursors are dropped to
@@ -86,7 +88,11 @@ mod tests {
 
     fn position(nodes: u64) -> Position {
         let cursor = LogCursor { run: Incarnation(1 << 20), offset: 1 << 34 };
-        Position { feed: u32::MAX, stamp: 1 << 20, cursors: (1..=nodes).map(|node| (NodeId(node), cursor)).collect() }
+        Position {
+            feed: u32::MAX,
+            feed_index: 1 << 20,
+            cursors: (1..=nodes).map(|node| (NodeId(node), cursor)).collect(),
+        }
     }
 
     #[test]

@@ -49,7 +49,7 @@ pub(super) struct Source {
     pub cursor: Option<LogCursor>,
     entries: VecDeque<(u64, ChangeEvent)>,
     /// A lower bound for the feed index of all entries that have not been read from the node yet.
-    pub stamp: u64,
+    pub feed_index: u64,
     /// The pause before the next read; `None` while one is in flight.
     pause: Option<Duration>,
     /// The time since which the merge has been blocked on a response from the node.
@@ -57,8 +57,8 @@ pub(super) struct Source {
 }
 
 impl Source {
-    pub(super) const fn new(cursor: Option<LogCursor>, stamp: u64) -> Self {
-        Self { cursor, entries: VecDeque::new(), stamp, pause: Some(Duration::ZERO), awaited_since: None }
+    pub(super) const fn new(cursor: Option<LogCursor>, feed_index: u64) -> Self {
+        Self { cursor, entries: VecDeque::new(), feed_index, pause: Some(Duration::ZERO), awaited_since: None }
     }
 
     /// If another read is due, marks it as in flight and returns the pause before it.
@@ -67,13 +67,13 @@ impl Source {
     }
 
     pub(super) fn absorb(&mut self, page: Option<ChangesPage>) {
-        let Some(ChangesPage { first, entries, stamp }) = page else {
+        let Some(ChangesPage { first, entries, stamp: feed_index }) = page else {
             self.pause = Some(RETRY_PAUSE);
             return;
         };
         self.pause = Some(if entries.is_empty() { Duration::ZERO } else { BATCHING_PAUSE });
         (self.cursor, self.entries, self.awaited_since) = (Some(first), entries.into(), None);
-        self.stamp = self.stamp.max(stamp);
+        self.feed_index = self.feed_index.max(feed_index);
     }
 
     pub(super) const fn is_reading(&self) -> bool {
@@ -85,15 +85,15 @@ impl Source {
     }
 
     /// Returns a lower bound for the feed index of all entries that have not been delivered.
-    pub(super) fn lowest_stamp(&self) -> u64 {
-        self.entries.front().map_or(self.stamp, |(stamp, _)| *stamp)
+    pub(super) fn lowest_feed_index(&self) -> u64 {
+        self.entries.front().map_or(self.feed_index, |(feed_index, _)| *feed_index)
     }
 
-    /// Removes and returns the next entry, unless its feed index is above `stamp_max`.
-    pub(super) fn take(&mut self, node: NodeId, stamp_max: u64) -> Option<Event> {
-        let (stamp, change) = self.entries.pop_front_if(|(stamp, _)| *stamp <= stamp_max)?;
+    /// Removes and returns the next entry, unless its feed index is above `feed_index_max`.
+    pub(super) fn take(&mut self, node: NodeId, feed_index_max: u64) -> Option<Event> {
+        let (feed_index, change) = self.entries.pop_front_if(|(feed_index, _)| *feed_index <= feed_index_max)?;
         let cursor = self.cursor?;
         self.cursor = Some(cursor.after(1));
-        Some(Event { change, node, cursor, stamp })
+        Some(Event { change, node, cursor, feed_index })
     }
 }

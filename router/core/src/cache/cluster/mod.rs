@@ -14,6 +14,6 @@ mod proposals;
 mod state_poll;
 mod view;
 
-pub use state_poll::watch;
+pub use state_poll::poll_state;
 pub use view::ViewCell;
 pub(super) use view::{Route, View};

@@ -17,7 +17,7 @@ const POLL_SLACK: Duration = Duration::from_millis(1_000);
 
 /// Polls the cluster state into `view` until `cancel` is triggered. `seeds` are the RPC addresses of some nodes. Once
 /// the cluster is known, its other nodes are used too.
-pub async fn watch(view: ViewCell, callers: Callers, seeds: Arc<[String]>, cancel: CancellationToken) {
+pub async fn poll_state(view: ViewCell, callers: Callers, seeds: Arc<[String]>, cancel: CancellationToken) {
     let mut turn = 0_usize;
     let mut backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(500));
     // Each distinct error is logged only once per outage.

@@ -23,7 +23,7 @@ use crate::cache::{admission::Keys, dispatch::RecentHolds};
 
 /// The maximum number of replicas besides the primary that reads are sent to. A range has more only briefly, while it
 /// moves.
-pub(crate) const COPIES_MAX: usize = 4;
+pub(crate) const REPLICAS_MAX: usize = 4;
 
 /// The nodes that serve one range.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -34,13 +34,13 @@ pub struct Route {
     pub primary: Option<NodeId>,
     /// Whether a new replica is being filled.
     pub(crate) is_filling: bool,
-    copies_len: u8,
-    copies: [NodeId; COPIES_MAX],
+    replicas_len: u8,
+    replicas: [NodeId; REPLICAS_MAX],
 }
 
 /// The route of a range that is not in the view.
-static NOWHERE: Route =
-    Route { epoch: Epoch(0), primary: None, is_filling: false, copies_len: 0, copies: [NodeId(0); COPIES_MAX] };
+static UNKNOWN_ROUTE: Route =
+    Route { epoch: Epoch(0), primary: None, is_filling: false, replicas_len: 0, replicas: [NodeId(0); REPLICAS_MAX] };
 
 impl Route {
     fn new(record: &RangeRecord) -> Self {
@@ -50,10 +50,10 @@ impl Route {
             is_filling: record.pending.is_some(),
             ..Self::default()
         };
-        let copies = record.in_sync.iter().map(|member| member.node).filter(|node| Some(*node) != record.primary);
-        for (slot, node) in route.copies.iter_mut().zip(copies) {
+        let replicas = record.in_sync.iter().map(|member| member.node).filter(|node| Some(*node) != record.primary);
+        for (slot, node) in route.replicas.iter_mut().zip(replicas) {
             *slot = node;
-            route.copies_len += 1;
+            route.replicas_len += 1;
         }
         route
     }
@@ -61,7 +61,7 @@ impl Route {
     /// Returns the in-sync replicas other than the primary.
     #[inline]
     pub fn copies(&self) -> &[NodeId] {
-        &self.copies[..usize::from(self.copies_len)]
+        &self.replicas[..usize::from(self.replicas_len)]
     }
 }
 
@@ -117,7 +117,7 @@ impl View {
 
     /// Returns the route of a range.
     pub(crate) fn route_of(&self, range: RangeId) -> &Route {
-        self.routes.get(usize::from(range.0)).unwrap_or(&NOWHERE)
+        self.routes.get(usize::from(range.0)).unwrap_or(&UNKNOWN_ROUTE)
     }
 
     /// Returns the number of ranges.
@@ -250,8 +250,8 @@ impl ViewCell {
     /// Only the state poll calls this, so the load and the store need not be atomic together.
     pub(crate) fn offer(&self, state: ClusterState) -> bool {
         let known = self.current.load();
-        let stranger = known.state.cluster != ClusterId(0) && known.state.cluster != state.cluster;
-        if stranger || state.applied <= known.index() {
+        let is_other_cluster = known.state.cluster != ClusterId(0) && known.state.cluster != state.cluster;
+        if is_other_cluster || state.applied <= known.index() {
             return false;
         }
         let index = state.applied;
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn a_route_has_the_members_in_sync_and_the_primary_is_none_of_its_copies() {
+    fn a_route_has_the_members_in_sync_and_the_primary_is_none_of_its_replicas() {
         let member = |node| Member { node: NodeId(node), membership: MembershipId(1) };
         let mut state = state(1, 5);
         state.ranges = vec![RangeRecord {

@@ -12,7 +12,7 @@ use serde::Serialize;
 use super::dispatcher::Dispatcher;
 
 /// The response of each active node, in ascending order of node id. `None` means that the call failed.
-pub(crate) type Told<T> = Vec<(NodeId, Option<T>)>;
+pub(crate) type PerNode<T> = Vec<(NodeId, Option<T>)>;
 
 impl Dispatcher {
     /// Returns a node's progress report: the ranges that it holds and the fills that it runs.
@@ -30,8 +30,8 @@ impl Dispatcher {
             return Some(leases);
         }
         let others: Vec<NodeId> = self.view.load().active_nodes().filter(|node| Some(*node) != known).collect();
-        let answers = join_all(others.into_iter().map(|node| self.leases_of(node, deadline))).await;
-        answers.into_iter().find_map(Result::ok)
+        let responses = join_all(others.into_iter().map(|node| self.leases_of(node, deadline))).await;
+        responses.into_iter().find_map(Result::ok)
     }
 
     async fn leases_of(&self, node: NodeId, deadline: Deadline) -> Result<LeasesReply, CallError> {
@@ -39,19 +39,19 @@ impl Dispatcher {
     }
 
     /// Calls all active nodes concurrently.
-    pub(crate) async fn ask_each<T, F>(&self, ask: impl Fn(NodeId) -> F) -> Told<T>
+    pub(crate) async fn ask_each<T, F>(&self, ask: impl Fn(NodeId) -> F) -> PerNode<T>
     where
         F: Future<Output = Result<T, CallError>>,
     {
         let nodes: Vec<NodeId> = self.view.load().active_nodes().collect();
-        let answers = nodes.iter().map(|node| ask(*node));
-        let answers = join_all(answers).await.into_iter().zip(nodes).map(|(answer, node)| {
-            if let Err(error) = &answer {
+        let responses = nodes.iter().map(|node| ask(*node));
+        let responses = join_all(responses).await.into_iter().zip(nodes).map(|(response, node)| {
+            if let Err(error) = &response {
                 tracing::debug!(node.id = node.0, %error, "a node did not respond to a request for all nodes");
             }
-            (node, answer.ok())
+            (node, response.ok())
         });
-        answers.collect()
+        responses.collect()
     }
 
     /// Calls a node on its data connection.

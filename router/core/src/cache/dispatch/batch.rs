@@ -15,7 +15,7 @@ use super::{
 use crate::cache::{Operations, cluster::View};
 
 pub(super) struct Batch<'b> {
-    pub(super) on: &'b Dispatcher,
+    pub(super) dispatcher: &'b Dispatcher,
     pub(super) scope: Scope,
     pub(super) ops: &'b dyn Operations,
     /// The operation ids. An operation's id is the first id plus its index in the batch.
@@ -49,7 +49,7 @@ impl Batch<'_> {
     /// Sends `ops` to one node in one frame. The call reports itself as slow at `slow_at`.
     pub(super) fn send(
         &self,
-        (view, process): (&View, &NodeConnection),
+        (view, connection): (&View, &NodeConnection),
         FrameKind { backend, retry, any_copy, waits }: FrameKind,
         (count, mut ops): (usize, impl Iterator<Item = Chosen>),
         slow_at: Instant,
@@ -58,21 +58,21 @@ impl Batch<'_> {
             view: view.index(),
             namespace: self.scope.namespace,
             backend,
-            router: self.on.router,
-            lowest_open: self.on.window.lowest_open(),
+            router: self.dispatcher.router,
+            lowest_open: self.dispatcher.window.lowest_open(),
             retry,
             any_copy,
             ops: count,
         };
         let method = if waits { Method::PointWait } else { Method::Point };
-        process.data.start(method, (self.scope.deadline, Some(slow_at)), |out| {
+        connection.data.start(method, (self.scope.deadline, Some(slow_at)), |out| {
             head.write(out);
-            ops.try_for_each(|(at, hash, is_again)| {
+            ops.try_for_each(|(at, hash, is_in_flight)| {
                 let (Some(subject), Some(action)) = (self.ops.subject(at), self.ops.action(at)) else { return Ok(()) };
                 let mut op = PointOp { hash, epoch: view.route(hash).epoch, key: subject.key, action };
                 if let Some(n) = op.action.n_mut() {
                     *n = self.ids.first + at as u64;
-                } else if is_again {
+                } else if is_in_flight {
                     // A hedged read must count as one access, however many nodes receive it.
                     match &mut op.action {
                         Action::Get => op.action = Action::Peek,

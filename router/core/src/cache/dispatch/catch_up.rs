@@ -13,9 +13,9 @@ use crate::cache::{Failure, Reason};
 
 /// The longest wait for any node to hold a lease. The leader of a new or restarted cluster grants the first leases only
 /// after a delay (rule L6).
-const LEASE_PATIENCE: Duration = Duration::from_secs(3);
+const LEASE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The poll interval while no node holds a lease or no leader is known.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Dispatcher {
     /// Waits until the router's view is at least as new as that of every node that may have acknowledged a write.
@@ -29,7 +29,7 @@ impl Dispatcher {
     /// Fails if no responding node obtains a lease in time, if a node that may hold a lease does not respond, or if the
     /// newer view does not arrive before the deadline.
     pub(crate) async fn catch_up(&self, deadline: Deadline) -> Result<(), Failure> {
-        let patience = Deadline::after(LEASE_PATIENCE).earlier(deadline);
+        let give_up_at = Deadline::after(LEASE_TIMEOUT).earlier(deadline);
         let mut asked: BTreeSet<NodeId> = BTreeSet::new();
         loop {
             let view = self.view.load_full();
@@ -37,28 +37,29 @@ impl Dispatcher {
             if nodes.is_empty() && !asked.is_empty() {
                 return Ok(());
             }
-            let told =
-                self.ask_lease_holders(nodes.iter().copied(), |node| self.acts_at(node, deadline), deadline).await;
-            if !told.missing.is_empty() {
+            let polled = self
+                .ask_lease_holders(nodes.iter().copied(), |node| self.node_progress(node, deadline), deadline)
+                .await;
+            if !polled.missing.is_empty() {
                 return Err(Failure::not_applied(Reason::Unavailable));
             }
-            if asked.is_empty() && !told.answers.iter().any(|acts| acts.has_lease) {
-                if patience.remaining() < LOOK_EVERY {
+            if asked.is_empty() && !polled.responses.iter().any(|progress| progress.has_lease) {
+                if give_up_at.remaining() < POLL_INTERVAL {
                     return Err(Failure::not_applied(Reason::NoLease));
                 }
-                tokio::time::sleep(LOOK_EVERY).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
                 continue;
             }
-            let mut newest = told.answers.iter().map(|acts| acts.view).max().unwrap_or_default();
-            if told.answers.len() < nodes.len() {
+            let mut newest = polled.responses.iter().map(|progress| progress.view).max().unwrap_or_default();
+            if polled.responses.len() < nodes.len() {
                 // A node that has no lease and does not respond may have had the newest view while it held its lease.
                 // The leader's view is at least as new as that one.
                 let Some(applied) = self.leader_applied(view.index(), deadline).await else {
                     // The missing node may have been the leader, in which case a new leader is elected soon.
-                    if deadline.remaining() < LOOK_EVERY {
+                    if deadline.remaining() < POLL_INTERVAL {
                         return Err(Failure::not_applied(Reason::NoLeader));
                     }
-                    tokio::time::sleep(LOOK_EVERY).await;
+                    tokio::time::sleep(POLL_INTERVAL).await;
                     continue;
                 };
                 newest = newest.max(applied);
@@ -80,14 +81,14 @@ impl Dispatcher {
     }
 
     /// Returns a node's applied index and whether the node holds a lease.
-    async fn acts_at(&self, node: NodeId, deadline: Deadline) -> Option<Acts> {
+    async fn node_progress(&self, node: NodeId, deadline: Deadline) -> Option<NodeProgress> {
         let progress = self.progress_of(node, deadline).await.ok()?;
-        Some(Acts { view: progress.view, has_lease: progress.has_lease })
+        Some(NodeProgress { view: progress.view, has_lease: progress.has_lease })
     }
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Acts {
+struct NodeProgress {
     view: u64,
     has_lease: bool,
 }

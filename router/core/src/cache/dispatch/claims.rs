@@ -64,8 +64,8 @@ impl Dispatcher {
         let route = view.route(request.hash);
         let primary = route.primary.ok_or(CallError::Lost)?;
         let (deadline, epoch, views) = (Deadline::after(WAIT_MAX), route.epoch, self.view.clone());
-        let process = self.nodes.process(view, primary)?;
-        let call = process.data.start(Method::ClaimEnd, (deadline, None), |out| encode_onto(&request, out))?;
+        let connection = self.nodes.connection(view, primary)?;
+        let call = connection.data.start(Method::ClaimEnd, (deadline, None), |out| encode_onto(&request, out))?;
         let has_moved = async move {
             loop {
                 let view = views.load_full();
@@ -77,7 +77,7 @@ impl Dispatcher {
         };
         Ok(Box::pin(async move {
             tokio::select! {
-                told = call => if told.is_err() { tokio::time::sleep(PAUSE).await },
+                result = call => if result.is_err() { tokio::time::sleep(PAUSE).await },
                 () = has_moved => {}
             }
         }))

@@ -19,7 +19,7 @@ use ringhold_rpc::Deadline;
 use super::{
     coverage::Coverage,
     dispatcher::Dispatcher,
-    fan_out::{Filter, Part},
+    fan_out::{Filter, NodeResult},
     scan::Total,
 };
 use crate::cache::{Applied, Failure, Reason};
@@ -129,7 +129,7 @@ impl Dispatcher {
         let read = |node, frame: &Bytes| {
             let reply: PurgeReply = decode(frame)?;
             let done = if reply.generation >= generation { reply.done } else { Vec::new() };
-            Ok(Part { value: (node, reply.removed), done, view: reply.view })
+            Ok(NodeResult { value: (node, reply.removed), done, view: reply.view })
         };
         let gathered = self.gather((Method::Purge, 0), filter, ask, read, deadline).await?;
         // Each response holds the node's total for this clear, so only the last response of each node is counted.

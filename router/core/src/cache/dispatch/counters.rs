@@ -8,7 +8,7 @@ pub struct Counters {
     /// The number of calls that sent reads to a second node because the first node was slow.
     pub(crate) hedged_reads: Counter,
     /// The number of reads that a replica served instead of the primary.
-    pub(crate) copy_reads: Counter,
+    pub(crate) replica_reads: Counter,
     /// The number of calls that retried operations.
     pub retries: Counter,
     /// The number of hedged reads and retries that were delayed or dropped because the retry budget was exhausted.
@@ -26,7 +26,7 @@ impl Counters {
                 "Calls whose reads were hedged to a second replica because the first was slow",
                 &self.hedged_reads,
             ),
-            ("ringhold_router_copy_reads", "Reads answered by a replica instead of the primary", &self.copy_reads),
+            ("ringhold_router_copy_reads", "Reads answered by a replica instead of the primary", &self.replica_reads),
             ("ringhold_router_retries", "Calls that retried operations", &self.retries),
             (
                 "ringhold_router_retry_budget_exhausted",

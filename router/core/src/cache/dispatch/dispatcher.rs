@@ -21,7 +21,7 @@ use super::{
 use crate::cache::{cluster::ViewCell, transaction::KeyLocks};
 
 /// The delay after which a call that cannot be hedged starts to check whether its range has a new primary.
-const LOOK_AFTER: Duration = Duration::from_millis(100);
+const VIEW_CHECK_AFTER: Duration = Duration::from_millis(100);
 /// The delay after which a primary counts as stalled. In a namespace with transactions, reads are hedged only after
 /// this delay.
 pub(super) const STALLED_AFTER: Duration = Duration::from_millis(250);
@@ -84,7 +84,7 @@ impl Dispatcher {
         match is_hedged {
             true if self.view.recent_holds.has(namespace) => STALLED_AFTER,
             true => self.latencies(operations).hedge_delay(),
-            false => LOOK_AFTER,
+            false => VIEW_CHECK_AFTER,
         }
     }
 
@@ -97,8 +97,8 @@ impl Dispatcher {
     /// Marks a node as healthy after a response, and records the call's latency if `sent_at` is given. Pass `sent_at`
     /// only if all operations were reads.
     #[inline]
-    pub(super) fn heard(&self, process: &NodeConnection, operations: usize, sent_at: Option<Instant>) {
-        process.health.answered();
+    pub(super) fn note_response(&self, connection: &NodeConnection, operations: usize, sent_at: Option<Instant>) {
+        connection.health.responded();
         if let Some(sent_at) = sent_at {
             self.latencies(operations).record(sent_at.elapsed());
         }

@@ -21,9 +21,9 @@ use crate::cache::{Failure, Reason, cluster::View};
 
 /// How long a fan-out retries ranges whose primary is changing before it reports them as missing. A failover takes up
 /// to 3 seconds.
-const MOVING_PATIENCE: Duration = Duration::from_millis(3_500);
+const FAILOVER_TIMEOUT: Duration = Duration::from_millis(3_500);
 /// The timeout of the ping that checks whether a former primary is still alive.
-const SIGN_WAIT: Duration = Duration::from_millis(250);
+const PING_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// Selects records by namespace, backend and key pattern.
 #[derive(Clone, Copy, Debug)]
@@ -49,7 +49,7 @@ impl<'a> Filter<'a> {
 }
 
 /// One node's response to a fan-out.
-pub(crate) struct Part<T> {
+pub(crate) struct NodeResult<T> {
     /// The decoded result.
     pub value: T,
     /// The ranges that the result covers.
@@ -77,7 +77,7 @@ impl Dispatcher {
         (method, from_hash): (Method, u64),
         filter: Filter<'f>,
         ask: impl Fn(Selection<'f>) -> R,
-        read: impl Fn(NodeId, &Bytes) -> Result<Part<T>, CallError>,
+        read: impl Fn(NodeId, &Bytes) -> Result<NodeResult<T>, CallError>,
         deadline: Deadline,
     ) -> Result<Gathered<T>, Failure> {
         let view = self.view.load_full();
@@ -89,13 +89,13 @@ impl Dispatcher {
             open: (first..view.ranges()).map(|at| RangeId(at as u16)).collect(),
             lost: HashMap::new(),
             needed_view: 0,
-            is_walk: method == Method::Scan,
-            is_answered: false,
+            is_scan: method == Method::Scan,
+            has_contribution: false,
             refused: None,
             backend_fault: None,
         };
         let mut parts = Vec::new();
-        let patience = Deadline::after(MOVING_PATIENCE).earlier(deadline);
+        let give_up_at = Deadline::after(FAILOVER_TIMEOUT).earlier(deadline);
         let mut backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(100));
         loop {
             let view = self.view.load_full();
@@ -104,9 +104,9 @@ impl Dispatcher {
             if let Some(fault) = run.refused {
                 return Err(Failure::from_fault(&fault));
             }
-            if run.open.is_empty() || patience.has_passed() {
+            if run.open.is_empty() || give_up_at.has_passed() {
                 let coverage = run.coverage(&self.view.load_full(), first);
-                if run.is_answered {
+                if run.has_contribution {
                     return Ok(Gathered { parts, coverage });
                 }
                 // No range contributed, so report the backend's error as the cause.
@@ -121,9 +121,9 @@ impl Dispatcher {
                 };
             }
             if self.view.load().index() < run.needed_view {
-                self.view.at_least(run.needed_view, patience).await;
+                self.view.at_least(run.needed_view, give_up_at).await;
             } else {
-                let pause = backoff.pause().min(patience.remaining());
+                let pause = backoff.pause().min(give_up_at.remaining());
                 let _ = tokio::time::timeout(pause, self.view.newer_than(view.index())).await;
             }
         }
@@ -135,7 +135,7 @@ impl Dispatcher {
         run: &mut Gather,
         method: Method,
         ask: impl Fn(&[RangeRef]) -> R,
-        read: &impl Fn(NodeId, &Bytes) -> Result<Part<T>, CallError>,
+        read: &impl Fn(NodeId, &Bytes) -> Result<NodeResult<T>, CallError>,
         deadline: Deadline,
     ) -> Vec<T> {
         let mut calls = Vec::new();
@@ -157,10 +157,10 @@ impl Dispatcher {
             match reply {
                 Ok(part) => {
                     run.needed_view = run.needed_view.max(part.view);
-                    part.done.iter().for_each(|range| run.is_answered |= run.open.remove(range));
+                    part.done.iter().for_each(|range| run.has_contribution |= run.open.remove(range));
                     parts.push(part.value);
                 }
-                Err(error) => run.take_error(&self.view.load(), node, &ranges, &error),
+                Err(error) => run.handle_error(&self.view.load(), node, &ranges, &error),
             }
         }
         parts
@@ -175,14 +175,14 @@ impl Dispatcher {
             let newer = self.view.load_full();
             known = newer.index();
             let has_moved = ranges.iter().any(|range| newer.route_of(range.range).epoch != range.epoch);
-            if has_moved && !self.gives_a_sign(&newer, node).await {
+            if has_moved && !self.responds_to_ping(&newer, node).await {
                 return;
             }
         }
     }
 
     /// Pings a node with an empty batch, which is the cheapest call. Returns whether the node responded.
-    async fn gives_a_sign(&self, view: &View, node: NodeId) -> bool {
+    async fn responds_to_ping(&self, view: &View, node: NodeId) -> bool {
         let request = PointRequest {
             view: 0,
             namespace: NamespaceId(0),
@@ -193,8 +193,8 @@ impl Dispatcher {
             any_copy: false,
             ops: Vec::new(),
         };
-        let answer = self.nodes.call(view, node, Method::Point, &request, Deadline::after(SIGN_WAIT)).await;
-        matches!(answer, Ok(_) | Err(CallError::Fault(_)))
+        let response = self.nodes.call(view, node, Method::Point, &request, Deadline::after(PING_TIMEOUT)).await;
+        matches!(response, Ok(_) | Err(CallError::Fault(_)))
     }
 }
 
@@ -205,9 +205,9 @@ struct Gather {
     lost: HashMap<RangeId, NodeId>,
     needed_view: u64,
     /// Whether the request is for a page of a scan, where missing records would be mistaken for the end of the scan.
-    is_walk: bool,
+    is_scan: bool,
     /// Whether at least one range has contributed.
-    is_answered: bool,
+    has_contribution: bool,
     /// An error that fails the whole fan-out.
     refused: Option<Fault>,
     /// A backend error that a node reported. It is returned if no range contributes.
@@ -216,7 +216,7 @@ struct Gather {
 
 impl Gather {
     /// Handles a failed call to a node. The node's ranges stay open if a retry may succeed.
-    fn take_error(&mut self, view: &View, node: NodeId, ranges: &[RangeRef], error: &CallError) {
+    fn handle_error(&mut self, view: &View, node: NodeId, ranges: &[RangeRef], error: &CallError) {
         // An overloaded node is not retried, because that would prolong the overload.
         if matches!(error, CallError::Fault(fault) if fault.is_retryable() && *fault != Fault::Overloaded) {
             return;
@@ -225,8 +225,8 @@ impl Gather {
             self.refused = Some(fault.clone());
         }
         if let CallError::Fault(fault @ (Fault::BackendDown { .. } | Fault::BackendSilent { .. })) = error {
-            let told = if self.is_walk { &mut self.refused } else { &mut self.backend_fault };
-            *told = Some(fault.clone());
+            let slot = if self.is_scan { &mut self.refused } else { &mut self.backend_fault };
+            *slot = Some(fault.clone());
         }
         tracing::debug!(node.id = node.0, %error, "a node did not contribute to a fan-out");
         let is_gone = matches!(error, CallError::Lost | CallError::Unreachable(_));

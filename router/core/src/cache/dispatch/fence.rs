@@ -117,8 +117,8 @@ impl Fence<'_> {
     fn send(&self, deadline: Deadline) -> Vec<Result<PendingCall, CallError>> {
         let view = self.dispatcher.view.load();
         let start = |node| {
-            let process = self.dispatcher.nodes.process(&view, node)?;
-            process.data.start(Method::Fence, (deadline, None), |out| encode_onto(&self.request, out))
+            let connection = self.dispatcher.nodes.connection(&view, node)?;
+            connection.data.start(Method::Fence, (deadline, None), |out| encode_onto(&self.request, out))
         };
         let mut primaries = BTreeSet::<NodeId>::new();
         primaries.extend(view.state.ranges.iter().filter_map(|range| range.primary));

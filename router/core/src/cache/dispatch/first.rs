@@ -22,7 +22,7 @@ use super::{
     nodes::NodeConnection,
     pending::Reads,
     plan::Group,
-    reply::Reply,
+    response::Response,
     run::RetryLoop,
 };
 use crate::cache::{
@@ -32,14 +32,14 @@ use crate::cache::{
 
 /// The destination of one operation.
 #[derive(Clone, Copy, Debug)]
-struct Way {
+struct Route {
     hash: u64,
     /// The index of the operation's sub-batch, or `usize::MAX` if the operation is skipped or its range has no primary.
-    part: usize,
+    sub_batch: usize,
 }
 
 /// The operations that are sent to one node for one backend.
-struct Part {
+struct SubBatch {
     node: NodeId,
     backend: Backend,
     operations: usize,
@@ -51,10 +51,10 @@ struct Part {
 }
 
 struct Sent {
-    process: Arc<NodeConnection>,
+    connection: Arc<NodeConnection>,
     call: PendingCall,
     at: Instant,
-    reply: Option<Reply>,
+    response: Option<Response>,
 }
 
 /// The fast path: one frame per primary, no retries.
@@ -62,16 +62,16 @@ struct Sent {
 /// Most requests have a single operation, so each list stores its first element inline and needs no allocation.
 struct FirstAttempt {
     view: Arc<View>,
-    ways: SmallVec<[Way; 1]>,
-    parts: SmallVec<[Part; 1]>,
+    routes: SmallVec<[Route; 1]>,
+    sub_batches: SmallVec<[SubBatch; 1]>,
     /// Whether all operations are reads.
     is_read: bool,
     /// Whether all operations can be sent at once: each has a primary, and no key is both read and written.
-    is_whole: bool,
+    is_complete: bool,
 }
 
 /// The index of a sub-batch that is slow or has failed, with the error if it has failed.
-type Trouble = (usize, Option<CallError>);
+type Interruption = (usize, Option<CallError>);
 
 impl Dispatcher {
     /// Executes `ops` and passes each outcome to `on_outcome`, in the order of the operations.
@@ -87,70 +87,88 @@ impl Dispatcher {
         // Reads need no operation ids. Open ids for a slow read would keep the nodes from discarding the results of
         // later writes.
         let ids = self.window.open(if first.is_read { 0 } else { ops.places() });
-        let batch = Batch { on: self, scope, ops, ids };
-        let (mut told, mut trouble) = (0, None);
-        if first.is_whole && ops.when_held() != WhenHeld::WaitAtOnce && first.send(&batch) {
-            trouble = poll_fn(|cx| first.poll(&batch, cx)).await;
-            if trouble.is_none() {
-                told = first.deliver(on_outcome);
+        let batch = Batch { dispatcher: self, scope, ops, ids };
+        let (mut delivered, mut interruption) = (0, None);
+        if first.is_complete && ops.when_held() != WhenHeld::WaitAtOnce && first.send(&batch) {
+            interruption = poll_fn(|cx| first.poll(&batch, cx)).await;
+            if interruption.is_none() {
+                delivered = first.deliver(on_outcome);
             }
         }
-        if told < first.ways.len() {
+        if delivered < first.routes.len() {
             // The retry loop is boxed so that its state does not enlarge the future of every request.
-            Box::pin(first.go_on(&batch, told, trouble).finish(on_outcome)).await;
+            Box::pin(first.resume(&batch, delivered, interruption).finish(on_outcome)).await;
         }
     }
 }
 
 impl FirstAttempt {
     fn plan(view: Arc<View>, scope: Scope, ops: &dyn Operations) -> Self {
-        let (mut ways, mut parts) = (SmallVec::with_capacity(ops.places()), SmallVec::<[Part; 1]>::new());
-        let (mut is_read, mut is_whole, mut has_read) = (true, true, false);
+        let (mut routes, mut sub_batches) = (SmallVec::with_capacity(ops.places()), SmallVec::<[SubBatch; 1]>::new());
+        let (mut is_read, mut is_complete, mut has_read) = (true, true, false);
         for at in 0..ops.places() {
-            let mut way = Way { hash: 0, part: usize::MAX };
+            let mut route = Route { hash: 0, sub_batch: usize::MAX };
             if let Some(subject) = ops.subject(at) {
-                way.hash = view.hash(scope.namespace, subject.key);
-                let route = view.route(way.hash);
-                let is_look = subject.access == Access::Read;
-                is_read &= is_look;
-                has_read |= is_look;
-                if let Some(node) = route.primary {
+                route.hash = view.hash(scope.namespace, subject.key);
+                let range = view.route(route.hash);
+                let op_is_read = subject.access == Access::Read;
+                is_read &= op_is_read;
+                has_read |= op_is_read;
+                if let Some(node) = range.primary {
                     let backend = subject.backend.unwrap_or_else(|| view.default_backend());
-                    let known = parts.iter().position(|part| part.node == node && part.backend == backend);
-                    way.part = known.unwrap_or(parts.len());
+                    let known =
+                        sub_batches.iter().position(|sub_batch| sub_batch.node == node && sub_batch.backend == backend);
+                    route.sub_batch = known.unwrap_or(sub_batches.len());
                     if known.is_none() {
-                        let is_hedged = is_look && scope.reads == Reads::Fresh && !route.copies().is_empty();
-                        parts.push(Part { node, backend, operations: 0, is_read: true, is_hedged, sent: None });
+                        let is_hedged = op_is_read && scope.reads == Reads::Fresh && !range.copies().is_empty();
+                        sub_batches.push(SubBatch {
+                            node,
+                            backend,
+                            operations: 0,
+                            is_read: true,
+                            is_hedged,
+                            sent: None,
+                        });
                     }
-                    if let Some(part) = parts.get_mut(way.part) {
-                        part.operations += 1;
-                        part.is_read &= is_look;
+                    if let Some(sub_batch) = sub_batches.get_mut(route.sub_batch) {
+                        sub_batch.operations += 1;
+                        sub_batch.is_read &= op_is_read;
                     }
                 } else {
-                    is_whole = false;
+                    is_complete = false;
                 }
             }
-            ways.push(way);
+            routes.push(route);
         }
-        if has_read && !is_read && reads_a_written_key(&ways, ops) {
-            is_whole = false;
+        if has_read && !is_read && reads_a_written_key(&routes, ops) {
+            is_complete = false;
         }
-        Self { view, ways, parts, is_read, is_whole }
+        Self { view, routes, sub_batches, is_read, is_complete }
     }
 
     /// Sends each sub-batch to its node. Returns `false` at the first sub-batch that cannot be sent or whose node is
     /// unhealthy.
     fn send(&mut self, batch: &Batch<'_>) -> bool {
-        let (view, ways, now) = (&self.view, &self.ways, Instant::now());
-        for (n, part) in self.parts.iter_mut().enumerate() {
-            let Ok(process) = batch.on.nodes.process(view, part.node) else { return false };
-            if process.health.is_troubled() {
+        let (view, routes, now) = (&self.view, &self.routes, Instant::now());
+        for (n, sub_batch) in self.sub_batches.iter_mut().enumerate() {
+            let Ok(connection) = batch.dispatcher.nodes.connection(view, sub_batch.node) else { return false };
+            if connection.health.is_troubled() {
                 return false;
             }
-            let own = ways.iter().enumerate().filter(|(_, way)| way.part == n).map(|(at, way)| (at, way.hash, false));
-            let slow_at = now + batch.on.late_after(batch.scope.namespace, part.operations, part.is_hedged);
-            match batch.send((view, &process), FrameKind::first(part.backend), (part.operations, own), slow_at) {
-                Ok(call) => part.sent = Some(Sent { process, call, at: now, reply: None }),
+            let own = routes
+                .iter()
+                .enumerate()
+                .filter(|(_, route)| route.sub_batch == n)
+                .map(|(at, route)| (at, route.hash, false));
+            let slow_at =
+                now + batch.dispatcher.late_after(batch.scope.namespace, sub_batch.operations, sub_batch.is_hedged);
+            match batch.send(
+                (view, &connection),
+                FrameKind::first(sub_batch.backend),
+                (sub_batch.operations, own),
+                slow_at,
+            ) {
+                Ok(call) => sub_batch.sent = Some(Sent { connection, call, at: now, response: None }),
                 Err(_) => return false,
             }
         }
@@ -158,10 +176,10 @@ impl FirstAttempt {
     }
 
     /// Polls the calls. Is ready when all nodes have responded, or as soon as one call is slow or has failed.
-    fn poll(&mut self, batch: &Batch<'_>, cx: &mut Context<'_>) -> Poll<Option<Trouble>> {
+    fn poll(&mut self, batch: &Batch<'_>, cx: &mut Context<'_>) -> Poll<Option<Interruption>> {
         let mut is_over = true;
-        for (n, part) in self.parts.iter_mut().enumerate() {
-            let Some(sent) = part.sent.as_mut().filter(|sent| sent.reply.is_none()) else { continue };
+        for (n, sub_batch) in self.sub_batches.iter_mut().enumerate() {
+            let Some(sent) = sub_batch.sent.as_mut().filter(|sent| sent.response.is_none()) else { continue };
             let outcome = match sent.call.poll_progress(cx) {
                 Poll::Ready(Progress::Over(outcome)) => outcome,
                 Poll::Ready(Progress::Slow) => return Poll::Ready(Some((n, None))),
@@ -170,10 +188,14 @@ impl FirstAttempt {
                     continue;
                 }
             };
-            match outcome.and_then(|frame| Reply::open(frame, part.operations)) {
-                Ok(reply) => {
-                    batch.on.heard(&sent.process, part.operations, part.is_read.then_some(sent.at));
-                    sent.reply = Some(reply);
+            match outcome.and_then(|frame| Response::open(frame, sub_batch.operations)) {
+                Ok(response) => {
+                    batch.dispatcher.note_response(
+                        &sent.connection,
+                        sub_batch.operations,
+                        sub_batch.is_read.then_some(sent.at),
+                    );
+                    sent.response = Some(response);
                 }
                 Err(error) => return Poll::Ready(Some((n, Some(error)))),
             }
@@ -184,47 +206,47 @@ impl FirstAttempt {
     /// Delivers outcomes in order, up to the first operation that has failed or has no response. Returns the index of
     /// that operation, or the number of operations if all were delivered.
     fn deliver(&mut self, on_outcome: &mut Sink<'_>) -> usize {
-        for (at, way) in self.ways.iter().enumerate() {
-            let Some(part) = self.parts.get_mut(way.part) else { continue };
-            let reply = part.sent.as_mut().and_then(|sent| sent.reply.as_mut());
-            if !reply.is_some_and(|reply| reply.deliver(|outcome| on_outcome(at, outcome))) {
+        for (at, route) in self.routes.iter().enumerate() {
+            let Some(sub_batch) = self.sub_batches.get_mut(route.sub_batch) else { continue };
+            let response = sub_batch.sent.as_mut().and_then(|sent| sent.response.as_mut());
+            if !response.is_some_and(|response| response.deliver(|outcome| on_outcome(at, outcome))) {
                 return at;
             }
         }
-        self.ways.len()
+        self.routes.len()
     }
 
     /// Hands the operations from index `from` onwards to a retry loop, together with the responses received so far and
     /// the calls in flight.
-    fn go_on<'b>(self, batch: &'b Batch<'b>, from: usize, trouble: Option<Trouble>) -> RetryLoop<'b> {
-        let Self { view, ways, parts, .. } = self;
+    fn resume<'b>(self, batch: &'b Batch<'b>, from: usize, interruption: Option<Interruption>) -> RetryLoop<'b> {
+        let Self { view, routes, sub_batches, .. } = self;
         let mut run = RetryLoop::new(batch, view.clone(), from);
-        let (mut trouble, mut event, mut answered) = (trouble, None, Vec::new());
-        for (n, part) in parts.into_iter().enumerate() {
-            let Some(Sent { process, call, at: sent_at, reply }) = part.sent else { continue };
-            let own = ways.iter().enumerate().skip(from).filter(|(_, way)| way.part == n);
+        let (mut interruption, mut event, mut responded) = (interruption, None, Vec::new());
+        for (n, sub_batch) in sub_batches.into_iter().enumerate() {
+            let Some(Sent { connection, call, at: sent_at, response }) = sub_batch.sent else { continue };
+            let own = routes.iter().enumerate().skip(from).filter(|(_, route)| route.sub_batch == n);
             let at = own.map(|(at, _)| at).collect();
-            let group = Group { node: part.node, kind: FrameKind::first(part.backend), at };
-            let flight = Flight::new(group, part.is_read, (process, call), (sent_at, view.index()));
-            if let Some((_, error)) = trouble.take_if(|(late, _)| *late == n) {
+            let group = Group { node: sub_batch.node, kind: FrameKind::first(sub_batch.backend), at };
+            let flight = Flight::new(group, sub_batch.is_read, (connection, call), (sent_at, view.index()));
+            if let Some((_, error)) = interruption.take_if(|(late, _)| *late == n) {
                 let at = run.flights.len();
                 event = Some(error.map_or(Event::Slow(at), |error| Event::Over(at, Err(error))));
             }
-            match reply {
-                Some(reply) => answered.push((flight, reply)),
-                None => run.take_off(flight),
+            match response {
+                Some(response) => responded.push((flight, response)),
+                None => run.add_flight(flight),
             }
         }
-        run.resume_after(answered, event);
+        run.resume_after(responded, event);
         run
     }
 }
 
 /// Returns whether any key is both read and written.
-fn reads_a_written_key(ways: &[Way], ops: &dyn Operations) -> bool {
+fn reads_a_written_key(routes: &[Route], ops: &dyn Operations) -> bool {
     let hashes = |are_reads: bool| {
         let is_wanted = move |at| ops.subject(at).is_some_and(|subject| (subject.access == Access::Read) == are_reads);
-        ways.iter().enumerate().filter(move |(at, _)| is_wanted(*at)).map(|(_, way)| way.hash)
+        routes.iter().enumerate().filter(move |(at, _)| is_wanted(*at)).map(|(_, route)| route.hash)
     };
     let mut read: SmallVec<[u64; 32]> = hashes(true).collect();
     read.sort_unstable();

@@ -10,14 +10,14 @@ use std::{
 use ringhold_rpc::{CallError, PendingCall, Progress};
 use tokio::time::{Instant, Sleep, sleep_until};
 
-use super::{batch::FrameKind, nodes::NodeConnection, plan::Group, reply::Reply};
+use super::{batch::FrameKind, nodes::NodeConnection, plan::Group, response::Response};
 use crate::cache::cluster::ViewCell;
 
 /// An in-flight call that carries a group of operations.
 #[derive(Debug)]
 pub(super) struct Flight {
     /// The connection on which the call was sent.
-    pub(super) process: Arc<NodeConnection>,
+    pub(super) connection: Arc<NodeConnection>,
     /// The pending response.
     pub(super) call: PendingCall,
     /// The time at which the call was sent.
@@ -45,12 +45,12 @@ impl Flight {
     pub(super) fn new(
         group: Group,
         is_read: bool,
-        (process, call): (Arc<NodeConnection>, PendingCall),
+        (connection, call): (Arc<NodeConnection>, PendingCall),
         (sent_at, view): (Instant, u64),
     ) -> Self {
         let Group { kind: FrameKind { retry, any_copy, waits, .. }, at, .. } = group;
         Self {
-            process,
+            connection,
             call,
             sent_at,
             view,
@@ -69,7 +69,7 @@ impl Flight {
 #[derive(Debug)]
 pub(super) enum Event {
     /// The call at this index has completed.
-    Over(usize, Result<Reply, CallError>),
+    Over(usize, Result<Response, CallError>),
     /// The response to the call at this index is overdue.
     Slow(usize),
     /// A newer view has arrived.
@@ -110,8 +110,8 @@ impl Waiter {
         for (at, flight) in flights.iter_mut().enumerate() {
             match flight.call.poll_progress(cx) {
                 Poll::Ready(Progress::Over(outcome)) => {
-                    let reply = outcome.and_then(|frame| Reply::open(frame, flight.at.len()));
-                    return Poll::Ready(Event::Over(at, reply));
+                    let response = outcome.and_then(|frame| Response::open(frame, flight.at.len()));
+                    return Poll::Ready(Event::Over(at, response));
                 }
                 Poll::Ready(Progress::Slow) => return Poll::Ready(Event::Slow(at)),
                 Poll::Pending => {}

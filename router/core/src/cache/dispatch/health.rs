@@ -40,7 +40,7 @@ struct Trouble {
 impl Health {
     /// Marks the node as healthy, because it has responded.
     #[inline]
-    pub(super) fn answered(&self) {
+    pub(super) fn responded(&self) {
         if self.is_troubled.load(Relaxed) {
             *self.trouble.lock() = Trouble::default();
             self.is_troubled.store(false, Relaxed);
@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_that_failed_is_avoided_and_tried_by_one_read_a_while() {
+    fn a_failed_node_is_avoided_and_probed_by_one_read_per_period() {
         let (health, start) = (Health::default(), Instant::now());
         assert!(!health.is_avoided(start));
         (0..50).for_each(|_| health.failed(start));
@@ -129,17 +129,17 @@ mod tests {
         assert!(!health.is_avoided(after(200)), "one read tries");
         assert!(health.is_avoided(after(200)) && health.is_avoided(after(599)), "the others wait, and longer");
         assert!(!health.is_avoided(after(600)) && health.has_failed());
-        health.answered();
+        health.responded();
         assert!(!health.is_avoided(after(600)) && !health.has_failed() && !health.is_troubled());
     }
 
     #[test]
-    fn one_late_answer_is_no_failure_but_silence_is() {
+    fn one_late_response_is_no_failure_but_silence_is() {
         let (health, start) = (Health::default(), Instant::now());
         let after = |millis| start + Duration::from_millis(millis);
         health.slow(after(5));
         assert!(!health.has_failed());
-        health.answered();
+        health.responded();
         health.slow(after(31));
         assert!(!health.has_failed(), "it answered in between");
         health.slow(after(56));

@@ -85,8 +85,8 @@ impl Dispatcher {
     async fn wait_at_primary(&self, view: &View, request: &KeyWaitRequest<'_>) -> Result<Waited, CallError> {
         let primary = view.route(request.hash).primary.ok_or(CallError::Lost)?;
         let Some(_slot) = self.key_waits.enter(primary) else { return Ok(Waited::NoSlot) };
-        let process = self.nodes.process(view, primary)?;
-        let is_there = process.data.call_typed(Method::KeyWait, request, Deadline::after(CALL_TIME)).await?;
+        let connection = self.nodes.connection(view, primary)?;
+        let is_there = connection.data.call_typed(Method::KeyWait, request, Deadline::after(CALL_TIME)).await?;
         Ok(if is_there { Waited::Found } else { Waited::NotYet })
     }
 

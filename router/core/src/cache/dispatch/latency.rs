@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn buckets_contain_what_they_are_for() {
+    fn each_latency_falls_within_its_bucket() {
         for micros in (0..200_000).chain([1 << 22, u64::MAX / 2]) {
             let latency = Duration::from_micros(micros);
             let at = bucket(latency);
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_is_forgotten() {
+    fn old_latencies_fade() {
         let latencies = Latencies::new();
         fed(&latencies, |_| 100_000, 100_000);
         assert_eq!(fed(&latencies, |_| 200, 20_000), DELAY_MIN);

@@ -16,18 +16,18 @@ use super::dispatcher::Dispatcher;
 /// How long the nodes have to respond before the leader is asked which of them hold a lease.
 const LEADER_AFTER: Duration = Duration::from_millis(100);
 /// The pause before a failed call to a node is retried, and between two requests to the leader.
-const AGAIN_AFTER: Duration = Duration::from_millis(50);
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// The responses of the lease holders.
 #[derive(Debug)]
-pub(crate) struct Told<T> {
+pub(crate) struct LeaseResponses<T> {
     /// The response of each node that responded.
-    pub answers: Vec<T>,
+    pub responses: Vec<T>,
     /// The nodes that may hold a lease and did not respond in time.
     pub missing: BTreeSet<NodeId>,
 }
 
-type Asking<'f> = Pin<Box<dyn Future<Output = Option<LeasesReply>> + Send + 'f>>;
+type LeasesCall<'f> = Pin<Box<dyn Future<Output = Option<LeasesReply>> + Send + 'f>>;
 
 impl Dispatcher {
     /// Calls `nodes` until each has responded or is known to hold no lease. `ask` returns `None` to request a retry.
@@ -36,33 +36,33 @@ impl Dispatcher {
         nodes: impl IntoIterator<Item = NodeId>,
         ask: impl Fn(NodeId) -> F,
         deadline: Deadline,
-    ) -> Told<T>
+    ) -> LeaseResponses<T>
     where
         F: Future<Output = Option<T>>,
     {
         let attempt = |node, is_retry: bool| {
-            let answer = ask(node);
+            let response = ask(node);
             async move {
                 // The first attempt skips the sleep, because even an expired timer waits for the next millisecond tick.
                 if is_retry {
-                    sleep(AGAIN_AFTER).await;
+                    sleep(RETRY_PAUSE).await;
                 }
-                (node, answer.await)
+                (node, response.await)
             }
         };
         let now = Instant::now();
         let mut missing: BTreeSet<NodeId> = nodes.into_iter().collect();
         let mut attempts: FuturesUnordered<_> = missing.iter().map(|node| attempt(*node, false)).collect();
-        let mut answers = Vec::new();
-        let mut leader: Option<Asking<'_>> = None;
+        let mut responses = Vec::new();
+        let mut leader: Option<LeasesCall<'_>> = None;
         let mut leader_at = now + LEADER_AFTER;
         while !missing.is_empty() {
             tokio::select! {
                 biased;
-                Some((node, answer)) = attempts.next() => match answer {
-                    Some(answer) => {
+                Some((node, response)) = attempts.next() => match response {
+                    Some(response) => {
                         missing.remove(&node);
-                        answers.push(answer);
+                        responses.push(response);
                     }
                     None => {
                         leader_at = leader_at.min(Instant::now());
@@ -71,7 +71,7 @@ impl Dispatcher {
                 },
                 leases = async { leader.as_mut().expect("the branch is off otherwise").await }, if leader.is_some() => {
                     leader = None;
-                    leader_at = Instant::now() + AGAIN_AFTER;
+                    leader_at = Instant::now() + RETRY_PAUSE;
                     missing.retain(|node| leases.as_ref().is_none_or(|leases| may_serve(leases, *node)));
                 }
                 () = sleep_until(leader_at), if leader.is_none() => {
@@ -80,7 +80,7 @@ impl Dispatcher {
                 () = sleep_until(deadline.instant()) => break,
             }
         }
-        Told { answers, missing }
+        LeaseResponses { responses, missing }
     }
 }
 

@@ -15,7 +15,7 @@
 //!
 //! Reading order:
 //! 1. `dispatcher` and `nodes`: a worker's state and connections.
-//! 2. `first`, with `batch`, `reply` and `op_window`: the first attempt, which completes nearly every request.
+//! 2. `first`, with `batch`, `response` and `op_window`: the first attempt, which completes nearly every request.
 //! 3. `run` and `flight`: retries and hedged reads. `pending`, `plan` and `verdict` make the decisions, using `health`,
 //!    `latency`, `recent_holds` and `budget`.
 //! 4. `fan_out`, `scan` and `coverage`: calls to the primaries of all ranges. `ask`: calls to particular nodes.
@@ -50,21 +50,21 @@ mod pending;
 mod plan;
 mod propose;
 mod recent_holds;
-mod reply;
+mod response;
 mod run;
 mod scan;
 #[cfg(test)]
 mod tests;
 mod verdict;
 
-pub(crate) use ask::Told;
+pub(crate) use ask::PerNode;
 pub use clear::Afterwards;
 pub use counters::Counters;
 pub use coverage::Coverage;
 pub(crate) use dispatcher::Dispatcher;
 pub(crate) use dispatcher::Scope;
 pub use fan_out::Filter;
-pub(crate) use fan_out::Part;
+pub(crate) use fan_out::NodeResult;
 pub(crate) use nodes::Nodes;
 pub use own_writes::OwnWrites;
 pub use pending::Reads;

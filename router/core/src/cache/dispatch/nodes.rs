@@ -56,7 +56,7 @@ impl Nodes {
         request: &Req,
         deadline: Deadline,
     ) -> Result<Bytes, CallError> {
-        self.process(view, node)?.data.call_encoded(method, request, deadline).await
+        self.connection(view, node)?.data.call_encoded(method, request, deadline).await
     }
 
     /// Returns the control connection to a node.
@@ -67,29 +67,30 @@ impl Nodes {
     }
 
     /// Returns the data connection to the node's current incarnation.
-    pub(super) fn process(&self, view: &View, node: NodeId) -> Result<Arc<NodeConnection>, CallError> {
+    pub(super) fn connection(&self, view: &View, node: NodeId) -> Result<Arc<NodeConnection>, CallError> {
         let address = address(view, node)?;
         let incarnation = view.incarnation(node);
         let mut known = self.known.lock();
         self.identify(&mut known, view.state.cluster);
         match known.data.get(&node) {
             // A request that started with an older view also uses the newer incarnation.
-            Some(process) if process.incarnation >= incarnation => Ok(Arc::clone(process)),
+            Some(connection) if connection.incarnation >= incarnation => Ok(Arc::clone(connection)),
             former => {
                 // A new incarnation appears in the view only once it is listening. So discard the former connection and
                 // its reconnect backoff, which would only delay the first call.
                 former.into_iter().for_each(|former| self.callers.forget(former.data.address()));
                 let data = self.callers.to(address, Channel::Data, Some(node));
-                let process = Arc::new(NodeConnection { node, data, health: Health::default(), incarnation });
-                known.data.insert(node, Arc::clone(&process));
-                Ok(process)
+                let connection = Arc::new(NodeConnection { node, data, health: Health::default(), incarnation });
+                known.data.insert(node, Arc::clone(&connection));
+                Ok(connection)
             }
         }
     }
 
     /// Returns whether the data connection to a node is open and the node has not failed since its last response.
     pub(crate) fn seems_alive(&self, view: &View, node: NodeId) -> bool {
-        self.process(view, node).is_ok_and(|process| process.data.is_connected() && !process.health.has_failed())
+        self.connection(view, node)
+            .is_ok_and(|connection| connection.data.is_connected() && !connection.health.has_failed())
     }
 
     /// Returns the nodes that reads should currently avoid. With `only_stalled`, a node that is merely a few
@@ -97,8 +98,8 @@ impl Nodes {
     pub(super) fn avoidance(&self, now: Instant, only_stalled: bool) -> Avoidance {
         let known = self.known.lock();
         let is_troubled = |health: &Health| health.is_troubled() && (!only_stalled || health.has_stalled());
-        let troubled = known.data.values().filter(|process| is_troubled(&process.health));
-        Avoidance { now, troubled: troubled.map(|process| (Arc::clone(process), None)).collect() }
+        let troubled = known.data.values().filter(|connection| is_troubled(&connection.health));
+        Avoidance { now, troubled: troubled.map(|connection| (Arc::clone(connection), None)).collect() }
     }
 
     fn identify(&self, known: &mut Known, cluster: ClusterId) {
@@ -119,8 +120,9 @@ pub(super) struct Avoidance {
 impl Avoidance {
     /// Returns whether reads should avoid the node.
     pub(super) fn avoids(&mut self, node: NodeId) -> bool {
-        let troubled = self.troubled.iter_mut().find(|(process, _)| process.node == node);
-        troubled.is_some_and(|(process, avoids)| *avoids.get_or_insert_with(|| process.health.is_avoided(self.now)))
+        let troubled = self.troubled.iter_mut().find(|(connection, _)| connection.node == node);
+        troubled
+            .is_some_and(|(connection, avoids)| *avoids.get_or_insert_with(|| connection.health.is_avoided(self.now)))
     }
 }
 

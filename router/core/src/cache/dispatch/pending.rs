@@ -27,11 +27,11 @@ pub(super) enum Phase {
     /// The operation can be sent now.
     Ready,
     /// The operation is in flight to one or more nodes.
-    Away,
+    InFlight,
     /// The operation is retried after a backoff, or earlier if the route of its range changes.
-    Resting,
+    BackingOff,
     /// The operation is retried when the router's view has reached this applied index.
-    Behind(u64),
+    AwaitingView(u64),
     /// The operation is sent together with the earlier operations on its key, or after they have settled.
     Blocked,
     /// The operation has its final outcome.
@@ -48,7 +48,7 @@ pub(super) struct Pending {
     /// Whether the operation is a read, which is always safe to retry.
     pub(super) is_read: bool,
     /// Whether the operation is a write that a node may have executed. All further attempts are then marked as retries.
-    pub(super) may_be_done: bool,
+    pub(super) may_be_applied: bool,
     /// Whether a transaction holds the key. The operation is then sent only to the primary, and waits there.
     pub(super) is_held: bool,
     /// Whether the operation is a read that only the primary may serve.
@@ -65,9 +65,9 @@ pub(super) struct Pending {
     /// other replicas follow.
     tried: u8,
     /// The time since which the operation has been failing with no other replica to fall back on.
-    pub(super) lonely_since: Option<Instant>,
+    pub(super) no_fallback_since: Option<Instant>,
     /// The reason for which the last attempt failed.
-    pub(super) why: Option<Reason>,
+    pub(super) last_error: Option<Reason>,
 }
 
 impl Pending {
@@ -77,7 +77,7 @@ impl Pending {
             hash,
             backend,
             is_read,
-            may_be_done: false,
+            may_be_applied: false,
             is_held: false,
             needs_primary: false,
             phase: Phase::Ready,
@@ -85,14 +85,14 @@ impl Pending {
             sent_epoch: Epoch(0),
             calls: 0,
             tried: 0,
-            lonely_since: None,
-            why: None,
+            no_fallback_since: None,
+            last_error: None,
         }
     }
 
     /// Records that a node may have executed the operation. Has no effect on a read.
     pub(super) fn may_have_been_executed(&mut self) {
-        self.may_be_done |= !self.is_read;
+        self.may_be_applied |= !self.is_read;
     }
 
     /// Records that the operation was tried at `node` without success.
@@ -113,7 +113,7 @@ impl Pending {
     }
 
     /// Returns whether a replica may serve the operation instead of the primary.
-    pub(super) fn may_go_elsewhere(&self, route: &Route, reads: Reads) -> bool {
+    pub(super) fn may_use_replica(&self, route: &Route, reads: Reads) -> bool {
         reads == Reads::Fresh && self.is_read && !self.is_held && !self.needs_primary && !route.copies().is_empty()
     }
 
@@ -123,15 +123,15 @@ impl Pending {
         &self,
         route: &Route,
         reads: Reads,
-        has_it: impl Fn(NodeId) -> bool,
+        is_in_flight: impl Fn(NodeId) -> bool,
         mut avoids: impl FnMut(NodeId) -> bool,
     ) -> Option<NodeId> {
-        if !self.may_go_elsewhere(route, reads) {
-            return route.primary.filter(|primary| !has_it(*primary));
+        if !self.may_use_replica(route, reads) {
+            return route.primary.filter(|primary| !is_in_flight(*primary));
         }
         let mut avoided = None;
         for (bit, node) in members(route, self.hash) {
-            if self.tried & 1 << bit != 0 || has_it(node) {
+            if self.tried & 1 << bit != 0 || is_in_flight(node) {
                 continue;
             }
             if !avoids(node) {
@@ -146,9 +146,9 @@ impl Pending {
 /// Returns the members of a range in the order in which a read tries them, each with its bit in `tried`. The key's hash
 /// rotates the order of the replicas, which spreads the load while all reads of one key use the same replica.
 fn members(route: &Route, hash: u64) -> impl Iterator<Item = (usize, NodeId)> {
-    let copies = route.copies();
-    let first = (hash as usize).checked_rem(copies.len()).unwrap_or_default();
-    let in_turn = (first..copies.len()).chain(0..first).map(|at| (at + 1, copies[at]));
+    let replicas = route.copies();
+    let first = (hash as usize).checked_rem(replicas.len()).unwrap_or_default();
+    let in_turn = (first..replicas.len()).chain(0..first).map(|at| (at + 1, replicas[at]));
     route.primary.map(|primary| (0, primary)).into_iter().chain(in_turn)
 }
 
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_asks_the_primary_first_then_the_copies_and_those_that_are_avoided_last() {
+    fn a_read_asks_the_primary_first_then_the_replicas_and_those_that_are_avoided_last() {
         let view = view();
         let (route, mut read) = (view.route(1), read(1));
         let to =

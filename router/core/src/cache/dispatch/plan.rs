@@ -47,7 +47,7 @@ pub(super) fn plan(
         match pending.phase {
             Phase::Ready | Phase::Blocked => {}
             // The node must see the later writes of a key to decide whether it may re-execute an earlier one.
-            Phase::Resting | Phase::Behind(_) if joins.is_some() => {}
+            Phase::BackingOff | Phase::AwaitingView(_) if joins.is_some() => {}
             _ => continue,
         }
         pending.phase = if before.is_some() { Phase::Blocked } else { Phase::Ready };
@@ -62,7 +62,8 @@ pub(super) fn plan(
             pending.may_have_been_executed();
         }
         let any_copy = route.primary != Some(node);
-        let kind = FrameKind { backend: pending.backend, retry: pending.may_be_done, any_copy, waits: pending.is_held };
+        let kind =
+            FrameKind { backend: pending.backend, retry: pending.may_be_applied, any_copy, waits: pending.is_held };
         let known = groups.iter().position(|group| group.node == node && group.kind == kind);
         if joins.is_some() && joins != known {
             continue;
@@ -114,7 +115,7 @@ mod tests {
     #[test]
     fn a_write_that_may_have_been_executed_goes_as_a_retry() {
         let mut ops = [write(0), write(1), write(2)];
-        ops[1].may_be_done = true;
+        ops[1].may_be_applied = true;
         ops[2].calls = 1;
         let groups = planned(&mut ops);
         let seen: Vec<_> = groups.iter().map(|group| (group.kind.retry, &group.at[..])).collect();

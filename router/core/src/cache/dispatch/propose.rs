@@ -21,7 +21,7 @@ const ATTEMPT_WAIT: Duration = Duration::from_millis(1_500);
 
 /// The longest wait for the cluster's feature level to rise. It rises shortly after the last node is upgraded, or after
 /// the first node of a new cluster starts.
-const LEVEL_PATIENCE: Duration = Duration::from_secs(2);
+const LEVEL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Allocates the ids of this worker's proposals.
 #[derive(Debug)]
@@ -48,7 +48,7 @@ impl Dispatcher {
     pub(crate) async fn propose(&self, command: Command, deadline: Deadline) -> Result<(u64, Reply), Failure> {
         let mut proposal = Proposal { request: self.proposals.name(), command };
         let mut backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(250));
-        let (mut asked, patience) = (false, Deadline::after(LEVEL_PATIENCE).earlier(deadline));
+        let (mut asked, give_up_at) = (false, Deadline::after(LEVEL_TIMEOUT).earlier(deadline));
         loop {
             let view = self.view.load_full();
             let mut candidates: Vec<NodeId> = view.active_nodes().collect();
@@ -59,7 +59,7 @@ impl Dispatcher {
             // briefly below that level, so wait before dropping the audit information.
             let is_mixed = !candidates.is_empty() && view.state.level < FeatureLevel::V1;
             if is_mixed
-                && patience.has_passed()
+                && give_up_at.has_passed()
                 && let Command::Audited { command, .. } = proposal.command
             {
                 proposal.command = command.into_inner();
@@ -69,7 +69,7 @@ impl Dispatcher {
             let level = proposal.command.level();
             let is_undecodable = is_mixed || (!candidates.is_empty() && level >= FeatureLevel::V3);
             if is_undecodable && level > view.state.level {
-                if patience.has_passed() {
+                if give_up_at.has_passed() {
                     return Err(Failure::not_applied(Reason::Refused(Fault::Rejected(Rejection::NeedsUpgrade))));
                 }
                 tokio::time::sleep(backoff.pause()).await;
@@ -117,9 +117,9 @@ impl Dispatcher {
     /// time.
     pub(crate) async fn barrier(&self, index: u64, deadline: Deadline) -> Coverage {
         let view = self.view.load_full();
-        let acts = |node| self.acts_by(node, index, deadline);
+        let applied = |node| self.await_applied(node, index, deadline);
         let nodes = view.active_nodes().filter(|_| !FailPoint::SkipBarrier.is_set());
-        let missing = self.ask_lease_holders(nodes, acts, deadline).await.missing;
+        let missing = self.ask_lease_holders(nodes, applied, deadline).await.missing;
         let is_done = |primary: Option<NodeId>| primary.is_some_and(|primary| !missing.contains(&primary));
         let ranges_done = view.state.ranges.iter().filter(|record| is_done(record.primary)).count();
         Coverage { nodes_total: view.active_nodes().count(), ranges_total: view.ranges(), ranges_done, missing }
@@ -127,7 +127,7 @@ impl Dispatcher {
 
     /// Makes one attempt to wait until a node has applied the log entry at `index`. Returns `None` if the node did not
     /// confirm that.
-    pub(crate) async fn acts_by(&self, node: NodeId, index: u64, deadline: Deadline) -> Option<()> {
+    pub(crate) async fn await_applied(&self, node: NodeId, index: u64, deadline: Deadline) -> Option<()> {
         let deadline = Deadline::after(ATTEMPT_WAIT).earlier(deadline);
         let request = BarrierRequest { index, timeout_ms: deadline.timeout_ms() };
         let control = self.nodes.control(&self.view.load_full(), node).ok()?;

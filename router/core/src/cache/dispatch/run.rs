@@ -27,7 +27,7 @@ use super::{
     flight::{Event, Flight, Waiter},
     pending::{Pending, Phase},
     plan::{Group, plan},
-    reply::Reply,
+    response::Response,
     verdict::{Next, Verdict},
 };
 use crate::cache::{
@@ -60,7 +60,7 @@ pub(super) struct RetryLoop<'b> {
     /// The time at which the loop must wake up. Set while any operation is backing off or waiting for a view.
     resume_at: Option<Instant>,
     /// The retry budget's decision for the current event, so that each event is charged only once.
-    is_paid: Option<bool>,
+    budget_decision: Option<bool>,
     /// The end of the backoff that is shared by all operations that the current event delays.
     pause_end: Option<Instant>,
 }
@@ -94,18 +94,18 @@ impl<'b> RetryLoop<'b> {
             waiter: Waiter::default(),
             backoff: Backoff::new(PAUSES.0, PAUSES.1),
             resume_at: None,
-            is_paid: None,
+            budget_decision: None,
             pause_end: None,
         }
     }
 
     /// Takes over from the first attempt: processes the responses that it has received, and the event that interrupted
     /// it.
-    pub(super) fn resume_after(&mut self, answered: Vec<(Flight, Reply)>, event: Option<Event>) {
-        answered.iter().for_each(|(flight, _)| self.mark_away(flight));
-        self.look_at_view();
-        answered.into_iter().for_each(|(flight, reply)| self.land(flight, Ok(reply)));
-        event.into_iter().for_each(|event| self.take(event));
+    pub(super) fn resume_after(&mut self, responded: Vec<(Flight, Response)>, event: Option<Event>) {
+        responded.iter().for_each(|(flight, _)| self.mark_in_flight(flight));
+        self.refresh_view();
+        responded.into_iter().for_each(|(flight, response)| self.on_response(flight, Ok(response)));
+        event.into_iter().for_each(|event| self.handle(event));
     }
 
     /// Runs until all operations have settled, then delivers their outcomes in order.
@@ -119,12 +119,12 @@ impl<'b> RetryLoop<'b> {
             }
             let is_cold = self.resume_at.is_some() || self.flights.iter().any(|flight| flight.is_slow);
             let known = is_cold.then(|| self.view.index());
-            let event = self.waiter.next(&mut self.flights, self.resume_at, (&self.batch.on.view, known)).await;
-            self.take(event);
+            let event = self.waiter.next(&mut self.flights, self.resume_at, (&self.batch.dispatcher.view, known)).await;
+            self.handle(event);
         }
         let now = Instant::now();
         for late in self.flights.iter().filter(|flight| flight.is_read && flight.is_slow && !flight.waits) {
-            self.batch.on.latencies(late.at.len()).record(now - late.sent_at);
+            self.batch.dispatcher.latencies(late.at.len()).record(now - late.sent_at);
         }
         for (at, outcome) in self.outcomes.iter().enumerate() {
             if let Some(outcome) = outcome {
@@ -133,27 +133,27 @@ impl<'b> RetryLoop<'b> {
         }
     }
 
-    fn take(&mut self, event: Event) {
-        (self.is_paid, self.pause_end) = (None, None);
-        self.look_at_view();
+    fn handle(&mut self, event: Event) {
+        (self.budget_decision, self.pause_end) = (None, None);
+        self.refresh_view();
         match event {
             Event::Over(at, outcome) => {
                 let flight = self.flights.swap_remove(at);
                 if outcome.is_ok() {
                     let sent_at = (flight.is_read && !flight.waits).then_some(flight.sent_at);
-                    self.batch.on.heard(&flight.process, flight.at.len(), sent_at);
+                    self.batch.dispatcher.note_response(&flight.connection, flight.at.len(), sent_at);
                 }
-                self.land(flight, outcome);
+                self.on_response(flight, outcome);
             }
             Event::Slow(at) => {
                 self.flights[at].is_slow = true;
                 if !self.flights[at].waits {
                     self.hedge(at);
                 }
-                self.follow();
+                self.retry_moved();
             }
             Event::NewView => {}
-            Event::Resume => self.resume(),
+            Event::Resume => self.on_timer(),
         }
     }
 
@@ -163,15 +163,15 @@ impl<'b> RetryLoop<'b> {
             self.give_up_blocked();
         }
         let now = Instant::now();
-        let mut avoidance = self.batch.on.avoidance(self.batch.scope.namespace, now);
+        let mut avoidance = self.batch.dispatcher.avoidance(self.batch.scope.namespace, now);
         let (flights, reads) = (&self.flights, self.batch.scope.reads);
         let groups = plan(&mut self.ops, &self.view, |op, at, route| {
-            let has_it = |node| op.calls > 0 && is_away_at(flights, at, node);
-            op.target(route, reads, has_it, |node| avoidance.avoids(node))
+            let is_in_flight = |node| op.calls > 0 && is_in_flight_to(flights, at, node);
+            op.target(route, reads, is_in_flight, |node| avoidance.avoids(node))
         });
         self.has_blocked = self.ops.iter().any(|op| op.phase == Phase::Blocked);
         for group in groups {
-            self.start(group, now);
+            self.send(group, now);
         }
         if self.has_ready {
             return;
@@ -179,8 +179,8 @@ impl<'b> RetryLoop<'b> {
         for at in 0..self.ops.len() {
             match &mut self.ops[at] {
                 op if op.phase != Phase::Ready => {}
-                op if op.calls > 0 => op.phase = Phase::Away,
-                _ => self.put_off(at, &Verdict::of_nobody(), None),
+                op if op.calls > 0 => op.phase = Phase::InFlight,
+                _ => self.handle_failure(at, &Verdict::of_no_target(), None),
             }
         }
     }
@@ -190,67 +190,67 @@ impl<'b> RetryLoop<'b> {
         for at in 0..self.ops.len() {
             match &mut self.ops[at] {
                 op if op.phase != Phase::Blocked => {}
-                op if op.calls > 0 => op.phase = Phase::Away,
+                op if op.calls > 0 => op.phase = Phase::InFlight,
                 _ => self.give_up(at),
             }
         }
     }
 
-    fn start(&mut self, group: Group, now: Instant) {
-        let on = self.batch.on;
-        let process = match on.nodes.process(&self.view, group.node) {
-            Ok(process) => process,
+    fn send(&mut self, group: Group, now: Instant) {
+        let dispatcher = self.batch.dispatcher;
+        let connection = match dispatcher.nodes.connection(&self.view, group.node) {
+            Ok(connection) => connection,
             Err(error) => {
                 let verdict = Verdict::of_error(&error, group.kind.retry);
-                return group.at.iter().for_each(|at| self.put_off(*at, &verdict, Some(group.node)));
+                return group.at.iter().for_each(|at| self.handle_failure(*at, &verdict, Some(group.node)));
             }
         };
         let own = group.at.iter().map(|at| (*at, self.ops[*at].hash, self.ops[*at].calls > 0));
         let first = &self.ops[group.at[0]];
-        let is_hedged = first.may_go_elsewhere(self.view.route(first.hash), self.batch.scope.reads);
-        let slow_at = now + on.late_after(self.batch.scope.namespace, group.at.len(), is_hedged);
-        let call = match self.batch.send((&self.view, &process), group.kind, (group.at.len(), own), slow_at) {
+        let is_hedged = first.may_use_replica(self.view.route(first.hash), self.batch.scope.reads);
+        let slow_at = now + dispatcher.late_after(self.batch.scope.namespace, group.at.len(), is_hedged);
+        let call = match self.batch.send((&self.view, &connection), group.kind, (group.at.len(), own), slow_at) {
             Ok(call) => call,
-            Err(error) => return self.fail(&process, &group.at, &error, group.kind.retry),
+            Err(error) => return self.fail(&connection, &group.at, &error, group.kind.retry),
         };
         let sent = || group.at.iter().map(|at| &self.ops[*at]);
         let is_read = sent().all(|op| op.is_read);
         if is_read && sent().any(|op| op.calls > 0) {
-            on.counters.hedged_reads.inc();
+            dispatcher.counters.hedged_reads.inc();
         } else if !group.kind.waits && sent().any(|op| op.sent_view > 0) {
-            on.counters.retries.inc();
+            dispatcher.counters.retries.inc();
         }
-        self.take_off(Flight::new(group, is_read, (process, call), (now, self.view.index())));
+        self.add_flight(Flight::new(group, is_read, (connection, call), (now, self.view.index())));
     }
 
     /// Adds a call to the in-flight calls.
-    pub(super) fn take_off(&mut self, flight: Flight) {
-        self.mark_away(&flight);
+    pub(super) fn add_flight(&mut self, flight: Flight) {
+        self.mark_in_flight(&flight);
         self.flights.push(flight);
     }
 
-    fn mark_away(&mut self, flight: &Flight) {
+    fn mark_in_flight(&mut self, flight: &Flight) {
         for at in &flight.at {
             let op = &mut self.ops[*at];
             (op.sent_view, op.sent_epoch) = (self.view.index(), self.view.route(op.hash).epoch);
-            (op.phase, op.calls) = (Phase::Away, op.calls + 1);
+            (op.phase, op.calls) = (Phase::InFlight, op.calls + 1);
         }
     }
 
     /// Handles the timer: retries the operations whose backoff has ended, fails those that are past the deadline, and
     /// hedges the slow reads that waited for the budget.
-    fn resume(&mut self) {
+    fn on_timer(&mut self) {
         self.resume_at = None;
         let is_late = self.batch.scope.deadline.has_passed();
         for at in 0..self.ops.len() {
             let op = &mut self.ops[at];
             match op.phase {
                 // An in-flight operation settles when its call ends, and the call has the same deadline.
-                Phase::Resting | Phase::Behind(_) if is_late && op.calls > 0 => op.phase = Phase::Away,
-                Phase::Resting | Phase::Behind(_) if is_late => self.give_up(at),
-                Phase::Resting => self.make_ready(at),
-                Phase::Behind(_) => self.wake_at(self.batch.scope.deadline.instant()),
-                Phase::Ready | Phase::Away | Phase::Blocked | Phase::Settled => {}
+                Phase::BackingOff | Phase::AwaitingView(_) if is_late && op.calls > 0 => op.phase = Phase::InFlight,
+                Phase::BackingOff | Phase::AwaitingView(_) if is_late => self.give_up(at),
+                Phase::BackingOff => self.make_ready(at),
+                Phase::AwaitingView(_) => self.wake_at(self.batch.scope.deadline.instant()),
+                Phase::Ready | Phase::InFlight | Phase::Blocked | Phase::Settled => {}
             }
         }
         for at in 0..self.flights.len() {
@@ -263,74 +263,74 @@ impl<'b> RetryLoop<'b> {
     /// Hedges the reads of a slow call to another replica, if there is one and the retry budget allows it.
     fn hedge(&mut self, at: usize) {
         let flight = &self.flights[at];
-        let (process, was_wanted) = (Arc::clone(&flight.process), flight.wants_hedge);
+        let (connection, was_wanted) = (Arc::clone(&flight.connection), flight.wants_hedge);
         let now = Instant::now();
-        process.health.slow(now);
+        connection.health.slow(now);
         if now - flight.sent_at >= STALLED_AFTER {
-            process.health.stalled();
+            connection.health.stalled();
         }
         let reads = self.batch.scope.reads;
         let (mut open, mut again) = (Vec::new(), Vec::new());
         for op in &flight.at {
             let pending = &mut self.ops[*op];
             let route = self.view.route(pending.hash);
-            if pending.phase != Phase::Away || !pending.may_go_elsewhere(route, reads) {
+            if pending.phase != Phase::InFlight || !pending.may_use_replica(route, reads) {
                 continue;
             }
-            pending.was_tried_at(process.node, route);
-            let has_it = |node| is_away_at(&self.flights, *op, node);
-            if pending.target(route, reads, has_it, |_| false).is_some() {
+            pending.was_tried_at(connection.node, route);
+            let is_in_flight = |node| is_in_flight_to(&self.flights, *op, node);
+            if pending.target(route, reads, is_in_flight, |_| false).is_some() {
                 open.push(*op);
                 continue;
             }
             // All other replicas have been tried. A replica that could not serve the read may be able to after a
             // backoff.
             pending.forget_tries();
-            if pending.target(route, reads, has_it, |_| false).is_some() {
+            if pending.target(route, reads, is_in_flight, |_| false).is_some() {
                 again.push(*op);
             }
         }
-        again.into_iter().for_each(|at| self.rest(at, Next::Soon));
+        again.into_iter().for_each(|at| self.back_off(at, Next::NotReady));
         // Failing over from a node that is known to be down adds no load, so it costs no budget.
-        let is_allowed = open.is_empty() || process.health.has_failed() || self.pays();
+        let is_allowed = open.is_empty() || connection.health.has_failed() || self.budget_allows();
         self.flights[at].wants_hedge = !is_allowed;
         if is_allowed {
             open.into_iter().for_each(|at| self.make_ready(at));
             return;
         }
         if !was_wanted {
-            self.batch.on.counters.exhausted.inc();
+            self.batch.dispatcher.counters.exhausted.inc();
         }
         self.wake_at(Instant::now() + PAUSE_HEDGE);
     }
 
     /// Switches to the newest view, and wakes the operations that waited for it or whose route has changed.
-    fn look_at_view(&mut self) {
-        if self.batch.on.view.load().index() <= self.view.index() {
+    fn refresh_view(&mut self) {
+        if self.batch.dispatcher.view.load().index() <= self.view.index() {
             return;
         }
-        let old = mem::replace(&mut self.view, self.batch.on.view.load_full());
+        let old = mem::replace(&mut self.view, self.batch.dispatcher.view.load_full());
         for at in 0..self.ops.len() {
             let op = &mut self.ops[at];
             let has_changed = old.route(op.hash) != self.view.route(op.hash);
             if has_changed {
-                op.lonely_since = None;
+                op.no_fallback_since = None;
             }
             match op.phase {
-                Phase::Behind(index) if index <= self.view.index() => self.make_ready(at),
-                Phase::Resting if has_changed => self.make_ready(at),
+                Phase::AwaitingView(index) if index <= self.view.index() => self.make_ready(at),
+                Phase::BackingOff if has_changed => self.make_ready(at),
                 _ => {}
             }
         }
-        self.follow();
+        self.retry_moved();
     }
 
     /// Retries the operations of slow calls at the new primary if their range has moved.
-    fn follow(&mut self) {
+    fn retry_moved(&mut self) {
         let late = self.flights.iter().filter(|flight| flight.is_slow).flat_map(|flight| &flight.at);
         let has_moved = |op: &Pending| self.view.route(op.hash).epoch != op.sent_epoch;
         let moved: Vec<usize> =
-            late.copied().filter(|at| self.ops[*at].phase == Phase::Away && has_moved(&self.ops[*at])).collect();
+            late.copied().filter(|at| self.ops[*at].phase == Phase::InFlight && has_moved(&self.ops[*at])).collect();
         moved.into_iter().for_each(|at| self.make_ready(at));
     }
 
@@ -347,12 +347,12 @@ impl<'b> RetryLoop<'b> {
 
     /// Returns whether the retry budget allows the extra calls that the current event causes. An event is charged once,
     /// because it causes only one call or a few.
-    fn pays(&mut self) -> bool {
-        *self.is_paid.get_or_insert_with(|| self.batch.on.budget.spend())
+    fn budget_allows(&mut self) -> bool {
+        *self.budget_decision.get_or_insert_with(|| self.batch.dispatcher.budget.spend())
     }
 }
 
 /// Returns whether the operation at index `at` is in flight to `node`.
-fn is_away_at(flights: &[Flight], at: usize, node: NodeId) -> bool {
-    flights.iter().any(|flight| flight.process.node == node && flight.at.binary_search(&at).is_ok())
+fn is_in_flight_to(flights: &[Flight], at: usize, node: NodeId) -> bool {
+    flights.iter().any(|flight| flight.connection.node == node && flight.at.binary_search(&at).is_ok())
 }

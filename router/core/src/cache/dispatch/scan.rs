@@ -13,7 +13,7 @@ use ringhold_rpc::{CallError, Deadline};
 use super::{
     coverage::Coverage,
     dispatcher::Dispatcher,
-    fan_out::{Filter, Gathered, Part},
+    fan_out::{Filter, Gathered, NodeResult},
 };
 use crate::cache::{Failure, Item};
 
@@ -143,7 +143,7 @@ impl Dispatcher {
     pub(crate) async fn count(&self, filter: Filter<'_>, deadline: Deadline) -> Result<Total, Failure> {
         let read = |_, frame: &Bytes| {
             let CountReply { view, total, done } = decode(frame)?;
-            Ok(Part { value: total, done, view })
+            Ok(NodeResult { value: total, done, view })
         };
         self.gather((Method::Count, 0), filter, |selection| selection, read, deadline).await.map(Total::of)
     }
@@ -152,7 +152,7 @@ impl Dispatcher {
     pub(crate) async fn remove(&self, filter: Filter<'_>, tags: &[&str], deadline: Deadline) -> Result<Total, Failure> {
         let read = |_, frame: &Bytes| {
             let RemoveReply { view, removed, done } = decode(frame)?;
-            Ok(Part { value: removed, done, view })
+            Ok(NodeResult { value: removed, done, view })
         };
         let ask = |selection| RemoveRequest { selection, tags: tags.to_vec() };
         self.gather((Method::Remove, 0), filter, ask, read, deadline).await.map(Total::of)
@@ -178,15 +178,15 @@ impl Total {
 /// One node's first keys, and its total number of matching keys.
 type KeysPart = (Vec<String>, u64);
 
-fn read_keys(_: NodeId, frame: &Bytes) -> Result<Part<KeysPart>, CallError> {
+fn read_keys(_: NodeId, frame: &Bytes) -> Result<NodeResult<KeysPart>, CallError> {
     let reply: FirstKeysReply<'_> = decode(frame)?;
     let keys = reply.keys.into_iter().map(str::to_owned).collect();
-    Ok(Part { value: (keys, reply.total), done: reply.done, view: reply.view })
+    Ok(NodeResult { value: (keys, reply.total), done: reply.done, view: reply.view })
 }
 
 type PagePart = (Vec<Entry>, Option<u64>);
 
-fn read_page(_: NodeId, frame: &Bytes) -> Result<Part<PagePart>, CallError> {
+fn read_page(_: NodeId, frame: &Bytes) -> Result<NodeResult<PagePart>, CallError> {
     let (reply, rest): (ScanReply<'_>, _) = decode_next(frame)?;
     let stale_times: Vec<u64> = if rest.is_empty() { Vec::new() } else { decode(rest)? };
     let entries = reply.entries.iter().enumerate().map(|(at, entry)| Entry {
@@ -195,7 +195,7 @@ fn read_page(_: NodeId, frame: &Bytes) -> Result<Part<PagePart>, CallError> {
         key: frame.slice_ref(entry.key.as_bytes()),
         item: entry.item.map(|bytes| frame.slice_ref(bytes)),
     });
-    Ok(Part { value: (entries.collect(), reply.next_hash), done: reply.done, view: reply.view })
+    Ok(NodeResult { value: (entries.collect(), reply.next_hash), done: reply.done, view: reply.view })
 }
 
 /// Truncates a merged page to `records_max` records and to the hashes below `next`, the lowest hash at which a node

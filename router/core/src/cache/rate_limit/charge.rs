@@ -18,16 +18,16 @@ use tokio::time::Instant;
 
 use crate::cache::{
     Cache, Caller, Failure, One, Operations, Outcome, Reads, Reason,
-    rate_limit::{Payer, Prepaid, RateLimit, RateLimitStatus, Told},
+    rate_limit::{CounterState, Payer, Prepaid, RateLimit, RateLimitStatus},
 };
 
 /// The pause before long-running work retries a charge that the quota has rejected.
-const TURN_PAUSE: Duration = Duration::from_millis(100);
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// The window of a caller's rate limit.
 const MINUTE: Duration = Duration::from_secs(60);
 
 /// Returns a rate limit of `limit` operations per second.
-const fn a_second(limit: u64) -> RateLimit {
+const fn per_second(limit: u64) -> RateLimit {
     RateLimit { limit, window: Duration::from_secs(1) }
 }
 
@@ -52,16 +52,16 @@ impl Cache {
     pub async fn charge_request(&self, caller: &Caller) -> Result<Option<RateLimitStatus>, Failure> {
         let Some(rate_limit) = self.rate_limit(caller) else { return Ok(None) };
         match self.charge(&caller.payer(), rate_limit, 1).await {
-            Ok(standing) => Ok(Some(standing)),
-            Err(standing) => Err(Failure::not_applied(Reason::RateLimited(standing))),
+            Ok(status) => Ok(Some(status)),
+            Err(status) => Err(Failure::not_applied(Reason::RateLimited(status))),
         }
     }
 
     /// Charges the requests of a pipeline. Returns how many of them may run, and the failure to report for the others.
     pub async fn charge_each_request(&self, caller: &Caller, count: usize) -> (usize, Option<Failure>) {
         let Some(rate_limit) = self.rate_limit(caller) else { return (count, None) };
-        let (paid, standing) = self.charge_each(&caller.payer(), rate_limit, count).await;
-        (paid, (paid < count).then(|| Failure::not_applied(Reason::RateLimited(standing))))
+        let (paid, status) = self.charge_each(&caller.payer(), rate_limit, count).await;
+        (paid, (paid < count).then(|| Failure::not_applied(Reason::RateLimited(status))))
     }
 
     /// Charges a whole transaction in advance. Until the result is dropped, neither the rate limit nor an operations
@@ -77,14 +77,15 @@ impl Cache {
     ) -> Result<Arc<Prepaid>, Failure> {
         if let Some(rate_limit) = self.rate_limit(caller) {
             let charged = self.charge(&caller.payer(), rate_limit, requests).await;
-            charged.map_err(|standing| Failure::not_applied(Reason::RateLimited(standing)))?;
+            charged.map_err(|status| Failure::not_applied(Reason::RateLimited(status)))?;
         }
         let mut paid = HashMap::new();
         for (name, Demand { commands, operations }) in demands {
             let Some((id, limit)) = self.operations_quota(&name) else { continue };
             // The ledger admits a single charge that is larger than the limit, so without this check a large
             // transaction would bypass the quota.
-            if commands > limit || self.charge(&Payer::Namespace(id), a_second(limit), operations as u64).await.is_err()
+            if commands > limit
+                || self.charge(&Payer::Namespace(id), per_second(limit), operations as u64).await.is_err()
             {
                 return Err(Failure::not_applied(Reason::TooManyOperations(limit)));
             }
@@ -114,7 +115,7 @@ impl Cache {
     ) -> Result<(), Failure> {
         if let Some(limit) = self.requests_per_minute(caller).filter(|_| is_request) {
             let charged = self.charge(&caller.payer(), RateLimit { limit: limit.into(), window: MINUTE }, 1).await;
-            charged.map_err(|standing| Failure::not_applied(Reason::RateLimited(standing)))?;
+            charged.map_err(|status| Failure::not_applied(Reason::RateLimited(status)))?;
         }
         match self.operations_quota(namespace).filter(|_| keys > 0) {
             // The first command of a script is not a request of its own, and a surrounding transaction has already paid
@@ -142,7 +143,7 @@ impl Cache {
     /// rejections costs little.
     pub fn check_operations(&self, namespace: &str) -> Result<(), Failure> {
         match self.operations_quota(namespace) {
-            Some((id, limit)) if self.admission.ledger.is_spent(&Payer::Namespace(id), a_second(limit)) => {
+            Some((id, limit)) if self.admission.ledger.is_spent(&Payer::Namespace(id), per_second(limit)) => {
                 Err(Failure::not_applied(Reason::TooManyOperations(limit)))
             }
             _ => Ok(()),
@@ -164,7 +165,7 @@ impl Cache {
         if is_prepaid || !ops.are_independent() {
             return self.charge_whole((namespace, limit), places().count(), caller).await.map(|()| None);
         }
-        let (paid, _) = self.charge_each(&Payer::Namespace(namespace), a_second(limit), places().count()).await;
+        let (paid, _) = self.charge_each(&Payer::Namespace(namespace), per_second(limit), places().count()).await;
         Ok(places().nth(paid).map(|unpaid| (unpaid, Failure::not_applied(Reason::TooManyOperations(limit)))))
     }
 
@@ -189,10 +190,10 @@ impl Cache {
         if let Some(prepaid) = caller.and_then(|caller| caller.prepaid.upgrade()) {
             // Operations beyond those that a transaction has prepaid count against the quota too, but are never
             // rejected.
-            self.charge_each(&payer, a_second(limit), prepaid.spend(namespace, count)).await;
+            self.charge_each(&payer, per_second(limit), prepaid.spend(namespace, count)).await;
             return Ok(());
         }
-        let charged = self.charge(&payer, a_second(limit), count as u64).await;
+        let charged = self.charge(&payer, per_second(limit), count as u64).await;
         charged.map(drop).map_err(|_| Failure::not_applied(Reason::TooManyOperations(limit)))
     }
 
@@ -207,7 +208,7 @@ impl Cache {
             if charged.is_ok() || Instant::now() > end {
                 return charged.map(drop);
             }
-            tokio::time::sleep(TURN_PAUSE).await;
+            tokio::time::sleep(RETRY_PAUSE).await;
         }
     }
 
@@ -224,13 +225,13 @@ impl Cache {
 
     async fn charge_each(&self, payer: &Payer, rate_limit: RateLimit, count: usize) -> (usize, RateLimitStatus) {
         let ask = |amount| Box::pin(self.count(payer, amount, rate_limit.window));
-        let (paid, standing) = self.admission.ledger.spend_each(payer, (rate_limit, count as u64), ask).await;
-        (paid as usize, standing)
+        let (paid, status) = self.admission.ledger.spend_each(payer, (rate_limit, count as u64), ask).await;
+        (paid as usize, status)
     }
 
     /// Adds `amount` to the payer's cluster-wide counter, which expires with its window. Returns the new total and the
     /// time left in the window.
-    async fn count(&self, payer: &Payer, amount: u64, window: Duration) -> Option<Told> {
+    async fn count(&self, payer: &Payer, amount: u64, window: Duration) -> Option<CounterState> {
         // Nodes below feature level 1 do not support counters.
         if self.dispatcher.view.load().state.level < FeatureLevel::V1 {
             return None;
@@ -238,15 +239,16 @@ impl Cache {
         let ttl = Ttl::Millis(window.as_millis() as u64);
         let record = NewRecord { ttl, ..NewRecord::new(b"0", Kind::Number) };
         let action = Action::Increment { n: 0, by: i64::try_from(amount).ok()?, initial: 0, record };
-        let (name, mut told) = (payer.to_string(), None);
+        let (name, mut counter_state) = (payer.to_string(), None);
         let op = One { key: &name, backend: Some(Backend::Memory), action };
         let mut on_outcome = |_: usize, outcome: Outcome<'_>| {
             if let Outcome::Counted { value, ttl_ms, .. } = outcome {
-                told = u64::try_from(value).ok().map(|sum| (sum, Duration::from_millis(ttl_ms.unwrap_or_default())));
+                counter_state =
+                    u64::try_from(value).ok().map(|sum| (sum, Duration::from_millis(ttl_ms.unwrap_or_default())));
             }
         };
         let scope = (Reads::Strict, Deadline::after(self.admission.counter_wait));
         self.run_in(OWN_NAMESPACE, scope, &std::slice::from_ref(&op), &mut on_outcome).await;
-        told
+        counter_state
     }
 }

@@ -15,10 +15,10 @@ use super::{
 const ACCOUNTS_MAX: usize = 100_000;
 /// The maximum number of calls to the counter for one request. A second call is needed when the window ends during the
 /// first.
-const ASKS_MAX: usize = 2;
+const COUNTER_CALLS_MAX: usize = 2;
 
 /// A counter's response: its total, and the time until it expires.
-pub(crate) type Told = (u64, Duration);
+pub(crate) type CounterState = (u64, Duration);
 
 /// The accounts of all payers at one router.
 #[derive(Debug, Default)]
@@ -42,7 +42,7 @@ impl Ledger {
     ///
     /// # Errors
     /// The limit is exhausted.
-    pub(crate) async fn spend<F: Future<Output = Option<Told>>>(
+    pub(crate) async fn spend<F: Future<Output = Option<CounterState>>>(
         &self,
         payer: &Payer,
         (rate_limit, price): (RateLimit, u64),
@@ -53,7 +53,7 @@ impl Ledger {
 
     /// Charges up to `count` independent requests to the payer's account, and returns how many of them the limit
     /// admits.
-    pub(crate) async fn spend_each<F: Future<Output = Option<Told>>>(
+    pub(crate) async fn spend_each<F: Future<Output = Option<CounterState>>>(
         &self,
         payer: &Payer,
         (rate_limit, count): (RateLimit, u64),
@@ -61,10 +61,10 @@ impl Ledger {
     ) -> (u64, RateLimitStatus) {
         let (account, count) = (self.account(payer), count.min(rate_limit.limit));
         match account.spend_asking(rate_limit, count, ask).await {
-            Ok(standing) => (count, standing),
+            Ok(status) => (count, status),
             Err(_) => {
                 let mut window = account.window.lock();
-                (window.spend_rest(rate_limit, count), window.standing(rate_limit, Instant::now()))
+                (window.spend_rest(rate_limit, count), window.status(rate_limit, Instant::now()))
             }
         }
     }
@@ -95,36 +95,35 @@ impl Ledger {
 
 impl Account {
     /// Charges `price`, and calls the cluster-wide counter if the router's allowance does not cover it.
-    async fn spend_asking<F: Future<Output = Option<Told>>>(
+    async fn spend_asking<F: Future<Output = Option<CounterState>>>(
         &self,
         rate_limit: RateLimit,
         price: u64,
         ask: impl Fn(u64) -> F,
     ) -> Result<RateLimitStatus, RateLimitStatus> {
-        let (mut step, mut standing) = self.spend(rate_limit, price);
-        if matches!(step, Step::Ask(_)) {
+        let (mut step, mut status) = self.spend(rate_limit, price);
+        if matches!(step, Step::CallCounter(_)) {
             let _turn = self.asking.lock().await;
             // Another request may have fetched an allowance while this one waited for the lock.
-            (step, standing) = self.spend(rate_limit, price);
-            for _ in 0..ASKS_MAX {
-                let Step::Ask(amount) = step else { break };
+            (step, status) = self.spend(rate_limit, price);
+            for _ in 0..COUNTER_CALLS_MAX {
+                let Step::CallCounter(amount) = step else { break };
                 let asked_at = Instant::now();
-                let told = ask(amount).await;
-                (step, standing) = self.spend_after(rate_limit, price, (amount, told, asked_at));
+                let counter_state = ask(amount).await;
+                (step, status) = self.spend_after(rate_limit, price, amount, counter_state, asked_at);
             }
         }
         match step {
-            Step::Refuse => Err(standing),
-            // `Ask` remains only if the counter takes longer to respond than its window lasts. The request is admitted
-            // then.
-            Step::Pass | Step::Ask(_) => Ok(standing),
+            Step::Reject => Err(status),
+            // A counter that takes longer to respond than its window lasts never decides, so the request is admitted.
+            Step::Admit | Step::CallCounter(_) => Ok(status),
         }
     }
 
     fn spend(&self, rate_limit: RateLimit, price: u64) -> (Step, RateLimitStatus) {
         let now = Instant::now();
         let mut window = self.window.lock();
-        (window.spend(rate_limit, price, now), window.standing(rate_limit, now))
+        (window.spend(rate_limit, price, now), window.status(rate_limit, now))
     }
 
     /// Records the counter's response and charges `price` under one lock, so that no other worker uses the new
@@ -133,14 +132,16 @@ impl Account {
         &self,
         rate_limit: RateLimit,
         price: u64,
-        (asked, told, asked_at): (u64, Option<Told>, Instant),
+        asked: u64,
+        counter_state: Option<CounterState>,
+        asked_at: Instant,
     ) -> (Step, RateLimitStatus) {
         let (mut window, now) = (self.window.lock(), Instant::now());
-        match told {
-            Some(told) => window.told(rate_limit, asked, told, asked_at),
-            None => window.left_alone(now),
+        match counter_state {
+            Some(counter_state) => window.record_counter(rate_limit, asked, counter_state, asked_at),
+            None => window.record_failure(now),
         }
-        (window.spend(rate_limit, price, now), window.standing(rate_limit, now))
+        (window.spend(rate_limit, price, now), window.status(rate_limit, now))
     }
 }
 
@@ -156,7 +157,7 @@ mod tests {
     const RATE_LIMIT: RateLimit = RateLimit { limit: 100, window: Duration::from_secs(60) };
 
     #[tokio::test(start_paused = true)]
-    async fn many_at_once_ask_once_a_grant_and_no_more_than_the_limit_goes_through() {
+    async fn concurrent_requests_call_the_counter_once_per_allowance_and_keep_the_limit() {
         let (ledger, sum, asked) = (Ledger::default(), AtomicU64::new(0), AtomicU64::new(0));
         let (sum, asked) = (&sum, &asked);
         let ask = |amount: u64| async move {

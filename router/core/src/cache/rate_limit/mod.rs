@@ -26,8 +26,8 @@ mod prepaid;
 mod window;
 
 pub use charge::Demand;
+pub(crate) use ledger::CounterState;
 pub(crate) use ledger::Ledger;
-pub(crate) use ledger::Told;
 pub(crate) use payer::{Payer, network_of};
 pub(crate) use prepaid::Prepaid;
 pub use window::{RateLimit, RateLimitStatus};

@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_network_of_version_6_is_one_caller_and_an_address_has_one_spelling() {
+    fn an_ipv6_network_is_one_caller_and_an_address_has_one_spelling() {
         for (address, shown) in [
             ("10.0.0.1", "address 10.0.0.1"),
             ("::ffff:10.0.0.1", "address 10.0.0.1"),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// The number of allowances into which a limit is divided. A router leaves at most one of them unused.
-const GRANTS: u64 = 50;
+const ALLOWANCES: u64 = 50;
 /// The pause before the counter is called again after a failure.
 const PAUSE: Duration = Duration::from_secs(1);
 
@@ -45,7 +45,7 @@ pub(super) struct Window {
     /// unreachable.
     spent: u64,
     /// The unused part of this router's allowance.
-    granted: u64,
+    allowance: u64,
     /// The amount that was admitted without an allowance. It is added to the counter with the next call.
     owed: u64,
     /// The earliest time at which the counter may be called again.
@@ -56,17 +56,17 @@ pub(super) struct Window {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     /// The request is admitted.
-    Pass,
+    Admit,
     /// The request is rejected.
-    Refuse,
+    Reject,
     /// This amount must be added to the counter before the request can be decided.
-    Ask(u64),
+    CallCounter(u64),
 }
 
 impl Window {
     /// Creates an unused window.
     pub(super) fn new(now: Instant) -> Self {
-        Self { ends_at: now, spent: 0, granted: 0, owed: 0, ask_at: now }
+        Self { ends_at: now, spent: 0, allowance: 0, owed: 0, ask_at: now }
     }
 
     /// Returns whether the window has ended, so that the account can be dropped.
@@ -76,7 +76,7 @@ impl Window {
 
     /// Returns whether the limit is exhausted, as far as this router knows without calling the counter.
     pub(super) fn is_spent(&self, rate_limit: RateLimit, now: Instant) -> bool {
-        !self.is_over(now) && self.granted == 0 && self.spent >= rate_limit.limit
+        !self.is_over(now) && self.allowance == 0 && self.spent >= rate_limit.limit
     }
 
     /// Decides on a request that costs `price`. A price above the limit is capped at the limit.
@@ -85,39 +85,39 @@ impl Window {
             *self = Self { ends_at: now + rate_limit.window, ask_at: self.ask_at, ..Self::new(now) };
         }
         let price = price.min(rate_limit.limit);
-        if let Some(left) = self.granted.checked_sub(price) {
-            self.granted = left;
-            return Step::Pass;
+        if let Some(left) = self.allowance.checked_sub(price) {
+            self.allowance = left;
+            return Step::Admit;
         }
         if self.spent >= rate_limit.limit {
-            return Step::Refuse;
+            return Step::Reject;
         }
         if now >= self.ask_at {
-            return Step::Ask(price.max(rate_limit.limit / GRANTS) + self.owed);
+            return Step::CallCounter(price.max(rate_limit.limit / ALLOWANCES) + self.owed);
         }
         if self.spent + price > rate_limit.limit {
-            return Step::Refuse;
+            return Step::Reject;
         }
         self.spent += price;
         self.owed += price;
-        Step::Pass
+        Step::Admit
     }
 
     /// Admits as many of `count` requests as the limit still allows, after they were rejected as a batch. Returns that
     /// number.
     pub(super) fn spend_rest(&mut self, rate_limit: RateLimit, count: u64) -> u64 {
-        let granted = self.granted.min(count);
+        let allowance = self.allowance.min(count);
         // Capacity beyond the allowance is left only while the counter is unreachable.
-        let borrowed = rate_limit.limit.saturating_sub(self.spent).min(count - granted);
-        self.granted -= granted;
+        let borrowed = rate_limit.limit.saturating_sub(self.spent).min(count - allowance);
+        self.allowance -= allowance;
         self.spent += borrowed;
         self.owed += borrowed;
-        granted + borrowed
+        allowance + borrowed
     }
 
     /// Records the counter's response: after `asked` was added, its total is `sum`, and it expires `ends_in` after
     /// `asked_at`.
-    pub(super) fn told(
+    pub(super) fn record_counter(
         &mut self,
         rate_limit: RateLimit,
         asked: u64,
@@ -125,20 +125,20 @@ impl Window {
         asked_at: Instant,
     ) {
         let beyond = sum.saturating_sub(rate_limit.limit);
-        self.granted += asked.saturating_sub(self.owed).saturating_sub(beyond);
+        self.allowance += asked.saturating_sub(self.owed).saturating_sub(beyond);
         self.owed = 0;
         self.spent = sum;
         self.ends_at = asked_at + ends_in;
     }
 
     /// Records that the counter was unreachable, and suspends calls to it for [`PAUSE`].
-    pub(super) fn left_alone(&mut self, now: Instant) {
+    pub(super) fn record_failure(&mut self, now: Instant) {
         self.ask_at = now + PAUSE;
     }
 
     /// Returns the payer's current status.
-    pub(super) fn standing(&self, rate_limit: RateLimit, now: Instant) -> RateLimitStatus {
-        let remaining = rate_limit.limit.saturating_sub(self.spent) + self.granted;
+    pub(super) fn status(&self, rate_limit: RateLimit, now: Instant) -> RateLimitStatus {
+        let remaining = rate_limit.limit.saturating_sub(self.spent) + self.allowance;
         RateLimitStatus { rate_limit, remaining, resets_in: self.ends_at.saturating_duration_since(now) }
     }
 }
@@ -169,16 +169,16 @@ mod tests {
 
     fn passes(window: &mut Window, counter: Option<&mut Counter>, price: u64, now: Instant) -> bool {
         let asked = match window.spend(MINUTE, price, now) {
-            Step::Ask(asked) => asked,
-            step => return step == Step::Pass,
+            Step::CallCounter(asked) => asked,
+            step => return step == Step::Admit,
         };
         match counter {
-            Some(counter) => window.told(MINUTE, asked, counter.add(asked, MINUTE, now), now),
-            None => window.left_alone(now),
+            Some(counter) => window.record_counter(MINUTE, asked, counter.add(asked, MINUTE, now), now),
+            None => window.record_failure(now),
         }
         match window.spend(MINUTE, price, now) {
-            Step::Ask(_) => panic!("asked twice for one request"),
-            step => step == Step::Pass,
+            Step::CallCounter(_) => panic!("asked twice for one request"),
+            step => step == Step::Admit,
         }
     }
 
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn alone_a_router_goes_on_with_what_was_left_and_tells_it_later() {
+    fn without_the_counter_a_router_spends_the_remainder_and_reports_it_later() {
         let now = Instant::now();
         let mut window = Window::new(now);
         let mut counter = Counter { sum: 0, ends_at: now };
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_comes_back_after_the_seconds_told_is_let_in() {
+    fn a_client_that_waits_for_the_reported_seconds_is_admitted() {
         let start = Instant::now();
         for taken_ms in [0, 1, 999, 59_001, 59_999] {
             let mut window = Window::new(start);
@@ -233,9 +233,12 @@ mod tests {
             assert!((0..1_000).all(|_| passes(&mut window, Some(&mut counter), 1, start)));
             let refused_at = start + Duration::from_millis(taken_ms);
             assert!(!passes(&mut window, Some(&mut counter), 1, refused_at));
-            let told = window.standing(MINUTE, refused_at).resets_in_s();
-            assert!((1..=60).contains(&told), "{told}");
-            assert!(passes(&mut window, Some(&mut counter), 1, refused_at + Duration::from_secs(told)), "{taken_ms}");
+            let counter_state = window.status(MINUTE, refused_at).resets_in_s();
+            assert!((1..=60).contains(&counter_state), "{counter_state}");
+            assert!(
+                passes(&mut window, Some(&mut counter), 1, refused_at + Duration::from_secs(counter_state)),
+                "{taken_ms}"
+            );
         }
     }
 
@@ -251,12 +254,12 @@ mod tests {
     }
 
     #[test]
-    fn a_price_above_the_limit_is_all_of_it() {
+    fn a_price_above_the_limit_is_capped() {
         let now = Instant::now();
         let mut window = Window::new(now);
         let mut counter = Counter { sum: 0, ends_at: now };
         assert!(passes(&mut window, Some(&mut counter), 5_000, now));
         assert!(!passes(&mut window, Some(&mut counter), 1, now));
-        assert_eq!(window.standing(MINUTE, now).remaining, 0);
+        assert_eq!(window.status(MINUTE, now).remaining, 0);
     }
 }

@@ -13,11 +13,11 @@ use ringhold_model::{
 };
 use ringhold_rpc::{CallError, Deadline};
 
-use crate::cache::{Cache, Coverage, Failure, cluster::View, dispatch::Told};
+use crate::cache::{Cache, Coverage, Failure, cluster::View, dispatch::PerNode};
 
 impl Cache {
     /// Returns each node's statistics for one namespace, or for all namespaces.
-    pub async fn node_stats(&self, namespace: Option<NamespaceId>, deadline: Deadline) -> Told<NodeStats> {
+    pub async fn node_stats(&self, namespace: Option<NamespaceId>, deadline: Deadline) -> PerNode<NodeStats> {
         // Nodes at feature level 0 support only the original statistics format.
         let is_first = self.dispatcher.view.load().state.level == FeatureLevel::V0;
         let ask = |node| async move {
@@ -33,7 +33,7 @@ impl Cache {
     }
 
     /// Returns each node's key usage analytics.
-    pub async fn node_usage(&self, request: &AnalyticsRequest, deadline: Deadline) -> Told<Usage> {
+    pub async fn node_usage(&self, request: &AnalyticsRequest, deadline: Deadline) -> PerNode<Usage> {
         let ask = |node| async move {
             let frame = self.dispatcher.call(node, Method::Analytics, request, deadline).await?;
             Ok::<_, CallError>(decode::<AnalyticsReply>(&frame)?.usage)
@@ -52,14 +52,14 @@ impl Cache {
     }
 
     /// Returns the release that each node runs, or `None` for a node whose release lacks this call.
-    pub async fn releases(&self, deadline: Deadline) -> Told<String> {
+    pub async fn releases(&self, deadline: Deadline) -> PerNode<String> {
         let ask = |node| async move { Ok(decode(&self.dispatcher.call(node, Method::Release, &(), deadline).await?)?) };
         self.dispatcher.ask_each(ask).await
     }
 
     /// Sends a write-behind request to every node. Each node reports on the ranges of which it is the primary, so it
     /// must first apply this router's view. Otherwise a range that has just moved could be reported by no node.
-    pub async fn node_behind(&self, request: &BehindRequest, deadline: Deadline) -> Told<BehindReply> {
+    pub async fn node_behind(&self, request: &BehindRequest, deadline: Deadline) -> PerNode<BehindReply> {
         let view = self.dispatcher.view.load_full();
         // Write-behind is not used until all nodes support it.
         let (is_first, index) = (view.state.level == FeatureLevel::V0, view.state.applied);
@@ -67,7 +67,7 @@ impl Cache {
             if is_first {
                 return Ok(BehindReply::default());
             }
-            self.dispatcher.acts_by(node, index, deadline).await.ok_or(CallError::TimedOut)?;
+            self.dispatcher.await_applied(node, index, deadline).await.ok_or(CallError::TimedOut)?;
             let frame = self.dispatcher.call(node, Method::Behind, request, deadline).await?;
             Ok::<_, CallError>(decode(&frame)?)
         };
@@ -75,7 +75,7 @@ impl Cache {
     }
 
     /// Returns each node's progress report: the ranges that it holds and the fills that it runs.
-    pub async fn progress(&self, deadline: Deadline) -> Told<ProgressReply> {
+    pub async fn progress(&self, deadline: Deadline) -> PerNode<ProgressReply> {
         self.dispatcher.ask_each(|node| self.dispatcher.progress_of(node, deadline)).await
     }
 
@@ -92,7 +92,7 @@ impl Cache {
     /// Returns the coverage of a set of per-node responses, using a view from before the request. A node that has
     /// become a range's primary since then may not have reported on that range.
     pub fn contributors_by<T>(view: &View, nodes: &[(NodeId, Option<T>)]) -> Coverage {
-        let silent = nodes.iter().filter(|(_, told)| told.is_none());
+        let silent = nodes.iter().filter(|(_, response)| response.is_none());
         let missing: BTreeSet<NodeId> = silent.map(|(node, _)| *node).collect();
         let is_lost = |primary: Option<NodeId>| primary.is_none_or(|primary| missing.contains(&primary));
         let ranges_lost = view.state.ranges.iter().filter(|record| is_lost(record.primary)).count();

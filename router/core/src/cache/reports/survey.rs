@@ -4,7 +4,7 @@ use bytes::Bytes;
 use ringhold_model::wire::{Method, Survey, SurveyReply, SurveyRequest, decode};
 use ringhold_rpc::Deadline;
 
-use crate::cache::{Cache, Coverage, Failure, Filter, dispatch::Part};
+use crate::cache::{Cache, Coverage, Failure, Filter, dispatch::NodeResult};
 
 /// The maximum number of records that one node scans for a survey. If it has more, it extrapolates.
 const SURVEY_RECORDS_MAX: u64 = 1_000_000;
@@ -29,7 +29,7 @@ impl Cache {
         let ask = |selection| SurveyRequest { selection, records_max };
         let read = |_, frame: &Bytes| {
             let reply: SurveyReply = decode(frame)?;
-            Ok(Part { value: reply.survey, done: reply.done, view: reply.view })
+            Ok(NodeResult { value: reply.survey, done: reply.done, view: reply.view })
         };
         let gathered = self.dispatcher.gather((Method::Survey, 0), filter, ask, read, deadline).await?;
         let mut survey = Survey::default();

@@ -100,13 +100,13 @@ impl Cache {
             let fault = Fault::Unsupported("leases work when all nodes are upgraded".into());
             return Err(Failure::not_applied(Reason::Refused(fault)));
         }
-        let (patience, end) = (call.deadline.remaining(), Instant::now() + loading.wait);
+        let (timeout, end) = (call.deadline.remaining(), Instant::now() + loading.wait);
         let mut found: Vec<(OwnedOutcome, Option<Version>)> =
             (0..reads.places()).map(|_| (OwnedOutcome::Miss, None)).collect();
         let mut open: Vec<usize> = (0..reads.places()).filter(|at| reads.subject(*at).is_some()).collect();
         let places = open.clone();
         let coverage = loop {
-            let call = Call { deadline: Deadline::after(patience), ..call };
+            let call = Call { deadline: Deadline::after(timeout), ..call };
             let is_open = |at: usize, _: &str| open.binary_search(&at).is_ok();
             let ops = Selected { ops: reads, has: &is_open };
             let coverage = self.run(call, &ops, &mut |at, outcome| found[at].0 = held(&outcome)).await?;

@@ -30,10 +30,10 @@ impl From<&Failure> for Error {
                 return Self::coded("WRONGPASS", "the token is for another audience (its claim `aud`)");
             }
             Reason::Forbidden(detail) => return Self::coded("NOPERM", detail.clone()),
-            Reason::RateLimited(standing) => {
+            Reason::RateLimited(status) => {
                 return Self::new(format!(
                     "rate limit exceeded: this caller may make {} requests per minute",
-                    standing.rate_limit.limit
+                    status.rate_limit.limit
                 ));
             }
             Reason::TooManyOperations(limit) => {
@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_was_surely_not_done_is_to_be_tried_again() {
+    fn only_commands_that_were_not_applied_get_the_retry_code() {
         let text = |failure: Failure| Error::from(failure).text().to_owned();
         assert!(text(Failure::not_applied(Reason::Unavailable)).starts_with("LOADING "));
         assert!(text(Failure::not_applied(Reason::Refused(Fault::Busy))).starts_with("LOADING "));

@@ -20,7 +20,7 @@ use crate::cache::{
 
 /// The maximum number of times that one request resolves its namespace again because the namespace was removed
 /// meanwhile.
-const RENEWALS_MAX: usize = 3;
+const NAMESPACE_RETRIES_MAX: usize = 3;
 
 /// The front ends' interface to the cluster. Each worker thread has one cache, which its front ends share through cheap
 /// clones.
@@ -80,25 +80,25 @@ impl Cache {
     ) -> Result<Coverage, Failure> {
         self.confirm(call.caller)?;
         if !call.caller.is_bound_to_keys() {
-            return self.run_opened(call, ops, on_outcome).await;
+            return self.run_authorized(call, ops, on_outcome).await;
         }
-        let is_opened = |_: usize, key: &str| call.caller.check_key(key).is_ok();
+        let is_allowed = |_: usize, key: &str| call.caller.check_key(key).is_ok();
         let mut next = 0;
-        let mut tell_closed = |until: usize, on_outcome: &mut Sink<'_>| {
+        let mut report_forbidden = |until: usize, on_outcome: &mut Sink<'_>| {
             for at in next..until {
-                if let Some(Err(closed)) = ops.subject(at).map(|subject| call.caller.check_key(subject.key)) {
-                    on_outcome(at, Outcome::Failed(closed));
+                if let Some(Err(forbidden)) = ops.subject(at).map(|subject| call.caller.check_key(subject.key)) {
+                    on_outcome(at, Outcome::Failed(forbidden));
                 }
             }
             next = until + 1;
         };
-        let opened = Selected { ops, has: &is_opened };
-        let mut tell_all = |at: usize, outcome: Outcome<'_>| {
-            tell_closed(at, on_outcome);
+        let allowed = Selected { ops, has: &is_allowed };
+        let mut deliver = |at: usize, outcome: Outcome<'_>| {
+            report_forbidden(at, on_outcome);
             on_outcome(at, outcome);
         };
-        let coverage = Box::pin(self.run_opened(call, &opened, &mut tell_all)).await?;
-        tell_closed(ops.places(), on_outcome);
+        let coverage = Box::pin(self.run_authorized(call, &allowed, &mut deliver)).await?;
+        report_forbidden(ops.places(), on_outcome);
         Ok(coverage)
     }
 
@@ -110,15 +110,16 @@ impl Cache {
         &self,
         call: Call<'_>,
         op: &One<'_>,
-        answer: impl FnOnce(Outcome<'_>) -> T + Send,
+        convert: impl FnOnce(Outcome<'_>) -> T + Send,
     ) -> Result<T, Failure> {
-        let (mut answer, mut told) = (Some(answer), None);
-        let mut on_outcome = |_: usize, outcome: Outcome<'_>| told = answer.take().map(|answer| answer(outcome));
+        let (mut convert, mut converted) = (Some(convert), None);
+        let mut on_outcome =
+            |_: usize, outcome: Outcome<'_>| converted = convert.take().map(|convert| convert(outcome));
         self.run(call, &std::slice::from_ref(op), &mut on_outcome).await?;
-        Ok(told.expect("each operation has an outcome"))
+        Ok(converted.expect("each operation has an outcome"))
     }
 
-    async fn run_opened(
+    async fn run_authorized(
         &self,
         call: Call<'_>,
         ops: &dyn Operations,
@@ -126,7 +127,7 @@ impl Cache {
     ) -> Result<Coverage, Failure> {
         let Some(namespace) = self.namespace_for(call, ops).await? else {
             for (at, action) in (0..ops.places()).filter_map(|at| Some((at, ops.action(at)?))) {
-                on_outcome(at, of_nothing(&action));
+                on_outcome(at, outcome_if_missing(&action));
             }
             return Ok(self.whole());
         };
@@ -136,13 +137,13 @@ impl Cache {
         let paid = Selected { ops, has: &is_paid };
         let (all, ops) = (ops, if excess.is_some() { &paid } else { ops });
         let mut later: Vec<(usize, OwnedOutcome)> = Vec::new();
-        let mut tell_settled = |at: usize, outcome: Outcome<'_>| match later.is_empty() && !is_gone(&outcome) {
+        let mut deliver_settled = |at: usize, outcome: Outcome<'_>| match later.is_empty() && !is_gone(&outcome) {
             true => on_outcome(at, outcome),
             false => later.push((at, held(&outcome))),
         };
-        let mut coverage = self.run_in(namespace, (call.reads, call.deadline), ops, &mut tell_settled).await;
+        let mut coverage = self.run_in(namespace, (call.reads, call.deadline), ops, &mut deliver_settled).await;
         if !later.is_empty() {
-            Box::pin(self.renew(call, ops, &mut later, &mut coverage)).await;
+            Box::pin(self.retry_in_new_namespace(call, ops, &mut later, &mut coverage)).await;
             for (at, outcome) in &later {
                 on_outcome(*at, outcome.map(Item::borrow, Failure::clone));
             }
@@ -163,13 +164,13 @@ impl Cache {
         on_outcome: &mut Sink<'_>,
     ) -> Coverage {
         let mut lost = Vec::new();
-        let mut tell_all = |at: usize, outcome: Outcome<'_>| {
+        let mut deliver = |at: usize, outcome: Outcome<'_>| {
             if matches!(&outcome, Outcome::Failed(failure) if !matches!(failure.reason, Reason::Refused(_))) {
                 lost.push(at);
             }
             on_outcome(at, outcome);
         };
-        self.dispatcher.execute(Scope { namespace, reads, deadline }, ops, &mut tell_all).await;
+        self.dispatcher.execute(Scope { namespace, reads, deadline }, ops, &mut deliver).await;
         if lost.is_empty() {
             return self.whole();
         }
@@ -181,35 +182,37 @@ impl Cache {
     /// Retries the operations that were rejected because their namespace no longer exists. This happens when another
     /// router has removed the namespace and this router's view is behind. The rejected operations had no effect, so
     /// this function updates the view and runs them in the namespace that now has the name.
-    async fn renew(
+    async fn retry_in_new_namespace(
         &self,
         call: Call<'_>,
         ops: &dyn Operations,
-        told: &mut [(usize, OwnedOutcome)],
+        outcomes: &mut [(usize, OwnedOutcome)],
         coverage: &mut Coverage,
     ) {
-        for _ in 0..RENEWALS_MAX {
-            let gone: Vec<usize> = told.iter().filter(|(_, outcome)| is_gone(outcome)).map(|(at, _)| *at).collect();
+        for _ in 0..NAMESPACE_RETRIES_MAX {
+            let gone: Vec<usize> = outcomes.iter().filter(|(_, outcome)| is_gone(outcome)).map(|(at, _)| *at).collect();
             // If the view cannot be updated, the outcomes so far are still delivered.
             if gone.is_empty() || self.dispatcher.catch_up(call.deadline).await.is_err() {
                 return;
             }
             let is_gone = |at: usize, _: &str| gone.binary_search(&at).is_ok();
             let ops = Selected { ops, has: &is_gone };
-            let mut retell = |at: usize, outcome: Outcome<'_>| {
-                if let Ok(place) = told.binary_search_by_key(&at, |(at, _)| *at) {
-                    told[place].1 = held(&outcome);
+            let mut replace_outcome = |at: usize, outcome: Outcome<'_>| {
+                if let Ok(place) = outcomes.binary_search_by_key(&at, |(at, _)| *at) {
+                    outcomes[place].1 = held(&outcome);
                 }
             };
             match self.namespace_for(call, &ops).await {
                 Ok(Some(namespace)) => {
                     let scope = (call.reads, call.deadline);
-                    coverage.join(&self.run_in(namespace, scope, &ops, &mut retell).await);
+                    coverage.join(&self.run_in(namespace, scope, &ops, &mut replace_outcome).await);
                 }
                 Ok(None) => {
-                    gone.iter().for_each(|at| retell(*at, ops.action(*at).map_or(Outcome::Miss, |op| of_nothing(&op))));
+                    gone.iter().for_each(|at| {
+                        replace_outcome(*at, ops.action(*at).map_or(Outcome::Miss, |op| outcome_if_missing(&op)))
+                    });
                 }
-                Err(failure) => gone.iter().for_each(|at| retell(*at, Outcome::Failed(failure.clone()))),
+                Err(failure) => gone.iter().for_each(|at| replace_outcome(*at, Outcome::Failed(failure.clone()))),
             }
         }
     }
@@ -240,7 +243,7 @@ fn is_gone<I>(outcome: &wire::Outcome<I, Failure>) -> bool {
 }
 
 /// Returns the outcome of a non-storing operation in a namespace that does not exist.
-fn of_nothing(action: &Action<'_>) -> Outcome<'static> {
+fn outcome_if_missing(action: &Action<'_>) -> Outcome<'static> {
     let when = match action {
         Action::Delete { when, .. } | Action::Touch { when, .. } => &when[..],
         Action::Edit { edit, .. } => &edit.when[..],

@@ -95,7 +95,7 @@ impl Transaction<'_> {
 
     fn is_in_doubt(&self, view: &View, held: &Held) -> bool {
         let route = view.route(held.hash);
-        held.heard_at.elapsed() >= CHECKED_AFTER
+        held.responded_at.elapsed() >= CHECKED_AFTER
             || route.epoch != held.epoch
             || !route.primary.is_some_and(|node| self.cache.dispatcher.nodes.seems_alive(view, node))
     }

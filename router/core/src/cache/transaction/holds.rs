@@ -55,7 +55,7 @@ pub(super) struct Held {
     /// The epoch of the key's range when the hold was requested. A hold ends with its epoch.
     pub(super) epoch: Epoch,
     /// The time at which the owner last responded to a step on the key.
-    pub(super) heard_at: Instant,
+    pub(super) responded_at: Instant,
     /// Whether a write may have been staged on the key.
     pub(super) is_written: bool,
 }
@@ -186,10 +186,10 @@ impl Transaction<'_> {
     }
 
     fn note_requested(&mut self, keys: &[KeyIndex]) {
-        let (view, heard_at) = (self.cache.dispatcher.view.load(), Instant::now());
+        let (view, responded_at) = (self.cache.dispatcher.view.load(), Instant::now());
         for key in keys {
             let hash = view.hash(self.keys.namespace_id(*key).unwrap_or_default(), &self.keys.get(*key).text);
-            self.holds.keys.insert(*key, Held { hash, epoch: view.route(hash).epoch, heard_at, is_written: false });
+            self.holds.keys.insert(*key, Held { hash, epoch: view.route(hash).epoch, responded_at, is_written: false });
         }
     }
 
@@ -199,7 +199,7 @@ impl Transaction<'_> {
         let now = Instant::now();
         for ((key, _), outcome) in ops.iter().zip(outcomes) {
             let Some(held) = self.holds.keys.get_mut(key) else { continue };
-            held.heard_at = now;
+            held.responded_at = now;
             match outcome {
                 OwnedOutcome::Committed { .. } => _ = self.holds.keys.remove(key),
                 OwnedOutcome::Ran { has_written, .. } => {

@@ -176,11 +176,11 @@ async fn apply<T: Send>(
     cx: &Context<'_>,
     key: &str,
     action: Action<'_>,
-    answer: fn(Outcome<'_>) -> Result<T, Error>,
+    convert: fn(Outcome<'_>) -> Result<T, Error>,
 ) -> Result<T, Error> {
     let op = One { key, backend: Some(Backend::Memory), action };
     let mut result = Err(Error::of("ERR the cluster has not responded to a request for the loaded scripts"));
-    let mut on_outcome = |_: usize, outcome: Outcome<'_>| result = answer(outcome);
+    let mut on_outcome = |_: usize, outcome: Outcome<'_>| result = convert(outcome);
     cx.cache.run_in(OWN_NAMESPACE, (Reads::Strict, cx.deadline), &std::slice::from_ref(&op), &mut on_outcome).await;
     result
 }

@@ -10,36 +10,36 @@ use ringhold_model::{
 use ringhold_rpc::CallError;
 use tokio::time::Instant;
 
-use super::{RetryLoop, is_away_at};
+use super::{RetryLoop, is_in_flight_to};
 use crate::cache::{
     Applied, Failure, Item, OwnedOutcome, Reason, WhenHeld,
     dispatch::{
         flight::Flight,
         nodes::NodeConnection,
         pending::Phase,
-        reply::Reply,
+        response::Response,
         verdict::{Next, Verdict},
     },
 };
 
 /// How long an operation is retried when no other replica can take over its range. This is long enough to bridge a
 /// node's restart, and short enough for the client to fall back to its data source if the machine is dead.
-const LONELY_PATIENCE: Duration = Duration::from_millis(1_000);
+const NO_FALLBACK_TIMEOUT: Duration = Duration::from_millis(1_000);
 /// The backoff while the retry budget is exhausted.
-const PAUSE_UNPAID: Duration = Duration::from_millis(100);
+const PAUSE_WITHOUT_BUDGET: Duration = Duration::from_millis(100);
 
 impl RetryLoop<'_> {
     /// Handles the response or the error of a completed call.
-    pub(super) fn land(&mut self, flight: Flight, outcome: Result<Reply, CallError>) {
+    pub(super) fn on_response(&mut self, flight: Flight, outcome: Result<Response, CallError>) {
         flight.at.iter().for_each(|at| self.ops[*at].calls -= 1);
-        let refused = outcome.and_then(|reply| self.take_results(&flight, reply));
+        let refused = outcome.and_then(|response| self.take_results(&flight, response));
         match refused {
             Ok(refused) => self.refuse(&flight, refused),
             Err(error) => {
-                let (overtaken, newest): (Vec<_>, Vec<_>) =
-                    flight.at.iter().partition(|at| self.is_overtaken(**at, &flight));
-                self.fail(&flight.process, &newest, &error, flight.is_retry);
-                overtaken.into_iter().for_each(|at| self.pass_over(at));
+                let (superseded, newest): (Vec<_>, Vec<_>) =
+                    flight.at.iter().partition(|at| self.is_superseded(**at, &flight));
+                self.fail(&flight.connection, &newest, &error, flight.is_retry);
+                superseded.into_iter().for_each(|at| self.ignore_response(at));
             }
         }
     }
@@ -47,22 +47,22 @@ impl RetryLoop<'_> {
     /// Returns whether the operation is a write that has been retried at the range's new primary since this call was
     /// sent. A successful write is replicated, so either primary may report it. A rejection is not replicated, and the
     /// new primary may still execute the write, so only the new primary's rejection is valid (rule S4).
-    fn is_overtaken(&self, at: usize, flight: &Flight) -> bool {
+    fn is_superseded(&self, at: usize, flight: &Flight) -> bool {
         let op = &self.ops[at];
         !op.is_read && op.sent_view > flight.view
     }
 
     /// Ignores a superseded response. If no other call is in flight for the operation, schedules a retry.
-    fn pass_over(&mut self, at: usize) {
+    fn ignore_response(&mut self, at: usize) {
         let op = &self.ops[at];
-        if op.phase == Phase::Away && op.calls == 0 {
-            self.put_off(at, &Verdict::of_former(), None);
+        if op.phase == Phase::InFlight && op.calls == 0 {
+            self.handle_failure(at, &Verdict::of_former_primary(), None);
         }
     }
 
     /// Settles the operations that the node executed, and returns the others with their faults.
-    fn take_results(&mut self, flight: &Flight, mut reply: Reply) -> Result<Vec<(usize, Fault)>, CallError> {
-        let mut results = flight.at.iter().map(|_| reply.take()).collect::<Result<Vec<_>, _>>()?;
+    fn take_results(&mut self, flight: &Flight, mut response: Response) -> Result<Vec<(usize, Fault)>, CallError> {
+        let mut results = flight.at.iter().map(|_| response.take()).collect::<Result<Vec<_>, _>>()?;
         self.refuse_reads_together(flight, &mut results);
         let mut refused = Vec::new();
         for (place, (at, result)) in flight.at.iter().zip(&results).enumerate() {
@@ -75,12 +75,14 @@ impl RetryLoop<'_> {
             match result {
                 // Ignore the replica's result: the primary has since reported a hold on the key, which replicas do not
                 // know about.
-                _ if flight.any_copy && self.ops[*at].is_held => self.pass_over(*at),
-                result if is_refusal(result) && self.is_overtaken(*at, flight) && !is_final() => self.pass_over(*at),
+                _ if flight.any_copy && self.ops[*at].is_held => self.ignore_response(*at),
+                result if is_refusal(result) && self.is_superseded(*at, flight) && !is_final() => {
+                    self.ignore_response(*at)
+                }
                 Outcome::Failed(fault) => refused.push((*at, fault.clone())),
                 result => {
                     if flight.any_copy && self.ops[*at].phase != Phase::Settled {
-                        self.batch.on.counters.copy_reads.inc();
+                        self.batch.dispatcher.counters.replica_reads.inc();
                     }
                     self.settle(*at, result.map(Item::clone, Failure::from_fault));
                 }
@@ -124,29 +126,29 @@ impl RetryLoop<'_> {
         let verdict = |(at, fault): (usize, Fault)| (at, Verdict::of_fault(&fault, flight.is_retry));
         let refused: Vec<(usize, Verdict)> = refused.into_iter().map(verdict).collect();
         if refused.iter().any(|(_, verdict)| verdict.is_failure()) {
-            flight.process.health.failed(Instant::now());
+            flight.connection.health.failed(Instant::now());
         }
         for (at, verdict) in refused {
-            self.put_off(at, &verdict, Some(flight.process.node));
+            self.handle_failure(at, &verdict, Some(flight.connection.node));
         }
     }
 
     /// Handles a call that failed as a whole.
-    pub(super) fn fail(&mut self, process: &NodeConnection, ops: &[usize], error: &CallError, is_retry: bool) {
+    pub(super) fn fail(&mut self, connection: &NodeConnection, ops: &[usize], error: &CallError, is_retry: bool) {
         let verdict = Verdict::of_error(error, is_retry);
         if matches!(error, CallError::Fault(_)) {
-            process.health.answered();
+            connection.health.responded();
         }
         if verdict.is_failure() {
-            process.health.failed(Instant::now());
+            connection.health.failed(Instant::now());
         }
         for at in ops {
-            self.put_off(*at, &verdict, Some(process.node));
+            self.handle_failure(*at, &verdict, Some(connection.node));
         }
     }
 
     /// Applies a verdict to an operation that failed at `node`: settles the operation or schedules its retry.
-    pub(super) fn put_off(&mut self, at: usize, verdict: &Verdict, node: Option<NodeId>) {
+    pub(super) fn handle_failure(&mut self, at: usize, verdict: &Verdict, node: Option<NodeId>) {
         let is_late = self.batch.scope.deadline.has_passed();
         let op = &mut self.ops[at];
         if op.phase == Phase::Settled {
@@ -156,12 +158,12 @@ impl RetryLoop<'_> {
         let is_final = verdict.next == Next::Held && self.batch.ops.when_held() == WhenHeld::Fail;
         if verdict.next == Next::Settle || is_final {
             // An unknown outcome is not final while another call is in flight, because that call may return the result.
-            if is_last || !verdict.may_be_done {
-                self.settle_failed(at, verdict.reason.clone(), verdict.may_be_done);
+            if is_last || !verdict.may_be_applied {
+                self.settle_failed(at, verdict.reason.clone(), verdict.may_be_applied);
             }
             return;
         }
-        if verdict.may_be_done {
+        if verdict.may_be_applied {
             op.may_have_been_executed();
         }
         if is_late {
@@ -170,79 +172,79 @@ impl RetryLoop<'_> {
             }
             return;
         }
-        op.why = Some(verdict.reason.clone());
+        op.last_error = Some(verdict.reason.clone());
         let was_held = std::mem::replace(
             &mut op.is_held,
             verdict.next == Next::Held || self.batch.ops.when_held() == WhenHeld::WaitAtOnce,
         );
         match verdict.next {
             Next::Held if !was_held => {
-                self.batch.on.view.recent_holds.note(self.batch.scope.namespace);
+                self.batch.dispatcher.view.recent_holds.note(self.batch.scope.namespace);
                 self.make_ready(at);
             }
-            Next::WithView(index) if index > self.view.index() => {
-                op.phase = Phase::Behind(index);
+            Next::NewerView(index) if index > self.view.index() => {
+                op.phase = Phase::AwaitingView(index);
                 self.wake_at(self.batch.scope.deadline.instant());
             }
-            Next::WithView(_) if op.sent_view < self.view.index() => self.make_ready(at),
+            Next::NewerView(_) if op.sent_view < self.view.index() => self.make_ready(at),
             next => {
-                if !self.goes_elsewhere(at, next, node) {
-                    self.rest(at, next);
+                if !self.fail_over(at, next, node) {
+                    self.back_off(at, next);
                 }
             }
         }
     }
 
     /// Retries a read at another member without a backoff, if possible. Returns whether it did so.
-    fn goes_elsewhere(&mut self, at: usize, next: Next, node: Option<NodeId>) -> bool {
+    fn fail_over(&mut self, at: usize, next: Next, node: Option<NodeId>) -> bool {
         let op = &mut self.ops[at];
         let (route, reads) = (self.view.route(op.hash), self.batch.scope.reads);
-        if next == Next::Spared || !op.may_go_elsewhere(route, reads) {
+        if next == Next::Overloaded || !op.may_use_replica(route, reads) {
             return false;
         }
         if let Some(node) = node {
             op.was_tried_at(node, route);
         }
-        let has_it = |node| is_away_at(&self.flights, at, node);
-        let is_left = op.target(route, reads, has_it, |_| false).is_some();
+        let is_in_flight = |node| is_in_flight_to(&self.flights, at, node);
+        let is_left = op.target(route, reads, is_in_flight, |_| false).is_some();
         // Failing over from a node that does not serve is free, and so is a first attempt at the primary. Any other
         // attempt is an extra call and costs budget.
-        let is_route = matches!(next, Next::Unreachable | Next::Elsewhere) || op.is_new_to_primary();
-        let goes = is_left && (is_route || self.pays());
-        if goes {
+        let is_free = matches!(next, Next::Unreachable | Next::NotServing) || op.is_new_to_primary();
+        let fails_over = is_left && (is_free || self.budget_allows());
+        if fails_over {
             self.make_ready(at);
         }
-        goes
+        fails_over
     }
 
-    pub(super) fn rest(&mut self, at: usize, next: Next) {
-        if next == Next::Spared && !self.pays() {
-            self.batch.on.counters.exhausted.inc();
+    pub(super) fn back_off(&mut self, at: usize, next: Next) {
+        if next == Next::Overloaded && !self.budget_allows() {
+            self.batch.dispatcher.counters.exhausted.inc();
             if self.ops[at].calls == 0 {
                 self.give_up(at);
             }
             return;
         }
         let route = self.view.route(self.ops[at].hash);
-        let is_lonely = match next {
-            Next::Unreachable | Next::Elsewhere => route.copies().is_empty(),
-            Next::WithCopies => route.copies().is_empty() && !route.is_filling,
-            Next::Spared => true,
-            Next::Settle | Next::WithView(_) | Next::Soon | Next::Held => false,
+        let has_no_fallback = match next {
+            Next::Unreachable | Next::NotServing => route.copies().is_empty(),
+            Next::TooFewReplicas => route.copies().is_empty() && !route.is_filling,
+            Next::Overloaded => true,
+            Next::Settle | Next::NewerView(_) | Next::NotReady | Next::Held => false,
         };
         let op = &mut self.ops[at];
-        if !is_lonely {
-            op.lonely_since = None;
+        if !has_no_fallback {
+            op.no_fallback_since = None;
         } else if op.calls == 0 {
             let now = Instant::now();
-            let end = *op.lonely_since.get_or_insert(now) + LONELY_PATIENCE;
+            let end = *op.no_fallback_since.get_or_insert(now) + NO_FALLBACK_TIMEOUT;
             if now >= end {
                 return self.give_up(at);
             }
             self.wake_at(end);
         }
         let op = &mut self.ops[at];
-        op.phase = Phase::Resting;
+        op.phase = Phase::BackingOff;
         op.forget_tries();
         self.pause(next);
     }
@@ -251,8 +253,8 @@ impl RetryLoop<'_> {
     /// nothing, so it gets the short backoff without using the budget.
     fn pause(&mut self, next: Next) {
         if self.pause_end.is_none() {
-            let is_short = next == Next::Unreachable || self.pays();
-            let pause = if is_short { self.backoff.pause() } else { PAUSE_UNPAID };
+            let is_short = next == Next::Unreachable || self.budget_allows();
+            let pause = if is_short { self.backoff.pause() } else { PAUSE_WITHOUT_BUDGET };
             self.pause_end = Some(Instant::now() + pause);
         }
         if let Some(end) = self.pause_end {
@@ -263,12 +265,12 @@ impl RetryLoop<'_> {
     /// Fails an operation with its last error, because the deadline has passed or further retries would not help.
     pub(super) fn give_up(&mut self, at: usize) {
         let op = &self.ops[at];
-        let (reason, may_be_done) = (op.why.clone().unwrap_or(Reason::DeadlinePassed), op.may_be_done);
-        self.settle_failed(at, reason, may_be_done);
+        let (reason, may_be_applied) = (op.last_error.clone().unwrap_or(Reason::DeadlinePassed), op.may_be_applied);
+        self.settle_failed(at, reason, may_be_applied);
     }
 
-    fn settle_failed(&mut self, at: usize, reason: Reason, may_be_done: bool) {
-        let applied = if may_be_done { Applied::Unknown } else { Applied::No };
+    fn settle_failed(&mut self, at: usize, reason: Reason, may_be_applied: bool) {
+        let applied = if may_be_applied { Applied::Unknown } else { Applied::No };
         let failure = Failure { reason, applied };
         if failure.is_declined() {
             // The router executes a declined operation itself. Unsent later operations on the same key are declined
@@ -276,7 +278,7 @@ impl RetryLoop<'_> {
             let hash = self.ops[at].hash;
             for later in at + 1..self.ops.len() {
                 let op = &self.ops[later];
-                if op.hash == hash && op.calls == 0 && !op.may_be_done {
+                if op.hash == hash && op.calls == 0 && !op.may_be_applied {
                     self.settle(later, Outcome::Failed(failure.clone()));
                 }
             }

@@ -31,7 +31,7 @@ use crate::cache::{
 };
 
 /// The proposals and barriers that the mock nodes have received, in order.
-type Story = Arc<Mutex<Vec<String>>>;
+type CallLog = Arc<Mutex<Vec<String>>>;
 
 fn now<T: serde::Serialize>(message: &T) -> Answer {
     Answer::Now(encode(message).expect("plain data is written"))
@@ -47,14 +47,14 @@ const IS_LOST: &str = "the answer is lost";
 
 /// Scripts all nodes to accept every request. The last node is the leader, and reports that the nodes in `held` hold
 /// leases.
-fn obedient(mock: &MockCluster, held: &'static [u64], state: fn(u64) -> ClusterState) -> Story {
-    let story = Story::default();
+fn accept_everything(mock: &MockCluster, held: &'static [u64], state: fn(u64) -> ClusterState) -> CallLog {
+    let log = CallLog::default();
     for node in 1..=NODES {
-        let (told, view, mut index) = (Arc::clone(&story), mock.view.clone(), 20);
+        let (calls, view, mut index) = (Arc::clone(&log), mock.view.clone(), 20);
         mock.script(node, move |asked| match asked.method {
             Method::Barrier => {
                 let wanted: BarrierRequest = decode(&asked.body).unwrap();
-                told.lock().push(format!("barrier {}", wanted.index));
+                calls.lock().push(format!("barrier {}", wanted.index));
                 now(&BarrierReply { view: wanted.index })
             }
             Method::Propose => {
@@ -65,8 +65,8 @@ fn obedient(mock: &MockCluster, held: &'static [u64], state: fn(u64) -> ClusterS
                     Command::EndSilence { since, .. } => (format!("end of {since}"), Reply::Done),
                     command => panic!("{command:?}"),
                 };
-                let is_lost = word == "clear" && told.lock().first().is_some_and(|first| first == IS_LOST);
-                told.lock().push(word);
+                let is_lost = word == "clear" && calls.lock().first().is_some_and(|first| first == IS_LOST);
+                calls.lock().push(word);
                 if is_lost {
                     return Answer::Never;
                 }
@@ -85,27 +85,27 @@ fn obedient(mock: &MockCluster, held: &'static [u64], state: fn(u64) -> ClusterS
             _ => Answer::Fault(Fault::NoLeader),
         });
     }
-    story
+    log
 }
 
 fn leading() -> NodeStatus {
     NodeStatus { leader: Some(NodeId(NODES)), ..NodeStatus::default() }
 }
 
-fn with_copies(applied: u64) -> ClusterState {
+fn with_replicas(applied: u64) -> ClusterState {
     alike(applied, 3, &[1, 2])
 }
 
-fn without_copies(applied: u64) -> ClusterState {
+fn without_replicas(applied: u64) -> ClusterState {
     alike(applied, 3, &[1])
 }
 
 const FILTER: Filter<'static> = Filter { namespace: SPACE.0, backend: SPACE.1, pattern: None };
 
 #[tokio::test(start_paused = true)]
-async fn copies_are_silent_from_before_a_clear_until_every_node_acts_by_it() {
-    let mock = MockCluster::start(with_copies(9));
-    let story = obedient(&mock, &[1, 2, 3, 4], with_copies);
+async fn replicas_are_silent_from_before_a_clear_until_every_node_has_applied_it() {
+    let mock = MockCluster::start(with_replicas(9));
+    let log = accept_everything(&mock, &[1, 2, 3, 4], with_replicas);
     let cleared = mock.dispatcher.remove_all(FILTER, None, Afterwards::Speak, soon()).await.unwrap();
     assert!(cleared.is_done() && cleared.total.count == 5 && cleared.total.coverage.is_complete());
     let mut expected = vec!["silence"];
@@ -113,55 +113,55 @@ async fn copies_are_silent_from_before_a_clear_until_every_node_acts_by_it() {
     expected.push("clear");
     expected.extend(["barrier 21"; 4]);
     expected.push("end of 20");
-    assert_eq!(*story.lock(), expected);
+    assert_eq!(*log.lock(), expected);
 }
 
 #[tokio::test(start_paused = true)]
-async fn copies_that_this_router_does_not_see_yet_are_silent_too() {
-    let mock = MockCluster::start(without_copies(9));
-    let story = obedient(&mock, &[1, 2, 3, 4], without_copies);
+async fn replicas_that_this_router_does_not_see_yet_are_silent_too() {
+    let mock = MockCluster::start(without_replicas(9));
+    let log = accept_everything(&mock, &[1, 2, 3, 4], without_replicas);
     assert!(mock.dispatcher.remove_all(FILTER, None, Afterwards::Speak, soon()).await.unwrap().is_done());
-    assert_eq!(story.lock()[0], "silence");
+    assert_eq!(log.lock()[0], "silence");
 }
 
 #[tokio::test(start_paused = true)]
-async fn copies_stay_silent_where_the_namespace_goes_next() {
-    let mock = MockCluster::start(with_copies(9));
-    let story = obedient(&mock, &[1, 2, 3, 4], with_copies);
+async fn replicas_stay_silent_if_the_namespace_is_removed_next() {
+    let mock = MockCluster::start(with_replicas(9));
+    let log = accept_everything(&mock, &[1, 2, 3, 4], with_replicas);
     assert!(mock.dispatcher.remove_all(FILTER, None, Afterwards::StaySilent, soon()).await.unwrap().is_done());
-    assert!(!story.lock().iter().any(|word| word.starts_with("end")));
+    assert!(!log.lock().iter().any(|word| word.starts_with("end")));
 }
 
 #[tokio::test(start_paused = true)]
-async fn copies_stay_silent_while_nobody_knows_whether_the_clear_comes() {
-    let mock = MockCluster::start(with_copies(9));
-    let story = obedient(&mock, &[1, 2, 3, 4], with_copies);
-    story.lock().push(IS_LOST.to_owned());
+async fn replicas_stay_silent_while_the_outcome_of_the_clear_is_unknown() {
+    let mock = MockCluster::start(with_replicas(9));
+    let log = accept_everything(&mock, &[1, 2, 3, 4], with_replicas);
+    log.lock().push(IS_LOST.to_owned());
     let failure = mock.dispatcher.remove_all(FILTER, None, Afterwards::Speak, soon()).await.unwrap_err();
     assert_eq!(failure.applied, Applied::Unknown);
-    let story = story.lock();
-    assert!(story.contains(&"clear".to_owned()) && !story.iter().any(|word| word.starts_with("end")), "{story:?}");
+    let log = log.lock();
+    assert!(log.contains(&"clear".to_owned()) && !log.iter().any(|word| word.starts_with("end")), "{log:?}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_clear_is_not_begun_while_a_node_that_may_serve_has_not_silenced_its_copies() {
-    let mock = MockCluster::start(with_copies(9));
-    let story = obedient(&mock, &[3], with_copies);
+async fn a_clear_is_not_begun_while_a_node_that_may_serve_has_not_silenced_its_replicas() {
+    let mock = MockCluster::start(with_replicas(9));
+    let log = accept_everything(&mock, &[3], with_replicas);
     mock.script(3, |_| Answer::Never);
     let failure = mock.dispatcher.remove_all(FILTER, None, Afterwards::Speak, soon()).await.unwrap_err();
     assert_eq!((failure.reason, failure.applied), (Reason::Unavailable, Applied::No));
-    let story = story.lock();
-    assert!(!story.contains(&"clear".to_owned()) && story.contains(&"end of 20".to_owned()), "{story:?}");
+    let log = log.lock();
+    assert!(!log.contains(&"clear".to_owned()) && log.contains(&"end of 20".to_owned()), "{log:?}");
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_does_not_answer_is_waited_for_until_its_lease_has_ended() {
-    let mock = MockCluster::start(without_copies(9));
-    obedient(&mock, &[], without_copies);
+async fn a_node_that_does_not_respond_is_waited_for_until_its_lease_has_ended() {
+    let mock = MockCluster::start(without_replicas(9));
+    accept_everything(&mock, &[], without_replicas);
     mock.kill(1);
     mock.script(3, |_| Answer::Never);
-    let looks = Arc::new(AtomicUsize::new(0));
-    let count = Arc::clone(&looks);
+    let polls = Arc::new(AtomicUsize::new(0));
+    let count = Arc::clone(&polls);
     mock.script(NODES, move |asked| match asked.method {
         Method::Leases => leases(if count.fetch_add(1, Ordering::Relaxed) < 5 { &[3] } else { &[] }),
         _ => now(&BarrierReply { view: 20 }),
@@ -169,13 +169,13 @@ async fn a_node_that_does_not_answer_is_waited_for_until_its_lease_has_ended() {
     let deadline = soon();
     let coverage = mock.dispatcher.barrier(20, deadline).await;
     assert!(coverage.missing.is_empty() && !deadline.has_passed(), "{coverage:?}");
-    assert_eq!(looks.load(Ordering::Relaxed), 6);
+    assert_eq!(polls.load(Ordering::Relaxed), 6);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_keeps_its_lease_and_does_not_answer_is_missing() {
-    let mock = MockCluster::start(without_copies(9));
-    obedient(&mock, &[3], without_copies);
+async fn a_node_that_keeps_its_lease_and_does_not_respond_is_missing() {
+    let mock = MockCluster::start(without_replicas(9));
+    accept_everything(&mock, &[3], without_replicas);
     mock.script(3, |_| Answer::Never);
     let coverage = mock.dispatcher.barrier(20, soon()).await;
     assert_eq!(coverage.missing, BTreeSet::from([NodeId(3)]));
@@ -193,59 +193,59 @@ async fn caught_up_at(mock: &MockCluster) -> u64 {
     };
     let newer = async {
         sleep(Duration::from_secs(1)).await;
-        mock.view.offer(without_copies(12));
+        mock.view.offer(without_replicas(12));
     };
     tokio::join!(caught_up, newer).0
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_the_view_lacks_is_believed_when_all_that_serve_have_no_newer_one() {
-    let mock = MockCluster::start(without_copies(9));
-    let told = |view| move |_: &Asked| now(&ProgressReply { view, has_lease: true, ..ProgressReply::default() });
-    (1..=NODES).for_each(|node| mock.script(node, told(9)));
+async fn catching_up_waits_for_the_newest_view_of_any_serving_node() {
+    let mock = MockCluster::start(without_replicas(9));
+    let reports = |view| move |_: &Asked| now(&ProgressReply { view, has_lease: true, ..ProgressReply::default() });
+    (1..=NODES).for_each(|node| mock.script(node, reports(9)));
     mock.dispatcher.catch_up(soon()).await.unwrap();
-    mock.script(2, told(12));
+    mock.script(2, reports(12));
     assert_eq!(caught_up_at(&mock).await, 12);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_router_that_meets_no_lease_holder_concludes_nothing() {
-    let mock = MockCluster::start(without_copies(9));
-    obedient(&mock, &[], without_copies);
+async fn catching_up_fails_without_a_reachable_lease_holder() {
+    let mock = MockCluster::start(without_replicas(9));
+    accept_everything(&mock, &[], without_replicas);
     let no_lease = |_: &Asked| now(&ProgressReply { view: 9, has_lease: false, ..ProgressReply::default() });
     (1..=NODES).for_each(|node| mock.script(node, no_lease));
     assert_eq!(mock.dispatcher.catch_up(soon()).await.unwrap_err().reason, Reason::NoLease);
     // An unreachable node that holds a lease may have a newer view.
-    obedient(&mock, &[2], without_copies);
+    accept_everything(&mock, &[2], without_replicas);
     mock.kill(2);
     let deadline = Deadline::after(Duration::from_secs(1));
     assert_eq!(mock.dispatcher.catch_up(deadline).await.unwrap_err().reason, Reason::Unavailable);
-    obedient(&mock, &[], without_copies);
+    accept_everything(&mock, &[], without_replicas);
     mock.dispatcher.catch_up(soon()).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_first_lease_of_a_cluster_is_waited_for() {
-    let mock = MockCluster::start(without_copies(9));
-    obedient(&mock, &[], without_copies);
+    let mock = MockCluster::start(without_replicas(9));
+    accept_everything(&mock, &[], without_replicas);
     let no_lease = |_: &Asked| now(&ProgressReply { view: 9, has_lease: false, ..ProgressReply::default() });
     (1..=NODES).for_each(|node| mock.script(node, no_lease));
     let given = async {
         sleep(Duration::from_secs(1)).await;
-        obedient(&mock, &[], without_copies);
+        accept_everything(&mock, &[], without_replicas);
     };
     tokio::join!(mock.dispatcher.catch_up(soon()), given).0.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_leader_tells_what_a_node_that_is_gone_may_have_known() {
-    let mock = MockCluster::start(without_copies(9));
-    obedient(&mock, &[], without_copies);
+async fn catching_up_uses_the_leaders_view_when_a_node_is_gone() {
+    let mock = MockCluster::start(without_replicas(9));
+    accept_everything(&mock, &[], without_replicas);
     mock.kill(2);
     mock.script(NODES, |asked| match asked.method {
         Method::Leases => leases(&[]),
         Method::Progress => now(&ProgressReply { view: 9, has_lease: true, ..ProgressReply::default() }),
-        Method::Watch => now(&WatchReply { state: Some(Box::new(without_copies(12))), status: leading() }),
+        Method::Watch => now(&WatchReply { state: Some(Box::new(without_replicas(12))), status: leading() }),
         _ => Answer::Fault(Fault::Malformed),
     });
     assert_eq!(caught_up_at(&mock).await, 12);
@@ -253,8 +253,8 @@ async fn the_leader_tells_what_a_node_that_is_gone_may_have_known() {
 
 #[tokio::test(start_paused = true)]
 async fn the_next_leader_is_waited_for_when_a_node_is_gone() {
-    let mock = MockCluster::start(without_copies(9));
-    obedient(&mock, &[], without_copies);
+    let mock = MockCluster::start(without_replicas(9));
+    accept_everything(&mock, &[], without_replicas);
     mock.kill(2);
     let elections = AtomicUsize::new(0);
     mock.script(NODES, move |asked| match asked.method {

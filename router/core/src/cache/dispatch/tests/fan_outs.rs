@@ -88,7 +88,7 @@ async fn ranges_whose_only_member_died_are_missing_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn patience_with_a_failover_that_does_not_come_ends_before_the_deadline() {
+async fn the_wait_for_a_failover_ends_before_the_deadline() {
     let mock = four();
     mock.kill(1);
     let deadline = soon();
@@ -98,7 +98,7 @@ async fn patience_with_a_failover_that_does_not_come_ends_before_the_deadline() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_page_that_nobody_contributed_to_is_not_the_end_of_a_walk() {
+async fn a_page_without_any_response_is_not_the_end_of_a_scan() {
     let mock = four();
     (1..=4).for_each(|node| mock.kill(node));
     let request = PageRequest { filter: FILTER, from_hash: 0, records_max: 10, content: ScanContent::Full };
@@ -107,7 +107,7 @@ async fn a_page_that_nobody_contributed_to_is_not_the_end_of_a_walk() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn silence_is_no_count() {
+async fn a_count_without_any_response_fails() {
     let mock = four();
     (1..=4).for_each(|node| mock.script(node, |_| Answer::Never));
     let count = mock.dispatcher.count(FILTER, soon()).await;
@@ -133,7 +133,7 @@ async fn a_node_at_its_limit_is_not_asked_again() {
 
 /// No key matches, and each call scans only 1/256 of the hash space, so the scan cannot finish before the deadline.
 #[tokio::test(start_paused = true)]
-async fn a_page_that_is_looked_for_too_long_goes_out_as_it_is() {
+async fn a_slow_scan_returns_a_short_page_before_the_deadline() {
     let mock = four();
     for node in 1..=2 {
         mock.script(node, |asked| {

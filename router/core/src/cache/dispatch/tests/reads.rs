@@ -31,7 +31,7 @@ fn hedges(mock: &MockCluster) -> u64 {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_read_that_the_primary_does_not_answer_in_time_is_asked_of_a_copy() {
+async fn a_slow_read_is_hedged_to_a_replica() {
     let mock = three();
     silent(&mock, 1);
     assert_eq!(value(&mock.get(0, Reads::Fresh).await), "1");
@@ -39,11 +39,11 @@ async fn a_read_that_the_primary_does_not_answer_in_time_is_asked_of_a_copy() {
     assert!(asked.len() == 1 && asked[0].point().any_copy, "{asked:?}");
     assert_eq!(asked[0].point().ops[0].action, Action::Peek, "one read counts once");
     assert!(mock.points(1) == 1 && !mock.asked(1, Method::Point)[0].point().any_copy);
-    assert_eq!((hedges(&mock), mock.counters.copy_reads.get(), mock.points(3)), (1, 1, 0));
+    assert_eq!((hedges(&mock), mock.counters.replica_reads.get(), mock.points(3)), (1, 1, 0));
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_copy_is_asked_when_the_primary_answers_in_time() {
+async fn no_read_is_hedged_when_the_primary_responds_in_time() {
     let mock = three();
     mock.script(1, |asked| Answer::After(3 * MILLI, each(asked, success)));
     for _ in 0..1_000 {
@@ -53,7 +53,7 @@ async fn no_copy_is_asked_when_the_primary_answers_in_time() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_copy_that_cannot_tell_leaves_the_read_to_the_primary() {
+async fn a_replica_that_cannot_serve_a_read_leaves_it_to_the_primary() {
     let mock = three();
     mock.script(1, |asked| Answer::After(300 * MILLI, each(asked, |_| hit("2"))));
     mock.refuse(2, &Fault::NotCommitted);
@@ -63,7 +63,7 @@ async fn a_copy_that_cannot_tell_leaves_the_read_to_the_primary() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_copy_that_could_not_tell_is_asked_again_while_the_primary_is_silent() {
+async fn a_replica_is_retried_while_the_primary_is_silent() {
     let mock = three();
     silent(&mock, 1);
     silent(&mock, 3);
@@ -78,7 +78,7 @@ async fn a_copy_that_could_not_tell_is_asked_again_while_the_primary_is_silent()
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_strict_read_never_goes_to_a_copy() {
+async fn a_strict_read_never_goes_to_a_replica() {
     let mock = three();
     let failed = |outcome: OwnedOutcome, reason| match outcome {
         OwnedOutcome::Failed(failure) => assert_eq!(failure.reason, reason),
@@ -96,7 +96,7 @@ async fn a_strict_read_never_goes_to_a_copy() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn reads_of_a_dead_primary_go_to_a_copy_and_cost_no_budget() {
+async fn reads_of_a_dead_primary_go_to_a_replica_and_cost_no_budget() {
     let mock = three();
     assert_eq!(value(&mock.get(0, Reads::Fresh).await), "1");
     mock.kill(1);
@@ -109,7 +109,7 @@ async fn reads_of_a_dead_primary_go_to_a_copy_and_cost_no_budget() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_primary_without_a_lease_is_left_for_a_copy_until_it_serves_again() {
+async fn a_primary_without_a_lease_is_left_for_a_replica_until_it_serves_again() {
     let mock = three();
     mock.refuse(1, &Fault::NoLease);
     for _ in 0..20 {
@@ -125,7 +125,7 @@ async fn a_primary_without_a_lease_is_left_for_a_copy_until_it_serves_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_avoided_primary_is_asked_all_the_same_when_no_copy_can_tell() {
+async fn an_avoided_primary_is_still_tried_when_no_replica_can_serve() {
     let mock = three();
     mock.refuse(1, &Fault::NoLease);
     assert_eq!(value(&mock.get(0, Reads::Fresh).await), "1");
@@ -190,7 +190,7 @@ async fn a_read_without_budget_is_hedged_when_the_node_turns_out_to_be_silent() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn reads_of_a_batch_whose_node_dies_are_answered_by_copies() {
+async fn reads_of_a_batch_whose_node_dies_are_answered_by_replicas() {
     let mock = MockCluster::start(state(9, &[(3, &[1, 3, 4]), (4, &[2])]));
     silent(&mock, 1);
     let ops = vec![get(0), get(u64::MAX), get(1), get(2)];
@@ -205,8 +205,11 @@ async fn reads_of_a_batch_whose_node_dies_are_answered_by_copies() {
     let outcomes = batch.await;
     assert!(outcomes.iter().all(|outcome| value(outcome) == "1"));
     assert_eq!((mock.points(2), hedges(&mock)), (1, 0));
-    let copies: Vec<_> = [3, 4].into_iter().flat_map(|node| mock.asked(node, Method::Point)).collect();
-    assert!(copies.len() == 2 && copies.iter().all(|asked| asked.point().any_copy), "a frame a copy: {copies:?}");
+    let replica_calls: Vec<_> = [3, 4].into_iter().flat_map(|node| mock.asked(node, Method::Point)).collect();
+    assert!(
+        replica_calls.len() == 2 && replica_calls.iter().all(|asked| asked.point().any_copy),
+        "a frame a copy: {replica_calls:?}"
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -96,7 +96,7 @@ async fn a_write_follows_its_range_away_from_a_primary_that_fell_silent() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_write_follows_a_range_that_moved_before_its_answer_was_late() {
+async fn a_write_follows_a_range_that_moved_before_its_response_was_late() {
     let mock = two();
     mock.script(1, |_| Answer::Never);
     let (outcome, ()) = tokio::join!(mock.delete(0), async {
@@ -107,7 +107,7 @@ async fn a_write_follows_a_range_that_moved_before_its_answer_was_late() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_former_primary_that_answers_after_all_settles_the_write() {
+async fn a_late_response_of_the_former_primary_settles_the_write() {
     let mock = two();
     mock.script(1, |asked| Answer::After(Duration::from_secs(3), each(asked, success)));
     mock.refuse(2, &Fault::Busy);
@@ -192,7 +192,7 @@ async fn a_write_to_the_only_member_is_given_up_early_when_that_cannot_be_reache
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_primary_without_copies_gets_its_time_however_long_the_takeover_took() {
+async fn a_new_primary_without_replicas_gets_its_time_however_long_the_takeover_took() {
     let mock = two();
     mock.kill(1);
     mock.refuse(2, &Fault::NoLease);
@@ -218,7 +218,7 @@ async fn an_overloaded_node_gets_little_more_than_one_call_a_request() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn too_few_copies_are_waited_for_and_then_told() {
+async fn too_few_replicas_are_waited_for_and_then_reported() {
     let mock = MockCluster::start(alike(9, 3, &[1]));
     let fault = Fault::NotEnoughCopies { have: 1, need: 2 };
     mock.refuse(1, &fault);
@@ -232,7 +232,7 @@ async fn too_few_copies_are_waited_for_and_then_told() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn whoever_has_the_range_next_is_asked_whether_a_write_was_done() {
+async fn an_unknown_outcome_is_resolved_at_the_next_primary() {
     let mock = two();
     let mut first = true;
     mock.script(1, move |asked| {

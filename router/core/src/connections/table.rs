@@ -20,7 +20,7 @@ pub(super) struct Slot {
 }
 
 #[derive(Debug)]
-pub(super) struct Place {
+pub(super) struct OpenConnection {
     pub(super) address: IpAddr,
     pub(super) activity: Arc<Activity>,
     /// The connection's tenant, or `None` until it has presented a valid credential.
@@ -32,10 +32,10 @@ pub(super) struct Place {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Places {
+pub(super) struct ConnectionTable {
     /// The number for the next connection.
     pub(super) next: u64,
-    pub(super) open: HashMap<u64, Place>,
+    pub(super) open: HashMap<u64, OpenConnection>,
     /// The number of connections per IPv4 address or IPv6 network. Entries are removed at zero, so the map never
     /// outgrows `open`.
     pub(super) counts: HashMap<IpAddr, usize>,
@@ -46,18 +46,18 @@ pub(super) struct Places {
     pub(super) scans: usize,
 }
 
-impl Place {
+impl OpenConnection {
     pub(super) fn has_regular_slot(&self) -> bool {
         self.slot.as_ref().is_some_and(|slot| !slot.is_overflow)
     }
 }
 
-impl Places {
+impl ConnectionTable {
     /// Gives a connection a slot, and returns its former one.
     pub(super) fn occupy(&mut self, number: u64, slot: Option<Slot>) -> Option<Slot> {
-        let place = self.open.get_mut(&number)?;
-        place.since = Instant::now();
-        std::mem::replace(&mut place.slot, slot)
+        let entry = self.open.get_mut(&number)?;
+        entry.since = Instant::now();
+        std::mem::replace(&mut entry.slot, slot)
     }
 
     /// Asks the longest-idle connection to close. If an address is given, only its connections are considered.
@@ -65,7 +65,7 @@ impl Places {
     /// # Errors
     /// No connection has been idle for long enough. The error is the time after which to try again.
     pub(super) fn make_room(&self, of: Option<IpAddr>) -> Result<(), Duration> {
-        let number = self.longest_idle(|place| of.is_none_or(|of| of == place.address))?;
+        let number = self.longest_idle(|entry| of.is_none_or(|of| of == entry.address))?;
         self.open[&number].activity.leave();
         Ok(())
     }
@@ -90,8 +90,8 @@ impl Places {
     /// Every overflow connection has had less than [`LAST_CALL`] to log in or close. The error is the time after which
     /// to try again.
     pub(super) fn close_overflow(&mut self) -> Result<(), Duration> {
-        let overflow = self.open.values_mut().filter(|place| place.slot.as_ref().is_some_and(|slot| slot.is_overflow));
-        let oldest = overflow.min_by_key(|place| place.since).ok_or(LAST_CALL)?;
+        let overflow = self.open.values_mut().filter(|entry| entry.slot.as_ref().is_some_and(|slot| slot.is_overflow));
+        let oldest = overflow.min_by_key(|entry| entry.since).ok_or(LAST_CALL)?;
         check_last_call(oldest.since)?;
         oldest.activity.abort();
         // Reset the time, so that another worker that needs a slot picks a different connection.
@@ -114,18 +114,19 @@ impl Places {
         match victim {
             Victim::Idle(number) => Ok(number),
             Victim::Of(largest) => {
-                let own = self.open.iter().filter(|(_, place)| place.has_regular_slot() && place.tenant == largest);
+                let own = self.open.iter().filter(|(_, entry)| entry.has_regular_slot() && entry.tenant == largest);
                 // Prefer the longest-idle connection, and otherwise the newest.
-                let order =
-                    |(number, place): &(&u64, &Place)| (place.activity.idle_since().map(std::cmp::Reverse), **number);
+                let order = |(number, entry): &(&u64, &OpenConnection)| {
+                    (entry.activity.idle_since().map(std::cmp::Reverse), **number)
+                };
                 own.max_by_key(order).map(|(number, _)| *number).ok_or(LAST_CALL)
             }
         }
     }
 
-    fn longest_idle(&self, is_candidate: impl Fn(&Place) -> bool) -> Result<u64, Duration> {
-        let candidates = self.open.iter().filter(|(_, place)| is_candidate(place));
-        let idle = candidates.filter_map(|(number, place)| Some((place.activity.idle_since()?, *number)));
+    fn longest_idle(&self, is_candidate: impl Fn(&OpenConnection) -> bool) -> Result<u64, Duration> {
+        let candidates = self.open.iter().filter(|(_, entry)| is_candidate(entry));
+        let idle = candidates.filter_map(|(number, entry)| Some((entry.activity.idle_since()?, *number)));
         let (since, number) = idle.min().ok_or(LAST_CALL)?;
         check_last_call(since).map(|()| number)
     }

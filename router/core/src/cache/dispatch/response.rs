@@ -8,13 +8,13 @@ use crate::cache::{Failure, Item, Outcome};
 
 /// A response frame, with a cursor over its results.
 #[derive(Debug)]
-pub(super) struct Reply {
+pub(super) struct Response {
     frame: Bytes,
     /// The byte offset of the next result.
     at: usize,
 }
 
-impl Reply {
+impl Response {
     /// Decodes the frame's header, and checks that the frame has one result for each operation.
     #[inline]
     pub(super) fn open(frame: Bytes, operations: usize) -> Result<Self, CallError> {
