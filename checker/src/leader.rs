@@ -12,9 +12,10 @@ pub struct Leader {
     /// Whether the leader has applied all entries that its log held when it took office. Until then, it grants and
     /// proposes nothing (rule L3).
     pub caught_up: CaughtUp,
-    /// Set only by a mutation of rule L6: the leader ignores the leases that earlier leaders granted.
+    /// Set only by a mutation (a deliberate bug) of rule L6: the leader ignores the leases that earlier leaders
+    /// granted.
     pub forgot_leases: bool,
-    /// Set only by a mutation of rule L2: the nodes to which a deposed leader keeps granting leases.
+    /// Set only by a mutation (a deliberate bug) of rule L2: the nodes to which a deposed leader keeps granting leases.
     pub deposed_grants: NodeSet,
 }
 
@@ -29,7 +30,8 @@ pub enum Entry {
         alive: NodeSet,
         /// The nodes in `alive` that have restarted since, and therefore no longer count as alive.
         restarted: NodeSet,
-        /// Set only by a mutation of rule L7: whether another in-sync member was alive when the entry was proposed.
+        /// Set only by a mutation (a deliberate bug) of rule L7: whether another in-sync member was alive when the
+        /// entry was proposed.
         was_allowed: bool,
     },
     /// Resets a range that has no live member to empty (rule C6).
@@ -73,8 +75,8 @@ impl Leader {
         self.caught_up == CaughtUp::Yes && self.proposed.is_none()
     }
 
-    /// Records that a node has restarted, so that the pending entry's claims about its former incarnation no longer
-    /// apply.
+    /// Records that a node has restarted. A pending removal of that node becomes void, and a pending removal of another
+    /// node no longer counts it as alive.
     pub fn node_started(&mut self, started: NodeId) {
         match &mut self.proposed {
             Some(Entry::Down { node, .. }) if *node == started => self.proposed = Some(Entry::Void),

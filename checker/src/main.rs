@@ -10,8 +10,8 @@ use ringhold_checker::{
     scenario,
 };
 
-/// The state limit of an exploration. It exceeds every scenario, and is about as much as a workstation's memory can
-/// hold.
+/// Maximum number of states in one exploration. No scenario has that many, and a workstation's memory could not hold
+/// many more.
 const STATES_MAX: usize = 100_000_000;
 
 const USAGE: &str = "usage: ringhold-checker COMMAND

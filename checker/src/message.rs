@@ -63,12 +63,13 @@ pub enum Body {
     Chunk(Chunk),
     /// Acknowledges a chunk.
     ChunkAck {
-        /// The start position, which identifies the fill.
+        /// The position at which the fill started, which identifies the fill.
         start: Position,
         /// The number of keys filled so far.
         filled: u8,
     },
-    /// A new primary's request for a member's promise and tail (rule C2).
+    /// A new primary's takeover request. It asks a member for its promise and for the effects that the primary lacks
+    /// (rule C2).
     Take {
         /// The primary's last position.
         last: Position,
@@ -91,7 +92,7 @@ pub enum Body {
 /// A snapshot of one key at one position of the history, sent during a fill.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Chunk {
-    /// The start position, which identifies the fill.
+    /// The position at which the fill started, which identifies the fill.
     pub start: Position,
     /// The position of the last effect that the snapshot includes.
     pub at: Position,
@@ -101,7 +102,7 @@ pub struct Chunk {
     pub record: Record,
     /// The operation ids that the primary knows. Only the first chunk carries them (rule S4).
     pub operations: OpSet,
-    /// The digest that the replica must have after the fill. Only the last chunk carries it.
+    /// The record versions that the replica must have after the fill. Only the last chunk carries them.
     pub digest: Digest,
 }
 

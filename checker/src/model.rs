@@ -19,7 +19,7 @@ pub struct Budget {
     pub crashes: u8,
     /// Lease expiries. Renewals are not limited.
     pub lease_ends: u8,
-    /// Removals that the leader proposes after a lease has expired.
+    /// Proposals by the leader to remove a node whose lease has expired.
     pub removals: u8,
     /// Messages that are delivered twice.
     pub duplicates: u8,
@@ -107,10 +107,11 @@ pub struct Model {
 /// Whether the search merges equivalent states.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Search {
-    /// Drops messages and log entries that can no longer matter, and reads from all nodes in every state.
+    /// Merges equivalent states by dropping the messages and log entries that can no longer matter. Reads are not
+    /// separate steps; every node is read in every state.
     #[default]
     Reduced,
-    /// Applies no reduction. This only serves to check that the reduction changes no verdict.
+    /// Merges no states. This only serves to check that `Reduced` finds the same violations.
     Plain,
 }
 

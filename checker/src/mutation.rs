@@ -142,14 +142,17 @@ caught {
     EvictionShownAtOnce: "L9, E2", "pause, eviction, crash", "A primary shows an eviction before all members have it.";
 }
 harmless {
-    // This weakens only rule L9, so leaders of both releases can take turns in one cluster.
+    // This weakens only rule L9 (keeping members whose lease has expired), so leaders of the old and the new release
+    // can alternate in one cluster.
     FormerRuleBesides: "L9", "pause, cut off", "A leader takes memberships at the end of a lease in between, as those of the last release do.";
-    // The node holds no lease for such a role, and its acknowledgements belong to a membership that has ended.
+    // This is harmless because the node gets no lease for an outdated role, and its acknowledgements belong to a
+    // membership that has ended.
     ActsOnReplay: "L7", "restart", "A restarted node takes a role from entries before its own start.";
-    // In the model, all replicas have equal tables at equal positions. Real replicas differ in clocks and limits (see
-    // `CopyDropsAlone`).
+    // This is harmless only in the model, where all replicas have equal records at equal positions. Real replicas
+    // differ in clocks and limits (see `CopyDropsAlone`).
     CopiesExpand: "S2, O2", "invalidate, join", "The stream carries the command, and every copy expands it on what it has.";
-    // The later chunk contains the result of those effects either way, so skipping them only saves work.
+    // This is harmless because a key's chunk, which arrives later, includes the result of those effects. Skipping them
+    // only saves work.
     AppliesAheadOfChunks: "C1", "join", "A copy that is filled applies effects on what no chunk has brought.";
 }
 }

@@ -20,7 +20,8 @@ pub struct Node {
     pub membership: MembershipId,
     /// The position of the last effect in its history.
     pub last: Position,
-    /// The position up to which the node knows that effects are committed, or at which its history began.
+    /// The position up to which the node knows that effects are committed. After a fill starts, it is the fill's start
+    /// position.
     pub committed: Position,
     /// The effects after `committed` (rule C2).
     pub tail: Effects,
@@ -38,8 +39,8 @@ pub struct Node {
     pub retired_in: Epoch,
     /// The node's state as a primary.
     pub primary: Primary,
-    /// Set only by a mutation of rule L8: a read has passed its role and lease check, and must later see at least this
-    /// value.
+    /// Set only by a mutation (a deliberate bug) of rule L8, in which a read checks the role and lease first and reads
+    /// later. Holds the oldest result that this pending read may return.
     pub permit: Option<Observed>,
 }
 
@@ -62,7 +63,8 @@ pub struct Waiter {
     pub outcome: Outcome,
     /// The previous value that the response reports. `None` for a rejection or a retry.
     pub replaced: Option<Observed>,
-    /// Ghost state: the newest rank that was acknowledged or read before the operation began.
+    /// The rank of the key's newest state that was acknowledged or read before the operation began. Only the checks use
+    /// it; a real node does not know it.
     pub floor: Rank,
 }
 
@@ -82,7 +84,7 @@ pub enum Filling {
     /// The node is not a pending replica.
     #[default]
     No,
-    /// The node has wiped its data, and waits for the position at which its history begins.
+    /// The node has wiped its data, and waits for the primary's `Begin` message with the fill's start position.
     Empty,
     /// The fill began at this position, and this many keys have arrived.
     Keys(Position, u8),
@@ -117,7 +119,7 @@ impl Node {
         }
     }
 
-    /// Appends the next effect to the node's history. A skipped effect does not change the records.
+    /// Appends the next effect to the node's history. With `is_skipped`, the effect is not applied to the records.
     pub fn append(&mut self, effect: Effect, is_skipped: bool) {
         self.last = effect.version.position;
         self.tail.push(effect);

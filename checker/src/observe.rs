@@ -17,8 +17,8 @@ use crate::{
 
 /// Returns the node's response to a read of `key`, or `None` if it would redirect or reject the read.
 ///
-/// An open primary serves `strict` and `fresh` reads from its committed records. Another in-sync replica serves a
-/// `fresh` read if it knows that its last effect on the key is committed. Both need a lease.
+/// A primary that has finished its takeover serves `strict` and `fresh` reads from its committed records. Another
+/// in-sync replica serves a `fresh` read if it knows that its last effect on the key is committed. Both need a lease.
 pub fn answers(state: &State, model: &Model, id: NodeId, key: Key) -> Option<Observed> {
     let node = state.node(id);
     if !node.up || !node.lease {
@@ -42,15 +42,15 @@ pub fn held(state: &State, id: NodeId, key: Key) -> Record {
 
 /// Returns whether `saw` is older than `floor`, the newest state that was acknowledged or read.
 ///
-/// The correct protocol is checked more strictly than a reader could: a replica without a value must know of the last
-/// removal. A mutation is caught only by what a reader can observe, which is an older value or a missing one.
+/// If both are misses, a client cannot tell that `saw` is older. That case counts as stale only for the correct
+/// protocol, and not when a rule is deliberately broken.
 pub fn is_stale(model: &Model, saw: Observed, floor: Observed) -> bool {
     let looks_right = saw.is_empty() && floor.is_empty();
     saw.rank < floor.rank && !(looks_right && model.is_broken())
 }
 
-/// Reads every key on every node, and checks that no result is older than the floor or than another node's current
-/// result.
+/// Reads every key on every node. Checks that no result is older than a state that was already acknowledged or read,
+/// including on another node just now.
 pub fn check(state: &mut State, model: &Model) -> Result<(), Violation> {
     if !model.is_broken() {
         histories_agree(state, model)?;
@@ -74,7 +74,7 @@ pub fn check(state: &mut State, model: &Model) -> Result<(), Violation> {
 }
 
 /// Checks the invariant that takeovers rely on: all in-sync members hold prefixes of one history, and have equal
-/// records at equal positions. It is not checked under a mutation.
+/// records at equal positions. It is not checked when a rule is deliberately broken.
 fn histories_agree(state: &State, model: &Model) -> Result<(), Violation> {
     let range = state.log.last();
     let is_filled = |node: &NodeId| {
@@ -107,7 +107,8 @@ pub(crate) fn unserved(state: &State, model: &Model) -> Option<Violation> {
     model.keys().find(|key| !is_answered(key)).map(|key| Violation::Unserved { node, key })
 }
 
-/// Offers each read as a separate step, for the search without reduction.
+/// Adds each possible read as a separate step. Only `Search::Plain` needs this, because the reduced search reads from
+/// every node in every state.
 pub(crate) fn steps(all: &mut Successors<'_>) {
     let Successors { state, model, .. } = *all;
     if model.reduces() {

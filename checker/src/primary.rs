@@ -13,7 +13,7 @@ pub enum Phase {
     Closed,
     /// The primary is waiting for promises (rule C2).
     Asking,
-    /// The primary is sending the longest tail to all members.
+    /// The primary has all promises, and is sending each member the effects that it lacks.
     Streaming,
     /// The primary accepts operations.
     Open,
@@ -30,7 +30,7 @@ pub struct Fill {
     pub start: Position,
     /// The number of keys that the replica has acknowledged.
     pub filled: u8,
-    /// Whether the replica must already acknowledge every effect.
+    /// Whether writes already wait for this replica's acknowledgement.
     pub in_ack_set: bool,
     /// Whether the replica's promotion has been proposed.
     pub is_proposed: bool,
@@ -84,7 +84,8 @@ impl Primary {
         self.phase == Phase::Open
     }
 
-    /// Returns the nodes that receive effects: the ack set, and the replica that is being filled.
+    /// Returns the nodes that receive effects: the members that must acknowledge them, and the replica that is being
+    /// filled.
     pub fn audience(&self) -> NodeSet {
         match self.feed {
             Some(feed) => self.ack_set.with(feed.node),
@@ -97,7 +98,7 @@ impl Primary {
         self.acked[node.at()]
     }
 
-    /// Returns the last position that the whole ack set has acknowledged, capped at the primary's own `last`.
+    /// Returns the last position that all members in `ack_set` have acknowledged, capped at the primary's own `last`.
     pub fn acknowledged(&self, last: Position) -> Position {
         self.ack_set.iter().map(|member| self.acked_by(member)).fold(last, Position::min)
     }

@@ -25,7 +25,7 @@ pub fn settle(state: &mut State, model: &Model) {
         let is_retired = state.is_retired(node);
         let node = state.node_mut(node);
         if !node.up && !model.breaks(Mutation::ActsOnReplay) {
-            // The node's restart will move it to the end of the log anyway.
+            // A crashed node applies the whole log when it restarts, so its applied index until then does not matter.
             node.applied = index;
         }
         if !is_retired {
@@ -81,8 +81,8 @@ fn is_proposal_alive(state: &State, model: &Model, proposal: &Proposal) -> bool 
     range.epoch == proposal.epoch && (is_same || model.breaks(Mutation::ProposalsWithoutMembership))
 }
 
-/// Returns whether the message or its response carries new information. This is independent of whether the receiver
-/// would reject it.
+/// Returns whether the message would tell its receiver anything new, or its response would tell the sender. It does not
+/// check whether the receiver would reject the message.
 fn is_awaited(state: &State, model: &Model, letter: &Letter) -> bool {
     let Letter { from, to, epoch, body, .. } = *letter;
     let (node, role) = (state.node(to), &state.node(to).primary);

@@ -60,7 +60,7 @@ impl Range {
         self
     }
 
-    /// Returns whether the two records are equivalent for a node that is not the primary.
+    /// Returns whether the two states of the range are equivalent for `node`, which must not be the primary.
     pub fn says_the_same_to(&self, other: &Self, node: NodeId) -> bool {
         let cleared = (self.generation, self.copies_silent) != (other.generation, other.copies_silent);
         self.epoch == other.epoch && self.role_of(node) == other.role_of(node) && !cleared
@@ -91,7 +91,7 @@ impl Role {
     }
 }
 
-/// The entries that some node has not applied yet, and the one before them.
+/// The Raft log, reduced to the entries that some node has not applied yet and the last entry that all nodes have.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Log {
     first: Index,
@@ -136,7 +136,8 @@ impl Log {
         self.first = index;
     }
 
-    /// Returns the index of the last retained entry that touches the node. Each step of a clear touches all nodes.
+    /// Returns the index of the last retained entry that changes the node's role or is part of a clear. The node must
+    /// apply that entry before it gets a lease (rule L5).
     pub fn last_touching(&self, node: NodeId, model: &Model) -> Index {
         let touches = |before: &Range, after: &Range| {
             let cleared = (before.generation, before.copies_silent) != (after.generation, after.copies_silent);

@@ -1,6 +1,6 @@
 //! Records, and the effects that change them.
 //!
-//! The version, generation and operation of an absent key are ghost state: a real node forgets them, but the checks
+//! The model keeps the version, generation and operation of a removed key. A real node forgets them, but the checks
 //! need them.
 
 use std::fmt;
@@ -38,10 +38,11 @@ pub struct Rank {
     pub version: Version,
 }
 
-/// The result of a read, together with its rank, which the reader cannot see.
+/// The result of a read, together with its rank (its place in the order of the key's states), which a real client
+/// cannot see.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Observed {
-    /// Ghost state: the result's place in the order of the key's states.
+    /// The result's place in the order of the key's states. Only the checks use it.
     pub rank: Rank,
     /// The operation that wrote the value, or zero for a miss.
     pub op: OpId,
@@ -65,7 +66,7 @@ impl Record {
         Observed { rank, op }
     }
 
-    /// Returns the record's contribution to the range's digest, which is zero if it has no value.
+    /// Returns the record's version, or zero if it has no value. The range's digest consists of these versions.
     pub fn digested(self) -> Version {
         if self.has_value { self.version } else { Version::default() }
     }
@@ -85,14 +86,16 @@ pub enum Change {
     /// Sets the whole record.
     #[default]
     Set,
-    /// Adds a member to a structure. Replicas have its base version, because they apply effects in order.
+    /// Adds a member to a structure. Replicas apply effects in order, so they have the version that this change builds
+    /// on.
     Edit {
         /// The version that the change builds on.
         base: Version,
     },
     /// Removes the record.
     Remove,
-    /// A command instead of an effect: each node removes all values that it has itself. Only a mutation sends this.
+    /// Tells each node to remove all the values that it has. Only the `CopiesExpand` mutation sends this, instead of
+    /// one removal per key.
     RemoveAll,
 }
 
@@ -129,8 +132,8 @@ impl Effect {
         let left = |has_value| Record { has_value, op: self.op, version: self.version, generation: self.generation };
         match self.change {
             Change::Set => records[self.key.at()] = left(true),
-            // Applied to another base, the structure would lack a member. A reader of that member would see old data,
-            // so the record keeps its old version.
+            // The record is not the version that this edit builds on, so the structure would lack an earlier member.
+            // Keep the old version, so that the checks report a stale read.
             Change::Edit { base } if records[self.key.at()].version != base => {}
             Change::Edit { .. } => records[self.key.at()] = left(true),
             Change::Remove => records[self.key.at()] = left(false),

@@ -40,8 +40,8 @@ impl Job {
         explore(self.scenario, self.broken, self.search, states_max)
     }
 
-    /// Returns whether the result is as expected: a harmful mutation is caught, and any other job is explored
-    /// completely without a violation.
+    /// Returns whether the result is as expected. A harmful mutation must cause a violation, and any other job must
+    /// visit all states without one.
     pub fn is_satisfied_by(self, exploration: &Exploration) -> bool {
         let must_break = self.broken.is_some_and(|mutation| !mutation.is_harmless());
         if must_break { exploration.is_violated() } else { exploration.holds() }

@@ -32,7 +32,8 @@ pub(crate) enum End<S: System> {
     Exhausted,
     /// The limit of states was reached.
     Unfinished,
-    /// `last` caused the violation after the steps of `path`, each of which is listed with the state that it led to.
+    /// A guarantee was violated. `path` lists the steps from the start, each with the state that it led to, and `last`
+    /// is the step that caused the violation.
     Violated { violation: S::Violation, path: Vec<(S::Step, S::State)>, last: S::Step },
 }
 
@@ -80,7 +81,8 @@ pub(crate) fn search<S: System>(
     Searched { states: parents.len(), depth, end: End::Exhausted }
 }
 
-/// Follows the parents back to the start, and then goes forward again to find the steps, which are not stored.
+/// Reconstructs the path to the state `last`. Only each state's parent is stored, so this follows the parents back to
+/// the start and then replays the model to find the steps.
 fn path<S: System>(system: &S, initial: &S::State, parents: &Parents, last: Fingerprint) -> Vec<(S::Step, S::State)> {
     let mut fingerprints = Vec::new();
     let mut at = last;

@@ -1,5 +1,5 @@
-//! The global state of the model: nodes, Raft log and leader, network, remaining budget, and the ghost state for the
-//! checks.
+//! The global state of the model: the nodes, the Raft log and leader, the network, the remaining budget of events, and
+//! the clients' observations (the ghost state).
 
 use crate::{
     ids::{Epoch, Generation, Index, KEYS_MAX, Key, MembershipId, NODES_MAX, NodeId, NodeSet, OPS_MAX, OpId, OpSet},
@@ -61,20 +61,20 @@ pub struct Ghost {
     pub put_out: NodeSet,
 }
 
-/// The facts that clients have observed about an applied operation.
+/// What clients have observed about one applied write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Told {
     /// The operation's key.
     pub key: Key,
-    /// The rank of the operation's effect, or zero if no client has observed it.
+    /// The place of the operation's effect in the order of its key's states, or zero if no client has observed it.
     pub rank: Rank,
-    /// The rank of the previous value that was reported to the operation's own client.
+    /// The place, in the order of the key's states, of the previous value that the operation's response reported.
     pub replaced: Option<Rank>,
 }
 
 impl Told {
-    /// Returns whether `other` is ordered between this operation and the value that it reportedly replaced, which is a
-    /// lost update.
+    /// Returns whether this operation reported replacing a value although `other` had overwritten that value first.
+    /// That is a lost update.
     fn passes_over(self, other: Self) -> bool {
         let replaced = self.replaced.filter(|_| self.key == other.key);
         replaced.is_some_and(|replaced| replaced < other.rank && other.rank < self.rank)
@@ -82,7 +82,7 @@ impl Told {
 }
 
 impl Ghost {
-    /// Records a response or a read, and raises the key's floor to it.
+    /// Records that a client has observed this state of the key, so that no later read may return an older one.
     pub fn promise(&mut self, key: Key, observed: Observed) -> Result<(), Violation> {
         self.know(key, observed.op, observed.rank)?;
         if observed.rank > self.floors[key.at()].rank {
@@ -122,8 +122,8 @@ impl Ghost {
         if was_seen { Err(Violation::DoneThoughRefused { op }) } else { Ok(()) }
     }
 
-    /// Checks for lost updates: no operation may be ordered between another operation and the value that the latter
-    /// reportedly replaced.
+    /// Checks for lost updates: if an operation reported replacing a value, no other operation may have overwritten
+    /// that value first.
     fn check_order(&self) -> Result<(), Violation> {
         let took_place = || (1..).map(OpId).zip(&self.told[1..]).filter(|(_, told)| told.rank != Rank::default());
         for (op, told) in took_place() {
@@ -134,7 +134,7 @@ impl Ghost {
         Ok(())
     }
 
-    /// Raises the key's floor to a miss at `rank`, so that later reads must return a miss or a newer value.
+    /// Records that the key is empty as of `rank`, so that later reads must return a miss or a newer value.
     pub fn promise_empty(&mut self, key: Key, rank: Rank) {
         if rank > self.floors[key.at()].rank {
             self.floors[key.at()] = Observed { rank, op: OpId(0) };

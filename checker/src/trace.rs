@@ -17,7 +17,8 @@ impl Trace {
         Self { start: state.log.last().to_string(), lines: Vec::new() }
     }
 
-    /// Appends a step, with its changes to the range's record and to the keys' floors.
+    /// Appends a step. Also lists its changes to the range's record, and to the newest acknowledged or read state of
+    /// each key.
     pub fn push(&mut self, step: Step, before: &State, after: &State) {
         let mut line = step.to_string();
         let (old, new) = (before.log.last(), after.log.last());

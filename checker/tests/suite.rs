@@ -17,7 +17,7 @@ use ringhold_checker::{
 #[path = "suite/holds.rs"]
 mod holds;
 
-/// The state limit of an exploration, which exceeds every moderate scenario.
+/// Maximum number of states in one exploration. No scenario that the tests run has that many.
 const STATES_MAX: usize = 2_000_000;
 
 /// All kinds of steps, except those that occur only under a mutation or in the search without reduction.

@@ -8,7 +8,7 @@ use std::{
 use ringhold_engine::Now;
 use tokio::time::Instant;
 
-/// A measurement of the offset that takes longer than this was interrupted, and is discarded.
+/// A measurement of the offset between the two clocks that takes longer than this was interrupted, and is repeated.
 const MEASUREMENT_MAX: Duration = Duration::from_micros(500);
 
 /// Reads both clocks. The wall time is the monotonic time plus an offset in whole milliseconds, which changes only when the system's clock
@@ -37,7 +37,8 @@ impl Clock {
     fn with_wall_clock(&self, now: Instant, wall_clock: impl Fn() -> Duration) -> Now {
         let offset_at = |instant: Instant| wall_clock().saturating_sub(instant - self.origin).as_millis() as u64;
         let mut offset_ms = self.offset_ms.load(Relaxed);
-        // A difference of 1 ms is rounding. With a larger one, either the clock was set or this thread was preempted since `now`.
+        // An offset that differs by 1 ms is only rounding. A larger difference means that the system's clock was set or
+        // that this thread was preempted since `now`, so measure the offset again.
         if offset_at(now).abs_diff(offset_ms) > 1 {
             let measured_ms = loop {
                 let start = Instant::now();

@@ -1,5 +1,5 @@
-//! Checks whether this node has all its planned replicas. It reports ready only then, so that a rolling restart waits
-//! for the fill before it stops the next node (rule C5).
+//! Checks whether this node has all its planned replicas. The node reports ready only when it has, so that a rolling
+//! restart waits for the fills before it stops the next node (rule C5).
 
 use ringhold_model::{NodeId, RangeId, cluster::ClusterState};
 

@@ -22,9 +22,9 @@ use crate::{
 
 /// Interval of the expiry sweep. An expired item is invisible immediately; the sweep only frees its memory.
 const SWEEP_EVERY: Duration = Duration::from_millis(100);
-/// Interval at which the stored operation results of vanished routers are dropped.
+/// Interval at which the node drops the write results that it keeps for the retries of routers that are gone.
 const FORGET_EVERY: Duration = Duration::from_secs(60);
-/// Retry interval for a ledger that could not be written to disk.
+/// Retry interval for the ledger (the record of which rows on disk are valid) after it could not be written.
 const WRITE_EVERY: Duration = Duration::from_secs(1);
 
 /// Maximum time that a hanging disk call can delay the node's shutdown.
@@ -64,7 +64,8 @@ async fn follow_states(node: &Arc<Node>) {
         let state = states.borrow_and_update().clone();
         node.pace.note_activity();
         apply_state(node, &state, &mut disks).await;
-        // Retry a failed ledger write on a timer, because a quiet cluster may not produce a new state for a long time.
+        // Retry a failed write of the disk ledger on a timer, because a quiet cluster may not produce a new state for a
+        // long time.
         let changed = loop {
             if disks.is_written() {
                 break states.changed().await;
@@ -100,7 +101,7 @@ async fn apply_state(node: &Node, state: &Arc<ClusterState>, disks: &mut Disks) 
     }
 }
 
-/// Closes ranges to new holds when the leader is about to hand them over.
+/// Stops granting transaction holds in the ranges that the leader is about to hand over.
 async fn close_for_handovers(node: &Node) {
     let close = |ranges: &[_]| node.engine().is_none_or(|engine| engine.close_to_holds(ranges, node.clock.now()));
     node.control.serve_handovers(close).await;
@@ -149,8 +150,8 @@ async fn sweep(node: &Arc<Node>) {
     }
 }
 
-/// Logs a warning if the item limit causes evictions although memory is free, and returns whether it did. One warning
-/// is enough, because the condition persists.
+/// Logs a warning if the item limit causes evictions although memory is free. Returns whether it logged one, so that
+/// the caller warns only once.
 fn warn_of_item_limit(engine: &Engine) -> bool {
     let ((items, bytes), (max_items, max_bytes)) = (engine.held(), engine.limits());
     let room = Room { items, bytes, max_items, max_bytes };

@@ -1,7 +1,7 @@
-//! The clean stop of a node (rule C5): its last replicas are copied, its primaries are handed over, and its replicas
-//! are retired.
+//! The clean stop of a node (rule C5). Ranges that have no other replica are copied to another node, the node's primary
+//! roles are handed over, and its replicas are retired.
 //!
-//! The leader does the copying and the handovers, once the node's lease renewals say that it is stopping. The node
+//! The leader starts the copying and the handovers, once the node's lease renewals say that it is stopping. The node
 //! waits for as long as that makes progress, and logs an error if it has to exit with data that no other node has.
 
 mod burden;
@@ -21,8 +21,8 @@ use crate::{proposals, rpc::Node, tiering::behind::drain};
 
 /// Timeout of the whole handover.
 const LEAVE_MAX: Duration = Duration::from_secs(60);
-/// The node gives up after this long without progress. That is longer than it takes to elect a leader and to notice a
-/// node that is down.
+/// A stopping node gives up its handover after this long without progress. That is longer than it takes to elect a
+/// leader and to notice a node that is down.
 const STALL_MAX: Duration = Duration::from_secs(5);
 /// Poll interval of the handover, in addition to the wake-up at each state change.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -76,7 +76,8 @@ async fn hand_over(node: &Arc<Node>) {
     let before = node.control.state();
     match handover.run().await {
         Ok(()) => {
-            // A range that was reset meanwhile has left this node too, but not by a handover.
+            // Log a successful handover only if no range was reset meanwhile. A reset also takes a range from this
+            // node, but loses its data.
             if before.primaries_of(me).next().is_some() && resets(&before) == resets(&node.control.state()) {
                 let elapsed_ms = handover.began.elapsed().as_millis() as u64;
                 tracing::info!(elapsed_ms, "all ranges were handed over to other nodes");
@@ -130,16 +131,17 @@ impl Handover<'_> {
 
     /// Retires this node's replicas, and returns whether none is left.
     ///
-    /// A node that has just crashed still has a lease, so it may have been made the primary of a range. This node's
-    /// replica is then the last one. It is therefore retired only after its primary has responded.
+    /// A replica is retired only after its range's primary has responded. That primary may have just crashed and still
+    /// hold its lease, in which case this node has the last replica.
     async fn retire(&self, state: &ClusterState) -> bool {
         if !burden::holds_replicas(state, self.me) {
             return true;
         }
         let retiring = async {
-            // Until the engine has applied the handovers, it accepts writes as a primary.
+            // Wait until the engine has applied the handovers, because it accepts writes as a primary until then.
             self.node.wait_until_applied(state.applied).await;
-            // Wait for in-flight writes first, because the new primary reports their commit only to current members.
+            // Wait for in-flight writes before retiring. Once this node is no longer a member, the new primary would
+            // not tell it that they are committed.
             self.node.writing.wait_until_idle().await;
             if self.peers.confirm_primaries(state).await && self.burden(&self.node.control.state()) == Burden::NONE {
                 self.propose_retirement().await;
@@ -191,8 +193,8 @@ impl Handover<'_> {
     }
 }
 
-/// Waits until the routers have read the node's last change events and moved their pub/sub mailboxes to other nodes. A
-/// node that is still a primary has no successor, so it does not wait.
+/// Waits until the routers have read the node's last change events and moved their pub/sub mailboxes to other nodes.
+/// Returns immediately if this node is still a primary, which means that its handover has failed.
 async fn release_listeners(node: &Node) {
     let (Some(engine), Some(me)) = (node.engine(), node.control.node_id()) else { return };
     while node.control.state().primaries_of(me).next().is_none()

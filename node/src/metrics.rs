@@ -85,7 +85,7 @@ const REPLICATION_COUNTERS: &[Column<ProgressReply>] = &[
 ];
 
 /// Creates the histogram of replication round trips. Its buckets span 100 microseconds to about 3 seconds, which is
-/// beyond their timeout.
+/// more than the timeout of a replication request.
 pub(crate) fn replication() -> Histogram {
     Histogram::new(exponential_buckets(0.0001, 2.0, 16))
 }
@@ -105,7 +105,8 @@ pub(crate) fn render(node: &Node, holders: Option<&BTreeSet<NodeId>>) -> Result<
     gauge(&mut registry, "ringhold_raft_applied_index", "Index of the last entry applied", status.applied);
     let leads = status.leader.is_some() && status.leader == status.node;
     gauge(&mut registry, "ringhold_raft_is_leader", "1 on the leader", leads.into());
-    // Once the node has applied its own start, it has also applied everything that was committed before its restart.
+    // A node knows its incarnation once it has applied the log entry of its own start. Its state is then at least as
+    // new as before its restart.
     let is_current = node.control.incarnation().is_some();
     cluster::register(&mut registry, (&node.control.state(), holders), &status, is_current);
     cluster::register_release(&mut registry, node.release);

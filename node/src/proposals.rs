@@ -10,7 +10,8 @@ use ringhold_rpc::Deadline;
 
 use crate::{rpc::Node, tiering::local};
 
-/// Maximum number of changes in one log entry or lease renewal. It keeps both far below their size limits.
+/// Maximum number of membership changes in one log entry or lease renewal. It keeps both messages far below their size
+/// limits.
 const CHANGES_MAX: usize = 500;
 /// Timeout of one attempt. A proposal is retried until its outcome is known.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -19,7 +20,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// Poll interval for the engine's membership proposals.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
-/// Submits the engine's membership proposals and exclusion requests until the future is dropped.
+/// Sends the engine's membership changes to Raft, and reports replicas that block a range, until the future is dropped.
 pub(crate) async fn run(node: &Arc<Node>) {
     tokio::join!(propose_changes(node), report_exclusions(node));
 }
@@ -29,17 +30,19 @@ async fn propose_changes(node: &Arc<Node>) {
     let mut tick = node.pace.next(POLL_INTERVAL);
     loop {
         tick.await;
-        // The timer starts before the work, so that the next round begins immediately after a long one.
+        // The timer starts before the work, so that the loop does not pause after an iteration that took longer than
+        // the interval.
         tick = node.pace.next(POLL_INTERVAL);
         let Some(engine) = node.engine() else { continue };
         let (promoted, mut removed) = partition(engine.wishes(CHANGES_MAX));
         if node.is_leaving() {
-            // A stopping node proposes no removals, because a replica that the plan does not want may be its successor.
+            // A stopping node does not remove other nodes' replicas. Even a replica that the plan no longer wants may
+            // have to take over as primary.
             removed.clear();
         }
         let promoted = local::ready(node, promoted).await;
         for command in [Command::Promote { changes: promoted }, Command::Removed { changes: removed }] {
-            // `propose` waits until the engine has applied the result, so the next round does not propose the same
+            // `propose` waits until the engine has applied the result, so the next iteration does not propose the same
             // change again.
             if !is_empty(&command) {
                 propose(node, command).await;
@@ -48,7 +51,8 @@ async fn propose_changes(node: &Arc<Node>) {
     }
 }
 
-/// Reports to the leader the unresponsive replicas that ranges are waiting for, so that it can exclude them (rule L9).
+/// Tells the leader which unresponsive replicas are blocking a range, so that the leader can remove them from it (rule
+/// L9).
 async fn report_exclusions(node: &Arc<Node>) {
     let mut silences = Silences::new();
     loop {

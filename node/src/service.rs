@@ -150,8 +150,8 @@ impl Node {
                 (TcpListener::from_std(self.health)?, self.tls.clone().filter(|_| self.encrypts_health));
             runtime.spawn(health::serve(listener, tls, (node.clone(), self.warnings), health_cancel.clone()))
         };
-        // Read the disks before joining the cluster, because that may take longer than a range waits for its last
-        // member.
+        // Read the disks before joining the cluster. Reading may take minutes, and a range waits only `reset_after_s`
+        // for its last member before it is reset.
         let reading = runtime.block_on(async {
             tokio::select! {
                 leftovers = LeftoverRows::read(&node.stores) => Some(leftovers),
@@ -167,8 +167,8 @@ impl Node {
             }
         }
         let control = self.control.spawn_thread()?;
-        // This is also cancelled if the control plane ends on its own, because the data plane must not serve without
-        // it.
+        // The token is also cancelled if the control plane ends on its own, because the node must not serve requests
+        // without a control plane.
         let cancel = CancellationToken::new();
         let limits = ServeLimits { drain_grace: self.grace, ..ServeLimits::default() };
         let mut workers =

@@ -44,8 +44,8 @@ impl Simulated {
         self.node.engine()
     }
 
-    /// Returns what a read that any replica may serve would get from this node now: `None` if it would fail, and
-    /// `Some(None)` for a miss. `hash` is the key's hash, and `epoch` that of its range.
+    /// Reads a key from this node's replica, whether or not it is the primary. Returns `None` if the read fails, and
+    /// `Some(None)` for a miss. `hash` is the key's hash, and `epoch` is the epoch of the key's range.
     pub fn shows(
         &self,
         namespace: NamespaceId,
@@ -69,8 +69,8 @@ impl Simulated {
         }
     }
 
-    /// Returns the transaction attempt that holds a key with this hash here: its router, and that router's number for
-    /// it.
+    /// Identifies the transaction attempt that holds the key with this hash on this node, by its router's id and its
+    /// attempt number.
     pub fn holder(&self, hash: u64) -> Option<(RouterId, u64)> {
         self.node.engine()?.holder(hash, self.node.clock.now())
     }

@@ -10,18 +10,18 @@ use super::{
 /// A broken guarantee.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Violation {
-    /// No fault happened, but no serial order of whole transactions explains the replies and the final values.
+    /// No failure was injected, but no serial order of whole transactions explains the replies and the final values.
     NotSerializable,
-    /// No order explains the replies and the final value of one key. This includes a partial commit that is not
-    /// reported as unknown.
+    /// No order of the operations on one key explains their replies and its final value. This includes a transaction
+    /// that is only partly committed but is not reported as unknown.
     NotLinearizable,
     /// A transaction made two effects on one key.
     AppliedTwice,
     /// The source of a move was removed before its destination was committed.
     MovedDataLost,
-    /// A client was told "unknown" although no fault happened.
+    /// A client was told that its outcome is unknown, although no failure was injected.
     UnknownWithoutFault,
-    /// A transaction that writes one key has written it, and its router has reported an unknown outcome.
+    /// A transaction that writes only one key has written it, but its router has reported an unknown outcome.
     SingleWriteUnknown,
     /// A router has begun to write although it knew that it could not write all keys.
     DoomedCommit,
@@ -29,7 +29,7 @@ pub enum Violation {
     IdleKeyBlocked,
     /// A value from before an acknowledged invalidation is left under one of its keys.
     OutlivedInvalidation,
-    /// A client or a handover is blocked, or a key stays held, and only a fault could resolve it.
+    /// A client or a handover is blocked, or a key stays held, and only an injected failure could resolve it.
     Stuck,
 }
 
@@ -118,7 +118,8 @@ impl History {
         (0..CLIENTS).filter(is_known).map(|client| 1 << client).sum()
     }
 
-    /// Checks a history in which no operation is running against the keys' `last` values.
+    /// Checks that some order of the operations explains their replies and the keys' final values, `last`. No operation
+    /// may still be running.
     pub(super) fn check(&self, scenario: &Scenario, last: Values, had_fault: bool) -> Result<(), Violation> {
         let is_explained =
             |only| Explanation { history: self, scenario, last, only }.exists(0, array::from_fn(initial_value));
@@ -134,7 +135,8 @@ impl History {
         if self.0.iter().any(|operation| operation.status == Status::Ended(Response::Unknown)) {
             return Err(Violation::UnknownWithoutFault);
         }
-        // Invalidations are not isolated from transactions.
+        // Check serializability only if no invalidation has run, because invalidations are not isolated from
+        // transactions.
         if self.may_begin(INVALIDATOR) && !is_explained(None) { Err(Violation::NotSerializable) } else { Ok(()) }
     }
 }
@@ -154,8 +156,9 @@ struct Explanation<'a> {
 }
 
 impl Explanation<'_> {
-    /// Returns whether the order can be completed, after the operations in `placed` have led to `values`. An operation
-    /// with an unknown outcome may be placed at any time after its start, or not at all.
+    /// Returns whether the remaining operations can be ordered so that they explain the history. `placed` is the bit
+    /// set of those already ordered, which have produced `values`. An operation with an unknown outcome may be placed
+    /// at any time after its start, or not at all.
     fn exists(&self, placed: u8, values: Values) -> bool {
         if self.history.known() & !placed == 0 && self.keys().all(|key| values[key] == self.last[key]) {
             return true;
@@ -172,7 +175,8 @@ impl Explanation<'_> {
         (0..KEYS).filter(|key| self.only.is_none_or(|only| only == *key))
     }
 
-    /// Runs one operation alone, and returns the new values unless its client would have got another result.
+    /// Runs one operation in isolation on `values`, and returns the new values. Returns `None` if the result differs
+    /// from what its client actually got.
     fn run(&self, client: Client, response: Response, mut values: Values) -> Option<Values> {
         let seen = self.history.seen(client);
         for key in self.keys() {

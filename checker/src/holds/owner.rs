@@ -46,8 +46,8 @@ impl Owner {
 }
 
 impl State {
-    /// Returns whether the primary serves a read of `key` now. A hold blocks reads only once its transaction begins to
-    /// commit, which is the latest time at which it can stage a write.
+    /// Returns whether the primary serves a read of `key` now. In the model, a hold blocks reads only once its
+    /// transaction begins to commit, which is the latest that a real transaction can stage a write.
     pub(super) fn serves_reads(&self, model: &Model, key: Key) -> bool {
         let owner = &self.owners[key];
         let awaits_commit = match model.mutation {
@@ -125,7 +125,8 @@ impl State {
             Some(hold) if model.has(Mutation::InvalidationSparesNewItems) => hold.base != newest,
             Some(hold) => hold.base != newest || hold.is_invalidated,
             None if model.has(Mutation::CommitWithoutHold) => false,
-            // A commit that writes nothing leaves no result, so this is also the response to its duplicate.
+            // The hold is gone. A duplicate of a read-only commit also ends up here, because such a commit stores no
+            // result.
             None => return Some(Slot::Lost),
         };
         let Some(staged) = value else { return Some(Slot::Committed { has_written: false }) };
@@ -135,7 +136,7 @@ impl State {
         None
     }
 
-    /// Grants a free key to the first waiter, and sends the response to a grant once the effects before it are
+    /// Grants a hold on a free key to the first waiter. Responds to that waiter once all earlier effects on the key are
     /// committed.
     pub(super) fn serve(&mut self, model: &Model, key: Key) {
         let owner = &mut self.owners[key];

@@ -23,7 +23,7 @@ impl Router {
 }
 
 impl State {
-    /// Starts an attempt, which tries all keys in parallel.
+    /// Starts an attempt of the transaction, which requests holds on all its keys in parallel.
     pub(super) fn begin(&mut self, model: &Model, client: Client) {
         self.history.begin(client);
         let newest = array::from_fn(|key| self.owners[key].committed);
@@ -101,7 +101,8 @@ impl State {
         self.continue_committing(model, client);
     }
 
-    /// Commits the keys in waves: those that are only read, then the written ones, then the source of a move.
+    /// Commits the keys in three groups, one after another: the keys that are only read, then the written ones, then
+    /// the source of a move.
     fn continue_committing(&mut self, model: &Model, client: Client) {
         let (program, slots) = (model.scenario.transactions[client], self.routers[client].slots);
         let has_written = slots.contains(&Slot::Committed { has_written: true });
@@ -165,7 +166,7 @@ impl State {
         self.routers[client].phase = Phase::Idle;
     }
 
-    /// Releases `first` and all greater keys, without waiting for the responses.
+    /// Releases the holds on `first` and all later keys, without waiting for the responses.
     fn release_from(&mut self, client: Client, first: Key) {
         for key in first..KEYS {
             if let Slot::Held { ticket, .. } = self.routers[client].slots[key] {

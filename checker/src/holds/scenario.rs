@@ -25,7 +25,7 @@ pub struct Scenario {
     pub(super) faults_max: u8,
 }
 
-/// An event after which transactions need not be isolated.
+/// A failure that the model can inject. After one, transactions need not be isolated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fault {
     Failover,
@@ -39,7 +39,7 @@ pub(super) enum Fault {
 /// The commands of a transaction.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Program {
-    /// Reads each key and appends the client's digit to it.
+    /// Reads each key and appends a decimal digit that identifies the client to its value.
     Append(&'static [Key]),
     /// Reads the keys and writes nothing.
     Read(&'static [Key]),

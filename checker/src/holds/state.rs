@@ -11,7 +11,7 @@ use super::{
 pub(super) const KEYS: usize = 3;
 pub(super) const TRANSACTIONS: usize = 2;
 
-/// A key's position in the order in which routers may wait for keys.
+/// A key, as a number. Routers wait for keys only in ascending order, which avoids deadlocks.
 pub(super) type Key = usize;
 
 /// A value. Every update appends a decimal digit, so a value also serves as its own version.
@@ -101,13 +101,16 @@ pub(super) struct Owner {
     pub(super) committed: Value,
     /// The effects that are not acknowledged yet, oldest first.
     pub(super) tail: Vec<Effect>,
-    /// For each transaction, the attempt whose effect is committed. This is the replicated table of results.
+    /// For each transaction, the attempt whose effect is committed. This models the replicated results with which
+    /// retries are deduplicated.
     pub(super) results: [Option<u8>; TRANSACTIONS],
     pub(super) hold: Option<Hold>,
     pub(super) queue: Vec<AcquireId>,
-    /// The number of tickets issued by all primaries, which stands for an epoch and a counter.
+    /// The number of tickets (ids of holds) that all primaries have issued. It stands in for the epoch and counter of a
+    /// real ticket.
     pub(super) tickets: u8,
-    /// The last ticket that a failed primary has issued. Routers learn of a failover at once.
+    /// The last ticket (id of a hold) that a failed primary issued. Routers in the model learn of a failover at once,
+    /// and so know that the holds up to this one are lost.
     pub(super) failed_tickets: u8,
     pub(super) is_closed: bool,
     pub(super) removal: Removal,
@@ -143,11 +146,11 @@ impl Effect {
 pub(super) struct Hold {
     pub(super) id: AcquireId,
     pub(super) ticket: Ticket,
-    /// The value that the transaction's steps are staged from.
+    /// The key's value when the hold was granted, from which the transaction computes its write.
     pub(super) base: Value,
     /// Whether the invalidation removed the key during this hold.
     pub(super) is_invalidated: bool,
-    /// Whether a request is still waiting for the response to this grant.
+    /// Whether a router is still waiting to be told that it has this hold.
     pub(super) is_awaited: bool,
 }
 
@@ -158,11 +161,11 @@ pub(super) struct AcquireId {
     pub(super) round: u8,
 }
 
-/// The name of a hold in commits and releases.
+/// The id by which commits and releases refer to a hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Ticket {
     Issued(u8),
-    /// Only mutations name a hold by something that the router chose.
+    /// An id that the router chose instead of the primary. Only mutations (deliberate bugs) use it.
     Chosen(AcquireId),
 }
 

@@ -31,12 +31,12 @@ pub(super) enum Step {
     Close(Key),
     ProposeHandover,
     FinishHandover,
-    /// The primary fails, and its successor has this many of the unacknowledged effects.
+    /// The key's primary fails, and the new primary has this many of the unacknowledged effects.
     Failover(Key, usize),
     Expire(Key),
     KillRouter(Client),
     ReadReplica(Client, Key),
-    /// Nothing but a fault can happen, although the run is not over.
+    /// A client is blocked although it should not be. This step always causes a violation.
     Wait,
 }
 
@@ -195,8 +195,8 @@ impl State {
                 self.receive(model, request, matches!(step, Step::Duplicate(_)));
             }
             Step::Acknowledge(key) => self.acknowledge(model, key)?,
-            // A replica that lacks the tail returns the committed value, and a replica that has the tail does not serve
-            // the read.
+            // A read from a replica also returns the committed value, because a replica that has uncommitted effects on
+            // the key does not serve the read.
             Step::Read(client, key) | Step::ReadReplica(client, key) => {
                 self.history.begin(client);
                 let seen = array::from_fn(|other| if other == key { self.owners[key].committed } else { ABSENT });

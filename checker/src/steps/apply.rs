@@ -41,7 +41,7 @@ fn apply_next(state: &mut State, model: &Model, id: NodeId) -> Result<(), Violat
     }
 }
 
-/// Updates the node's data for its new view. Only an uninterrupted membership keeps its data.
+/// Wipes the node's data if its new view ends its membership or starts a new one.
 fn follow_membership(state: &mut State, model: &Model, id: NodeId) {
     let view = *state.view(id);
     let is_member = view.has_member(id);
@@ -69,7 +69,8 @@ fn follow_membership(state: &mut State, model: &Model, id: NodeId) {
     }
 }
 
-/// Drops the data of a membership that has ended, and its waiting clients, whose effects may never be committed.
+/// Drops the data of a membership that has ended. Also drops the node's waiting clients, because their effects may
+/// never be committed.
 pub(super) fn wipe(state: &mut State, model: &Model, id: NodeId) {
     let node = state.node_mut(id);
     let (waiters, records) = (node.waiters, node.records);
@@ -96,7 +97,8 @@ fn close(state: &mut State, model: &Model, id: NodeId) -> Result<(), Violation> 
     Ok(())
 }
 
-/// Updates the primary's ack set and fill after the range's members have changed within the epoch.
+/// Updates which members must acknowledge the primary's effects, and starts or cancels its fill, after the range's
+/// members have changed within the epoch.
 fn follow_as_primary(state: &mut State, model: &Model, id: NodeId) -> Result<(), Violation> {
     let view = *state.view(id);
     let role = &mut state.node_mut(id).primary;

@@ -52,7 +52,8 @@ pub(super) fn steps(all: &mut Successors<'_>) {
     }
 }
 
-/// Returns whether every lease holder has applied the entry. Other nodes cannot get a lease before they have (rule L5).
+/// Returns whether every lease holder has applied the entry. The other nodes do not matter, because they must apply it
+/// before they get a lease (rule L5).
 fn has_passed(state: &State, model: &Model, index: Index) -> bool {
     model.nodes().all(|node| !state.node(node).lease || state.node(node).applied >= index)
 }

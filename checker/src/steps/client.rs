@@ -73,8 +73,8 @@ fn retryable_requests(state: &State) -> Vec<Request> {
     state.requests.iter().copied().filter(|request| !state.ghost.refused.has(request.op)).collect()
 }
 
-/// Abandons the earlier attempts of an operation, because a retry may succeed even if an earlier attempt was rejected
-/// (rule S4).
+/// Drops the pending responses to an operation's earlier attempts. The router must not report a rejection from one of
+/// them, because the retry may succeed (rule S4).
 fn abandon_attempts(state: &mut State, model: &Model, op: OpId) {
     if !model.breaks(Mutation::EarlierAttemptCounts) {
         state.nodes.iter_mut().for_each(|node| node.waiters.keep(|waiter| waiter.op != op));
@@ -105,7 +105,8 @@ fn finds_what_it_deletes(state: &State, primary: NodeId, request: Request) -> bo
     request.wish != WriteKind::Delete || !record.seen_in(state.view(primary).generation).is_empty()
 }
 
-/// Returns whether the node accepts writes: it must be an open primary with a lease (rule L1).
+/// Returns whether the node accepts writes: it must be a primary that has finished its takeover and has a lease (rule
+/// L1).
 ///
 /// The model does not require a lease at the time of the acknowledgement (rule L8), because the guarantees checked here
 /// do not depend on it.

@@ -52,7 +52,8 @@ pub(super) fn learn(state: &mut State, model: &Model, id: NodeId, committed: Pos
     Ok(())
 }
 
-/// Commits, in order, the effects that the whole ack set has, and then continues the work that was waiting for them.
+/// Commits, in order, the effects that all required members have acknowledged. Then continues any takeover, promotion
+/// or invalidation that was waiting for them.
 pub(super) fn advance(state: &mut State, model: &Model, id: NodeId) -> Result<(), Violation> {
     while matches!(state.node(id).primary.phase, Phase::Streaming | Phase::Open) {
         let node = state.node(id);
@@ -112,7 +113,7 @@ pub(super) fn respond_up_to(state: &mut State, id: NodeId, position: Position) -
     ready.into_iter().try_for_each(|waiter| respond(state, waiter))
 }
 
-/// Delivers the response to a client, and checks it against the ghost state.
+/// Delivers the response to a client, and checks it against what clients have observed so far.
 pub(super) fn respond(state: &mut State, waiter: Waiter) -> Result<(), Violation> {
     let Waiter { key, op, observed, outcome, replaced, floor, .. } = waiter;
     let (ghost, rank) = (&mut state.ghost, observed.rank);

@@ -41,7 +41,8 @@ fn is_waited_for(state: &State, primary: NodeId, member: NodeId) -> bool {
     }
 }
 
-/// Returns whether anything needs an open primary: a client may still write, or a pending replica must be filled.
+/// Returns whether anything needs the primary to finish its takeover: a client may still write, or a pending replica
+/// must be filled.
 fn needs_open_primary(state: &State) -> bool {
     let left = &state.left;
     left.operations + left.retries + left.invalidations > 0 || state.log.last().pending.is_some()

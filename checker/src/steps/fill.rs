@@ -1,5 +1,6 @@
 //! Fills a new replica (rule C1). The replica wipes its data, receives the live effects, and gets the existing records
-//! as chunks between those effects. It is promoted once it is in the ack set and has every committed effect.
+//! as chunks between those effects. It is promoted once writes wait for its acknowledgement and it has every committed
+//! effect.
 
 use super::{Reception, Successors, apply, commit};
 use crate::{
@@ -81,8 +82,8 @@ fn send_chunk(state: &mut State, model: &Model, primary: NodeId, feed: Fill, key
     state.tell(primary, feed.node, Body::Chunk(Chunk { start, at, key, record, operations, digest }));
 }
 
-/// Drops an earlier chunk of the same key from the network. Only one of the two could be applied, and the run in which
-/// the second is never sent covers the other case.
+/// Drops an earlier chunk of the same key from the network, to keep the state space small. No behaviour is lost: only
+/// one of the two chunks can be applied, and the search also explores the run in which the second is never sent.
 fn forget_chunk(state: &mut State, feed: Fill, key: Key) {
     state.network.keep(|message| match message {
         Message::Between(Letter { to, membership, body: Body::Chunk(chunk), .. }) => {
@@ -96,8 +97,8 @@ fn digest_of(records: &[Record; KEYS_MAX]) -> [Version; KEYS_MAX] {
     records.map(Record::digested)
 }
 
-/// Decides how a replica treats a chunk. It is valid only at the exact position at which it was read, and only after
-/// the previous chunk.
+/// Decides whether a replica applies, delays or rejects a chunk. The replica must be at the same position in the
+/// history as the primary was when it read the chunk, and must have the previous chunk.
 pub(super) fn reception_of_chunk(node: &Node, model: &Model, chunk: Chunk) -> Reception {
     let Chunk { start, at, key, .. } = chunk;
     let Filling::Keys(begun, filled) = node.filling else {
@@ -145,7 +146,8 @@ pub(super) fn on_chunk_ack(state: &mut State, model: &Model, letter: Letter, sta
     }
 }
 
-/// Adds the filled replica to the ack set, which must happen before it is promoted.
+/// Makes the primary's writes wait for the filled replica's acknowledgement, which must happen before the replica is
+/// promoted.
 fn add_to_ack_set(state: &mut State, model: &Model, primary: NodeId, feed: Fill) {
     let role = &mut state.node_mut(primary).primary;
     role.feed = Some(Fill { in_ack_set: true, ..feed });
@@ -154,8 +156,8 @@ fn add_to_ack_set(state: &mut State, model: &Model, primary: NodeId, feed: Fill)
     }
 }
 
-/// Proposes the replica's promotion once it has every committed effect and all effects from before its fill are
-/// committed. The replica has no tail for those earlier effects, so it could not tell that they are uncommitted.
+/// Proposes the replica's promotion once two conditions hold. The replica has every committed effect. And all effects
+/// from before the fill are committed, because the replica got them in chunks and would serve them as if they were.
 pub(super) fn propose_promotion(state: &mut State, model: &Model, primary: NodeId) {
     let node = state.node_mut(primary);
     let role = &mut node.primary;

@@ -82,8 +82,8 @@ fn next_effect(state: &State, primary: NodeId, key: Key, change: Change) -> Effe
     Effect { key, change, op: OpId(0), version, generation }
 }
 
-/// Replicates the removal of the listed version. If a newer write has replaced that version, waits for that write's
-/// commit instead.
+/// Removes the version of `key` that the invalidation found when it began. If a newer write has replaced that version,
+/// waits for that write's commit instead.
 fn remove(state: &mut State, model: &Model, primary: NodeId, key: Key) -> Result<(), Violation> {
     let node = state.node_mut(primary);
     let (current, last) = (node.records[key.at()].version, node.last);
@@ -101,7 +101,7 @@ fn remove(state: &mut State, model: &Model, primary: NodeId, key: Key) -> Result
     Ok(())
 }
 
-/// Acknowledges the invalidation once all its removals are committed. From then on, no read may return the listed
+/// Acknowledges the invalidation once all its removals are committed. From then on, no read may return the invalidated
 /// versions.
 pub(super) fn respond(state: &mut State, model: &Model, id: NodeId) {
     let node = state.node_mut(id);

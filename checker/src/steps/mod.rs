@@ -47,7 +47,8 @@ pub struct Successors<'a> {
 }
 
 impl Successors<'_> {
-    /// Adds a step: applies `change` to a copy of the state, reduces the result, and checks all reads in it.
+    /// Adds a step. Applies `change` to a copy of the state, drops what can no longer matter from it, and checks that
+    /// no node would serve a stale read.
     pub fn offer(&mut self, step: Step, change: impl FnOnce(&mut State) -> Result<(), Violation>) {
         let mut next = self.state.clone();
         let outcome = change(&mut next).and_then(|()| {
@@ -81,8 +82,8 @@ pub fn successors(state: &State, model: &Model, found: &mut Vec<(Step, Outcome)>
     rest_step(&mut all);
 }
 
-/// Checks for a dead end: if only restarts of crashed nodes are possible, the running members must serve their data
-/// (rule L9).
+/// Checks for a dead end (rule L9). If nothing can happen except restarts of crashed nodes, some node must serve the
+/// data that the running members have.
 fn rest_step(all: &mut Successors<'_>) {
     let is_at_rest = all.found.iter().all(|(step, _)| matches!(step, Step::StartNode { .. }));
     let is_judged = is_at_rest && all.model.keeps_members();

@@ -105,7 +105,8 @@ fn commit(
     check_loss(state)
 }
 
-/// Checks that the range has not lost its last replica after a node that still had all the data was removed.
+/// Reports avoidable data loss: the range has no replica left, although a node that was removed from it still has all
+/// the data.
 pub(super) fn check_loss(state: &State) -> Result<(), Violation> {
     let was_written = state.ghost.floors.iter().any(|floor| !floor.is_empty());
     let empty = state.log.last().in_sync.is_empty();
@@ -123,8 +124,8 @@ fn leader_steps(all: &mut Successors<'_>) {
     let forgets = model.breaks(Mutation::NewLeaderForgetsLeases) || model.breaks(Mutation::DeposedLeaderGrants);
     let has_proposed = state.leader.proposed.is_some();
     if has_proposed || forgets {
-        // Without a pending proposal, a new leader would be indistinguishable from the old one, so that case is
-        // skipped.
+        // The leader changes and the pending proposal is lost. A change without a pending proposal is not explored,
+        // because it would not alter the state.
         all.offer(Step::ChangeLeader { proposal_survives: false }, |state| {
             state.leader.settle();
             begin_to_lead(state, model);
@@ -154,8 +155,8 @@ fn begin_to_lead(state: &mut State, model: &Model) {
     }
 }
 
-/// Makes a new or restarted leader forget what the pending entry is about. It knows only that the entry is not applied
-/// yet (rule L3).
+/// Models a new or restarted leader, which does not remember whose leases it must refuse. It knows only that its log
+/// has an entry that is not applied yet (rule L3).
 fn forget_the_proposal(state: &mut State, waits_for_log: bool) {
     state.leader.refuses = NodeSet::default();
     state.leader.caught_up = if waits_for_log { CaughtUp::NotYet } else { CaughtUp::Yes };

@@ -1,5 +1,5 @@
-//! Retires a replica: it stops serving and confirms that before Raft removes it (rule C3). A stopping node does both on
-//! its own initiative (rule C5).
+//! Retires a replica (rule C3): at its primary's request, it stops serving and confirms that, and only then does Raft
+//! remove it. A stopping node retires its replica without being asked (rule C5).
 
 use super::Successors;
 use crate::{

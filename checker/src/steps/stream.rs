@@ -19,8 +19,8 @@ pub(super) fn next_version(state: &State, primary: NodeId) -> Version {
     Version { epoch: node.primary.epoch, position: node.last.next() }
 }
 
-/// Appends an effect to the primary's history, applies it and sends it to the members. It commits immediately if the
-/// ack set is empty.
+/// Appends an effect to the primary's history, applies it and sends it to the members. The effect commits immediately
+/// if no other member has to acknowledge it.
 pub(super) fn submit(state: &mut State, model: &Model, primary: NodeId, effect: Effect) -> Result<(), Violation> {
     state.ghost.put_out = Default::default();
     let node = state.node_mut(primary);
@@ -34,8 +34,8 @@ pub(super) fn submit(state: &mut State, model: &Model, primary: NodeId, effect: 
     commit::advance(state, model, primary)
 }
 
-/// Decides how a replica treats an effect. It waits if there is a gap before it (rule S1), or if the replica's history
-/// has not begun.
+/// Decides whether a replica applies an effect now. The effect is delayed if an earlier one is missing (rule S1), or if
+/// the replica is still waiting for its fill to begin.
 pub(super) fn reception_of_append(node: &Node, model: &Model, effect: Effect) -> Reception {
     let is_ready = node.filling != Filling::Empty || model.breaks(Mutation::StreamBeforeReady);
     let is_edit = matches!(effect.change, Change::Edit { .. });
@@ -59,8 +59,8 @@ pub(super) fn on_append(state: &mut State, model: &Model, letter: Letter, effect
     state.answer(letter, Body::Ack { last });
 }
 
-/// Appends the next effect to the node's history. It changes the records only if no later chunk will include its
-/// result.
+/// Appends the next effect to the node's history. During a fill, the effect is not applied to a key whose chunk is
+/// still to come, because that chunk will include its result.
 pub(super) fn take(node: &mut Node, model: &Model, effect: Effect) {
     let is_filling = matches!(node.filling, Filling::Keys(..));
     let is_skipped = effect.change != Change::RemoveAll
@@ -100,7 +100,7 @@ pub(super) fn drop_alone_steps(all: &mut Successors<'_>) {
     }
 }
 
-/// Records a member's cumulative acknowledgement, and commits the effects that it completes.
+/// Records a member's cumulative acknowledgement, and commits the effects that all members now have.
 pub(super) fn on_ack(state: &mut State, model: &Model, letter: Letter, last: Position) -> Result<(), Violation> {
     let acked = &mut state.node_mut(letter.to).primary.acked[letter.from.at()];
     *acked = last.max(*acked);

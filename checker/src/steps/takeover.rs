@@ -1,5 +1,5 @@
 //! The takeover by a new primary: it collects promises from all in-sync members, brings them to the longest history,
-//! and then opens (rule C2).
+//! and then accepts operations (rule C2).
 
 use super::{commit, fill, stream};
 use crate::{
@@ -42,8 +42,8 @@ pub(super) fn on_take(state: &mut State, model: &Model, letter: Letter, last: Po
     state.answer(letter, Body::Promise { last, committed, effects });
 }
 
-/// Adopts the missing effects from a promise. All histories are prefixes of one another, so the longest contains all
-/// others.
+/// Adds the effects in a member's promise that the primary lacks to its history. The members' histories differ only in
+/// length, so they cannot conflict.
 pub(super) fn on_promise(
     state: &mut State,
     model: &Model,
@@ -111,7 +111,7 @@ fn give_new_versions(state: &mut State, primary: NodeId) {
     }
 }
 
-/// Opens the primary for operations.
+/// Ends the takeover, so that the primary accepts operations.
 pub(super) fn open(state: &mut State, model: &Model, primary: NodeId) {
     let node = state.node_mut(primary);
     node.primary.phase = Phase::Open;

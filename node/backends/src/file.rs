@@ -135,7 +135,8 @@ impl Driver for Files {
             let written = File::create(&path).and_then(|mut file| file.write_all(MAGIC));
             // Remove the file even if the write failed after creating it.
             let removed = fs::remove_file(&path);
-            // This is a refusal, not an outage, because existing rows can still be read.
+            // A disk that cannot be written is reported as `Refused`, not as an outage, because existing rows can still
+            // be read.
             written.and(removed).map_err(refused)
         })
     }

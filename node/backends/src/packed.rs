@@ -36,7 +36,8 @@ pub fn packed(json: &[u8]) -> Option<Vec<u8>> {
     let members: BTreeMap<&str, Member<'_>> =
         members.into_iter().map(|(name, raw)| Some((name, member(name, raw)?))).collect::<Option<_>>()?;
     let count = u8::try_from(members.len() + 1).ok().filter(|count| usize::from(*count) <= MEMBERS_MAX)?;
-    // Skip the first byte of `rest`, which is the header of the map without the stamp.
+    // `rest` is a map of all fields but the stamp. Its first byte, the map header, is replaced below by one that counts
+    // the stamp too.
     let rest = rmp_serde::to_vec(&members).ok()?;
     Some([&[MAP | count][..], &HEAD_END[..], stamp.as_bytes(), &rest[1..]].concat())
 }

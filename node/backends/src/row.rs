@@ -66,8 +66,8 @@ pub struct Envelope<'a> {
     pub data_type: Kind,
     /// The item's own caching strategy, if it has one.
     pub strategy: Option<Strategy>,
-    /// The write that created the row. `None` for rows from an older release, and for rows that are written from a
-    /// record after the write itself.
+    /// The write that created the row. `None` for rows from an older release, and for rows that are written after the
+    /// record is stored, as in a write-behind flush.
     pub maker: Option<Maker>,
     /// The namespace id and generation of the row. `None` for rows from an older release, which are not restored after
     /// a restart of all nodes.
@@ -87,8 +87,8 @@ pub struct Envelope<'a> {
     pub value: &'a RawValue,
 }
 
-/// The namespace id and generation that a row belongs to. They identify rows from before a clear or from a deleted
-/// namespace of the same name.
+/// The namespace id and generation that a row belongs to. They reveal rows that are outdated, because their space was
+/// cleared or their namespace was deleted and created again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub struct Home {
     /// The namespace's id.
@@ -146,7 +146,8 @@ impl Stamp {
         Self::from_text(std::str::from_utf8(text).ok()?)
     }
 
-    /// Returns whether this stamp is older than `there`, in which case its row must not replace that one.
+    /// Returns whether this stamp is older than `there`, the stamp of a stored row. If so, that row must not be
+    /// replaced.
     pub fn is_older_than(self, there: Self) -> bool {
         self.cluster == there.cluster && self.number < there.number
     }

@@ -28,7 +28,7 @@ impl Warnings {
         [(self.machine)(config.max_memory), certificate_warnings(), settings, foreign.collect()].concat()
     }
 
-    /// Waits until the node has joined its cluster, and logs the settings that have no effect there.
+    /// Waits until the node has joined its cluster, and logs the node's settings that the cluster's state overrides.
     pub(super) async fn log_ignored_settings(&self, control: &Handle) {
         let mut states = control.watch();
         loop {

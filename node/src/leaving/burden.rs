@@ -9,16 +9,17 @@ use ringhold_model::{
 
 use super::peers::Status;
 
-/// The numbers of ranges in which this node cannot retire its replica yet.
+/// Counts the ranges in which this node cannot retire its replica yet, by reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Burden {
-    /// This node is the primary, and another member can take over.
+    /// Ranges whose primary is this node, and that another member can take over.
     primaries: usize,
-    /// This node is the primary, and no other member stays.
+    /// Ranges whose primary is this node, and whose other members are all stopping or down.
     last_replicas: usize,
-    /// The primary is another stopping node. This node inherits the range if that node exits without handing it over.
+    /// Ranges whose primary is another stopping node. This node inherits them if that node exits without handing them
+    /// over.
     of_stopping: usize,
-    /// The primary seems to be down.
+    /// Ranges whose primary seems to be down.
     of_down: usize,
 }
 
@@ -88,7 +89,8 @@ mod tests {
             4 => Status::Stopping,
             _ => Status::Staying,
         };
-        // The in-sync members with the primary first, the burden of node 1, and whether it has the last replica.
+        // Each case lists a range's in-sync members (primary first), the expected `Burden` of node 1, and whether node
+        // 1 has the last replica.
         for (in_sync, [primaries, last, of_stopping, of_down], is_last) in [
             (&[1, 2][..], [1, 0, 0, 0], false),
             (&[1, 3, 2], [1, 0, 0, 0], false),

@@ -33,13 +33,13 @@ pub(super) enum Status {
     Down,
 }
 
-/// The other nodes, as the leader and this node's own connections see them.
+/// The status of the other nodes, according to the leader's leases and this node's own connections.
 pub(super) struct Peers<'a> {
     node: &'a Node,
     me: NodeId,
     callers: Option<Callers>,
-    /// The leader's latest response. It is kept when the leader is gone, since the leader may have been one of the
-    /// stopping nodes.
+    /// The leases that the leader last reported. They are kept if the leader goes away, because it may itself have been
+    /// a stopping node.
     leases: BTreeMap<NodeId, NodeLease>,
     has_leader: bool,
 }
@@ -96,8 +96,8 @@ impl<'a> Peers<'a> {
             && state.nodes.keys().any(is_handing_over)
     }
 
-    /// Returns whether the primaries of all ranges that this node holds respond now, and are still the primaries
-    /// afterwards.
+    /// Calls the primary of each range that this node holds. Returns true if all of them respond, and no other node has
+    /// become a primary of those ranges meanwhile.
     pub(super) async fn confirm_primaries(&self, state: &ClusterState) -> bool {
         let primaries = |state: &ClusterState| -> BTreeSet<NodeId> {
             replicas(state, self.me).filter_map(|(_, record)| record.primary).collect()
@@ -105,7 +105,8 @@ impl<'a> Peers<'a> {
         let asked = primaries(state);
         let views = join_all(asked.iter().map(|id| self.barrier(state, *id))).await;
         let Some(newest) = views.into_iter().try_fold(0, |newest, view| Some(view?.max(newest))) else { return false };
-        // A node that was restarted responds too, but its view then shows that it has lost its ranges.
+        // A primary that has restarted responds too, although it has lost its ranges. Catch up with its view, which
+        // shows that.
         self.node.wait_until_applied(newest).await;
         primaries(&self.node.control.state()).is_subset(&asked)
     }

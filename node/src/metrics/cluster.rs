@@ -33,8 +33,8 @@ pub(crate) async fn lease_holders(node: &Node) -> Option<BTreeSet<NodeId>> {
 
 /// Registers the Raft and cluster metrics. A member without a lease does not count as a live replica.
 ///
-/// `is_current` means that the state is at least as new as any that the node reported before its restart. Until then,
-/// counters are omitted, because Prometheus would count a value that drops and rises again as new events.
+/// `is_current` is false while a restarted node is still replaying its log. Counters are then omitted, because they
+/// would drop and rise again, which Prometheus would count as new events.
 pub(super) fn register(
     registry: &mut Registry,
     (state, holders): (&ClusterState, Option<&BTreeSet<NodeId>>),

@@ -20,17 +20,19 @@ use tokio::{
 
 use super::{reach::Failing, run::Shared};
 
-/// Maximum number of small requests in flight to one peer. Four keep the pipeline full: one is built, one sent, one
-/// received and one applied.
+/// Maximum number of small requests in flight to one peer. Four keep the pipeline full: while one is being built, the
+/// others are being sent, received and applied.
 const WINDOW: usize = 4;
 /// Target size of a request in bytes, small enough to stay in the CPU cache. A single record may exceed it.
 const REQUEST_BYTES_MAX: usize = 128 << 10;
-/// Maximum bytes in flight to one peer. Full requests are pipelined up to this limit, so that distant peers get the
-/// same throughput as near ones.
+/// Maximum bytes in flight to one peer. Full-sized requests are pipelined up to this limit, so that distant peers get
+/// the same throughput as near ones.
 const IN_FLIGHT_BYTES_MAX: usize = 4 << 20;
-/// Minimum interval between separate commit notices to a peer; usually a range's next effect carries the notice. Until
-/// it arrives, the replica does not serve reads of the written keys. The notice for the last write is sent on the next
-/// tick.
+/// Minimum interval between messages that only tell a peer which writes are committed. Usually a range's next effect
+/// carries that notice instead.
+///
+/// A replica does not serve reads of a written key until the notice arrives. The notice for the last write is sent on
+/// the next tick of the replication timer.
 const COMMIT_NOTICE_INTERVAL: Duration = Duration::from_millis(10);
 /// Timeout of a replication request. After it, the request's content is sent again, whether or not it arrived.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
@@ -52,11 +54,11 @@ pub(super) struct Peer {
     id: NodeId,
     shared: Arc<Shared>,
     wake: Arc<Notify>,
-    /// The peer's current target. The task ends when the sender is dropped.
+    /// The peer's current incarnation and address. The task ends when the channel's sender is dropped.
     target: watch::Receiver<Target>,
     caller: Caller,
     requests: FuturesOrdered<RequestFuture>,
-    /// The total weight of the requests in flight, in bytes.
+    /// The bytes that the requests in flight count against [`IN_FLIGHT_BYTES_MAX`].
     in_flight: usize,
     backoff: Backoff,
     failing: Failing,
@@ -75,8 +77,8 @@ struct Completed {
     reply: Result<Bytes, CallError>,
 }
 
-/// Returns how much of the window a request of this size occupies. A request that is not full counts as a quarter of
-/// the window.
+/// Returns how many bytes a request of this size counts against [`IN_FLIGHT_BYTES_MAX`]. A request below the target
+/// size counts as a quarter of that limit, so at most four such requests are in flight.
 fn weight_of(bytes: usize) -> usize {
     let part = IN_FLIGHT_BYTES_MAX / WINDOW;
     if bytes < REQUEST_BYTES_MAX { part } else { bytes.min(part) }
@@ -117,7 +119,7 @@ impl Peer {
         self.shared.node.reach.mark_reachable(self.id);
     }
 
-    /// Sends pending messages until the window is full.
+    /// Sends pending messages until the limit of bytes in flight is reached.
     fn send(&mut self) {
         let node = self.shared.node.clone();
         let Some(engine) = node.engine() else { return };
@@ -141,8 +143,8 @@ impl Peer {
         }
     }
 
-    /// Sends an empty request to an idle peer if its reachability matters: it is marked unreachable, or this node is
-    /// stopping.
+    /// Sends an empty request to an idle peer to learn whether it is reachable. That is needed only if the peer is
+    /// marked unreachable or this node is stopping.
     fn probe(&mut self, engine: &Engine) {
         if !self.shared.node.reach.is_unreachable(self.id) {
             if !self.shared.probes_idle_peers() {

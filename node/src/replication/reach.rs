@@ -54,7 +54,7 @@ impl Reach {
     }
 }
 
-/// The start of a peer's current run of failures.
+/// The time since which all requests to a peer have failed, or `None` if it is not failing.
 #[derive(Debug, Default)]
 pub(super) struct Failing(Option<Instant>);
 

@@ -177,7 +177,7 @@ fn update_peers(
     }
 }
 
-/// Returns the targets of all other nodes that have started and have not been removed.
+/// Returns the incarnation and address of every other node that has started and has not been removed.
 fn targets(state: &ClusterState, me: Option<NodeId>) -> BTreeMap<NodeId, Target> {
     let others = state.nodes.iter().filter(|(id, node)| Some(**id) != me && node.state != NodeState::Gone);
     let target = |(id, node): (&NodeId, &ringhold_model::cluster::Node)| {

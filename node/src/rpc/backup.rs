@@ -45,8 +45,8 @@ pub(super) fn foreign_rows(node: &Arc<Node>, call: Call<'_>) -> Handled {
     })
 }
 
-/// Returns whether the first non-empty page of a folder has rows of another cluster. The restore counts this cluster's
-/// own rows separately.
+/// Scans a backend's folder up to its first non-empty page, and returns whether that page has rows of another cluster.
+/// Rows of this cluster are ignored here, because the restore checks for those separately.
 async fn begins_with_foreign_rows(
     store: &Store,
     folder: &str,

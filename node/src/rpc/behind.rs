@@ -8,7 +8,7 @@ use ringhold_rpc::{Call, Handled};
 use super::Node;
 use crate::tiering::behind::{drop_dead_letters, queues};
 
-/// Maximum number of dead letters in one response.
+/// Maximum number of dead letters (write-behind items that a backend has rejected) in one response.
 const LETTERS_MAX: usize = 10_000;
 
 /// Handles `Method::Behind`.

@@ -34,15 +34,14 @@ impl Bounds {
         Self { longest, until: Deadline::after(until) }
     }
 
-    /// Wraps `walk` so that it can run on any thread, and is asked to stop at these bounds or as soon as the returned
-    /// guard is dropped.
+    /// Wraps `walk` so that it can run on any thread. The walk is asked to stop when it reaches these bounds, or as
+    /// soon as the returned guard is dropped.
     pub(super) fn wrap<T>(self, walk: impl FnOnce(Stop<'_>) -> T) -> (impl FnOnce() -> T, DropGuard) {
         let is_unwanted = CancellationToken::new();
         let wanted = is_unwanted.clone().drop_guard();
         let walk = move || {
-            // The first check decides whether the work begins at all, and a refusal fails the request. The work's own
-            // time limit starts only then, so that it can shorten the result but never fail it, even if the thread is
-            // preempted.
+            // The `longest` limit starts at the walk's first call of the stop check. If that first call returned true,
+            // the whole request would fail, so a preempted thread must not use up the limit before it.
             let limit = OnceCell::new();
             walk(&|| {
                 let is_spent = limit.get().copied().is_some_and(Deadline::has_passed);
@@ -92,7 +91,7 @@ mod tests {
     async fn work_with_a_useful_partial_result_ends_before_its_deadline() {
         let work = |stop: Stop<'_>| {
             while !stop() {
-                // The first poll advances the clock.
+                // Polling the future once is enough to advance the paused clock.
                 tokio::time::advance(Duration::from_millis(1)).now_or_never();
             }
         };

@@ -23,7 +23,8 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     })
 }
 
-/// Returns the end of the log, after waiting for earlier writes that could commit without being logged.
+/// Returns the position at the end of the change log. It first waits for the writes that are already in flight to
+/// commit, because they may not appear in the log.
 async fn end(engine: &Engine, request: &ChangesRequest, deadline: Deadline) -> Result<ChangesPage, Fault> {
     if let Some(commit) = engine.earlier_writes()?
         && !timeout(deadline.remaining(), commit).await.is_ok_and(|outcome| outcome.lost.is_empty())

@@ -21,7 +21,7 @@ pub(crate) struct History(Mutex<VecDeque<Sample>>);
 /// A sample of the node's figures.
 #[derive(Debug, Default)]
 struct Sample {
-    /// The minute that this sample ends, in minutes since the Unix epoch.
+    /// The minute at whose end this sample was taken, in minutes since the Unix epoch.
     minute: u64,
     ranges: u64,
     /// The live items in the ranges that this node leads, by namespace and backend.

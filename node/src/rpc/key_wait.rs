@@ -1,4 +1,4 @@
-//! Waits until a key holds a structure, on behalf of the blocking commands.
+//! Waits until a key holds a structure, such as a list, for blocking commands like `BLPOP`.
 
 use std::{sync::Arc, time::Duration};
 

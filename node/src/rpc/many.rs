@@ -25,7 +25,8 @@ use super::{
 };
 use crate::tiering::{index_rebuild, local, removals, requests};
 
-/// A walk over a space with at most this many records needs no turn, because it takes about a millisecond.
+/// A walk over a space with at most this many records takes about a millisecond, so it bypasses the limit on concurrent
+/// walks.
 const SHORT_RECORDS_MAX: u64 = 10_000;
 /// Pause before retrying a removal that made no progress.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -50,7 +51,8 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     })
 }
 
-/// Re-encodes a page for a router of an older release, converting values of kinds that it cannot decode to JSON.
+/// Re-encodes a scan page for a router of an older release. Values whose type that router does not know are converted
+/// to JSON.
 fn for_level(page: &[u8], level: FeatureLevel) -> Result<Vec<u8>, Fault> {
     let mut page: ScanReply<'_> = decode(page).map_err(|_| Fault::Malformed)?;
     let is_unknown = |entry: &ScanEntry<'_>| level < entry.item.data_type.level();
@@ -70,7 +72,8 @@ struct Request {
     backend: Backend,
 }
 
-/// Waits until the node can serve the request and, for a large space, until it has a turn. Then serves it.
+/// Serves a multi-key request once the node has caught up with `view`. In a large space, it also waits for a turn (a
+/// permit to run one of the few concurrent walks).
 async fn run(node: &Arc<Node>, request: Request, view: u64, deadline: Deadline) -> Result<Vec<u8>, Fault> {
     let Request { method, namespace, backend, .. } = request;
     let engine = node.caught_up(view, deadline).await?;
@@ -93,8 +96,8 @@ async fn run(node: &Arc<Node>, request: Request, view: u64, deadline: Deadline) 
     respond(node, request, turn, deadline).await
 }
 
-/// Walks the records while holding `turn`, waits for the commits and backend calls that the result depends on, and
-/// encodes the response.
+/// Walks the records while holding the permit `turn`. Then waits for the commits and backend calls that the result
+/// depends on, and encodes the response.
 async fn respond(node: &Arc<Node>, request: Request, turn: Option<Turn>, deadline: Deadline) -> Result<Vec<u8>, Fault> {
     let (method, backend, body) = (request.method, request.backend, request.body.clone());
     let bounds = Bounds::of(method, deadline);
@@ -120,8 +123,8 @@ async fn respond(node: &Arc<Node>, request: Request, turn: Option<Turn>, deadlin
                 rows_gone(node, backend, deadline).await?;
                 let has_journal = node.engine().is_some_and(Engine::has_behind);
                 let has_rows = backend != Backend::Memory || node.engine().is_some_and(Engine::has_tiers);
-                // If this primary's disk has never held a row, neither have its replicas' disks, so do not wait for
-                // replicas that may be down.
+                // Wait for the replicas' disks only if this node's disk has ever held a row. Otherwise theirs have no
+                // rows to delete either, and a replica that is down would delay the response for nothing.
                 let is_local = match node.stores.get(backend) {
                     Some(store) if !store.is_shared() => store.ledger.has_rows().await,
                     _ => false,
@@ -151,8 +154,8 @@ async fn run_walk<T: Send + 'static>(
     blocking(node, walk).await
 }
 
-/// Continues a removal, while time remains, in the ranges where it was paused by backpressure from replicas or a
-/// backend.
+/// Resumes a removal by tag or pattern in the ranges where backpressure from replicas or a backend had paused it.
+/// Continues until it is finished or out of time.
 async fn resume_removal(
     node: &Arc<Node>,
     removal: &mut Removal,
@@ -223,7 +226,7 @@ struct Subject {
     operation: Operation,
 }
 
-/// Decodes the subject of a call. Returns `None` for statistics calls, which have none.
+/// Decodes which space and operation a call addresses. Returns `None` for statistics calls.
 fn subject(method: Method, body: &Bytes) -> Result<Option<Subject>, Fault> {
     let (selection, operation) = match method {
         Method::Scan => (read::<ScanRequest<'_>>(body)?.selection, Operation::Scan),

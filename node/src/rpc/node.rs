@@ -41,10 +41,10 @@ use crate::{
 
 /// Maximum time to wait for a cluster state that a router has already seen. After that, the router retries.
 const CATCH_UP_WAIT: Duration = Duration::from_millis(50);
-/// The node is idle after this long without a request, a replication message or a new cluster state. No failover or
-/// hold lasts as long.
+/// The node is idle after this long without a request, a replication message or a new cluster state. This is longer
+/// than any failover or transaction hold lasts.
 const IDLE_AFTER: Duration = Duration::from_secs(5);
-/// The period of the background loops on an idle node.
+/// The interval at which background tasks, such as the expiry sweep, run on an idle node.
 const IDLE_PERIOD: Duration = Duration::from_millis(400);
 
 /// The shared state of a running node, including its engine and the handle of its control plane.
@@ -56,7 +56,7 @@ pub(crate) struct Node {
     applied_index: watch::Sender<u64>,
     pub(crate) control: Handle,
     pub(crate) clock: Clock,
-    /// The timers of the background loops.
+    /// The timers of the background tasks, which slow down while the node is idle.
     pub(crate) pace: Pace,
     pub(crate) times: Times,
     pub(crate) history: History,

@@ -53,14 +53,15 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     }
 }
 
-/// Returns whether a request on `memory` also involves an external backend. Requests in the cluster's internal
-/// namespace never do.
+/// Returns whether a request for the `memory` backend also needs an external backend, for write-through or write-behind
+/// items. Requests in the cluster's internal namespace never do.
 fn needs_backend(node: &Node, engine: &Engine, request: &PointRequest<'_>) -> bool {
     let may_lack = node.stores.may_lack_items() || node.stores.replicas_lacking_since() != 0;
     request.namespace != OWN_NAMESPACE && (may_lack || engine.writes_through(request))
 }
 
-/// Returns whether any hit has an evicted cached value, which must be loaded from a backend.
+/// Returns whether any hit lacks its value, because the value was evicted from memory and must be loaded from a
+/// backend.
 fn lacks_values(outcomes: &[Outcome]) -> bool {
     outcomes.iter().any(|outcome| matches!(outcome, Outcome::Hit(item) if item.block.is_uncached()))
 }
@@ -129,8 +130,8 @@ fn downgrade_faults(outcomes: &mut [Outcome], level: FeatureLevel) {
     }
 }
 
-/// Unseals values, as long as they fit into one response; a small compressed value may expand a lot. For routers of
-/// older releases, converts values of kinds that they cannot decode to JSON.
+/// Decompresses and decrypts the values in `outcomes`, and fails those that no longer fit into the response. Values
+/// whose type an older router does not know are converted to JSON.
 fn open(engine: &Engine, job: Job, outcomes: &mut [Outcome]) {
     let mut room = REPLY_BYTES_MAX as u64;
     for outcome in outcomes {
@@ -141,7 +142,8 @@ fn open(engine: &Engine, job: Job, outcomes: &mut [Outcome]) {
             Outcome::Swapped { previous: Some(item), .. } => (&mut **item, Some(Fault::Unknown)),
             _ => continue,
         };
-        // A structure that a read returns without its members is the result of a `Pick`.
+        // A stored structure keeps its members separately. So if a read returns a structure as plain bytes, it is the
+        // result of a `Pick` (a read of selected members).
         let is_picked = otherwise.is_none() && item.data_type().is_structure() && !item.block.is_apart();
         if item.block.is_apart() {
             let left = room.checked_sub(item.info().size).ok_or(Fault::ReplyFull { max: REPLY_BYTES_MAX as u64 });
@@ -163,11 +165,13 @@ fn open(engine: &Engine, job: Job, outcomes: &mut [Outcome]) {
 
 /// Converts outcomes into wire results, failing those whose values no longer fit into the response.
 fn bounded(outcomes: &[Outcome]) -> impl Iterator<Item = PointResult<'_>> {
-    // The engine has already bounded the replies of programs. They cannot be omitted, so their space is reserved first.
+    // The replies of programs cannot be omitted, so their space is reserved first. The engine has already limited their
+    // size.
     let replies =
         outcomes.iter().map(|outcome| if let Outcome::Ran { replies, .. } = outcome { replies.len() } else { 0 });
     let mut room = REPLY_BYTES_MAX.saturating_sub(replies.sum());
-    // A request that the engine executed in several parts can exceed that bound, but must still fit into a frame.
+    // If the engine executed the request in several parts, its programs' replies together can exceed `REPLY_BYTES_MAX`.
+    // They must still fit into one RPC frame.
     let mut replies_room = REPLY_BYTES_MAX + REPLY_BYTES_MAX / 2;
     outcomes.iter().map(move |outcome| {
         let result = outcome.map(Item::full, Fault::clone);

@@ -30,13 +30,14 @@ use super::Node;
 /// Maximum number of mailboxes. Each router worker has one.
 const MAILBOXES_MAX: usize = 4_096;
 /// A full mailbox that has not been polled for this long is closed, so that a stopped router does not block publishers.
-/// By then, its router has abandoned it.
+/// A router that is still running has given up on the mailbox by then.
 const STALL_TIMEOUT: Duration = Duration::from_secs(2);
 /// Any mailbox that has not been polled for this long is closed.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Number of recent message ids that are kept, so that a retried publish is delivered only once.
 const RECENT_MAX: usize = 16_384;
-/// Maximum duration of a router's long poll. It is short enough to notice an interrupted lease.
+/// Maximum duration of a router's long poll. It is short, so that the router soon learns if this node's lease has
+/// lapsed.
 const WAIT_MAX: Duration = Duration::from_millis(500);
 
 /// All pub/sub mailboxes on this node.
@@ -147,8 +148,8 @@ impl State {
         remaining_ms > 0
     }
 
-    /// Closes the stalled mailboxes that are too full for a message. Returns false if a live mailbox is too full, in
-    /// which case the publisher must retry later.
+    /// Checks that every subscribed mailbox has room for a message. A full mailbox that is no longer polled is closed.
+    /// Returns false if a full mailbox is still being polled, in which case the publisher must retry later.
     fn make_room(&mut self, id: (RouterId, u64), message: &Message<'_>) -> bool {
         let mut has_room = true;
         self.mailboxes.retain(|_, mailbox| {

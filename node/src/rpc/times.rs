@@ -122,7 +122,8 @@ impl Times {
         self.latency.as_ref().map(Latency::parts)
     }
 
-    /// Returns a space's per-operation histograms, and its numbers of failed and deferred operations.
+    /// Returns a space's per-operation histograms, its number of failed operations, and its number of deferred ones
+    /// (those that the router retries or runs itself).
     pub(crate) fn of(&self, key: Key) -> (Vec<OperationTimes>, u64, u64) {
         let spaces = self.spaces.read();
         let Some(space) = spaces.get(&key) else { return Default::default() };

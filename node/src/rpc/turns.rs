@@ -36,7 +36,7 @@ use tokio::{
     time::timeout_at,
 };
 
-/// Maximum number of concurrent lists, counts and surveys.
+/// Maximum number of key listings, counts and surveys that run concurrently.
 const LISTS_MAX: usize = 2;
 /// Maximum number of scan and export pages that are gathered concurrently.
 const PAGES_MAX: usize = 2;
@@ -51,8 +51,8 @@ pub(super) struct Turn {
     _own: OwnedSemaphorePermit,
 }
 
-/// The turns of one kind of call. A namespace may use all of them, but never has more calls running or in the shared
-/// queue than there are turns. Its other calls wait in a queue of its own, where they do not hold up other namespaces.
+/// The permits for one kind of walk, with a queue that is fair to namespaces. A namespace may use all the permits. Once
+/// it has that many calls running or in the shared queue, its further calls wait in a queue of its own.
 struct Queue {
     turns: usize,
     shared: Arc<Semaphore>,
@@ -86,12 +86,12 @@ pub(super) type ListRequest = (Method, Bytes);
 
 type ResponseFuture = BoxFuture<'static, Result<Bytes, Fault>>;
 
-/// The queues in which walks wait for their turn.
+/// The queues in which walks over many records wait for a permit to run.
 pub(crate) struct Turns {
     lists: Queue,
     pages: Queue,
     removals: Queue,
-    /// The lists that have not started yet, which identical requests can still join.
+    /// The key listings and counts that have not started yet, which identical requests can still join.
     waiting: Mutex<HashMap<ListRequest, QueuedList>>,
 }
 
@@ -118,7 +118,7 @@ impl Default for Turns {
 }
 
 impl Turns {
-    /// Waits for a turn. Returns `None` if the method needs none.
+    /// Waits for a permit to run a walk. Returns `None` if the method needs none.
     ///
     /// # Errors
     /// `Overloaded` once half of the remaining time has passed, because the walk would then probably not finish in
@@ -139,7 +139,8 @@ impl Turns {
         turn.map_err(|_| Fault::Overloaded)
     }
 
-    /// Serves a list with one walk that all identical waiting requests share. `walk` starts that walk.
+    /// Serves a key listing or count. Identical requests that wait at the same time share one walk over the records,
+    /// which `walk` starts.
     ///
     /// # Errors
     /// `Overloaded`, as for [`Turns::take`].
@@ -194,7 +195,7 @@ impl Turns {
     }
 }
 
-/// A guard that removes a list from `waiting` when its walk starts or is cancelled.
+/// A guard that removes a request from `Turns::waiting` when its walk starts or is cancelled.
 struct Entry {
     turns: Arc<Turns>,
     request: ListRequest,
@@ -258,7 +259,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn identical_waiting_lists_share_a_walk_until_it_starts() {
         let node = Lister::new();
-        // The first two requests take both turns, so all others wait.
+        // The first two requests take both permits, so all others wait.
         let (a, b, c, d, other, ()) = join!(
             node.list("a", 1_000),
             node.list("a", 1_000),

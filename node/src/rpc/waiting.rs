@@ -14,9 +14,11 @@ use ringhold_model::{
 use super::point::Terms;
 use crate::clock::Clock;
 
-/// Maximum number of requests that wait for held keys on a node. It is well below a connection's limit of calls in
-/// flight, so that waiters cannot keep out the commit that they wait for. Further requests get `Held`, and their
-/// routers retry after a pause.
+/// Maximum number of requests that wait for held keys on a node. Further requests get `Held`, and their routers retry
+/// after a pause.
+///
+/// The limit is well below a connection's limit of calls in flight. Otherwise waiting requests could fill the
+/// connection and block the commit that would release their keys.
 const WAITING_MAX: usize = 512;
 /// A wait ends this long before the request's deadline, so that the router still learns that nothing was applied.
 const RESPONSE_TIME: Duration = Duration::from_millis(100);
@@ -52,8 +54,8 @@ pub(crate) fn is_held(outcome: &Outcome) -> bool {
 }
 
 impl HoldWaiters {
-    /// Retries the operations that met a hold, each time the first of them has its turn. Returns the outcomes of the
-    /// whole request once the replicas have acknowledged its writes.
+    /// Retries the operations that failed because a transaction held their key, waiting in the queue of one such key at
+    /// a time. Returns the outcomes of the whole request once the replicas have acknowledged its writes.
     pub(crate) async fn finish(
         &self,
         engine: &Engine,
@@ -63,7 +65,7 @@ impl HoldWaiters {
         Terms { deadline, waits, level }: Terms,
     ) -> Vec<Outcome> {
         let mut later: Vec<(Vec<usize>, Commit)> = Vec::new();
-        // Every request increments the count, but releases it again before it waits for replicas.
+        // Every request counts as a waiter from here on, and stops counting before it waits for replicas.
         let may_wait = self.0.fetch_add(1, Relaxed) < WAITING_MAX && waits;
         let (mut waiter, arrived_ms) = (Waiter { all: self, engine, place: None }, clock.now().mono_ms);
         while let Some(first) = outcomes.iter().position(is_held).filter(|_| may_wait) {
@@ -86,8 +88,8 @@ impl HoldWaiters {
             let indexes: Vec<usize> = (first..outcomes.len()).filter(|at| is_held(&outcomes[*at])).collect();
             let ops: Vec<PointOp<'_>> = indexes.iter().map(|at| request.ops[*at].clone()).collect();
             let now = clock.now();
-            // Older routers expect a hold to last its full duration from the response, so their waiting time is not
-            // deducted.
+            // The time spent waiting is deducted from a new hold's duration. Routers of older releases are exempt,
+            // because they expect the full duration to start at the response.
             let waited_ms = if level >= FeatureLevel::V4 { now.mono_ms.saturating_sub(arrived_ms) } else { 0 };
             let executed = engine.execute_after_wait(&request.with_ops(ops), queued.turn, waited_ms, now);
             indexes.iter().zip(executed.outcomes).for_each(|(at, outcome)| outcomes[*at] = outcome);

@@ -17,7 +17,7 @@ use super::many::read;
 /// Maximum total size of the keys in one response, in bytes. Cursor-based scans are not subject to it.
 const KEYS_BYTES_MAX: usize = 48 * 1024 * 1024;
 
-/// The result of a walk. It may depend on writes that are not committed yet.
+/// The result of a multi-key call's walk over the records. It may depend on writes that are not committed yet.
 pub(super) enum WalkResult {
     /// A page of a scan, and which parts of each record to return.
     Page(Page, ScanContent),

@@ -148,12 +148,13 @@ async fn sweep_rows(node: &Node, store: &Store, folder: Folder<'_>, rows: &[(Box
     };
     let mine = rows.iter().filter(|(_, stamp)| stamp.cluster == cluster);
     let mut mine: Vec<_> = mine.filter_map(|(key, stamp)| Some((key, stamp, op(key)?))).collect();
-    // While a range's index is being rebuilt, a row without a stub is not an orphan.
+    // Skip the ranges whose index is being rebuilt from the backend, because their rows may simply not have stubs yet.
     let ranges = mine.iter().map(|(_, _, (hash, _))| state.range_of(*hash));
     let incomplete =
         Index::at(node, engine, backend, state.clone()).map(|index| index.incomplete(ranges)).unwrap_or_default();
     mine.retain(|(_, _, (hash, _))| !incomplete.contains_key(&state.range_of(*hash)));
-    // The key locks ensure that no write has stored its row but not yet its stub.
+    // Lock the keys, so that no write is between storing its row and storing its stub. Such a row would look like an
+    // orphan.
     let _locks = node.stores.lock(mine.iter().map(|(_, _, (hash, _))| *hash)).await;
     let ops = mine.iter().map(|&(key, _, (hash, epoch))| PointOp { hash, epoch, key, action: Action::Peek });
     let request = node.stores.operations.request(state.applied, (namespace, backend), 0, ops.collect());

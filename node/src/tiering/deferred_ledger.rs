@@ -7,7 +7,8 @@
 use ringhold_backends::{driver::Put, error::Error, row::Row};
 use tokio::sync::Mutex;
 
-/// Tracks whether a store holds rows, and keeps its unwritten ledger until it does.
+/// Tracks whether a disk holds any rows. Until it does, the disk's ledger (the record of which rows are valid) is kept
+/// here instead of being written.
 #[derive(Debug, Default)]
 pub(crate) struct DeferredLedger(Mutex<State>);
 

@@ -1,7 +1,7 @@
 //! Chooses the *folder* of a row: the name under which a backend groups it.
 //!
-//! The folder is normally the namespace's name. Two-tier items get a separate folder wherever their keys could collide
-//! with the rows of other items.
+//! The folder is normally the namespace's name. Two-tier items (write-through or write-behind) get a separate folder
+//! wherever their keys could collide with the rows of other items.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use super::{Store, Stores};
 /// Maximum length of a namespace name, in bytes. The backends rely on this limit.
 const NAMESPACE_BYTES_MAX: usize = 64;
 
-/// A folder of rows, with the space that its items belong to.
+/// A folder (a named group of rows in a backend), with the space that its items belong to.
 #[derive(Clone, Copy)]
 pub(super) struct Folder<'a> {
     pub(super) namespace: NamespaceId,

@@ -56,7 +56,8 @@ impl FromStr for Format {
 pub(crate) struct RowCodec {
     format: Format,
     sealer: Arc<Sealer>,
-    /// Replaced when the configs change, before the node reports that it has applied them.
+    /// The compression and encryption settings. They are replaced before the node reports that it has applied a new
+    /// config.
     sealings: ArcSwap<Sealings>,
 }
 
@@ -123,8 +124,8 @@ impl RowCodec {
             return Ok(body);
         }
         let of = |backend: Backend| sealings.by_space.get(&(backend, (*row.key.namespace).into()));
-        // Two-tier items of the `memory` backend have their own folders in whichever store holds them, and use the
-        // settings of `memory`.
+        // Write-through and write-behind items of the `memory` backend use the settings of `memory`, whichever store
+        // holds their rows.
         let sealing = of(backend).or_else(|| of(Backend::Memory));
         let (wants, stamp) = (sealing.map_or(sealings.fallback, |sealing| sealing.wants), row.stamp.to_text());
         let sealed = self

@@ -42,8 +42,8 @@ async fn remove(node: &Node, engine: &Engine, (of, store): (Rows, &Store)) {
         if dropped.is_empty() {
             return;
         }
-        // All replicas use the same stamp for a two-tier row. If this node dropped a replica and then received it
-        // again, a record may refer to the row again, so these rows are rechecked before deletion.
+        // A write-through or write-behind row on a local disk may be in use again: if this node dropped its replica and
+        // was filled again, the new record has the same stamp. Recheck such rows before deleting them.
         let needs_recheck = |row: &&DroppedRow| row.in_tiers && !store.is_shared();
         let to_recheck =
             dropped.iter().filter(needs_recheck).filter_map(|row| Some((row.location, row_key_of(node, of, row)?)));
@@ -56,8 +56,8 @@ async fn remove(node: &Node, engine: &Engine, (of, store): (Rows, &Store)) {
         while !rows.is_empty() {
             // Without the row locks, an in-flight write-behind flush could recreate a row after its deletion.
             let locks = node.stores.lock_rows(others.iter().map(|row| row.location.hash)).await;
-            // A backend that is never used to rebuild the index cannot bring the item back, so its failure must not
-            // block the queue.
+            // Retry until the rows are deleted, except in memcached. Items are never restored from memcached, so a row
+            // that stays there is harmless.
             if store.remove(&rows, Deadline::after(CALL_TIMEOUT)).await.is_ok() || !store.outlives_nodes() {
                 break;
             }
@@ -69,7 +69,7 @@ async fn remove(node: &Node, engine: &Engine, (of, store): (Rows, &Store)) {
     }
 }
 
-/// Returns the backend whose wake-up signal belongs to `rows`. The journal has only one kind of row, and uses that of
+/// Returns the backend whose signal wakes the removal task for `rows`. The write-behind journal uses the signal of
 /// `Memory`.
 fn backend_of(rows: Rows) -> Backend {
     match rows {

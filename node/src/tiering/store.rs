@@ -26,7 +26,8 @@ use tokio::sync::Notify;
 
 use super::{deferred_ledger::DeferredLedger, form::RowCodec};
 
-/// The longest time for which an abandoned call is assumed to be able to take effect. Also the TTL of tombstones.
+/// The longest time for which a backend call is assumed to still take effect after its caller has given up. Also the
+/// TTL of tombstones.
 const LATE_PUT_MAX: Duration = Duration::from_secs(6);
 /// Number of latency histogram buckets. The bounds start at 64 microseconds and double; the last bucket is unbounded.
 const BUCKETS: usize = 18;
@@ -54,7 +55,8 @@ struct State {
     trouble: Option<String>,
     /// Why the backend rejects writes although it is reachable.
     refusal: Option<String>,
-    /// Why the ledger could not be written. Without a ledger, no row is valid after a restart of all nodes.
+    /// Why this disk's ledger (the record of which rows are valid) could not be written. Without a ledger, no row is
+    /// restored after a restart of all nodes.
     ledger_error: Option<String>,
     /// Until this time, delayed puts may still arrive from calls that this node abandoned or from a former primary.
     late_puts_until: Option<Instant>,
@@ -139,13 +141,14 @@ impl Store {
         self.put_now(rows, deadline).await
     }
 
-    /// Records that this disk holds rows, or is about to, so that its ledger must be current from now on.
+    /// Records that this disk holds rows, or is about to. Writes its ledger (the record of which rows are valid) if
+    /// that was postponed.
     pub(crate) async fn begin_use(&self, deadline: Deadline) -> Result<(), Error> {
         self.ledger.settle(|rows| async move { self.put_now(&rows, deadline).await }).await
     }
 
-    /// Writes the ledger of this disk. With `may_defer`, a disk without rows postpones the write until just before its
-    /// first row.
+    /// Writes this disk's ledger (the record of which rows are valid). With `may_defer`, a disk without rows postpones
+    /// the write until just before its first row.
     pub(crate) async fn put_ledger(&self, rows: &[Row], may_defer: bool, until: Deadline) -> Result<Vec<Put>, Error> {
         if !may_defer {
             self.ledger.discard().await;
@@ -383,7 +386,8 @@ impl State {
     }
 }
 
-/// A guard that reports a put as abandoned when dropped, unless it has been disarmed by setting it to `None`.
+/// A guard for a put in flight. If it is dropped while `Some`, the put may still arrive late, so the store writes
+/// tombstones for a while.
 struct AbandonGuard<'a>(Option<&'a Store>);
 
 impl Drop for AbandonGuard<'_> {

@@ -34,7 +34,7 @@ const NAMES_MAX: usize = 4_096;
 #[derive(Debug)]
 pub(crate) struct Stores {
     stores: BTreeMap<Backend, Store>,
-    /// The backend that stores the rows of two-tier items of the `memory` backend.
+    /// The backend that stores the rows of the `memory` backend's write-through and write-behind items.
     pub(super) write_store: Backend,
     /// The write-behind journal: rows on this node's disk that a shared backend has not received yet. `None` without a
     /// shared backend.
@@ -52,14 +52,15 @@ pub(crate) struct Stores {
     pub(crate) operations: OwnOperations,
     /// Cached namespace names. Deleted namespaces stay here, because their rows still have to be removed.
     names: Mutex<HashMap<NamespaceId, Arc<str>>>,
-    /// The applied index of the state since which this node's primaries may be missing two-tier items of `memory`, or
-    /// zero if none are missing. It is set before the node serves by that state.
+    /// The applied index at which a range of this primary was last reset, which may have dropped write-through and
+    /// write-behind items of `memory` from the index. Zero once the index is complete. It is set before the engine
+    /// applies that state.
     lacking_since: AtomicU64,
     replicas_lacking_since: AtomicU64,
     /// Starts a sweep early, when a request waits for the removal of rows that only a sweep can find.
     pub(super) sweep: Notify,
-    /// Whether this node has ever held a two-tier item of `memory`. The flag is persisted in the journal before the
-    /// first such write.
+    /// Whether this node has ever held a write-through or write-behind item of `memory`. The flag is persisted in the
+    /// journal before the first such write.
     had_tiers: AtomicBool,
 }
 
@@ -147,7 +148,8 @@ impl Stores {
         }
     }
 
-    /// Returns the store for a backend's rows. For `Memory`, that is the store of its two-tier items.
+    /// Returns the store for a backend's rows. For `Memory`, that is the store of its write-through and write-behind
+    /// items.
     pub(crate) fn get(&self, backend: Backend) -> Option<&Store> {
         self.stores.get(if backend == Backend::Memory { &self.write_store } else { &backend })
     }
@@ -157,7 +159,7 @@ impl Stores {
         Backend::ALL.iter().filter_map(|backend| Some((*backend, self.get(*backend)?)))
     }
 
-    /// Returns the backends whose two-tier items have their rows on this node's own disk.
+    /// Returns the backends whose write-through and write-behind items have their rows on this node's own disk.
     pub(crate) fn local_tiers(&self) -> Vec<Backend> {
         let is_local = |backend: &Backend| self.get(*backend).is_some_and(|store| !store.is_shared());
         Backend::ALL.iter().copied().filter(is_local).collect()
@@ -201,11 +203,11 @@ impl Stores {
         Version { epoch, seq: self.last_row.fetch_add(1, Relaxed) + 1 }
     }
 
-    /// Prepares for a new cluster state, before the node serves by it. `applied_index` is that of the state that it
-    /// currently serves by.
+    /// Prepares the stores for a new cluster state, before the engine applies it. `applied_index` belongs to the
+    /// engine's current state.
     ///
     /// If this node takes over a range, the former primary may still have puts in flight. If a range was reset, its
-    /// two-tier items may be missing from the index.
+    /// write-through and write-behind items may be missing from the index.
     pub(crate) fn apply_state(&self, state: &ClusterState, me: NodeId, applied_index: u64) {
         let had_others = |record: &RangeRecord| {
             record.resets > 0 || record.in_sync.iter().any(|member| member.membership.0 < record.epoch.0)
@@ -214,8 +216,8 @@ impl Stores {
         if state.primaries_of(me).any(|(_, record)| is_taken_over(record)) {
             self.all().filter(|store| store.is_shared()).for_each(Store::expect_late_puts);
         }
-        // A range that was reset by this node's own restart was last held here. If the node never had two-tier items,
-        // that range needs no rebuild.
+        // If this node's own restart reset a range, this node was its last member. So if the node has never had
+        // write-through or write-behind items, that range needs no index rebuild.
         let run = state.nodes.get(&me).and_then(|node| node.incarnation).map_or(0, |run| run.0);
         let is_configured = state
             .configs
@@ -240,13 +242,14 @@ impl Stores {
         }
     }
 
-    /// Returns the applied index since which a replica on this node may be missing two-tier items of `memory`, or zero
-    /// if none are missing.
+    /// Returns the applied index since which a non-primary replica on this node may be missing write-through or
+    /// write-behind items of `memory`. Zero means that none are missing.
     pub(crate) fn replicas_lacking_since(&self) -> u64 {
         self.replicas_lacking_since.load(Relaxed)
     }
 
-    /// Records that all replicas have their rebuild markers, unless a state after `since` has added new replicas.
+    /// Records that the index of `memory` is complete on all of this node's replicas. Does nothing if a cluster state
+    /// after index `since` has added new replicas.
     pub(crate) fn mark_replicas_complete(&self, since: u64) {
         let _ = self.replicas_lacking_since.compare_exchange(since, 0, Relaxed, Relaxed);
     }
@@ -259,21 +262,21 @@ impl Stores {
         self.had_tiers.store(had_tiers, Relaxed);
     }
 
-    /// Returns whether the index of `memory` may be missing two-tier items. If so, a miss must be checked against the
-    /// backend.
+    /// Returns whether write-through or write-behind items of `memory` may be in their backend but not yet in the
+    /// index. If so, a miss must be checked against the backend.
     pub(crate) fn may_lack_items(&self) -> bool {
         self.lacking_since() != 0
     }
 
-    /// Returns the applied index since which the index of `memory` may be missing two-tier items, or zero if it is
-    /// complete.
+    /// Returns the applied index since which write-through or write-behind items of `memory` may be missing from the
+    /// index. Zero means that none are missing.
     pub(crate) fn lacking_since(&self) -> u64 {
         self.lacking_since.load(Relaxed)
     }
 
     /// Records that the index of `memory` is complete, unless a state after `since` has reset another range.
     pub(crate) fn mark_complete(&self, since: u64) {
-        // If the exchange fails, the rebuild task sees the newer value in its next round.
+        // If the exchange fails, the rebuild task sees the newer value at its next poll.
         let _ = self.lacking_since.compare_exchange(since, 0, Relaxed, Relaxed);
     }
 

@@ -42,7 +42,7 @@ pub(super) struct Connections {
     /// Whether each statement runs in an explicit transaction, because a pooler may switch server processes between
     /// transactions.
     in_transactions: bool,
-    /// The idle connections, most recently used last. That one is reused first.
+    /// The idle connections. The most recently used one is last, and is reused first.
     idle: Mutex<Vec<(AnyConnection, Instant)>>,
     free: Semaphore,
     writers: Semaphore,

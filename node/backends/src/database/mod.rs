@@ -93,8 +93,8 @@ impl Database {
         named.sort_unstable_by_key(|(id, _)| *id);
         let mut gone = Vec::new();
         if !dialect.has_returning() {
-            // Without `RETURNING`, select the rows first. If another caller deletes them in between, they are gone
-            // either way.
+            // Without `RETURNING`, first select the rows that will be deleted. If another caller deletes one in
+            // between, it is still reported as deleted, which is harmless.
             gone = self.connections.run(Access::Read, || Statement::deletable(dialect, &named)).await?;
         }
         gone.extend(self.connections.run(Access::Write, || Statement::delete(dialect, &named)).await?);
@@ -195,8 +195,8 @@ fn sqlite(file: &Path) -> io::Result<AnyConnectOptions> {
         make_folder(folder)?;
     }
     let options = |file: &Path| SqliteConnectOptions::new().filename(file).create_if_missing(true);
-    // sqlx percent-decodes the path, so `%` must be escaped. An older release did not escape it, so a database at the
-    // decoded path is still used.
+    // sqlx percent-decodes the path, so `%` must be escaped. An older release did not escape it and created its
+    // database at the decoded path. If only that file exists, keep using it.
     let read = SqliteConnectOptions::from_url(&options(&file).to_url_lossy());
     let is_read = !file.exists() && read.is_ok_and(|read| read.get_filename().exists());
     let file = match file.to_str() {

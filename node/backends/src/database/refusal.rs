@@ -48,8 +48,8 @@ fn is_end_of_connection(code: Option<&str>) -> bool {
     code.is_some_and(|code| code.starts_with("08") || code.starts_with("57P"))
 }
 
-/// Returns whether the error is caused by the statement's rows, so that other rows would be accepted. Unknown errors
-/// count as such, so each row is then tried alone.
+/// Returns whether the error is caused by particular rows of the statement, so that other rows would be accepted. An
+/// unknown error counts as a row error, which makes the caller retry the rows separately.
 fn is_row_error(refusal: &dyn DatabaseError, dialect: Dialect) -> bool {
     let code = refusal.code().unwrap_or_default();
     if dialect == Dialect::Sqlite {

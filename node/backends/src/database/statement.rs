@@ -165,8 +165,9 @@ impl<'a> Statement<'a> {
         }
     }
 
-    /// Appends a condition that matches each row unless it has a newer stamp of the same cluster. All stamps of a
-    /// cluster sort before its id followed by `g`.
+    /// Appends a condition that matches each row unless it has a newer stamp of the same cluster. A stamp is
+    /// hexadecimal and starts with the cluster's id, so that id followed by `g` is an upper bound for the cluster's
+    /// stamps.
     fn not_newer(&mut self, rows: &[(Id, Stamp)]) {
         self.separated(rows, " OR ", |delete, (id, stamp)| {
             delete.text("(id = ").value(Value::Id(*id));

@@ -90,7 +90,7 @@ impl Writes {
         }
     }
 
-    /// Writes a batch. Returns `None` if all callers cancel first, which also closes the connection in case it hangs.
+    /// Writes a batch. If all its callers cancel first, returns `None` and closes the connection, which may be hanging.
     async fn put_for(&self, callers: &mut [Caller], rows: &[Row]) -> Option<Result<Vec<Put>, Error>> {
         let cancelled = join_all(callers.iter_mut().map(|(caller, _)| caller.closed()));
         tokio::select! {

@@ -149,7 +149,8 @@ async fn read_response(reader: &mut BufReader<OwnedReadHalf>) -> io::Result<Resp
             Response::Value { value: value.into(), cas, ttl }
         }
         "SERVER_ERROR" => Response::Refused(line.clone()),
-        // The stream may be out of sync, with the server reading value bytes as commands, so fail the connection.
+        // After an unexpected response, the server may be reading the bytes of a value as commands, so the connection
+        // must be dropped.
         _ => return Err(protocol_error(&line)),
     };
     Ok(response)

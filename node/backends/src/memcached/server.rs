@@ -25,9 +25,10 @@ const CALL_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// A connection that has been idle for longer than this is pinged before use, because the server or a middlebox may
 /// have closed it.
 const PING_AFTER: Duration = Duration::from_secs(1);
-/// Timeout of that ping.
+/// Timeout for pinging an idle connection.
 const PING_TIMEOUT: Duration = Duration::from_millis(300);
-/// A connection that has been idle for longer than this is closed, which frees it for other nodes.
+/// A connection that has been idle for longer than this is closed, so that it no longer counts against the server's
+/// connection limit.
 const IDLE_MAX: Duration = Duration::from_secs(10);
 
 /// A handle to one server, which is cheap to clone.
@@ -45,7 +46,7 @@ pub(super) struct Server {
 struct Pool {
     /// One permit for each connection that may be in use or being opened.
     permits: Arc<Semaphore>,
-    /// The idle connections, most recently used last. That one is reused first.
+    /// The idle connections. The most recently used one is last, and is reused first.
     idle: Mutex<Vec<(Connection, Instant)>>,
     /// The number of permits that are withheld because the server allows no more connections. It is only a counter, so
     /// relaxed ordering is enough.

@@ -28,8 +28,8 @@ use crate::{error::Error, version::MinVersion};
 
 /// Timeout for connecting, including the discovery of the servers.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_millis(1_500);
-/// Minimum age at which a connection is replaced because of an abandoned call. Other calls may still succeed, on a
-/// cluster through other servers.
+/// A cancelled call causes a reconnect only if the connection is at least this old. Other calls on it may still
+/// succeed, for example those to other servers of a cluster.
 const REPLACE_AGE_MIN: Duration = Duration::from_secs(3);
 /// The minimum Redis version, as documented in `docs/backends.md`.
 const MIN_VERSION: MinVersion = MinVersion { server: "Redis", version: [4, 0, 0], setting: "REDIS_URL" };
@@ -195,7 +195,8 @@ impl Established {
                     async move { connection.req_packed_command(&command).await.map_err(unwrap_script_error) }
                 };
                 let replies = self.guarded(join_all(commands.into_iter().map(ask))).await;
-                // The servers' host names are discovered only on connecting, so reconnect to learn the new one.
+                // A certificate error may come from a new server whose host name is not known yet. Host names are
+                // discovered only on connecting, so reconnect.
                 if self.at.elapsed() >= REPLACE_AGE_MIN
                     && replies.iter().flat_map(|reply| reply.as_ref().err()).any(is_certificate_error)
                 {
@@ -235,8 +236,8 @@ impl Established {
     }
 }
 
-/// A guard that retires the connection if its call is cancelled, because the server may have died silently and been
-/// replaced. Setting it to `None` disarms it.
+/// A guard that marks the connection for replacement if its call is cancelled, because the server may have died without
+/// closing it. Setting the guard to `None` disarms it.
 struct AbandonGuard<'a>(Option<&'a Established>);
 
 impl Drop for AbandonGuard<'_> {

@@ -14,8 +14,8 @@ use tokio::net::lookup_host;
 /// A server's announced address and port, and its announced host name, if any.
 type Announced = (IpAddr, u16, Option<String>);
 
-/// Maps announced addresses to host names. A server's own announced name is preferred; otherwise, the host in the URL
-/// that resolves to only that server is used.
+/// Maps the IP addresses that a cluster announces to host names. It prefers the name that a server announces itself.
+/// Otherwise it uses a host from the URL, if that resolves to this server and to no other.
 pub(super) async fn names(
     connection: &mut impl ConnectionLike,
     servers: &[ConnectionInfo],

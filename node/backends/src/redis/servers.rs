@@ -18,9 +18,10 @@ use super::{
 };
 use crate::settings::RedisSettings;
 
-/// Maximum number of retries of a command after a slot migration or failover. Further ones are left to the next call.
+/// Maximum number of retries of a command after a slot migration or failover. After that, the call fails.
 const REDIRECTIONS_MAX: u32 = 4;
-/// Timeout for connecting to one server of a cluster. A server that has died silently costs this wait twice.
+/// Timeout for connecting to one server of a cluster. It is short, because an unresponsive server delays a connection
+/// attempt by twice this time.
 const MEMBER_CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 /// Response timeout on a cluster. Callers time out earlier, so this only cleans up abandoned requests.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);

@@ -46,8 +46,8 @@ pub(super) fn parse_page(process: &str, reply: Value) -> RedisResult<KeyPage> {
     Ok((names, (cursor != "0").then(|| format!("{process} {cursor}"))))
 }
 
-/// Scans one page on all primaries of a cluster. The cursor has the form `<round> <layout> <host:port=cursor>,…`. While
-/// slots are migrating, a second round finds the keys that moved between servers during the first.
+/// Scans one page on all primaries of a cluster. The cursor has the form `<pass> <layout> <host:port=cursor>,…`. While
+/// slots are migrating, a second pass over all keys finds those that moved between servers during the first.
 pub(super) async fn walk(
     connection: &ClusterConnection,
     after: Option<&str>,
@@ -109,7 +109,7 @@ async fn on_all_primaries(connection: &ClusterConnection, command: Cmd) -> Redis
 /// The assignment of a cluster's slots to server processes.
 #[derive(Debug, PartialEq, Eq)]
 struct Layout {
-    /// A hash that is equal for equal layouts.
+    /// A hash of the layout, as hexadecimal text.
     text: String,
     is_moving: bool,
 }

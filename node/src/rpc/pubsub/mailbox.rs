@@ -22,7 +22,7 @@ pub(super) type Published = ((RouterId, u64), Message<'static>);
 
 #[derive(Debug)]
 pub(super) struct Mailbox {
-    /// Subscriptions by namespace, so that a message is matched only against the patterns of its own.
+    /// Subscriptions by namespace, so that a message is matched only against the patterns of its own namespace.
     namespaces: HashMap<String, Subscriptions>,
     waiting: VecDeque<Arc<Published>>,
     waiting_bytes: usize,

@@ -112,7 +112,8 @@ async fn flush(
             Put::Stored => {
                 behind.dead_letters.remove(record);
                 behind.count_written(backend, 1);
-                // If the clean mark cannot be replicated now, the record stays dirty and is flushed again.
+                // Mark the record as flushed. If that cannot be replicated now, the record stays dirty and is flushed
+                // again.
                 engine.clean(record.location, &record.block);
             }
             Put::Outdated => rewrite_with_new_stamp(node, engine, record),
@@ -150,8 +151,8 @@ fn rewrite_with_new_stamp(node: &Node, engine: &Engine, record: &Unwritten) {
     drop(engine.execute(&request, now));
 }
 
-/// Waits, before the node stops, until the dirty items of its primaries are flushed. Gives up if the flush stalls or
-/// takes too long.
+/// Waits, before the node stops, until the write-behind items of the ranges that it leads are flushed. Gives up if the
+/// flush stalls or takes too long.
 pub(crate) async fn drain(node: &Node) {
     let Some(engine) = node.engine() else { return };
     let waiting = || engine.lags(node.clock.now()).iter().map(|lag| lag.records).sum::<u64>();

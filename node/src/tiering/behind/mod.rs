@@ -40,7 +40,8 @@ use crate::rpc::Node;
 
 #[derive(Debug, Default)]
 pub(crate) struct Behind {
-    /// Maximum number of dirty items on this node, as primary or replica, not counting a reserve for other namespaces.
+    /// Maximum number of unflushed write-behind items on this node, as primary or replica. Namespaces with a small
+    /// backlog may exceed it by a tenth.
     pub(crate) max: usize,
     pub(crate) dead_letters: DeadLetters,
     /// Counters indexed by [`Backend`]. They are only statistics, so relaxed ordering is enough.
@@ -67,8 +68,8 @@ impl Behind {
     }
 }
 
-/// Deletes the dead letters of a namespace, or only that of `key`, together with their items and rows. Returns how many
-/// were deleted.
+/// Deletes a namespace's dead letters (write-behind items that the backend has rejected) and their rows. With `key`,
+/// deletes only that one. Returns how many were deleted.
 ///
 /// # Errors
 /// The deletion could not be confirmed as durable.

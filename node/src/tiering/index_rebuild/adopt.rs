@@ -72,7 +72,8 @@ impl Index<'_> {
     async fn insert_stubs(&self, namespace: NamespaceId, found: &[(&PointOp<'_>, Bytes)]) -> Result<u64, Fault> {
         let now = self.node.clock.now();
         let stub = |row: &Envelope<'_>, stamp: Stamp| {
-            // The value of a two-tier item is loaded into memory on its first read.
+            // A write-through or write-behind item also starts as a stub. Its value is loaded into memory on its first
+            // read.
             let in_tiers =
                 self.backend == Backend::Memory || row.strategy.is_some_and(|strategy| strategy.is_in_tiers());
             let tier = if in_tiers { Tier::Both } else { Tier::Backend };

@@ -42,7 +42,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The ranges whose index may be incomplete, with their epochs.
 pub(crate) type IncompleteRanges = BTreeMap<RangeId, Epoch>;
 
-/// One backend's index on this node, as of one cluster state. For `memory`, it covers only the two-tier items.
+/// The index (the stubs) of one backend on this node, as of one cluster state. For `memory`, it covers only the
+/// write-through and write-behind items.
 #[derive(Debug)]
 pub(crate) struct Index<'a> {
     node: &'a Node,
@@ -66,9 +67,11 @@ impl<'a> Index<'a> {
         Some(Self { node, engine, backend, store, state })
     }
 
-    /// Returns whether the engine may still serve one of these ranges, with an incomplete index, in a role that this
-    /// node has lost in `self.state`. [`incomplete`](Self::incomplete) and
-    /// [`incomplete_replicas`](Self::incomplete_replicas) do not report such a range.
+    /// Returns whether the engine lags behind `self.state` and one of these ranges has ever been reset.
+    ///
+    /// The engine may then still serve that range, with an incomplete index, in a role that this node has lost in
+    /// `self.state`. [`incomplete`](Self::incomplete) and [`incomplete_replicas`](Self::incomplete_replicas) would not
+    /// report the range.
     fn is_ahead_of_engine(&self, mut ranges: impl Iterator<Item = RangeId>) -> bool {
         self.engine.applied_index() < self.state.applied
             && ranges.any(|range| self.state.range(range).is_some_and(|record| record.resets > 0))
@@ -111,7 +114,8 @@ impl<'a> Index<'a> {
         (0..=u16::MAX).map(RangeId).take(self.state.ranges.len())
     }
 
-    /// Returns the selected ranges that have ever been reset and whose marker this node cannot read.
+    /// Returns the selected ranges that have ever been reset and have no readable marker, the record that is written
+    /// when a range's index has been rebuilt.
     fn unmarked(
         &self,
         ranges: impl Iterator<Item = RangeId>,
@@ -149,7 +153,7 @@ impl<'a> Index<'a> {
     async fn mark_complete(&self, incomplete: &IncompleteRanges) {
         let (name, operation) = (self.marker_key(), self.node.stores.operations.begin());
         let record = NewRecord { ttl: Ttl::Never, ..NewRecord::new(b"1", Kind::Number) };
-        // Each range deduplicates operation ids separately, so all markers can share one id.
+        // Each range deduplicates operation ids separately, so the writes to all ranges can share one id.
         let set = || Action::Set { n: operation.n, record: record.clone() };
         let ops = incomplete.iter().map(|(range, epoch)| self.marker_op(&name, *range, *epoch, set())).collect();
         // A range whose marker is not committed stays incomplete, and is scanned again.
@@ -162,8 +166,8 @@ impl<'a> Index<'a> {
         format!("index:{}", self.backend)
     }
 
-    /// Builds an operation on a range's marker. The marker uses the range's lowest hash, which a real key is very
-    /// unlikely to have.
+    /// Builds an operation on the marker record that declares a range's index complete. The marker uses the range's
+    /// lowest hash, which a real key is very unlikely to have.
     fn marker_op<'b>(&self, name: &'b str, range: RangeId, epoch: Epoch, action: Action<'b>) -> PointOp<'b> {
         let hash = u64::from(range.0).checked_shl(64 - u32::from(self.state.range_bits)).unwrap_or(0);
         PointOp { hash, epoch, key: name, action }

@@ -18,7 +18,7 @@ use crate::{
 
 /// Poll interval for ranges that were reset.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// Interval between checks of the markers while the cluster state is unchanged.
+/// Interval at which the index is checked for incomplete ranges while the cluster state is unchanged.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// Pause after a failure, which is usually a backend outage or a change of primary.
 const PAUSE: Duration = Duration::from_millis(250);
@@ -42,24 +42,24 @@ pub(in crate::tiering) async fn run(node: &Node, (backend, store): (Backend, &St
         if backend == Backend::Memory && engine.has_tiers() {
             record_tiers(node).await;
         }
-        // Requests stop looking up keys once no range is incomplete, so the engine must first give up the ranges that
-        // it has lost in this state.
+        // Wait until the engine has applied this state. Otherwise the index could be declared complete while the engine
+        // still serves an incomplete range that this node has just lost.
         if index.is_ahead_of_engine(index.ranges()) {
             continue;
         }
         if backend == Backend::Memory {
             index.check_replicas(applied_index);
         }
-        // A complete index stays complete until a new state resets a range or moves one here, or until a marker is
-        // evicted.
+        // Check a complete index again only for a new cluster state, which may reset a range or move one here, or after
+        // an interval, because the record that marks it complete may be evicted.
         if last_complete.is_some_and(|(applied, at)| applied == index.state.applied && at.elapsed() < RECHECK_INTERVAL)
         {
             continue;
         }
         let mut incomplete = index.incomplete(index.ranges());
         if backend == Backend::Memory && !incomplete.is_empty() && !node.stores.may_lack_items() {
-            // No two-tier items ever existed, so no scan is needed. That is known only for epochs that the engine has
-            // already applied.
+            // `memory` never had write-through or write-behind items, so its index is complete without a scan. That is
+            // known only for epochs that the engine has already applied.
             incomplete.retain(|_, epoch| epoch.0 <= applied_index);
             index.mark_complete(&incomplete).await;
             continue;
@@ -87,7 +87,8 @@ pub(in crate::tiering) async fn run(node: &Node, (backend, store): (Backend, &St
     }
 }
 
-/// Records in the journal, once, that `memory` has two-tier items. Returns false if that write fails.
+/// Records in the journal, once, that `memory` has write-through or write-behind items. Returns false if that write
+/// fails.
 pub(crate) async fn record_tiers(node: &Node) -> bool {
     let Some(journal) = node.stores.journal.as_ref().filter(|_| !node.stores.had_tiers()) else { return true };
     let is_noted = note_tiers(journal, node.control.cluster_id()).await;
@@ -98,8 +99,9 @@ pub(crate) async fn record_tiers(node: &Node) -> bool {
 }
 
 impl Index<'_> {
-    /// Lets reads on this node's replicas skip the marker check once all replicas have their markers. `applied_index`
-    /// is the engine's: until the engine has applied a reset, it still shows the old markers.
+    /// Records that the index is complete on all of this node's non-primary replicas, if it is, so that reads stop
+    /// checking. `applied_index` is the engine's, because a reset range looks complete until the engine has applied the
+    /// reset.
     fn check_replicas(&self, applied_index: u64) {
         let since = self.node.stores.replicas_lacking_since();
         let is_current = (1..=applied_index.min(self.state.applied)).contains(&since);

@@ -11,7 +11,8 @@ use ringhold_rpc::Deadline;
 use super::LocalKey;
 use crate::rpc::Node;
 
-/// Bounds of the poll interval for wanted rows. The interval is short while a fill is running.
+/// Bounds of the interval at which the engine is polled for rows that replication needs from disk. The interval is
+/// short while a fill is running.
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 const PAUSE_MAX: Duration = Duration::from_millis(50);
 /// Pause after a failed disk read.
@@ -52,11 +53,11 @@ async fn read(node: &Node, engine: &Engine, range: RangeId, wanted: Vec<WantedRo
     engine.loaded(range, records);
 }
 
-/// Reads the wanted rows. Returns the records with their values, each with its row's stamp, and whether all reads
-/// succeeded.
+/// Reads the rows that replication needs. Returns the complete records, each with its row's stamp, and whether all
+/// reads succeeded.
 ///
-/// A missing row has either been overwritten, in which case the engine requests the new one, or been lost, in which
-/// case it is fetched from another replica.
+/// If a row is missing because it was overwritten, the engine requests the new one. If the disk has lost it, it is
+/// fetched from another replica.
 async fn read_rows(
     node: &Node,
     engine: &Engine,

@@ -14,7 +14,8 @@ use super::LocalKey;
 
 /// Maximum number of requests to a replica that cannot serve the version yet.
 const ATTEMPTS: u32 = 10;
-/// Pause between those requests. Replicas learn of commits at least this often.
+/// Pause between requests to a replica that cannot serve the version yet. Replicas learn of commits at least this
+/// often.
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Fetches this version of a value from another in-sync member. Returns `None` if all of them report that they lack it.

@@ -59,8 +59,8 @@ impl LocalKey<'_> {
         tokio::time::timeout(deadline.remaining(), lock).await.map_err(|_| Fault::Overloaded)
     }
 
-    /// Loads the value into memory. The caller must hold the key's lock, and the value stays in memory until that is
-    /// released.
+    /// Loads the value into memory. The caller must hold the key's lock, and the value stays in memory until the lock
+    /// is released.
     pub(crate) async fn load_into_memory(&self, store: &Store, deadline: Deadline) -> Result<(), Fault> {
         let Some(block) = self.engine.settled(self.location, self.key) else { return Ok(()) };
         match self.with_value(&block, store, deadline).await? {

@@ -63,7 +63,7 @@ pub(crate) struct Disks {
     memberships: Vec<u64>,
     ledger: Ledger,
     is_written: bool,
-    /// The floors of the last ledger that was written to all disks.
+    /// The `floors` (oldest valid membership per range) of the last ledger that was written to all disks.
     floors: Vec<u64>,
     writes: u64,
 }
@@ -112,8 +112,8 @@ impl Disks {
             self.memberships[at] = membership;
         }
         if !inherited.is_empty() && !known.is_empty() {
-            // Restored records are not effects, so they are loaded without pending members, which receive them later in
-            // their fill.
+            // Restored records are not replicated as effects, so hide the pending members from the engine while they
+            // are loaded. Those members receive the records later, in their fill.
             let mut alone = state.clone();
             inherited.keys().for_each(|range| alone.ranges[usize::from(range.0)].pending = None);
             engine.apply_view(&alone, me, node.clock.now());
@@ -170,13 +170,14 @@ impl Disks {
     }
 }
 
-/// Returns whether the journal records that this node ever held a two-tier item of `memory`, or true if it cannot be
-/// read. The flag is never cleared.
+/// Returns whether the journal records that this node ever held a write-through or write-behind item of `memory`, or
+/// true if the journal cannot be read. The flag is never cleared.
 pub(super) async fn had_tiers(journal: &Store) -> bool {
     journal.get(&[note()], Deadline::after(CALL_TIMEOUT)).await.map_or(true, |found| found.iter().any(Option::is_some))
 }
 
-/// Records in the journal that this node holds two-tier items of `memory`. Returns whether the write succeeded.
+/// Records in the journal that this node holds write-through or write-behind items of `memory`. Returns whether the
+/// write succeeded.
 pub(crate) async fn note_tiers(journal: &Store, cluster: ClusterId) -> bool {
     let stamp = Stamp { cluster, number: Version { epoch: Epoch(1), seq: 1 } };
     let Ok(body) = envelope(stamp, RawValue::TRUE).to_body() else { return false };

@@ -39,12 +39,12 @@ pub(crate) struct LeftoverRows {
     rows: Vec<LeftoverRow>,
 }
 
-/// A row found on disk. Its value is omitted if the table will hold only a stub.
+/// A row found on disk. Its value is omitted if the engine will keep only a stub for it.
 #[derive(Debug)]
 struct LeftoverRow {
     /// The namespace's name, and the backend that the item belongs to.
     space: (Arc<str>, Backend),
-    /// Where the value was stored: on disk only, in two tiers, or in the journal.
+    /// Where the value was stored: on disk only, in memory and on disk, or in the write-behind journal.
     tier: Tier,
     stamp: Stamp,
     size: usize,
@@ -204,13 +204,13 @@ impl LeftoverRow {
         Some(read)
     }
 
-    /// Returns whether the table gets only a stub. The value of a two-tier item is loaded into memory on its first
-    /// read.
+    /// Returns whether the row is restored as a stub, without its value. That includes write-through items, whose value
+    /// is loaded into memory on the first read.
     fn is_stub(&self) -> bool {
         self.tier == Tier::Both || (self.tier == Tier::Backend && self.size > STUB_BYTES)
     }
 
-    /// Returns the record's form and the bytes of the value that the table keeps.
+    /// Returns the record's form (plain or stub) and the bytes of the value that the engine keeps in memory.
     fn value<'a>(&self, row: &Envelope<'a>) -> (Form, Cow<'a, [u8]>) {
         let stub = Stub { stamp: self.stamp.number, size: self.size as u64, tier: self.tier };
         if self.is_stub() {

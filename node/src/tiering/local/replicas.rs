@@ -26,12 +26,13 @@ use crate::{
 
 /// Pause before a failed `Settle` call is retried.
 const PAUSE: Duration = Duration::from_millis(20);
-/// Timeout for a pending member to confirm its disk before promotion. The member keeps writing, and is asked again
-/// later.
+/// How long a pending member gets to confirm that all its records are on disk, before it is promoted. After a timeout,
+/// it keeps writing and is asked again later.
 const READY_MAX: Duration = Duration::from_secs(1);
 const LOCATIONS_MAX: usize = 1_024;
 
-/// The connections for `Settle` calls to other nodes, created on first use.
+/// The connections for `Settle` calls, which ask replicas to write their records to disk. They are created on first
+/// use.
 #[derive(Debug, Default)]
 pub(crate) struct SettleCallers(OnceLock<Callers>);
 
@@ -45,8 +46,8 @@ struct SettleRequest {
     removals: bool,
 }
 
-/// Waits until the other replicas of this node's primaries have written these records to disk and, with `removals`,
-/// deleted their dropped rows.
+/// Waits until the other replicas of the ranges that this node leads have written these records to disk. With
+/// `removals`, also waits until they have deleted the rows of removed records.
 ///
 /// # Errors
 /// `Unknown` if a replica that is still a member does not confirm before the deadline.

@@ -27,7 +27,8 @@ pub(super) async fn run(node: &Node) {
     let mut tick = node.pace.next(POLL_INTERVAL);
     loop {
         tick.await;
-        // The timer starts before the work, so that the next round begins immediately after a long one.
+        // The timer starts before the work, so that the loop does not pause after an iteration that took longer than
+        // the interval.
         tick = node.pace.next(POLL_INTERVAL);
         let Some(engine) = node.engine() else { continue };
         let (mut after, mut is_complete) = (None, true);
@@ -104,8 +105,8 @@ async fn write_batch(node: &Node, engine: &Engine, rows_of: Rows, records: Vec<U
                 refused.push((row.key.clone(), row.stamp));
                 error
             }
-            // All replicas use the same stamp for a two-tier row, so the newer row on disk is an orphan from an earlier
-            // membership. Delete it and retry.
+            // The row of a write-through or write-behind item gets its stamp from the primary, not from this node. A
+            // newer row on disk is therefore an orphan from an earlier membership, so delete it and retry.
             Put::Outdated if record.in_tiers => {
                 let newest = Stamp { number: Version { epoch: Epoch(u64::MAX), seq: u64::MAX }, ..row.stamp };
                 if store.delete(&[(row.key.clone(), newest)], deadline).await.is_ok() {
@@ -121,8 +122,8 @@ async fn write_batch(node: &Node, engine: &Engine, rows_of: Rows, records: Vec<U
         engine.postpone(record.location);
         refusal = Some(error);
     }
-    // Remove the rows whose records have gone in the meantime, and the old rows that rejected puts should have
-    // replaced. A restart of all nodes would restore them.
+    // Remove the rows whose records have been removed in the meantime, and the old rows that rejected puts should have
+    // replaced. Otherwise a restart of all nodes would restore those outdated values.
     orphaned_rows.append(&mut refused);
     if !orphaned_rows.is_empty() && store.remove(&orphaned_rows, deadline).await.is_err() {
         tracing::warn!(?rows_of, "this node's disk fails both writes and removals");

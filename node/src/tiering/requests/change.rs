@@ -43,8 +43,8 @@ impl Serving<'_> {
             Outcome::Miss => None,
             outcome => return Err(outcome),
         };
-        // Check again: the read may have adopted a row from an earlier attempt of this same write, whose primary
-        // failed.
+        // Check again, because this write may now count as applied. The read above may have found and committed the row
+        // of an earlier attempt, whose primary failed.
         let ttl_ms = self.admit(op).await?;
         let stamp = self.node.stores.next_stamp(op.epoch);
         let mut outcomes = [None];
@@ -99,8 +99,8 @@ impl Serving<'_> {
         }
     }
 
-    /// Returns the row and the value that a write produces, or `None` if the write changes nothing. The engine reaches
-    /// the same conclusion and reports the outcome.
+    /// Returns the row and the value that a write produces. Returns `None` if the write changes nothing, in which case
+    /// the engine reports why when it executes the write.
     fn changed(
         &self,
         op: &PointOp<'_>,

@@ -5,14 +5,15 @@ use ringhold_model::wire::Fault;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fate {
-    /// A stub refers to the row, or the row may still be adopted.
+    /// A stub refers to the row, or a later read may still create one for it.
     Keep,
     /// The row is an orphan and must be removed.
     Remove,
 }
 
-/// Decides whether the row is kept, and changes `outcome` to `Unknown` if a failed write may still take effect.
-/// `has_record` returns whether the key has an older record, whose row the write has overwritten.
+/// Decides whether a newly written row is kept, and changes `outcome` to `Unknown` if a failed write may still take
+/// effect. `has_record` returns whether the key already had a record, in which case the new row has overwritten that
+/// record's row.
 pub(super) fn fate(outcome: &mut Outcome, has_record: impl Fn() -> bool) -> Fate {
     match outcome {
         Outcome::Stored { .. } | Outcome::Counted { .. } | Outcome::Swapped { .. } | Outcome::Touched { .. } => {
@@ -23,14 +24,15 @@ pub(super) fn fate(outcome: &mut Outcome, has_record: impl Fn() -> bool) -> Fate
             *fault = Fault::Busy;
             Fate::Remove
         }
-        // The engine had no room, but the old row is already overwritten. Removing the new row would lose the item, so
-        // the next read adopts it.
+        // The engine had no room for the stub, but the old row is already overwritten. Removing the new row would lose
+        // the item, so keep it; the next read creates its stub.
         Outcome::Failed(fault @ (Fault::Overloaded | Fault::OverQuota(_))) if has_record() => {
             *fault = Fault::Unknown;
             Fate::Keep
         }
         Outcome::Failed(Fault::Overloaded | Fault::OverQuota(_)) => Fate::Remove,
-        // The primary changed between writing the row and writing the stub. The new primary may adopt the row.
+        // The primary changed between writing the row and writing the stub. The new primary may still find the row and
+        // create its stub.
         Outcome::Failed(fault) => {
             *fault = Fault::Unknown;
             Fate::Keep
@@ -72,7 +74,7 @@ mod tests {
         assert_eq!(fate(&mut Outcome::Miss, || true), Fate::Remove);
     }
 
-    /// The lease may end, or another row of the call may fail, after this row and its item are already gone.
+    /// A write can still fail after it has removed its key's row, for example because the node's lease ends.
     #[test]
     fn a_failure_after_a_row_was_removed_is_reported_as_unknown() {
         let mut outcome = Some(Outcome::Failed(Fault::NoLease));

@@ -12,9 +12,11 @@ use super::Serving;
 use crate::tiering::index_rebuild::{IncompleteRanges, Index};
 
 impl Serving<'_> {
-    /// Indexes the request's keys where this node is the primary. Returns the indexes of the operations for which a
-    /// miss proves nothing, because this node is a replica of a range whose index may be incomplete. That is decided
-    /// before the reads, because the last records and the marker may arrive just after them.
+    /// Prepares a request for ranges whose index may be incomplete. Where this node is the primary, it creates stubs
+    /// for the request's keys from the backend's rows.
+    ///
+    /// Returns the positions of the operations in such ranges of which this node is only a replica; their misses cannot
+    /// be trusted. That must be decided before the reads, because the rebuild may finish just after them.
     ///
     /// # Errors
     /// The backend could not be checked, so none of the operations can be executed.
@@ -37,7 +39,8 @@ impl Serving<'_> {
     /// Indexes the backend's rows for the request's keys, in the incomplete ranges that this node leads.
     async fn adopt_missing(&self, index: &Index<'_>) -> Result<(), Fault> {
         let is_memory = self.request.backend == Backend::Memory;
-        // In `memory`, even a plain set needs the lookup, because it would not overwrite an existing row.
+        // In `memory`, even a plain set needs the lookup. It writes no row, so it must learn of an old row in order to
+        // remove it.
         let wanted = || self.request.ops.iter().filter(|op| is_memory || depends(op));
         let incomplete = index.incomplete(wanted().map(|op| index.range_of(op.hash)));
         if incomplete.is_empty() {
@@ -52,8 +55,8 @@ impl Serving<'_> {
     }
 }
 
-/// Returns whether an operation depends on the existing item. Only a set without conditions that does not keep the TTL
-/// is independent of it.
+/// Returns whether an operation depends on the existing item. All do, except an unconditional set that does not keep
+/// the old TTL.
 fn depends(op: &PointOp<'_>) -> bool {
     !matches!(&op.action, Action::Set { record, .. } if record.when.is_empty() && !record.ttl.is_kept())
 }

@@ -1,4 +1,4 @@
-//! Reloads the evicted cached values of two-tier items from the backend.
+//! Reloads the values of write-through and write-behind items from the backend after they were evicted from memory.
 //!
 //! The reader holds the key's lock, so only one request loads a value, and concurrent readers then find it in memory.
 

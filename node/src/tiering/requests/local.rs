@@ -29,8 +29,8 @@ impl Serving<'_> {
         if let Some(commit) = commit {
             let (outcome, _) = tokio::join!(commit, writing);
             outcome.settle(&mut outcomes);
-            // Write the rows that had to wait for the commit, because readers could still see the rows that they
-            // replace.
+            // Now write the rows that had to wait for the commit. Until then, readers still needed the old rows that
+            // they overwrite.
             local::write(self.node, self.engine, &locations, self.deadline).await;
         } else {
             writing.await;

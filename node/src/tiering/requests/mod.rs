@@ -67,7 +67,7 @@ enum Class {
     Write,
     /// A write that depends on the current value.
     Change,
-    /// A program or a step of a transaction. The engine declines it if a backend has the key.
+    /// A program or a step of a transaction. The engine refuses to run it on a key that is stored in a backend.
     Program,
 }
 
@@ -90,7 +90,8 @@ pub(crate) async fn call(node: Arc<Node>, body: Bytes, terms: Terms) -> Result<V
     let mut request: PointRequest<'_> = decode(&body).map_err(|_| Fault::Malformed)?;
     let engine = node.caught_up(request.view, deadline).await?;
     let (job, written) = (Job::of(&request, level), node.writing.begin());
-    // The strategy is stored with each item, so that a two-tier item stays one when the config changes.
+    // The strategy is stored with each item, so that a write-through or write-behind item keeps it when the config
+    // changes.
     let strategy = engine.config_strategy(request.namespace, request.backend).filter(|own| own.is_in_tiers());
     if let Some(strategy) = strategy {
         request.ops.iter_mut().for_each(|op| name_strategy(&mut op.action, strategy));
@@ -142,8 +143,8 @@ impl Serving<'_> {
             Err(fault) => return self.request.ops.iter().map(|_| Outcome::Failed(fault.clone())).collect(),
         };
         let mut outcomes: Vec<Outcome> = Vec::with_capacity(self.request.ops.len());
-        // The keys on which an operation failed and will be retried. Later operations on them fail too, which preserves
-        // their order.
+        // The keys on which an operation has failed and will be retried. Later operations on those keys fail too, so
+        // that the retry applies them in order.
         let mut blocked = HashMap::new();
         // The indexes of writes that must be durable before the response. They are synced together at the end of the
         // request.
@@ -192,7 +193,8 @@ impl Serving<'_> {
         }
         for at in unsure {
             if matches!(outcomes[at], Outcome::Miss | Outcome::Ran { .. }) && self.request.ops[at].action.is_read() {
-                // The router then retries at the primary, which looks the key up in the backend.
+                // A miss on a replica with an incomplete index proves nothing. This error makes the router retry at the
+                // primary, which looks the key up in the backend.
                 outcomes[at] = Outcome::Failed(Fault::NotCommitted);
             }
         }
@@ -206,8 +208,8 @@ impl Serving<'_> {
         outcomes
     }
 
-    /// Acquires the write locks of the keys. Fails with `Overloaded` at the deadline, for example if the holder is
-    /// stuck on a hanging backend.
+    /// Acquires the write locks of the keys. Fails with `Overloaded` at the deadline, for example if another request
+    /// holds a lock and is stuck on a hanging backend.
     async fn lock(&self, ops: &[PointOp<'_>], write_path: WritePath) -> Result<Vec<MutexGuard<'_, ()>>, Fault> {
         let hashes = || ops.iter().map(|op| op.hash);
         let lock = async {
@@ -257,8 +259,8 @@ impl Serving<'_> {
         outcomes
     }
 
-    /// Returns a copy of the request with other operations. Only the primary may read from a shared backend, because
-    /// only it orders the backend's writes. Other replicas may read from memory or their own disks.
+    /// Returns a copy of the request with other operations. If the items are in a shared backend, the copy requires the
+    /// primary, because only the primary orders that backend's writes.
     fn request_with<'b>(&self, ops: Vec<PointOp<'b>>) -> PointRequest<'b> {
         let PointRequest { view, namespace, backend, router, lowest_open, retry, any_copy, .. } = *self.request;
         let any_copy = any_copy && (backend == Backend::Memory || !self.store.is_shared());

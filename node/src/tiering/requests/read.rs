@@ -47,8 +47,8 @@ impl Serving<'_> {
 
     /// Returns the current item with its value. The caller must hold the key's lock, so no write is in progress.
     ///
-    /// A row that is newer than the stub comes from a write whose primary failed before it committed the stub, and is
-    /// adopted. Any other mismatch means that the backend has lost the row.
+    /// A row that is newer than the stub comes from a write whose primary failed before it committed the stub, so the
+    /// stub is updated to that row. Any other mismatch means that the backend has lost the row.
     pub(super) async fn current(&self, op: &PointOp<'_>) -> Result<Outcome, Fault> {
         let peek = PointOp { action: Action::Peek, ..op.clone() };
         let found = self.execute_one(peek.clone()).await;
@@ -123,9 +123,10 @@ impl Serving<'_> {
         self.execute_internal(PointOp { action, ..op.clone() }, operation.lowest_open).await
     }
 
-    /// Completes an interrupted write under its original operation id, so that a retry gets the result instead of being
-    /// applied twice. Returns false if that fails, usually because the router no longer waits for the operation.
-    /// `former` is the item with the row's value.
+    /// Completes a write that stored its row but not its stub. It uses the original operation id, so that a retry gets
+    /// the result instead of being applied twice. `former` is the item with the row's value.
+    ///
+    /// Returns false if that fails, usually because the router no longer waits for the operation.
     async fn complete_interrupted(&self, op: &PointOp<'_>, maker: Maker, former: &Item, record: NewRecord<'_>) -> bool {
         let (n, form, value, ttl) = (maker.n, record.form, record.value, record.ttl);
         let action = match maker.kind {

@@ -44,8 +44,8 @@ impl Serving<'_> {
                     if let Action::Set { record, .. } = &mut staged[at].action
                         && record.ttl.is_kept()
                     {
-                        // Fix the TTL now: if the old record is removed while the row is being written, the new record
-                        // must still expire with its row.
+                        // Resolve "keep the TTL" to a number now. The old record may be removed while the row is being
+                        // written, and the new record must still expire with its row.
                         record.ttl = ttl_ms.map_or(Ttl::Never, Ttl::Millis).or_keep();
                     }
                     match self.row(&ops[at], record, stamps[at], (ttl_ms, write_path)) {
@@ -92,8 +92,8 @@ impl Serving<'_> {
         removals
     }
 
-    /// Retries, without the cached value, the sets that failed because memory is full of replicas of other nodes'
-    /// ranges.
+    /// Retries the write-through sets that failed because memory is full of replicas of other nodes' ranges. The retry
+    /// stores only the stub, without a cached value.
     async fn keep_uncached(&self, ops: &[PointOp<'_>], done: &mut [Outcome]) {
         let uncached = |(at, outcome): (usize, &Outcome)| match (&ops[at].action, outcome) {
             (Action::Set { n, record }, Outcome::Failed(Fault::Overloaded)) => {
@@ -128,8 +128,8 @@ impl Serving<'_> {
         }
         let row = |at: &usize| (self.key(ops[*at].key, write_path.is_in_tiers()), self.stamp(stamps[*at]));
         let removed = self.remove_rows(gone.iter().map(row).collect()).await;
-        // A row that could not be removed is an orphan. The sweep deletes it, but an earlier restart of all nodes would
-        // restore it, so the outcome is unknown.
+        // A row that could not be removed is an orphan until a sweep deletes it. If all nodes restart before then, the
+        // row is restored, so the write's outcome is unknown.
         for (at, _) in gone.into_iter().zip(removed).filter(|(_, removed)| removed.is_err()) {
             outcomes[at] = Some(Outcome::Failed(Fault::Unknown));
         }

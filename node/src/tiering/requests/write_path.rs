@@ -22,9 +22,9 @@ const LEVEL_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) enum WritePath {
     /// The value is stored in memory only.
     Memory,
-    /// The value is stored in a shared backend, and the table holds a stub.
+    /// The value is stored in a shared backend, and the engine holds a stub.
     Shared,
-    /// The value is replicated through the table, and each node then writes it to its own disk.
+    /// The value is replicated in memory, and each node then writes it to its own disk.
     Disk,
     /// Write-through: the value is stored in the backend first, and then cached in memory.
     Tiers,
@@ -36,8 +36,8 @@ pub(super) enum WritePath {
 /// them.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct StaleRows {
-    /// Rows in another folder on this node's disk. Stale rows in a shared backend are removed before the table is
-    /// updated instead.
+    /// Rows in another folder on this node's disk, left when an item's strategy changes. Stale rows in a shared backend
+    /// are not included, because they are removed before the write.
     pub(super) rows: bool,
     /// Rows in the write-behind journals.
     pub(super) journal: bool,
@@ -54,8 +54,8 @@ impl StaleRows {
 }
 
 impl WritePath {
-    /// Returns the record's form and the bytes of the value that the table keeps, given the stamp of its row, if it has
-    /// one.
+    /// Returns the record's form (plain or stub) and the bytes of the value that the engine keeps in memory. `stamp` is
+    /// the stamp of the record's row, if it has one.
     pub(super) fn kept(self, stamp: Version, value: &[u8]) -> (Form, &[u8]) {
         let stub = |tier| Stub { stamp, size: value.len() as u64, tier }.into();
         match self {
@@ -71,15 +71,15 @@ impl WritePath {
         matches!(self, Self::Tiers | Self::Behind)
     }
 
-    /// Returns whether a row is written before the table is updated.
+    /// Returns whether the row is written to the backend before the record is stored in the engine.
     pub(super) fn has_row(self) -> bool {
         matches!(self, Self::Shared | Self::Tiers)
     }
 }
 
 impl Serving<'_> {
-    /// Returns the write path of an operation. A change to an existing item keeps that item's path, and a new value
-    /// follows its own strategy.
+    /// Returns where an operation stores its value. An increment or TTL change follows the existing item's strategy,
+    /// and a set or swap follows the strategy of its new value.
     pub(super) fn write_path(&self, op: &PointOp<'_>) -> WritePath {
         let asks = |record: &NewRecord<'_>| record.strategy.filter(|strategy| strategy.is_in_tiers());
         let there = || self.engine.in_tiers(self.location(op), op.key, self.node.clock.now());
@@ -108,7 +108,7 @@ impl Serving<'_> {
         }
     }
 
-    /// Returns whether the existing record is a two-tier item, or `None` if there is no record.
+    /// Returns whether the existing record is a write-through or write-behind item, or `None` if there is no record.
     pub(super) fn is_in_tiers(&self, op: &PointOp<'_>) -> Option<bool> {
         let there = self.engine.in_tiers(self.location(op), op.key, self.node.clock.now());
         there.map(|strategy| strategy.is_some())
@@ -156,15 +156,15 @@ impl Serving<'_> {
         RecordLocation { namespace: self.request.namespace, backend: self.request.backend, hash: op.hash }
     }
 
-    /// Checks that the cluster is ready for a write on this path. A new cluster raises its feature level right after it
-    /// forms, so this waits briefly.
+    /// Checks that all nodes support write-through and write-behind items, if `write_path` needs that. A new cluster
+    /// raises its feature level right after it forms, so this waits briefly.
     ///
     /// # Errors
-    /// A node at the first feature level cannot handle two-tier records, or the journal could not record their use.
+    /// A node's release is too old for such items, or the journal could not record that they are in use.
     pub(super) async fn check_level(&self, write_path: WritePath) -> Result<(), Fault> {
         let can_all = |state: &Arc<ClusterState>| state.level >= FeatureLevel::V1;
-        // Without this record in the journal, the backend would not be scanned for the item after a restart of all
-        // nodes.
+        // Record in the journal that `memory` has items in a backend. Otherwise the backend would not be scanned for
+        // them after a restart of all nodes.
         let is_noted = !write_path.is_in_tiers()
             || self.request.backend != Backend::Memory
             || index_rebuild::record_tiers(self.node).await;
