@@ -17,7 +17,8 @@ pub(crate) struct Naming<'a> {
 }
 
 impl Naming<'_> {
-    /// Reports the notification names for a write to `key`. `plain` is used unless the command has its own names.
+    /// Reports the keyspace notifications for a write to `key`. `plain` is the default name, for commands that have no
+    /// specific one such as `hset`.
     fn name(&mut self, key: &[u8], plain: EventName) {
         let names = self.own_names(key).unwrap_or(plain.into());
         self.keyspace.name_write(names);
@@ -86,8 +87,8 @@ impl Naming<'_> {
         }
     }
 
-    /// Returns the notification names for `key` in a list move. If it is both the source and the destination, the push
-    /// comes first.
+    /// Returns the keyspace notifications for `key` in a list move such as `LMOVE`. If `key` is both the source and the
+    /// destination, the push is reported before the pop.
     fn move_names(&self, key: &[u8], pop: EventName, push: EventName) -> EventNames {
         let applies = |at: usize, name| (self.args.get(at) == Some(&key)).then_some(name);
         [applies(1, push), applies(0, pop)].into_iter().flatten().fold(EventNames::default(), EventNames::and)
@@ -97,8 +98,8 @@ impl Naming<'_> {
         self.args.get(at).is_some_and(|arg| arg.eq_ignore_ascii_case(word.as_bytes()))
     }
 
-    /// Returns whether `LMPOP`, `ZMPOP` or a blocking variant pops from `end`. That argument is the last one, unless
-    /// `COUNT n` follows.
+    /// Returns whether `LMPOP`, `ZMPOP` or a blocking variant pops from `end`, such as `left` or `min`. The command
+    /// names the end in its last argument, or just before a trailing `COUNT n`.
     fn pops_from(&self, end: &str) -> bool {
         let last = self.args.len() - 1;
         let has_count = self.args[last].last().is_some_and(u8::is_ascii_digit);

@@ -1,7 +1,7 @@
 //! Translates Redis globs into Ringhold's [patterns](ringhold_model::pattern).
 //!
-//! A glob escapes a character with `\` and negates a set with `[^seq]`; a pattern uses a set of one character and `[!seq]`. Patterns match
-//! characters, so `?` matches one character, not one byte.
+//! The syntax differs in two ways: a glob's escape `\*` becomes `[*]`, and its negated set `[^seq]` becomes `[!seq]`.
+//! Unlike in Redis, `?` matches one character, not one byte.
 
 use std::iter::Peekable;
 
@@ -77,7 +77,7 @@ fn write_set(pattern: &mut String, rest: &mut Peekable<impl Iterator<Item = char
         if last == ']' {
             last = '\\';
         }
-        // If removing `]` reversed the range, it is empty, which is correct.
+        // If the range was only `]`, it is now reversed. A reversed range matches nothing, which is correct here.
         ranges.extend([first, '-', last]);
     }
     pattern.push('[');
@@ -87,7 +87,8 @@ fn write_set(pattern: &mut String, rest: &mut Peekable<impl Iterator<Item = char
     if has_close {
         pattern.push(']');
     }
-    // Write an empty range first, so that a following `!` is not read as the negation, nor a `-` as part of a range.
+    // Start the set with the empty range `b-a`. Otherwise a leading `!` would be read as a negation, and a leading `-`
+    // could form a range with the `]` before it.
     pattern.push_str("b-a");
     pattern.push_str(&ranges);
     pattern.push(']');

@@ -57,8 +57,8 @@ pub trait Keyspace {
         false
     }
 
-    /// Sets the keyspace notification names that the change feed reports for the preceding write. It is also called
-    /// after the removal of a missing key.
+    /// Sets the keyspace notification names, such as `hset`, that the change feed reports for the preceding write. This
+    /// is also called after a delete of a key that did not exist.
     fn name_write(&mut self, _names: EventNames) {}
 }
 
@@ -121,7 +121,8 @@ pub struct Put<'a> {
     pub stored: &'a [u8],
     /// The key's expiry after the write.
     pub expiry: Expiry,
-    /// Whether this updates a string in place, keeping its metadata, tags and eviction strategy, instead of replacing the item.
+    /// Whether the write changes only the value of an existing string, and keeps the item's metadata, tags and eviction
+    /// strategy. Otherwise it replaces the whole item.
     pub is_update: bool,
 }
 

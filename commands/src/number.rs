@@ -9,7 +9,7 @@ const PLACES_MAX: u32 = 17;
 
 /// Parses a 64-bit integer that has no plus sign, leading zeros or spaces.
 pub fn whole(text: &[u8]) -> Option<i64> {
-    /// The maximum number of digits with which an `i64` cannot overflow.
+    /// The maximum length for the fast path. Any number with at most this many digits fits into an `i64`.
     const DIGITS: usize = 18;
     let is_short = (1..=DIGITS).contains(&text.len()) && (text[0] != b'0' || text.len() == 1);
     if is_short && text.iter().all(u8::is_ascii_digit) {

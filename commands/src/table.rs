@@ -83,11 +83,11 @@ pub struct CommandSpec {
     pub keys: Keys,
     /// Whether the command counts as an access to its keys, for eviction and for the hit rate.
     pub is_access: bool,
-    /// Whether only the primary may serve this read. On other replicas, expiry times are later by the replication
-    /// delay.
+    /// Whether only the primary may serve this read. This is set for commands that return an absolute expiry time,
+    /// which on other replicas is later by the replication delay.
     pub needs_primary: bool,
-    /// Whether the command moves data from its first key to another. The source is then committed last, so that a
-    /// failure loses nothing.
+    /// Whether the command moves data from its first key to another key. The first key is then committed last, so that
+    /// a failure between the two commits cannot lose the data.
     pub moves_data: bool,
     /// The keys and timeout of a blocking command. The command's function makes one attempt and never waits.
     pub blocking: Option<Blocking>,
@@ -119,7 +119,8 @@ pub(crate) const fn command(
 }
 
 impl CommandSpec {
-    /// Marks a write that returns stored content with some arguments, and then needs the scope `read` too.
+    /// Marks a write command that reveals stored content if `condition` holds for its arguments, as in `SET … GET`. The
+    /// command then needs the scope `read` too.
     pub(crate) const fn returns_content_if(self, condition: fn(&Args<'_>) -> bool) -> Self {
         Self { returns_content: Some(condition), ..self }
     }

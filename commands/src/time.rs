@@ -44,7 +44,7 @@ impl TimeUnit {
 
     fn millis(self, text: &[u8], now_ms: u64, command: &str) -> Result<i64, Error> {
         let millis = number::integer(text)?.checked_mul(if self.is_seconds { 1_000 } else { 1 });
-        // Redis stores the Unix time, which must fit into 64 bits.
+        // Redis converts a relative expiry to a Unix time, and rejects it if that time does not fit into 64 bits.
         let fits = |millis: &i64| self.is_absolute || millis.checked_add_unsigned(now_ms).is_some();
         millis.filter(fits).ok_or_else(|| Error::expire_time(command))
     }

@@ -16,8 +16,8 @@ fn plain_len(bytes: &[u8]) -> usize {
     plain_len_by_chunks(bytes, plain_len_of_word).unwrap_or_else(by_bytes)
 }
 
-/// Returns the index of the first byte at or after `at` that JSON must escape, or the length of `bytes`. It is faster
-/// than `plain_len` if more input follows the string.
+/// Returns the index of the first byte at or after `at` that JSON must escape, or the length of `bytes` if there is
+/// none. For a string in the middle of a larger input, this is faster than `plain_len`.
 #[inline(always)]
 pub fn end_of_plain(bytes: &[u8], mut at: usize) -> usize {
     #[cfg(target_arch = "x86_64")]
@@ -52,8 +52,10 @@ fn plain_len_by_chunks<const N: usize>(bytes: &[u8], plain_of: impl Fn([u8; N]) 
     bytes.last_chunk().map(|last| bytes.len() - N + plain_of(*last))
 }
 
-/// Like [`plain_len`], for eight bytes in one word. The subtraction sets the top bit of each byte that is below the limit.
-/// Its borrow can also mark later bytes, so only the lowest mark is used.
+/// Like [`plain_len`], but checks eight bytes at once as a `u64`.
+///
+/// A bytewise subtraction sets the top bit of each byte that needs escaping. The subtraction's borrow can also set that
+/// bit in later bytes, so only the lowest set bit is used.
 #[inline]
 fn plain_len_of_word(word: [u8; 8]) -> usize {
     const EACH: u64 = u64::MAX / 255;
@@ -82,8 +84,8 @@ pub fn specials(bytes: [u8; CHUNK]) -> u32 {
     }
 }
 
-/// Returns a bit mask of the backslashes that are followed by one of the common escape characters. The caller must rule
-/// out backslashes that are themselves escaped. The last byte is only lookahead.
+/// Returns a bit mask of the backslashes in the first 16 bytes that are followed by one of `USUAL_ESCAPES`. The 17th
+/// byte is only lookahead. The caller must rule out backslashes that are themselves escaped.
 #[cfg(target_arch = "x86_64")]
 #[inline(always)]
 #[expect(unsafe_code, reason = "as above")]

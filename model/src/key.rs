@@ -14,8 +14,8 @@ use crate::ids::{NamespaceId, RangeId};
 
 /// The namespace of requests without an `X-Cache-Namespace` header.
 pub const DEFAULT_NAMESPACE: &str = "default";
-/// The internal namespace for the cluster's own counters, which are stored and replicated like any other items. Clients
-/// cannot reach it, because their namespaces' ids are log indexes, which start at 1.
+/// The internal namespace for the cluster's own counters, which are stored and replicated like any other items. Its id
+/// is 0, so clients cannot reach it: the id of a client's namespace is a log index, and log indexes start at 1.
 pub const OWN_NAMESPACE: NamespaceId = NamespaceId(0);
 /// The id used for a namespace that has not been created yet. It never contains items.
 pub const NO_NAMESPACE: NamespaceId = NamespaceId(u64::MAX);
@@ -59,8 +59,8 @@ pub enum KeyFault {
     },
 }
 
-/// Validates a key's text form with the rules that apply on every backend. It must have 1 to `bytes_max` bytes, and no
-/// control characters unless [`key_text`] produced it.
+/// Validates a key's text form, with the same rules for every backend. The text must have 1 to `bytes_max` bytes. It
+/// may contain a control character only as the escape prefix that [`key_text`] adds.
 pub fn check_key(key: &str, bytes_max: usize) -> Result<(), KeyFault> {
     if key.is_empty() {
         return Err(KeyFault::Empty);

@@ -7,7 +7,8 @@
 use serde::{Deserialize, Serialize, Serializer};
 use xxhash_rust::xxh3::xxh3_64;
 
-/// The number of bits in a [`place`]. Places are scan cursors, which some clients store in doubles.
+/// The number of bits in a [`place`], the hash that orders members in a scan. A place is also the scan cursor, and must
+/// fit into a double because some clients store cursors in one.
 const PLACE_BITS: u32 = 52;
 
 /// A member of a structure.
@@ -67,8 +68,8 @@ impl Score {
 
 /// Returns a member's position in its structure's scan order, a 52-bit hash of its name.
 ///
-/// It does not depend on other members, so a scan that resumes from a place returns every member that exists for the
-/// whole scan.
+/// The position does not depend on other members. So a scan that uses it as its cursor returns every member that exists
+/// from the start of the scan to its end.
 pub fn place(name: &[u8]) -> u64 {
     xxh3_64(name) >> (u64::BITS - PLACE_BITS)
 }

@@ -10,7 +10,8 @@ use thiserror::Error;
 
 /// The number of leading bytes that are needed to detect the encoding.
 const DETECTION_BYTES: usize = 4;
-/// The byte that replaces invalid UTF-16. It never occurs in UTF-8, so the consumer reports an error at that position.
+/// The byte that the decoder outputs for invalid UTF-16. This byte never occurs in valid UTF-8, so the code that parses
+/// the output reports an error at that position.
 const INVALID_BYTE: u8 = 0xff;
 
 /// A text encoding.
@@ -150,8 +151,8 @@ pub fn is_compressed(bytes: &[u8]) -> bool {
     bytes.starts_with(&[0x1f, 0x8b])
 }
 
-/// Like `str::from_utf8`, but faster for short ASCII strings such as keys, on which the standard function spends most
-/// of its time outside its fast loop.
+/// Like `str::from_utf8`, but faster for short ASCII strings such as keys. The standard function is optimized for long
+/// strings.
 #[inline(always)]
 #[expect(unsafe_code, reason = "the safe way from ASCII to text is not stable")]
 pub fn utf8(bytes: &[u8]) -> Option<&str> {

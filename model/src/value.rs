@@ -21,8 +21,8 @@ mod structure;
 
 pub use structure::StructureFault;
 
-/// The type of a stored value. Records and messages store the variant's position and backend rows its name, so new
-/// variants must be appended.
+/// The type of a stored value. New variants must be appended, because records and messages store a variant's position.
+/// Backend rows store its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Kind {
     /// A JSON string.
@@ -91,8 +91,8 @@ impl Kind {
         self.structure().is_some()
     }
 
-    /// Returns the feature level from which nodes and routers can decode this kind. Older releases receive its values
-    /// as JSON.
+    /// Returns the feature level from which nodes and routers can decode this kind. A process at a lower level is sent
+    /// such values converted to JSON.
     pub const fn level(self) -> FeatureLevel {
         match self {
             Self::Sequence => FeatureLevel::V3,
@@ -195,7 +195,7 @@ impl From<Stub> for Form {
 /// A record's reference to the backend row that holds its value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stub {
-    /// The row's stamp: the range's epoch, and a number that the primary assigned only once.
+    /// The row's stamp, which consists of the range's epoch and a number that the primary never assigns twice.
     pub stamp: Version,
     /// The length of the value, in bytes.
     pub size: u64,
@@ -211,7 +211,8 @@ pub enum Tier {
     /// The backend has the value, and memory caches it until the capacity is needed. The record is charged for the
     /// memory that it uses.
     Both,
-    /// Like `Both`, on a non-primary replica, which drops the cached value once this node's disk has stored it.
+    /// The value is on a non-primary replica that keeps it in memory only until it has been written to this node's
+    /// disk. Otherwise this is like `Both`.
     Passing,
     /// Only memory has the value, because write-behind has not written the row yet.
     Dirty,

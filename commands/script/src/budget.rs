@@ -1,4 +1,4 @@
-//! The limits of a run, and the meter that enforces them.
+//! The limits of one run of a Lua script, and the meter that enforces them.
 
 use std::{
     sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering::Relaxed},
@@ -12,13 +12,13 @@ use parking_lot::Mutex;
 pub struct Budget {
     /// The maximum running time, measured by `clock`.
     pub time_max: Duration,
-    /// A monotonic clock. Unless `counts_calls` is set, only readings within one step of a run are compared, so a
-    /// per-thread clock is enough.
+    /// A monotonic clock. Unless `counts_calls` is set, it may be a per-thread clock, because readings are then never
+    /// compared across a pause of the script, where the thread may change.
     pub clock: fn() -> Duration,
-    /// Whether the time that the driver spends on the script's commands counts as running time.
+    /// Whether the time spent executing the script's `redis.call` commands counts as running time.
     pub counts_calls: bool,
-    /// The time slice after which the run pauses, so that the driver can let other tasks use the thread. With
-    /// `Duration::MAX` it never pauses.
+    /// The time slice after which the script pauses, so that the caller can let other tasks use the thread. With
+    /// `Duration::MAX` the script never pauses.
     pub slice: Duration,
     /// The maximum number of instructions. This limit ends a run even if the clock does not advance, as in a
     /// simulation.
@@ -40,8 +40,11 @@ pub enum Limit {
     Reply,
 }
 
-/// The number of bytes that may be processed between two readings of the clock, per nanosecond of the time limit. The
-/// slowest instructions take about a nanosecond per byte, so a run overshoots its limit by a small multiple at worst.
+/// The number of bytes that a script may process between two readings of the clock, for each nanosecond of its time
+/// limit.
+///
+/// The slowest instructions take about a nanosecond per byte. So at worst, a script runs for a few times its limit
+/// before the next reading stops it.
 const BYTES_PER_NANOSECOND: u128 = 2;
 
 /// The maximum native stack that a script may use, in bytes, not counting the conversion of its result. Luau's own
@@ -59,9 +62,10 @@ const STACK_BYTES_MAX: usize = 256 * 1024;
 pub(crate) struct Meter {
     instructions: AtomicU64,
     heap_bytes: AtomicI64,
-    /// The bytes that may still be processed before the next check. It stays negative once a limit is exceeded.
+    /// The number of bytes that the script may still process before the clock and the limits are checked again. It
+    /// stays negative once a limit is exceeded.
     credit: AtomicI64,
-    /// The address of the driver's stack frame when it resumed the run.
+    /// The native stack address at which the script was last resumed. The script's stack use is measured from here.
     stack_base: AtomicUsize,
     is_slice_over: AtomicBool,
     /// Whether the hook yielded because the time slice is over, as opposed to a yield from `redis.call`.
@@ -106,13 +110,14 @@ impl Meter {
         account.extra_instructions += instructions;
     }
 
-    /// Restarts the clock when the driver resumes the run, and fails if a limit is already exceeded.
+    /// Restarts the clock when the script is resumed, and fails if a limit is already exceeded.
     pub(crate) fn resume(&self) -> mlua::Result<()> {
         self.stack_base.store(stack_address(), Relaxed);
         self.check().then_some(()).ok_or_else(stopped)
     }
 
-    /// Stops the clock while the driver runs a command.
+    /// Stops the clock while the script is suspended, for example during a `redis.call`. If `counts_calls` is set, the
+    /// clock keeps running.
     pub(crate) fn pause(&self) {
         let mut account = self.account.lock();
         if let Some(budget) = account.budget.filter(|budget| !budget.counts_calls) {
@@ -157,13 +162,14 @@ impl Meter {
         self.spend(heap_bytes as i64)
     }
 
-    /// Charges one step of a library function, such as encoding one value, like an instruction.
+    /// Charges one unit of a library function's work, such as encoding one value, at the cost of one instruction.
     #[inline]
     pub(crate) fn charge(&self) -> mlua::Result<()> {
         self.spend(self.heap_bytes.load(Relaxed)).then_some(()).ok_or_else(stopped)
     }
 
-    /// Ends the run if an operation that cannot be interrupted might process more bytes than the time limit allows.
+    /// Checks an operation that cannot be interrupted before it starts. If processing `bytes` bytes might exceed the
+    /// time limit, this ends the run.
     pub(crate) fn afford(&self, bytes: f64) -> mlua::Result<()> {
         let budget = self.account.lock().budget;
         if budget.is_some_and(|budget| bytes > full_credit(&budget) as f64) {

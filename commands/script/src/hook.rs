@@ -1,7 +1,7 @@
-//! Calls the meter before every instruction.
+//! Charges every Lua instruction to the script's budget before it executes.
 //!
-//! The interrupt that mlua offers fires only at calls and loops. Between two of those a script can place thousands of operators that each
-//! process megabytes, so this module uses Luau's single-step hook as well.
+//! The interrupt that mlua offers fires only at calls and loops. Between two interrupts, a script could execute
+//! thousands of operators that each process megabytes. So this module uses Luau's single-step hook as well.
 #![expect(unsafe_code, reason = "mlua has no safe interface to Luau's single-step hook")]
 
 use std::{ffi::c_int, sync::Arc};
@@ -32,8 +32,8 @@ unsafe extern "C-unwind" fn on_instruction(state: *mut ffi::lua_State, _: *mut f
     unsafe { tick(state, false) }
 }
 
-/// Meters the run at Luau's interrupts. They are the only points where a paused coroutine can be resumed, and the only
-/// hook inside the pattern matcher, which executes no instructions.
+/// Charges the script's budget at Luau's interrupts. The single-step hook alone is not enough: a paused coroutine can
+/// be resumed only at an interrupt, and Luau's pattern matcher fires interrupts but executes no instructions.
 unsafe extern "C-unwind" fn on_interrupt(state: *mut ffi::lua_State, collector_phase: c_int) {
     if collector_phase < 0 {
         // SAFETY: Outside the garbage collector, Luau allows an interrupt to yield or raise an error.
@@ -41,17 +41,18 @@ unsafe extern "C-unwind" fn on_interrupt(state: *mut ffi::lua_State, collector_p
     }
 }
 
-/// Pauses a run whose time slice is over, and stops a run that has exceeded a limit.
+/// Pauses a script whose time slice is over, and stops a script that has exceeded a limit.
 ///
-/// A yield returns straight to the driver, so `pcall` cannot catch it. If a native function on the stack prevents
-/// yielding, an error unwinds that function, and the next instruction retries the yield.
+/// It stops the script by yielding, because `pcall` cannot catch a yield. If a native function on the stack prevents
+/// yielding, it raises an error to unwind that function, and yields at the next instruction.
 ///
 /// # Safety
 /// `state` is the running coroutine of an interpreter that [`install`] has prepared, at a point where it may yield or
 /// raise an error.
 #[inline]
 unsafe fn tick(state: *mut ffi::lua_State, is_interrupt: bool) {
-    // SAFETY: `install` has stored the pointer to a live meter. This frame owns nothing that the error would have to drop.
+    // SAFETY: `install` has stored the pointer to a live meter. This stack frame has no destructors, so a Lua error may
+    // unwind through it.
     unsafe {
         let meter = &*ffi::lua_getthreaddata(ffi::lua_mainthread(state)).cast::<Meter>();
         if is_interrupt {

@@ -20,7 +20,8 @@ const LOADED_BYTES_MAX: usize = 256 * 1024;
 static PRELUDE: LazyLock<mlua::Result<Vec<u8>>> =
     LazyLock::new(|| Compiler::new().set_debug_level(0).compile(include_str!("prelude.luau")));
 
-/// The state of the current run that native functions share with its driver.
+/// The state of the running script that the library functions written in Rust can access: its resource meter and its
+/// settings.
 #[derive(Debug, Default)]
 pub(crate) struct Host {
     pub(crate) meter: Arc<Meter>,

@@ -1,4 +1,5 @@
-//! One execution of a script, as a coroutine that its driver resumes with the replies to its commands.
+//! One execution of a script, as a coroutine. The caller (the *driver*) executes each of the script's commands, and
+//! resumes the coroutine with the reply.
 
 use std::time::Duration;
 
@@ -27,7 +28,7 @@ pub struct Invocation<'a, A> {
     pub budget: Budget,
 }
 
-/// The reason why a run has returned control to its driver.
+/// The reason why a running script has returned control to the caller.
 #[derive(Debug)]
 pub enum Step {
     /// The script waits for the reply to a command. Dropping the run abandons the script.
@@ -37,7 +38,7 @@ pub enum Step {
     /// The script has ended with this encoded reply. Even if it is an error reply, the script's writes are kept, as in
     /// Redis.
     Done(Vec<u8>),
-    /// The script has exceeded a limit, and the driver must discard its writes.
+    /// The script has exceeded a limit, and the caller must discard its writes.
     Exceeded(Limit),
 }
 
@@ -174,7 +175,8 @@ impl State {
         }
     }
 
-    /// Encodes the results of the prelude's `main`.
+    /// Encodes the script's return value or uncaught error as the final reply. `values` are the results of the wrapper
+    /// function `main` in `prelude.luau`.
     fn finish(&self, interpreter: &Interpreter, values: MultiValue) -> mlua::Result<Vec<u8>> {
         let host = &interpreter.host;
         let mut reply = Reply::new(self.protocol, self.reply_bytes_max);
@@ -183,7 +185,8 @@ impl State {
             let script_protocol = host.settings.lock().protocol;
             Returned { meter: &host.meter, script_protocol, reply: &mut reply }.write(&result, 0)?;
         } else {
-            // If `locate` itself fails, as it does when memory runs out, the result is the bare error.
+            // The error normally comes as a table with its line number, which `locate` in `prelude.luau` adds. If
+            // `locate` itself fails, for example because memory has run out, the error has no such wrapper.
             let located = |table: &Table| Ok::<_, mlua::Error>((table.raw_get(1)?, table.raw_get(2)?));
             let (problem, line) = result.as_table().map_or(Ok((result.clone(), None)), located)?;
             Failure { sha1: self.sha1, line }.write(&host.meter, &problem, &mut reply)?;
@@ -192,7 +195,8 @@ impl State {
     }
 }
 
-/// Returns the final step for an error that was raised outside the script's own code.
+/// Converts an error that was raised outside the script's own code to the run's result: an exceeded limit if there is
+/// one, and otherwise an error reply.
 fn aborted(interpreter: &Interpreter, error: &mlua::Error) -> Step {
     let text = convert::describe(&interpreter.host.meter, error);
     interpreter.host.meter.exceeded().map_or_else(|| Step::failed(&Error::new(text)), Step::Exceeded)

@@ -117,8 +117,8 @@ fn compile_on_own_stack(source: &[u8]) -> Result<Vec<u8>, Error> {
     })
 }
 
-/// Validates a shebang line without its `#!`, and returns whether it forbids writes. The other flags concern states that Ringhold does not
-/// have, so they are accepted and ignored.
+/// Validates a shebang line without its `#!`, and returns whether it has the flag `no-writes`. Redis' other flags, such
+/// as `allow-oom`, do not apply to Ringhold, so they are accepted and ignored.
 fn parse_shebang(line: &str) -> Result<bool, Error> {
     let mut words = line.trim_end().split([' ', '\t']);
     let engine = words.next().unwrap_or_default();

@@ -11,7 +11,7 @@ use ringhold_model::{
 use super::prelude::*;
 use crate::{Expiry, Member, Protocol, Put, ScanOptions, ScanTarget, double_text};
 
-/// The maximum number of members that are sorted by name in a reply. Redis returns small structures in a stable order,
+/// The maximum number of members for which a reply is sorted by name. Redis returns small structures in a stable order,
 /// and applications rely on that.
 pub(super) const SORTED_MEMBERS_MAX: usize = 512;
 /// The maximum number of random members in one reply if repeats are allowed.
@@ -204,7 +204,8 @@ pub(super) fn random(cx: &mut Context<'_>, args: &Args<'_>, kind: Kind, reply: &
         };
         reply_members(&selected(cx, key, kind, &Pick::At(positions))?, value, reply);
     } else if allows_repeats && length > 0 {
-        // The reply may be far larger than the structure, so members are drawn one by one from a copy until the reply is full.
+        // With repeats, the reply may be far larger than the structure. So copy the members once, and append random
+        // ones until the count or the reply's size limit is reached.
         let members: Vec<OwnedMember> = all(cx, key, kind)?.into_iter().map(Into::into).collect();
         begin_members(wanted as usize, value, reply);
         for _ in 0..wanted {
@@ -225,7 +226,8 @@ pub(super) fn any_one(cx: &mut Context<'_>) -> Pick<'static> {
     Pick::At(vec![cx.random_below(u64::MAX)])
 }
 
-/// Draws `count` different positions below `length`, by the first steps of a Fisher-Yates shuffle that stores only the swaps.
+/// Draws `count` distinct random positions below `length`. It runs the first `count` steps of a Fisher-Yates shuffle,
+/// and stores only the swapped positions.
 pub(super) fn distinct_positions(cx: &mut Context<'_>, count: u64, length: u64) -> Vec<u64> {
     let mut swapped = HashMap::new();
     let draw = |at: u64| {

@@ -35,7 +35,8 @@ pub(super) fn clamped(start: i64, end: i64, length: usize) -> Range<usize> {
     absolute(start).min(end)..end
 }
 
-/// Like [`clamped`], but a reversed range stays empty even if both of its ends are before the first position.
+/// Like [`clamped`], but returns an empty range if `start` is negative and `end` is less than `start`. Clamping alone
+/// could turn both indexes into 0, which would select the first element.
 pub(super) fn span(start: i64, end: i64, length: usize) -> Range<usize> {
     if start < 0 && end < start { 0..0 } else { clamped(start, end, length) }
 }

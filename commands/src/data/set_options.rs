@@ -82,8 +82,8 @@ impl<'a> SetOptions<'a> {
         Ok(Self { condition, expiry, returns_previous })
     }
 
-    /// Returns whether the command needs to know at most whether the key exists: it has no `GET`, `KEEPTTL`, `IFEQ` or
-    /// `IFNE`.
+    /// Returns whether this `SET` can run without reading the existing value or TTL, because it has no `GET`,
+    /// `KEEPTTL`, `IFEQ` or `IFNE`.
     pub fn is_plain(&self) -> bool {
         !self.returns_previous
             && self.expiry != Expiry::Keep
@@ -91,7 +91,8 @@ impl<'a> SetOptions<'a> {
     }
 }
 
-/// Returns the time unit that `option` names. An `earlier` expiry option may be repeated, but only with the same unit.
+/// Returns the time unit that an expiry option such as `EX` names. Fails if the command has an `earlier` expiry option
+/// with a different unit.
 pub(super) fn time_unit(option: &[u8], earlier: Option<(TimeUnit, &[u8])>) -> Result<TimeUnit, Error> {
     TimeUnit::of(option).filter(|unit| earlier.is_none_or(|(earlier, _)| earlier == *unit)).ok_or(Error::SYNTAX)
 }

@@ -14,7 +14,8 @@ use crate::{ids::KeyId, key::is_namespace, pattern::PATTERN_BYTES_MAX};
 pub const ACCESS_KEYS_MAX: usize = 1_000;
 /// The maximum length of an API key's name, in bytes.
 pub const ACCESS_NAME_BYTES_MAX: usize = 256;
-/// The maximum number of namespaces, and of patterns, to which one API key can be restricted.
+/// The maximum number of entries in an API key's list of allowed namespaces, and also in its list of allowed key
+/// patterns.
 pub const ACCESS_BOUNDS_MAX: usize = 100;
 
 /// The permissions of an API key. `admin` includes `read` and `write`.

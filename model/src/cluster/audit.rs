@@ -11,9 +11,9 @@ use super::command::Command;
 
 /// The maximum number of administrative changes that the audit log keeps.
 pub const AUDIT_CHANGES_MAX: usize = 1_000;
-/// The maximum number of clears and changes to keyspace notifications that the audit log keeps. They have their own
-/// list, because they need only the `write` scope, and a tenant must not be able to push the administrators' changes
-/// out of the log.
+/// The maximum number of tenant actions that the audit log keeps. These are clears and, from feature level 4 on,
+/// changes to keyspace notifications. They need only the `write` scope, so they are kept in a separate list, where they
+/// cannot push out the administrators' changes.
 pub const AUDIT_CLEARS_MAX: usize = 200;
 /// The maximum length of a string in an audit entry, in bytes. Longer strings are truncated.
 pub const AUDIT_TEXT_BYTES_MAX: usize = 256;
@@ -62,7 +62,8 @@ pub struct AuditEntry {
     pub refusal: Option<String>,
 }
 
-/// The most recent audit entries, in two lists that are each sorted by log index.
+/// The most recent audit entries. Administrative changes and tenant actions such as clears are kept in separate lists,
+/// each sorted by log index.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditLog {
     changes: VecDeque<Arc<AuditEntry>>,
@@ -129,8 +130,9 @@ impl AuditLog {
         list.push_back(Arc::new(entry));
     }
 
-    /// Adds the newest entry of an action that needs no `admin` scope. If that list is full, the caller with the most entries loses its oldest
-    /// one, so that a busy caller cannot erase what the others did.
+    /// Appends the entry of an action that needs no `admin` scope to the list `clears`. If that list is full, the
+    /// caller with the most entries loses its oldest entry, so that a busy caller cannot push out the entries of other
+    /// callers.
     pub(super) fn append_tenant_action(&mut self, entry: AuditEntry) {
         self.clears.push_back(Arc::new(entry));
         if self.clears.len() <= AUDIT_CLEARS_MAX {

@@ -73,7 +73,7 @@ pub enum Command {
         /// The backend for requests that do not specify one.
         default_backend: Backend,
     },
-    /// Assigns an id to a new node. Registering the same `birth` again returns the same id.
+    /// Assigns an id to a new node. Registering the same data folder (`birth`) again returns the same id.
     ///
     /// If an existing node has the same RPC address but a different `birth`, its data folder was wiped. That node
     /// becomes `Gone`, and the ranges that only it held restart empty on the new node.
@@ -113,8 +113,8 @@ pub enum Command {
         /// Active nodes that the plan leaves out because they have been down for too long.
         absent: BTreeSet<NodeId>,
     },
-    /// Makes other in-sync members the primaries of ranges. Each range starts a new epoch and drops its pending member
-    /// (rule C2). Proposed by the leader, or by a primary that is about to stop.
+    /// Hands the primary role of each listed range to another in-sync member. Each range starts a new epoch and drops
+    /// its pending member (rule C2). Proposed by the leader, or by a primary that is about to stop.
     Handover {
         /// The ranges and their new primaries.
         moves: Vec<Move>,
@@ -171,16 +171,16 @@ pub enum Command {
         /// The pending members to promote.
         changes: Vec<Change>,
     },
-    /// Removes in-sync members that have declared that they no longer serve (rules C3, C5). Proposed by the primary
-    /// after that declaration, or by the member itself. It never removes the primary or the last member.
+    /// Removes in-sync members that have confirmed that they no longer serve the range (rules C3, C5). Proposed by the
+    /// primary or by the member itself. It never removes the primary or the last member.
     Removed {
         /// The members to remove.
         changes: Vec<Change>,
     },
     /// Records that a node's lease has expired. Proposed by the leader.
     ///
-    /// The node is removed from every range in which it is pending, or which has another in-sync member among `alive`.
-    /// It stays a member of its other ranges (rule L7).
+    /// The node is removed from every range in which it is only a pending member, and from every range that has another
+    /// in-sync member in `alive`. It stays a member of the remaining ranges (rule L7).
     NodeDown {
         /// The node whose lease expired.
         node: NodeId,
@@ -223,7 +223,7 @@ pub enum Command {
         weight: Option<u32>,
     },
     /// Suspends replica reads of one namespace on one backend during a clear, so that only primaries serve reads (rule
-    /// O1). This *silence* lasts until an `EndSilence` names this entry's log index.
+    /// O1). The suspension lasts until an `EndSilence` command refers to this entry's log index.
     Silence {
         /// The namespace that is being cleared.
         namespace: NamespaceId,

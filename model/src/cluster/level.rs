@@ -32,15 +32,18 @@ use crate::{
 };
 
 impl FeatureLevel {
-    /// Builds that predate feature levels.
+    /// Level 0, the level of builds that predate feature levels.
     pub const V0: Self = Self(0);
-    /// Commit 1168c6a: quotas, the audit log, sealed values, write-through and write-behind.
+    /// Level 1 (since commit 1168c6a), which adds quotas, the audit log, sealed values, write-through and write-behind.
     pub const V1: Self = Self(1);
-    /// Commit 1f45d4b: typed values, binary keys, structures, claims on missing values, and pub/sub.
+    /// Level 2 (since commit 1f45d4b), which adds typed values, binary keys, structures, claims on missing values, and
+    /// pub/sub.
     pub const V2: Self = Self(2);
-    /// Release 0.2.0: reservations, commands at their owners, lists and the change feed.
+    /// Level 3 (release 0.2.0), which adds reservations, lists, the change feed, and Redis commands that run on a key's
+    /// primary.
     pub const V3: Self = Self(3);
-    /// Release 0.3.0: fences around clears and invalidations, holds that report staged writes, and an audit log that callers share fairly.
+    /// Level 4 (release 0.3.0). It adds fences around clears and invalidations. Also, nodes report whether a held key
+    /// has a staged write, and a full audit log drops the entries of the busiest tenant first.
     pub const V4: Self = Self(4);
     /// The level that this build supports and announces to its peers. It changes with each release, so a feature gate
     /// must compare with the level that introduced the feature, never with this constant.
@@ -58,8 +61,9 @@ impl FeatureLevel {
 }
 
 impl Command {
-    /// Returns whether the state machine itself must check this command's level. Builds of level 0 can decode these
-    /// commands, but reject the newer options in them.
+    /// Returns whether the state machine must reject this command itself if the cluster's feature level is too low. A
+    /// leader of level 0 can decode these commands and appends them to the log, even if they use options that its own
+    /// state machine rejects.
     pub(super) const fn needs_level_check(&self) -> bool {
         matches!(self, Self::PutConfig { .. } | Self::PatchConfig { .. } | Self::Clear { .. } | Self::Silence { .. })
     }
@@ -73,7 +77,8 @@ impl Command {
             {
                 strategy.level()
             }
-            // Builds of level 0 reject these options.
+            // Builds of feature level 0 reject compression, encryption, write-through, write-behind and the `database`
+            // backend.
             Self::PutConfig { config, .. }
                 if config.compression_enabled
                     || config.encryption_enabled
@@ -118,7 +123,8 @@ impl Command {
             | Self::EndSilence { .. } => FeatureLevel::V0,
             Self::Access(command) => command.level(),
             Self::NoteValueKeys { .. } | Self::SetQuota { .. } => FeatureLevel::V1,
-            // A node that cannot read the inner command cannot read the entry.
+            // An audited command needs level 1, which introduced the audit log, or level 3 if it wraps a command of
+            // that level.
             Self::Audited { command, .. } => match command.get() {
                 Self::SetQuotaAndReservation { .. }
                 | Self::SetNotifications { .. }
@@ -147,8 +153,9 @@ impl Strategy {
 }
 
 impl ClusterState {
-    /// Returns whether an unreachable replica stays a member until a request has to wait for it (rule L9). This
-    /// requires that all nodes can decode `Exclude`.
+    /// Returns whether the cluster keeps an unreachable replica as a member until a request has to wait for that
+    /// replica (rule L9). The cluster does so once all nodes can decode `Exclude`, the command that then removes the
+    /// replica.
     pub fn keeps_members(&self) -> bool {
         self.level >= Command::Exclude { changes: Vec::new() }.level()
     }

@@ -21,14 +21,15 @@ pub struct Reservation {
     pub items: u64,
 }
 
-/// A limit of which the reservations need more than the allowed half on some node.
+/// A report that the reservations do not fit: on some node they would take more than half of the memory limit or item
+/// limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Overbooking {
     /// The name of the limit in the configuration: `max_memory` or `max_items`.
     pub limit: &'static str,
     /// The sum of all reservations.
     pub reserved: u64,
-    /// The largest sum that fits.
+    /// The largest sum of reservations that would fit.
     pub available: u64,
 }
 
@@ -51,8 +52,8 @@ impl ClusterState {
         memory.into_iter().chain(items).collect()
     }
 
-    /// Returns the fraction of all keys that the plan puts on its fullest node, replicas included, as a numerator and a
-    /// denominator. Without a plan the fraction is 1.
+    /// Returns the fraction of all keys that the plan's fullest node holds, as a primary or as another replica. The
+    /// result is a numerator and a denominator. Without a plan the fraction is 1.
     fn fullest_node(&self) -> (u128, u128) {
         let mut ranges = BTreeMap::<NodeId, u64>::new();
         for owner in self.plan.iter().flat_map(|plan| plan.owners.iter().flatten()) {
@@ -62,8 +63,8 @@ impl ClusterState {
         let Some(most) = counts().max() else { return (1, 1) };
         let (replicas, nodes, all) = (counts().sum::<u128>(), ranges.len() as u128, self.ranges.len() as u128);
         // Ranges seldom divide evenly among equal nodes. If the fullest node is within 3 % of the average, use the
-        // average, which gives operators the round number that they expect. The nodes' spare capacity covers the
-        // difference.
+        // average, so that the limit on reservations is the round number that operators expect. This is safe because
+        // reservations may take only half of a node.
         if most <= replicas.div_ceil(nodes) + replicas / nodes / 32 { (replicas, nodes * all) } else { (most, all) }
     }
 }

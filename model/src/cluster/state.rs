@@ -124,8 +124,8 @@ pub struct Namespace {
     pub name: String,
     /// The current generation on each backend. A backend that was never cleared has no entry and is at generation zero.
     pub generations: BTreeMap<Backend, Generation>,
-    /// The backends on which only primaries serve reads because clears are in progress. Each has the log indexes of
-    /// those clears' `Silence` entries, and is removed when that set becomes empty.
+    /// The backends on which replica reads are suspended because a clear is in progress. Each backend maps to the log
+    /// indexes of the `Silence` entries of those clears. A backend is removed from the map when its last clear ends.
     pub silent: BTreeMap<Backend, BTreeSet<u64>>,
     /// The namespace's quota.
     pub quota: Quota,
@@ -199,9 +199,9 @@ pub struct ClusterState {
     /// The log index of the last change to the inputs of the plan: the set of active nodes, their zones and weights,
     /// and the replication factor.
     pub nodes_changed_at: u64,
-    /// The log index of the last entry that every node must apply before it continues to serve (rule L5). Such entries
-    /// are clears and their silences, removals of namespaces, and changes of configuration, settings or keyspace
-    /// notifications.
+    /// The log index of the last entry that every node must apply before it continues to serve (rule L5). Such an entry
+    /// is a clear, a `Silence` or `EndSilence`, the removal of a namespace, or a change of configuration, settings or
+    /// keyspace notifications.
     pub barrier_at: u64,
     /// All nodes, including those that are `Gone`.
     pub nodes: BTreeMap<NodeId, Node>,
@@ -233,11 +233,13 @@ pub struct ClusterState {
     pub(super) answered: VecDeque<(RequestId, Outcome)>,
     /// The encryption keys that each node last reported. A node that never had keys has no entry.
     pub value_keys: BTreeMap<NodeId, ValueKeys>,
-    /// The reservations of the namespaces that have one. Format 3 ends before this field.
+    /// The reservations of the namespaces that have one. Snapshots in format version 3 omit this field and the
+    /// following ones.
     pub reservations: BTreeMap<NamespaceId, Reservation>,
     /// `notify-keyspace-events` of the namespaces that have set it.
     pub notifications: BTreeMap<NamespaceId, NotifyFlags>,
-    /// The log index at which each node last stopped being the primary of a range. It is kept from feature level 3 on.
+    /// For each node, the log index at which it last stopped being the primary of a range. This is recorded only from
+    /// feature level 3 on.
     pub deposed_at: BTreeMap<NodeId, u64>,
 }
 
@@ -267,11 +269,13 @@ impl ClusterState {
         self.cluster != ClusterId(0)
     }
 
-    /// Returns a copy of this state for routers, without the outcomes of recent proposals and without the audit log.
-    /// Only the state machine needs the outcomes, which can be larger than all the rest, and the audit log has its own
-    /// RPC method.
+    /// Returns a copy of this state for routers, without the audit log and the remembered outcomes of recent proposals.
+    ///
+    /// The outcomes can be larger than the rest of the state, and only the state machine needs them. Routers read the
+    /// audit log with a separate RPC method.
     pub fn without_memory(&self) -> Self {
-        // List every field, so that adding a field to the struct causes a compile error here.
+        // The returned struct below names every field, so that adding a field to the state causes a compile error
+        // there.
         let Self {
             cluster,
             hash_seed,
@@ -332,8 +336,8 @@ impl ClusterState {
         self.namespaces.get(&namespace).and_then(|ns| ns.generations.get(&backend)).copied().unwrap_or_default()
     }
 
-    /// Returns the feed index, by which the change feed orders events. It is the log index of the latest new primary,
-    /// new namespace, clear or configuration change, and it never decreases.
+    /// Returns the feed index, by which the change feed orders events. It is the log index of the latest entry that
+    /// changed a range's primary, created a namespace or updated `barrier_at` (such as a clear). It never decreases.
     pub fn feed_index(&self) -> u64 {
         let epochs = self.ranges.iter().map(|record| record.epoch.0);
         epochs.chain(self.namespaces.keys().next_back().map(|id| id.0)).fold(self.barrier_at, u64::max)

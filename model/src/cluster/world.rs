@@ -39,8 +39,8 @@ impl World {
         Self { state: ClusterState::default() }
     }
 
-    /// Forms a cluster at the current feature level with `seeds` nodes, none of which has started. Node ids count from
-    /// 1 and births from 101.
+    /// Forms a cluster at the current feature level with `seeds` nodes, none of which has started. Node ids start at 1,
+    /// and the ids of their data folders (`birth`) start at 101.
     pub(super) fn formed(seeds: u64) -> Self {
         let mut world = Self::unformed();
         assert_eq!(world.apply(form(seeds)), Ok(Reply::Done));

@@ -1,5 +1,5 @@
-//! Validation of cache configurations. The state machine, the router and the settings loader all use it, so that they
-//! never disagree.
+//! Validation of cache configurations. The state machine, the router and the settings loader share this code, so they
+//! always agree on what is valid.
 
 use thiserror::Error;
 

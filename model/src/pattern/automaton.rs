@@ -18,12 +18,12 @@ pub(super) struct Automaton {
     end: usize,
     /// The bit set of the states that have a self-loop, because a star follows them.
     loops: Vec<u64>,
-    /// The first code point of each character class, ascending from 0. All tokens treat the characters of one class
-    /// alike.
+    /// The first code point of each equivalence class, ascending from 0. An equivalence class is a run of characters
+    /// that no token of the pattern distinguishes.
     starts: Vec<u32>,
-    /// For each character class, the bit set of the tokens that match it.
+    /// For each equivalence class of characters, the bit set of the tokens that match those characters.
     masks: Vec<u64>,
-    /// The character class of each ASCII character.
+    /// The equivalence class of each ASCII character, as an index into `starts`.
     ascii: [u16; 128],
 }
 
@@ -46,7 +46,7 @@ impl Automaton {
         Self { words, end, loops, starts: masks.starts, masks: masks.bits, ascii }
     }
 
-    /// Returns whether `key` matches. It calls `on_step` once for each word of the state set and each character.
+    /// Returns whether `key` matches. For each character, it calls `on_step` once per 64-bit word of the state set.
     pub(super) fn matches(&self, key: &str, mut on_step: impl FnMut()) -> bool {
         let mut states = [0_u64; WORDS_MAX];
         let states = &mut states[..self.words];
@@ -96,7 +96,7 @@ impl Masks {
         Self { words, starts, bits }
     }
 
-    /// Marks the character classes for which `token` advances from `state`.
+    /// Sets bit `state` in the mask of every equivalence class whose characters `token` matches.
     fn add(&mut self, token: &Token, state: usize) {
         let negated = match token {
             Token::Any => true,
@@ -124,7 +124,8 @@ impl Masks {
     }
 }
 
-/// Returns the character class of a code point. `starts` begins with 0, so the subtraction cannot underflow.
+/// Returns the index of the equivalence class that contains a code point. `starts` begins with 0, so the subtraction
+/// cannot underflow.
 fn class_of(starts: &[u32], code: u32) -> usize {
     starts.partition_point(|start| *start <= code) - 1
 }

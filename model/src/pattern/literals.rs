@@ -7,8 +7,8 @@ use super::parse::Token;
 /// A pattern of the form `*first*second*…*last`.
 #[derive(Clone, Debug)]
 pub(super) struct Literals {
-    /// The literals between stars. The leftmost match of each leaves the most input for the next, so matching never
-    /// backtracks and reads the key once. Each search is linear in the worst case.
+    /// The literals between stars, each with a linear-time substring searcher. Taking the leftmost match of each
+    /// literal leaves the most input for the following ones, so matching never has to backtrack.
     middle: Vec<Finder<'static>>,
     /// The literal after the last star, which may be empty.
     last: String,

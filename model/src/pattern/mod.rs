@@ -104,8 +104,8 @@ impl Pattern {
         &self.text
     }
 
-    /// Matches an unescaped key, and calls `on_step` for each word that the automaton updates, so that tests can count
-    /// the work.
+    /// Matches an unescaped key. It calls `on_step` each time the automaton updates one 64-bit word of its state, so
+    /// that tests can count the work.
     fn matches_counting(&self, key: &str, on_step: impl FnMut()) -> bool {
         let Some(rest) = key.strip_prefix(self.prefix.as_str()) else { return false };
         match &self.rest {

@@ -2,8 +2,8 @@
 
 /// The limits on the number of ranges of one node.
 ///
-/// A *floor* is the node's fair share rounded down, which placement tries to reach. A *cap* is `max(ceil(fair), 1.05 x
-/// fair)`, which it never exceeds.
+/// A *floor* is the node's fair share rounded down. Placement tries to give the node at least that many ranges. A *cap*
+/// is `max(ceil(fair), 1.05 x fair)`, and placement never gives the node more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Quota {
     /// The minimum number of ranges of which the node is the primary.

@@ -16,8 +16,9 @@ const POINTS_MAX: u64 = 4_000;
 
 /// The hash ring, as a sorted list of each arc's end and the node that owns the arc.
 ///
-/// `consistent_hash_ring` only places the points. Its `replicas` lookup does not return the successors on the ring, so
-/// with it a lost primary's ranges would not pass to the nodes that already hold their replicas.
+/// The crate `consistent_hash_ring` is used only to place the points, because its `replicas` lookup does not return the
+/// next nodes clockwise. Clockwise order is needed so that a lost primary's ranges pass to the nodes that already hold
+/// their replicas.
 pub(super) struct Table {
     arcs: Vec<(u64, u32)>,
     nodes: usize,
@@ -45,13 +46,15 @@ impl Hash for RingNode {
 }
 
 impl Table {
-    /// Builds the ring from each node's id and positive weight. Walks identify nodes by their index in `nodes`.
+    /// Builds the ring from each node's id and positive weight. [`Table::walk`] identifies a node by its index in
+    /// `nodes`.
     pub(super) fn build(nodes: impl ExactSizeIterator<Item = (NodeId, u32)>, seed: u64) -> Self {
         let count = nodes.len();
         let ring_nodes = nodes.zip(0..).map(|((id, weight), at)| (RingNode { id, at }, points(weight)));
         let ring = RingBuilder::new(BuildStable { seed }).weighted_nodes_iter(ring_nodes).build();
         let mut arcs: Vec<_> = ring.resident_ranges().map(|arc| (*arc.keys().end(), arc.node().at)).collect();
-        // The crate splits the arc that wraps around zero into two parts, in an unspecified order, so sort the arcs.
+        // Sort the arcs, because `consistent_hash_ring` returns the two halves of the arc that wraps around zero in an
+        // unspecified order.
         arcs.sort_unstable();
         Self { arcs, nodes: count }
     }

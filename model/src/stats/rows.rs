@@ -1,6 +1,6 @@
 //! Short lists of counters that are sorted by a unique key, such as the usage of each prefix.
 //!
-//! These helpers replace `BTreeMap`, which would add a tree and a sort to the build for each type of row.
+//! They are plain vectors, because `BTreeMap` would compile separate tree and sort code for each type of counter.
 
 use std::cmp::Reverse;
 
@@ -23,8 +23,8 @@ pub(super) fn merge<K: Ord + Clone, V: Default + Copy>(rows: &mut Vec<(K, V)>, o
     }
 }
 
-/// Keeps the `rows_max` prefixes with the highest `weight`, sorted by prefix, and returns the counters of the others.
-/// Of prefixes with equal weight, the lower ones are kept.
+/// Keeps the `rows_max` prefixes with the highest `weight`, sorted by prefix, and returns the counters of the dropped
+/// prefixes. On a tie, the prefix that sorts first is kept.
 pub(super) fn keep_heaviest<V: Default + Copy>(
     rows: &mut Vec<(Option<String>, V)>,
     rows_max: usize,

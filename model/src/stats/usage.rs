@@ -49,8 +49,9 @@ impl Usage {
 impl HotKeys {
     /// Merges another node's hot keys.
     ///
-    /// Only a range's current primary reports its keys, so a key is normally in one list. If its range moved between
-    /// the two responses, its counts and errors are added. `unlisted_max` becomes the larger of the two bounds.
+    /// Only a range's current primary reports its keys, so a key is normally in only one of the lists. A key is in both
+    /// if its range moved between the two responses, and then its two counts and its two error margins are added.
+    /// `unlisted_max` becomes the larger of the two values.
     pub fn add(&mut self, other: &Self) {
         let mut keys: BTreeMap<&str, (u64, u64)> = BTreeMap::new();
         for key in self.keys.iter().chain(&other.keys) {
@@ -89,8 +90,8 @@ fn ordered(mut keys: Vec<HotKey>) -> Vec<HotKey> {
 impl Prefixes {
     /// Adds another node's counters.
     ///
-    /// A prefix that only one of the nodes tracked is partly counted in `other`. The total stays exact, but that
-    /// prefix's own counters are then a lower bound.
+    /// If only one of the nodes tracks a prefix, the second node has counted that prefix's operations in the catch-all
+    /// field `other`. The total stays exact, but the prefix's own counters are then a lower bound.
     pub fn add(&mut self, other: &Self) {
         rows::merge(&mut self.rows, &other.rows, KeyUse::add);
         self.other.add(other.other);

@@ -9,7 +9,8 @@ use crate::{members::Member, value::Kind, wire::Edit};
 /// The minimum number of changes for a rebuild. Smaller edits change members one by one, so that the new structure
 /// shares most of its memory with the old one.
 const CHANGES_MIN: usize = 64;
-/// Changing one member copies a path through the tree, which takes about as long as rebuilding this many bytes of members.
+/// The estimated cost of changing one member, expressed as the number of bytes that a rebuild processes in the same
+/// time.
 const BYTES_PER_CHANGE: usize = 256;
 
 /// A member with its big-endian sort key in the tree.

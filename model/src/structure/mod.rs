@@ -31,7 +31,8 @@ pub const STRUCTURE_BYTES_MAX: u64 = 32 << 20;
 /// A hash, set, sorted set or list. Cloning is cheap, and changes do not affect clones.
 #[derive(Clone, Debug, Default)]
 pub struct Structure {
-    /// The members, ordered by place and then by name. A list leaves this tree empty.
+    /// The members in scan order, which is by the hash of the name ([`place`]) and then by name. A list leaves this
+    /// tree empty.
     members: Tree,
     /// A sorted set's members ordered by score and name, without values, or a list's elements ordered by position.
     ordered: Tree,
@@ -84,8 +85,8 @@ fn within_byte_limit(mut bytes_max: usize) -> impl FnMut(&Option<Member<'_>>) ->
     }
 }
 
-/// Fills `found` with one page of a scan from `placed`, which yields members with their places. A page never ends
-/// between two members with the same place.
+/// Fills `found` with one page of a scan. `placed` yields each member with the hash of its name, which is the scan
+/// cursor. So a page never ends between two members with the same hash.
 fn take_page<'a>(
     found: &mut Found<'a>,
     placed: impl Iterator<Item = (u64, Member<'a>)>,
@@ -114,7 +115,8 @@ impl Structure {
         (!structure.is_empty()).then_some(structure)
     }
 
-    /// Returns whether this is a list. The kind is not stored, and does not matter for an empty structure.
+    /// Returns whether this is a list. The kind is not stored, but only a list leaves `members` empty. An empty
+    /// structure also counts as a list, which is harmless.
     #[inline]
     fn is_list(&self) -> bool {
         self.members.len() == 0
@@ -302,9 +304,11 @@ impl Structure {
         part.start.min(length)..part.end.max(part.start).min(length)
     }
 
-    /// Returns the positions between two names in a sorted set with differing scores, where the names are not sorted.
-    /// As Redis does for small sets, it starts at the first name that is not below `min` and stops before the next one
-    /// above `max`.
+    /// Returns the positions of a range of names in a sorted set whose scores differ, so that its names are not in
+    /// order.
+    ///
+    /// As Redis does for small sets, it scans in score order. The range starts at the first name that is not below
+    /// `min`, and ends before the next name above `max`.
     fn between(&self, min: &Bound<&[u8]>, max: &Bound<&[u8]>) -> Range<u64> {
         let is_below = |name: &[u8]| match min {
             Bound::Open => false,

@@ -14,11 +14,11 @@ use crate::{
 /// The maximum size of a packed structure, in bytes. It is small because every change copies the whole structure and
 /// every lookup scans it.
 const PACKED_BYTES_MAX: usize = 512;
-/// The maximum number of changes that are applied to the packed form directly. A larger edit is applied to a tree, even
-/// if the result is packed again.
+/// The maximum number of member changes in an edit that is applied directly to the packed bytes. For a larger edit, the
+/// members are unpacked into a tree, edited, and packed again if they still fit.
 const CHANGES_MAX: usize = 16;
 
-/// The members of a stored structure.
+/// The members of a stored structure, either packed into one byte string or in a tree.
 #[derive(Clone, Debug)]
 pub enum Contents {
     /// The members of a small hash or set, encoded as [`members::append`] does and ordered as in a tree.

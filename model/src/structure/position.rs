@@ -7,7 +7,8 @@
 const COUNTER_BYTES: usize = 8;
 /// The distance between the positions of two consecutively pushed elements.
 const ONE: u128 = 1 << 64;
-/// The minimum distance between renumbered elements, which leaves space for 32 more insertions between any two.
+/// The minimum distance between positions when list elements are renumbered to make space. It allows 32 more insertions
+/// between any two of them.
 const RENUMBERED_GAP_MIN: u128 = 1 << 32;
 
 /// The position of an element in a list, as a 64.64 fixed-point number.
@@ -41,13 +42,16 @@ impl Position {
         (self.0 & !(ONE - 1)).checked_sub(ONE).map(Self)
     }
 
-    /// Returns evenly spaced positions for `count` elements between two neighbours, where `None` is an end of the list.
+    /// Returns evenly spaced positions for `count` elements between the neighbours `before` and `after`. A neighbour of
+    /// `None` stands for an end of the list.
     ///
-    /// Returns `None` if the neighbours are too close. The caller then includes more elements, and renumbers them.
+    /// Returns `None` if the neighbours are too close together. The caller then retries with neighbours that are
+    /// further apart, and renumbers the elements between them.
     pub fn spread(before: Option<Self>, after: Option<Self>, count: usize) -> Option<Vec<Self>> {
         let count = count as u128;
         let room = after.map_or(u128::MAX, |after| after.0).checked_sub(before.map_or(0, |before| before.0))?;
-        // A gap that is a power of two keeps the fractions, and so the names, short.
+        // Use a power of two as the gap. The positions then end in zero bytes, which their encoding as member names
+        // omits.
         let gap = ONE.min(1 << (room / (count + 1)).checked_ilog2()?);
         let first = match (before, after) {
             _ if count > 1 && gap < RENUMBERED_GAP_MIN => return None,

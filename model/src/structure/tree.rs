@@ -21,11 +21,13 @@ use crate::members::{Member, append, next};
 const LEAF_BYTES_MAX: usize = 1_024;
 /// The maximum number of children of an inner node.
 const CHILDREN_MAX: usize = 16;
-/// A node that is smaller than its maximum divided by this number is merged with a neighbour, if they fit together.
+/// The threshold for merging tree nodes. A node whose size is below its maximum divided by this number is merged with a
+/// neighbour, if the two fit into one node.
 const MERGE_DIVISOR: usize = 4;
 const ORDER_BYTES: usize = 8;
 
-/// The sort key of an entry: a number (the place, score or list counter), and then the member's name.
+/// The sort key of an entry: a number, and then the member's name. The number is the hash of the name, the score, or
+/// the integer part of a list position.
 pub(crate) type Key<'a> = (u64, &'a [u8]);
 
 /// A persistent B+ tree of members. Cloning only increments a reference count.
@@ -193,9 +195,10 @@ impl Node {
         self.entries().skip(1).take_while(|entry| entry.key() <= key).count()
     }
 
-    /// Adds, replaces or removes a member, and copies the nodes on its path that other trees share. Returns the nodes
-    /// that must replace `node`, or `None` in the usual case that it was updated in place and its parent's keys are
-    /// still correct.
+    /// Adds, replaces or removes a member, first copying any node on the path that another tree shares.
+    ///
+    /// Returns `None` in the usual case that `node` was updated in place and its parent's keys are still correct.
+    /// Otherwise it returns the nodes that must replace `node`.
     fn change(node: &mut Arc<Self>, key: Key<'_>, entry: Option<Entry<'_>>) -> Option<Vec<Arc<Self>>> {
         if node.children.is_empty() {
             return Self::change_leaf(node, key, entry);
@@ -323,8 +326,9 @@ impl Node {
     }
 }
 
-/// Returns the point at which to split `entries`, as a byte offset and an entry count. It is after `count` entries if
-/// that is given, and otherwise near the middle of the bytes. Returns `None` if there is only one entry.
+/// Returns where to split `entries`, as a byte offset and the number of entries before that offset. The split is after
+/// `count` entries if `count` is given, and otherwise near the middle of the bytes. Returns `None` if there is only one
+/// entry.
 fn split_point(entries: &[u8], count: Option<usize>) -> Option<(usize, usize)> {
     let (mut rest, mut before, mut cut) = (Entries(entries), 0, None);
     while rest.next().is_some() && !rest.0.is_empty() {

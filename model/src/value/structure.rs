@@ -71,7 +71,8 @@ pub enum StructureFault {
     TooLarge,
 }
 
-/// Converts JSON text to the value of a structure, member by member, so that it never needs more memory than the largest structure.
+/// Converts JSON text to the encoded members of a structure. It encodes one member at a time and stops at the size
+/// limit for structures, which bounds its memory use.
 pub(super) fn from_json(kind: Kind, json: &[u8]) -> Result<Vec<u8>, StructureFault> {
     let mut packer = Packer { kind, value: Vec::new() };
     let mut reader = serde_json::Deserializer::from_slice(json);

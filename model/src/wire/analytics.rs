@@ -49,7 +49,8 @@ pub struct Usage {
     pub operations: Vec<OperationTimes>,
     /// The number of operations that failed with an error that a retry would not fix.
     pub failed: u64,
-    /// The number of operations that a node rejected temporarily, and that routers retry or run themselves.
+    /// The number of operations that a node rejected temporarily. The router then retries such an operation, or runs
+    /// the command itself.
     pub deferred: u64,
 }
 
@@ -81,7 +82,7 @@ pub struct HotKey {
 pub struct Prefixes {
     /// The counters of each prefix, sorted by prefix. `None` collects the keys that have no prefix.
     pub rows: Vec<(Option<String>, KeyUse)>,
-    /// The combined counters of the prefixes that exceed the limit on tracked prefixes.
+    /// The combined counters of all prefixes that are not listed in `rows`, because only a limited number are tracked.
     pub other: KeyUse,
 }
 
@@ -117,8 +118,8 @@ pub struct Minute {
     pub expired: u64,
 }
 
-/// The stored data at the end of one minute, and the latency during that minute. For the current minute it has the
-/// values so far.
+/// A sample of the stored data at the end of one minute, with the latencies during that minute. The sample of the
+/// current minute has the values so far.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MinuteEnd {
     /// The minute, counted from the Unix epoch.
@@ -206,7 +207,8 @@ pub struct Survey {
     pub types: Vec<(DataType, Amount)>,
     /// The records by key prefix, sorted by prefix. `None` collects the keys that have no prefix.
     pub prefixes: Vec<(Option<String>, Amount)>,
-    /// The records of the prefixes that exceed the limit on tracked prefixes.
+    /// The combined records of all prefixes that are not listed in `prefixes`, because only a limited number are
+    /// tracked.
     pub other_prefixes: Amount,
     /// The records by remaining TTL: one bucket for each bound in `TTL_BOUNDS_S`, one for longer TTLs, and one for
     /// records that never expire.

@@ -29,7 +29,8 @@ pub struct ChangeEvent {
     pub backend: Backend,
     /// The item's key, which is empty for a clear.
     pub key: Box<str>,
-    /// The position of the change in its range's history, which is also the version of a stored item. A clear has its log index as the epoch.
+    /// The position of the change in its range's history. If the change stored an item, this is that item's version.
+    /// For a clear, the epoch field holds the clear's Raft log index.
     pub version: Version,
     /// The operation that made the change, if a client did.
     pub origin: Option<OpId>,
@@ -57,9 +58,10 @@ impl LogCursor {
 pub struct ChangesRequest {
     /// The name of the namespace, which need not exist yet.
     pub namespace: String,
-    /// A random number that identifies the reader, so that a node can wait for it before a planned stop.
+    /// A random id of the reader. Before a planned stop, the node waits for each reader to fetch the remaining entries.
     pub reader: u64,
-    /// A feed index below which the reader already has all of this node's entries.
+    /// The feed index up to which the reader is complete: it already has all of this node's entries with a lower feed
+    /// index.
     pub stamp: u64,
     /// The position from which to read.
     pub start: ChangesStart,
@@ -68,7 +70,7 @@ pub struct ChangesRequest {
 /// The starting position of a read of a change log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ChangesStart {
-    /// Starts at the end of the log, as soon as every later commit is guaranteed to be logged.
+    /// Starts at the end of the log. The node responds once it can guarantee that it will log every later commit.
     End,
     /// Starts at the cursor if the node still has that position, and otherwise at the request's feed index (`stamp`).
     From(Option<LogCursor>),
@@ -82,6 +84,6 @@ pub struct ChangesPage {
     pub first: LogCursor,
     /// The events, each with its feed index.
     pub entries: Vec<(u64, ChangeEvent)>,
-    /// A lower bound on the feed index of all later entries.
+    /// A feed index that no later entry of this log will be below.
     pub stamp: u64,
 }

@@ -51,8 +51,8 @@ impl PointFrame<usize> {
     }
 }
 
-/// The location of the key in a frame with a single operation, decoded early so that the node can prefetch the record.
-/// The rest of the frame is not validated.
+/// The namespace, backend and hash of the only key in a frame. The node decodes them early, so that it can prefetch the
+/// record into the CPU cache. The rest of the frame is not validated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Glimpse {
     /// The key's namespace and backend.

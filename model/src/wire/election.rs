@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 /// The request is the id of the sender's last log entry, if any, in openraft's encoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PreVoteReply {
-    /// Whether the receiver would grant its vote: it hears no leader either, and its log is not ahead of the sender's.
+    /// Whether the responding voter would grant its vote. It would if it has not heard from a leader recently either,
+    /// and its log is not ahead of the requester's.
     pub is_welcome: bool,
 }
 
@@ -17,7 +18,7 @@ pub struct PreVoteReply {
 pub struct StepDownRequest {
     /// The term in which the sender leads.
     pub term: u64,
-    /// The leader's round-trip time to a majority, in milliseconds, if it keeps leading until a much faster voter takes
-    /// over. `None` means that it has already stepped down.
+    /// `None` if the leader has already stepped down. Otherwise the leader keeps leading, and this is its round-trip
+    /// time to a majority in milliseconds. A voter should then take over only if it reaches a majority much faster.
     pub unless_within_ms: Option<u64>,
 }

@@ -37,8 +37,8 @@ pub enum Fault {
     /// deadline.
     #[error("the range is changing hands; try again")]
     Busy,
-    /// It is unknown whether the operation was applied. Either its id is below the router's lowest open id, or it is a
-    /// retry and the range has lost its remembered results.
+    /// It is unknown whether the operation was applied, because the node no longer has its result. Either the operation
+    /// id is below the frame's `lowest_open`, or this is a retry and the range has lost its remembered results.
     #[error("it is unknown whether the operation was applied")]
     Unknown,
     /// The node is at capacity. The caller should retry later.
@@ -211,7 +211,8 @@ impl Fault {
             return Cow::Borrowed(self);
         }
         Cow::Owned(match self {
-            // Routers retry both errors on another replica.
+            // Level 0 lacks `ValueLost`. `NotCommitted` has the same effect, because routers retry it on another
+            // replica too.
             Self::ValueLost => Self::NotCommitted,
             Self::ValueTooLarge { bytes, max } => Self::TooLarge { bytes: *bytes, max: *max },
             // Routers pass the message of `Unsupported` on to the client and do not retry.
@@ -221,8 +222,8 @@ impl Fault {
         })
     }
 
-    /// Returns whether the node declined a program, so that the router must run it. The request's later operations on
-    /// the same key must wait for it.
+    /// Returns whether the node declined to run a program, which means that the router must run the program itself.
+    /// Later operations on the same key in the request must wait until the router has done so.
     pub const fn is_declined(&self) -> bool {
         matches!(self, Self::RunInRouter | Self::NotInMemory | Self::ReplyFull { .. })
     }

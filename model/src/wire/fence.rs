@@ -1,4 +1,5 @@
-//! Fences, which keep transactions from carrying data past a clear or an invalidation. Sent only from feature level 4 on.
+//! Fences, which keep a transaction from reading an item that is about to be cleared or invalidated and writing its
+//! data back afterwards. These messages need feature level 4.
 
 use serde::{Deserialize, Serialize};
 

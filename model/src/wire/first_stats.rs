@@ -1,5 +1,5 @@
-//! The encoding of statistics at [`FeatureLevel::V0`](crate::FeatureLevel::V0). Routers request it until the cluster's
-//! level rises. The fields that it omits are zero until then, because their features need a higher level.
+//! The encoding of statistics at [`FeatureLevel::V0`](crate::FeatureLevel::V0). Routers request it while the cluster is
+//! at that level. It omits the compression and write-behind fields, which are always zero at level 0.
 
 use serde::{Deserialize, Serialize};
 

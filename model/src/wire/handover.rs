@@ -4,17 +4,17 @@ use serde::{Deserialize, Serialize};
 
 use crate::ids::{Epoch, RangeId};
 
-/// The leader asks a primary to grant no new holds in ranges that it is about to hand over. The request may be repeated, and must be
-/// repeated to keep the ranges closed for more than a second.
+/// The leader's request that a primary grant no new holds in the ranges that the leader is about to hand over. The
+/// request is idempotent. Its effect lasts for one second, so the leader must repeat it to block holds for longer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PrepareHandoverRequest {
-    /// The ranges, each with the epoch that the handover will end. A range that is in a later epoch is not closed.
+    /// The ranges, each with its current epoch. The primary ignores a range that is already in a later epoch.
     pub ranges: Vec<(RangeId, Epoch)>,
 }
 
-/// The primary's immediate response.
+/// The response to a [`PrepareHandoverRequest`]. The primary sends it without waiting for holds to end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PrepareHandoverReply {
-    /// Whether the ranges are closed and have no open holds.
+    /// Whether the ranges are ready for the handover: they grant no new holds, and their existing holds have ended.
     pub is_ready: bool,
 }

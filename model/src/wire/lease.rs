@@ -29,13 +29,13 @@ pub struct RenewRequest {
 pub struct LeaseRequest {
     /// The request for the lease.
     pub renewal: RenewRequest,
-    /// The number of times that this process has given up its lease. It rejects any lease that it requested before the
-    /// last of those times (rule L10).
+    /// The number of times that this process has given up its lease. After giving one up, the process ignores grants
+    /// for the requests that it sent earlier (rule L10).
     pub given_up: u64,
     /// The time since the node last heard from this leader, in milliseconds.
     pub unheard_ms: u64,
-    /// The members that requests are waiting for, in ranges of which this node is the primary. The leader excludes
-    /// those that have no lease (rule L9).
+    /// The replicas whose acknowledgements are holding up requests, in ranges of which this node is the primary. If
+    /// such a replica has no lease, the leader removes it from the range (rule L9).
     pub waits_for: Vec<Change>,
 }
 
@@ -69,16 +69,16 @@ pub enum LeaseRefusal {
     NotCurrent,
     /// The node must first apply the log up to this index, because that entry concerns it (rule L5).
     Behind(u64),
-    /// The node's removal from its roles has been proposed (rule L4), or is about to be because other nodes cannot
-    /// reach it.
+    /// The node is being removed from its ranges. The leader has proposed the removal (rule L4), or is about to propose
+    /// it because other nodes cannot reach this node.
     Leaving,
-    /// The node has not heard from the leader for so long that it would not receive the grant. Only a [`LeaseRequest`]
-    /// gets this response.
+    /// The node has not heard from the leader for so long that a grant would probably not reach it either. The leader
+    /// returns this only for a [`LeaseRequest`].
     Unheard,
 }
 
-/// A new leader's request for the time since a voter last heard from an earlier leader. It shows when that leader's
-/// leases have expired (rule L6).
+/// A new leader's request for the time since a voter last heard from an earlier leader. From the responses, the new
+/// leader computes when the earlier leader's leases expire (rule L6).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaderSilenceRequest {
     /// The new leader's term.

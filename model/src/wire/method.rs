@@ -124,8 +124,8 @@ methods! {
     ForeignRows = 54,
     /// Reads the change log, waiting for new entries. Needs feature level 3 (data channel).
     Changes = 55,
-    /// Returns the reason why a node has not joined a cluster yet, as an optional string. No feature level is known at
-    /// that point, so callers must tolerate that older nodes reject the method (control channel).
+    /// Returns the reason why a node has not joined a cluster yet, as an optional string (control channel). Such a node
+    /// has no known feature level, so callers must expect older nodes to reject this method.
     JoinObstacle = 17,
     /// Raises or lifts the fence around a clear or an invalidation. Needs feature level 4 (data channel).
     Fence = 56,
@@ -151,8 +151,8 @@ impl Method {
         )
     }
 
-    /// Returns whether the node may already have applied writes when it finds that the response has to wait. It must
-    /// then not return an error that means "not applied".
+    /// Returns whether the node may apply writes as soon as it receives this call, before it knows whether it has to
+    /// wait to respond. If the node then cannot wait, it must not return an error that means "not applied".
     pub const fn writes_at_once(self) -> bool {
         matches!(self, Self::Point | Self::PointWait)
     }

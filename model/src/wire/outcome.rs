@@ -102,8 +102,8 @@ pub enum Outcome<I, F = Fault> {
         /// The number of replicas that hold the record.
         copies: u8,
     },
-    /// The caller or another client has a claim to compute the missing value. If the record differs from the one that
-    /// the caller saw, the result is a `Conflict` instead.
+    /// The result of a request for a claim: the caller or another client now has the right to compute the missing
+    /// value. If the key's record has changed since the caller read it, the result is a `Conflict` instead.
     Claimed {
         /// The claim's token. While the claim lasts, conditions use it in place of the record's version.
         token: Version,
@@ -114,8 +114,8 @@ pub enum Outcome<I, F = Fault> {
     Ran {
         /// The program's RESP replies, concatenated.
         replies: Bytes,
-        /// Whether the program changed the record. For a step of a transaction, it is whether the key has a staged
-        /// write, which nodes report from feature level 4 on.
+        /// Whether the program changed the record. Within a transaction, this instead reports whether the key has a
+        /// staged write, and nodes set it only from feature level 4 on.
         has_written: bool,
     },
     /// A transaction was committed on this key.

@@ -80,8 +80,8 @@ pub fn bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     append(out, bytes);
 }
 
-/// Appends raw bytes. When the buffer must grow, it reserves a little extra for the following fields, which would
-/// otherwise double the buffer and copy a large value again.
+/// Appends raw bytes. If the buffer must grow, this reserves a little extra capacity. Otherwise the few bytes that
+/// follow a large value would double the buffer and copy the value again.
 #[inline(always)]
 pub(super) fn append(out: &mut Vec<u8>, bytes: &[u8]) {
     if out.capacity() - out.len() < bytes.len() {
@@ -130,8 +130,8 @@ fn write_medium(out: &mut Vec<u8>, value: u32) {
     out.truncate(end);
 }
 
-/// Appends a varint of five to ten bytes, encoding eight bytes at once. Hashes and timestamps take this path, and they
-/// are most of an item's overhead.
+/// Appends a varint of five to ten bytes, encoding eight bytes at once. This case is worth optimizing, because hashes
+/// and timestamps are this long and make up most of an item's overhead.
 fn write_long(out: &mut Vec<u8>, value: u64) {
     let length = (value.ilog2() / 7 + 1) as usize;
     let word = value & 0x0fff_ffff | (value & 0x00ff_ffff_f000_0000) << 4;

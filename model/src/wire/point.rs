@@ -18,8 +18,8 @@ use crate::{
 /// The operations for one node, in the client's order. Operations on the same key are applied in that order.
 pub type PointRequest<'a> = PointFrame<Vec<PointOp<'a>>>;
 
-/// A frame of single-key operations, generic over their container. A router encodes a `PointFrame<usize>` with the
-/// count, and then appends the operations.
+/// A frame of single-key operations. `O` is the list of operations, or only their number: a router encodes a
+/// `PointFrame<usize>` as the header, and then appends the operations one by one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PointFrame<O> {
     /// The applied index of the state that the router used for routing. A node that is behind it catches up first.
@@ -30,14 +30,16 @@ pub struct PointFrame<O> {
     pub backend: Backend,
     /// The router worker, which is the `router` part of the frame's operation ids.
     pub router: RouterId,
-    /// The worker's lowest operation id that has no response yet. The node rejects lower ids and discards their
-    /// remembered results.
+    /// The lowest operation id for which the router worker is still waiting for a response. The node rejects operations
+    /// with lower ids, and discards the results that it remembered for them.
     pub lowest_open: u64,
-    /// Whether any of the operations may already have been executed, by this node or by a former primary. An operation
-    /// without a remembered result is then executed, unless the range may have lost its results along with its data, in
-    /// which case it fails with `Unknown`.
+    /// Whether this is a retry, so that this node or a former primary may already have executed some of the operations.
+    ///
+    /// The node executes an operation only if it has no remembered result for it. If the range may have lost its
+    /// remembered results along with its data, such an operation fails with `Unknown` instead.
     pub retry: bool,
-    /// Whether any in-sync replica may serve reads, for keys whose last write it knows to be acknowledged.
+    /// Whether a non-primary in-sync replica may serve the reads. A replica serves a key only if it knows that the
+    /// key's last write was acknowledged.
     pub any_copy: bool,
     /// The operations, or their number in a frame header.
     pub ops: O,
@@ -93,9 +95,10 @@ pub enum Action<'a> {
         n: u64,
         /// The amount to add.
         by: i64,
-        /// The value to add it to if the key is missing.
+        /// The initial value if the key is missing. `by` is added to it.
         initial: i64,
-        /// The conditions, and the attributes of the record to create if the key is missing. Its value is ignored.
+        /// The write's conditions, and the attributes of the record to create if the key is missing. `record.value` is
+        /// ignored.
         #[serde(borrow)]
         record: NewRecord<'a>,
     },
@@ -150,15 +153,15 @@ pub enum Action<'a> {
         /// The conditions that must all hold for the program to run, at most [`CONDITIONS_MAX`].
         when: Vec<Condition>,
     },
-    /// Executes one step of a transaction that holds the key.
+    /// Executes one operation of a transaction on this key, such as a read, a staged write or the commit.
     Transact {
-        /// The sequence number of the operation id. The steps on one key have ascending numbers.
+        /// The sequence number of the operation id. A transaction's operations on one key have ascending numbers.
         n: u64,
         /// The id of the transaction, which is unique within its router worker.
         transaction: u64,
-        /// Whether this is the first step on the key, which acquires the hold.
+        /// Whether this is the transaction's first operation on the key, which acquires the hold.
         acquires: bool,
-        /// The step to execute.
+        /// The operation to execute.
         #[serde(borrow)]
         step: Box<Step<'a>>,
     },

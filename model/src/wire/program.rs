@@ -1,4 +1,5 @@
-//! Redis commands that a key's owner runs, and the steps of transactions on several keys. All of this needs feature level 3.
+//! Programs (Redis commands or scripts that a key's primary runs), and the per-key operations of transactions. All of
+//! this needs feature level 3.
 
 use serde::{Deserialize, Serialize};
 
@@ -20,10 +21,11 @@ pub const PROGRAM_REPLY_BYTES_MAX: usize = 4 << 20;
 pub const SCRIPT_BYTES_MAX: usize = 16 * 1024;
 /// How long a hold lasts after it was acquired or renewed, in milliseconds.
 pub const HOLD_MS: u64 = 2_500;
-/// The minimum time that remains of a hold when it is granted, in milliseconds.
+/// The minimum duration of a newly granted hold, in milliseconds.
 ///
-/// For routers of feature level 4, a hold's duration counts from the arrival of its request. Otherwise a router that
-/// stalls while it is queued for a key would block that key for its time in the queue plus a whole hold.
+/// For routers of feature level 4, the time spent waiting for a key is subtracted from the hold's duration, down to
+/// this minimum. Otherwise a router that stalls while it waits would still get a full-length hold, and block the key
+/// for all of it.
 pub const GRANT_MIN_MS: u64 = 400;
 
 /// Code that runs on one key in one atomic step.
@@ -111,7 +113,7 @@ pub enum Step<'a> {
     Increment {
         /// The amount to add.
         by: i64,
-        /// The value to add it to if the key is missing.
+        /// The initial value if the key is missing. `by` is added to it.
         initial: i64,
         /// The record to create if the key is missing, and the conditions.
         #[serde(borrow)]

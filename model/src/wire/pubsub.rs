@@ -45,14 +45,14 @@ pub enum PubSubRequest<'a> {
     },
     /// Lists the subscriptions of all mailboxes.
     Survey,
-    /// Lists the subscriptions of one namespace, so that those of others cannot overflow the response. Needs
-    /// `FeatureLevel::V3`.
+    /// Lists the subscriptions of one namespace. Unlike with `Survey`, other namespaces' subscriptions cannot make the
+    /// response too large. Needs `FeatureLevel::V3`.
     SurveyNamespace {
         /// The name of the namespace.
         namespace: Cow<'a, str>,
     },
-    /// Like `Listen`, for a router that moves its mailbox to another node before this one stops. Needs
-    /// `FeatureLevel::V3`.
+    /// Like `Listen`, but the response also warns the router when this node is about to stop, so that the router can
+    /// move its mailbox to another node in time. Needs `FeatureLevel::V3`.
     ListenMovable {
         /// The id of the mailbox.
         feed: u64,
@@ -102,7 +102,7 @@ pub struct PublishReply {
     pub receivers: Option<u64>,
 }
 
-/// The response to `Listen`, and to `Subscribe`, for which it has no messages.
+/// The response to `Listen` and to `Subscribe`. A response to `Subscribe` contains no messages.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FeedReply<'a> {
     /// Whether the mailbox still exists. If it does not, messages may have been missed.
@@ -118,7 +118,8 @@ pub struct MovableFeedReply<'a> {
     /// The mailbox's status and messages, as in the response to `Listen`.
     #[serde(borrow)]
     pub feed: FeedReply<'a>,
-    /// The id of each message, with which the router deduplicates those that reach both its old and its new mailbox.
+    /// The id of each message. While a router moves its mailbox, it uses the ids to drop messages that reach both the
+    /// old and the new mailbox.
     pub ids: Vec<(RouterId, u64)>,
     /// Whether the node is about to stop.
     pub is_leaving: bool,

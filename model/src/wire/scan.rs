@@ -44,8 +44,8 @@ pub enum ScanContent {
     Full,
     /// Everything except the value. Needs [`FeatureLevel::V2`](crate::FeatureLevel::V2).
     Described,
-    /// The whole record. The [`ScanReply`] is followed by a `Vec<u64>` with each entry's stale window in milliseconds.
-    /// Needs feature level 3.
+    /// The whole record, for an export. The [`ScanReply`] is followed by a `Vec<u64>` with the milliseconds for which
+    /// each entry may be served as stale after its TTL. Needs feature level 3.
     Exported,
 }
 
@@ -74,8 +74,8 @@ pub struct ScanReply<'a> {
     /// The records in hash order.
     #[serde(borrow)]
     pub entries: Vec<ScanEntry<'a>>,
-    /// The hash at which the next page starts: all matching records of the `done` ranges *below* it have been returned.
-    /// `None` on the last page.
+    /// The hash at which the next page starts, or `None` on the last page. In the `done` ranges, all matching records
+    /// with a lower hash have been returned.
     pub next_hash: Option<u64>,
     /// The ranges that the node held in the requested epoch for the whole duration of the page.
     pub done: Vec<RangeId>,
@@ -170,8 +170,8 @@ pub struct RemoveReply {
     pub done: Vec<RangeId>,
 }
 
-/// The response to `Method::Purge`, which confirms that the records of generations before `generation` are freed. The
-/// request is a [`Selection`] without a pattern, whose `view` is the clear's log index.
+/// The response to `Method::Purge`, which confirms that the node has freed the records of all generations before
+/// `generation`. The request is a [`Selection`] that has no pattern and has the clear's log index as its `view`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PurgeReply {
     /// The node's applied index.

@@ -91,7 +91,7 @@ pub struct KeyWaitRequest<'a> {
     pub namespace: NamespaceId,
     /// The hash of the namespace and the key.
     pub hash: u64,
-    /// The epoch of the key's range. The wait fails when it ends.
+    /// The epoch of the key's range. The wait fails if this epoch ends.
     pub epoch: Epoch,
     /// The key to wait for.
     pub key: &'a str,

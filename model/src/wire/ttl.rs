@@ -21,17 +21,18 @@ pub enum Ttl {
         /// The time for which the record is then kept as stale, in milliseconds.
         stale_ms: u64,
     },
-    /// The expiry of a record that is copied from another node. It keeps the exact expiry time if the two wall clocks
-    /// agree, and the remaining TTL otherwise. Needs feature level 3.
+    /// The expiry of a record that is copied from another node. The receiver uses `until_ms` if its wall clock agrees
+    /// with the source's, and `ttl_ms` otherwise. Needs feature level 3.
     Copied {
         /// The expiry as a Unix time in milliseconds, by the source's clock.
         until_ms: u64,
         /// The remaining TTL when the source was read, in milliseconds.
         ttl_ms: u64,
     },
-    /// Keeps the expiry time and the stale window of the record that is replaced. The fields apply if the key is
-    /// missing, and [`Ttl::or_keep`] fills them in. They are plain numbers so that this variant does not enlarge every
-    /// operation. Needs feature level 3.
+    /// Keeps the expiry time and the stale period of the record that is replaced. Needs feature level 3.
+    ///
+    /// The fields are the fallback for a missing key, and [`Ttl::or_keep`] fills them in. They are plain numbers
+    /// instead of a nested `Ttl`, which would enlarge every operation.
     Keep {
         /// The time for which a new record is fresh, in milliseconds. 0 means the configured default TTL, and
         /// `u64::MAX` means no expiry.
@@ -42,8 +43,8 @@ pub enum Ttl {
 }
 
 impl Ttl {
-    /// Returns a TTL that keeps an existing record's expiry and applies `self` only if the key is missing. An absolute
-    /// expiry time cannot be such a fallback, and is returned unchanged.
+    /// Returns a TTL that keeps an existing record's expiry, and applies `self` only if the key is missing. If `self`
+    /// is an absolute expiry time, which [`Ttl::Keep`] cannot express, it is returned unchanged.
     #[must_use]
     pub fn or_keep(self) -> Self {
         let ttl_ms = match self {
@@ -72,7 +73,8 @@ impl Ttl {
         matches!(self, Self::Keep { .. })
     }
 
-    /// Returns the stale window of [`Ttl::ThenStale`] in milliseconds, and 0 for all other variants.
+    /// Returns the milliseconds for which a [`Ttl::ThenStale`] record is kept as stale after its TTL, and 0 for all
+    /// other variants.
     pub const fn stale_ms(self) -> u64 {
         if let Self::ThenStale { stale_ms, .. } = self { stale_ms } else { 0 }
     }

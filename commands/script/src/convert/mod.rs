@@ -50,13 +50,14 @@ pub(crate) fn string_list(lua: &Lua, strings: &[impl AsRef<[u8]>]) -> mlua::Resu
     Ok(list)
 }
 
-/// Converts the arguments of `redis.call`. The inner error is the text of the error reply that the script gets instead.
+/// Converts the arguments of `redis.call` to byte strings. If they are invalid, the inner `Err` holds the text of the
+/// error reply for the script.
 pub(crate) fn to_arguments(meter: &Meter, values: &MultiValue) -> mlua::Result<Result<Vec<Vec<u8>>, &'static str>> {
     if values.is_empty() {
         return Ok(Err("ERR Please specify at least one argument for this redis lib call"));
     }
-    // Limit the total size, because a script can pass one string many times and so make the copies much larger than its
-    // heap.
+    // Limit the total size of the copied arguments. A script can pass the same string many times, so the copies could
+    // be much larger than the script's heap.
     let mut room = meter.buffer_bytes_max();
     let mut args = Vec::with_capacity(values.len());
     for value in values {

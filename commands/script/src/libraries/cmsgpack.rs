@@ -30,7 +30,7 @@ fn pack(args: &Arguments<'_>) -> mlua::Result<LuaString> {
 
 struct Encoder<'a> {
     out: Output<'a>,
-    /// A scratch buffer for one marker with its number.
+    /// A scratch buffer for one MessagePack type marker and the value or length that follows it.
     header: ByteBuf,
 }
 
@@ -82,7 +82,8 @@ impl Encoder<'_> {
     }
 }
 
-/// Returns the offset of the next value, or -1 at the end of the input, and then up to `limit` values.
+/// Decodes up to `limit` values, starting at byte `offset`. The first result is the offset at which to continue, or -1
+/// at the end of the input, and the decoded values follow.
 fn unpack_some(args: &Arguments<'_>, limit: i64, offset: i64) -> mlua::Result<MultiValue> {
     let (Ok(count), Ok(start)) = (usize::try_from(limit), usize::try_from(offset)) else {
         return fail(format!("Invalid request to unpack with offset of {offset} and limit of {limit}."));

@@ -100,7 +100,8 @@ fn fail<T>(message: impl std::fmt::Display) -> mlua::Result<T> {
     Err(mlua::Error::runtime(message))
 }
 
-/// Fails if a function would return more values than Lua 5.1 allows. They are collected outside the Lua heap, so they need a limit.
+/// Fails if a function would return more values than Lua 5.1 allows. The values are collected outside the Lua heap,
+/// where the script's memory limit does not apply.
 fn check_result_count(values: &MultiValue) -> mlua::Result<()> {
     const RESULTS_MAX: usize = 8000;
     if values.len() > RESULTS_MAX { fail("stack overflow (too many results)") } else { Ok(()) }

@@ -1,4 +1,4 @@
-//! Tests of the commands and replies that pass between a script and its driver.
+//! Tests of the commands that a script sends with `redis.call`, and of the replies that it receives.
 
 use ringhold_commands::Protocol;
 

@@ -135,7 +135,7 @@ fn a_reply_is_limited_in_size() {
     }
 }
 
-/// This test is representative, because test threads have the same stack size as the servers' threads.
+/// Test threads have the same stack size as the servers' threads, so nesting that is safe here is safe in a server too.
 #[test]
 fn deep_nesting_is_an_error_and_overflows_no_stack() {
     let deepest = "local function deepest(f, depth) if depth == 15 then return f() end \

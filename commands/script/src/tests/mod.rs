@@ -1,4 +1,4 @@
-//! Tests of complete script runs, with a fake driver in place of the keyspace.
+//! Tests of complete script runs. The scripts' commands get fake replies instead of reaching a keyspace.
 
 mod calls;
 mod fuzz;

@@ -68,7 +68,8 @@ const fn limit(number: u64) -> u64 {
     if number == 0 { u64::MAX } else { number }
 }
 
-/// Parses a signed count into the end to search from, which is the tail if it is negative, and its absolute value.
+/// Parses a signed count. Returns the end to search from (the tail if the count is negative) and the count's absolute
+/// value.
 fn directed(text: &[u8]) -> Result<(End, u64), Error> {
     match number::integer(text)? {
         i64::MIN => {
@@ -135,8 +136,8 @@ fn linsert(cx: &mut Context<'_>, args: &Args<'_>, reply: &mut Reply) -> Result<(
     Ok(())
 }
 
-/// Inserts an element at `index`. If there is no free position between its neighbours, it renumbers more and more of
-/// them until there is.
+/// Inserts an element at `index`. If there is no free position between the two neighbouring elements, it renumbers a
+/// growing number of the surrounding elements until there is space.
 fn insert(cx: &mut Context<'_>, key: &[u8], index: usize, element: &[u8]) -> Result<(), Error> {
     let position = |element: Option<&OwnedMember>| element.and_then(|element| Position::from_name(&element.name));
     let mut reach = 0;

@@ -96,8 +96,8 @@ fn add(cx: &mut Context<'_>, args: &Args<'_>, incr: bool, reply: &mut Reply) -> 
     Ok(())
 }
 
-/// Returns the updates that the options allow, with their final scores. A repeated member sees the result of its
-/// earlier updates.
+/// Returns the updates that the options allow, with their final scores. If a member is repeated, each update is checked
+/// against the score that the previous one produced.
 fn allowed<'a>(
     cx: &mut Context<'_>,
     key: &[u8],

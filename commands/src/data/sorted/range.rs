@@ -23,7 +23,8 @@ pub(in crate::data) const COMMANDS: &[CommandSpec] = &[
     command("zrevrangebyscore", -4, Read, Keys::FIRST, |cx, args, reply| read(cx, args, reverse(By::Score), reply)),
 ];
 
-/// The order of a range. `ZRANGE` takes it as options, and the older commands have it in their names.
+/// The sort key and direction of a range query. `ZRANGE` takes them as options, and older commands such as
+/// `ZREVRANGEBYSCORE` imply them by their name.
 #[derive(Clone, Copy)]
 struct Order {
     by: By,

@@ -45,7 +45,8 @@ impl ClusterState {
             refusal: outcome.as_ref().err().map(|rejection| truncated(&rejection.to_string())),
         };
         match command {
-            // Below this level, nodes of earlier releases apply the same log and must drop the same entries.
+            // All nodes must drop the same entries from a full audit log. So the rule that the busiest caller loses its
+            // entries first applies only once all nodes know it, at feature level 4.
             Command::Clear { .. } | Command::SetNotifications { .. } if self.level >= FeatureLevel::V4 => {
                 self.audit.append_tenant_action(entry);
             }
@@ -156,7 +157,8 @@ fn namespace_fields(state: &ClusterState, id: NamespaceId) -> Fields {
         ("max_operations_per_second", quota.max_operations_per_second.to_string()),
         ("max_value_size", quota.max_value_size.to_string()),
     ];
-    // Below this level, nodes of earlier releases apply the same log and must write the same audit entries.
+    // All nodes must write identical audit entries. So these fields are included only once all nodes know them, at
+    // feature level 3.
     if state.level >= FeatureLevel::V3 {
         let reservation = state.reservations.get(&id).copied().unwrap_or_default();
         fields.push(("reserved_memory", reservation.memory.to_string()));

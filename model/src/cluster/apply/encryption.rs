@@ -32,8 +32,8 @@ impl ClusterState {
         Ok(Reply::Done)
     }
 
-    /// Rejects the start of a process whose reported keys are incompatible with those of the serving nodes, if
-    /// encryption is on.
+    /// If encryption is on, rejects the start of a node whose encryption keys are incompatible with those of the
+    /// serving nodes.
     pub(super) fn check_start(&self, id: NodeId, boot: u64) -> Result<(), Rejection> {
         if !self.configs.values().any(|record| record.config.encryption_enabled) {
             return Ok(());
@@ -62,8 +62,8 @@ impl ClusterState {
         })
     }
 
-    /// Returns the serving nodes and their keys. A node whose next process has already reported keys has stopped, so it
-    /// is skipped.
+    /// Returns the serving nodes with their encryption keys. It skips a node that has already reported the keys of its
+    /// next start, because the process that was serving has then stopped.
     fn serving_keys(&self) -> impl Iterator<Item = (NodeId, &[ValueKey])> {
         let serves =
             |node: &Node| matches!(node.state, NodeState::Active | NodeState::Leaving) && node.incarnation.is_some();

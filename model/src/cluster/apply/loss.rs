@@ -55,8 +55,10 @@ impl ClusterState {
         Ok(changes.into())
     }
 
-    /// Removes `leaver` from every range. A range whose last member it was restarts empty on the next node from
-    /// `heirs`, which must not run out. That counts as a reset only if `had_data` is set, meaning that the leaver may
+    /// Removes the node `leaver` from every range.
+    ///
+    /// If `leaver` was a range's last member, the range restarts empty on the next node that `heirs` yields, so `heirs`
+    /// must not run out. The range's count of resets increases only if `had_data` is set, which means that `leaver` may
     /// have held data.
     pub(super) fn end_memberships(
         &mut self,

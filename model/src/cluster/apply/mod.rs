@@ -35,8 +35,9 @@ use super::{
     state::ClusterState,
 };
 
-/// The number of outcomes that are remembered for retried proposals. It is small because every snapshot includes them,
-/// and it suffices because proposers retry within seconds and commands are rare.
+/// The number of recent proposals whose outcomes are remembered, so that a retried proposal is not applied twice. It is
+/// small because every snapshot includes the outcomes. That is enough, because proposals are rare and are retried
+/// within seconds.
 pub const ANSWERS_MAX: usize = 1_024;
 
 impl ClusterState {
@@ -65,7 +66,8 @@ impl ClusterState {
                 self.form(index, (*cluster, *hash_seed), *range_bits, seeds, config, *default_backend)
             }
             _ if !self.is_formed() => Err(Rejection::NotFormed),
-            // The outcome is stored in snapshots, so use a variant that nodes of the previous release can decode.
+            // Return `BadConfig` instead of `NeedsUpgrade`. Outcomes are stored in snapshots, and nodes of the previous
+            // release cannot decode the newer variant.
             _ if command.needs_level_check() && command.level() > self.level => {
                 Err(Rejection::BadConfig(Rejection::NeedsUpgrade.to_string()))
             }

@@ -68,7 +68,8 @@ impl ClusterState {
         Ok(Reply::Silenced(index))
     }
 
-    /// Ends one clear's suspension of replica reads. They stay suspended while other clears are in progress.
+    /// Ends the suspension of replica reads that one clear began. Replica reads resume only when no other clear is in
+    /// progress.
     pub(super) fn end_silence(&mut self, id: NamespaceId, backend: Backend, since: u64) -> Outcome {
         let namespace = self.namespaces.get_mut(&id).ok_or(Rejection::UnknownNamespace)?;
         if let Some(clears) = namespace.silent.get_mut(&backend) {

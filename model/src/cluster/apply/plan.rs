@@ -51,17 +51,19 @@ impl ClusterState {
             let owns = |id: &NodeId| owners.iter().any(|owners| owners.contains(id));
             let mut absent = BTreeSet::new();
             absent.extend(plan.absent.into_iter().filter(|id| !owns(id)));
-            // An outdated plan keeps its old id, so that the leader still computes a new one, which may be needed to
-            // replace lost replicas.
+            // If the plan is already outdated, keep its old id, so that the leader still sees it as outdated and
+            // computes a new plan. The new plan may be needed to replace lost replicas.
             let id = if plan.id < self.nodes_changed_at { plan.id } else { index };
             self.plan = Some(Plan { id, owners, absent });
         }
         Reply::Ranges { touched, reset: 0 }
     }
 
-    /// Returns the planned replicas of a range that require the fewest moves: the primary, then members that are in
-    /// `wanted`, then other members, then active nodes from `wanted`. The result is limited to the length of `wanted`,
-    /// so surplus replicas are still removed and missing ones still added.
+    /// Returns the replicas to plan for a range so that as little data as possible moves.
+    ///
+    /// The order of preference is the primary, members that are in `wanted`, other members, and active nodes from
+    /// `wanted`. The result is no longer than `wanted`, so surplus replicas are still removed and missing replicas are
+    /// still added.
     fn owners_without_moves(&self, record: &RangeRecord, wanted: &[NodeId]) -> Vec<NodeId> {
         let members = || record.in_sync.iter().map(|member| member.node);
         let kept = wanted.iter().copied().filter(|id| record.has_member(*id));

@@ -60,8 +60,8 @@ impl ClusterState {
         })
     }
 
-    /// Applies each step whose epoch is current and for which `decide` returns a new layout. Returns the number of
-    /// steps that changed a range.
+    /// Applies a command's per-range changes (`steps`), and returns the number that took effect. A change is skipped if
+    /// the range's epoch has changed since the proposal, or if `decide` returns no new layout.
     fn apply_steps<S: Step>(
         &mut self,
         index: u64,
@@ -79,8 +79,8 @@ impl ClusterState {
         Reply::Moved(applied)
     }
 
-    /// Returns whether a replica may be added on this node. From feature level 4 on, this includes draining nodes, so
-    /// that a stopping node can evacuate its last replicas there if no other node is up.
+    /// Returns whether a replica may be added on this node. Active nodes always qualify. From feature level 4 on,
+    /// draining nodes qualify too, because a stopping node may have nowhere else to evacuate its last replicas to.
     pub fn may_get_replicas(&self, id: NodeId) -> bool {
         let is_draining = self.nodes.get(&id).is_some_and(|node| node.state == NodeState::Leaving);
         self.is_active(id) || (is_draining && self.level >= FeatureLevel::V4)
@@ -91,7 +91,7 @@ impl ClusterState {
     }
 }
 
-/// A step that applies to one range in one epoch.
+/// A proposed change to one range, which is valid only in the epoch in which it was proposed.
 trait Step {
     fn range_and_epoch(&self) -> (RangeId, Epoch);
 }

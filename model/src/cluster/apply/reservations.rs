@@ -60,7 +60,8 @@ impl ClusterState {
                 .iter()
                 .any(|was| was.limit == now.limit && now.reserved <= was.reserved && now.available >= was.available)
         };
-        // Routers of earlier releases can read this rejection; they could not read a new variant.
+        // Report the overbooking as `BadConfig`, because routers of earlier releases could not decode a new variant of
+        // `Rejection`.
         self.overbookings()
             .into_iter()
             .find(is_worse)

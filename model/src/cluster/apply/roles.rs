@@ -8,8 +8,8 @@ use crate::{
     ids::{FeatureLevel, MembershipId, NodeId, RangeId},
 };
 
-/// A node's role in one range. A reset onto the same primary also changes the role, because it assigns a new membership
-/// id.
+/// A node's role in one range. It includes the membership id, so resetting a range changes the role even if the same
+/// node stays the primary.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Role {
     in_sync: Option<MembershipId>,

@@ -10,8 +10,8 @@ use crate::{
 
 /// The maximum of `replication_factor` and of `min_in_sync`.
 pub const COPIES_MAX: u8 = 5;
-/// The maximum encoded size of a plan's replica lists, in bytes. The rest of the 64 KiB log entry is left for the list
-/// of absent nodes.
+/// The maximum encoded size of a plan's replica lists, in bytes. A plan must fit into one 64 KiB log entry, together
+/// with the list of nodes that it leaves out.
 const PLAN_BYTES_MAX: usize = 60_000;
 /// The maximum of `rehome_after_s` and of `reset_after_s`, in seconds: one day.
 pub const WAIT_MAX_S: u32 = 86_400;
@@ -20,7 +20,8 @@ impl ClusterState {
     pub(super) fn patch_settings(&mut self, index: u64, patch: &SettingsPatch) -> Outcome {
         let settings = patch.applied_to(&self.settings);
         settings.check().map_err(Rejection::BadSettings)?;
-        // Builds of level 0 do not check the plan's size, and all nodes must reach the same decision.
+        // Check the plan's size only above feature level 0. Builds of level 0 lack this check, and all nodes must reach
+        // the same decision.
         let is_raised = settings.replication_factor > self.settings.replication_factor;
         if is_raised && self.level > FeatureLevel::V0 {
             check_plan_size(self.ranges.len(), settings.replication_factor).map_err(Rejection::BadSettings)?;

@@ -87,8 +87,8 @@ fn decode_exact<T: DeserializeOwned>(body: &[u8]) -> Result<T, FormatFault> {
     }
 }
 
-/// Converts the values of a map to the types of another format version. It avoids `collect`, which would add a sort to
-/// the build for each type of map.
+/// Converts the values of a map to the types of another format version. It uses `extend` because `collect` sorts first,
+/// and would compile a separate sort function for each type of map.
 fn convert_values<K: Ord, V, W: From<V>>(map: BTreeMap<K, V>) -> BTreeMap<K, W> {
     let mut converted = BTreeMap::new();
     converted.extend(map.into_iter().map(|(key, value)| (key, value.into())));

@@ -97,8 +97,10 @@ enum Reply {
     Config(CacheConfig, u64),
 }
 
-/// `touched_at` and `barrier_at` start at zero. That is safe because no process holds a lease in a version 1 cluster,
-/// and each node's restart updates its `touched_at`. The stored replication factor is kept.
+/// Converts a state of format version 1, keeping its replication factor.
+///
+/// `touched_at` and `barrier_at` start at zero. These fields only delay the granting of leases, so zero is safe: a
+/// version 1 cluster has no leases, and each node's restart updates its `touched_at`.
 impl From<ClusterState> for state::ClusterState {
     fn from(old: ClusterState) -> Self {
         Self {

@@ -4,7 +4,8 @@
 use super::{PATTERN_BYTES_MAX, pattern};
 use crate::key::KEY_BYTES_LIMIT;
 
-/// Returns the maximum number of automaton steps for `key`: 17 words per character.
+/// Returns the maximum number of automaton steps for `key`. A step updates one 64-bit word of the state, and there are
+/// at most 17 steps per character.
 fn allowed(key: &str) -> usize {
     key.chars().count() * (PATTERN_BYTES_MAX / 64 + 1)
 }

@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 
 use super::replicas::ReplicaAssignment;
 
-/// Whether an exchange must keep each range's replicas in different zones.
+/// Whether moving replicas between nodes must keep each range's replicas in different zones.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Zones {
     Apart,
@@ -81,7 +81,8 @@ impl<'a, 'b> Search<'a, 'b> {
         end.map(|end| Chain { end, given_by: self.given_by })
     }
 
-    /// Visits the nodes that could take over one of `giver`'s replicas, and returns the first that is below its cap.
+    /// Visits the nodes that could take over one of `giver`'s replicas, and returns the first that is below its maximum
+    /// load.
     fn pass_on(&mut self, giver: usize, except: usize) -> Option<usize> {
         let assignment = self.assignment;
         for range in std::mem::take(&mut self.replicas_of[giver]).into_iter().filter(|range| *range != except) {
@@ -96,7 +97,7 @@ impl<'a, 'b> Search<'a, 'b> {
         None
     }
 
-    /// Records how the search reached `node`, and returns whether the node is below its cap.
+    /// Records how the search reached `node`, and returns whether the node is below its maximum load.
     fn visit(&mut self, node: usize, given_by: Option<(usize, usize)>) -> bool {
         self.seen[node] = true;
         self.given_by[node] = given_by;

@@ -22,12 +22,13 @@ pub(super) struct Inputs {
     pub(super) previous: Option<Vec<Vec<usize>>>,
 }
 
-/// The nodes that a rebalancing step may choose from.
+/// The set of nodes to which rebalancing may move a range's replica.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Reach {
     /// Nodes that already hold a replica of the range, so that no data has to move.
     Holders,
-    /// Nodes that precede the current one in the range's ring walk, which consistent hashing prefers.
+    /// Nodes that come before the replica's current node, clockwise from the start of the range. Consistent hashing
+    /// prefers these nodes.
     Before,
     /// All nodes.
     Anywhere,
@@ -66,12 +67,14 @@ impl Inputs {
         self.are_spread(owners.iter().copied())
     }
 
-    /// Returns whether `owners` satisfy the zone rule after `more` is added.
+    /// Returns whether the replicas in `owners` are still spread across zones (see `is_spread`) after node `more` is
+    /// added.
     pub(super) fn is_spread_with(&self, owners: &[usize], more: usize) -> bool {
         self.are_spread(owners.iter().copied().chain([more]))
     }
 
-    /// Returns whether `owners` satisfy the zone rule after `new` replaces `old`.
+    /// Returns whether the replicas in `owners` are still spread across zones (see `is_spread`) after node `new`
+    /// replaces `old`.
     pub(super) fn is_spread_after(&self, owners: &[usize], old: usize, new: usize) -> bool {
         self.are_spread(owners.iter().map(|owner| if *owner == old { new } else { *owner }))
     }

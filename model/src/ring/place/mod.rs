@@ -36,8 +36,8 @@ pub struct Placement {
     /// The replicas of each range, with the primary first. There are fewer than requested if too few candidates have a
     /// positive weight.
     pub owners: Vec<Vec<NodeId>>,
-    /// Whether the caps forced some range into fewer zones than it could otherwise span. A zone with less than `1 /
-    /// replicas` of the total weight cannot hold a replica of every range.
+    /// Whether some range spans fewer zones than it could, because the nodes in the other zones reached their maximum
+    /// load. This happens if a zone has less than `1 / replicas` of the total weight.
     pub zone_rule_relaxed: bool,
 }
 

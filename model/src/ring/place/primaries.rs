@@ -22,8 +22,9 @@ struct PrimaryAssignment<'a> {
 }
 
 impl PrimaryAssignment<'_> {
-    /// Gives each range without a primary the first node in its ring walk that is below its cap. One always exists,
-    /// because the caps add up to at least the number of ranges.
+    /// Assigns a primary to each range that has none: the first node, clockwise from the start of the range, that is
+    /// below its maximum load. Such a node always exists, because the maximum loads add up to at least the number of
+    /// ranges.
     ///
     /// If there is a previous placement, nodes below their fair share are preferred, which saves moving primaries to
     /// them later.
@@ -39,11 +40,12 @@ impl PrimaryAssignment<'_> {
         }
     }
 
-    /// Balances the primaries. Nodes below their floor take ranges first from nodes above their cap, and then from
-    /// nodes above their floor. Finally, any remaining excess over a cap is moved.
+    /// Balances the primaries, so that each node ends up between its floor (its fair share, rounded down) and its cap
+    /// (its maximum load).
     ///
-    /// No node is below its floor afterwards. The floors add up to at most the number of ranges, so another node would
-    /// have to be above its floor, and the widest sweep would have moved one of that node's ranges.
+    /// Nodes below their floor take ranges first from nodes above their cap, and then from nodes above their floor.
+    /// This always fills them, because the floors add up to at most the number of ranges. Finally, nodes that are still
+    /// above their cap give ranges away.
     fn settle(&mut self) {
         for donors in [Bound::Cap, Bound::Floor] {
             for reach in [Reach::Holders, Reach::Before, Reach::Anywhere] {
@@ -55,8 +57,8 @@ impl PrimaryAssignment<'_> {
         }
     }
 
-    /// Moves primaries from nodes above the `donors` threshold to nodes within `reach` that are below the `takers`
-    /// threshold.
+    /// Moves primaries from nodes whose load is above the threshold `donors` to nodes whose load is below the threshold
+    /// `takers`. `reach` limits which nodes may receive a range.
     fn sweep(&mut self, donors: Bound, takers: Bound, reach: Reach) {
         if !(0..self.load.len()).any(|node| self.is_below(node, takers)) {
             return;

@@ -6,8 +6,8 @@ use super::{
 };
 use crate::ring::quota::Quota;
 
-/// The number of failed searches for a zone-preserving exchange after which no more are tried. Such failures mean that
-/// the weights do not allow the zone rule, and each search scans the whole placement.
+/// The maximum number of failed attempts to keep a range's replicas in different zones by moving other replicas. Each
+/// attempt scans the whole placement, and repeated failures mean that the nodes' weights make it impossible.
 const ZONE_SEARCHES_MAX: usize = 64;
 
 /// Returns the replicas of each range, starting with its given primary. No node exceeds its `members_cap`.
@@ -36,15 +36,15 @@ pub(super) struct ReplicaAssignment<'a> {
 }
 
 impl ReplicaAssignment<'_> {
-    /// Keeps the previous replicas as far as the zone rule allows. A range whose primary is new may then have one
-    /// replica too many.
+    /// Keeps each range's previous replicas, unless that would put them into too few zones. A range with a new primary
+    /// may then have one replica too many.
     fn keep(&mut self) {
         for range in 0..self.owners.len() {
             let primary = self.owners[range][0];
             let others = || self.inputs.previous(range).iter().copied().filter(move |node| *node != primary);
             let all: Vec<_> = [primary].into_iter().chain(others()).collect();
-            // If the complete set satisfies the zone rule, keep all of it, even if a prefix alone would violate the
-            // rule.
+            // If the previous replicas together span enough zones, keep them all. Checking them one at a time could
+            // reject an early one that shares a zone.
             let all_fit = self.inputs.is_spread(&all);
             for node in others() {
                 if all_fit || self.inputs.is_spread_with(&self.owners[range], node) {
@@ -54,8 +54,8 @@ impl ReplicaAssignment<'_> {
         }
     }
 
-    /// Removes surplus replicas. It preserves the zone rule if possible, and prefers the node that is furthest above
-    /// its fair share.
+    /// Removes replicas from ranges that have too many. The first priority is to keep the remaining replicas spread
+    /// across zones. The second is to unload the node that is furthest above its fair share.
     fn shrink(&mut self) {
         for range in 0..self.owners.len() {
             while self.owners[range].len() > self.inputs.replicas {
@@ -71,8 +71,8 @@ impl ReplicaAssignment<'_> {
         }
     }
 
-    /// Removes non-primary replicas from nodes that exceed their cap. That suffices, because a node's primaries alone
-    /// never exceed it.
+    /// Removes non-primary replicas from nodes that are above their maximum load. This is enough, because a node's
+    /// primaries alone never exceed that maximum.
     fn trim(&mut self) {
         for range in (0..self.owners.len()).rev() {
             for at in (1..self.owners[range].len()).rev() {
@@ -94,7 +94,8 @@ impl ReplicaAssignment<'_> {
         }
     }
 
-    /// Adds one replica to `range`. It satisfies the zone rule if the caps allow that, and otherwise ignores zones.
+    /// Adds one replica to `range`. It keeps the range's replicas spread across zones if the nodes' maximum loads allow
+    /// that, and otherwise ignores zones.
     fn add_one(&mut self, range: usize) {
         if let Some(node) = self.next_within_zone_rule(range) {
             return self.add(range, node);
@@ -116,8 +117,9 @@ impl ReplicaAssignment<'_> {
         }
     }
 
-    /// Returns the first node in the ring walk that is below its cap and satisfies the zone rule. If there is a
-    /// previous placement, nodes below their fair share are preferred.
+    /// Returns the first node, clockwise from the start of `range`, that is below its maximum load and keeps the
+    /// range's replicas spread across zones. If there is a previous placement, nodes below their fair share are
+    /// preferred.
     fn next_within_zone_rule(&self, range: usize) -> Option<usize> {
         let bounds: &[Bound] = if self.inputs.previous.is_some() { &[Bound::Floor, Bound::Cap] } else { &[Bound::Cap] };
         let first_below = |bound: &Bound| {
@@ -129,7 +131,8 @@ impl ReplicaAssignment<'_> {
         bounds.iter().find_map(first_below)
     }
 
-    /// Moves replicas from nodes above their fair share to nodes below theirs, where the zone rule allows it.
+    /// Moves replicas from nodes above their fair share to nodes below theirs, as long as each range stays spread
+    /// across zones.
     fn settle(&mut self) {
         for reach in [Reach::Before, Reach::Anywhere] {
             for range in 0..self.owners.len() {

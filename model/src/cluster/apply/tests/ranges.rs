@@ -6,7 +6,8 @@ use crate::{
     ids::{Epoch, FeatureLevel, MembershipId, NodeId, RangeId},
 };
 
-/// Asserts that `command` applies exactly `made` of its steps, and that applying it again changes nothing.
+/// Asserts that exactly `made` of the per-range changes in `command` take effect, and that applying the command again
+/// changes nothing.
 fn assert_makes(world: &mut World, command: &Command, made: u32) {
     assert_eq!(world.apply(command.clone()), Ok(Reply::Moved(made)));
     let before = world.state.clone();

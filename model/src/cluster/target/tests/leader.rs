@@ -11,9 +11,11 @@ use crate::{
     ids::{ClusterId, Incarnation, NodeId, RangeId},
 };
 
-/// The maximum number of steps of one kind per round. It is small, so that the tests see most intermediate states.
+/// The maximum number of ranges that the simulated leader changes with one command. It is small, so that the tests see
+/// most intermediate states.
 const STEPS_MAX: usize = 12;
-/// The number of rounds after which a cluster of 64 ranges must have converged.
+/// The maximum number of rebalancing passes ([`Cluster::round`]) that a cluster of 64 ranges may need to reach its
+/// plan.
 const ROUNDS_MAX: u32 = 200;
 
 /// A simulated cluster whose ranges hold no data.
@@ -68,7 +70,8 @@ impl Cluster {
         }
     }
 
-    /// Runs one round of the leader's and primaries' duties, and returns the number of changes.
+    /// Runs one rebalancing pass, which applies the commands that the leader and the primaries would propose next.
+    /// Returns the number of changes.
     pub(super) fn round(&mut self) -> usize {
         let taken_out = self.take_out();
         let mut made = self.plan() + taken_out;
@@ -91,7 +94,7 @@ impl Cluster {
         made + self.moves(Self::lost, |moves| Command::Reset { restarts: restarts(&state, moves) })
     }
 
-    /// Runs rounds until one makes no change.
+    /// Runs rebalancing passes until a pass changes nothing.
     pub(super) fn settle(&mut self) {
         for _ in 0..ROUNDS_MAX {
             if self.round() == 0 {
@@ -166,7 +169,8 @@ impl Cluster {
         self.made(command(moves), count)
     }
 
-    /// Applies `command` and asserts that all `count` steps took effect, since nothing runs concurrently.
+    /// Applies `command` and asserts that it changed all `count` ranges. None of its changes can be outdated, because
+    /// nothing runs concurrently.
     fn made(&mut self, command: Command, count: usize) -> usize {
         if count > 0 {
             assert_eq!(self.apply(command.clone()), Ok(Reply::Moved(count as u32)), "{command:?}");

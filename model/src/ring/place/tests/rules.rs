@@ -102,7 +102,8 @@ fn a_wiped_nodes_successor_gets_its_share_at_once() {
 
 #[test]
 fn owners_that_an_exchange_put_in_another_order_of_zones_stay() {
-    // In this case a range's first two replicas share a zone, and only the third makes it satisfy the zone rule.
+    // With these nodes and this seed, a range's first two replicas share a zone, and only its third replica is in the
+    // other zone.
     let nodes = [node(2, 100, "d"), node(3, 100, "c"), node(11, 61, "c"), node(31, 100, "d")];
     let seed = 620_289_527_792_967_407;
     let first = place(&nodes, 2, 3, seed, None);

@@ -15,8 +15,8 @@ use crate::{
     ids::{Epoch, FeatureLevel, MembershipId, NodeId},
 };
 
-/// Applies `drafts` to a serving three-node cluster, leaving gaps between the log indexes. Returns the proposals, so
-/// that they can be replayed.
+/// Completes the partial commands in `drafts` and applies them to a serving three-node cluster, with gaps between the
+/// log indexes. Returns the proposals, so that they can be replayed.
 fn run(
     drafts: &[(Draft, u64)],
     mut after_each: impl FnMut(&ClusterState, &ClusterState, &Command, &Outcome),

@@ -1,5 +1,5 @@
-//! Generators of random commands. Ids, births and addresses come from small sets, and most epochs are current, so that
-//! commands interact.
+//! Generators of random commands. Node ids, data folder ids and addresses come from small sets, and most epochs are
+//! current, so that the commands often affect each other.
 
 use proptest::{collection::vec, option, prelude::*};
 
@@ -12,7 +12,8 @@ use crate::{
     ids::{Epoch, Incarnation, MembershipId, NamespaceId, NodeId, RangeId},
 };
 
-/// A random choice of a range and a node. `is_stale` makes the step's epoch or membership outdated.
+/// A random choice of a range and a node for a command. With `is_stale`, the command gets an outdated epoch or
+/// membership id.
 #[derive(Clone, Debug)]
 pub(super) struct Pick {
     range: u16,
@@ -31,7 +32,7 @@ pub(super) enum Step {
     Reset,
 }
 
-/// A partial command, which is completed from the state to which it is applied.
+/// A partial random command. Its epochs, membership ids and similar fields are filled in later from the current state.
 #[derive(Clone, Debug)]
 pub(super) enum Draft {
     /// Registers a node. A `birth` or `host` of `None` is replaced with an unused one.
