@@ -123,13 +123,10 @@ impl Command {
             | Self::EndSilence { .. } => FeatureLevel::V0,
             Self::Access(command) => command.level(),
             Self::NoteValueKeys { .. } | Self::SetQuota { .. } => FeatureLevel::V1,
-            // An audited command needs level 1, which introduced the audit log, or level 3 if it wraps a command of
-            // that level.
-            Self::Audited { command, .. } => match command.get() {
-                Self::SetQuotaAndReservation { .. }
-                | Self::SetNotifications { .. }
-                | Self::Access(AccessCommand::Restore { .. }) => FeatureLevel::V3,
-                _ => FeatureLevel::V1,
+            // The audit log came with level 1. A node that cannot decode the inner command cannot decode the entry.
+            Self::Audited { command, .. } => match command.get().level() {
+                FeatureLevel::V0 => FeatureLevel::V1,
+                level => level,
             },
             Self::SetQuotaAndReservation { .. } | Self::SetNotifications { .. } => FeatureLevel::V3,
             Self::Exclude { .. } => FeatureLevel::V2,

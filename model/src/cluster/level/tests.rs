@@ -137,6 +137,8 @@ fn a_policy_that_the_last_release_does_not_know_waits_for_all_nodes() {
     let mut world = World::started(1);
     let config = CacheConfig { strategy: Strategy::Gdsf, ..CacheConfig::default() };
     let command = Command::PutConfig { namespace: world.default_namespace(), config };
+    let caller = crate::cluster::Caller { who: "w".into(), request_id: "r".into(), at_ms: 5 };
+    assert_eq!(command.clone().audited(caller).level(), FeatureLevel::V2, "older nodes cannot decode it inside either");
     world.state.level = FeatureLevel::V1;
     assert!(matches!(world.refused(command.clone()), Rejection::BadConfig(_)));
     world.state.level = FeatureLevel::V2;
