@@ -6,7 +6,7 @@ use crate::{
         state::{ClusterState, ConfigRecord},
     },
     config::{Backend, CacheConfig, ConfigPatch, check_config},
-    ids::NamespaceId,
+    ids::{FeatureLevel, NamespaceId},
     key::DEFAULT_NAMESPACE,
 };
 
@@ -44,15 +44,19 @@ impl ClusterState {
         let patched = patch.applied_to(&config);
         check_config(&patched).map_err(Rejection::BadConfig)?;
         self.check_encryption(namespace, &patched)?;
-        if let Some(wanted) = default_backend {
-            self.default_backend = Some(wanted);
-        }
         // An empty patch stores nothing, so that the namespace continues to inherit its configuration.
-        if patch.is_empty() {
-            return Ok(Reply::Config(config, version));
+        let outcome = if patch.is_empty() {
+            Ok(Reply::Config(config, version))
+        } else {
+            let record = ConfigRecord { config: patched.clone(), version: index };
+            self.store_config(namespace, record).map(|()| Reply::Config(patched, index))
+        };
+        // Nodes below level 4 change the default backend even if the patch is rejected, and all nodes must apply an
+        // entry alike.
+        if default_backend.is_some() && (outcome.is_ok() || self.level < FeatureLevel::V4) {
+            self.default_backend = default_backend;
         }
-        self.store_config(namespace, ConfigRecord { config: patched.clone(), version: index })?;
-        Ok(Reply::Config(patched, index))
+        outcome
     }
 
     fn check_namespace(&self, namespace: NamespaceId) -> Result<(), Rejection> {

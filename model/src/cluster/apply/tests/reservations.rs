@@ -83,6 +83,23 @@ fn a_limit_cannot_be_lowered_below_what_is_reserved() {
 }
 
 #[test]
+fn a_rejected_patch_leaves_the_default_backend_unchanged() {
+    let mut world = World::replicated(3, 2);
+    world.state.level = FeatureLevel::V4;
+    let a = namespace(&mut world, "a");
+    world.apply(reserve(a, None, Some(3_000))).unwrap();
+    let (namespace, before) = (world.default_namespace(), world.state.default_backend);
+    let patch = ConfigPatch { max_items: Some(10), ..ConfigPatch::default() };
+    world.refused(Command::PatchConfig {
+        namespace,
+        backend: Backend::Memory,
+        patch,
+        default_backend: Some(Backend::File),
+    });
+    assert_eq!(world.state.default_backend, before);
+}
+
+#[test]
 fn after_the_loss_of_a_node_only_changes_for_the_worse_are_refused() {
     let mut world = World::replicated(3, 2);
     let a = namespace(&mut world, "a");
