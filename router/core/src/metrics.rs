@@ -170,7 +170,8 @@ impl Metrics {
     /// Renders the metrics in the OpenMetrics text format.
     pub fn render(&self, view_index: u64, dropped_lines: u64, is_ready: bool) -> Result<String, fmt::Error> {
         self.view_index.set(view_index as i64);
-        // The access log keeps this count itself. `fetch_max` keeps the counter monotonic under concurrent scrapes.
+        // The access log counts its dropped lines itself, so the total is copied here. `fetch_max` keeps the counter
+        // monotonic under concurrent scrapes.
         self.dropped_lines.inner().fetch_max(dropped_lines, Relaxed);
         self.ready.set(is_ready.into());
         for (name, end) in certificate_ends() {

@@ -27,7 +27,7 @@ pub struct Options {
     pub workers: usize,
     /// The size limits of requests.
     pub limits: Limits,
-    /// The timeout of a request. For long-running work such as an export, it applies to each step.
+    /// The timeout of a request. For long-running work such as an export, it applies to each page or batch separately.
     pub request_timeout: Duration,
     /// The origins that CORS allows. `*` allows all.
     pub allowed_origins: Vec<String>,

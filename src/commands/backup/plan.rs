@@ -35,7 +35,7 @@ struct Planner<'a> {
     backup: &'a Contents,
     target: &'a Target,
     allows_eviction: bool,
-    /// Estimates for the target's nodes with the backup's replication factor.
+    /// Estimates the load per node in the target cluster, assuming the backup's replication factor.
     estimator: Estimator,
     /// The target's state after all steps so far.
     state: ClusterState,
@@ -47,9 +47,10 @@ struct Planner<'a> {
 struct Limit {
     name: &'static str,
     saved: u64,
-    /// The target's value, unless the namespace has neither items nor a configuration there.
+    /// The limit's current value in the target cluster. `None` if the namespace has neither items nor a configuration
+    /// there.
     present: Option<u64>,
-    /// Whether the target holds items under this limit, which a lower one could evict.
+    /// Whether the target cluster has items that count against this limit. Lowering the limit could evict them.
     is_in_use: bool,
     /// The amount that the items need in the whole cluster, not counting replicas.
     demand: u64,
@@ -60,8 +61,8 @@ pub(super) fn plan(backup: &Contents, target: &Target, allows_eviction: bool) ->
     let estimator = Estimator::of_plan(&target.state, backup.state.settings.replication_factor);
     let mut planner =
         Planner { backup, target, allows_eviction, estimator, state: target.state.clone(), steps, warnings };
-    // Remove differing reservations first: the current ones may not fit under the restored limits, nor the restored
-    // ones under the current limits.
+    // First remove the reservations that differ from the backup's. The current reservations may not fit under the
+    // restored limits, and the restored reservations may not fit under the current limits.
     for (name, quota, reservation) in namespaces(&target.state) {
         let saved = namespaces(&backup.state).find(|(saved, ..)| *saved == name);
         if reservation != Reservation::default() && saved.is_some_and(|(.., saved)| saved != reservation) {
@@ -70,7 +71,8 @@ pub(super) fn plan(backup: &Contents, target: &Target, allows_eviction: bool) ->
     }
     planner.configs()?;
     for (name, quota, reservation) in namespaces(&backup.state) {
-        // Quotas are set after the items, because a namespace may hold more than a quota that was lowered later.
+        // Set quotas only after the items are loaded. A namespace in the backup may exceed its quota, if the quota was
+        // lowered after the items were written.
         let has_items = backup.spaces.keys().any(|space| space.namespace == name);
         planner.reserve(name, if has_items { Quota::default() } else { quota }, reservation)?;
     }
@@ -163,9 +165,9 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// Returns the new configuration for a space that has its own in the target but not in the backup. A namespace
-    /// cannot go back to inheriting, so it gets a copy of the configuration that it inherited in the backup, with its
-    /// current limits.
+    /// Returns the new configuration for a space that has its own configuration in the target, but inherited that of
+    /// `default` in the backup. A namespace cannot go back to inheriting, so it gets a copy of the backup's `default`
+    /// configuration. It keeps its current `max_items` and `max_memory`.
     fn inherited_config(&self, space: &Space) -> Option<CacheConfig> {
         let (own, backup) = (own_config(&self.target.state, space)?, &self.backup.state);
         let inherited = backup.namespace_id(DEFAULT_NAMESPACE).and_then(|id| backup.configs.get(&(id, space.backend)));
@@ -193,7 +195,8 @@ impl Planner<'_> {
             self.warnings.push(format!("encryption stays on for {space}; it was off in the backup"));
             config.encryption_enabled = true;
         }
-        // The router would reject a change with this TTL. A configuration that needs no change is left alone.
+        // The router rejects a configuration change whose `default_ttl` exceeds its maximum TTL, so lower the value.
+        // This is not needed if the target already has this configuration.
         if own.as_ref() != Some(&config) && config.default_ttl > target.max_ttl {
             self.warnings.push(format!(
                 "default_ttl of {space} is {} instead of {}, because CACHE_MAX_TTL allows no more",
@@ -243,7 +246,8 @@ impl Planner<'_> {
         (items.max(reserved(|own| own.items)), bytes.max(reserved(|own| own.memory)))
     }
 
-    /// Chooses the backup's limit, unless the target has a higher one that is in use, or that the backup needs on these nodes.
+    /// Chooses the value of a limit, normally the backup's. A higher limit in the target is kept if the target has
+    /// items under it, or if the backup's items would not fit under the backup's limit on the target's nodes.
     fn limit(&mut self, space: &Space, limit: &Limit) -> Result<u64, Failure> {
         let Limit { name, saved, present, is_in_use, demand } = *limit;
         let per_node = self.estimator.per_node(demand);
@@ -253,7 +257,8 @@ impl Planner<'_> {
             return Ok(saved);
         }
         let chosen = present.filter(|present| *present == 0 || *present > saved).unwrap_or(saved);
-        // A cache that was full needs about all of its limit again, and must not be refused for a rounding error.
+        // Tolerate 5 % over the limit. The backup of a full cache needs about all of its limit, and must not be
+        // rejected because of a rounding error.
         if chosen != 0 && per_node > chosen + chosen / 20 && !self.allows_eviction {
             return Err(Failure::failed(format!(
                 "the backup does not fit: {space} needs {name} of about {per_node} per node, and the limit is {chosen}. Add nodes, \
@@ -275,7 +280,7 @@ impl Planner<'_> {
         let patch = SettingsPatch {
             replication_factor: Some(saved.replication_factor),
             min_in_sync: Some(min_in_sync),
-            // A pause belongs to a maintenance task, so it is not restored.
+            // An operator pauses range moves only temporarily, for maintenance, so this setting is not restored.
             moves_paused: None,
             fill_bytes_per_s: Some(saved.fill_bytes_per_s),
             rehome_after_s: Some(saved.rehome_after_s),

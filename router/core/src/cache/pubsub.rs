@@ -18,7 +18,7 @@ use super::{Cache, Failure, Reason};
 
 /// The timeout of one attempt at one node.
 const ATTEMPT_WAIT: Duration = Duration::from_millis(500);
-/// The time that is added to a long poll for messages to get the call's timeout.
+/// The time that a long poll for messages may take beyond its requested wait before the call times out.
 const LISTEN_SLACK: Duration = Duration::from_secs(1);
 /// The pause before a mailbox call is retried at an overloaded node.
 const OVERLOAD_PAUSE: Duration = Duration::from_millis(20);
@@ -55,7 +55,8 @@ impl Cache {
             let publish_at = |node| async move {
                 let attempt = Deadline::after(ATTEMPT_WAIT).earlier(deadline);
                 match self.dispatcher.call(node, Method::PubSub, request, attempt).await {
-                    // The node is alive, so there is no reason to ask the leader about it.
+                    // The node is alive and applies backpressure. Count that as a response, so that the leader is not
+                    // asked whether the node still has a lease.
                     Err(CallError::Fault(Fault::Busy)) => Some(Err(node)),
                     frame => decode::<PublishReply>(&frame.ok()?).ok().map(Ok),
                 }
@@ -122,8 +123,8 @@ impl Cache {
     }
 
     /// Waits up to `wait` for messages, and passes each to `on_message`. `from` is the sequence number of the next
-    /// message, and is advanced. Returns whether the mailbox's node is about to stop. Nodes of earlier releases report
-    /// neither that nor message ids.
+    /// message, and is advanced. Returns whether the mailbox's node is about to stop. Below feature level 3, the result
+    /// is always `false` and messages have no ids.
     ///
     /// # Errors
     /// The mailbox is closed, and messages may have been lost.

@@ -28,7 +28,8 @@ async fn run(cache: &Cache, caller: &Caller, namespace: &str, ops: &dyn Operatio
     outcomes
 }
 
-/// Scripts all nodes to report a lease and the applied index `index`, and to respond to other calls with `point`.
+/// Scripts all nodes to report that they hold a lease and have the applied index `index`. The function `point` responds
+/// to all other calls.
 fn script(mock: &MockCluster, index: u64, point: fn(&Asked) -> Answer) {
     for node in 1..=NODES {
         mock.script(node, move |asked| match asked.method {

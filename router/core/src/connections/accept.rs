@@ -108,8 +108,8 @@ type Accepted = (TcpStream, SocketAddr, CountedConnection);
 async fn accept(listener: &TcpListener, limiter: &ConnectionLimiter, cancel: &CancellationToken) -> Option<Accepted> {
     match listener.accept().await {
         Ok((stream, peer)) => {
-            // A connection over its address's limit is closed without a response, which would cost the router more than
-            // the client.
+            // A connection over its address's limit is closed without a response, because responding would cost the
+            // router more than connecting costs the client.
             let counted = limiter.enter(peer.ip(), cancel.child_token())?;
             // Take the slot only after accepting. Otherwise an idle worker would hold a slot that other workers need.
             counted.occupy(limiter.slot().await?);

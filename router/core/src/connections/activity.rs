@@ -24,8 +24,8 @@ use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 use super::connection_limiter::ConnectionLimiter;
 use crate::cache::Tenant;
 
-/// How long a connection must have been idle before the router closes it without notice. A more active client learns of
-/// the close from a response.
+/// How long a connection must have been idle before the router closes it without notice. On a more active connection,
+/// the router announces the close in the next response.
 pub(crate) const LAST_CALL: Duration = Duration::from_secs(1);
 
 /// The state of one connection. Only the connection's own task changes it, but other tasks may ask the connection to
@@ -36,7 +36,7 @@ pub struct Activity {
     leave: CancellationToken,
     /// Whether the client has pub/sub subscriptions. A subscriber never counts as idle, however long it sends nothing.
     is_subscriber: AtomicBool,
-    /// The limiter that counts the connection, and its number there.
+    /// The limiter that counts the connection, and the connection's id in that limiter.
     registration: Option<(ConnectionLimiter, u64)>,
     /// The tenant that the limiter counts the connection for. It is cached here, so that most requests do not take the
     /// limiter's lock.
@@ -97,7 +97,8 @@ impl Activity {
         tenant.is_none() || self.registration.is_none() || *self.tenant.lock() == tenant
     }
 
-    /// Counts the connection for the tenant that uses it. On a full router this waits until the tenant may have another connection.
+    /// Counts the connection towards the tenant that uses it. If the router is at its connection limit, this waits
+    /// until the tenant is granted a slot.
     pub async fn assign(&self, tenant: Option<Tenant>) {
         let (Some(tenant), Some((limiter, number))) = (tenant, &self.registration) else { return };
         if *self.tenant.lock() != Some(tenant) {

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::cache::Tenant;
 
-/// How long a census is reused after it has found no connection to evict.
+/// How long the counts of connections per tenant are reused after they have shown that no connection can be evicted.
 const VALID_FOR: Duration = Duration::from_millis(100);
 
 /// The connection to evict.
@@ -24,13 +24,15 @@ pub(super) enum Victim {
     Idle(u64),
 }
 
-/// Counts of the connections that have a regular slot.
+/// The number of connections of each tenant group and credential. Connections in overflow slots, beyond the router's
+/// limit, are not counted.
 #[derive(Debug)]
 pub(super) struct Census {
     taken_at: Instant,
     groups: HashMap<Option<u64>, Group>,
     largest_group: Option<u64>,
-    /// The longest-idle connection for each group size. Unauthenticated connections are listed under `usize::MAX`.
+    /// For each size of a tenant group, the longest-idle connection in any group of that size: the time since which it
+    /// is idle, and its id. Unauthenticated connections are listed under `usize::MAX`.
     idle: BTreeMap<usize, (Instant, u64)>,
 }
 
@@ -38,7 +40,7 @@ pub(super) struct Census {
 struct Group {
     size: usize,
     members: HashMap<Option<Tenant>, usize>,
-    /// The highest count in `members`, and its credential.
+    /// The highest number of connections of any one credential in the group, and that credential.
     largest: (usize, Option<Tenant>),
     longest_idle: Option<(Instant, u64)>,
 }
@@ -73,10 +75,11 @@ impl Census {
     }
 
     /// Chooses the connection to evict for a new connection of `tenant`. The first rule that applies wins:
-    /// 1. A connection of the largest group, if that group has at least two more than the tenant's group.
-    /// 2. A connection of the largest credential in the tenant's own group, if it has at least two more than the
-    ///    tenant.
-    /// 3. The longest-idle connection of any group that is not smaller than the tenant's.
+    /// 1. A connection of the largest tenant group, if that group has at least two more connections than the tenant's
+    ///    group.
+    /// 2. A connection of the credential with the most connections in the tenant's own group, if it has at least two
+    ///    more than the tenant.
+    /// 3. The longest-idle connection of any group that is not smaller than the tenant's group.
     ///
     /// # Errors
     /// No connection can be evicted now. The error is the time after which to try again.

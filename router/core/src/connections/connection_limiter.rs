@@ -17,8 +17,8 @@ use super::{
 };
 use crate::cache::{Tenant, network_of};
 
-/// The time that an idle connection gets to close before another is asked to. The first may have just received a
-/// request and stay open longer.
+/// How long the limiter waits for an idle connection to close before it asks another one. The first connection may have
+/// just received a request, and then stays open longer.
 const LEAVE_WAIT: Duration = Duration::from_millis(100);
 /// The number of connections that are accepted beyond the limit if authentication is on. They fit into the router's
 /// spare file descriptors.
@@ -28,7 +28,8 @@ const OVERFLOW_SLOTS: usize = 256;
 #[derive(Clone, Debug)]
 pub struct ConnectionLimiter {
     slots: Arc<Semaphore>,
-    /// The overflow slots, or `None` if authentication is off and there are no tenants.
+    /// The slots beyond the connection limit, in which new connections can log in while the router is full. `None` if
+    /// authentication is off.
     overflow: Option<Arc<Semaphore>>,
     /// The maximum number of connections per address. 0 means unlimited.
     max: usize,
@@ -57,8 +58,9 @@ impl ConnectionLimiter {
         Self { overflow: has_tenants.then(|| Arc::new(Semaphore::new(OVERFLOW_SLOTS))), ..self }
     }
 
-    /// Waits for a free slot, and meanwhile tries to free one. With overflow slots, it closes the oldest overflow
-    /// connection. Without them, it asks the longest-idle connection to close.
+    /// Waits for a connection slot, and meanwhile tries to free one. With authentication, it closes the oldest
+    /// connection that is beyond the limit, in an overflow slot. Without authentication, it asks the longest-idle
+    /// connection to close.
     pub(super) async fn slot(&self) -> Option<Slot> {
         let mut slot = pin!(async {
             let overflow = async { self.overflow.clone()?.acquire_owned().await.ok() };
@@ -79,9 +81,9 @@ impl ConnectionLimiter {
         }
     }
 
-    /// Registers a connection, which is asked to close when `leave` is cancelled. If the address is at its limit, its
-    /// longest-idle connection is asked to close, and may still count briefly. Returns `None` if it has no such
-    /// connection.
+    /// Registers a connection, which is asked to close when `leave` is cancelled. If the address is at its limit, the
+    /// address's longest-idle connection is asked to close, and the limit is exceeded until it has. Returns `None` if
+    /// the address is at its limit and has no idle connection.
     pub(super) fn enter(&self, address: IpAddr, leave: CancellationToken) -> Option<CountedConnection> {
         let address = network_of(address);
         let mut table = self.table.lock();
@@ -99,7 +101,8 @@ impl ConnectionLimiter {
         Some(CountedConnection { limiter: self.clone(), number, activity })
     }
 
-    /// Counts a connection for a tenant, and waits until it has a regular slot.
+    /// Counts a connection towards a tenant. If the connection was accepted beyond the router's limit, waits until it
+    /// gets a slot within the limit.
     pub(super) async fn assign(&self, number: u64, tenant: Tenant) {
         let is_in_overflow = self.table.lock().open.get_mut(&number).is_some_and(|entry| {
             entry.tenant = Some(tenant);

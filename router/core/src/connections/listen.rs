@@ -18,7 +18,8 @@ pub(super) const BACKLOG: i32 = 1_024;
 /// # Errors
 /// Binding failed, most often with `AddrInUse`.
 pub fn listen(address: SocketAddr, count: usize) -> io::Result<(Vec<TcpListener>, SocketAddr)> {
-    // The probe does not listen. A child process that is started at this moment inherits it briefly, and would keep the port taken.
+    // Test the port with a socket that is bound but does not listen. A child process that starts at this moment
+    // inherits the socket briefly, and a listening socket would then keep the port taken.
     let probe = bind(address, false)?;
     let address = probe.local_addr()?.as_socket().unwrap_or(address);
     drop(probe);

@@ -39,9 +39,9 @@ pub(super) struct ConnectionTable {
     /// The number of connections per IPv4 address or IPv6 network. Entries are removed at zero, so the map never
     /// outgrows `open`.
     pub(super) counts: HashMap<IpAddr, usize>,
-    /// The last census, if it found no connection to evict.
+    /// The last count of connections per tenant. It is kept only if it found no connection to evict.
     census: Option<Census>,
-    /// The number of censuses taken.
+    /// The number of times that the connections were counted per tenant.
     #[cfg(test)]
     pub(super) scans: usize,
 }
@@ -70,8 +70,8 @@ impl ConnectionTable {
         Ok(())
     }
 
-    /// Moves an overflow connection into the regular slot of an evicted connection, which gets the overflow slot and is
-    /// asked to close.
+    /// Evicts a connection to make room for connection `number`, which is in an overflow slot beyond the router's
+    /// limit. The two connections swap slots, and the evicted one is asked to close.
     ///
     /// # Errors
     /// No connection can be evicted now. The error is the time after which to try again.
@@ -99,8 +99,8 @@ impl ConnectionTable {
         Ok(())
     }
 
-    /// Chooses the connection to evict for `tenant`. A cached census suffices to find that there is none, but an
-    /// eviction needs a fresh one.
+    /// Chooses the connection to evict for `tenant`. Cached counts of connections suffice to conclude that none can be
+    /// evicted, but an eviction is always based on fresh counts.
     fn victim(&mut self, tenant: Tenant) -> Result<u64, Duration> {
         if self.census.as_ref().is_some_and(|census| census.is_recent() && census.victim(tenant).is_err()) {
             return Err(Duration::ZERO);

@@ -75,7 +75,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> TimedIo<S> {
     pub fn poll_fill(&mut self, bytes: usize, context: &mut Context<'_>) -> Poll<io::Result<usize>> {
         let missing = bytes.saturating_sub(self.inbox.len());
         if self.inbox.capacity() - self.inbox.len() < missing.max(READ_BYTES_MIN / 4) {
-            // The slack keeps the end of a large value, and what follows it, from doubling the inbox.
+            // Reserve a little more than is missing. Otherwise the bytes right after a large value would double the
+            // buffer's capacity.
             self.inbox.reserve(if missing > READ_BYTES_MIN / 2 {
                 missing + READ_BYTES_MIN / 2
             } else {
@@ -86,7 +87,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> TimedIo<S> {
         if polled.is_pending() { self.poll_read_timeout(context).map_ok(|()| 0) } else { polled }
     }
 
-    /// Restarts the write timeout, because the peer has made other progress.
+    /// Restarts the timeout of a blocked write. Call this when the peer has made progress in some other way, such as by
+    /// sending data.
     pub fn restart_write_stall(&mut self) {
         self.write_timer = None;
     }
@@ -131,8 +133,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> TimedIo<S> {
         Poll::Ready(Ok(()))
     }
 
-    /// Is ready once `end` has passed. Every request moves `end` later, so to save work the timer is reset, and the
-    /// clock read, only when the timer fires.
+    /// Returns `Ready` once `end` has passed. Every request moves `end` later, and resetting the timer each time would
+    /// be costly. So the timer keeps its earlier deadline, and is reset to `end` only when it fires.
     fn sleep_until(&mut self, end: Instant, context: &mut Context<'_>) -> Poll<()> {
         if self.read_timer.as_ref().is_some_and(|timer| !timer.is_elapsed() && timer.deadline() <= end) {
             return Poll::Pending;

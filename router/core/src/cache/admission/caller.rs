@@ -22,8 +22,8 @@ use crate::cache::{
 pub struct Caller {
     address: IpAddr,
     identity: Identity,
-    /// The prepaid charges of the transaction that the caller is executing. The reference is weak, so that it ends with
-    /// the transaction.
+    /// The prepaid charges of the transaction that the caller is executing. The reference is weak, so the prepayment
+    /// ends when the transaction does.
     pub(in crate::cache) prepaid: Weak<Prepaid>,
 }
 

@@ -38,7 +38,8 @@ pub struct Admission {
     bootstrap_key: Option<SecretHash>,
     tokens: Option<Tokens>,
     everything: Arc<Grant>,
-    /// Limits the view updates for unknown API keys. Without a permit, the key is rejected at once.
+    /// Limits how many requests with an unknown API key may update the router's view at once to look for that key. A
+    /// request that gets no permit is rejected immediately.
     pub(in crate::cache) view_updates: Semaphore,
     /// The rate limit accounts of callers and namespaces at this router.
     pub(in crate::cache) ledger: Ledger,

@@ -54,8 +54,8 @@ impl Cache {
         }
     }
 
-    /// Completes soon after the caller's credential is revoked or expires. Every wait and stream that can outlast a request's deadline
-    /// races against this.
+    /// Completes soon after the caller's credential is revoked or expires. Any wait or stream that can outlast a
+    /// request's deadline must stop when this future completes.
     pub async fn lapsed(&self, caller: &Caller) -> Failure {
         if caller.grant().is_none() {
             return std::future::pending().await;
@@ -87,7 +87,7 @@ impl Cache {
             let uses = view.keys.unreported_uses(&view.state);
             if !uses.is_empty() {
                 let command = Command::Access(AccessCommand::NoteUses { uses });
-                // If the proposal fails, the next round reports the same uses again.
+                // If the proposal fails, the same uses are reported again after the next `REPORT_INTERVAL`.
                 let _ = self.dispatcher.propose(command, Deadline::after(REPORT_TIMEOUT)).await;
             }
         }

@@ -50,14 +50,14 @@ impl Keys {
         Arc::new(Self { changed_at: state.keys_changed_at, by_id: state.keys.iter().map(entry).collect() })
     }
 
-    /// Returns the identity of the key with this id and secret hash, if it is valid. The timing reveals only whether
-    /// the id exists, and ids are not secret.
+    /// Returns the identity of the API key with this id and secret hash, if the key is valid. A timing attack can learn
+    /// only whether the id exists, and ids are not secret.
     pub(super) fn find(&self, id: KeyId, hash: &SecretHash, now_ms: u64) -> Option<Identity> {
         let (entry, ends_at_ms) = self.valid(id, hash, now_ms)?;
         Some(Identity::Holder(entry.grant.clone(), ends_at_ms, Some((id, *hash))))
     }
 
-    /// Returns whether a previously accepted key is still valid. This counts as a use.
+    /// Returns whether a previously accepted API key is still valid, and updates its last-use time.
     pub(super) fn accepts(&self, id: KeyId, hash: &SecretHash, now_ms: u64) -> bool {
         self.valid(id, hash, now_ms).is_some()
     }
@@ -79,7 +79,8 @@ impl Keys {
         Some((entry, ends.into_iter().flatten().min()))
     }
 
-    /// Returns the keys whose last use on this router is more than a minute newer than the cluster state records.
+    /// Returns the API keys whose last use on this router is more than a minute later than the last use that is
+    /// recorded in the cluster state.
     pub(crate) fn unreported_uses(&self, state: &ClusterState) -> Vec<(KeyId, u64)> {
         let fresh = |(id, entry): (&KeyId, &Entry)| {
             let used = entry.used_at_ms.load(Relaxed);

@@ -45,7 +45,7 @@ pub enum Permission {
     Public,
     /// Any valid API key or token suffices, whatever its grant.
     Known,
-    /// The credential must have this scope, and must not be restricted to less than this reach.
+    /// The credential must have this scope, and its namespace and key restrictions must allow a call of this `Reach`.
     Granted(Scope, Reach),
 }
 

@@ -4,11 +4,12 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::Caller;
 
-/// A credential and the group that it belongs to, both as hashes of their names.
+/// The owner of a connection for the fair sharing of connection slots: a credential and its group, both as hashes of
+/// their names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Tenant {
-    /// The first namespace that the credential is restricted to, so that a namespace cannot gain slots by having more
-    /// keys. An unrestricted credential is a group of its own.
+    /// The first namespace that the credential is restricted to. Grouping by namespace keeps a namespace from gaining
+    /// connection slots by having more API keys. An unrestricted credential is a group of its own.
     pub group: u64,
     /// The API key, or the subject of the token.
     pub credential: u64,

@@ -107,8 +107,8 @@ impl Cache {
         if let Some(unfinished) = cleared.into_iter().find(|removed| !removed.is_done) {
             return Ok(Removed { count: all.count, ..unfinished });
         }
-        // Wait for all nodes: one that has not applied the removal would still acknowledge writes from other routers,
-        // and then drop them.
+        // Wait until all nodes have applied the removal. A node that has not would still acknowledge writes from other
+        // routers, and later drop those writes with the namespace.
         self.change(command, deadline).await.map(|_| all)
     }
 }
@@ -119,8 +119,12 @@ fn with_holds(filter: Filter<'_>) -> Vec<NamespaceId> {
 }
 
 /// Estimates the number of cleared records from the statistics `before` the clear. Nodes count records as they free
-/// them, which may outlast the request. Returns an estimate only if the exact count is incomplete, all nodes have
-/// applied the clear, and every node that has not finished counting has reported statistics.
+/// them, which may outlast the request.
+///
+/// Returns an estimate only if all of these hold:
+/// - The exact count is incomplete.
+/// - All nodes have applied the clear.
+/// - `before` includes every node that has not finished counting.
 fn estimate(
     counted: &Coverage,
     reached: &Coverage,

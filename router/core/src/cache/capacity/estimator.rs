@@ -39,15 +39,15 @@ pub struct Estimator {
 /// however many replicas it has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Estimate {
-    /// The number of items of the current average size. `None` if that is unlimited, or if only memory is limited and
-    /// the space is empty.
+    /// The number of items that fit, at the current average item size. `None` if no limit applies, or if only memory is
+    /// limited and the space is empty, so that there is no average size.
     pub items: Option<u64>,
     /// The number of bytes, or `None` if that is unlimited.
     pub memory: Option<u64>,
 }
 
 impl Estimator {
-    /// Returns an estimator for the nodes on which the ranges are now.
+    /// Returns an estimator for the current placement of the ranges.
     pub fn of_layout(state: &ClusterState) -> Self {
         Self::new(state, state.ranges.iter().flat_map(holders))
     }
@@ -60,7 +60,8 @@ impl Estimator {
         Self::new(state, planned.target_without(&absent).owners.into_iter().flatten())
     }
 
-    /// Creates an estimator from the node of every replica. Without any replica, one node is assumed to hold everything.
+    /// Creates an estimator. `replicas` yields one node id per replica of each range. If it is empty, one node is
+    /// assumed to hold everything.
     fn new(state: &ClusterState, replicas: impl Iterator<Item = NodeId>) -> Self {
         let mut ranges_by_node = BTreeMap::<NodeId, u64>::new();
         replicas.for_each(|node| *ranges_by_node.entry(node).or_default() += 1);

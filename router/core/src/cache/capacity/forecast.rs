@@ -24,7 +24,7 @@ use crate::cache::{Cache, Failure, Reason, cluster::View};
 const HEAD_BYTES: u64 = 40;
 /// The bytes of a record's slot and its share of the index.
 const SLOT_BYTES: u64 = 60;
-/// The bytes of one tag in the index, and of the root of a structure.
+/// The bytes that one tag uses in the tag index. The root of a structure's tree has the same size.
 const PART_BYTES: u64 = 48;
 /// The bytes that encryption adds to a value.
 const SEAL_BYTES: u64 = 38;
@@ -46,7 +46,7 @@ pub struct Limit {
     pub usable: u64,
     /// The amount that was in use when the statistics were collected.
     pub used: u64,
-    /// The amount that the charged items add.
+    /// The amount that the writes counted by [`Capacity::charge`] would add.
     pub needed: u64,
 }
 
@@ -92,8 +92,8 @@ impl Cache {
         backend: Backend,
         deadline: Deadline,
     ) -> Result<Capacity, Failure> {
-        // The nodes report a total over all namespaces only for memory. For other backends it is summed from each
-        // namespace's statistics.
+        // A node reports a total over all namespaces only for the `memory` backend. For other backends, request the
+        // statistics of every namespace and sum them.
         let nodes = self.node_stats((backend == Backend::Memory).then_some(namespace), deadline).await;
         let mut capacity = Capacity::without_nodes(self.dispatcher.view.load_full(), namespace, backend);
         for (node, stats) in &nodes {
@@ -134,7 +134,7 @@ impl Capacity {
         self.config.compression_enabled
     }
 
-    /// Returns the configured limits, each with the amount that the charged items need.
+    /// Returns the configured limits, each with the amount that the writes counted by [`Self::charge`] would add.
     pub fn limits(&self) -> &[Limit] {
         &self.limits
     }
@@ -159,7 +159,8 @@ impl Capacity {
         let tags: usize = record.tags.iter().map(|tag| tag.len() + 1).sum();
         let head = HEAD_BYTES + (key.len() + record.metadata.map_or(0, <[u8]>::len) + tags) as u64;
         let seal = if self.config.encryption_enabled { SEAL_BYTES } else { 0 };
-        // With write-through and write-behind a full node drops only the cached value, and keeps the item.
+        // With write-through and write-behind, a full node drops only the cached value and keeps the item, so only the
+        // item's stub needs room.
         let is_in_tiers = record.strategy.unwrap_or(self.config.strategy).is_in_tiers();
         let block = match record.data_type {
             _ if is_in_tiers => size_class(head + STUB_BYTES),

@@ -45,11 +45,12 @@ impl Cache {
 }
 
 impl Limit {
-    /// Returns a warning if namespaces with reservations fill half of this limit on some node. A namespace that
-    /// reserves only items can fill half of the memory, and vice versa, which cannot be checked when the reservation is
-    /// made.
+    /// Returns a warning if namespaces with reservations fill half of this limit on some node, beyond which their items
+    /// are no longer protected. The check at reservation time cannot prevent this: a namespace that reserves only items
+    /// may use any amount of memory, and vice versa.
     fn filled(&self, state: &ClusterState, nodes: &[(NodeId, Option<NodeStats>)]) -> Option<String> {
-        // Nodes evict reserved items until those fill half of the limit, so the warning must start slightly below half.
+        // Nodes evict reserved items as soon as those use more than half of the limit. Their usage therefore hovers
+        // around half, and the warning must start slightly below that.
         let threshold = self.max / 2 - self.max / 40;
         let is_filled = |stats: &NodeStats| {
             let in_memory = stats.spaces.iter().filter(|space| space.backend == Backend::Memory);

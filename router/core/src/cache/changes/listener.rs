@@ -22,15 +22,16 @@ pub struct Listener {
     dispatcher: Arc<Dispatcher>,
     feed: Arc<SharedFeed>,
     updates: Receiver<Update>,
-    /// The shared merge's position before the next update, or `None` while that merge is starting.
+    /// The current position of the live feed that all listeners share, or `None` while that feed is starting.
     live: Option<Position>,
     /// The position after the last event that was returned; `None` before the start and after a reset.
     position: Option<Position>,
-    /// The merge that brings `position` up to `live`, and the time at which it last returned a batch.
+    /// The listener's own merge of the nodes' logs, which replays the events from `position` up to `live`, and the time
+    /// at which it last returned a batch.
     replay: Option<(Box<Merge>, Option<Instant>)>,
     is_ready: bool,
-    /// The time since which `position` has had a higher feed index than `live`, which can happen if it comes from
-    /// another router.
+    /// The time since which the listener has been ahead of the live feed, by feed index. This can happen if the
+    /// listener resumes from a position that another router gave it.
     ahead_since: Option<Instant>,
 }
 
@@ -96,8 +97,8 @@ impl Listener {
                 }
                 Err(RecvError::Lagged(_) | RecvError::Closed) => {
                     (self.updates, self.live) = self.feed.subscribe();
-                    // The listener lagged and missed the shared merge's reset. The restart may take long, so report the
-                    // reset now.
+                    // The listener lagged and missed the notice that the shared feed was reset. That feed may take long
+                    // to restart, so report the reset now.
                     if self.live.is_none() && self.is_ready {
                         return self.reset(ResetCause::Unreachable);
                     }
@@ -125,8 +126,8 @@ impl Listener {
         }
     }
 
-    /// Returns a live batch without the events that the listener has already received, from its replay or from another
-    /// router.
+    /// Returns a batch of live events, leaving out those that the listener has already received from its replay or from
+    /// another router.
     fn pass_on(&mut self, batch: Arc<Batch>) -> Notice {
         self.live = Some(batch.end.clone());
         let Some(own) = self.position.as_mut().filter(|own| **own != batch.start) else {

@@ -26,8 +26,8 @@ use super::{
 };
 use crate::cache::{cluster::View, dispatch::Dispatcher};
 
-/// The longest wait for a required node or for a newer cluster state. Listeners are guaranteed a reset within 3
-/// seconds.
+/// The longest wait for a primary's change log or for a newer cluster state. After that the listeners get a reset,
+/// which they are guaranteed within 3 seconds.
 pub(super) const SILENCE_MAX: Duration = Duration::from_millis(2_500);
 /// The timeout of the first read from a node that is not a primary.
 const OPTIONAL_TIMEOUT: Duration = Duration::from_millis(200);
@@ -45,7 +45,8 @@ pub(super) struct Merge {
     /// The log index of the last clear of each backend. Every primary reports a clear, but listeners receive it only
     /// once.
     cleared_at: BTreeMap<Backend, u64>,
-    /// The time since which a feed index higher than that of `position` has been known.
+    /// The time since which the merge has been unable to advance, although a node or the cluster state has a higher
+    /// feed index than `position`.
     behind_since: Option<Instant>,
 }
 
@@ -55,7 +56,8 @@ struct Horizon {
     view_index: u64,
     /// The state's feed index. The merge cannot advance beyond it without a newer state.
     feed_index: u64,
-    /// The nodes to read, each with the feed index up to which it is required.
+    /// The nodes whose change logs are read, each with the feed index up to which the merge must wait for that node.
+    /// For a current primary this is `u64::MAX`.
     nodes: BTreeMap<NodeId, u64>,
 }
 
@@ -118,8 +120,8 @@ impl Merge {
         &self.position
     }
 
-    /// Extends the timeouts by `pause`, a time during which the merge was not polled and the nodes could not respond to
-    /// it.
+    /// Extends the timeouts by `pause`, a period in which the caller did not poll the merge. The nodes must not be
+    /// blamed for that delay.
     pub(super) fn extend_timeouts(&mut self, pause: Duration) {
         let timers = self.sources.values_mut().map(|source| &mut source.awaited_since).chain([&mut self.behind_since]);
         timers.flatten().for_each(|since| *since += pause);
@@ -175,8 +177,8 @@ impl Merge {
         Ok(())
     }
 
-    /// Removes and returns the events that no unread event can precede. Returns `None` if the position has not
-    /// advanced.
+    /// Removes and returns the buffered events that are safe to deliver, because no node can still report an earlier
+    /// event. Returns `None` if the position has not advanced.
     fn take_batch(&mut self) -> Option<Batch> {
         let (start, mut events) = (self.position.clone(), Vec::new());
         loop {
@@ -213,7 +215,8 @@ impl Merge {
         std::mem::replace(last, change.version.epoch.0.max(*last)) >= change.version.epoch.0
     }
 
-    /// Copies the cursors of the required nodes into the position.
+    /// Copies the log cursors of the nodes that the merge must wait for (current and recent primaries) into the
+    /// position.
     fn note_cursors(&mut self) {
         let required =
             self.sources.iter().filter(|(node, _)| self.horizon.is_required(**node, self.position.feed_index));

@@ -34,7 +34,8 @@ pub use self::{listener::Listener, position::Position};
 /// A message from the change feed to a listener.
 #[derive(Clone, Debug)]
 pub enum Notice {
-    /// The feed is live: every change that a read does not see yet will be reported, until the next reset.
+    /// The feed is live. Until the next reset, the listener receives an event for every change that is not yet visible
+    /// to reads.
     Ready,
     /// The next events, in order.
     Events(Arc<Batch>),

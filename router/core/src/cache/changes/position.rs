@@ -15,8 +15,8 @@ use super::Event;
 /// The maximum size of an encoded position in bytes, which keeps its text form under 1 KiB.
 const BYTES_MAX: usize = 750;
 
-/// A position in the change feed. It lies after all events with a lower feed index, and after each node's events before
-/// its cursor.
+/// A position in the change feed. An event lies before the position if it has a lower feed index, or if it precedes the
+/// position's cursor in its node's log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Position {
     /// Identifies the cluster and the namespace.

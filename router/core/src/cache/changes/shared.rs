@@ -1,4 +1,5 @@
-//! The one merge of a namespace that all listeners of a worker share. It runs for as long as it has a listener.
+//! Merges a namespace's change logs once for all listeners of a worker. The merge runs for as long as it has a
+//! listener.
 
 use std::{
     collections::BTreeMap,
@@ -36,7 +37,8 @@ pub(super) struct SharedFeed {
 
 #[derive(Debug)]
 struct Output {
-    /// The position after the last update; `None` while the merge is starting. The lock also orders updates and subscriptions.
+    /// The position after the last update; `None` while the merge is starting. Sending and subscribing both take this
+    /// lock, so a new listener gets exactly the updates after the position that it reads.
     position: Mutex<Option<Position>>,
     updates: broadcast::Sender<Update>,
 }

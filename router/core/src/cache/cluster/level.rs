@@ -20,8 +20,8 @@ impl Cache {
     /// Returns whether all nodes have reached `level`.
     ///
     /// A router sees level 0 before it has reached the cluster, and while the cluster is still forming. Neither means
-    /// that an old release is running, so this function waits for the first plan, which the leader creates after it has
-    /// raised the level.
+    /// that an old release is running. So before it returns `false`, this function waits for the cluster's first plan,
+    /// which the leader creates only after raising the level.
     ///
     /// # Errors
     /// The level was still unknown at the deadline.

@@ -75,8 +75,8 @@ async fn poll(view: &ViewCell, callers: &Callers, address: &str) -> Result<bool,
         }
     };
     if known.state.is_formed() && caller.welcome().is_some_and(|welcome| welcome.cluster != known.state.cluster) {
-        // The node belonged to no cluster at the handshake, and may have joined a different one since. A new handshake
-        // checks that.
+        // The node belonged to no cluster when this connection was opened, and may have joined a different cluster
+        // since. Reconnect, so that the handshake checks its cluster id again.
         callers.forget(address);
         return Ok(false);
     }

@@ -46,7 +46,8 @@ impl FrameKind {
 }
 
 impl Batch<'_> {
-    /// Sends `ops` to one node in one frame. The call reports itself as slow at `slow_at`.
+    /// Sends `ops` to one node in one frame. If there is no response by `slow_at`, the returned call reports that it is
+    /// slow.
     pub(super) fn send(
         &self,
         (view, connection): (&View, &NodeConnection),
@@ -73,7 +74,8 @@ impl Batch<'_> {
                 if let Some(n) = op.action.n_mut() {
                     *n = self.ids.first + at as u64;
                 } else if is_in_flight {
-                    // A hedged read must count as one access, however many nodes receive it.
+                    // The first attempt at this read is still in flight and already counts as an access to the item, so
+                    // the hedged attempt must not count again.
                     match &mut op.action {
                         Action::Get => op.action = Action::Peek,
                         Action::Query(program) => program.is_access = false,

@@ -22,8 +22,8 @@ impl Dispatcher {
     ///
     /// Call this before concluding that a namespace does not exist. A node acknowledges a write only while it holds a
     /// lease and its view contains the write's namespace. So a namespace that is still unknown after this call has no
-    /// acknowledged write. A node that has become a primary in the meantime was promoted through another node, whose
-    /// view is at least as new.
+    /// acknowledged write. A primary that the router does not know yet is not missed: it was promoted through a known
+    /// node, whose view lists it, and the nodes that a newer view adds are asked too.
     ///
     /// # Errors
     /// Fails if no responding node obtains a lease in time, if a node that may hold a lease does not respond, or if the
@@ -52,8 +52,8 @@ impl Dispatcher {
             }
             let mut newest = polled.responses.iter().map(|progress| progress.view).max().unwrap_or_default();
             if polled.responses.len() < nodes.len() {
-                // A node that has no lease and does not respond may have had the newest view while it held its lease.
-                // The leader's view is at least as new as that one.
+                // Some node did not respond and has no lease now. It may still have acknowledged writes with a newer
+                // view than the other nodes have. Ask the leader, whose view is at least as new as any node's.
                 let Some(applied) = self.leader_applied(view.index(), deadline).await else {
                     // The missing node may have been the leader, in which case a new leader is elected soon.
                     if deadline.remaining() < POLL_INTERVAL {

@@ -22,7 +22,7 @@ use crate::cache::cluster::View;
 const WAITS_MAX: usize = 256;
 /// The poll interval of a request that cannot wait at the node.
 const PAUSE: Duration = Duration::from_millis(100);
-/// The timeout of the call. The node normally responds much earlier, when the claim ends.
+/// The timeout of the call that waits for a claim to end. The node normally responds much earlier.
 const WAIT_MAX: Duration = Duration::from_secs(3_600);
 
 type End = BoxFuture<'static, ()>;
@@ -58,8 +58,8 @@ impl Dispatcher {
         Some(end)
     }
 
-    /// Starts a wait at the key's primary. The wait also ends when the range gets a new primary, because claims do not
-    /// survive that.
+    /// Starts a call to the key's primary that waits for the claim to end. The wait also ends when the range gets a new
+    /// primary, because claims are lost in a failover.
     fn begin_wait(&self, view: &View, request: ClaimEndRequest) -> Result<End, CallError> {
         let route = view.route(request.hash);
         let primary = route.primary.ok_or(CallError::Lost)?;

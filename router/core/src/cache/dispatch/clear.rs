@@ -24,7 +24,8 @@ use super::{
 };
 use crate::cache::{Applied, Failure, Reason};
 
-/// The timeout of the proposal that ends a silence. If the proposal fails, the leader ends the silence later.
+/// The timeout of the proposal that lets replicas serve reads again after a clear. If the proposal fails, the leader
+/// re-enables those reads later.
 const END_WAIT: Duration = Duration::from_millis(500);
 
 /// Whether replicas resume serving reads once all nodes have applied a clear.
@@ -32,7 +33,7 @@ const END_WAIT: Duration = Duration::from_millis(500);
 pub enum Afterwards {
     /// Replicas serve reads again.
     Speak,
-    /// Replicas stay silenced, because the namespace is removed next.
+    /// Replicas still serve no reads, because the namespace is removed next.
     StaySilent,
 }
 
@@ -77,7 +78,8 @@ impl Dispatcher {
         };
         let (index, generation) = match decided {
             Ok(decided) => decided,
-            // The clear may still be committed, so the silence must stay. The leader ends it later.
+            // The clear may still be committed, so reads from replicas must stay disabled. The leader re-enables them
+            // later.
             Err(failure) if failure.applied == Applied::Unknown => return Err(failure),
             Err(failure) => {
                 self.end_silence(filter, silence).await;
@@ -86,8 +88,8 @@ impl Dispatcher {
         };
         let applied = async {
             let reached = self.barrier(index, deadline).await;
-            // Replicas must stay silenced while any node may still serve the old generation. The leader ends the
-            // silence in that case.
+            // Reads from replicas must stay disabled while any node may still serve the old generation. In that case
+            // the leader re-enables them later.
             if reached.missing.is_empty() && afterwards == Afterwards::Speak {
                 self.end_silence(filter, silence).await;
             }
@@ -97,7 +99,7 @@ impl Dispatcher {
         Ok(Cleared { total: total?, reached })
     }
 
-    /// Stops replicas from serving reads of the space, and returns the log index at which the silence began. This is
+    /// Stops replicas from serving reads of the space, and returns the log index from which they are stopped. This is
     /// needed even if the router's view shows no replicas, because some may be added before the nodes apply the clear.
     async fn silence(&self, filter: Filter<'_>, deadline: Deadline) -> Result<Option<u64>, Failure> {
         let Filter { namespace, backend, .. } = filter;

@@ -22,8 +22,8 @@ use crate::cache::{cluster::ViewCell, transaction::KeyLocks};
 
 /// The delay after which a call that cannot be hedged starts to check whether its range has a new primary.
 const VIEW_CHECK_AFTER: Duration = Duration::from_millis(100);
-/// The delay after which a primary counts as stalled. In a namespace with transactions, reads are hedged only after
-/// this delay.
+/// The response delay after which a primary counts as stalled. In a namespace with transactions, reads are hedged only
+/// after this delay, because a replica could show part of a transaction.
 pub(super) const STALLED_AFTER: Duration = Duration::from_millis(250);
 
 /// Sends operations to the nodes that own their keys. Each worker thread has its own dispatcher, with its own
@@ -88,8 +88,8 @@ impl Dispatcher {
         }
     }
 
-    /// Returns the nodes that the reads of a namespace avoid. In a namespace with transactions, only stalled nodes are
-    /// avoided.
+    /// Returns the unhealthy nodes that the reads of a namespace should avoid. In a namespace with transactions, a node
+    /// is avoided only if it has failed or has not responded for `STALLED_AFTER`.
     pub(super) fn avoidance(&self, namespace: NamespaceId, now: Instant) -> Avoidance {
         self.nodes.avoidance(now, self.view.recent_holds.has(namespace))
     }

@@ -67,8 +67,8 @@ pub(crate) struct Gathered<T> {
 }
 
 impl Dispatcher {
-    /// Sends a request about the filter's records to the primary of every range, starting with the range that contains
-    /// `from_hash`.
+    /// Sends a request about the filter's records to the primary of every range. The ranges before the one that
+    /// contains `from_hash` are skipped.
     ///
     /// A range that has moved is retried at its new primary. So is the range of an unreachable node, if another replica
     /// can take it over. Otherwise the range is reported as missing.
@@ -113,8 +113,8 @@ impl Dispatcher {
                 if let Some(fault) = run.backend_fault {
                     return Err(Failure::from_fault(&fault));
                 }
-                // An empty result would be mistaken for "no records". A removal still returns its count, together with
-                // the incomplete coverage.
+                // No node responded. Fail, because an empty result would be mistaken for "no records". Only a removal
+                // returns its result, whose coverage tells the caller that it is incomplete.
                 return match method {
                     Method::Remove | Method::Purge => Ok(Gathered { parts, coverage }),
                     _ => Err(Failure::not_applied(Reason::NoAnswer)),

@@ -1,4 +1,5 @@
-//! Runs a clear or an invalidation behind a fence, so that no transaction carries an item past it (rule O3).
+//! Runs a clear or an invalidation behind a fence. Otherwise a transaction could read an item before the removal and
+//! write it back, or to another key, afterwards (rule O3).
 
 use std::{
     collections::{BTreeSet, VecDeque},
@@ -18,7 +19,8 @@ use tokio::time::{Instant, sleep};
 
 use super::dispatcher::Dispatcher;
 
-/// The longest wait for the holds on covered items. They cannot be renewed, so they have ended by then.
+/// The longest wait for transactions to release the items that a fence covers. Their holds cannot be renewed behind a
+/// fence, so they have expired by then.
 const HOLDS_WAIT_MAX: Duration = Duration::from_millis(HOLD_MS + 200);
 /// The timeout of a fence request. A slower node has stalled, and its transactions are not isolated anyway, so the
 /// removal proceeds without it.
@@ -27,8 +29,8 @@ const RESPONSE_WAIT: Duration = Duration::from_secs(1);
 const POLL_PAUSE: Duration = Duration::from_millis(2);
 /// The pause between the requests that keep a fence up during a long removal.
 const RENEWAL_PAUSE: Duration = Duration::from_millis(500);
-/// The maximum number of unawaited calls that are kept. When the limit is reached, the oldest calls have long been
-/// sent.
+/// The maximum number of fire-and-forget fence calls that are kept alive. Beyond it the oldest are dropped, which is
+/// safe because they were sent long ago.
 const UNAWAITED_MAX: usize = 4_096;
 
 /// Keeps fire-and-forget calls alive, because a call that is dropped before it was sent is not executed.
@@ -83,7 +85,7 @@ impl Dispatcher {
 }
 
 impl Fence<'_> {
-    /// Waits until every primary has the fence and holds no covered item.
+    /// Waits until every primary has the fence, and no transaction holds an item that the fence covers.
     async fn raise(&self, deadline: Deadline) {
         let mut pause = POLL_PAUSE;
         loop {

@@ -84,8 +84,8 @@ impl Dispatcher {
             view = self.view.load_full();
         }
         let mut first = FirstAttempt::plan(view, scope, ops);
-        // Reads need no operation ids. Open ids for a slow read would keep the nodes from discarding the results of
-        // later writes.
+        // Reads get no operation ids. Nodes keep the results of all writes from the lowest unfinished id onwards, so a
+        // slow read with an id would make them keep results longer.
         let ids = self.window.open(if first.is_read { 0 } else { ops.places() });
         let batch = Batch { dispatcher: self, scope, ops, ids };
         let (mut delivered, mut interruption) = (0, None);

@@ -22,7 +22,8 @@ const PAUSE_MAX: Duration = Duration::from_secs(2);
 /// The health of one incarnation of a node.
 #[derive(Debug, Default)]
 pub(super) struct Health {
-    /// Whether `trouble` holds anything. Every call reads this flag, so that a healthy node needs no lock.
+    /// Whether the node has been slow or has failed since its last response. Every call checks this flag first, so that
+    /// calls to a healthy node need not lock `trouble`.
     is_troubled: AtomicBool,
     trouble: Mutex<Trouble>,
 }
@@ -105,8 +106,8 @@ impl Health {
 }
 
 impl Trouble {
-    /// Starts the next avoidance period. A failure during the current period is ignored, because its call was sent
-    /// before the period began.
+    /// Starts the next period in which reads avoid the node. A failure during such a period is ignored, because the
+    /// failed call was sent before the period began.
     fn fail(&mut self, now: Instant) {
         if self.avoid_until.is_none_or(|until| until <= now) {
             self.pause = (self.pause * 2).clamp(PAUSE_MIN, PAUSE_MAX);

@@ -1,4 +1,5 @@
-//! Waits at a key's primary until the key holds a structure, across failovers and moves.
+//! Waits at a key's primary until the key contains a structure, such as a list for `BLPOP`. The wait continues when the
+//! key's range fails over or moves.
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
@@ -17,8 +18,9 @@ use tokio::{
 use super::dispatcher::Dispatcher;
 use crate::cache::{Cache, cluster::View};
 
-/// The maximum number of key waits of one worker at one node. Together with the waits for holds and claims, this stays
-/// below a connection's limit of 1,024 open calls, so that the waits cannot block the write that would end them.
+/// The maximum number of calls with which one worker waits for keys at one node. A connection allows 1,024 open calls.
+/// These waits, plus those for holds and claims, must stay below that, or they could block the write that they wait
+/// for.
 const WAITS_MAX: usize = 192;
 /// The interval at which a caller polls the key if it cannot wait at a node.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -47,9 +49,9 @@ enum Waited {
 }
 
 impl Cache {
-    /// Waits until a key may hold a structure of this kind. The caller must then check the key: another client may have
-    /// been faster, and if the nodes cannot wait, this function merely sleeps. It has no deadline; drop the future to
-    /// cancel it.
+    /// Waits until a key may contain a structure of this kind. The caller must then check the key, because another
+    /// client may have emptied it first. If the nodes cannot wait for the key, this function only sleeps for
+    /// `POLL_INTERVAL`. It has no deadline; drop the future to cancel it.
     pub async fn await_key(&self, namespace: &str, key: &str, kind: Kind) {
         let dispatcher = &self.dispatcher;
         while self.runs_programs(namespace) {

@@ -247,7 +247,7 @@ impl Operation for Op {
     }
 }
 
-/// Returns a key that is routed like `hash`: its hash is in the same half of the hash space, and its reads try the
+/// Returns a key whose hash is routed like `hash`: it falls into the same half of the hash space, and reads try the
 /// replicas in the same order.
 fn key_like(hash: u64) -> String {
     let is_like = |own: u64| (own >> 63, own % 12) == (hash >> 63, hash % 12);

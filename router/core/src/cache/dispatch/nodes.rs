@@ -73,11 +73,11 @@ impl Nodes {
         let mut known = self.known.lock();
         self.identify(&mut known, view.state.cluster);
         match known.data.get(&node) {
-            // A request that started with an older view also uses the newer incarnation.
+            // The cached connection is also used if it leads to a newer incarnation than the request's view knows.
             Some(connection) if connection.incarnation >= incarnation => Ok(Arc::clone(connection)),
             former => {
-                // A new incarnation appears in the view only once it is listening. So discard the former connection and
-                // its reconnect backoff, which would only delay the first call.
+                // A restarted node appears in the view only once it is listening. So discard the connection to its
+                // previous incarnation, whose reconnect backoff would only delay the first call.
                 former.into_iter().for_each(|former| self.callers.forget(former.data.address()));
                 let data = self.callers.to(address, Channel::Data, Some(node));
                 let connection = Arc::new(NodeConnection { node, data, health: Health::default(), incarnation });

@@ -6,8 +6,8 @@ use parking_lot::Mutex;
 
 use super::own_writes::OwnWrites;
 
-/// Allocates ids upwards from 1 and tracks the lowest id that has no final outcome. Nodes reject lower ids and discard
-/// their results, so this low-water mark must not pass an operation that may still be retried.
+/// Allocates operation ids upwards from 1, and tracks the lowest *open* id, whose operation has no final outcome yet.
+/// Nodes reject lower ids and discard their results, so an id must stay open while its operation may be retried.
 #[derive(Debug)]
 pub(crate) struct OpWindow {
     inner: Mutex<Window>,
@@ -27,7 +27,8 @@ impl OpWindow {
         Self { inner: Mutex::new(Window { base: 1, closed: VecDeque::new() }) }
     }
 
-    /// Opens `count` consecutive ids. Reads pass 0, so that they never hold back the low-water mark.
+    /// Allocates `count` consecutive operation ids, which stay open until the guard is dropped. Reads pass 0, so that
+    /// they never keep the lowest open id from advancing.
     pub(crate) fn open(&self, count: usize) -> OpenIds<'_> {
         if count == 0 {
             return OpenIds { window: self, first: 0, count };
@@ -46,7 +47,8 @@ impl OpWindow {
     }
 }
 
-/// A guard for consecutive open ids. Dropping it closes the ids, even if the request failed or was cancelled.
+/// A guard for the consecutive operation ids of one request. Dropping it marks their operations as finished, even if
+/// the request failed or was cancelled.
 #[derive(Debug)]
 pub(crate) struct OpenIds<'a> {
     window: &'a OpWindow,

@@ -32,7 +32,8 @@ pub(super) enum Phase {
     BackingOff,
     /// The operation is retried when the router's view has reached this applied index.
     AwaitingView(u64),
-    /// The operation is sent together with the earlier operations on its key, or after they have settled.
+    /// The operation waits behind an earlier operation on its key. It is sent in the same frame as that operation, or
+    /// after that operation has its final outcome.
     Blocked,
     /// The operation has its final outcome.
     Settled,
@@ -143,8 +144,9 @@ impl Pending {
     }
 }
 
-/// Returns the members of a range in the order in which a read tries them, each with its bit in `tried`. The key's hash
-/// rotates the order of the replicas, which spreads the load while all reads of one key use the same replica.
+/// Returns the members of a range in the order in which a read tries them, each with its bit in `tried`. The primary is
+/// first, and the key's hash picks the next replica. This spreads the load, yet all reads of one key use the same
+/// replica.
 fn members(route: &Route, hash: u64) -> impl Iterator<Item = (usize, NodeId)> {
     let replicas = route.copies();
     let first = (hash as usize).checked_rem(replicas.len()).unwrap_or_default();

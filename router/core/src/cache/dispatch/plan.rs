@@ -38,15 +38,16 @@ pub(super) fn plan(
     mut target: impl FnMut(&Pending, usize, &Route) -> Option<NodeId>,
 ) -> Vec<Group> {
     let mut groups: Vec<Group> = Vec::new();
-    // Maps each key hash to the group of its latest unsettled operation and whether that is a read, or to `None` if
-    // that operation is not being sent.
+    // For each key hash, tracks the last unfinished operation seen so far: the index of its group and whether it is a
+    // read. `None` means that this operation is not being sent now.
     let mut latest: HashMap<u64, Option<(usize, bool)>> = HashMap::new();
     for (at, pending) in ops.iter_mut().enumerate().filter(|(_, op)| op.phase != Phase::Settled) {
         let before = latest.insert(pending.hash, None);
         let joins = before.flatten().filter(|(_, is_read)| *is_read == pending.is_read).map(|(group, _)| group);
         match pending.phase {
             Phase::Ready | Phase::Blocked => {}
-            // The node must see the later writes of a key to decide whether it may re-execute an earlier one.
+            // An earlier operation on this key is being retried, so send this one with it without waiting further. The
+            // node needs to see a key's later writes to decide whether it may re-execute an earlier one.
             Phase::BackingOff | Phase::AwaitingView(_) if joins.is_some() => {}
             _ => continue,
         }
@@ -57,8 +58,8 @@ pub(super) fn plan(
         }
         let Some(node) = target(pending, at, route) else { continue };
         if pending.calls > 0 {
-            // An earlier attempt is still in flight. The current primary either has its result, or knows that it will
-            // never take effect.
+            // An earlier attempt is still in flight, so mark this one as a retry. The current primary either has the
+            // earlier attempt's result, or knows that the attempt will never take effect.
             pending.may_have_been_executed();
         }
         let any_copy = route.primary != Some(node);

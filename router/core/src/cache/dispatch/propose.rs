@@ -83,7 +83,8 @@ impl Dispatcher {
                         return Ok((index, reply));
                     }
                     Ok(ProposeReply { index, outcome: Err(Fault::Rejected(rejection)) }) => {
-                        // A rejection is a log entry too, and the caller must see it when it next reads the audit log.
+                        // A rejected proposal is a log entry too. Wait for the view to include it, so that the caller
+                        // finds the rejection when it next reads the audit log.
                         self.view.at_least(index, deadline).await;
                         return Err(Failure::not_applied(Reason::Refused(Fault::Rejected(rejection))));
                     }
@@ -112,9 +113,9 @@ impl Dispatcher {
         self.nodes.control(&self.view.load_full(), node)?.call_typed(Method::Propose, &request, deadline).await
     }
 
-    /// Waits until every serving node has applied the log entry at `index`. A node without a lease gets none until it
-    /// has applied the entry. The coverage lists as missing the nodes that may hold a lease and did not confirm in
-    /// time.
+    /// Waits until every serving node has applied the log entry at `index`. Nodes without a lease are not awaited,
+    /// because they must apply the entry before they get a new lease. The returned coverage lists a node as missing if
+    /// it may hold a lease and did not confirm in time.
     pub(crate) async fn barrier(&self, index: u64, deadline: Deadline) -> Coverage {
         let view = self.view.load_full();
         let applied = |node| self.await_applied(node, index, deadline);

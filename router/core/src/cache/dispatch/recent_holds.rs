@@ -13,7 +13,8 @@ use tokio::time::Instant;
 
 /// How long a namespace is remembered.
 const REMEMBERED: Duration = Duration::from_secs(10);
-/// The number of slots. Namespaces that share a slot only delay each other's hedged reads, which is harmless.
+/// The number of slots that namespaces are hashed to. A collision only delays the hedged reads of a namespace that has
+/// no transactions, which is harmless.
 const SLOTS: usize = 64;
 
 /// The namespaces with recent transactions, shared by all workers. Relaxed ordering suffices, because this is only a

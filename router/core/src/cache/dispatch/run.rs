@@ -59,9 +59,11 @@ pub(super) struct RetryLoop<'b> {
     backoff: Backoff,
     /// The time at which the loop must wake up. Set while any operation is backing off or waiting for a view.
     resume_at: Option<Instant>,
-    /// The retry budget's decision for the current event, so that each event is charged only once.
+    /// Whether the retry budget has allowed extra calls for the `Event` that is being handled. It is cached so that
+    /// each event is charged only once.
     budget_decision: Option<bool>,
-    /// The end of the backoff that is shared by all operations that the current event delays.
+    /// The end of the backoff for the `Event` that is being handled. All operations that back off because of that event
+    /// share it.
     pause_end: Option<Instant>,
 }
 
@@ -185,7 +187,8 @@ impl<'b> RetryLoop<'b> {
         }
     }
 
-    /// Settles blocked operations after the deadline, so that a write that was never sent is reported as not applied.
+    /// Fails the operations that still wait behind an earlier one on their key at the deadline. A write that was never
+    /// sent is thus reported as not applied.
     fn give_up_blocked(&mut self) {
         for at in 0..self.ops.len() {
             match &mut self.ops[at] {
@@ -245,7 +248,8 @@ impl<'b> RetryLoop<'b> {
         for at in 0..self.ops.len() {
             let op = &mut self.ops[at];
             match op.phase {
-                // An in-flight operation settles when its call ends, and the call has the same deadline.
+                // An earlier attempt is still in flight. Wait for that call to end, which it does at once, because it
+                // has the same deadline.
                 Phase::BackingOff | Phase::AwaitingView(_) if is_late && op.calls > 0 => op.phase = Phase::InFlight,
                 Phase::BackingOff | Phase::AwaitingView(_) if is_late => self.give_up(at),
                 Phase::BackingOff => self.make_ready(at),
@@ -283,8 +287,8 @@ impl<'b> RetryLoop<'b> {
                 open.push(*op);
                 continue;
             }
-            // All other replicas have been tried. A replica that could not serve the read may be able to after a
-            // backoff.
+            // All other replicas have been tried without success. Try them again after a backoff, because one may be
+            // able to serve the read by then.
             pending.forget_tries();
             if pending.target(route, reads, is_in_flight, |_| false).is_some() {
                 again.push(*op);
@@ -345,8 +349,8 @@ impl<'b> RetryLoop<'b> {
         self.resume_at = Some(self.resume_at.map_or(at, |known| known.min(at)));
     }
 
-    /// Returns whether the retry budget allows the extra calls that the current event causes. An event is charged once,
-    /// because it causes only one call or a few.
+    /// Returns whether the retry budget allows the extra calls for the `Event` that is being handled. The budget is
+    /// charged once per event, because an event causes only a few calls.
     fn budget_allows(&mut self) -> bool {
         *self.budget_decision.get_or_insert_with(|| self.batch.dispatcher.budget.spend())
     }

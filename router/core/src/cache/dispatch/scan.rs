@@ -198,9 +198,9 @@ fn read_page(_: NodeId, frame: &Bytes) -> Result<NodeResult<PagePart>, CallError
     Ok(NodeResult { value: (entries.collect(), reply.next_hash), done: reply.done, view: reply.view })
 }
 
-/// Truncates a merged page to `records_max` records and to the hashes below `next`, the lowest hash at which a node
-/// stopped. Returns the start of the next page. Records with the same hash stay in one page, even if that exceeds
-/// `records_max`.
+/// Truncates a page that was merged from the nodes' pages, and returns the hash at which the next page starts. `next`
+/// is the lowest hash at which any node stopped, so only the records below it are complete and are kept. At most
+/// `records_max` records are kept, except that records with the same hash are never split across pages.
 fn cut(entries: &mut Vec<Entry>, records_max: usize, next: Option<u64>) -> Option<u64> {
     let mut next = next;
     if entries.len() > records_max {

@@ -13,7 +13,7 @@ pub(super) enum Next {
     /// The node has a newer view. Retry when the router's view has reached this applied index.
     NewerView(u64),
     /// The node is unreachable. Reads fail over to another replica at once, and other operations are retried after a
-    /// backoff. These retries put no load on any node.
+    /// backoff. These retries cost no retry budget, because they put no load on any node.
     Unreachable,
     /// The node is not serving at the moment. Reads fail over to another replica at once, and other operations are
     /// retried after a backoff.
@@ -72,7 +72,8 @@ impl Verdict {
         Self { next: Next::Unreachable, reason: Reason::Unavailable, may_be_applied: false }
     }
 
-    /// Returns the verdict for a write that a former primary rejected, when the new primary has given no result.
+    /// Returns the verdict for a write that a former primary rejected. The write is retried, and may have been applied,
+    /// because it was also sent to the new primary.
     pub(super) fn of_former_primary() -> Self {
         Self { next: Next::NotReady, reason: Reason::Unavailable, may_be_applied: true }
     }

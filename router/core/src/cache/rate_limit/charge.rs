@@ -64,8 +64,8 @@ impl Cache {
         (paid, (paid < count).then(|| Failure::not_applied(Reason::RateLimited(status))))
     }
 
-    /// Charges a whole transaction in advance. Until the result is dropped, neither the rate limit nor an operations
-    /// quota rejects the caller.
+    /// Charges a whole transaction in advance. While the returned `Prepaid` is alive, neither the rate limit nor an
+    /// operations quota rejects the caller's commands.
     ///
     /// # Errors
     /// The transaction exceeds the rate limit or the quota of one of its namespaces.
@@ -82,8 +82,8 @@ impl Cache {
         let mut paid = HashMap::new();
         for (name, Demand { commands, operations }) in demands {
             let Some((id, limit)) = self.operations_quota(&name) else { continue };
-            // The ledger admits a single charge that is larger than the limit, so without this check a large
-            // transaction would bypass the quota.
+            // `charge` caps a price at the limit instead of rejecting it. Compare the number of commands with the limit
+            // here, or one large transaction could bypass the quota.
             if commands > limit
                 || self.charge(&Payer::Namespace(id), per_second(limit), operations as u64).await.is_err()
             {
@@ -118,8 +118,8 @@ impl Cache {
             charged.map_err(|status| Failure::not_applied(Reason::RateLimited(status)))?;
         }
         match self.operations_quota(namespace).filter(|_| keys > 0) {
-            // The first command of a script is not a request of its own, and a surrounding transaction has already paid
-            // for it.
+            // The first command of a script (`is_request` is false) was paid for by the surrounding transaction, if
+            // there is one. Pass the caller only for that command, so that the prepayment covers it.
             Some(quota) => self.charge_whole(quota, keys, Some(caller).filter(|_| !is_request)).await,
             None => Ok(()),
         }

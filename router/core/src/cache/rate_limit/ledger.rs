@@ -10,11 +10,11 @@ use super::{
     window::{RateLimit, RateLimitStatus, Step, Window},
 };
 
-/// The maximum number of accounts that are kept. Dropping an account loses at most one allowance, because the nodes
-/// keep the counter.
+/// The maximum number of rate limit accounts that a router keeps. Dropping one is harmless, because the nodes keep the
+/// payer's counter. Only the requests that this router had reserved and not used are lost.
 const ACCOUNTS_MAX: usize = 100_000;
-/// The maximum number of calls to the counter for one request. A second call is needed when the window ends during the
-/// first.
+/// The maximum number of calls to the cluster-wide counter for one request. A second call is needed if the rate limit
+/// window ends during the first call.
 const COUNTER_CALLS_MAX: usize = 2;
 
 /// A counter's response: its total, and the time until it expires.
@@ -94,7 +94,8 @@ impl Ledger {
 }
 
 impl Account {
-    /// Charges `price`, and calls the cluster-wide counter if the router's allowance does not cover it.
+    /// Charges `price`. Calls the cluster-wide counter if the allowance (the part of the limit that this router has
+    /// reserved) does not cover the price.
     async fn spend_asking<F: Future<Output = Option<CounterState>>>(
         &self,
         rate_limit: RateLimit,
@@ -104,7 +105,7 @@ impl Account {
         let (mut step, mut status) = self.spend(rate_limit, price);
         if matches!(step, Step::CallCounter(_)) {
             let _turn = self.asking.lock().await;
-            // Another request may have fetched an allowance while this one waited for the lock.
+            // Another request may have reserved more of the limit from the counter while this one waited for the lock.
             (step, status) = self.spend(rate_limit, price);
             for _ in 0..COUNTER_CALLS_MAX {
                 let Step::CallCounter(amount) = step else { break };
@@ -115,7 +116,8 @@ impl Account {
         }
         match step {
             Step::Reject => Err(status),
-            // A counter that takes longer to respond than its window lasts never decides, so the request is admitted.
+            // `CallCounter` is left over only if the window ended during every call, because the counter responds too
+            // slowly. Admit the request instead of calling forever.
             Step::Admit | Step::CallCounter(_) => Ok(status),
         }
     }
@@ -126,8 +128,8 @@ impl Account {
         (window.spend(rate_limit, price, now), window.status(rate_limit, now))
     }
 
-    /// Records the counter's response and charges `price` under one lock, so that no other worker uses the new
-    /// allowance in between.
+    /// Records the counter's response and charges `price` under one lock, so that no other worker can spend the newly
+    /// reserved amount in between.
     fn spend_after(
         &self,
         rate_limit: RateLimit,

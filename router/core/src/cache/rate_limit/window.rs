@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The number of allowances into which a limit is divided. A router leaves at most one of them unused.
+/// The number of equal parts, called allowances, into which a limit is divided. A router reserves one allowance at a
+/// time from the cluster-wide counter, so it leaves at most one unused.
 const ALLOWANCES: u64 = 50;
 /// The pause before the counter is called again after a failure.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -41,12 +42,13 @@ impl RateLimitStatus {
 #[derive(Debug)]
 pub(super) struct Window {
     ends_at: Instant,
-    /// The counter's last reported total, plus the amount that this router has admitted since while the counter was
-    /// unreachable.
+    /// The total that the cluster-wide counter last reported, plus the amount that this router has admitted since then
+    /// because the counter was unreachable.
     spent: u64,
-    /// The unused part of this router's allowance.
+    /// The amount that this router has reserved from the cluster-wide counter and not used yet.
     allowance: u64,
-    /// The amount that was admitted without an allowance. It is added to the counter with the next call.
+    /// The amount that was admitted while the cluster-wide counter was unreachable. The next call adds it to the
+    /// counter.
     owed: u64,
     /// The earliest time at which the counter may be called again.
     ask_at: Instant,
@@ -107,7 +109,8 @@ impl Window {
     /// number.
     pub(super) fn spend_rest(&mut self, rate_limit: RateLimit, count: u64) -> u64 {
         let allowance = self.allowance.min(count);
-        // Capacity beyond the allowance is left only while the counter is unreachable.
+        // The counter has handed out the whole limit, unless it is unreachable. Only in that case can more than the
+        // reserved `allowance` be admitted.
         let borrowed = rate_limit.limit.saturating_sub(self.spent).min(count - allowance);
         self.allowance -= allowance;
         self.spent += borrowed;
@@ -115,8 +118,8 @@ impl Window {
         allowance + borrowed
     }
 
-    /// Records the counter's response: after `asked` was added, its total is `sum`, and it expires `ends_in` after
-    /// `asked_at`.
+    /// Records the response of the cluster-wide counter to an increment by `asked`. `sum` is the new total, and the
+    /// counter expires `ends_in` after `asked_at`.
     pub(super) fn record_counter(
         &mut self,
         rate_limit: RateLimit,
@@ -183,8 +186,8 @@ mod tests {
     }
 
     proptest! {
-        /// However the load is spread over routers, the limit is never exceeded, and is undershot only by unused
-        /// allowances.
+        /// However the load is spread over routers, the limit is never exceeded. It is undershot only by the amounts
+        /// that routers have reserved and not used.
         #[test]
         fn routers_keep_a_limit_together(picks in proptest::collection::vec(0..3_usize, 3_000..4_000)) {
             let now = Instant::now();

@@ -58,7 +58,7 @@ impl Cache {
     }
 
     /// Sends a write-behind request to every node. Each node reports on the ranges of which it is the primary, so it
-    /// must first apply this router's view. Otherwise a range that has just moved could be reported by no node.
+    /// must first catch up with this router's view. Otherwise a range that has just moved might be in no node's report.
     pub async fn node_behind(&self, request: &BehindRequest, deadline: Deadline) -> PerNode<BehindReply> {
         let view = self.dispatcher.view.load_full();
         // Write-behind is not used until all nodes support it.
@@ -89,8 +89,8 @@ impl Cache {
         Self::contributors_by(&self.dispatcher.view.load(), nodes)
     }
 
-    /// Returns the coverage of a set of per-node responses, using a view from before the request. A node that has
-    /// become a range's primary since then may not have reported on that range.
+    /// Returns the coverage of a set of per-node responses. Pass a view from before the request, because a node that
+    /// has become a range's primary since then may not have reported on that range.
     pub fn contributors_by<T>(view: &View, nodes: &[(NodeId, Option<T>)]) -> Coverage {
         let silent = nodes.iter().filter(|(_, response)| response.is_none());
         let missing: BTreeSet<NodeId> = silent.map(|(node, _)| *node).collect();

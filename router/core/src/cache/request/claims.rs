@@ -29,8 +29,8 @@ pub struct Loading<'c> {
     pub leaving: &'c CancellationToken,
 }
 
-/// One in this many reads of an item that is about to expire tries to claim it, so that only popular items are
-/// refreshed early.
+/// The odds (1 in this number) that a read of an item that is about to expire tries to claim it for an early refresh.
+/// So only popular items are likely to be refreshed.
 const EARLY_ODDS: u32 = 10;
 
 impl Loading<'_> {
@@ -84,8 +84,8 @@ impl Operations for Claims<'_> {
 
 impl Cache {
     /// Reads keys and claims the missing ones. The first caller to miss a key gets a token, which stands in for the
-    /// item's version in write conditions while the claim lasts. Other callers wait for the item, unless they hold a
-    /// claim of their own to load.
+    /// item's version in write conditions while the claim lasts. Other callers wait for the item. A caller that has won
+    /// a claim on any of its keys does not wait, so that it can start loading.
     ///
     /// # Errors
     /// See [`Cache::run`].

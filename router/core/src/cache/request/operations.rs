@@ -39,8 +39,8 @@ impl Access {
     pub const fn of(action: &Action<'_>) -> Self {
         match action {
             Action::Get | Action::Peek | Action::Pick(_) | Action::Latest | Action::Query(_) => Self::Read,
-            // If the namespace does not exist, the router runs the program itself, and so finds out whether it stores
-            // anything.
+            // A program or transaction step may not store anything, so it does not create the namespace. If the
+            // namespace does not exist, the router runs the program itself and creates the namespace only if needed.
             Action::Run { .. } | Action::Transact { .. } => Self::Change,
             Action::Delete { .. } | Action::Touch { .. } => Self::Change,
             Action::Edit { edit, .. } if edit.put.is_empty() => Self::Change,
@@ -68,7 +68,8 @@ pub struct Subject<'a> {
 }
 
 impl<'a> Subject<'a> {
-    /// Creates a subject that follows the request's [`Reads`](crate::cache::Reads) setting.
+    /// Creates a subject that is not restricted to the primary, so the request's [`Reads`](crate::cache::Reads) setting
+    /// decides where it is read.
     pub const fn new(key: &'a str, backend: Option<Backend>, access: Access) -> Self {
         Self { key, backend, access, needs_primary: false }
     }

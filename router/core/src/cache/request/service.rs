@@ -230,7 +230,8 @@ impl Cache {
         }
     }
 
-    /// Returns complete coverage, as for a response that needed no node.
+    /// Returns a coverage in which all nodes and ranges have contributed. It also suits a response for which no node
+    /// had to be asked.
     #[inline]
     pub fn whole(&self) -> Coverage {
         Coverage::whole(&self.dispatcher.view.load())

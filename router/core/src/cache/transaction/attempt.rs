@@ -74,20 +74,22 @@ pub struct Transaction<'a> {
     pub(super) keys: Keys,
     pub(super) watched: Vec<(KeyIndex, Option<Version>)>,
     pub(super) method: Method,
-    /// The number of namespaces that this attempt has looked up.
+    /// The number of the transaction's namespaces whose ids this attempt has looked up.
     resolved: usize,
     pub(super) holds: Holds,
     pub(super) buffer: Buffer,
-    /// An estimate of the bytes that this attempt has written: the arguments of its write commands, and the results of
-    /// those that ran in the router. It is reset whenever a large transaction has to stage its buffer early.
+    /// An estimate of the bytes that this attempt has written. It counts the arguments of write commands, and the
+    /// records that commands in the router have produced. It is reset when a large transaction sends its buffered
+    /// writes to the owners before the commit.
     pub(super) written_bytes: usize,
     pub(super) conditional: Conditional,
-    /// The environment of the first command. It is the same in every attempt, so that a rerun makes the same choices.
+    /// The time and random seed that the first command sees. They are the same in every attempt, so that a rerun makes
+    /// the same choices.
     first_environment: Environment,
     pub(super) environment: Environment,
     backoff: Backoff,
-    /// The number of extra round trips that the transaction's size has caused: in this attempt, and the maximum over
-    /// all attempts.
+    /// The number of extra round trips that were needed because the transaction does not fit into one. The first value
+    /// is for this attempt, and the second is the maximum over all attempts.
     pub(super) extra_round_trips: (usize, usize),
 }
 
@@ -117,9 +119,9 @@ impl<'a> Transaction<'a> {
         }
     }
 
-    /// Adds a key to the transaction. Keys that are declared before the first step are acquired together. A key that is
-    /// declared later is acquired only if it is free; otherwise the attempt is aborted, and the next attempt starts
-    /// with the larger set.
+    /// Adds a key to the transaction. The keys that are declared before the first command runs are acquired together. A
+    /// key that is declared later is acquired only if no other transaction holds it. Otherwise the attempt is aborted,
+    /// and the next attempt acquires all keys from the start.
     ///
     /// # Errors
     /// The key is outside the caller's patterns.
@@ -215,7 +217,7 @@ impl<'a> Transaction<'a> {
         self.conditional.has_written()
     }
 
-    /// Looks up the namespaces of new keys, and chooses the method.
+    /// Looks up the namespaces of newly declared keys, and switches to conditional writes if the keys cannot be held.
     pub(super) async fn prepare(&mut self) -> Result<(), Abort> {
         let (cache, deadline) = (self.cache, self.terms.deadline);
         cache.confirm(self.terms.caller).map_err(Abort::Failed)?;
@@ -246,8 +248,9 @@ impl<'a> Transaction<'a> {
         Ok(())
     }
 
-    /// Ends the attempt if it is about to store something in a namespace that does not exist. Other clients may write there as soon as
-    /// it is created, so the next attempt creates it first, and reads its keys again under holds.
+    /// Aborts the attempt if it is about to store an item in a namespace that does not exist. The next attempt creates
+    /// the namespace first and reads its keys again under holds, because other clients may write there as soon as it
+    /// exists.
     pub(super) fn require_namespaces(&mut self, steps: &[(KeyIndex, Step<'_>)]) -> Result<(), Abort> {
         let mut result = Ok(());
         for (key, step) in steps {
@@ -261,9 +264,9 @@ impl<'a> Transaction<'a> {
         result
     }
 
-    /// Checks that the namespaces that this attempt found missing are still missing, now that it holds all its other
-    /// keys. A transaction in a single missing namespace needs no check, because it takes effect at the moment of its
-    /// lookup.
+    /// Checks that the namespaces that did not exist when this attempt looked them up still do not exist, now that the
+    /// attempt holds all its other keys. A transaction with only one namespace needs no check, because it can be
+    /// serialised at the moment of the lookup.
     pub(super) async fn confirm_missing_namespaces(&self) -> Result<(), Abort> {
         let namespaces = &self.keys.namespaces;
         if namespaces.len() == 1 || namespaces.iter().all(|namespace| namespace.id.is_some()) {

@@ -41,8 +41,8 @@ pub(super) struct Fetch {
 }
 
 impl Fetch {
-    /// Returns the fetch as read steps under a hold. The first step returns the owner's clock, which makes the record's
-    /// expiry exact.
+    /// Returns the read steps that perform this fetch on a held key. The first step returns the owner's clock, from
+    /// which the router computes the record's exact expiry time.
     pub(super) fn steps(&self) -> impl Iterator<Item = Step<'_>> {
         let content = match &self.need {
             Need::Meta => self.is_access.then_some(Some(Pick::Count)),
@@ -153,8 +153,8 @@ impl View<'_> {
         Error::INTERRUPTED
     }
 
-    /// Interrupts the command to fetch `need`, unless the key is known to be missing or its buffered record satisfies
-    /// `has`.
+    /// Interrupts the command so that the router fetches `need`. Does nothing if the key is known to be missing, or if
+    /// `has` returns `true` for its buffered record.
     fn require(
         &mut self,
         key: KeyIndex,
@@ -205,8 +205,8 @@ impl Keyspace for View<'_> {
         let key = self.index(key)?;
         let encoded = || Bytes::from(encode(pick).unwrap_or_default());
         let is_by_name = matches!(pick, Pick::Named(_) | Pick::Count | Pick::Nothing);
-        // Buffered changes shift the positions of members, and the owner does not know them, so a pick by position
-        // needs the whole structure.
+        // The owner does not know about the member changes in this buffer, which shift the members' positions. So
+        // selecting members by position requires fetching the whole structure.
         let is_shifted = !is_by_name && self.entries.get(&key).is_some_and(Entry::has_member_changes);
         let has = |record: &Record| match (&record.content, pick) {
             _ if record.meta.kind != kind => true,
@@ -332,7 +332,8 @@ impl Keyspace for View<'_> {
         keys.into_iter().map(|key| self.require(key, need, has)).fold(Ok(()), Result::and)
     }
 
-    /// Returns `true`, because a router does not know whether the owners have change feed listeners.
+    /// Always asks commands to name their writes for the change feed, because a router does not know whether the feed
+    /// has listeners.
     fn wants_names(&self) -> bool {
         true
     }

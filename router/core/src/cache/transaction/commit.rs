@@ -1,9 +1,8 @@
 //! The second phase of a commit on holds: confirming that the holds still exist, and then writing (rule S7).
 //!
 //! A failure before the first write costs only a retry, but a later failure leaves the transaction partly applied. So
-//! the keys that were only read are committed first, which makes a transaction with one written key all or nothing.
-//! With several written keys, those whose owner may have failed since its last response are checked in the same round
-//! trip.
+//! the keys that were only read are committed first, which makes a transaction with one written key all or nothing. If
+//! several keys are written, that first round trip also checks the holds of written keys whose owner may have failed.
 
 use std::time::Duration;
 
@@ -21,8 +20,8 @@ use super::{
 };
 use crate::cache::{Applied, Failure, OwnedOutcome, WhenHeld, cluster::View};
 
-/// The time without a response from a hold's owner after which the hold is checked before the commit. Only an attempt
-/// that had to wait is this slow.
+/// If a key's owner last responded at least this long ago, the router checks before the commit that the hold still
+/// exists. Only an attempt that had to wait takes this long.
 const CHECKED_AFTER: Duration = Duration::from_millis(50);
 
 impl Transaction<'_> {
@@ -68,7 +67,8 @@ impl Transaction<'_> {
         Ok(versions)
     }
 
-    /// Commits the keys that were only read, and checks the written ones that are in doubt. Nothing is written.
+    /// Commits the keys that were only read. If several keys are written, also checks that their holds still exist
+    /// wherever the owner may have failed. Nothing is written.
     async fn confirm_holds(&mut self, versions: &mut [Option<Version>]) -> Result<(), Abort> {
         let view = self.cache.dispatcher.view.load_full();
         let writes_several = self.holds.keys.values().filter(|held| held.is_written).nth(1).is_some();

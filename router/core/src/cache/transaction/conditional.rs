@@ -1,7 +1,9 @@
-//! Transactions without holds: each key gets one write, on the condition that it still has the version that the commands have read.
+//! Transactions without holds: each key gets one write, on the condition that it still has the version that the
+//! commands have read.
 //!
-//! After a conflict the commands run again. Keys that are written already keep the state from before the transaction in the buffer, so the
-//! commands compute the same writes for them, which are skipped.
+//! After a conflict the commands run again, although some keys may already be written. For those keys the buffer keeps
+//! the state from before the transaction. The commands therefore compute the same writes for them, and these writes are
+//! not sent again.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -62,8 +64,9 @@ pub(super) fn contention() -> Failure {
 }
 
 impl Transaction<'_> {
-    /// Returns whether later attempts must reuse the state in which this key was first read. That holds for written
-    /// keys, and for watched keys once any key is written, because a watch can no longer abort the transaction then.
+    /// Returns whether later attempts must reuse the state in which this key was first read. This applies to keys that
+    /// are already written. Once any key is written it also applies to watched keys, because it is then too late to
+    /// abort for a changed watch.
     pub(super) fn is_pinned(&self, key: KeyIndex) -> bool {
         self.conditional.is_written(key)
             || (self.conditional.has_written() && self.watched.iter().any(|(watched, _)| *watched == key))
@@ -119,7 +122,9 @@ impl Transaction<'_> {
         Ok(())
     }
 
-    /// Sends the buffered writes: first those of watched keys, then the others wave by wave.
+    /// Sends the buffered writes in commit waves (groups of writes that are sent together), so that the destination of
+    /// a `RENAME` or similar command is written before its source. Within each wave, the watched keys are written
+    /// first.
     pub(super) async fn commit_conditionally(&mut self) -> Result<(), Abort> {
         self.check_watched().await?;
         // A watched key may have changed between `check_watched` and the moment at which a command read it.
@@ -207,7 +212,8 @@ impl Transaction<'_> {
         abort.map_or(Ok(()), Err)
     }
 
-    /// Waits for this worker's lock of the contended key. Returns false if the transaction has a lock already, or there was no conflict.
+    /// Acquires this worker's lock for the key of the last conflict, so that transactions on that key retry one at a
+    /// time. Returns `false` if the transaction already has such a lock, or has had no conflict.
     pub(super) async fn take_key_lock(&mut self) -> bool {
         let Some(key) = self.conditional.contended.filter(|_| self.conditional.lock.is_none()) else { return false };
         let dispatcher = &self.cache.dispatcher;

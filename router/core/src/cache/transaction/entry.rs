@@ -35,7 +35,8 @@ pub(super) struct Fetched {
 }
 
 impl Fetched {
-    /// Combines the outcomes of a fetch's reads. The first one has the owner's clock and the size, and the last one has the content.
+    /// Combines the outcomes of a fetch's reads. The first outcome contains the owner's clock and the record's size,
+    /// and the last contains the content.
     pub(super) fn of(need: Need, mut outcomes: Vec<OwnedOutcome>) -> Result<Self, Failure> {
         let words = match outcomes.first() {
             Some(OwnedOutcome::Hit(item)) => item.value.clone(),
@@ -105,7 +106,8 @@ pub(super) struct Partial {
     pub(super) length: Option<u64>,
     /// The members whose values, or absence, are known, with this transaction's changes.
     pub(super) members: HashMap<Bytes, Option<Bytes>>,
-    /// Encoded picks with their encoded results. They are valid until the first change.
+    /// The member selections ([`Pick`]s) that have been fetched, each with its result, both encoded. They are valid
+    /// until the transaction first changes a member.
     pub(super) picks: Vec<(Bytes, Bytes)>,
 }
 
@@ -138,7 +140,7 @@ pub(super) enum Change {
     /// Changes members of an existing structure. The number is the structure's resulting length.
     Members(MemberChanges, u64),
     Touch(Expiry),
-    /// Gives the preceding change its event names.
+    /// Attaches the event names for the change feed to the preceding change.
     Name(EventNames),
 }
 
@@ -243,7 +245,7 @@ fn edit(record: &mut Record, members: &MemberChanges) {
 }
 
 impl Partial {
-    /// Adds the result of a pick. Returns `None` if the result is incomplete.
+    /// Adds the members that the owner returned for an encoded [`Pick`]. Returns `None` if the response was cut short.
     fn absorb(&mut self, encoded: &Bytes, result: &Bytes) -> Option<()> {
         let (pick, found) = (decode::<Pick<'_>>(encoded).ok()?, Found::read(result).ok()?);
         found.is_complete(&pick).then_some(())?;

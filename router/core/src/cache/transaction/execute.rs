@@ -107,8 +107,8 @@ impl Attempt for RunAndCommit<'_> {
 }
 
 impl Failure {
-    /// Returns whether a node has declined the operation, either leaving a program to the router or because its
-    /// response was full. Nothing was written.
+    /// Returns whether a node has declined the operation without writing anything. A node declines a program that the
+    /// router must run instead, and an operation whose result does not fit into the response.
     pub fn is_declined(&self) -> bool {
         matches!(&self.reason, Reason::Refused(fault) if fault.is_declined())
     }

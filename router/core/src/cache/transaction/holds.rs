@@ -32,7 +32,8 @@ const RENEWED_AFTER: Duration = Duration::from_millis(700);
 /// The duration of a round trip after which an attempt stops renewing its holds, so that one slow node cannot keep keys
 /// on other nodes blocked.
 const STALLED_AFTER: Duration = Duration::from_millis(500);
-/// Without renewal, an attempt starts round trips only while its holds are younger than this, which leaves time for the commit.
+/// The maximum age of the holds at which an attempt that has stopped renewing them may start another round trip. The
+/// rest of their lifetime is left for the commit.
 const UNRENEWED_MAX: Duration = Duration::from_millis(HOLD_MS / 2);
 /// The timeout of a release. If the release is lost, the hold expires.
 const RELEASE_WAIT: Duration = Duration::from_secs(1);
@@ -106,8 +107,8 @@ impl Transaction<'_> {
         Ok(outcomes)
     }
 
-    /// Acquires all declared keys that are not held yet, checks the watched ones, and executes `steps` in the same
-    /// round trip.
+    /// Acquires all declared keys that are not held yet, checks the versions of the watched keys, and executes `steps`
+    /// in the same round trip.
     pub(super) async fn acquire(&mut self, steps: &[(KeyIndex, Step<'_>)]) -> Result<Vec<OwnedOutcome>, Abort> {
         if self.watched.iter().any(|(key, seen)| seen.is_some() && self.keys.namespace_id(*key).is_none()) {
             return Err(Abort::WatchLost);
@@ -212,8 +213,8 @@ impl Transaction<'_> {
         }
     }
 
-    /// Waits for a key while holding no other, so the wait blocks no other client and may last until the request's
-    /// deadline.
+    /// Waits for the hold on one key while the transaction holds no other key. Such a wait blocks no other client, so
+    /// it may last until the request's deadline.
     ///
     /// The owner deducts the wait from the hold's lifetime, so after a long wait the hold is due for renewal at once.
     async fn wait_for_first(&mut self, ops: &[Op<'_>]) -> Result<Vec<OwnedOutcome>, Abort> {
@@ -243,8 +244,8 @@ impl Transaction<'_> {
         if self.holds.is_empty() || age < RENEWED_AFTER {
             return Ok(());
         }
-        // A transaction that is too large for one round trip has slow round trips even on healthy nodes, so it keeps
-        // renewing.
+        // After a slow round trip the attempt stops renewing its holds. A transaction that is too large for one round
+        // trip is exempt, because its round trips are slow even on healthy nodes.
         if self.holds.has_stalled && self.extra_round_trips.0 == 0 {
             return if age < UNRENEWED_MAX { Ok(()) } else { Err(Abort::Retry(Failure::refused(Fault::HoldLost))) };
         }
@@ -263,7 +264,8 @@ impl Transaction<'_> {
         }
     }
 
-    /// Releases all holds. The next attempt gets a new id, so that a delayed step of this attempt cannot affect it.
+    /// Releases all holds. The next attempt gets a new transaction id, so that a delayed message from this attempt
+    /// cannot affect the next one.
     pub(super) async fn release_all(&mut self) {
         self.release(&self.holds.keys.keys().copied().collect::<Vec<_>>()).await;
         self.holds = Holds::new();

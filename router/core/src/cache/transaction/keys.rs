@@ -33,8 +33,8 @@ pub(super) struct Key {
     /// The index of the key's namespace.
     pub(super) namespace: usize,
     pub(super) text: Box<str>,
-    /// The key's commit wave. Waves are committed in order from 0, and the source of a move is in a later wave than its
-    /// destination.
+    /// The number of the key's commit wave (a group of keys that are committed together). Waves are committed one after
+    /// another, starting at 0. A command such as `RENAME` puts its source key in a later wave than its destination.
     pub(super) wave: u8,
 }
 
@@ -45,7 +45,9 @@ pub(super) struct Keys {
 }
 
 impl Keys {
-    /// The last wave. Longer chains of moves share it.
+    /// The highest number of a commit wave (a group of keys that are committed together). It limits the round trips of
+    /// a commit: if commands such as `RENAME` would need more waves to order their keys, the remaining keys all share
+    /// the last wave.
     pub(super) const WAVE_MAX: u8 = 7;
 
     /// Adds a key, unless it is there already.

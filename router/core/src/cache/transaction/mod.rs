@@ -9,7 +9,7 @@
 //! ```
 //!
 //! Decision 22 explains the protocol, and rules S6 and S7 apply. Reading order: `command` → `execute` → `retry` →
-//! `attempt` → `runner` → `holds`, `commit`, `conditional` → `buffer`, `entry`, `write` → `size`, `send`.
+//! `attempt`, `keys` → `runner` → `holds`, `commit`, `conditional` → `buffer`, `entry`, `write` → `size`, `send`.
 
 mod attempt;
 mod buffer;

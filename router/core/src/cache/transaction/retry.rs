@@ -68,7 +68,8 @@ mod tests {
         }
     }
 
-    /// Returns the transaction's result, and for each step that the primary received whether it was a release.
+    /// Runs a transaction whose attempts end with `endings`. Returns its result, and one flag per step that the primary
+    /// received, which is `true` for the release of a hold.
     async fn run(endings: Vec<Result<(), Abort>>) -> (Result<(), Abort>, Vec<bool>) {
         let mut state = alike(9, 3, &[1]);
         state.level = FeatureLevel::V3;

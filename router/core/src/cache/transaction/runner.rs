@@ -36,7 +36,7 @@ enum Work {
     /// A program, with the indices of its commands.
     Run(CommandProgram, Vec<usize>),
     Write(Write),
-    /// Gives the preceding write its event names.
+    /// Attaches the event names for the change feed to the preceding write.
     Name(EventNames),
 }
 
@@ -130,7 +130,7 @@ impl Transaction<'_> {
         Ok(())
     }
 
-    /// Stages the writes that the buffer has kept.
+    /// Sends the writes that are still in the router's buffer to the owners, which stage them.
     pub(super) async fn stage_buffer(&mut self) -> Result<(), Abort> {
         let mut queue = Queue::default();
         self.queue_buffer(&mut queue);
@@ -151,7 +151,8 @@ impl Transaction<'_> {
         }
     }
 
-    /// Moves the rest of a transaction into the router once it is large, so that nothing is evicted before its size is known.
+    /// Counts written bytes. Once the transaction is large, its remaining commands run in the router, so that the
+    /// owners evict nothing for it before its total size is known.
     fn note_written(&mut self, bytes: usize) {
         self.written_bytes += bytes;
         if self.method == Method::AtOwners && self.is_large(self.written_bytes) {
@@ -229,7 +230,8 @@ impl Transaction<'_> {
         Ok(())
     }
 
-    /// Stages the queued work, and then the reads of `fetches`, whose outcomes it returns.
+    /// Sends the queued programs and writes to the owners, followed by the reads of `fetches`. Returns the outcomes of
+    /// those reads.
     async fn flush(
         &mut self,
         queue: &mut Queue,
@@ -257,7 +259,8 @@ impl Transaction<'_> {
                         replies.set(*at, all.split_to(reply_length(&all).ok_or_else(malformed)?))?;
                     }
                 }
-                // A clear or an invalidation cannot change a staged record, so a write that was computed from it cannot conflict.
+                // None of these outcomes is expected. In particular, a write cannot conflict, because not even a clear
+                // or an invalidation changes the staged record from which it was computed.
                 (Work::Run(..), _) | (_, OwnedOutcome::Conflict(_) | OwnedOutcome::Failed(_)) => {
                     return Err(malformed());
                 }
@@ -278,8 +281,8 @@ impl Transaction<'_> {
                     let own_strategy = self.default_strategy(fetch.key);
                     self.buffer.absorb(fetch.key, fetched.without_strategy(own_strategy)).map_err(
                         |abort| match abort {
-                            // The key has changed since an earlier attempt wrote some keys, so a retry could not
-                            // recompute those writes from the same state.
+                            // An earlier attempt has already written some keys, based on a state of this key that has
+                            // since changed. A retry could compute different writes, so fail instead.
                             Abort::Retry(failure) if self.is_pinned(fetch.key) => Abort::Failed(failure),
                             abort => abort,
                         },

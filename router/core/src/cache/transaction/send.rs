@@ -60,8 +60,8 @@ impl Transaction<'_> {
         outcomes
     }
 
-    /// Extends the deadline of a large transaction for its next round trip, but only if this attempt has got further
-    /// than any earlier one.
+    /// Extends the deadline of a large transaction for its next round trip. It does so only if this attempt has made
+    /// more round trips than any earlier attempt, so that retries cannot extend the deadline forever.
     pub(super) fn extend_deadline(&mut self) {
         let (now, most) = &mut self.extra_round_trips;
         *now += 1;

@@ -20,8 +20,8 @@ use crate::cache::{Capacity, Failure, Footprint, Limit, LimitScope};
 const LARGE_DIVISOR: u64 = 64;
 
 impl Transaction<'_> {
-    /// Returns whether writes of this many bytes, or writes to all the transaction's keys, are large compared with a
-    /// node's limits.
+    /// Returns whether the transaction is large compared with a node's limits: `bytes` compared with `max_memory`, or
+    /// its number of keys compared with `max_items`.
     pub(super) fn is_large(&self, bytes: usize) -> bool {
         let view = self.cache.dispatcher.view.load();
         let is_large_for = |namespace: NamespaceId| {

@@ -53,8 +53,9 @@ const CLEAR: &str = "
     until cursor == '0'
     return deleted";
 
-/// Defines `windows`, which returns the count and TTL of the previous window `KEYS[1]` and of the current one `KEYS[2]`. A counter lives for
-/// two windows, and becomes the previous one when less than a window is left.
+/// Prepends the Lua function `windows` to a script of a sliding-window rate limiter. The function returns the count and
+/// TTL of the previous window's counter `KEYS[1]`, and of the current window's counter `KEYS[2]`. A counter lives for
+/// two windows, and becomes the previous one when less than a window of its TTL is left.
 macro_rules! with_windows {
     ($body:literal) => {
         concat!(
@@ -71,10 +72,11 @@ macro_rules! with_windows {
     };
 }
 
-/// Reports both windows of `ARGV[1]` seconds.
+/// Returns the counts and TTLs of a rate limiter's previous and current windows, which are `ARGV[1]` seconds long.
 const READ_SLIDING_WINDOW: &str = with_windows!(" return {windows(ARGV[1] * 1000)}");
 
-/// Adds `ARGV[3]` if the weighted count of two windows of `ARGV[2]` seconds stays within `ARGV[1]`.
+/// Adds `ARGV[3]` hits to a sliding-window rate limiter, unless its count would exceed `ARGV[1]`. The window is
+/// `ARGV[2]` seconds long, and the previous window's hits count in proportion to its overlap.
 const HIT_SLIDING_WINDOW: &str = with_windows!(
     "
     local room, length = ARGV[1] - ARGV[3], ARGV[2] * 1000
@@ -86,7 +88,8 @@ const HIT_SLIDING_WINDOW: &str = with_windows!(
     return true"
 );
 
-/// Records the result `ARGV[2]` of the task `ARGV[1]` once. The caller that completes the chord claims it with the token `ARGV[8]`.
+/// Records the result `ARGV[2]` of the task `ARGV[1]` in a Celery chord (a group of tasks with a callback), ignoring
+/// duplicates. The caller that adds the last result claims the callback with the token `ARGV[8]`.
 const ADD_CHORD_RESULT: &str = "
     local results, difference, size, seen, group, claim = unpack(KEYS)
     if redis.call('GET', claim) == 'done' then return {-1, 0, 0, 0} end
@@ -104,21 +107,24 @@ const ADD_CHORD_RESULT: &str = "
     local is_complete = totals[2] and count == totals[2] + (totals[1] or 0)
     return {count, totals[1], totals[2], is_complete and redis.call('SET', claim, ARGV[8], 'NX', 'EX', ARGV[7]) and 1 or 0}";
 
-/// If the claim `KEYS[1]` holds the token, deletes the other keys and marks the chord as done for `ARGV[2]` seconds.
+/// Finishes a Celery chord (a group of tasks with a callback) if its claim `KEYS[1]` contains the token `ARGV[1]`.
+/// Deletes the other keys, and marks the chord as done for `ARGV[2]` seconds.
 const END_CHORD: &str = "
     if redis.call('GET', KEYS[1]) ~= ARGV[1] then return 0 end
     if (tonumber(ARGV[2]) or 0) > 0 then redis.call('SETEX', KEYS[1], ARGV[2], 'done') end
     redis.call('UNLINK', unpack(KEYS, 2))
     return 1";
 
-/// Keeps the claim for `ARGV[2]` seconds, or takes it again if it has expired while the chord's size `KEYS[2]` still exists.
+/// Renews the claim `KEYS[1]` on the callback of a Celery chord for `ARGV[2]` seconds. An expired claim is taken again
+/// if the chord's size key `KEYS[2]` still exists.
 const HOLD_CHORD: &str = "
     local owner = redis.call('GET', KEYS[1]) or redis.call('EXISTS', KEYS[2]) == 1 and ARGV[1]
     if owner ~= ARGV[1] then return 0 end
     redis.call('SET', KEYS[1], owner, 'PX', math.max(ARGV[2] * 1000, 1))
     return 1";
 
-/// Deletes the items that the set `KEYS[1]` names, each with the prefix `ARGV[1]`. Returns an empty last page of `SSCAN`.
+/// Invalidates a Symfony cache tag: deletes each key that consists of the prefix `ARGV[1]` and a member of the set
+/// `KEYS[1]`. The reply looks like an empty last page of `SSCAN`.
 const EMPTY_TAG: &str = "
     while true do
         local names, keys = redis.call('SRANDMEMBER', KEYS[1], 2000), {}
@@ -128,7 +134,8 @@ const EMPTY_TAG: &str = "
         redis.call('SREM', KEYS[1], unpack(names))
     end";
 
-/// Deletes an item and returns its tags. They follow a header of 13 bytes, which ends with their length.
+/// Deletes a Symfony cache item and returns its tags. In the value, the tags follow a 13-byte header whose last three
+/// bytes are their length.
 const TAKE_TAGS: &str = r"
     local value = redis.call('GETDEL', KEYS[1]) or ''
     if not value:find('^\157....%z..._....') then return '' end

@@ -18,7 +18,8 @@ use crate::{
     context::Context,
 };
 
-/// The maximum duration of a script that walks the keyspace, even if it keeps making progress.
+/// The maximum duration of a script that walks the keyspace with commands such as `SCAN` or `KEYS`, even if it keeps
+/// making progress.
 const WALK_TIME_MAX: Duration = Duration::from_secs(60);
 /// The maximum number of messages that one transaction may publish, and their total size. They are buffered in memory
 /// until the commit.
@@ -34,7 +35,7 @@ pub(super) struct Calls {
     /// The result of `TIME` in microseconds, fixed by the first call.
     now_us: Option<u64>,
     seed: u64,
-    /// The number of scripts and of calls in this attempt.
+    /// The number of scripts that this attempt has started. `count` is the number of their `redis.call`s.
     scripts: u64,
     count: u64,
     /// The number of calls that have been charged. A retry is charged only for calls beyond this number.
@@ -74,8 +75,8 @@ impl Calls {
         xxhash_rust::xxh3::xxh3_64_with_seed(&self.scripts.to_le_bytes(), self.seed)
     }
 
-    /// Runs a command and appends its reply, which may be an error reply. Returns whether the command advanced a
-    /// keyspace walk.
+    /// Runs a command and appends its reply, which may be an error reply. Returns whether a script that walks the
+    /// keyspace has made progress with this command, by scanning or deleting keys.
     pub(super) async fn run(
         &mut self,
         cx: &mut Context<'_>,
@@ -171,7 +172,8 @@ impl Calls {
         Err(Stop::Refused(failure.into()))
     }
 
-    /// Reads the clock once the declared keys are held, so that scripts on the same key do not see the time go backwards.
+    /// Returns the time for `TIME`. The clock is read only after the declared keys are held, so that successive scripts
+    /// on the same key never see the time go backwards.
     async fn time(
         &mut self,
         cx: &Context<'_>,
@@ -225,14 +227,15 @@ impl Calls {
         let result = result.and_then(|()| if reply.is_full() { Err(crate::errors::REPLY_TOO_LARGE) } else { Ok(()) });
         if let Err(error) = result {
             reply.truncate(0);
-            // Strip `LOADING`, after which clients retry, because the script's earlier commands stay applied.
+            // Strip the error code `LOADING`. Clients retry after that code, which would repeat the script's earlier
+            // commands although they were applied.
             reply.error(&error.text().strip_prefix("LOADING ").map_or_else(|| error.clone(), Error::new));
         }
     }
 }
 
-/// Calls [`commands::run`], which also runs scripts. Its future is therefore recursive here, and the compiler can prove
-/// that it is `Send` only if its type is erased.
+/// Calls [`commands::run`] through a boxed future. That function also runs scripts, so the call is recursive, and the
+/// compiler can prove that a recursive future is `Send` only if its type is erased.
 fn run_boxed<'a>(
     cx: &'a mut Context<'_>,
     known: &'a Known,

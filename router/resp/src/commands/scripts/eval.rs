@@ -61,8 +61,9 @@ fn split_keys<'r>(cx: &Context<'_>, args: &'r [Bytes]) -> Result<(&'r [Bytes], &
         .split_at_checked(count)
         .ok_or(Error::of("ERR Number of keys can't be greater than number of args"))?;
     let keys = match split.0 {
-        // The caller may access only python-redis-lock's lock key, so drop the signal list. The scripts work without
-        // it, because a waiting client also checks the lock itself.
+        // python-redis-lock passes a lock key and a list on which waiting clients are signalled. If the caller's key
+        // patterns allow only the lock, drop the list. The scripts work without it, because a waiting client also polls
+        // the lock.
         [_, signal] if opens_only_lock(&cx.session.caller, signal) && imitations::takes_lock_signal(&args[0]) => {
             &split.0[..1]
         }
@@ -101,14 +102,14 @@ pub(crate) struct ScriptProgram {
 }
 
 impl ScriptProgram {
-    /// Returns the key and the program, if the owner may run this request. Errors are left to [`Eval::resolve`].
+    /// Returns the key and the program if the key's owner can run this script request. Returns `None` otherwise, also
+    /// for an invalid request, whose error [`Eval::resolve`] reports later.
     pub(crate) fn of<'r>(cx: &Context<'_>, name: &str, args: &'r [Bytes]) -> Option<(Cow<'r, str>, Self)> {
         let (caller, namespace) = (&cx.session.caller, cx.session.namespace());
         check_enabled(cx).ok()?;
         let split @ ([key], _) = split_keys(cx, args).ok()? else { return None };
-        // An owner checks neither scopes nor rate limits, so only unrestricted callers use this path. Even a read-only
-        // script is sent as a write, because only a write has an operation id, which keeps a new owner from running it
-        // twice.
+        // An owner checks neither scopes nor rate limits, so a script is sent there only if the caller may read and
+        // write, and has no rate limit or operations quota.
         if caller.check(READ_WRITE, Some(namespace)).is_err() || cx.cache.is_metered(caller, namespace) {
             return None;
         }
@@ -144,6 +145,8 @@ impl ScriptProgram {
             seed: self.seed,
             value_bytes_max: self.value_bytes_max as u64,
         };
+        // Even a read-only script is sent as a write. Only a write has an operation id, which keeps a new owner from
+        // running the script a second time.
         Action::Run { n: 0, program, when: Vec::new() }
     }
 }

@@ -15,7 +15,8 @@ use ringhold_script::{Script, Sha1};
 use super::builtin::{PROLONG_HASH, compile_all};
 use crate::context::Context;
 
-/// Defines `times`, which returns a range of the window's timestamps. The newest is first. Without lists, they are joined by spaces.
+/// Defines the Lua function `times`, which returns a range of a rate limiter's hit timestamps, newest first. They are
+/// stored in a list, or in a space-separated string where lists are not supported.
 const WINDOW: &str = "
     local kind = redis.call('TYPE', KEYS[1]).ok
     local is_list = kind == 'list' or kind == 'none' and has_lists
@@ -30,7 +31,8 @@ const WINDOW: &str = "
         return found
     end";
 
-/// Records `ARGV[4]` hits at the time `ARGV[1]`, unless there would then be more than `ARGV[2]` within `ARGV[3]` seconds.
+/// Records `ARGV[4]` rate limiter hits at the time `ARGV[1]`, unless there would then be more than `ARGV[2]` hits
+/// within `ARGV[3]` seconds.
 const HIT_WINDOW: &str = "
     local now, room, amount = ARGV[1], ARGV[2] - ARGV[4], ARGV[4] + 0
     if room < 0 or (times(room, room)[1] or -1/0) + 0 >= now - ARGV[3] then return false end
@@ -47,7 +49,8 @@ const HIT_WINDOW: &str = "
     redis.call('PEXPIRE', KEYS[1], math.max(ARGV[3] * 1000, 1))
     return true";
 
-/// Returns the oldest hit since `ARGV[1]` among the last `ARGV[2]`, and the number of such hits.
+/// Looks at a rate limiter's last `ARGV[2]` hits. Of those at or after the time `ARGV[1]`, returns the oldest timestamp
+/// and their number.
 const READ_WINDOW: &str = "
     local all, count, step = not is_list and times(0, ARGV[2] - 1), 0, 2^math.ceil(math.log(ARGV[2] + 1) / math.log(2))
     local oldest
@@ -68,7 +71,7 @@ const LOCK: &str = "
         redis.call('PEXPIRE', signal, ttl)
     end";
 
-/// Returns 0, or 1 if the lock `KEYS[1]` does not hold the token `ARGV[1]`.
+/// Releases the lock `KEYS[1]` and returns 0. Returns 1 instead if the lock does not contain the token `ARGV[1]`.
 const UNLOCK: &str = "return redis.call('GET', KEYS[1]) ~= ARGV[1] and 1 or release(KEYS[1], KEYS[2], ARGV[2]) or 0";
 
 const RESET_ALL_LOCKS: &str = "
@@ -99,8 +102,8 @@ pub(super) fn find(cx: &Context<'_>, sha1: Sha1) -> Option<Arc<Script>> {
     if has_lists(cx) { COMPILED[1].get(&sha1).cloned() } else { Some(without_lists.clone()) }
 }
 
-/// Returns whether a script, given by its hash or its text, is one of python-redis-lock's that name the lock's signal
-/// list in `KEYS[2]`.
+/// Returns whether a script, given by its hash or its text, is a python-redis-lock script whose `KEYS[2]` is the list
+/// on which waiting clients are signalled.
 pub(super) fn takes_lock_signal(script: &[u8]) -> bool {
     let sha1 = Sha1::parse(script).unwrap_or_else(|| Sha1::of(script));
     [UNLOCK_HASH, PROLONG_HASH].contains(&sha1.to_string().as_str())

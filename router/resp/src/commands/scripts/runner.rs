@@ -23,15 +23,15 @@ const BUDGET: Budget = Budget {
     time_max: Duration::from_millis(100),
     clock: thread_cpu_time,
     counts_calls: false,
-    // The worker serves its other connections between slices.
+    // A script yields after running for this long, so that the worker can serve its other connections.
     slice: Duration::from_millis(1),
     // This is more than can run within `time_max`, so the time limit normally applies first.
     instructions_max: 20_000_000,
     memory_bytes_max: 32 * MIB,
     reply_bytes_max: 32 * MIB,
 };
-/// The extra time and instructions that a keyspace walk is granted whenever it makes progress, so that it can delete
-/// any number of keys.
+/// The extra CPU time and instructions that a script is granted each time that it advances a `SCAN` or deletes keys
+/// while it walks the keyspace. This lets it delete any number of keys.
 const WALK_REWARD: (Duration, u64) = (Duration::from_micros(200), 10_000);
 
 /// One command or script of a transaction that contains scripts.
@@ -57,7 +57,8 @@ pub(in crate::commands) enum Ending {
     Committed,
     /// A watched key has changed. Nothing was written.
     WatchLost,
-    /// A script walks the keyspace. Nothing was written.
+    /// A script called a command over the whole keyspace, such as `SCAN`, which a transaction cannot isolate. Nothing
+    /// was written.
     Walks,
 }
 
@@ -105,7 +106,8 @@ async fn isolate(
     calls: &mut Calls,
     reply: &mut Reply,
 ) -> Result<Ending, Error> {
-    // The transaction borrows its caller, and some commands of a script need the session mutably.
+    // Clone the caller, because the transaction borrows it while some commands of a script need to borrow the session
+    // mutably.
     let caller = cx.session.caller.clone();
     let Terms { deadline, timeout, value_bytes_max, .. } = cx.terms();
     let terms = Terms { caller: &caller, deadline, timeout, value_bytes_max };
@@ -223,7 +225,8 @@ async fn drive(
         step = match step {
             Step::Done(out) => {
                 reply.out.extend_from_slice(&out);
-                // A pipeline or a transaction of scripts that never wait must not occupy the worker.
+                // Yield, so that a long pipeline or transaction of scripts that never await anything cannot monopolise
+                // the worker.
                 tokio::task::yield_now().await;
                 return Ok(());
             }

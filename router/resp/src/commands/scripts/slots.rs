@@ -8,7 +8,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 const RUNS_MAX: usize = 64;
 /// The maximum number of concurrent scripts of one tenant, so that it cannot starve the others.
 const TENANT_RUNS_MAX: usize = 16;
-/// Tenants are hashed to this many queues.
+/// The number of semaphores that enforce `TENANT_RUNS_MAX`. Each tenant is hashed to one of them.
 const QUEUES: usize = 256;
 
 #[derive(Debug)]
@@ -24,7 +24,8 @@ impl Default for Slots {
 }
 
 impl Slots {
-    /// Waits for a slot. The caller must hold no key, because the scripts that have the slots may be waiting for it.
+    /// Waits until another script may run. The caller must not hold any key, because the running scripts may be waiting
+    /// for that key, which would be a deadlock.
     pub(super) async fn take(&self, tenant: u64, deadline: Deadline) -> Result<[SemaphorePermit<'_>; 2], Error> {
         let both = async {
             Some([self.tenants[tenant as usize % QUEUES].acquire().await.ok()?, self.all.acquire().await.ok()?])

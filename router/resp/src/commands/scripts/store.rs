@@ -38,8 +38,8 @@ const EVICTIONS_MAX: usize = 1_024;
 const COPIES_MAX: usize = 1_024;
 /// The size of the largest script that older routers recognise, in bytes.
 const COPY_BYTES_MAX: usize = 4 * 1024;
-/// The prefix of a copy. Older routers skip it as a Lua comment, and this release can tell that the script belongs to
-/// some tenant's hash.
+/// The prefix of a script that is copied to the key where older routers look for it. They skip the prefix as a Lua
+/// comment. This release ignores such copies, and finds the script in its tenant's hash instead.
 const COPY_MARK: &[u8] = b"-- copy\n";
 
 /// The scripts that this process has copied for older routers.
@@ -70,7 +70,8 @@ pub(super) async fn fetch(cx: &Context<'_>, sha1: Sha1) -> Result<Option<Bytes>,
     }
     let stored = read(cx, &old_key(sha1), Action::Get).await?;
     let text = stored.map(|stored| Bytes::copy_from_slice(&Value { kind: Kind::Text, stored: &stored }.bytes()));
-    // A copy's prefix changes its SHA-1, so this check keeps one tenant from finding another tenant's scripts.
+    // Ignore the copies that were made for older routers, whose prefix changes their SHA-1. All tenants share these
+    // keys, so one tenant could otherwise find another's scripts.
     Ok(text.filter(|text| Sha1::of(text) == sha1))
 }
 

@@ -22,8 +22,8 @@ use crate::cache::{
     },
 };
 
-/// How long an operation is retried when no other replica can take over its range. This is long enough to bridge a
-/// node's restart, and short enough for the client to fall back to its data source if the machine is dead.
+/// How long an operation is retried when its range has no other replica that could take over. This is long enough to
+/// bridge a node's restart, and short enough for the client to fall back to its data source if the machine is dead.
 const NO_FALLBACK_TIMEOUT: Duration = Duration::from_millis(1_000);
 /// The backoff while the retry budget is exhausted.
 const PAUSE_WITHOUT_BUDGET: Duration = Duration::from_millis(100);
@@ -44,15 +44,16 @@ impl RetryLoop<'_> {
         }
     }
 
-    /// Returns whether the operation is a write that has been retried at the range's new primary since this call was
-    /// sent. A successful write is replicated, so either primary may report it. A rejection is not replicated, and the
-    /// new primary may still execute the write, so only the new primary's rejection is valid (rule S4).
+    /// Returns whether the operation is a write that has been retried with a newer view since this call was sent. If
+    /// so, a rejection in this call's response must be ignored, because the new primary may still execute the write
+    /// (rule S4). A success remains valid, because successful writes are replicated.
     fn is_superseded(&self, at: usize, flight: &Flight) -> bool {
         let op = &self.ops[at];
         !op.is_read && op.sent_view > flight.view
     }
 
-    /// Ignores a superseded response. If no other call is in flight for the operation, schedules a retry.
+    /// Ignores a response that a later attempt has made obsolete. If no other call is in flight for the operation,
+    /// schedules a retry.
     fn ignore_response(&mut self, at: usize) {
         let op = &self.ops[at];
         if op.phase == Phase::InFlight && op.calls == 0 {
@@ -66,7 +67,8 @@ impl RetryLoop<'_> {
         self.refuse_reads_together(flight, &mut results);
         let mut refused = Vec::new();
         for (place, (at, result)) in flight.at.iter().zip(&results).enumerate() {
-            // If a later write of the same key was committed, the new primary must not re-execute this write.
+            // A write that had no effect is final if a later write of the same key in this frame was committed.
+            // Retrying it at the new primary would reorder the two writes.
             let is_final = || {
                 let mut later = flight.at.iter().zip(&results).skip(place + 1);
                 !matches!(result, Outcome::Failed(_))
@@ -96,8 +98,8 @@ impl RetryLoop<'_> {
     fn refuse_reads_together(&self, flight: &Flight, results: &mut [Outcome<Item>]) {
         let mut faults = HashMap::new();
         for (at, result) in flight.at.iter().zip(&mut *results).filter(|(at, _)| self.ops[**at].is_read) {
-            // The router executes a declined read itself, so the later reads of the key must be declined too in order
-            // to run after it.
+            // When a node declines a read, the router executes that read itself afterwards. Mark the later reads of the
+            // same key as declined too, so that they still run after it.
             match (faults.get(&self.ops[*at].hash), &*result) {
                 (Some(fault), _) => *result = Outcome::Failed(Fault::clone(fault)),
                 (None, Outcome::Failed(fault)) if fault.is_declined() => {
@@ -207,8 +209,8 @@ impl RetryLoop<'_> {
         }
         let is_in_flight = |node| is_in_flight_to(&self.flights, at, node);
         let is_left = op.target(route, reads, is_in_flight, |_| false).is_some();
-        // Failing over from a node that does not serve is free, and so is a first attempt at the primary. Any other
-        // attempt is an extra call and costs budget.
+        // Failing over costs no retry budget if the node is unreachable or not serving, or if the primary has not been
+        // tried yet. Any other attempt adds load and is charged.
         let is_free = matches!(next, Next::Unreachable | Next::NotServing) || op.is_new_to_primary();
         let fails_over = is_left && (is_free || self.budget_allows());
         if fails_over {
@@ -249,8 +251,8 @@ impl RetryLoop<'_> {
         self.pause(next);
     }
 
-    /// Starts one backoff for all operations that the current event delays. A retry at an unreachable node sends
-    /// nothing, so it gets the short backoff without using the budget.
+    /// Starts one backoff for all operations that the `Event` being handled delays. The backoff is longer if the retry
+    /// budget is exhausted. Retries at an unreachable node cause no load, so they are exempt from the budget.
     fn pause(&mut self, next: Next) {
         if self.pause_end.is_none() {
             let is_short = next == Next::Unreachable || self.budget_allows();
@@ -273,8 +275,8 @@ impl RetryLoop<'_> {
         let applied = if may_be_applied { Applied::Unknown } else { Applied::No };
         let failure = Failure { reason, applied };
         if failure.is_declined() {
-            // The router executes a declined operation itself. Unsent later operations on the same key are declined
-            // too, so that they cannot overtake it.
+            // When a node declines an operation, the router executes that operation itself afterwards. Mark the unsent
+            // later operations on the same key as declined too, so that they cannot overtake it.
             let hash = self.ops[at].hash;
             for later in at + 1..self.ops.len() {
                 let op = &self.ops[later];
