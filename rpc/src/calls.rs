@@ -20,13 +20,13 @@ pub(crate) type Outcome = Result<Bytes, CallError>;
 enum Slot {
     /// The slot is unused, and holds the index of the next free slot.
     Free(Option<u32>),
-    Waiting(Waiting),
+    Waiting(WaitingCall),
     /// The call has finished, and its caller has yet to collect the outcome.
-    Over(Outcome),
+    Finished(Outcome),
 }
 
 #[derive(Debug)]
-struct Waiting {
+struct WaitingCall {
     deadline: Deadline,
     /// The instant at which the caller is notified if there is no response yet.
     slow_at: Option<Instant>,
@@ -37,7 +37,7 @@ struct Waiting {
     is_sent: bool,
 }
 
-impl Waiting {
+impl WaitingCall {
     /// Returns the instant at which the call becomes slow or times out, whichever comes first.
     fn due_at(&self) -> Instant {
         self.slow_at.map_or(self.deadline.instant(), |slow_at| slow_at.min(self.deadline.instant()))
@@ -46,8 +46,8 @@ impl Waiting {
 
 /// The event that a caller collects when it polls its call.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Look {
-    Over(Outcome),
+pub(crate) enum CallEvent {
+    Finished(Outcome),
     /// The call has passed its `slow_at` without a response. This is reported only once.
     Slow,
 }
@@ -66,7 +66,7 @@ pub(crate) struct Calls {
     /// The number of calls that may have been sent and have no response yet.
     sent: usize,
     /// The total number of responses that have arrived.
-    answered: u64,
+    responses: u64,
 }
 
 impl Calls {
@@ -81,14 +81,14 @@ impl Calls {
     }
 
     /// Returns the total number of responses that have arrived.
-    pub(crate) const fn answered(&self) -> u64 {
-        self.answered
+    pub(crate) const fn responses(&self) -> u64 {
+        self.responses
     }
 
     /// Adds a call, and returns its id. The caller is notified at `slow_at` if there is no response by then.
     pub(crate) fn open(&mut self, deadline: Deadline, slow_at: Option<Instant>) -> u64 {
         self.waiting += 1;
-        let slot = Slot::Waiting(Waiting { deadline, slow_at, is_slow: false, waker: None, is_sent: false });
+        let slot = Slot::Waiting(WaitingCall { deadline, slow_at, is_slow: false, waker: None, is_sent: false });
         let index = match self.free {
             Some(index) => {
                 let entry = &mut self.entries[index as usize];
@@ -117,9 +117,9 @@ impl Calls {
     /// Stores the peer's response to a call, and returns the caller's waker. The response is dropped if the call is no
     /// longer waiting.
     pub(crate) fn finish(&mut self, id: u64, outcome: Outcome) -> Option<Waker> {
-        self.answered += 1;
+        self.responses += 1;
         self.waiting_mut(id)?;
-        let Slot::Waiting(waiting) = mem::replace(&mut self.entries[index_of(id)].slot, Slot::Over(outcome)) else {
+        let Slot::Waiting(waiting) = mem::replace(&mut self.entries[index_of(id)].slot, Slot::Finished(outcome)) else {
             return None;
         };
         self.waiting -= 1;
@@ -129,27 +129,27 @@ impl Calls {
 
     /// Polls whether the call has finished or become slow. Otherwise it registers the waker of `cx`, and moves a
     /// replaced waker to `old`, to be dropped outside the lock.
-    pub(crate) fn poll(&mut self, id: u64, cx: &Context<'_>, old: &mut Option<Waker>) -> Poll<Look> {
+    pub(crate) fn poll(&mut self, id: u64, cx: &Context<'_>, old: &mut Option<Waker>) -> Poll<CallEvent> {
         match self.entry_mut(id).map(|entry| &mut entry.slot) {
             Some(Slot::Waiting(waiting)) => {
                 if mem::take(&mut waiting.is_slow) {
-                    return Poll::Ready(Look::Slow);
+                    return Poll::Ready(CallEvent::Slow);
                 }
                 if !waiting.waker.as_ref().is_some_and(|waker| waker.will_wake(cx.waker())) {
                     *old = waiting.waker.replace(cx.waker().clone());
                 }
                 Poll::Pending
             }
-            Some(Slot::Over(_)) => match self.free_slot(id) {
-                Slot::Over(outcome) => Poll::Ready(Look::Over(outcome)),
-                Slot::Waiting(_) | Slot::Free(_) => Poll::Ready(Look::Over(Err(CallError::Lost))),
+            Some(Slot::Finished(_)) => match self.free_slot(id) {
+                Slot::Finished(outcome) => Poll::Ready(CallEvent::Finished(outcome)),
+                Slot::Waiting(_) | Slot::Free(_) => Poll::Ready(CallEvent::Finished(Err(CallError::Lost))),
             },
-            Some(Slot::Free(_)) | None => Poll::Ready(Look::Over(Err(CallError::Lost))),
+            Some(Slot::Free(_)) | None => Poll::Ready(CallEvent::Finished(Err(CallError::Lost))),
         }
     }
 
     /// Returns whether the call may have been sent and has no response yet.
-    pub(crate) fn is_owed(&mut self, id: u64) -> bool {
+    pub(crate) fn is_in_flight(&mut self, id: u64) -> bool {
         self.waiting_mut(id).is_some_and(|waiting| waiting.is_sent)
     }
 
@@ -163,7 +163,7 @@ impl Calls {
     }
 
     /// Marks the calls whose `slow_at` has passed as slow, and collects their wakers.
-    pub(crate) fn tell_slow(&mut self, now: Instant, wakers: &mut Vec<Waker>) {
+    pub(crate) fn notify_slow(&mut self, now: Instant, wakers: &mut Vec<Waker>) {
         for entry in &mut self.entries {
             let Slot::Waiting(waiting) = &mut entry.slot else { continue };
             if waiting.slow_at.is_some_and(|slow_at| slow_at <= now) {
@@ -173,19 +173,19 @@ impl Calls {
         }
     }
 
-    /// Fails every waiting call for which `judge` returns an error. `judge` gets the call's deadline and whether its
-    /// request may have been sent.
+    /// Fails every waiting call for which `error_for` returns an error. `error_for` gets the call's deadline and
+    /// whether its request may have been sent.
     ///
     /// Returns the earliest instant at which one of the remaining calls becomes slow or times out.
     pub(crate) fn finish_where(
         &mut self,
         wakers: &mut Vec<Waker>,
-        mut judge: impl FnMut(Deadline, bool) -> Option<CallError>,
+        mut error_for: impl FnMut(Deadline, bool) -> Option<CallError>,
     ) -> Option<Instant> {
         let mut earliest: Option<Instant> = None;
         for entry in &mut self.entries {
             let Slot::Waiting(waiting) = &mut entry.slot else { continue };
-            let Some(error) = judge(waiting.deadline, waiting.is_sent) else {
+            let Some(error) = error_for(waiting.deadline, waiting.is_sent) else {
                 let instant = waiting.due_at();
                 earliest = Some(earliest.map_or(instant, |known| known.min(instant)));
                 continue;
@@ -193,7 +193,7 @@ impl Calls {
             self.waiting -= 1;
             self.sent -= usize::from(waiting.is_sent);
             wakers.extend(waiting.waker.take());
-            entry.slot = Slot::Over(Err(error));
+            entry.slot = Slot::Finished(Err(error));
         }
         earliest
     }
@@ -202,10 +202,10 @@ impl Calls {
         self.entries.get_mut(index_of(id)).filter(|entry| entry.generation == generation_of(id))
     }
 
-    fn waiting_mut(&mut self, id: u64) -> Option<&mut Waiting> {
+    fn waiting_mut(&mut self, id: u64) -> Option<&mut WaitingCall> {
         match &mut self.entry_mut(id)?.slot {
             Slot::Waiting(waiting) => Some(waiting),
-            Slot::Over(_) | Slot::Free(_) => None,
+            Slot::Finished(_) | Slot::Free(_) => None,
         }
     }
 
@@ -237,33 +237,33 @@ mod tests {
 
     use super::*;
 
-    fn look(calls: &mut Calls, id: u64) -> Poll<Outcome> {
+    fn poll_outcome(calls: &mut Calls, id: u64) -> Poll<Outcome> {
         match calls.poll(id, &Context::from_waker(Waker::noop()), &mut None) {
-            Poll::Ready(Look::Over(outcome)) => Poll::Ready(outcome),
-            Poll::Ready(Look::Slow) => panic!("nobody wanted to know whether it is slow"),
+            Poll::Ready(CallEvent::Finished(outcome)) => Poll::Ready(outcome),
+            Poll::Ready(CallEvent::Slow) => panic!("nobody wanted to know whether it is slow"),
             Poll::Pending => Poll::Pending,
         }
     }
 
     #[test]
-    fn a_slow_call_is_told_once_and_can_be_answered_still() {
+    fn a_slow_call_is_reported_once_and_still_gets_its_response() {
         let mut calls = Calls::default();
         let start = Instant::now();
         let (slow_at, end) = (start + Duration::from_millis(5), start + Duration::from_secs(1));
         let id = calls.open(Deadline::at(end), Some(slow_at));
         let poll = |calls: &mut Calls| calls.poll(id, &Context::from_waker(Waker::noop()), &mut None);
         assert_eq!(calls.finish_where(&mut Vec::new(), |_, _| None), Some(slow_at));
-        calls.tell_slow(start, &mut Vec::new());
+        calls.notify_slow(start, &mut Vec::new());
         assert!(poll(&mut calls).is_pending(), "it is not time yet");
         let mut wakers = Vec::new();
-        calls.tell_slow(slow_at, &mut wakers);
+        calls.notify_slow(slow_at, &mut wakers);
         assert_eq!(wakers.len(), 1);
-        assert_eq!(poll(&mut calls), Poll::Ready(Look::Slow));
+        assert_eq!(poll(&mut calls), Poll::Ready(CallEvent::Slow));
         assert!(poll(&mut calls).is_pending());
         assert_eq!(calls.finish_where(&mut Vec::new(), |_, _| None), Some(end), "only the deadline is left");
         calls.finish(id, Ok(Bytes::from_static(b"late")));
-        assert_eq!(poll(&mut calls), Poll::Ready(Look::Over(Ok(Bytes::from_static(b"late")))));
-        assert_eq!(calls.answered(), 1);
+        assert_eq!(poll(&mut calls), Poll::Ready(CallEvent::Finished(Ok(Bytes::from_static(b"late")))));
+        assert_eq!(calls.responses(), 1);
     }
 
     #[test]
@@ -275,9 +275,9 @@ mod tests {
         let new = calls.open(Deadline::after(Duration::from_secs(1)), None);
         assert_eq!(index_of(old), index_of(new));
         assert!(calls.finish(old, Ok(Bytes::from_static(b"late"))).is_none());
-        assert!(look(&mut calls, new).is_pending());
+        assert!(poll_outcome(&mut calls, new).is_pending());
         assert!(calls.finish(new, Ok(Bytes::from_static(b"own"))).is_some());
-        assert_eq!(look(&mut calls, new), Poll::Ready(Ok(Bytes::from_static(b"own"))));
+        assert_eq!(poll_outcome(&mut calls, new), Poll::Ready(Ok(Bytes::from_static(b"own"))));
         assert_eq!((calls.waiting(), calls.sent()), (0, 0));
     }
 
@@ -303,8 +303,8 @@ mod tests {
                 Some(if is_sent { CallError::Lost } else { CallError::Overloaded })
             });
             assert_eq!((earliest, calls.waiting(), calls.sent()), (None, 0, 0));
-            assert_eq!(look(&mut calls, ids[0]), Poll::Ready(Err(CallError::Lost)));
-            assert_eq!(look(&mut calls, ids[4]), Poll::Ready(Err(CallError::Overloaded)));
+            assert_eq!(poll_outcome(&mut calls, ids[0]), Poll::Ready(Err(CallError::Lost)));
+            assert_eq!(poll_outcome(&mut calls, ids[4]), Poll::Ready(Err(CallError::Overloaded)));
             for id in &ids[1..4] {
                 calls.abandon(*id);
             }

@@ -17,9 +17,9 @@ use tokio::{
 use crate::{
     alarm::Alarm,
     frame::{self, PROBE, RequestHead},
-    hello::{Welcome, say_hello},
-    link::{End, Link, Tended},
-    pipe::{Moved, Pipe},
+    hello::{Welcome, send_hello},
+    link::{End, Link, LinkStatus},
+    pipe::{Pipe, ReadOutcome},
     silence::{Silence, Verdict},
     transport::{BoxedStream, Stream},
 };
@@ -48,7 +48,7 @@ struct Guard {
 impl Drop for Guard {
     fn drop(&mut self) {
         if let Some(end) = self.end.take() {
-            self.link.over(end);
+            self.link.connection_ended(end);
         }
     }
 }
@@ -76,7 +76,7 @@ async fn attempt(link: &Link) -> End {
 
 async fn connect(link: &Link) -> io::Result<(BoxedStream, Welcome)> {
     let mut stream = link.connector.connect(link.address()).await?;
-    let welcome = say_hello(&mut stream, &link.options.hello).await?;
+    let welcome = send_hello(&mut stream, &link.options.hello).await?;
     Ok((stream, welcome))
 }
 
@@ -85,11 +85,11 @@ async fn until_closed(link: &Link) {
     let mut alarm = Alarm::new(Instant::now() + link.options.connect_timeout);
     poll_fn(|cx| {
         loop {
-            let tended = link.tend(cx, None);
-            if tended.is_closed {
+            let status = link.poll_status(cx, None);
+            if status.is_closed {
                 return Poll::Ready(());
             }
-            let Some(earliest) = tended.earliest else { return Poll::Pending };
+            let Some(earliest) = status.earliest else { return Poll::Pending };
             if alarm.poll(cx, earliest).is_pending() {
                 return Poll::Pending;
             }
@@ -104,7 +104,7 @@ struct Connection<'a, S> {
     pipe: Pipe<S>,
     silence: Silence,
     alarm: Alarm,
-    is_leaving: bool,
+    is_draining: bool,
     was_heard: bool,
     /// Whether the previous poll yielded to let more requests gather.
     has_yielded: bool,
@@ -120,7 +120,7 @@ impl<'a, S: Stream> Connection<'a, S> {
             pipe: Pipe::new(stream),
             alarm: Alarm::new(silence.next_check()),
             silence,
-            is_leaving: false,
+            is_draining: false,
             was_heard: false,
             has_yielded: false,
             wakers: Vec::new(),
@@ -139,7 +139,7 @@ impl<'a, S: Stream> Connection<'a, S> {
             match self.step(cx) {
                 Ok(Step::Again) => {}
                 Ok(Step::Wait) => return Poll::Pending,
-                Ok(Step::Over) => return Poll::Ready(End::Left),
+                Ok(Step::Done) => return Poll::Ready(End::PeerShutDown),
                 Err(error) => {
                     return Poll::Ready(End::Broken { reason: error.to_string(), was_heard: self.was_heard });
                 }
@@ -156,26 +156,26 @@ impl<'a, S: Stream> Connection<'a, S> {
     }
 
     fn step(&mut self, cx: &mut Context<'_>) -> io::Result<Step> {
-        let may_take = !self.is_leaving && self.pipe.unsent() < UNSENT_BYTES_MAX;
-        let tended = self.link.tend(cx, may_take.then_some(self.pipe.outbox()));
-        if tended.is_closed {
+        let may_take = !self.is_draining && self.pipe.unsent() < UNSENT_BYTES_MAX;
+        let status = self.link.poll_status(cx, may_take.then_some(self.pipe.outbox()));
+        if status.is_closed {
             return Err(io::Error::other("the caller was closed"));
         }
-        if let Some(now) = tended.took_at {
+        if let Some(now) = status.dequeued_at {
             self.silence.sent(now);
         }
-        let has_room_again = self.write(cx)? && !may_take;
+        let has_capacity_again = self.write(cx)? && !may_take;
         if let Poll::Ready(moved) = self.pipe.poll_read(cx)? {
-            self.arrived(moved)?;
+            self.handle_read(moved)?;
             return Ok(Step::Again);
         }
-        if self.is_leaving && !self.link.is_owed() {
-            return Ok(Step::Over);
+        if self.is_draining && !self.link.has_calls_in_flight() {
+            return Ok(Step::Done);
         }
-        if has_room_again {
+        if has_capacity_again {
             return Ok(Step::Again);
         }
-        self.look_at_the_clock(cx, &tended)
+        self.check_timers(cx, &status)
     }
 
     /// Writes to the socket. Returns whether any bytes were written.
@@ -187,25 +187,25 @@ impl<'a, S: Stream> Connection<'a, S> {
         Ok(moved > 0)
     }
 
-    fn arrived(&mut self, moved: Moved) -> io::Result<()> {
-        if moved == Moved::Ended {
+    fn handle_read(&mut self, moved: ReadOutcome) -> io::Result<()> {
+        if moved == ReadOutcome::Ended {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
         self.was_heard = true;
         let delivered = self.link.deliver(&mut self.pipe, &mut self.wakers).map_err(io::Error::other)?;
-        self.is_leaving |= delivered.is_goodbye;
+        self.is_draining |= delivered.is_goodbye;
         self.silence.heard(Instant::now(), delivered.is_more_due);
         Ok(())
     }
 
-    fn look_at_the_clock(&mut self, cx: &mut Context<'_>, tended: &Tended) -> io::Result<Step> {
+    fn check_timers(&mut self, cx: &mut Context<'_>, status: &LinkStatus) -> io::Result<Step> {
         let next_check = self.silence.next_check();
-        let at = tended.earliest.map_or(next_check, |earliest| earliest.min(next_check));
+        let at = status.earliest.map_or(next_check, |earliest| earliest.min(next_check));
         if self.alarm.poll(cx, at).is_pending() {
             return Ok(Step::Wait);
         }
         let now = Instant::now();
-        if tended.earliest.is_some_and(|earliest| earliest <= now) {
+        if status.earliest.is_some_and(|earliest| earliest <= now) {
             self.link.expire(now);
         }
         if next_check <= now {
@@ -230,5 +230,5 @@ enum Step {
     Again,
     Wait,
     /// The peer is shutting down, and has responded to all calls that were sent.
-    Over,
+    Done,
 }

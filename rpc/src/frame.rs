@@ -32,7 +32,7 @@ pub(crate) const PROBE: u8 = 0;
 
 const LENGTH_BYTES: usize = 4;
 const REQUEST_HEAD_BYTES: usize = 13;
-const REPLY_HEAD_BYTES: usize = 9;
+const RESPONSE_HEAD_BYTES: usize = 9;
 const METHOD_AT: usize = LENGTH_BYTES + 8;
 const TIMEOUT_AT: usize = METHOD_AT + 1;
 /// The smallest step, in bytes, by which the buffer of a long frame grows. The buffer grows with the data that has
@@ -84,7 +84,7 @@ pub(crate) enum Status {
 /// Removes the next frame from the front of `inbox`, and returns its payload. Returns `None` if the frame is
 /// incomplete.
 pub(crate) fn next_payload(inbox: &mut BytesMut) -> Result<Option<Bytes>, FrameError> {
-    let Some(length) = announced(inbox) else { return Ok(None) };
+    let Some(length) = announced_length(inbox) else { return Ok(None) };
     if length > FRAME_BYTES_MAX {
         return Err(FrameError::TooLong(length));
     }
@@ -100,19 +100,19 @@ pub(crate) fn next_payload(inbox: &mut BytesMut) -> Result<Option<Bytes>, FrameE
 /// one with an unknown method or a trace context.
 pub(crate) fn peek_requests(mut inbox: &[u8]) -> impl Iterator<Item = (Method, &[u8])> {
     std::iter::from_fn(move || {
-        let frame = inbox.split_off(..announced(inbox)?.checked_add(LENGTH_BYTES)?)?;
+        let frame = inbox.split_off(..announced_length(inbox)?.checked_add(LENGTH_BYTES)?)?;
         let body = frame.get(LENGTH_BYTES + REQUEST_HEAD_BYTES..)?;
         Some((Method::from_u8(frame[METHOD_AT])?, body))
     })
 }
 
 /// Returns the bytes of capacity to reserve before the next read, for the incomplete frame at the front of `inbox`.
-pub(crate) fn room_wanted(inbox: &BytesMut) -> usize {
-    let whole = announced(inbox).map_or(0, |length| LENGTH_BYTES + length.min(FRAME_BYTES_MAX));
+pub(crate) fn capacity_wanted(inbox: &BytesMut) -> usize {
+    let whole = announced_length(inbox).map_or(0, |length| LENGTH_BYTES + length.min(FRAME_BYTES_MAX));
     whole.saturating_sub(inbox.len()).min((inbox.len() * GROWTH_FACTOR).max(GROWTH_BYTES_MIN))
 }
 
-fn announced(inbox: &[u8]) -> Option<usize> {
+fn announced_length(inbox: &[u8]) -> Option<usize> {
     let length = inbox.first_chunk::<LENGTH_BYTES>()?;
     Some(u32::from_be_bytes(*length) as usize)
 }
@@ -133,8 +133,8 @@ pub(crate) fn split_request(mut payload: Bytes) -> Result<(RequestHead, Bytes), 
 }
 
 /// Splits a response's payload into its call id, its status and its body.
-pub(crate) fn split_reply(mut payload: Bytes) -> Result<(u64, Status, Bytes), FrameError> {
-    if payload.len() < REPLY_HEAD_BYTES {
+pub(crate) fn split_response(mut payload: Bytes) -> Result<(u64, Status, Bytes), FrameError> {
+    if payload.len() < RESPONSE_HEAD_BYTES {
         return Err(FrameError::TooShort);
     }
     let id = payload.get_u64_le();
@@ -167,7 +167,7 @@ pub(crate) fn set_timeout(out: &mut [u8], start: usize, timeout_ms: u32) {
 }
 
 /// Appends the header of a response to `out`, and returns the offset of the frame.
-pub(crate) fn begin_reply(out: &mut Vec<u8>, id: u64, status: Status) -> usize {
+pub(crate) fn begin_response(out: &mut Vec<u8>, id: u64, status: Status) -> usize {
     let start = out.len();
     out.extend_from_slice(&[0; LENGTH_BYTES]);
     out.extend_from_slice(&id.to_le_bytes());
@@ -220,8 +220,8 @@ mod tests {
         let mut inbox = BytesMut::new();
         let mut payloads = Vec::new();
         for piece in bytes.chunks(step) {
-            let room = room_wanted(&inbox);
-            assert!(room <= (inbox.len() * GROWTH_FACTOR).max(GROWTH_BYTES_MIN), "room grows only with what arrived");
+            let spare = capacity_wanted(&inbox);
+            assert!(spare <= (inbox.len() * GROWTH_FACTOR).max(GROWTH_BYTES_MIN), "room grows only with what arrived");
             inbox.extend_from_slice(piece);
             while let Some(payload) = next_payload(&mut inbox)? {
                 payloads.push(payload);
@@ -240,7 +240,7 @@ mod tests {
     fn a_body_above_the_limit_is_taken_back_and_what_was_before_it_stays() {
         let mut out = request(1, b"first");
         let before = out.clone();
-        let start = begin_reply(&mut out, 2, Status::Done);
+        let start = begin_response(&mut out, 2, Status::Done);
         out.resize(out.len() + FRAME_BYTES_MAX, 0);
         assert!(finish(&mut out, start).is_err());
         assert_eq!(out, before);
@@ -279,7 +279,7 @@ mod tests {
             if let Ok(payloads) = feed(&bytes, step) {
                 for payload in payloads {
                     let _ = split_request(payload.clone());
-                    let _ = split_reply(payload);
+                    let _ = split_response(payload);
                 }
             }
         }
@@ -291,12 +291,12 @@ mod tests {
         ) {
             let mut wire = Vec::new();
             for (id, body) in bodies.iter().enumerate() {
-                let start = begin_reply(&mut wire, id as u64, Status::Fault);
+                let start = begin_response(&mut wire, id as u64, Status::Fault);
                 wire.extend_from_slice(body);
                 finish(&mut wire, start).unwrap();
             }
             let replies: Vec<_> =
-                feed(&wire, step).unwrap().into_iter().map(|payload| split_reply(payload).unwrap()).collect();
+                feed(&wire, step).unwrap().into_iter().map(|payload| split_response(payload).unwrap()).collect();
             prop_assert_eq!(replies.len(), bodies.len());
             for (at, (id, status, body)) in replies.into_iter().enumerate() {
                 prop_assert_eq!((id, status), (at as u64, Status::Fault));

@@ -109,13 +109,13 @@ pub async fn accept_hello<S: Stream>(
 ) -> io::Result<(S, Hello)> {
     let hello = timeout_at(deadline.instant(), async {
         let asked = read_hello(&mut stream).await?;
-        let answer = asked.and_then(|hello| Ok((hello, me(&hello)?)));
-        let welcome = answer.as_ref().map(|(_, welcome)| *welcome).map_err(|refusal| *refusal);
+        let response = asked.and_then(|hello| Ok((hello, me(&hello)?)));
+        let welcome = response.as_ref().map(|(_, welcome)| *welcome).map_err(|refusal| *refusal);
         stream.write_all(&welcome_bytes(welcome)).await?;
         stream.flush().await?;
-        match answer {
+        match response {
             Ok((hello, _)) => Ok(hello),
-            Err(refusal) => Err(dismiss(&mut stream, refusal).await),
+            Err(refusal) => Err(close_refused(&mut stream, refusal).await),
         }
     });
     let hello = hello.await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
@@ -124,7 +124,7 @@ pub async fn accept_hello<S: Stream>(
 
 /// Closes a refused connection gracefully. Closing a TCP socket with unread data resets it, and the peer could then
 /// lose the refusal.
-async fn dismiss<S: Stream>(stream: &mut S, refusal: Refusal) -> io::Error {
+async fn close_refused<S: Stream>(stream: &mut S, refusal: Refusal) -> io::Error {
     // Errors are ignored, because the connection is refused either way.
     let _ = stream.shutdown().await;
     let _ = stream.take(HELLO_BYTES as u64).read_to_end(&mut Vec::new()).await;
@@ -133,7 +133,7 @@ async fn dismiss<S: Stream>(stream: &mut S, refusal: Refusal) -> io::Error {
 
 /// Performs the caller's side of the handshake, and returns the server's verified welcome. It has no timeout of its
 /// own.
-pub(crate) async fn say_hello<S: Stream>(stream: &mut S, hello: &Hello) -> io::Result<Welcome> {
+pub(crate) async fn send_hello<S: Stream>(stream: &mut S, hello: &Hello) -> io::Result<Welcome> {
     stream.write_all(&hello_bytes(hello)).await?;
     stream.flush().await?;
     let mut bytes = [0; WELCOME_BYTES];
@@ -143,7 +143,7 @@ pub(crate) async fn say_hello<S: Stream>(stream: &mut S, hello: &Hello) -> io::R
     }
     let code = bytes[10];
     if code != ACCEPTED {
-        return Err(refusal_of(code).map_or_else(stranger, refused));
+        return Err(refusal_of(code).map_or_else(wrong_protocol, refused));
     }
     let welcome = Welcome { cluster: ClusterId(u64_at(&bytes, 12)), node: id_at(&bytes, 20, bytes[11] & FIRST_ID) };
     welcome.check(hello).map_err(refused)?;
@@ -159,7 +159,7 @@ async fn read_hello<S: Stream>(stream: &mut S) -> io::Result<Result<Hello, Refus
     stream.read_exact(&mut bytes[PREFIX_BYTES..]).await?;
     let flags = bytes[11];
     Ok(Ok(Hello {
-        channel: Channel::from_u8(bytes[10]).ok_or_else(stranger)?,
+        channel: Channel::from_u8(bytes[10]).ok_or_else(wrong_protocol)?,
         cluster: ClusterId(u64_at(&bytes, 12)),
         from: id_at(&bytes, 20, flags & FIRST_ID),
         target: id_at(&bytes, 28, flags & SECOND_ID),
@@ -178,7 +178,7 @@ async fn read_checked<S: Stream>(stream: &mut S, bytes: &mut [u8]) -> io::Result
         }
         let seen = filled.min(MAGIC.len());
         if bytes[..seen] != MAGIC[..seen] {
-            return Err(stranger());
+            return Err(wrong_protocol());
         }
     }
     Ok(())
@@ -188,7 +188,7 @@ fn refused(refusal: Refusal) -> io::Error {
     io::Error::new(io::ErrorKind::PermissionDenied, refusal)
 }
 
-fn stranger() -> io::Error {
+fn wrong_protocol() -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, "the peer does not speak Ringhold's protocol, or only over TLS")
 }
 
@@ -205,11 +205,11 @@ fn hello_bytes(hello: &Hello) -> [u8; HELLO_BYTES] {
     bytes
 }
 
-fn welcome_bytes(answer: Result<Welcome, Refusal>) -> [u8; WELCOME_BYTES] {
+fn welcome_bytes(response: Result<Welcome, Refusal>) -> [u8; WELCOME_BYTES] {
     let mut bytes = [0; WELCOME_BYTES];
     bytes[..8].copy_from_slice(&MAGIC);
     bytes[8..10].copy_from_slice(&PROTOCOL_VERSION.to_le_bytes());
-    match answer {
+    match response {
         Ok(welcome) => {
             bytes[10] = ACCEPTED;
             bytes[11] = welcome.node.map_or(0, |_| FIRST_ID);
@@ -285,7 +285,7 @@ mod tests {
         let (mut near, far) = duplex(64);
         let (said, heard) = block_on(async {
             let accept = accept_hello(far, |_| Ok(welcome), Deadline::after(Duration::from_secs(5)));
-            tokio::join!(say_hello(&mut near, &HELLO), accept)
+            tokio::join!(send_hello(&mut near, &HELLO), accept)
         });
         assert_eq!(said.unwrap(), welcome);
         assert_eq!(heard.unwrap().1, HELLO);
@@ -298,7 +298,7 @@ mod tests {
             let (mut near, far) = duplex(64);
             let said = block_on(async {
                 let accept = accept_hello(far, |_| Err(refusal), Deadline::after(Duration::from_secs(5)));
-                let said = async move { say_hello(&mut near, &HELLO).await };
+                let said = async move { send_hello(&mut near, &HELLO).await };
                 tokio::join!(said, accept).0
             });
             assert_eq!(said.unwrap_err().to_string(), refusal.to_string());

@@ -19,20 +19,20 @@ use tokio::time::Instant;
 use crate::{deadline::Deadline, serve::LaterReply};
 
 /// The id of a call, and its encoded response or error.
-type Answered = (u64, Result<Vec<u8>, Fault>);
+type FinishedCall = (u64, Result<Vec<u8>, Fault>);
 
 /// The futures of one connection's calls for which the service returned `Handled::Later`.
 #[derive(Default)]
-pub(crate) struct LaterReplies {
-    all: FuturesUnordered<Later>,
+pub(crate) struct DeferredResponses {
+    all: FuturesUnordered<DeferredResponse>,
     /// The abort handles of the calls that may take long, by call id. A caller sends a cancellation when it drops such
     /// a call.
-    long: HashMap<u64, AbortHandle>,
+    cancellable: HashMap<u64, AbortHandle>,
     /// A lower bound on the deadlines of all pending calls.
     earliest: Option<Instant>,
 }
 
-struct Later {
+struct DeferredResponse {
     id: u64,
     deadline: Deadline,
     reply: LaterReply,
@@ -41,7 +41,7 @@ struct Later {
     waker: Option<Waker>,
 }
 
-impl LaterReplies {
+impl DeferredResponses {
     pub(crate) fn len(&self) -> usize {
         self.all.len()
     }
@@ -50,8 +50,8 @@ impl LaterReplies {
         self.all.is_empty()
     }
 
-    /// Returns when to call [`LaterReplies::expire`]. That is one timer tick after the earliest deadline, so that one
-    /// scan covers all deadlines of that tick.
+    /// Returns when to call [`DeferredResponses::expire`]. That is one timer tick after the earliest deadline, so that
+    /// one scan covers all deadlines of that tick.
     pub(crate) fn due_at(&self) -> Option<Instant> {
         self.earliest.map(|earliest| earliest + Duration::from_millis(1))
     }
@@ -59,27 +59,27 @@ impl LaterReplies {
     /// Adds a deferred response. If `may_take_long` is set, the caller can cancel it.
     pub(crate) fn add(&mut self, id: u64, deadline: Deadline, mut reply: LaterReply, may_take_long: bool) {
         if may_take_long {
-            let (answer, handle) = abortable(reply);
-            self.long.insert(id, handle);
-            reply = Box::pin(async move { answer.await.unwrap_or(Err(Fault::DeadlinePassed)) });
+            let (response, handle) = abortable(reply);
+            self.cancellable.insert(id, handle);
+            reply = Box::pin(async move { response.await.unwrap_or(Err(Fault::DeadlinePassed)) });
         }
         self.earliest = Some(self.earliest.map_or(deadline.instant(), |known| known.min(deadline.instant())));
-        self.all.push(Later { id, deadline, reply, is_expired: false, waker: None });
+        self.all.push(DeferredResponse { id, deadline, reply, is_expired: false, waker: None });
     }
 
     /// Cancels a call that may take long. Returns false if there is no such call with this id.
-    pub(crate) fn give_up(&mut self, id: u64) -> bool {
-        self.long.remove(&id).inspect(AbortHandle::abort).is_some()
+    pub(crate) fn cancel(&mut self, id: u64) -> bool {
+        self.cancellable.remove(&id).inspect(AbortHandle::abort).is_some()
     }
 
     /// Returns the next finished response. If there is none, `cx` is woken when one finishes.
-    pub(crate) fn next_ready(&mut self, cx: &mut Context<'_>) -> Option<Answered> {
+    pub(crate) fn next_ready(&mut self, cx: &mut Context<'_>) -> Option<FinishedCall> {
         if self.all.is_empty() {
             return None;
         }
         let Poll::Ready(Some((id, reply))) = self.all.poll_next_unpin(cx) else { return None };
-        if !self.long.is_empty() {
-            self.long.remove(&id);
+        if !self.cancellable.is_empty() {
+            self.cancellable.remove(&id);
         }
         Some((id, reply))
     }
@@ -93,18 +93,19 @@ impl LaterReplies {
         if self.earliest.is_none_or(|earliest| passed < earliest) {
             return;
         }
-        for later in self.all.iter_mut().filter(|later| later.deadline.instant() <= passed) {
-            later.is_expired = true;
-            later.waker.take().into_iter().for_each(Waker::wake);
+        for deferred in self.all.iter_mut().filter(|deferred| deferred.deadline.instant() <= passed) {
+            deferred.is_expired = true;
+            deferred.waker.take().into_iter().for_each(Waker::wake);
         }
-        self.earliest = self.all.iter().filter(|later| !later.is_expired).map(|later| later.deadline.instant()).min();
+        self.earliest =
+            self.all.iter().filter(|deferred| !deferred.is_expired).map(|deferred| deferred.deadline.instant()).min();
     }
 }
 
-impl Future for Later {
-    type Output = Answered;
+impl Future for DeferredResponse {
+    type Output = FinishedCall;
 
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Answered> {
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<FinishedCall> {
         match self.reply.as_mut().poll(cx) {
             Poll::Pending if self.is_expired => Poll::Ready((self.id, Err(Fault::DeadlinePassed))),
             Poll::Pending => {

@@ -1,9 +1,9 @@
 //! The state that callers share with their connection's task: the pending calls, the queue of requests to send, and the
 //! connection's phase. Every method is short, and holds the lock without awaiting.
 //!
-//! Reading order: `state` → this file → `pace`.
+//! Reading order: `state` → this file → `response_rate`.
 
-mod pace;
+mod response_rate;
 mod state;
 
 use std::{
@@ -22,7 +22,7 @@ use tokio_util::task::TaskTracker;
 use self::state::{Phase, State, closed};
 use crate::{
     caller::CallerOptions,
-    calls::{Look, Outcome},
+    calls::{CallEvent, Outcome},
     connection,
     deadline::Deadline,
     error::CallError,
@@ -48,16 +48,16 @@ pub(crate) enum End {
     /// The open connection broke. `was_heard` is true if the peer had sent any data after the handshake.
     Broken { reason: String, was_heard: bool },
     /// The peer is shutting down, and has responded to all calls that were sent.
-    Left,
+    PeerShutDown,
 }
 
 /// The state of the link that the connection's task acts on.
-pub(crate) struct Tended {
+pub(crate) struct LinkStatus {
     pub(crate) is_closed: bool,
     /// The earliest instant at which a call times out or becomes slow.
     pub(crate) earliest: Option<Instant>,
     /// The instant at which queued requests were moved to the send buffer, if any were.
-    pub(crate) took_at: Option<Instant>,
+    pub(crate) dequeued_at: Option<Instant>,
 }
 
 /// The result of delivering the responses that have arrived.
@@ -117,26 +117,26 @@ impl Link {
         } else if let Some(waker) = waker {
             waker.wake();
         }
-        Ok(PendingCall { link: Arc::clone(link), id, method, is_over: false })
+        Ok(PendingCall { link: Arc::clone(link), id, method, is_finished: false })
     }
 
     /// Registers the waker of the connection's task, and returns the link's state. If `outbox` is given, the queued
     /// requests are moved into it.
-    pub(crate) fn tend(&self, cx: &Context<'_>, outbox: Option<&mut Vec<u8>>) -> Tended {
+    pub(crate) fn poll_status(&self, cx: &Context<'_>, outbox: Option<&mut Vec<u8>>) -> LinkStatus {
         let mut state = self.state.lock();
         match &mut state.task {
             Some(task) => task.clone_from(cx.waker()),
             None => state.task = Some(cx.waker().clone()),
         }
-        let took_at = outbox.and_then(|outbox| state.take_queued(outbox));
-        Tended { is_closed: matches!(state.phase, Phase::Closed), earliest: state.earliest, took_at }
+        let dequeued_at = outbox.and_then(|outbox| state.take_queued(outbox));
+        LinkStatus { is_closed: matches!(state.phase, Phase::Closed), earliest: state.earliest, dequeued_at }
     }
 
     /// Fails the calls whose deadline has passed, and notifies the callers of slow calls.
     pub(crate) fn expire(&self, now: Instant) {
         let mut wakers = Vec::new();
         let mut state = self.state.lock();
-        state.calls.tell_slow(now, &mut wakers);
+        state.calls.notify_slow(now, &mut wakers);
         state.earliest = state.calls.finish_where(&mut wakers, |deadline, is_sent| {
             (deadline.instant() <= now).then(|| match is_sent {
                 true => CallError::TimedOut,
@@ -161,7 +161,7 @@ impl Link {
                 Ok(None) => break Ok(()),
                 Err(error) => break Err(error),
             };
-            let (id, outcome): (u64, Outcome) = match frame::split_reply(payload) {
+            let (id, outcome): (u64, Outcome) = match frame::split_response(payload) {
                 Ok((id, Status::Done, body)) => (id, Ok(body)),
                 Ok((id, Status::Fault, body)) => (id, Err(fault_in(&body))),
                 Ok((_, Status::Goodbye, _)) => {
@@ -173,7 +173,7 @@ impl Link {
             wakers.extend(state.calls.finish(id, outcome));
         };
         if is_goodbye {
-            state.leave(wakers);
+            state.begin_draining(wakers);
         }
         let is_more_due = state.calls.sent() > 0;
         drop(state);
@@ -182,7 +182,7 @@ impl Link {
     }
 
     /// Returns whether any sent call is still waiting for its response.
-    pub(crate) fn is_owed(&self) -> bool {
+    pub(crate) fn has_calls_in_flight(&self) -> bool {
         self.state.lock().calls.sent() > 0
     }
 
@@ -197,13 +197,13 @@ impl Link {
 
     /// Records that the connection has ended, and fails all pending calls. The next call reconnects at once if a
     /// working connection broke, and otherwise after a backoff.
-    pub(crate) fn over(&self, end: End) {
+    pub(crate) fn connection_ended(&self, end: End) {
         let mut wakers = Vec::new();
         let mut state = self.state.lock();
         state.task = None;
         let reason = match &end {
             End::Failed(reason) | End::Broken { reason, .. } => reason.clone(),
-            End::Left => "the peer has shut down".to_owned(),
+            End::PeerShutDown => "the peer has shut down".to_owned(),
         };
         state.fail_all(&mut wakers, |is_sent| match is_sent {
             true => CallError::Lost,
@@ -216,8 +216,8 @@ impl Link {
                     state.backoff.reset();
                     Phase::Idle
                 }
-                End::Failed(_) | End::Broken { .. } | End::Left => {
-                    Phase::Resting { until: Instant::now() + state.backoff.pause(), reason }
+                End::Failed(_) | End::Broken { .. } | End::PeerShutDown => {
+                    Phase::BackingOff { until: Instant::now() + state.backoff.pause(), reason }
                 }
             };
         }
@@ -251,7 +251,7 @@ pub struct PendingCall {
     link: Arc<Link>,
     id: u64,
     method: Method,
-    is_over: bool,
+    is_finished: bool,
 }
 
 /// An event of a [`PendingCall`].
@@ -267,16 +267,16 @@ impl PendingCall {
     /// Polls the call. It becomes ready when the call finishes, and once before that if the call becomes slow.
     pub fn poll_progress(&mut self, cx: &mut Context<'_>) -> Poll<Progress> {
         let mut old = None;
-        let look = self.link.state.lock().calls.poll(self.id, cx, &mut old);
+        let event = self.link.state.lock().calls.poll(self.id, cx, &mut old);
         // The old waker is dropped outside the lock. Dropping a task's last waker may drop the task, and with it other
         // calls of this link.
         drop(old);
-        look.map(|look| match look {
-            Look::Over(outcome) => {
-                self.is_over = true;
+        event.map(|event| match event {
+            CallEvent::Finished(outcome) => {
+                self.is_finished = true;
                 Progress::Over(outcome)
             }
-            Look::Slow => Progress::Slow,
+            CallEvent::Slow => Progress::Slow,
         })
     }
 }
@@ -302,8 +302,8 @@ impl fmt::Debug for PendingCall {
 
 impl Drop for PendingCall {
     fn drop(&mut self) {
-        if !self.is_over {
-            let (own, task) = self.link.state.lock().give_up(self.id, self.method);
+        if !self.is_finished {
+            let (own, task) = self.link.state.lock().cancel(self.id, self.method);
             drop(own);
             if let Some(task) = task {
                 task.wake();

@@ -19,7 +19,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// The most connections beyond the limit that are being refused with `Refusal::Full` at once. Further ones are closed
 /// without a handshake.
-const TURNED_AWAY_MAX: usize = 64;
+const REFUSING_MAX: usize = 64;
 
 /// A source of incoming connections.
 pub trait Listener: Send + 'static {
@@ -79,7 +79,7 @@ pub async fn serve_listener(
                 }
             },
         };
-        if connections.len() >= options.connections_max + TURNED_AWAY_MAX {
+        if connections.len() >= options.connections_max + REFUSING_MAX {
             continue;
         }
         let is_full = connections.len() >= options.connections_max;

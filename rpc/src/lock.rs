@@ -31,7 +31,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_ends_with_its_holder_whoever_has_a_copy_of_the_file() {
+    fn dropping_the_lock_releases_it_despite_a_duplicated_descriptor() {
         let folder = tempfile::tempdir().unwrap();
         let lock = Lock::take(File::open(folder.path()).unwrap()).unwrap();
         let _copy = lock.0.try_clone().unwrap();

@@ -111,7 +111,7 @@ impl Wire {
     async fn passable(&self) -> u64 {
         std::future::poll_fn(|cx| {
             let mut state = self.0.lock();
-            state.watch(cx);
+            state.register_waker(cx);
             if state.is_cut { Poll::Pending } else { Poll::Ready(state.generation) }
         })
         .await
@@ -119,7 +119,7 @@ impl Wire {
 }
 
 impl WireState {
-    fn watch(&mut self, cx: &Context<'_>) {
+    fn register_waker(&mut self, cx: &Context<'_>) {
         if !self.wakers.iter().any(|waker| waker.will_wake(cx.waker())) {
             self.wakers.push(cx.waker().clone());
         }
@@ -172,7 +172,7 @@ impl MemoryStream {
         if state.generation != self.generation {
             return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into()));
         }
-        state.watch(cx);
+        state.register_waker(cx);
         if state.is_cut { Poll::Pending } else { Poll::Ready(Ok(())) }
     }
 }

@@ -1,5 +1,5 @@
-//! Timers for background loops. They slow down while there is no activity, because waking a thread 40 times per second costs more than
-//! everything else that an idle process does.
+//! Timers for background loops. They slow down while there is no activity, because waking a thread 40 times per second
+//! costs more than everything else that an idle process does.
 
 use std::{
     sync::atomic::{AtomicU32, Ordering::Relaxed},
@@ -53,7 +53,8 @@ impl Pace {
         }
     }
 
-    /// Completes at the next multiple of `period`. While the loops are idle it completes later, or when activity resumes.
+    /// Completes at the next multiple of `period`. While the loops are idle it completes later, or when activity
+    /// resumes.
     pub fn next(&self, period: Duration) -> impl Future<Output = ()> {
         let resumed = self.resumed.notified();
         let is_idle = self.is_idle();
@@ -67,7 +68,8 @@ impl Pace {
         }
     }
 
-    /// Returns the next multiple of `period`, for a timer that must not slow down but can share a wake-up with the loops.
+    /// Returns the next multiple of `period`, for a timer that must not slow down but can share a wake-up with the
+    /// loops.
     pub fn next_multiple(&self, period: Duration) -> Instant {
         self.ticks.next(period).deadline()
     }

@@ -43,7 +43,7 @@ pub(crate) struct Pipe<S> {
 
 /// The result of one read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Moved {
+pub(crate) enum ReadOutcome {
     /// Some bytes were read.
     Read,
     /// The peer has closed its side of the stream.
@@ -109,11 +109,11 @@ impl<S: Stream> Pipe<S> {
     }
 
     /// Reads from the stream into the inbox once.
-    pub(crate) fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Moved>> {
-        self.make_room();
+    pub(crate) fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<ReadOutcome>> {
+        self.reserve_inbox();
         let reading = pin!(self.stream.read_buf(&mut self.inbox));
         let read = ready!(reading.poll(cx))?;
-        Poll::Ready(Ok(if read == 0 { Moved::Ended } else { Moved::Read }))
+        Poll::Ready(Ok(if read == 0 { ReadOutcome::Ended } else { ReadOutcome::Read }))
     }
 
     /// Shuts down the sending side of the stream.
@@ -129,27 +129,27 @@ impl<S: Stream> Pipe<S> {
 
     /// Returns whether an empty buffer of this capacity is kept. Both ends poll their connection about once per second,
     /// so a large buffer is freed in time.
-    fn keeps(&self, capacity: usize) -> bool {
+    fn should_keep(&self, capacity: usize) -> bool {
         capacity <= KEEP_BYTES_MAX
             || (capacity <= LARGE_BYTES_MAX && self.large_at.is_some_and(|at| at.elapsed() < LARGE_KEPT))
     }
 
-    fn make_room(&mut self) {
+    fn reserve_inbox(&mut self) {
         if self.inbox.is_empty() {
             // Reuse the buffer from its start, which is still in the CPU cache.
             let _ = self.inbox.try_reclaim(self.inbox.capacity() + 1);
-            if !self.keeps(self.inbox.capacity()) {
+            if !self.should_keep(self.inbox.capacity()) {
                 self.inbox = BytesMut::new();
             }
         }
-        let wanted = frame::room_wanted(&self.inbox);
-        let room = self.inbox.capacity() - self.inbox.len();
+        let wanted = frame::capacity_wanted(&self.inbox);
+        let spare = self.inbox.capacity() - self.inbox.len();
         // Avoid allocating while any capacity is left. The last frames are usually dropped before more data arrives,
         // and their space can then be reclaimed without page faults. Until then, a small remainder suffices to find
         // that there is nothing to read.
-        if room < wanted.max(READ_BYTES_MIN)
+        if spare < wanted.max(READ_BYTES_MIN)
             && !self.inbox.try_reclaim(wanted.max(READ_BYTES_MIN))
-            && room < wanted.max(1)
+            && spare < wanted.max(1)
         {
             self.inbox.reserve(wanted + READ_BYTES);
         }
@@ -160,7 +160,7 @@ impl<S: Stream> Pipe<S> {
             self.note_size(self.written);
             self.written = 0;
             self.outbox.clear();
-            if !self.keeps(self.outbox.capacity()) {
+            if !self.should_keep(self.outbox.capacity()) {
                 self.outbox = Vec::new();
             }
         } else if self.written > READ_BYTES && self.written > self.outbox.len() / 2 {

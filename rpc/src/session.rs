@@ -19,15 +19,15 @@ use crate::{
     deadline::Deadline,
     frame::{self, FrameError, PROBE, RequestHead, Status},
     hello::Hello,
-    later::LaterReplies,
-    pipe::{Moved, Pipe},
+    later::DeferredResponses,
+    pipe::{Pipe, ReadOutcome},
     serve::{Call, Handled, ReplyBuffer, ServeLimits, Service},
     trace::TraceContext,
     transport::Stream,
 };
 
 /// The interval at which the idle and write timeouts are checked.
-const CHECK: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The longest delay that is assumed between a timer's deadline and its firing, even on a busy thread.
 const TIMERS_LATE_MAX: Duration = Duration::from_millis(100);
 
@@ -36,7 +36,7 @@ pub(crate) struct Session<S> {
     hello: Hello,
     service: Arc<dyn Service>,
     limits: ServeLimits,
-    later: LaterReplies,
+    deferred: DeferredResponses,
     alarm: Alarm,
     next_check: Instant,
     /// The instant of the last read. The timeouts of the requests in the inbox count from it.
@@ -44,7 +44,7 @@ pub(crate) struct Session<S> {
     /// The instant since which the peer has read none of the waiting responses.
     stalled_since: Option<Instant>,
     /// The end of the grace period, once a shutdown has begun.
-    leave_at: Option<Instant>,
+    drain_deadline: Option<Instant>,
 }
 
 impl<S: Stream> Session<S> {
@@ -55,12 +55,12 @@ impl<S: Stream> Session<S> {
             hello,
             service,
             limits,
-            later: LaterReplies::default(),
-            alarm: Alarm::new(now + CHECK),
-            next_check: now + CHECK,
+            deferred: DeferredResponses::default(),
+            alarm: Alarm::new(now + CHECK_INTERVAL),
+            next_check: now + CHECK_INTERVAL,
             received_at: now,
             stalled_since: None,
-            leave_at: None,
+            drain_deadline: None,
         }
     }
 
@@ -79,21 +79,21 @@ impl<S: Stream> Session<S> {
         cx: &mut Context<'_>,
         cancelled: Pin<&mut WaitForCancellationFuture<'_>>,
     ) -> Poll<io::Result<()>> {
-        if self.leave_at.is_none() && cancelled.poll(cx).is_ready() {
-            self.begin_leaving()?;
+        if self.drain_deadline.is_none() && cancelled.poll(cx).is_ready() {
+            self.begin_draining()?;
         }
         loop {
             match self.step(cx) {
                 Ok(Step::Again) => {}
                 Ok(Step::Wait) => return Poll::Pending,
-                Ok(Step::Over) => return Poll::Ready(Ok(())),
+                Ok(Step::Done) => return Poll::Ready(Ok(())),
                 Err(error) => return Poll::Ready(Err(error)),
             }
         }
     }
 
     fn step(&mut self, cx: &mut Context<'_>) -> io::Result<Step> {
-        self.collect_later(cx)?;
+        self.collect_deferred(cx)?;
         let was_full = self.is_full();
         self.write(cx)?;
         if was_full && !self.is_full() {
@@ -104,14 +104,14 @@ impl<S: Stream> Session<S> {
         if !self.is_full()
             && let Poll::Ready(moved) = self.pipe.poll_read(cx)?
         {
-            if moved == Moved::Ended {
-                return Ok(Step::Over);
+            if moved == ReadOutcome::Ended {
+                return Ok(Step::Done);
             }
             self.received_at = Instant::now();
             self.handle_arrived()?;
             return Ok(Step::Again);
         }
-        self.look_at_the_clock(cx)
+        self.check_timers(cx)
     }
 
     /// Returns whether so many response bytes are unsent that no more requests may be handled.
@@ -130,12 +130,12 @@ impl<S: Stream> Session<S> {
     }
 
     /// Appends the deferred responses that have finished to the send buffer.
-    fn collect_later(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
+    fn collect_deferred(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
         while !self.is_full()
-            && let Some((id, reply)) = self.later.next_ready(cx)
+            && let Some((id, reply)) = self.deferred.next_ready(cx)
         {
             match reply {
-                Ok(body) => self.reply(id, &body)?,
+                Ok(body) => self.respond(id, &body)?,
                 Err(fault) => self.fail(id, &fault)?,
             }
         }
@@ -147,14 +147,14 @@ impl<S: Stream> Session<S> {
         let now = Instant::now();
         // Deadlines are checked here too, because a connection that always has data to read never polls its timer.
         if let Some(passed) = now.checked_sub(TIMERS_LATE_MAX) {
-            self.later.expire(passed);
+            self.deferred.expire(passed);
         }
         if frame::peek_requests(self.pipe.inbox()).nth(1).is_some() {
             self.service.prefetch(&mut frame::peek_requests(self.pipe.inbox()));
         }
         while !self.is_full() {
-            let Some(payload) = self.pipe.next_payload().map_err(breach)? else { break };
-            let (head, body) = frame::split_request(payload).map_err(breach)?;
+            let Some(payload) = self.pipe.next_payload().map_err(protocol_error)? else { break };
+            let (head, body) = frame::split_request(payload).map_err(protocol_error)?;
             self.handle(head, body, now)?;
         }
         Ok(())
@@ -162,16 +162,16 @@ impl<S: Stream> Session<S> {
 
     fn handle(&mut self, head: RequestHead, body: Bytes, now: Instant) -> io::Result<()> {
         if head.method == PROBE {
-            return self.reply(head.id, &[]);
+            return self.respond(head.id, &[]);
         }
-        if head.timeout_ms == 0 && self.later.give_up(head.id) {
+        if head.timeout_ms == 0 && self.deferred.cancel(head.id) {
             return Ok(());
         }
         let deadline = Deadline::since(self.received_at, Duration::from_millis(head.timeout_ms.into()));
         if head.timeout_ms == 0 || deadline.instant() <= now {
             return self.fail(head.id, &Fault::DeadlinePassed);
         }
-        if self.leave_at.is_some() {
+        if self.drain_deadline.is_some() {
             return self.fail(head.id, &Fault::ShuttingDown);
         }
         let Some(method) = Method::from_u8(head.method) else {
@@ -189,7 +189,7 @@ impl<S: Stream> Session<S> {
         deadline: Deadline,
     ) -> io::Result<()> {
         let mut outbox = self.pipe.take_outbox();
-        let start = frame::begin_reply(&mut outbox, id, Status::Done);
+        let start = frame::begin_response(&mut outbox, id, Status::Done);
         let mut reply = ReplyBuffer::begin(outbox);
         let handled = self.service.call(Call { method, body, deadline, reply: &mut reply, hello: &self.hello, trace });
         let mut outbox = reply.into_bytes();
@@ -204,19 +204,19 @@ impl<S: Stream> Session<S> {
         match handled {
             Handled::Replied => finished.or_else(|error| self.fail(id, &error.as_fault())),
             Handled::Failed(fault) => self.fail(id, &fault),
-            Handled::Later(_) if self.later.len() >= self.limits.in_flight_max => {
+            Handled::Later(_) if self.deferred.len() >= self.limits.in_flight_max => {
                 self.fail(id, if method.writes_at_once() { &Fault::Unknown } else { &Fault::Overloaded })
             }
             Handled::Later(reply) => {
-                self.later.add(id, deadline, reply, method.may_take_long());
+                self.deferred.add(id, deadline, reply, method.may_take_long());
                 Ok(())
             }
         }
     }
 
-    fn reply(&mut self, id: u64, body: &[u8]) -> io::Result<()> {
+    fn respond(&mut self, id: u64, body: &[u8]) -> io::Result<()> {
         let outbox = self.pipe.outbox();
-        let start = frame::begin_reply(outbox, id, Status::Done);
+        let start = frame::begin_response(outbox, id, Status::Done);
         outbox.extend_from_slice(body);
         let finished = frame::finish(outbox, start);
         finished.or_else(|error| self.fail(id, &error.as_fault()))
@@ -224,37 +224,38 @@ impl<S: Stream> Session<S> {
 
     fn fail(&mut self, id: u64, fault: &Fault) -> io::Result<()> {
         let outbox = self.pipe.outbox();
-        let start = frame::begin_reply(outbox, id, Status::Fault);
+        let start = frame::begin_response(outbox, id, Status::Fault);
         encode_onto(&*fault.for_level(self.hello.level), outbox).map_err(io::Error::other)?;
-        frame::finish(outbox, start).map_err(breach)
+        frame::finish(outbox, start).map_err(protocol_error)
     }
 
-    fn begin_leaving(&mut self) -> io::Result<()> {
-        self.leave_at = Some(Instant::now() + self.limits.drain_grace);
+    fn begin_draining(&mut self) -> io::Result<()> {
+        self.drain_deadline = Some(Instant::now() + self.limits.drain_grace);
         self.next_check = Instant::now();
         let outbox = self.pipe.outbox();
-        let start = frame::begin_reply(outbox, 0, Status::Goodbye);
-        frame::finish(outbox, start).map_err(breach)
+        let start = frame::begin_response(outbox, 0, Status::Goodbye);
+        frame::finish(outbox, start).map_err(protocol_error)
     }
 
-    fn look_at_the_clock(&mut self, cx: &mut Context<'_>) -> io::Result<Step> {
-        let at = self.later.due_at().map_or(self.next_check, |due_at| due_at.min(self.next_check));
+    fn check_timers(&mut self, cx: &mut Context<'_>) -> io::Result<Step> {
+        let at = self.deferred.due_at().map_or(self.next_check, |due_at| due_at.min(self.next_check));
         if self.alarm.poll(cx, at).is_pending() {
             return Ok(Step::Wait);
         }
         let now = Instant::now();
-        self.later.expire(at.min(now));
+        self.deferred.expire(at.min(now));
         if now < self.next_check {
             return Ok(Step::Again);
         }
-        self.next_check = self.leave_at.map_or(now + CHECK, |leave_at| leave_at.min(now + CHECK));
-        if self.leave_at.is_some_and(|leave_at| leave_at <= now) {
-            return Ok(Step::Over);
+        self.next_check =
+            self.drain_deadline.map_or(now + CHECK_INTERVAL, |drain_deadline| drain_deadline.min(now + CHECK_INTERVAL));
+        if self.drain_deadline.is_some_and(|drain_deadline| drain_deadline <= now) {
+            return Ok(Step::Done);
         }
         if self.stalled_since.is_some_and(|since| now - since >= self.limits.write_stall_max) {
             return Err(io::Error::new(io::ErrorKind::TimedOut, "the peer does not read its replies"));
         }
-        if self.later.is_empty() && now - self.received_at >= self.limits.idle_max {
+        if self.deferred.is_empty() && now - self.received_at >= self.limits.idle_max {
             return Err(io::Error::new(io::ErrorKind::TimedOut, "the peer is idle"));
         }
         Ok(Step::Again)
@@ -264,10 +265,10 @@ impl<S: Stream> Session<S> {
 enum Step {
     Again,
     Wait,
-    Over,
+    Done,
 }
 
-fn breach(error: FrameError) -> io::Error {
+fn protocol_error(error: FrameError) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, error)
 }
 

@@ -5,7 +5,7 @@ use std::{mem, task::Waker};
 use ringhold_model::wire::{Fault, Method, WireError};
 use tokio::time::Instant;
 
-use super::pace::Pace;
+use super::response_rate::ResponseRate;
 use crate::{
     backoff::Backoff,
     caller::CallerOptions,
@@ -31,7 +31,7 @@ pub(super) struct State {
     /// A lower bound on the instants at which calls time out or become slow.
     pub(super) earliest: Option<Instant>,
     /// The peer's response rate, for load shedding.
-    pace: Pace,
+    response_rate: ResponseRate,
     pub(super) backoff: Backoff,
     pub(super) welcome: Option<Welcome>,
 }
@@ -40,7 +40,7 @@ pub(super) enum Phase {
     /// There is no connection, and the next call opens one.
     Idle,
     /// The last connection failed. Calls fail at once with `reason` until the backoff ends.
-    Resting {
+    BackingOff {
         until: Instant,
         reason: String,
     },
@@ -48,7 +48,7 @@ pub(super) enum Phase {
     Connecting,
     Open,
     /// The peer is shutting down. Sent calls still wait for their responses, and new calls fail.
-    Leaving,
+    Draining,
     Closed,
 }
 
@@ -61,7 +61,7 @@ impl State {
             queued: Vec::new(),
             task: None,
             earliest: None,
-            pace: Pace::default(),
+            response_rate: ResponseRate::default(),
             backoff: Backoff::new(options.backoff_min, options.backoff_max),
             welcome: None,
         }
@@ -72,18 +72,18 @@ impl State {
         let must_connect = match &self.phase {
             Phase::Idle => true,
             Phase::Connecting | Phase::Open => false,
-            Phase::Resting { until, reason } if Instant::now() < *until => {
+            Phase::BackingOff { until, reason } if Instant::now() < *until => {
                 return Err(CallError::Unreachable(reason.clone()));
             }
-            Phase::Resting { .. } => true,
-            Phase::Leaving => return Err(CallError::Fault(Fault::ShuttingDown)),
+            Phase::BackingOff { .. } => true,
+            Phase::Draining => return Err(CallError::Fault(Fault::ShuttingDown)),
             Phase::Closed => return Err(closed()),
         };
         if self.calls.waiting() >= options.queue_calls_max || self.queue.len() >= options.queue_bytes_max {
             return Err(CallError::Overloaded);
         }
         if self.calls.waiting() >= options.shed_calls_min {
-            let wait = self.pace.wait_of(self.calls.waiting(), self.calls.answered(), Instant::now());
+            let wait = self.response_rate.expected_wait(self.calls.waiting(), self.calls.responses(), Instant::now());
             if wait.is_some_and(|wait| wait > deadline.remaining()) {
                 return Err(CallError::Overloaded);
             }
@@ -138,9 +138,9 @@ impl State {
     /// Cancels a call. If its request was sent and may take long, a cancellation is queued for the peer.
     ///
     /// Returns the call's waker, to be dropped, and the task's waker, to be woken. Both must happen outside the lock.
-    pub(super) fn give_up(&mut self, id: u64, method: Method) -> (Option<Waker>, Option<Waker>) {
+    pub(super) fn cancel(&mut self, id: u64, method: Method) -> (Option<Waker>, Option<Waker>) {
         let mut task = None;
-        if method.may_take_long() && matches!(self.phase, Phase::Open) && self.calls.is_owed(id) {
+        if method.may_take_long() && matches!(self.phase, Phase::Open) && self.calls.is_in_flight(id) {
             let head = RequestHead { id, method: method as u8, timeout_ms: 0, trace: None };
             let start = frame::begin_request(&mut self.queue, head);
             frame::finish(&mut self.queue, start).expect("a head alone is far below the limit");
@@ -150,11 +150,11 @@ impl State {
     }
 
     /// Handles the peer's goodbye. Unsent calls fail with `ShuttingDown`, because they were certainly not executed.
-    pub(super) fn leave(&mut self, wakers: &mut Vec<Waker>) {
+    pub(super) fn begin_draining(&mut self, wakers: &mut Vec<Waker>) {
         if matches!(self.phase, Phase::Closed) {
             return;
         }
-        self.phase = Phase::Leaving;
+        self.phase = Phase::Draining;
         self.clear_queue();
         self.earliest =
             self.calls.finish_where(wakers, |_, is_sent| (!is_sent).then_some(CallError::Fault(Fault::ShuttingDown)));

@@ -69,7 +69,7 @@ impl Peer {
     async fn next(&mut self) -> (u64, Status, Bytes) {
         loop {
             if let Some(payload) = frame::next_payload(&mut self.inbox).unwrap() {
-                return frame::split_reply(payload).unwrap();
+                return frame::split_response(payload).unwrap();
             }
             assert_ne!(self.stream.read_buf(&mut self.inbox).await.unwrap(), 0, "the server left");
         }

@@ -20,14 +20,14 @@ pub fn connector(tls: Option<Arc<Tls>>) -> Arc<dyn Connector> {
 }
 
 /// The timeout of the check whether a server requires TLS.
-const ANSWER_MAX: Duration = Duration::from_secs(3);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The first byte of a TLS alert.
 const ALERT: u8 = 21;
 
 /// Returns whether the server at `address` requires TLS, by checking that it responds to plain text with a TLS alert.
 /// It needs no certificate.
 pub async fn speaks_only_tls(address: &str) -> bool {
-    let greeted = timeout(ANSWER_MAX, async {
+    let greeted = timeout(RESPONSE_TIMEOUT, async {
         let mut stream = TcpConnector::default().open(address).await?;
         stream.write_all(b"RINGHOLD").await?;
         stream.read_u8().await

@@ -15,26 +15,26 @@ use tokio_rustls::rustls::pki_types::CertificateDer;
 
 use super::{
     files::Fault,
-    identity::{days_left_when_few, ends_at},
+    identity::{days_left_when_few, expires_at},
     pem::PemFile,
 };
 
 /// The interval at which the files are checked for changes.
-const LOOK_PAUSE: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval between log warnings about a certificate that expires soon.
-const REMINDER_PAUSE: Duration = Duration::from_secs(24 * 3_600);
+const REMINDER_INTERVAL: Duration = Duration::from_secs(24 * 3_600);
 
 /// The number of days before a certificate's expiry from which [`certificate_warnings`] reports it. It matches the
 /// Prometheus alert.
-const DAYS_FEW: i64 = 14;
+const EXPIRY_WARNING_DAYS: i64 = 14;
 
 /// The expiry time of each loaded certificate, by the name of its owner. It is global to the process, like the metrics
 /// that expose it.
-static ENDS: Mutex<BTreeMap<&'static str, i64>> = Mutex::new(BTreeMap::new());
+static EXPIRY_TIMES: Mutex<BTreeMap<&'static str, i64>> = Mutex::new(BTreeMap::new());
 
 /// Returns the owner's name and the expiry time, in Unix seconds, of each certificate that this process presents.
 pub fn certificate_ends() -> Vec<(&'static str, i64)> {
-    ENDS.lock().iter().map(|(name, end)| (*name, *end)).collect()
+    EXPIRY_TIMES.lock().iter().map(|(name, end)| (*name, *end)).collect()
 }
 
 /// Returns a warning for each certificate that has expired or expires within two weeks.
@@ -42,14 +42,14 @@ pub fn certificate_warnings() -> Vec<String> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_secs() as i64);
     certificate_ends()
         .into_iter()
-        .filter_map(|(name, end)| ends_soon(name, (end - now).div_euclid(24 * 3_600)))
+        .filter_map(|(name, end)| expiry_warning(name, (end - now).div_euclid(24 * 3_600)))
         .collect()
 }
 
-fn ends_soon(name: &str, days: i64) -> Option<String> {
+fn expiry_warning(name: &str, days: i64) -> Option<String> {
     let when = match days {
         ..0 => "has ended".to_owned(),
-        0..=DAYS_FEW => format!("ends in {days} days"),
+        0..=EXPIRY_WARNING_DAYS => format!("ends in {days} days"),
         _ => return None,
     };
     Some(format!("the certificate of {name} {when}; put a new one in its place, which needs no restart"))
@@ -82,7 +82,7 @@ impl<T> Followed<T> {
     ) -> Result<Self, Fault> {
         let current = ArcSwap::from_pointee(make()?);
         let followed = Self { name, files, make: Box::new(make), current };
-        followed.note_end();
+        followed.record_expiry();
         Ok(followed)
     }
 
@@ -94,16 +94,16 @@ impl<T> Followed<T> {
     /// Rebuilds the value whenever the files change, for as long as this future is polled. Unusable files leave the
     /// current value in place. It also logs a daily warning when the certificate expires soon.
     pub async fn follow(&self) {
-        tokio::join!(self.take_changes(), self.remind());
+        tokio::join!(self.reload_on_change(), self.remind());
     }
 
     fn certificate(&self) -> Option<CertificateDer<'static>> {
         PemFile { setting: self.name, path: self.files.first()? }.certificates().ok()?.into_iter().next()
     }
 
-    fn note_end(&self) {
-        if let Some(end) = self.certificate().and_then(|certificate| ends_at(&certificate)) {
-            ENDS.lock().insert(self.name, end);
+    fn record_expiry(&self) {
+        if let Some(end) = self.certificate().and_then(|certificate| expires_at(&certificate)) {
+            EXPIRY_TIMES.lock().insert(self.name, end);
         }
     }
 
@@ -112,16 +112,16 @@ impl<T> Followed<T> {
             if let Some(days) = self.certificate().and_then(|certificate| days_left_when_few(&certificate)) {
                 tracing::warn!(days, "the certificate of {} must be renewed", self.name);
             }
-            tokio::time::sleep(REMINDER_PAUSE).await;
+            tokio::time::sleep(REMINDER_INTERVAL).await;
         }
     }
 
-    async fn take_changes(&self) {
-        let mut seen = self.stamps();
+    async fn reload_on_change(&self) {
+        let mut seen = self.file_versions();
         let mut was_unfit = false;
         loop {
-            tokio::time::sleep(LOOK_PAUSE).await;
-            let now = self.stamps();
+            tokio::time::sleep(CHECK_INTERVAL).await;
+            let now = self.file_versions();
             let is_settled = now == seen;
             if is_settled && !was_unfit {
                 continue;
@@ -129,7 +129,7 @@ impl<T> Followed<T> {
             was_unfit = match (self.make)() {
                 Ok(made) => {
                     self.current.store(Arc::new(made));
-                    self.note_end();
+                    self.record_expiry();
                     tracing::info!("{} has a new certificate", self.name);
                     false
                 }
@@ -150,24 +150,24 @@ impl<T> Followed<T> {
     }
 
     /// Returns the modification time and the size of each file.
-    fn stamps(&self) -> Vec<Option<(SystemTime, u64)>> {
-        let stamp = |path: &Path| {
+    fn file_versions(&self) -> Vec<Option<(SystemTime, u64)>> {
+        let version_of = |path: &Path| {
             let known = fs::metadata(path).ok()?;
             Some((known.modified().ok()?, known.len()))
         };
-        self.files.iter().map(|path| stamp(path)).collect()
+        self.files.iter().map(|path| version_of(path)).collect()
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::ends_soon;
+    use super::expiry_warning;
 
     #[test]
-    fn a_certificate_that_ends_within_two_weeks_is_told_of() {
-        assert_eq!(ends_soon("the API", 15), None);
+    fn a_certificate_that_expires_within_two_weeks_causes_a_warning() {
+        assert_eq!(expiry_warning("the API", 15), None);
         for (days, when) in [(14, " the API ends in 14 days;"), (0, "in 0 days"), (-1, "has ended")] {
-            assert!(ends_soon("the API", days).is_some_and(|told| told.contains(when)), "{days}");
+            assert!(expiry_warning("the API", days).is_some_and(|told| told.contains(when)), "{days}");
         }
     }
 }

@@ -80,7 +80,7 @@ impl Identity {
 }
 
 /// Returns the expiry time of `certificate`, in Unix seconds.
-pub(super) fn ends_at(certificate: &CertificateDer<'_>) -> Option<i64> {
+pub(super) fn expires_at(certificate: &CertificateDer<'_>) -> Option<i64> {
     let (_, parsed) = X509Certificate::from_der(certificate).ok()?;
     Some(parsed.validity().not_after.timestamp())
 }
@@ -102,14 +102,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_tenth_of_a_life_is_little() {
+    fn a_certificate_is_nearly_expired_in_the_last_tenth_of_its_validity() {
         let life = (1_000, 2_000);
         assert!(!is_nearly_over(life, 1_000) && !is_nearly_over(life, 1_900));
         assert!(is_nearly_over(life, 1_901) && is_nearly_over(life, 3_000));
     }
 
     #[test]
-    fn only_whole_names_say_who_someone_is() {
+    fn only_complete_uris_are_identities() {
         let node = Identity { cluster: "shop".into(), role: Role::Node };
         assert_eq!(Identity::parse("spiffe://shop/node"), Some(node.clone()));
         assert_eq!(Identity::parse(&node.to_string()), Some(node));

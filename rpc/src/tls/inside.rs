@@ -26,7 +26,7 @@ use super::{
 /// instead.
 const HANDSHAKE: u8 = 22;
 /// The shortest interval between two log warnings about failed handshakes.
-const COMPLAINT_PAUSE: Duration = Duration::from_secs(10);
+const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The TLS configuration of all internal connections of a process.
 #[derive(Debug)]
@@ -35,7 +35,7 @@ pub struct Tls {
     /// Whether unencrypted connections are allowed too, while a cluster migrates to TLS.
     allows_plain: bool,
     /// The instant of the last warning about a failed handshake. The lock is held only to check and update it.
-    complained_at: Mutex<Option<Instant>>,
+    warned_at: Mutex<Option<Instant>>,
 }
 
 /// The identity and the rustls configurations that are built from the files.
@@ -75,7 +75,7 @@ impl Tls {
     pub fn load(files: Files, allows_plain: bool) -> Result<Self, Fault> {
         let watched = vec![files.certificate.clone(), files.key.clone(), files.ca.clone()];
         let followed = Followed::load("the internal protocol", watched, move || Configs::read(&files))?;
-        Ok(Self { followed, allows_plain, complained_at: Mutex::new(None) })
+        Ok(Self { followed, allows_plain, warned_at: Mutex::new(None) })
     }
 
     /// Reloads the files whenever they change, for as long as this future is polled.
@@ -109,10 +109,10 @@ impl Tls {
             if peer.role == Role::Node {
                 Ok(stream)
             } else {
-                Err(stranger("the certificate is a router's, not a node's"))
+                Err(invalid_peer("the certificate is a router's, not a node's"))
             }
         });
-        connected.inspect_err(|error| self.complain(address, error))
+        connected.inspect_err(|error| self.log_failure(address, error))
     }
 
     async fn accept(&self, stream: TcpStream) -> io::Result<(ServerStream, Peer)> {
@@ -126,16 +126,16 @@ impl Tls {
             let peer = configs.check(stream.get_ref().1.peer_certificates())?;
             Ok((ServerStream::Encrypted(Box::new(stream)), peer))
         });
-        accepted.inspect_err(|error| self.complain(&from.to_string(), error))
+        accepted.inspect_err(|error| self.log_failure(&from.to_string(), error))
     }
 
     /// Logs a handshake that failed because of its certificate or protocol. The warnings are rate-limited, so that
     /// unknown peers cannot flood the log. A peer that only connects and disconnects, such as a port probe, is not
     /// logged.
-    fn complain(&self, peer: &str, error: &io::Error) {
+    fn log_failure(&self, peer: &str, error: &io::Error) {
         let now = Instant::now();
-        let mut last = self.complained_at.lock();
-        if error.kind() == io::ErrorKind::InvalidData && last.is_none_or(|last| now - last >= COMPLAINT_PAUSE) {
+        let mut last = self.warned_at.lock();
+        if error.kind() == io::ErrorKind::InvalidData && last.is_none_or(|last| now - last >= WARNING_INTERVAL) {
             *last = Some(now);
             drop(last);
             tracing::warn!(peer, %error, "a connection inside the cluster failed for its certificate or protocol");
@@ -169,10 +169,10 @@ impl Configs {
     /// Checks that the peer's certificate names this cluster, and returns the peer. rustls has already verified the
     /// issuer and the validity period.
     fn check(&self, certificates: Option<&[CertificateDer<'static>]>) -> io::Result<Peer> {
-        let certificate = certificates.and_then(<[_]>::first).ok_or_else(|| stranger("there is no certificate"))?;
-        let Identity { cluster, role } = Identity::of(certificate).map_err(|fault| stranger(&fault))?;
+        let certificate = certificates.and_then(<[_]>::first).ok_or_else(|| invalid_peer("there is no certificate"))?;
+        let Identity { cluster, role } = Identity::of(certificate).map_err(|fault| invalid_peer(&fault))?;
         if cluster != self.me.cluster {
-            return Err(stranger(&format!(
+            return Err(invalid_peer(&format!(
                 "the certificate is for the cluster {cluster:?}, not {:?}",
                 self.me.cluster
             )));
@@ -205,6 +205,6 @@ fn host_of(address: &str) -> io::Result<ServerName<'static>> {
     ServerName::try_from(host.to_owned()).map_err(|_| io::Error::new(io::ErrorKind::InvalidInput, "no host name"))
 }
 
-fn stranger(why: &str) -> io::Error {
+fn invalid_peer(why: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why.to_owned())
 }

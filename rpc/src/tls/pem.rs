@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_file_is_instead_is_said_and_nothing_of_it_is_shown() {
+    fn errors_describe_a_wrong_file_without_quoting_it() {
         let (certificate, key) = identity();
         let der = in_file(certificate.as_bytes(), |file| file.certificates()).unwrap().remove(0);
         let old_style = "-----BEGIN RSA PRIVATE KEY-----\nProc-Type: 4,ENCRYPTED\nDEK-Info: AES-256-CBC,00\n\nAAAA\n\

@@ -16,13 +16,14 @@ pub(crate) struct Authority {
 }
 
 /// The contents of a certificate to issue.
-pub(crate) struct Says<'a> {
+pub(crate) struct CertificateSpec<'a> {
     pub(crate) identity: &'a str,
     pub(crate) host: &'a str,
     pub(crate) is_expired: bool,
 }
 
-pub(crate) const NODE: Says<'_> = Says { identity: "spiffe://shop/node", host: "127.0.0.1", is_expired: false };
+pub(crate) const NODE: CertificateSpec<'_> =
+    CertificateSpec { identity: "spiffe://shop/node", host: "127.0.0.1", is_expired: false };
 
 impl Authority {
     pub(crate) fn new() -> Self {
@@ -35,15 +36,15 @@ impl Authority {
         Self { issuer, folder }
     }
 
-    pub(crate) fn certify(&self, says: &Says<'_>) -> Files {
-        let mut params = CertificateParams::new([says.host.to_owned()]).unwrap();
-        params.subject_alt_names.push(SanType::URI(says.identity.try_into().unwrap()));
+    pub(crate) fn certify(&self, spec: &CertificateSpec<'_>) -> Files {
+        let mut params = CertificateParams::new([spec.host.to_owned()]).unwrap();
+        params.subject_alt_names.push(SanType::URI(spec.identity.try_into().unwrap()));
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-        if says.is_expired {
+        if spec.is_expired {
             params.not_after = rcgen::date_time_ymd(2020, 1, 1);
         }
         let key = KeyPair::generate().unwrap();
-        let name = says.identity.replace('/', "-") + says.host + if says.is_expired { "-old" } else { "" };
+        let name = spec.identity.replace('/', "-") + spec.host + if spec.is_expired { "-old" } else { "" };
         let path = |ending: &str| self.folder.path().join(format!("{name}.{ending}"));
         write(&path("crt"), &params.signed_by(&key, &self.issuer).unwrap().pem());
         write(&path("key"), &key.serialize_pem());

@@ -6,7 +6,7 @@ use ringhold_model::{ClusterId, NodeId};
 use ringhold_rpc::{CallerOptions, Deadline, Hello, ServeOptions, Welcome, accept_hello};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use crate::support::{CLUSTER, ECHO, Lab, NODE, Net, hello, is_unreachable, soon, wait_until};
+use crate::support::{CLUSTER, ECHO, NODE, Net, TestService, hello, is_unreachable, soon, wait_until};
 
 crate::on_every_transport!(
     a_stranger_is_cut_off_at_its_first_bytes,
@@ -14,14 +14,14 @@ crate::on_every_transport!(
     another_version_is_told_so,
     another_cluster_is_refused,
     another_node_is_refused,
-    whoever_knows_no_cluster_yet_is_taken,
+    a_caller_without_a_cluster_is_accepted,
     a_full_server_says_so,
     the_caller_learns_who_answered,
     a_server_that_is_a_stranger_is_refused,
 );
 
 async fn a_stranger_is_cut_off_at_its_first_bytes(net: Net) {
-    let server = net.serve(&Lab::new()).await;
+    let server = net.serve(&TestService::new()).await;
     for garbage in [&b"G"[..], b"GET / HTTP/1.1\r\n\r\n", b"RINGHOLE", &[0; 36]] {
         let mut stream = net.connector().connect(&server.address).await.unwrap();
         stream.write_all(garbage).await.unwrap();
@@ -34,7 +34,7 @@ async fn a_stranger_is_cut_off_at_its_first_bytes(net: Net) {
 
 async fn a_peer_that_says_nothing_is_cut_off(net: Net) {
     let options = ServeOptions { hello_timeout: Duration::from_millis(50), ..ServeOptions::default() };
-    let server = net.serve_with(&Lab::new(), options, None).await;
+    let server = net.serve_with(&TestService::new(), options, None).await;
     let mut stream = net.connector().connect(&server.address).await.unwrap();
     stream.write_all(b"RING").await.unwrap();
     let closed = tokio::time::timeout(Duration::from_secs(5), stream.read(&mut [0; 64])).await;
@@ -42,7 +42,7 @@ async fn a_peer_that_says_nothing_is_cut_off(net: Net) {
 }
 
 async fn another_version_is_told_so(net: Net) {
-    let server = net.serve(&Lab::new()).await;
+    let server = net.serve(&TestService::new()).await;
     let mut stream = net.connector().connect(&server.address).await.unwrap();
     stream.write_all(b"RINGHOLD\xff\xff").await.unwrap();
     let mut answer = [0; 28];
@@ -51,21 +51,21 @@ async fn another_version_is_told_so(net: Net) {
 }
 
 async fn another_cluster_is_refused(net: Net) {
-    let server = net.serve(&Lab::new()).await;
+    let server = net.serve(&TestService::new()).await;
     let hello = Hello { cluster: ClusterId(1), ..hello() };
     let outcome = net.caller_with(CallerOptions::new(&server.address, hello)).call(ECHO, "", soon()).await;
     assert!(is_unreachable(&outcome, "another cluster"), "{outcome:?}");
 }
 
 async fn another_node_is_refused(net: Net) {
-    let server = net.serve(&Lab::new()).await;
+    let server = net.serve(&TestService::new()).await;
     let hello = Hello { target: Some(NodeId(4)), ..hello() };
     let outcome = net.caller_with(CallerOptions::new(&server.address, hello)).call(ECHO, "", soon()).await;
     assert!(is_unreachable(&outcome, "another node"), "{outcome:?}");
 }
 
-async fn whoever_knows_no_cluster_yet_is_taken(net: Net) {
-    let server = net.serve(&Lab::new()).await;
+async fn a_caller_without_a_cluster_is_accepted(net: Net) {
+    let server = net.serve(&TestService::new()).await;
     let hello = Hello { cluster: ClusterId(0), target: None, ..hello() };
     let outcome = net.caller_with(CallerOptions::new(&server.address, hello)).call(ECHO, "", soon()).await;
     assert!(outcome.is_ok(), "{outcome:?}");
@@ -73,7 +73,7 @@ async fn whoever_knows_no_cluster_yet_is_taken(net: Net) {
 
 async fn a_full_server_says_so(net: Net) {
     let options = ServeOptions { connections_max: 1, ..ServeOptions::default() };
-    let server = net.serve_with(&Lab::new(), options, None).await;
+    let server = net.serve_with(&TestService::new(), options, None).await;
     let first = net.caller(&server.address);
     first.call(ECHO, "", soon()).await.unwrap();
     let second = net.caller(&server.address);
@@ -85,7 +85,7 @@ async fn a_full_server_says_so(net: Net) {
 }
 
 async fn the_caller_learns_who_answered(net: Net) {
-    let server = net.serve(&Lab::new()).await;
+    let server = net.serve(&TestService::new()).await;
     let caller = net.caller(&server.address);
     assert_eq!(caller.welcome(), None);
     caller.call(ECHO, "", soon()).await.unwrap();

@@ -13,7 +13,7 @@ use ringhold_rpc::{
 use tokio::time::Instant;
 
 use crate::support::{
-    CLUSTER, ECHO, GATED, Lab, NEVER, NODE, Net, echo_until_it_works, hello, is_unreachable, number, soon,
+    CLUSTER, ECHO, GATED, NEVER, NODE, Net, TestService, echo_until_it_works, hello, is_unreachable, number, soon,
 };
 
 crate::on_every_transport!(
@@ -33,12 +33,12 @@ fn options(address: &str) -> CallerOptions {
 }
 
 async fn a_crash_of_the_server_loses_the_calls_it_owed(net: Net) {
-    let lab = Lab::new();
-    let server = net.serve(&lab).await;
+    let service = TestService::new();
+    let server = net.serve(&service).await;
     let caller = net.caller(&server.address);
     let calls = join_all((0..20).map(|_| caller.call(NEVER, "", soon())));
     let crash = async {
-        lab.wait_executed(20).await;
+        service.wait_executed(20).await;
         server.crash().await;
     };
     let (outcomes, ()) = tokio::join!(calls, crash);
@@ -46,13 +46,13 @@ async fn a_crash_of_the_server_loses_the_calls_it_owed(net: Net) {
 }
 
 async fn calls_work_again_after_the_server_restarted(net: Net) {
-    let lab = Lab::new();
-    let server = net.serve(&lab).await;
+    let service = TestService::new();
+    let server = net.serve(&service).await;
     let address = server.address.clone();
     let caller = net.caller(&address);
     caller.call(ECHO, "", soon()).await.unwrap();
     server.crash().await;
-    let _server = net.serve_with(&lab, ServeOptions::default(), Some(&address)).await;
+    let _server = net.serve_with(&service, ServeOptions::default(), Some(&address)).await;
     echo_until_it_works(&caller).await;
 }
 
@@ -83,13 +83,13 @@ async fn a_peer_that_falls_silent_is_given_up(net: Net) {
 }
 
 async fn a_long_call_is_not_silence(net: Net) {
-    let lab = Lab::new();
-    let server = net.serve(&lab).await;
+    let service = TestService::new();
+    let server = net.serve(&service).await;
     let silence_max = Duration::from_millis(100);
     let caller = net.caller_with(CallerOptions { silence_max, ..options(&server.address) });
     let release = async {
         tokio::time::sleep(silence_max * 6).await;
-        lab.gate.send_replace(0);
+        service.gate.send_replace(0);
     };
     let (outcome, ()) = tokio::join!(caller.call(GATED, 1u64.to_le_bytes(), soon()), release);
     assert_eq!(number(&outcome.unwrap()), 1);
@@ -106,11 +106,11 @@ async fn a_call_that_waits_for_a_connection_keeps_its_deadline(net: Net) {
 }
 
 async fn a_closed_caller_refuses_calls(net: Net) {
-    let lab = Lab::new();
-    let server = net.serve(&lab).await;
+    let service = TestService::new();
+    let server = net.serve(&service).await;
     let caller = net.caller(&server.address);
     let close = async {
-        lab.wait_executed(1).await;
+        service.wait_executed(1).await;
         caller.close();
     };
     let (outcome, ()) = tokio::join!(caller.call(NEVER, "", soon()), close);
@@ -120,8 +120,8 @@ async fn a_closed_caller_refuses_calls(net: Net) {
 }
 
 async fn a_pool_forgets_an_address(net: Net) {
-    let lab = Lab::new();
-    let server = net.serve(&lab).await;
+    let service = TestService::new();
+    let server = net.serve(&service).await;
     let callers = Callers::new(CallersOptions { cluster: CLUSTER, from: None }, net.connector());
     let first = callers.to(&server.address, Channel::Data, Some(NODE));
     first.call(ECHO, "", soon()).await.unwrap();
@@ -134,9 +134,9 @@ async fn a_pool_forgets_an_address(net: Net) {
 }
 
 async fn an_idle_connection_is_probed_and_not_closed(net: Net) {
-    let lab = Lab::new();
+    let service = TestService::new();
     let limits = ServeLimits { idle_max: Duration::from_millis(600), ..ServeLimits::default() };
-    let server = net.serve_with(&lab, ServeOptions { limits, ..ServeOptions::default() }, None).await;
+    let server = net.serve_with(&service, ServeOptions { limits, ..ServeOptions::default() }, None).await;
     let caller = net.caller_with(CallerOptions {
         silence_max: Duration::from_millis(400),
         idle_probe: Duration::from_millis(200),
@@ -148,16 +148,16 @@ async fn an_idle_connection_is_probed_and_not_closed(net: Net) {
     for _ in 0..3 {
         caller.call(ECHO, "", soon()).await.unwrap();
     }
-    assert_eq!(lab.executed.load(Ordering::SeqCst), 4, "probes do not reach the service");
+    assert_eq!(service.executed.load(Ordering::SeqCst), 4, "probes do not reach the service");
 }
 
 /// Bytes in flight survive a short network cut, but a longer cut loses the connection.
 #[tokio::test]
 async fn a_cut_network_loses_calls_only_when_it_lasts() {
-    let lab = Lab::new();
+    let service = TestService::new();
     let net = Net::memory();
     let network = net.memory.clone().unwrap();
-    let server = net.serve(&lab).await;
+    let server = net.serve(&service).await;
     let caller = net.caller_with(CallerOptions { silence_max: Duration::from_millis(300), ..options("server") });
     echo_until_it_works(&caller).await;
 
@@ -174,11 +174,11 @@ async fn a_cut_network_loses_calls_only_when_it_lasts() {
     echo_until_it_works(&caller).await;
 
     let reset = async {
-        lab.gate.send_replace(u64::MAX);
-        let before = lab.executed.load(Ordering::SeqCst);
+        service.gate.send_replace(u64::MAX);
+        let before = service.executed.load(Ordering::SeqCst);
         let call = caller.call(NEVER, "", soon());
         let cut = async {
-            lab.wait_executed(before + 1).await;
+            service.wait_executed(before + 1).await;
             network.reset("client", "server");
         };
         tokio::join!(call, cut).0
@@ -192,11 +192,11 @@ async fn a_cut_network_loses_calls_only_when_it_lasts() {
 /// runtime.
 #[test]
 fn calls_end_when_the_runtime_of_their_connection_ends() {
-    let lab = Lab::new();
+    let service = TestService::new();
     let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let (servers, clients, others) = (runtime(), runtime(), runtime());
     let net = Net::tcp();
-    let server = servers.block_on(net.serve(&lab));
+    let server = servers.block_on(net.serve(&service));
     let address = server.address.clone();
     let serving = std::thread::spawn(move || servers.block_on(server.task).ok());
     let caller = net.caller(&address);

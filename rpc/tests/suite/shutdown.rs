@@ -8,7 +8,7 @@ use ringhold_model::wire::Fault;
 use ringhold_rpc::{CallError, ServeLimits, ServeOptions};
 use tokio::time::Instant;
 
-use crate::support::{ECHO, GATED, Lab, NEVER, Net, number, soon, wait_until};
+use crate::support::{ECHO, GATED, NEVER, Net, TestService, number, soon, wait_until};
 
 crate::on_every_transport!(
     a_shutdown_answers_what_it_owes_and_refuses_the_rest,
@@ -17,12 +17,12 @@ crate::on_every_transport!(
 );
 
 async fn a_shutdown_answers_what_it_owes_and_refuses_the_rest(net: Net) {
-    let lab = Lab::new();
-    let server = net.serve(&lab).await;
+    let service = TestService::new();
+    let server = net.serve(&service).await;
     let caller = net.caller(&server.address);
     let mut owed: FuturesUnordered<_> = (0..10u64).map(|n| caller.call(GATED, n.to_le_bytes(), soon())).collect();
     let shut_down = async {
-        lab.wait_executed(10).await;
+        service.wait_executed(10).await;
         server.cancel.cancel();
         // Calls succeed until the goodbye arrives. From then on they are refused, but never lost.
         let refused = loop {
@@ -33,7 +33,7 @@ async fn a_shutdown_answers_what_it_owes_and_refuses_the_rest(net: Net) {
         };
         assert_eq!(refused, CallError::Fault(Fault::ShuttingDown));
         assert!(refused.is_retryable());
-        lab.gate.send_replace(0);
+        service.gate.send_replace(0);
     };
     let answers = async {
         let mut answered = Vec::new();
@@ -53,12 +53,12 @@ async fn a_shutdown_answers_what_it_owes_and_refuses_the_rest(net: Net) {
 }
 
 async fn a_shutdown_does_not_wait_for_ever(net: Net) {
-    let lab = Lab::new();
+    let service = TestService::new();
     let limits = ServeLimits { drain_grace: Duration::from_millis(100), ..ServeLimits::default() };
-    let server = net.serve_with(&lab, ServeOptions { limits, ..ServeOptions::default() }, None).await;
+    let server = net.serve_with(&service, ServeOptions { limits, ..ServeOptions::default() }, None).await;
     let caller = net.caller(&server.address);
     let shut_down = async {
-        lab.wait_executed(1).await;
+        service.wait_executed(1).await;
         server.cancel.cancel();
         server.task.await.unwrap();
     };
@@ -67,7 +67,7 @@ async fn a_shutdown_does_not_wait_for_ever(net: Net) {
 }
 
 async fn an_idle_server_shuts_down_at_once(net: Net) {
-    let server = net.serve(&Lab::new()).await;
+    let server = net.serve(&TestService::new()).await;
     let caller = net.caller(&server.address);
     caller.call(ECHO, "", soon()).await.unwrap();
     let start = Instant::now();

@@ -34,7 +34,7 @@ pub(crate) const NODE: NodeId = NodeId(3);
 
 /// The method that echoes its body.
 pub(crate) const ECHO: Method = Method::Point;
-/// The method that echoes its body, a little-endian u64, once [`Lab::gate`] is at or below that number.
+/// The method that echoes its body, a little-endian u64, once [`TestService::gate`] is at or below that number.
 pub(crate) const GATED: Method = Method::Watch;
 /// Like `GATED`, but a method that counts as possibly having written before it waits.
 pub(crate) const GATED_WRITE: Method = Method::PointWait;
@@ -42,7 +42,7 @@ pub(crate) const GATED_WRITE: Method = Method::PointWait;
 pub(crate) const FAILS: Method = Method::Stats;
 /// The method that responds with as many zero bytes as its body, a little-endian u64, specifies.
 pub(crate) const ZEROS: Method = Method::Scan;
-/// The method that never responds. [`Lab::dropped`] counts how often its future is dropped.
+/// The method that never responds. [`TestService::dropped`] counts how often its future is dropped.
 pub(crate) const NEVER: Method = Method::Purge;
 
 pub(crate) fn soon() -> Deadline {
@@ -58,7 +58,7 @@ pub(crate) fn number(bytes: &[u8]) -> u64 {
 }
 
 /// The service that the tests call. It records the calls that it receives.
-pub(crate) struct Lab {
+pub(crate) struct TestService {
     pub(crate) gate: watch::Sender<u64>,
     pub(crate) executed: AtomicU64,
     /// The number of `NEVER` calls that were dropped, because they were cancelled, expired or lost their connection.
@@ -68,7 +68,7 @@ pub(crate) struct Lab {
     pub(crate) together: Mutex<Vec<usize>>,
 }
 
-impl Lab {
+impl TestService {
     pub(crate) fn new() -> Arc<Self> {
         Arc::new(Self {
             gate: watch::Sender::new(u64::MAX),
@@ -85,7 +85,7 @@ impl Lab {
     }
 }
 
-impl Service for Lab {
+impl Service for TestService {
     fn prefetch(&self, calls: &mut dyn Iterator<Item = (Method, &[u8])>) {
         self.together.lock().push(calls.count());
     }
@@ -178,18 +178,24 @@ impl Net {
         }
     }
 
-    pub(crate) async fn serve(&self, lab: &Arc<Lab>) -> Server {
-        self.serve_with(lab, ServeOptions::default(), None).await
+    pub(crate) async fn serve(&self, service: &Arc<TestService>) -> Server {
+        self.serve_with(service, ServeOptions::default(), None).await
     }
 
-    pub(crate) async fn serve_with(&self, lab: &Arc<Lab>, options: ServeOptions, address: Option<&str>) -> Server {
+    pub(crate) async fn serve_with(
+        &self,
+        service: &Arc<TestService>,
+        options: ServeOptions,
+        address: Option<&str>,
+    ) -> Server {
         let (listener, address) = self.listen(address).await;
         let cancel = CancellationToken::new();
         let me = |hello: &Hello| {
             let welcome = Welcome { cluster: CLUSTER, node: Some(NODE) };
             welcome.check(hello).map(|()| welcome)
         };
-        let serving = serve_listener(Boxed(listener), me, Arc::clone(lab) as Arc<dyn Service>, options, cancel.clone());
+        let serving =
+            serve_listener(Boxed(listener), me, Arc::clone(service) as Arc<dyn Service>, options, cancel.clone());
         #[expect(clippy::disallowed_methods, reason = "the handle joins it")]
         let task = AbortOnDropHandle::new(tokio::spawn(serving));
         Server { address, cancel, task }

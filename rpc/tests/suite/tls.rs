@@ -17,14 +17,14 @@ use tokio_rustls::{
 };
 
 use crate::{
-    certificates::{Authority, NODE, Says},
-    support::{ECHO, Lab, Net, is_unreachable, soon},
+    certificates::{Authority, CertificateSpec, NODE},
+    support::{ECHO, Net, TestService, is_unreachable, soon},
 };
 
-const ROUTER: Says<'_> = Says { identity: "spiffe://shop/router", ..NODE };
-const ELSEWHERE: Says<'_> = Says { host: "node-9", ..NODE };
-const OTHER_CLUSTER: Says<'_> = Says { identity: "spiffe://bank/node", ..NODE };
-const EXPIRED: Says<'_> = Says { is_expired: true, ..NODE };
+const ROUTER: CertificateSpec<'_> = CertificateSpec { identity: "spiffe://shop/router", ..NODE };
+const ELSEWHERE: CertificateSpec<'_> = CertificateSpec { host: "node-9", ..NODE };
+const OTHER_CLUSTER: CertificateSpec<'_> = CertificateSpec { identity: "spiffe://bank/node", ..NODE };
+const EXPIRED: CertificateSpec<'_> = CertificateSpec { is_expired: true, ..NODE };
 
 fn tls(files: Files) -> Arc<Tls> {
     Arc::new(Tls::load(files, false).unwrap())
@@ -42,15 +42,15 @@ async fn a_caller_speaks_only_to_the_node_that_it_means() {
         (authority.certify(&EXPIRED), Some("expired")),
         (stranger.certify(&NODE), Some("invalid peer certificate")),
     ] {
-        let lab = Lab::new();
-        let server = Net::over(tls(server)).serve(&lab).await;
+        let service = TestService::new();
+        let server = Net::over(tls(server)).serve(&service).await;
         let outcome = Net::over(Arc::clone(&me)).caller(&server.address).call(ECHO, "", soon()).await;
         match reason {
             None => assert!(outcome.is_ok(), "{outcome:?}"),
             Some(reason) => assert!(is_unreachable(&outcome, reason), "{reason}: {outcome:?}"),
         }
     }
-    let plain = Net::tcp().serve(&Lab::new()).await;
+    let plain = Net::tcp().serve(&TestService::new()).await;
     assert!(Net::over(me).caller(&plain.address).call(ECHO, "", soon()).await.is_err());
 }
 
@@ -65,7 +65,7 @@ async fn a_node_takes_only_members_of_its_cluster() {
         (authority.certify(&ROUTER), &TLS13, Some(Role::Router)),
         (authority.certify(&NODE), &TLS12, None),
         (authority.certify(&OTHER_CLUSTER), &TLS13, None),
-        (authority.certify(&Says { identity: "https://shop/node", ..NODE }), &TLS13, None),
+        (authority.certify(&CertificateSpec { identity: "https://shop/node", ..NODE }), &TLS13, None),
         (authority.certify(&EXPIRED), &TLS13, None),
         (Files { ca: trusted.clone(), ..stranger.certify(&NODE) }, &TLS13, None),
     ] {
@@ -116,9 +116,9 @@ async fn greeted(
 }
 
 #[tokio::test]
-async fn it_is_seen_from_outside_who_wants_a_certificate() {
-    let plain = Net::tcp().serve(&Lab::new()).await;
-    let encrypted = Net::tls().serve(&Lab::new()).await;
+async fn a_probe_without_a_certificate_detects_a_tls_server() {
+    let plain = Net::tcp().serve(&TestService::new()).await;
+    let encrypted = Net::tls().serve(&TestService::new()).await;
     assert!(speaks_only_tls(&encrypted.address).await);
     assert!(!speaks_only_tls(&plain.address).await && !speaks_only_tls("127.0.0.1:1").await);
 }
@@ -130,7 +130,7 @@ async fn while_a_cluster_changes_to_tls_both_kinds_speak_with_each_other() {
     let strict = tls(authority.certify(&NODE));
     let nets = [Net::tcp(), Net::over(changing), Net::over(strict)];
     for (at, server) in nets.iter().enumerate() {
-        let server = server.serve(&Lab::new()).await;
+        let server = server.serve(&TestService::new()).await;
         for (from, caller) in nets.iter().enumerate() {
             let outcome = caller.caller(&server.address).call(ECHO, "", soon()).await;
             let expected = at.abs_diff(from) < 2;
@@ -147,7 +147,7 @@ async fn while_an_authority_is_replaced_members_of_both_speak_with_each_other() 
     std::fs::write(&both, [&one.ca, &other.ca].map(|ca| std::fs::read_to_string(ca).unwrap()).concat()).unwrap();
     let [one, other] = [one, other].map(|files| Net::over(tls(Files { ca: both.clone(), ..files })));
     for (server, caller) in [(&one, &other), (&other, &one)] {
-        let server = server.serve(&Lab::new()).await;
+        let server = server.serve(&TestService::new()).await;
         caller.caller(&server.address).call(ECHO, "", soon()).await.unwrap();
     }
 }
@@ -155,7 +155,7 @@ async fn while_an_authority_is_replaced_members_of_both_speak_with_each_other() 
 #[tokio::test]
 async fn a_certificate_that_names_nobody_is_refused_at_the_start() {
     let authority = Authority::new();
-    let nobody = authority.certify(&Says { identity: "https://shop/node", ..NODE });
+    let nobody = authority.certify(&CertificateSpec { identity: "https://shop/node", ..NODE });
     let fault = Tls::load(nobody, false).unwrap_err();
     assert!(matches!(fault, Fault::Identity { .. }) && fault.to_string().contains("ringhold certs"), "{fault}");
     let (one, other) = (authority.certify(&NODE), authority.certify(&ROUTER));

@@ -12,28 +12,28 @@ const STALE: Duration = Duration::from_secs(1);
 
 /// The peer's response rate, which is measured only while the queue is long.
 #[derive(Debug, Default)]
-pub(super) struct Pace {
+pub(super) struct ResponseRate {
     /// The start of the current measurement, and the total number of responses at that instant.
     begun: Option<(Instant, u64)>,
     /// The responses per second in the previous measurement.
     per_s: Option<f64>,
 }
 
-impl Pace {
-    /// Returns the expected time for `waiting` calls to finish. `answered` is the total number of responses so far.
+impl ResponseRate {
+    /// Returns the expected time for `waiting` calls to finish. `responses` is the total number of responses so far.
     ///
     /// Returns `None` if there is no measurement yet, or if it saw no response at all. The peer is then silent rather
     /// than overloaded, and the wait cannot be estimated.
-    pub(super) fn wait_of(&mut self, waiting: usize, answered: u64, now: Instant) -> Option<Duration> {
+    pub(super) fn expected_wait(&mut self, waiting: usize, responses: u64, now: Instant) -> Option<Duration> {
         match self.begun {
             Some((start, before)) if now - start < STALE => {
                 let elapsed = now - start;
                 if elapsed >= WINDOW {
-                    self.per_s = Some((answered - before) as f64 / elapsed.as_secs_f64());
-                    self.begun = Some((now, answered));
+                    self.per_s = Some((responses - before) as f64 / elapsed.as_secs_f64());
+                    self.begun = Some((now, responses));
                 }
             }
-            _ => (self.begun, self.per_s) = (Some((now, answered)), None),
+            _ => (self.begun, self.per_s) = (Some((now, responses)), None),
         }
         let per_s = self.per_s.filter(|per_s| *per_s > 0.0)?;
         Duration::try_from_secs_f64(waiting as f64 / per_s).ok()
@@ -48,19 +48,27 @@ mod tests {
 
     #[test]
     fn the_wait_is_the_queue_over_the_rate_of_answers() {
-        let (mut pace, start) = (Pace::default(), Instant::now());
-        assert_eq!(pace.wait_of(1_000, 5_000, start), None, "nothing is measured yet");
-        assert_eq!(pace.wait_of(1_000, 5_020, start + STEP / 2), None);
-        assert_eq!(pace.wait_of(1_000, 5_050, start + STEP), Some(Duration::from_secs(2)), "500 a second");
-        assert_eq!(pace.wait_of(3_000, 5_050, start + STEP), Some(Duration::from_secs(6)));
+        let (mut response_rate, start) = (ResponseRate::default(), Instant::now());
+        assert_eq!(response_rate.expected_wait(1_000, 5_000, start), None, "nothing is measured yet");
+        assert_eq!(response_rate.expected_wait(1_000, 5_020, start + STEP / 2), None);
+        assert_eq!(
+            response_rate.expected_wait(1_000, 5_050, start + STEP),
+            Some(Duration::from_secs(2)),
+            "500 a second"
+        );
+        assert_eq!(response_rate.expected_wait(3_000, 5_050, start + STEP), Some(Duration::from_secs(6)));
     }
 
     #[test]
     fn silence_and_a_queue_that_was_short_for_long_tell_nothing() {
-        let (mut pace, start) = (Pace::default(), Instant::now());
-        pace.wait_of(1_000, 0, start);
-        assert_eq!(pace.wait_of(1_000, 0, start + STEP), None);
-        assert_eq!(pace.wait_of(1_000, 1, start + STEP * 50), None, "the rate since then would be that of idleness");
-        assert_eq!(pace.wait_of(1_000, 101, start + STEP * 51), Some(Duration::from_secs(1)));
+        let (mut response_rate, start) = (ResponseRate::default(), Instant::now());
+        response_rate.expected_wait(1_000, 0, start);
+        assert_eq!(response_rate.expected_wait(1_000, 0, start + STEP), None);
+        assert_eq!(
+            response_rate.expected_wait(1_000, 1, start + STEP * 50),
+            None,
+            "the rate since then would be that of idleness"
+        );
+        assert_eq!(response_rate.expected_wait(1_000, 101, start + STEP * 51), Some(Duration::from_secs(1)));
     }
 }
