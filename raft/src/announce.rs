@@ -15,32 +15,32 @@ use tokio::task::JoinSet;
 use crate::{leasing::now_ms, options::Formation, shared::Shared};
 
 /// The timeout of an announcement to one peer.
-const ANSWER_MAX: Duration = Duration::from_millis(800);
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(800);
 /// The interval between announcements while this node is not ready.
-const EAGER: Duration = Duration::from_millis(200);
+const UNREADY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Announces this node to its peers periodically, until cancelled. It announces more often while the node is not ready.
 pub(crate) async fn keep_announcing(shared: Arc<Shared>) {
-    let mut strangers = BTreeSet::new();
+    let mut warned = BTreeSet::new();
     loop {
-        let pause = if shared.is_ready() { shared.settings.timings.announce } else { EAGER };
+        let pause = if shared.is_ready() { shared.settings.timings.announce } else { UNREADY_INTERVAL };
         tokio::select! {
             () = shared.cancel.cancelled() => break,
             () = tokio::time::sleep_until(shared.pace.next_multiple(pause)) => {}
         }
-        if shared.card().is_some() {
+        if shared.own_address_entry().is_some() {
             let mut foreign = Vec::new();
-            for (address, reply) in ask(&shared, &peers(&shared)).await {
+            for (address, reply) in announce_to(&shared, &peers(&shared)).await {
                 if reply.is_none_or(|reply| [ClusterId(0), shared.me().cluster].contains(&reply.cluster)) {
                     continue;
                 }
-                if strangers.insert(address.clone()) {
+                if warned.insert(address.clone()) {
                     tracing::warn!(
                         address,
                         "a peer belongs to another cluster; a node changes clusters only with an empty data folder"
                     );
                 }
-                foreign.extend(given(&shared).contains(&address).then_some(address));
+                foreign.extend(configured_addresses(&shared).contains(&address).then_some(address));
             }
             *shared.diagnosis.foreign_peers.lock() = foreign;
         }
@@ -49,38 +49,39 @@ pub(crate) async fn keep_announcing(shared: Arc<Shared>) {
 
 /// Announces this node to all `addresses` concurrently, and returns their responses sorted by address. The address
 /// books of peers in the same cluster are merged into this node's.
-pub(crate) async fn ask(shared: &Arc<Shared>, addresses: &[String]) -> Vec<(String, Option<AnnounceReply>)> {
+pub(crate) async fn announce_to(shared: &Arc<Shared>, addresses: &[String]) -> Vec<(String, Option<AnnounceReply>)> {
     let mut calls = JoinSet::new();
     for address in addresses {
         let (shared, address) = (Arc::clone(shared), address.clone());
         calls.spawn(async move {
-            let request = AnnounceRequest { cluster: shared.me().cluster, me: shared.card() };
-            let caller = shared.strangers.to(&address, Channel::Control, None);
+            let request = AnnounceRequest { cluster: shared.me().cluster, me: shared.own_address_entry() };
+            let caller = shared.anonymous_peers.to(&address, Channel::Control, None);
             let sent_ms = now_ms();
-            let reply =
-                caller.call_typed::<_, AnnounceReply>(Method::Announce, &request, Deadline::after(ANSWER_MAX)).await;
+            let reply = caller
+                .call_typed::<_, AnnounceReply>(Method::Announce, &request, Deadline::after(RESPONSE_TIMEOUT))
+                .await;
             if let Some(peer) = reply.as_ref().ok().and_then(|reply| reply.node) {
-                shared.election.answered(peer, sent_ms);
+                shared.election.record_response(peer, sent_ms);
             }
             (address, reply.ok())
         });
     }
-    let mut answers = Vec::new();
-    while let Some(answer) = calls.join_next().await {
-        answers.extend(answer.ok());
+    let mut responses = Vec::new();
+    while let Some(response) = calls.join_next().await {
+        responses.extend(response.ok());
     }
     let me = shared.me();
-    for (_, reply) in &answers {
+    for (_, reply) in &responses {
         if let Some(reply) = reply.as_ref().filter(|reply| reply.cluster == me.cluster) {
             shared.learn(reply.book.iter().filter(|known| Some(known.node) != me.node).cloned());
         }
     }
-    answers.sort_by(|left, right| left.0.cmp(&right.0));
-    answers
+    responses.sort_by(|left, right| left.0.cmp(&right.0));
+    responses
 }
 
 /// Handles a peer's announcement, and builds the response with this node's address book.
-pub(crate) fn answer(shared: &Shared, request: AnnounceRequest) -> AnnounceReply {
+pub(crate) fn respond(shared: &Shared, request: AnnounceRequest) -> AnnounceReply {
     let me = shared.me();
     if !shared.is_member() {
         return AnnounceReply { cluster: ClusterId(0), node: None, leader: None, book: Vec::new() };
@@ -90,12 +91,12 @@ pub(crate) fn answer(shared: &Shared, request: AnnounceRequest) -> AnnounceReply
     }
     let mut book = shared.book.list();
     book.retain(|known| Some(known.node) != me.node);
-    book.extend(shared.card());
-    AnnounceReply { cluster: me.cluster, node: me.node, leader: shared.seen().status.leader, book }
+    book.extend(shared.own_address_entry());
+    AnnounceReply { cluster: me.cluster, node: me.node, leader: shared.published_status().status.leader, book }
 }
 
 /// Returns the configured seeds or join addresses.
-fn given(shared: &Shared) -> &[String] {
+fn configured_addresses(shared: &Shared) -> &[String] {
     match &shared.settings.formation {
         Formation::Alone => &[],
         Formation::Seeds(addresses) | Formation::Join(addresses) => addresses,
@@ -105,6 +106,6 @@ fn given(shared: &Shared) -> &[String] {
 /// Returns the addresses to announce to: all in the address book and all configured ones, except this node's own.
 fn peers(shared: &Shared) -> Vec<String> {
     let known = shared.book.list().into_iter().map(|known| known.addresses.rpc);
-    let all: BTreeSet<String> = known.chain(given(shared).iter().cloned()).collect();
+    let all: BTreeSet<String> = known.chain(configured_addresses(shared).iter().cloned()).collect();
     all.into_iter().filter(|address| !address.is_empty() && *address != shared.addresses.rpc).collect()
 }

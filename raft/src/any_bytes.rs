@@ -6,7 +6,7 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{sealed, snapshot::Stored, types::Entry};
 
-const PLACE: u64 = 1;
+const CHECKSUM_TAG: u64 = 1;
 
 /// Parses `bytes` as a Raft log entry.
 pub fn log_entry(bytes: &[u8]) {
@@ -22,8 +22,8 @@ pub fn snapshot(bytes: &[u8]) {
 
 /// Parses a value, and checks that it can be encoded and parsed again.
 fn read<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Option<T> {
-    let value: T = sealed::open(PLACE, "an input", &sealed::enclose(PLACE, bytes)).ok()?;
-    let written = sealed::seal(PLACE, &value).expect("what was read can be written");
-    sealed::open::<T>(PLACE, "an input", &written).expect("what was written can be read");
+    let value: T = sealed::open(CHECKSUM_TAG, "an input", &sealed::enclose(CHECKSUM_TAG, bytes)).ok()?;
+    let written = sealed::seal(CHECKSUM_TAG, &value).expect("what was read can be written");
+    sealed::open::<T>(CHECKSUM_TAG, "an input", &written).expect("what was written can be read");
     Some(value)
 }

@@ -75,13 +75,13 @@ pub(crate) enum Wait {
 }
 
 /// Each address's response to an announcement, or `None` if it did not respond.
-pub(crate) type Answers = [(String, Option<AnnounceReply>)];
+pub(crate) type Responses = [(String, Option<AnnounceReply>)];
 
 /// Returns the next step of a node that is not a member of any cluster yet.
-pub(crate) fn next_step(standing: &Standing, me: &str, formation: &Formation, answers: &Answers) -> Step {
-    let members = members(answers);
+pub(crate) fn next_step(standing: &Standing, me: &str, formation: &Formation, responses: &Responses) -> Step {
+    let members = members(responses);
     match members.as_slice() {
-        [] => without_members(me, formation, answers),
+        [] => without_members(me, formation, responses),
         [(cluster, through)] => match standing {
             Standing::Consented { cluster: promised, seat: Some(_) } if promised == cluster => {
                 Step::Wait(Wait::Founding)
@@ -92,7 +92,7 @@ pub(crate) fn next_step(standing: &Standing, me: &str, formation: &Formation, an
     }
 }
 
-fn without_members(me: &str, formation: &Formation, answers: &Answers) -> Step {
+fn without_members(me: &str, formation: &Formation, responses: &Responses) -> Step {
     let seeds = match formation {
         Formation::Join(addresses) => return Step::Wait(Wait::Members(addresses.clone())),
         Formation::Alone => return Step::AskConsents { seeds: vec![me.to_owned()] },
@@ -101,15 +101,15 @@ fn without_members(me: &str, formation: &Formation, answers: &Answers) -> Step {
     if let Some(proposer) = seeds.first().filter(|lowest| *lowest != me) {
         return Step::Wait(Wait::Proposer(proposer.clone()));
     }
-    let answered = |seed: &String| answers.iter().any(|(address, reply)| address == seed && reply.is_some());
-    let silent: Vec<_> = seeds.iter().filter(|seed| *seed != me && !answered(seed)).cloned().collect();
+    let has_responded = |seed: &String| responses.iter().any(|(address, reply)| address == seed && reply.is_some());
+    let silent: Vec<_> = seeds.iter().filter(|seed| *seed != me && !has_responded(seed)).cloned().collect();
     if silent.is_empty() { Step::AskConsents { seeds } } else { Step::Wait(Wait::Seeds(silent)) }
 }
 
 /// Returns the addresses of the members that have responded, grouped by cluster.
-fn members(answers: &Answers) -> Vec<(ClusterId, Vec<String>)> {
+fn members(responses: &Responses) -> Vec<(ClusterId, Vec<String>)> {
     let mut members: Vec<(ClusterId, Vec<String>)> = Vec::new();
-    for (address, reply) in answers {
+    for (address, reply) in responses {
         let Some(reply) = reply.as_ref().filter(|reply| reply.cluster != ClusterId(0)) else { continue };
         match members.iter_mut().find(|(cluster, _)| *cluster == reply.cluster) {
             Some((_, through)) => through.push(address.clone()),
@@ -121,9 +121,9 @@ fn members(answers: &Answers) -> Vec<(ClusterId, Vec<String>)> {
 
 /// A seed's decision on a consent request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub(crate) enum ConsentDecision {
     /// Grant the consent, which was already given before. Nothing has to be stored.
-    Again,
+    AlreadyGranted,
     /// Store this new standing durably, and then grant the consent.
     Grant(Standing),
     /// Abandon the cluster that this node consented to before, and then proceed as for `Grant`.
@@ -144,10 +144,10 @@ pub(crate) fn on_consent(
     me: &str,
     formation: &Formation,
     request: &ConsentRequest,
-) -> Verdict {
+) -> ConsentDecision {
     let standing = &identity.standing;
     if is_member {
-        return Verdict::Member(standing.cluster());
+        return ConsentDecision::Member(standing.cluster());
     }
     let own = match formation {
         Formation::Seeds(seeds) => sorted(seeds),
@@ -155,32 +155,32 @@ pub(crate) fn on_consent(
         Formation::Join(_) => Vec::new(),
     };
     if own != request.seeds {
-        return Verdict::OtherSeeds(own);
+        return ConsentDecision::OtherSeeds(own);
     }
     if identity.refused.contains(&request.cluster) {
-        return Verdict::GivenUp;
+        return ConsentDecision::GivenUp;
     }
     let consented = Standing::Consented { cluster: request.cluster, seat: seat_of(me, &own) };
     match standing {
-        Standing::Pristine => Verdict::Grant(consented),
-        _ if *standing == consented => Verdict::Again,
+        Standing::Pristine => ConsentDecision::Grant(consented),
+        _ if *standing == consented => ConsentDecision::AlreadyGranted,
         // The earlier consent to this cluster was given under another seed list, and so possibly for another node id.
-        _ if standing.cluster() == request.cluster => Verdict::GivenUp,
-        _ => Verdict::Supersede(consented),
+        _ if standing.cluster() == request.cluster => ConsentDecision::GivenUp,
+        _ => ConsentDecision::Supersede(consented),
     }
 }
 
 /// Builds the id of a new cluster from a random number and the hash of its sorted seed list.
 pub(crate) fn draw_cluster(random: u64, seeds: &[String]) -> ClusterId {
-    ClusterId((random << LIST_BITS).max(1 << LIST_BITS) | list_print(seeds))
+    ClusterId((random << LIST_BITS).max(1 << LIST_BITS) | seed_list_hash(seeds))
 }
 
 /// Returns whether the cluster id was drawn for this sorted seed list.
-pub(crate) fn is_of(cluster: ClusterId, seeds: &[String]) -> bool {
-    cluster.0 >> LIST_BITS != 0 && cluster.0 & ((1 << LIST_BITS) - 1) == list_print(seeds)
+pub(crate) fn was_drawn_for(cluster: ClusterId, seeds: &[String]) -> bool {
+    cluster.0 >> LIST_BITS != 0 && cluster.0 & ((1 << LIST_BITS) - 1) == seed_list_hash(seeds)
 }
 
-fn list_print(seeds: &[String]) -> u64 {
+fn seed_list_hash(seeds: &[String]) -> u64 {
     xxh3_64(seeds.join(" ").as_bytes()) & ((1 << LIST_BITS) - 1)
 }
 
@@ -226,8 +226,8 @@ mod tests {
 
     /// Parses responses: `a:0` responds and is not a member, `b:10` is a member of cluster 10, and `c` does not
     /// respond.
-    fn answers(text: &str) -> Vec<(String, Option<AnnounceReply>)> {
-        let answer = |word: &str| match word.split_once(':') {
+    fn responses(text: &str) -> Vec<(String, Option<AnnounceReply>)> {
+        let response = |word: &str| match word.split_once(':') {
             None => (word.to_owned(), None),
             Some((name, cluster)) => {
                 let cluster = ClusterId(cluster.parse().unwrap());
@@ -235,7 +235,7 @@ mod tests {
                 (name.to_owned(), Some(reply))
             }
         };
-        text.split_whitespace().map(answer).collect()
+        text.split_whitespace().map(response).collect()
     }
 
     fn consented(cluster: ClusterId, seat: Option<u64>) -> Standing {
@@ -264,7 +264,7 @@ mod tests {
             ("two clusters", &pristine, "c", seeds("a b c"), "a:10 b:20", Step::Wait(Wait::Split(vec![X, Y]))),
         ];
         for (name, standing, me, formation, heard, expected) in table {
-            assert_eq!(next_step(standing, me, &formation, &answers(heard)), expected, "{name}");
+            assert_eq!(next_step(standing, me, &formation, &responses(heard)), expected, "{name}");
         }
     }
 
@@ -279,13 +279,13 @@ mod tests {
         };
         let three = seeds("c a b");
         let table = [
-            ("first", Standing::Pristine, false, X, "a b c", Verdict::Grant(consented(X, Some(2)))),
-            ("again", consented(X, Some(2)), false, X, "a b c", Verdict::Again),
-            ("again for another seat", consented(X, Some(1)), false, X, "a b c", Verdict::GivenUp),
-            ("superseded", consented(X, Some(2)), false, Y, "a b c", Verdict::Supersede(consented(Y, Some(2)))),
-            ("given up", consented(X, Some(2)), false, ClusterId(5), "a b c", Verdict::GivenUp),
-            ("its log holds an entry", consented(X, Some(2)), true, Y, "a b c", Verdict::Member(X)),
-            ("other list", Standing::Pristine, false, X, "a b", Verdict::OtherSeeds(list("a b c"))),
+            ("first", Standing::Pristine, false, X, "a b c", ConsentDecision::Grant(consented(X, Some(2)))),
+            ("again", consented(X, Some(2)), false, X, "a b c", ConsentDecision::AlreadyGranted),
+            ("again for another seat", consented(X, Some(1)), false, X, "a b c", ConsentDecision::GivenUp),
+            ("superseded", consented(X, Some(2)), false, Y, "a b c", ConsentDecision::Supersede(consented(Y, Some(2)))),
+            ("given up", consented(X, Some(2)), false, ClusterId(5), "a b c", ConsentDecision::GivenUp),
+            ("its log holds an entry", consented(X, Some(2)), true, Y, "a b c", ConsentDecision::Member(X)),
+            ("other list", Standing::Pristine, false, X, "a b", ConsentDecision::OtherSeeds(list("a b c"))),
         ];
         for (name, standing, is_member, cluster, names, expected) in table {
             let request = ConsentRequest { cluster, seeds: list(names), birth: 9 };
@@ -294,16 +294,23 @@ mod tests {
         let request = ConsentRequest { cluster: X, seeds: list("a b c"), birth: 9 };
         let joining = Formation::Join(list("a"));
         let verdict = on_consent(&identity(Standing::Pristine), false, "b", &joining, &request);
-        assert_eq!(verdict, Verdict::OtherSeeds(Vec::new()));
+        assert_eq!(verdict, ConsentDecision::OtherSeeds(Vec::new()));
     }
 
     #[test]
     fn an_id_tells_the_list_that_it_was_drawn_for() {
         for random in [0, 1, u64::MAX] {
             let id = draw_cluster(random, &list("a b c"));
-            assert!(is_of(id, &list("a b c")) && !is_of(id, &list("b c")) && !is_of(id, &list("a b c d")));
+            assert!(
+                was_drawn_for(id, &list("a b c"))
+                    && !was_drawn_for(id, &list("b c"))
+                    && !was_drawn_for(id, &list("a b c d"))
+            );
         }
-        assert!(!is_of(ClusterId(0), &list("a b c")) && !is_of(ClusterId(list_print(&list("a"))), &list("a")));
+        assert!(
+            !was_drawn_for(ClusterId(0), &list("a b c"))
+                && !was_drawn_for(ClusterId(seed_list_hash(&list("a"))), &list("a"))
+        );
     }
 
     #[test]

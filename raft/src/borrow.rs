@@ -15,14 +15,14 @@ use tokio::{task::JoinSet, time::timeout};
 use crate::{runtime::CALL_MAX, shared::Shared};
 
 /// The interval at which Raft is checked for a stall.
-const LOOK: Duration = Duration::from_millis(100);
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// The response time from which the local Raft counts as stalled. It responds within microseconds unless it is waiting
 /// for the disk.
-const ANSWER_MAX: Duration = Duration::from_millis(200);
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(200);
 /// The time for which a polled node waits for a newer state before it responds.
 const WAIT: Duration = Duration::from_millis(500);
 /// The most nodes that are polled at once.
-const ASKED_MAX: usize = 3;
+const POLLS_MAX: usize = 3;
 
 /// Polls other nodes for a newer state whenever the local Raft is stalled or hears no leader, until cancelled.
 pub(crate) async fn run(shared: Arc<Shared>) {
@@ -30,39 +30,39 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     loop {
         tokio::select! {
             () = cancel.cancelled() => break,
-            () = shared.pace.next(LOOK) => {}
+            () = shared.pace.next(CHECK_INTERVAL) => {}
         }
         tokio::select! {
             () = cancel.cancelled() => break,
-            () = look(&shared) => {}
+            () = fetch_if_stalled(&shared) => {}
         }
     }
 }
 
-async fn look(shared: &Shared) {
+async fn fetch_if_stalled(shared: &Shared) {
     let Some(raft) = shared.raft().filter(|_| shared.view.state().is_formed()) else { return };
-    let moves = timeout(ANSWER_MAX, raft.with_raft_state(|_| ())).await.is_ok();
-    if !moves || !shared.hears_leader() {
-        ask(shared).await;
+    let is_responsive = timeout(RESPONSE_TIMEOUT, raft.with_raft_state(|_| ())).await.is_ok();
+    if !is_responsive || !shared.hears_leader() {
+        fetch_state(shared).await;
     }
 }
 
-async fn ask(shared: &Shared) {
+async fn fetch_state(shared: &Shared) {
     let state = shared.view.state();
     let me = shared.me().node;
     let others: Vec<NodeId> =
         shared.book.list().into_iter().map(|known| known.node).filter(|id| Some(*id) != me).collect();
-    let mut asked = JoinSet::new();
-    for id in rand::seq::IteratorRandom::choose_multiple(others.into_iter(), &mut rand::rng(), ASKED_MAX) {
+    let mut polls = JoinSet::new();
+    for id in rand::seq::IteratorRandom::choose_multiple(others.into_iter(), &mut rand::rng(), POLLS_MAX) {
         let Some(address) = shared.book.rpc_address(id) else { continue };
         let caller = shared.peers.to(&address, Channel::Control, Some(id));
         let request = WatchRequest { since: state.applied, timeout_ms: WAIT.as_millis() as u32 };
-        asked.spawn(async move {
+        polls.spawn(async move {
             caller.call_typed::<_, WatchReply>(Method::Watch, &request, Deadline::after(WAIT + CALL_MAX)).await
         });
     }
-    while let Some(answer) = asked.join_next().await {
-        if let Ok(Ok(WatchReply { state: Some(newer), .. })) = answer {
+    while let Some(response) = polls.join_next().await {
+        if let Ok(Ok(WatchReply { state: Some(newer), .. })) = response {
             tracing::debug!(
                 applied = newer.applied,
                 "Raft is stalled on this node; using the cluster state of another node"

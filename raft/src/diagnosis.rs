@@ -4,7 +4,7 @@
 
 use parking_lot::Mutex;
 
-use crate::bootstrap::{Answers, Wait};
+use crate::bootstrap::{Responses, Wait};
 
 /// The latest reasons why this node is not in its configured cluster. Each field has one writer, which replaces it as a
 /// whole.
@@ -16,11 +16,11 @@ pub(crate) struct Diagnosis {
     pub(crate) foreign_peers: Mutex<Vec<String>>,
 }
 
-/// Explains to an operator what the node is waiting for. `answers` are the responses of the other seeds or of the join
+/// Explains to an operator what the node is waiting for. `responses` come from the other seeds or from the join
 /// addresses.
-pub(crate) fn describe(wait: &Wait, answers: &Answers) -> String {
+pub(crate) fn describe(wait: &Wait, responses: &Responses) -> String {
     let silent: Vec<&str> =
-        answers.iter().filter(|(_, reply)| reply.is_none()).map(|(address, _)| address.as_str()).collect();
+        responses.iter().filter(|(_, reply)| reply.is_none()).map(|(address, _)| address.as_str()).collect();
     match wait {
         Wait::Seeds(_) | Wait::Proposer(_) if !silent.is_empty() => format!(
             "a new cluster forms only when all its seeds run, and there is no response from {}; start what is missing, or correct \

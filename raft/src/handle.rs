@@ -63,8 +63,8 @@ impl Handle {
         self.shared.view.state()
     }
 
-    /// Keeps this node, while it leads, from raising the cluster's feature level above `level`. Tests call it on every node before it
-    /// runs, to get a cluster that behaves as in the middle of a rolling upgrade.
+    /// Keeps this node, while it leads, from raising the cluster's feature level above `level`. Tests call it on every
+    /// node before it runs, to get a cluster that behaves as in the middle of a rolling upgrade.
     #[doc(hidden)]
     pub fn limit_level(&self, level: FeatureLevel) {
         *self.shared.leasing.level_max.lock() = level;
@@ -79,7 +79,7 @@ impl Handle {
 
     /// Returns a receiver that is notified of every newer cluster state.
     pub fn watch(&self) -> watch::Receiver<Arc<ClusterState>> {
-        self.shared.view.watch()
+        self.shared.view.subscribe()
     }
 
     /// Proposes a command through the leader, retrying under one request id until the deadline. Returns the log index
@@ -101,7 +101,7 @@ impl Handle {
 
     /// Returns this node's Raft status: its leader, term, log position, voters and learners.
     pub fn status(&self) -> NodeStatus {
-        self.shared.seen().status.clone()
+        self.shared.published_status().status.clone()
     }
 
     /// Returns the reason why this node is in no cluster yet, such as a seed that does not respond. Returns `None` once
@@ -167,8 +167,9 @@ impl Handle {
         self.shared.pass_vote_on().await
     }
 
-    /// Serves the leader's requests before planned handovers, for as long as it is polled. `close` must close the ranges to new holds and
-    /// return whether they are free of open ones. It is called repeatedly, on the thread that polls this future.
+    /// Serves the leader's requests before planned handovers, for as long as it is polled. `close` must close the
+    /// ranges to new holds and return whether they are free of open ones. It is called repeatedly, on the thread that
+    /// polls this future.
     pub async fn serve_handovers(&self, close: impl FnMut(&[RangeId]) -> bool) {
         closing::serve(&self.shared, close).await;
     }

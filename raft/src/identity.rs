@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// The tag that is mixed into the file's checksum, so that no other file is accepted as an identity.
-const PLACE: u64 = 0x1d;
+const CHECKSUM_TAG: u64 = 0x1d;
 
 /// The facts about a node that survive restarts. The envelope in `sealed` adds a version byte and a checksum.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -127,7 +127,7 @@ impl Identity {
 
     /// Writes the identity file atomically and durably.
     pub(crate) fn save(&self, folder: &Folder) -> Result<(), IdentityError> {
-        let bytes = sealed::seal(PLACE, self).map_err(|error| IdentityError::Corrupt(error.to_string()))?;
+        let bytes = sealed::seal(CHECKSUM_TAG, self).map_err(|error| IdentityError::Corrupt(error.to_string()))?;
         let path = folder.identity();
         write_atomically(&path, &bytes).map_err(|source| IdentityError::Io { path, source })
     }
@@ -136,7 +136,7 @@ impl Identity {
     pub(crate) fn read(folder: &Folder) -> Result<Option<Self>, IdentityError> {
         let path = folder.identity();
         match fs::read(&path) {
-            Ok(bytes) => sealed::open(PLACE, "identity", &bytes)
+            Ok(bytes) => sealed::open(CHECKSUM_TAG, "identity", &bytes)
                 .map(Some)
                 .map_err(|error| IdentityError::Corrupt(error.to_string())),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),

@@ -31,7 +31,7 @@ pub(crate) fn pace() -> Pace {
 }
 
 /// Keeps the loops at their usual periods unless the cluster is healthy and unchanged. It runs until it is cancelled.
-pub(crate) async fn watch(shared: Arc<Shared>) {
+pub(crate) async fn run(shared: Arc<Shared>) {
     let check_health = async {
         loop {
             shared.pace.next(IDLE_PERIOD).await;
@@ -41,12 +41,12 @@ pub(crate) async fn watch(shared: Arc<Shared>) {
         }
     };
     let follow_changes = async {
-        let mut states = shared.view.watch();
+        let mut states = shared.view.subscribe();
         loop {
             tokio::select! {
                 // The wait cannot fail, because `shared` holds the sender.
                 _ = states.changed() => {}
-                () = shared.another_leader(shared.leader()) => {}
+                () = shared.wait_for_leader_change(shared.leader()) => {}
             }
             shared.pace.note_activity();
         }

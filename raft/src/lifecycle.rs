@@ -14,7 +14,7 @@ use tokio::{sync::mpsc, task::JoinSet};
 
 use crate::{
     announce,
-    bootstrap::{self, ConsentCall, Step, Verdict, Wait, on_consent},
+    bootstrap::{self, ConsentCall, ConsentDecision, Step, Wait, on_consent},
     config::raft_config,
     diagnosis,
     error::RunError,
@@ -38,7 +38,7 @@ const CONSENT_MAX: Duration = Duration::from_secs(5);
 /// The timeout of one attempt to register with a running cluster.
 const REGISTER_MAX: Duration = Duration::from_secs(3);
 /// The number of attempts after which the reason for waiting is logged again.
-const REMIND_EVERY: u32 = 40;
+const LOG_WAIT_EVERY: u32 = 40;
 
 /// The task that owns the identity, the log and the Raft instance. No other task changes them.
 pub(crate) struct Lifecycle {
@@ -81,7 +81,7 @@ impl Lifecycle {
             vote_floor: None,
             waits: (None, 0),
         };
-        lifecycle.introduce();
+        lifecycle.publish_identity();
         Ok(lifecycle)
     }
 
@@ -103,7 +103,7 @@ impl Lifecycle {
                 () = cancel.cancelled() => return Ok(()),
                 why = failure(self.raft.as_ref()) => return Err(RunError::Raft(why)),
                 Some(call) = consents.recv() => self.consent(call).await?,
-                () = tokio::time::sleep(TICK), if !is_settled => self.approach().await?,
+                () = tokio::time::sleep(TICK), if !is_settled => self.try_bootstrap().await?,
             }
         }
     }
@@ -118,7 +118,7 @@ impl Lifecycle {
     }
 
     /// Makes one attempt to form or join a cluster.
-    async fn approach(&mut self) -> Result<(), RunError> {
+    async fn try_bootstrap(&mut self) -> Result<(), RunError> {
         let formation = self.shared.settings.formation.clone();
         let me = self.shared.addresses.rpc.clone();
         let others = match &formation {
@@ -129,18 +129,20 @@ impl Lifecycle {
         };
         // Shutdown does not wait for peers to respond, here or in the later steps. All progress is durable, and resumes
         // at the next start.
-        let Some(answers) = self.shared.cancel.run_until_cancelled(announce::ask(&self.shared, &others)).await else {
+        let Some(responses) =
+            self.shared.cancel.run_until_cancelled(announce::announce_to(&self.shared, &others)).await
+        else {
             return Ok(());
         };
         if self.is_member()? {
             return Ok(());
         }
-        match bootstrap::next_step(&self.identity.standing, &me, &formation, &answers) {
+        match bootstrap::next_step(&self.identity.standing, &me, &formation, &responses) {
             Step::Register { cluster, through } => self.register(cluster, &through).await,
             Step::AskConsents { seeds } => self.form(&seeds).await,
             Step::Wait(wait) => {
-                *self.shared.diagnosis.obstacle.lock() = Some(diagnosis::describe(&wait, &answers));
-                self.remind(wait);
+                *self.shared.diagnosis.obstacle.lock() = Some(diagnosis::describe(&wait, &responses));
+                self.log_wait(wait);
                 Ok(())
             }
         }
@@ -149,12 +151,12 @@ impl Lifecycle {
     /// Forms a cluster if all seeds consent. After a crash or a refusal, the next attempt uses the same cluster id.
     async fn form(&mut self, seeds: &[String]) -> Result<(), RunError> {
         let me = self.shared.addresses.rpc.clone();
-        if !bootstrap::is_of(self.identity.standing.cluster(), seeds) {
+        if !bootstrap::was_drawn_for(self.identity.standing.cluster(), seeds) {
             let cluster = bootstrap::draw_cluster(rand::random(), seeds);
             let standing = Standing::Consented { cluster, seat: bootstrap::seat_of(&me, seeds) };
             if self.identity.standing == Standing::Pristine {
-                self.take(standing).await?;
-            } else if !self.give_up(standing).await? {
+                self.set_standing(standing).await?;
+            } else if !self.abandon_cluster(standing).await? {
                 return Ok(());
             }
         }
@@ -163,7 +165,7 @@ impl Lifecycle {
             seeds: seeds.to_vec(),
             birth: self.identity.birth,
         };
-        let collected = self.shared.cancel.run_until_cancelled(collect(&self.shared, &request, &me)).await;
+        let collected = self.shared.cancel.run_until_cancelled(collect_consents(&self.shared, &request, &me)).await;
         let Some(mut peers) = collected.flatten() else { return Ok(()) };
         let own = &self.shared.addresses;
         peers.insert(me, Peer { rpc: own.rpc.clone(), health: own.health.clone(), birth: self.identity.birth });
@@ -180,7 +182,7 @@ impl Lifecycle {
     }
 
     async fn register(&mut self, cluster: ClusterId, through: &[String]) -> Result<(), RunError> {
-        if self.identity.standing.node().is_some() && !self.give_up(Standing::Pristine).await? {
+        if self.identity.standing.node().is_some() && !self.abandon_cluster(Standing::Pristine).await? {
             return Ok(());
         }
         *self.shared.diagnosis.obstacle.lock() = None;
@@ -196,7 +198,7 @@ impl Lifecycle {
         match answer {
             Ok((_, Ok(Reply::Registered(node, replaced)))) => {
                 tracing::info!(node.id = node.0, cluster = cluster.0, ?replaced, "registered with the cluster");
-                self.take(Standing::Registered { cluster, node }).await
+                self.set_standing(Standing::Registered { cluster, node }).await
             }
             Ok((_, Err(Rejection::NodeGone(node)))) => Err(RunError::Removed(node)),
             Ok((_, Err(Rejection::NotFormed))) => Ok(()),
@@ -219,19 +221,19 @@ impl Lifecycle {
         let (me, is_member) = (self.shared.addresses.rpc.clone(), self.is_member()?);
         let formation = &self.shared.settings.formation;
         match on_consent(&self.identity, is_member, &me, formation, request) {
-            Verdict::Again => {}
-            Verdict::Grant(standing) => self.take(standing).await?,
-            Verdict::Supersede(standing) => {
-                if !self.give_up(standing).await? {
+            ConsentDecision::AlreadyGranted => {}
+            ConsentDecision::Grant(standing) => self.set_standing(standing).await?,
+            ConsentDecision::Supersede(standing) => {
+                if !self.abandon_cluster(standing).await? {
                     return Ok(Ok(ConsentReply::Member { cluster: self.identity.standing.cluster() }));
                 }
             }
-            Verdict::Member(cluster) => return Ok(Ok(ConsentReply::Member { cluster })),
-            Verdict::OtherSeeds(seeds) => {
+            ConsentDecision::Member(cluster) => return Ok(Ok(ConsentReply::Member { cluster })),
+            ConsentDecision::OtherSeeds(seeds) => {
                 tracing::error!(own = ?seeds, theirs = ?request.seeds, "a seed was started with another list of seeds");
                 return Ok(Ok(ConsentReply::OtherSeeds { seeds }));
             }
-            Verdict::GivenUp => return Ok(Err(Fault::WrongPeer)),
+            ConsentDecision::GivenUp => return Ok(Err(Fault::WrongPeer)),
         }
         Ok(Ok(ConsentReply::Granted { birth: self.identity.birth, addresses: self.shared.addresses.clone() }))
     }
@@ -239,7 +241,7 @@ impl Lifecycle {
     /// Abandons the cluster that this node has consented to, draws a new `birth`, and changes to the standing `next`.
     /// Returns false if the log has received an entry in the meantime, because the node is then a member and must
     /// remain one.
-    async fn give_up(&mut self, next: Standing) -> Result<bool, RunError> {
+    async fn abandon_cluster(&mut self, next: Standing) -> Result<bool, RunError> {
         self.stop_raft().await;
         if self.is_member()? {
             self.start_raft().await?;
@@ -250,13 +252,13 @@ impl Lifecycle {
         self.log = None;
         self.identity.birth = rand::random();
         self.identity.refused.push(old);
-        self.take(next).await?;
+        self.set_standing(next).await?;
         self.folder.remove_cluster(old);
         Ok(true)
     }
 
     /// Stores a new standing durably, and starts Raft if the standing includes a node id.
-    async fn take(&mut self, standing: Standing) -> Result<(), RunError> {
+    async fn set_standing(&mut self, standing: Standing) -> Result<(), RunError> {
         self.identity.standing = standing;
         self.identity.save(&self.folder)?;
         self.shared.book.clear();
@@ -265,7 +267,7 @@ impl Lifecycle {
             self.log = Some(store::open(self.kind, &path, Arc::clone(&self.on_fatal))?);
             self.start_raft().await?;
         } else {
-            self.introduce();
+            self.publish_identity();
         }
         Ok(())
     }
@@ -281,26 +283,26 @@ impl Lifecycle {
         let cluster = self.identity.standing.cluster();
         self.shared.peers.identify(CallersOptions { cluster, from: Some(node) });
         let network = Network { shared: Arc::clone(&self.shared), log: log.clone() };
-        self.shared.leasing.raft_begins();
+        self.shared.leasing.reset_leader_contacts();
         self.raft_run += 1;
         let raft = Raft::new(node.0, Arc::new(config), network, log, machine)
             .await
             .map_err(|error| RunError::Raft(error.to_string()))?;
         self.raft = Some(raft);
-        self.introduce();
+        self.publish_identity();
         Ok(())
     }
 
     async fn stop_raft(&mut self) {
         let Some(raft) = self.raft.take() else { return };
-        self.introduce();
+        self.publish_identity();
         if let Err(error) = raft.shutdown().await {
             tracing::warn!(%error, "raft did not end cleanly");
         }
     }
 
     /// Publishes the node's current identity and Raft instance to the other tasks.
-    fn introduce(&self) {
+    fn publish_identity(&self) {
         let standing = &self.identity.standing;
         let has_log = self.log.as_ref().is_some_and(|log| !log.is_empty().unwrap_or(true));
         self.shared.set_me(Me {
@@ -316,11 +318,11 @@ impl Lifecycle {
         });
     }
 
-    /// Logs the reason for waiting when it changes, and again every [`REMIND_EVERY`] attempts.
-    fn remind(&mut self, wait: Wait) {
+    /// Logs the reason for waiting when it changes, and again every [`LOG_WAIT_EVERY`] attempts.
+    fn log_wait(&mut self, wait: Wait) {
         let (last, times) = &mut self.waits;
         *times = if last.as_ref() == Some(&wait) { *times + 1 } else { 0 };
-        if times.is_multiple_of(REMIND_EVERY) {
+        if times.is_multiple_of(LOG_WAIT_EVERY) {
             match &wait {
                 Wait::Founding => tracing::info!("waiting for the cluster that this node helps to form"),
                 Wait::Members(at) => tracing::warn!(?at, "no member of a formed cluster answers yet"),
@@ -339,10 +341,10 @@ impl Lifecycle {
 
 /// Asks all other seeds for their consent. Returns their membership data by address, or `None` unless all of them
 /// consent.
-async fn collect(shared: &Arc<Shared>, request: &ConsentRequest, me: &str) -> Option<BTreeMap<String, Peer>> {
+async fn collect_consents(shared: &Arc<Shared>, request: &ConsentRequest, me: &str) -> Option<BTreeMap<String, Peer>> {
     let mut calls = JoinSet::new();
     for seed in request.seeds.iter().filter(|seed| *seed != me).cloned() {
-        let (caller, request) = (shared.strangers.to(&seed, Channel::Control, None), request.clone());
+        let (caller, request) = (shared.anonymous_peers.to(&seed, Channel::Control, None), request.clone());
         calls.spawn(async move {
             let reply = caller.call_typed::<_, ConsentReply>(Method::Consent, &request, Deadline::after(CONSENT_MAX));
             (seed, reply.await)

@@ -72,8 +72,8 @@ async fn connection(stream: TcpStream, shared: &Arc<Shared>, sink: Sink, tls: Op
     let deadline = Deadline::after(HELLO_MAX);
     let introduced = async {
         let (stream, peer) = timeout_at(deadline.instant(), greet(stream, tls.as_deref())).await??;
-        let has_place = || sink.as_ref().map(|sink| sink.capacity() > 0);
-        let me = |hello: &Hello| welcome(shared, hello, &peer, has_place());
+        let has_capacity = || sink.as_ref().map(|sink| sink.capacity() > 0);
+        let me = |hello: &Hello| welcome(shared, hello, &peer, has_capacity());
         let (stream, hello) = accept_hello(stream, me, deadline).await?;
         Ok::<_, io::Error>((stream, hello, peer.role))
     };
@@ -101,15 +101,15 @@ fn service(shared: &Arc<Shared>, role: Role) -> Arc<dyn Service> {
     for_role(Arc::new(Control { shared: Arc::clone(shared), caller: role }), role)
 }
 
-/// Accepts or refuses a peer's hello. `has_place` is whether the data plane's queue has free capacity, or `None` if
+/// Accepts or refuses a peer's hello. `has_capacity` is whether the data plane's queue has free capacity, or `None` if
 /// there is no data plane.
-fn welcome(shared: &Shared, hello: &Hello, peer: &Peer, has_place: Option<bool>) -> Result<Welcome, Refusal> {
-    match (hello.channel, has_place) {
+fn welcome(shared: &Shared, hello: &Hello, peer: &Peer, has_capacity: Option<bool>) -> Result<Welcome, Refusal> {
+    match (hello.channel, has_capacity) {
         (Channel::Data, None) => return Err(Refusal::WrongChannel),
         (Channel::Data, Some(false)) => return Err(Refusal::Full),
         _ => {}
     }
-    if !hello.from.is_none_or(|node| is_shown_by(peer, shared.book.rpc_address(node))) {
+    if !hello.from.is_none_or(|node| certificate_matches(peer, shared.book.rpc_address(node))) {
         return Err(Refusal::WrongCertificate);
     }
     let me = shared.me();
@@ -120,6 +120,6 @@ fn welcome(shared: &Shared, hello: &Hello, peer: &Peer, has_place: Option<bool>)
 
 /// Returns whether the certificate of `peer` is valid for the node at `address`. If the address is not known yet, any
 /// node certificate is accepted.
-fn is_shown_by(peer: &Peer, address: Option<String>) -> bool {
+fn certificate_matches(peer: &Peer, address: Option<String>) -> bool {
     address.map_or(peer.role == Role::Node, |address| peer.is_at(&address))
 }

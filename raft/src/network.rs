@@ -69,9 +69,9 @@ impl Link {
         // Only heartbeats measure the round-trip time to a peer, because the other calls include the time that its disk
         // takes.
         let sent_ms = now_ms();
-        let answer = self.call(call, request, CALL_MAX).await?;
-        self.shared.election.answered(NodeId(self.target), sent_ms);
-        Ok(answer)
+        let response = self.call(call, request, CALL_MAX).await?;
+        self.shared.election.record_response(NodeId(self.target), sent_ms);
+        Ok(response)
     }
 
     /// Returns the timeout of a call that needs an fsync at the peer. It allows for two, because one may already be

@@ -27,7 +27,7 @@ use crate::{
     listen::{self, Sink},
     options::{Formation, Listen, Options},
     propose,
-    shared::{Parts, ProposeCall, Seen, Settings, Shared},
+    shared::{Parts, ProposeCall, PublishedStatus, Settings, Shared},
     start, status,
     store::StoreError,
 };
@@ -74,7 +74,7 @@ impl Node {
             },
             addresses: Addresses { rpc, health: options.health },
             peers: Callers::new(CallersOptions::default(), Arc::clone(&connector)),
-            strangers: Callers::new(CallersOptions::default(), connector),
+            anonymous_peers: Callers::new(CallersOptions::default(), connector),
             consents,
             proposals,
             leasing,
@@ -110,8 +110,8 @@ impl Node {
         let cancel = shared.cancel.clone();
         let mut tasks = JoinSet::new();
         tasks.spawn(propose::serve_handles(Arc::clone(&shared), self.proposals));
-        tasks.spawn(status::watch(Arc::clone(&shared)));
-        tasks.spawn(idle::watch(Arc::clone(&shared)));
+        tasks.spawn(status::run(Arc::clone(&shared)));
+        tasks.spawn(idle::run(Arc::clone(&shared)));
         tasks.spawn(announce::keep_announcing(Arc::clone(&shared)));
         tasks.spawn(borrow::run(Arc::clone(&shared)));
         tasks.spawn(election::campaign::run(Arc::clone(&shared)));
@@ -144,10 +144,10 @@ impl Node {
         while serving.join_next().await.is_some() {}
         while tasks.join_next().await.is_some() {}
         // Handles outlive the node, and must then report that it has neither a leader nor a lease.
-        shared.set_seen(Seen::default());
+        shared.set_published_status(PublishedStatus::default());
         shared.leasing.lease.set_until(0);
         shared.peers.close().await;
-        shared.strangers.close().await;
+        shared.anonymous_peers.close().await;
         ended
     }
 

@@ -20,7 +20,7 @@ use crate::{
     election::departure::DEPARTURE_MAX,
     handle::ProposeError,
     lease::taken_from,
-    leasing::{Held, Hindrance, Lead, begin_removal},
+    leasing::{LeadershipId, PendingRemoval, RemovalError, begin_removal},
     shared::{ProposeCall, Shared, check_size},
     types::Raft,
 };
@@ -32,7 +32,7 @@ const HOPS_MAX: u8 = 3;
 /// regions.
 const FORWARD_MAX: Duration = Duration::from_millis(1_500);
 /// The longest time that a command waits for the cluster to reach the feature level that it needs.
-const LEVEL_PATIENCE: Duration = Duration::from_secs(2);
+const LEVEL_TIMEOUT: Duration = Duration::from_secs(2);
 /// The range of the random pause between attempts, in milliseconds.
 const PAUSE_MS: std::ops::Range<u64> = 15..60;
 /// The most proposals from this process's handles that may be in flight.
@@ -46,22 +46,22 @@ const APPENDED_MAX: usize = 256;
 /// On slow disks a commit takes longer than one attempt. A retry then waits for the entry that is in the log, instead
 /// of appending one that would take as long again.
 #[derive(Default)]
-pub(crate) struct Appended(Mutex<VecDeque<(Lead, RequestId)>>);
+pub(crate) struct Appended(Mutex<VecDeque<(LeadershipId, RequestId)>>);
 
 impl Appended {
-    fn insert(&self, lead: Lead, request: RequestId) {
+    fn insert(&self, lead: LeadershipId, request: RequestId) {
         let mut appended = self.0.lock();
         appended.push_front((lead, request));
         appended.truncate(APPENDED_MAX);
     }
 
-    fn contains(&self, lead: Lead, request: RequestId) -> bool {
+    fn contains(&self, lead: LeadershipId, request: RequestId) -> bool {
         self.0.lock().contains(&(lead, request))
     }
 }
 
 /// A proposal's log index and the state machine's outcome, or the `Fault` that prevented an outcome.
-pub(crate) type Answer = Result<(u64, Outcome), Fault>;
+pub(crate) type ProposalResult = Result<(u64, Outcome), Fault>;
 
 /// Runs the proposals that handles have queued, until cancelled.
 pub(crate) async fn serve_handles(shared: Arc<Shared>, mut calls: mpsc::Receiver<ProposeCall>) {
@@ -75,9 +75,9 @@ pub(crate) async fn serve_handles(shared: Arc<Shared>, mut calls: mpsc::Receiver
                 Some(call) => {
                     let shared = Arc::clone(&shared);
                     running.spawn(async move {
-                        let answer = propose(&shared, &call.proposal, call.deadline, 0).await;
+                        let result = propose(&shared, &call.proposal, call.deadline, 0).await;
                         // The handle may have stopped waiting.
-                        drop(call.done.send(flatten(answer)));
+                        drop(call.done.send(flatten(result)));
                     });
                 }
             },
@@ -102,7 +102,7 @@ pub(crate) async fn propose_own(
 /// are stale, and the leader decides again at its next tick.
 pub(crate) async fn propose_as_leader(
     shared: &Shared,
-    lead: Lead,
+    lead: LeadershipId,
     command: Command,
     timeout: Duration,
 ) -> Result<(u64, Reply), ProposeError> {
@@ -113,30 +113,30 @@ pub(crate) async fn propose_as_leader(
         return Err(ProposeError::Rejected(Rejection::NeedsUpgrade));
     }
     let nodes = taken_from(&proposal.command, &shared.view.state());
-    let held = match nodes.is_empty() {
+    let removal = match nodes.is_empty() {
         true => None,
         false => Some(shared.take_from(Some(lead), nodes).map_err(|obstacle| {
             tracing::debug!(?obstacle, "a removal is not proposed");
             ProposeError::NoLeader
         })?),
     };
-    if Lead::now(shared) != Some(lead) {
+    if LeadershipId::current(shared) != Some(lead) {
         return Err(ProposeError::NoLeader);
     }
-    let answer = append(shared, &raft, &proposal, held, Deadline::after(timeout)).await;
-    flatten(answer.unwrap_or(Err(Fault::NoLeader)))
+    let result = append(shared, &raft, &proposal, removal, Deadline::after(timeout)).await;
+    flatten(result.unwrap_or(Err(Fault::NoLeader)))
 }
 
 /// Proposes with retries, until there is an outcome or the deadline has passed.
-pub(crate) async fn propose(shared: &Shared, proposal: &Proposal, deadline: Deadline, hops: u8) -> Answer {
+pub(crate) async fn propose(shared: &Shared, proposal: &Proposal, deadline: Deadline, hops: u8) -> ProposalResult {
     loop {
-        if let Some(answer) = attempt(shared, proposal, deadline, hops).await {
-            if let (Command::RemoveNode { node, .. }, Ok((_, Ok(_))), 0) = (proposal.command.plain(), &answer, hops) {
+        if let Some(result) = attempt(shared, proposal, deadline, hops).await {
+            if let (Command::RemoveNode { node, .. }, Ok((_, Ok(_))), 0) = (proposal.command.plain(), &result, hops) {
                 // The operator may stop the node as soon as this returns. The removal remains valid even if the wait
                 // times out.
                 shared.loses_vote(*node, deadline.earlier(Deadline::after(DEPARTURE_MAX))).await;
             }
-            return answer;
+            return result;
         }
         if deadline.has_passed() {
             return Err(Fault::NoLeader);
@@ -153,11 +153,11 @@ pub(crate) async fn propose_through(
     addresses: &[String],
     proposal: &Proposal,
     deadline: Deadline,
-) -> Answer {
+) -> ProposalResult {
     loop {
         for address in addresses {
-            if let Some(answer) = send(shared, address, None, proposal, deadline, 0).await {
-                return answer;
+            if let Some(result) = send(shared, address, None, proposal, deadline, 0).await {
+                return result;
             }
         }
         if deadline.has_passed() {
@@ -168,7 +168,7 @@ pub(crate) async fn propose_through(
 }
 
 /// Makes one attempt to append or forward a proposal. Returns `None` if the caller should retry.
-async fn attempt(shared: &Shared, proposal: &Proposal, deadline: Deadline, hops: u8) -> Option<Answer> {
+async fn attempt(shared: &Shared, proposal: &Proposal, deadline: Deadline, hops: u8) -> Option<ProposalResult> {
     let me = shared.me();
     let leader = shared.leader();
     match (&me.raft, leader) {
@@ -184,28 +184,28 @@ async fn attempt(shared: &Shared, proposal: &Proposal, deadline: Deadline, hops:
     }
 }
 
-async fn write(shared: &Shared, raft: &Raft, proposal: &Proposal, deadline: Deadline) -> Option<Answer> {
-    let lead = Lead::now(shared).filter(|_| !proposal.request.is_anonymous());
+async fn write(shared: &Shared, raft: &Raft, proposal: &Proposal, deadline: Deadline) -> Option<ProposalResult> {
+    let lead = LeadershipId::current(shared).filter(|_| !proposal.request.is_anonymous());
     if lead.is_some_and(|lead| shared.appended.contains(lead, proposal.request)) {
-        return applied(shared, proposal.request, deadline).await;
+        return wait_for_outcome(shared, proposal.request, deadline).await;
     }
-    if !all_can_read(shared, proposal.command.level(), deadline).await {
+    if !wait_for_level(shared, proposal.command.level(), deadline).await {
         return Some(Ok((shared.view.state().applied, Err(Rejection::NeedsUpgrade))));
     }
     match begin_removal(shared, proposal, deadline).await {
-        Ok(held) => {
+        Ok(removal) => {
             lead.into_iter().for_each(|lead| shared.appended.insert(lead, proposal.request));
-            append(shared, raft, proposal, held, deadline).await
+            append(shared, raft, proposal, removal, deadline).await
         }
-        Err(Hindrance::NotNow) => None,
-        Err(Hindrance::Refused(rejection)) => Some(Ok((shared.view.state().applied, Err(rejection)))),
+        Err(RemovalError::NotNow) => None,
+        Err(RemovalError::Refused(rejection)) => Some(Ok((shared.view.state().applied, Err(rejection)))),
     }
 }
 
 /// Waits for the outcome of a proposal that is already in the log. Returns `None` if the deadline passes, or if the
 /// leader changes and the entry may therefore be lost.
-async fn applied(shared: &Shared, request: RequestId, deadline: Deadline) -> Option<Answer> {
-    let mut states = shared.view.watch_own();
+async fn wait_for_outcome(shared: &Shared, request: RequestId, deadline: Deadline) -> Option<ProposalResult> {
+    let mut states = shared.view.subscribe_own();
     let outcome = async {
         let state = states.wait_for(|state| state.answer_to(request).is_some()).await.ok()?;
         Some(Ok((state.applied, state.answer_to(request)?.clone())))
@@ -213,33 +213,33 @@ async fn applied(shared: &Shared, request: RequestId, deadline: Deadline) -> Opt
     tokio::select! {
         biased;
         outcome = timeout_at(deadline.instant(), outcome) => outcome.ok()?,
-        () = shared.another_leader(shared.me().node) => None,
+        () = shared.wait_for_leader_change(shared.me().node) => None,
     }
 }
 
 /// Returns whether the cluster has reached the feature level `level`. It waits briefly, because the level is about to
 /// rise in a cluster that is new or whose last node was just upgraded.
-async fn all_can_read(shared: &Shared, level: FeatureLevel, deadline: Deadline) -> bool {
-    let patience = Deadline::after(LEVEL_PATIENCE.min(deadline.remaining() / 2));
-    let mut states = shared.view.watch();
-    matches!(timeout_at(patience.instant(), states.wait_for(|state| state.level >= level)).await, Ok(Ok(_)))
+async fn wait_for_level(shared: &Shared, level: FeatureLevel, deadline: Deadline) -> bool {
+    let level_deadline = Deadline::after(LEVEL_TIMEOUT.min(deadline.remaining() / 2));
+    let mut states = shared.view.subscribe();
+    matches!(timeout_at(level_deadline.instant(), states.wait_for(|state| state.level >= level)).await, Ok(Ok(_)))
 }
 
-/// Appends a proposal through this node's Raft, and waits for the outcome. `held` is the removal that blocks leases
-/// until the entry is applied (rule L4). Returns `None` if the caller should retry.
+/// Appends a proposal through this node's Raft, and waits for the outcome. `removal` blocks its nodes' leases until the
+/// entry is applied (rule L4). Returns `None` if the caller should retry.
 async fn append(
     shared: &Shared,
     raft: &Raft,
     proposal: &Proposal,
-    held: Option<Held>,
+    removal: Option<PendingRemoval>,
     deadline: Deadline,
-) -> Option<Answer> {
+) -> Option<ProposalResult> {
     shared.pace.note_activity();
     // This enqueues the proposal without yielding, so nothing can happen between the caller's checks and this point.
     let queued = raft.client_write_ff(proposal.clone()).await;
     let Ok(written) = queued else { return Some(Err(Fault::ShuttingDown)) };
-    let written = match held {
-        Some(held) => shared.leasing.outlive(held, written),
+    let written = match removal {
+        Some(removal) => shared.leasing.track_removal(removal, written),
         None => written,
     };
     match timeout_at(deadline.instant(), written).await {
@@ -251,7 +251,13 @@ async fn append(
     }
 }
 
-async fn forward(shared: &Shared, to: NodeId, proposal: &Proposal, deadline: Deadline, hops: u8) -> Option<Answer> {
+async fn forward(
+    shared: &Shared,
+    to: NodeId,
+    proposal: &Proposal,
+    deadline: Deadline,
+    hops: u8,
+) -> Option<ProposalResult> {
     let address = shared.address_of(to)?;
     send(shared, &address, Some(to), proposal, deadline, hops).await
 }
@@ -263,10 +269,10 @@ async fn send(
     proposal: &Proposal,
     deadline: Deadline,
     hops: u8,
-) -> Option<Answer> {
+) -> Option<ProposalResult> {
     let deadline = deadline.earlier(Deadline::after(FORWARD_MAX));
     let request = ProposeRequest { proposal: proposal.clone(), timeout_ms: deadline.timeout_ms(), hops };
-    let callers = if to.is_some() { &shared.peers } else { &shared.strangers };
+    let callers = if to.is_some() { &shared.peers } else { &shared.anonymous_peers };
     let caller = callers.to(address, Channel::Control, to);
     match caller.call_typed::<_, ProposeReply>(Method::Propose, &request, deadline).await {
         Ok(ProposeReply { index, outcome: Ok(reply) }) => Some(Ok((index, Ok(reply)))),
@@ -279,8 +285,8 @@ async fn send(
     }
 }
 
-fn flatten(answer: Answer) -> Result<(u64, Reply), ProposeError> {
-    match answer {
+fn flatten(result: ProposalResult) -> Result<(u64, Reply), ProposeError> {
+    match result {
         Ok((index, Ok(reply))) => Ok((index, reply)),
         Ok((_, Err(rejection))) => Err(ProposeError::Rejected(rejection)),
         Err(Fault::ShuttingDown) => Err(ProposeError::ShuttingDown),

@@ -18,43 +18,43 @@ const VERSION: u8 = 1;
 /// The size of the header in bytes: the version and the checksum.
 const HEADER: usize = 1 + 8;
 
-/// Encodes a value in an envelope. The tag `what` is mixed into the checksum, so that a record that turns up under
-/// another key is rejected.
-pub(crate) fn seal<T: Serialize>(what: u64, value: &T) -> Result<Vec<u8>, SealError> {
+/// Encodes a value in an envelope. `tag` is mixed into the checksum, so that a record that turns up under another key
+/// is rejected.
+pub(crate) fn seal<T: Serialize>(tag: u64, value: &T) -> Result<Vec<u8>, SealError> {
     let mut bytes = vec![0; HEADER];
     bytes[0] = VERSION;
     let bytes = postcard::to_extend(value, bytes)
         .map_err(|error| SealError { name: "a value".to_owned(), why: error.to_string() })?;
-    Ok(close(what, bytes))
+    Ok(write_checksum(tag, bytes))
 }
 
 /// Wraps arbitrary bytes in a valid envelope, for fuzzing.
-pub(crate) fn enclose(what: u64, body: &[u8]) -> Vec<u8> {
-    close(what, [&[VERSION; HEADER], body].concat())
+pub(crate) fn enclose(tag: u64, body: &[u8]) -> Vec<u8> {
+    write_checksum(tag, [&[VERSION; HEADER], body].concat())
 }
 
 /// Writes the checksum of the body into the header.
-fn close(what: u64, mut bytes: Vec<u8>) -> Vec<u8> {
-    let sum = checksum(what, &bytes[HEADER..]);
+fn write_checksum(tag: u64, mut bytes: Vec<u8>) -> Vec<u8> {
+    let sum = checksum(tag, &bytes[HEADER..]);
     bytes[1..HEADER].copy_from_slice(&sum.to_le_bytes());
     bytes
 }
 
 /// Verifies the envelope and decodes the value. `name` identifies the value in error messages.
-pub(crate) fn open<T: DeserializeOwned>(what: u64, name: &str, bytes: &[u8]) -> Result<T, SealError> {
+pub(crate) fn open<T: DeserializeOwned>(tag: u64, name: &str, bytes: &[u8]) -> Result<T, SealError> {
     let corrupt = |why: &str| SealError { name: name.to_owned(), why: why.to_owned() };
     let (header, body) = bytes.split_at_checked(HEADER).ok_or_else(|| corrupt("cut short"))?;
     if header[0] != VERSION {
         return Err(corrupt(&format!("format version {} is not known here", header[0])));
     }
-    if header[1..] != checksum(what, body).to_le_bytes() {
+    if header[1..] != checksum(tag, body).to_le_bytes() {
         return Err(corrupt("wrong checksum"));
     }
     postcard::from_bytes(body).map_err(|error| corrupt(&error.to_string()))
 }
 
-fn checksum(what: u64, body: &[u8]) -> u64 {
-    xxh3_64(body) ^ what.wrapping_mul(0x9e37_79b9_7f4a_7c15)
+fn checksum(tag: u64, body: &[u8]) -> u64 {
+    xxh3_64(body) ^ tag.wrapping_mul(0x9e37_79b9_7f4a_7c15)
 }
 
 #[cfg(test)]

@@ -26,7 +26,7 @@ use crate::{
     announce,
     bootstrap::ConsentCall,
     closing::prepare_handover,
-    leasing::is_leaders_alone,
+    leasing::is_leader_only,
     propose::propose,
     shared::{Me, Shared, check_size},
     types::{Raft, TypeConfig},
@@ -55,8 +55,8 @@ impl Service for Control {
                 if !request.entries.is_empty() {
                     shared.pace.note_activity();
                 }
-                shared.leasing.follows(request.vote.leader_id().term);
-                shared.hear(&raft, &request.vote);
+                shared.leasing.record_leader_contact(request.vote.leader_id().term);
+                shared.record_leader_message(&raft, &request.vote);
                 let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
                 let durability = shared.me().durability.clone();
                 let response = raft.append_entries(request).await?;
@@ -71,24 +71,24 @@ impl Service for Control {
             }
             Method::RaftSnapshot => self.raft(call.hello, &body, async move |raft: Raft, request| {
                 let request: InstallSnapshotRequest<TypeConfig> = request;
-                shared.hear(&raft, &request.vote);
+                shared.record_leader_message(&raft, &request.vote);
                 raft.install_snapshot(request).await
             }),
-            Method::PreVote if is_meant(call.hello, &self.shared.me()) => {
+            Method::PreVote if is_addressed_to(call.hello, &self.shared.me()) => {
                 later(&body, async move |log_end| Ok(PreVoteReply { is_welcome: shared.would_vote(log_end).await }))
             }
-            Method::StepDown if is_meant(call.hello, &self.shared.me()) => match wire::decode(&body) {
+            Method::StepDown if is_addressed_to(call.hello, &self.shared.me()) => match wire::decode(&body) {
                 Ok(request) => {
                     shared.election.on_step_down(request);
                     Handled::later(async { encode(&()) })
                 }
                 Err(_) => Handled::Failed(Fault::Malformed),
             },
-            Method::PrepareHandover if is_meant(call.hello, &self.shared.me()) => {
+            Method::PrepareHandover if is_addressed_to(call.hello, &self.shared.me()) => {
                 later(&body, async move |request| prepare_handover(&shared, request).await)
             }
             Method::Announce => match wire::decode::<AnnounceRequest>(&body) {
-                Ok(request) => match call.reply.write(&announce::answer(&shared, request)) {
+                Ok(request) => match call.reply.write(&announce::respond(&shared, request)) {
                     Ok(()) => Handled::Replied,
                     Err(_) => Handled::Failed(Fault::Malformed),
                 },
@@ -105,7 +105,7 @@ impl Service for Control {
             Method::Watch => {
                 let level = call.hello.level;
                 later(&body, async move |request| {
-                    let reply = watch(&shared, request, deadline).await;
+                    let reply = poll_state(&shared, request, deadline).await;
                     reply.for_level(level).map_err(|_| Fault::Malformed)
                 })
             }
@@ -153,7 +153,7 @@ impl Control {
         F: Future<Output = Result<Req::Reply, Req::Failure>> + Send + 'static,
     {
         let me = self.shared.me();
-        if !is_meant(hello, &me) {
+        if !is_addressed_to(hello, &me) {
             return Handled::Failed(Fault::WrongPeer);
         }
         let Some(raft) = me.raft.clone() else { return Handled::Failed(Fault::ShuttingDown) };
@@ -171,7 +171,7 @@ impl Control {
     /// Handles a lease request. A node may request a lease only for itself.
     fn renew<Req: DeserializeOwned + Into<LeaseRequest>>(&self, hello: &Hello, body: &[u8]) -> Handled {
         let Ok(request) = wire::decode::<Req>(body).map(Into::into) else { return Handled::Failed(Fault::Malformed) };
-        if !is_meant(hello, &self.shared.me()) || hello.from != Some(request.renewal.node) {
+        if !is_addressed_to(hello, &self.shared.me()) || hello.from != Some(request.renewal.node) {
             return Handled::Failed(Fault::WrongPeer);
         }
         let (shared, level) = (Arc::clone(&self.shared), hello.level);
@@ -184,7 +184,7 @@ impl Control {
     /// earlier leaders, so the report remains true.
     fn leader_silence(&self, hello: &Hello, body: &[u8]) -> Handled {
         let me = self.shared.me();
-        if !is_meant(hello, &me) {
+        if !is_addressed_to(hello, &me) {
             return Handled::Failed(Fault::WrongPeer);
         }
         let Some(raft) = &me.raft else { return Handled::Failed(Fault::ShuttingDown) };
@@ -201,7 +201,7 @@ impl Control {
 
 /// Returns whether a connection is addressed to this node's current cluster and id, which may have changed since the
 /// handshake.
-fn is_meant(hello: &Hello, me: &Me) -> bool {
+fn is_addressed_to(hello: &Hello, me: &Me) -> bool {
     hello.cluster == me.cluster && hello.target == me.node && hello.target.is_some()
 }
 
@@ -227,12 +227,12 @@ fn encode<T: Serialize>(reply: &T) -> Result<Vec<u8>, Fault> {
 
 async fn vote(shared: &Shared, raft: &Raft, request: VoteRequest<u64>) -> Result<VoteResponse<u64>, RaftError<u64>> {
     let LeaderId { term, node_id } = *request.vote.leader_id();
-    if let Some(refusal) = shared.refusal(raft, term, request.last_log_id) {
+    if let Some(refusal) = shared.vote_refusal(raft, term, request.last_log_id) {
         return Ok(refusal);
     }
     let response = raft.vote(request).await?;
     if response.vote_granted {
-        shared.election.voted(NodeId(node_id));
+        shared.election.record_vote(NodeId(node_id));
     }
     Ok(response)
 }
@@ -252,32 +252,32 @@ async fn forwarded(
     if caller == Role::Router && request.proposal.command.is_for_nodes() {
         return Err(not_for_routers());
     }
-    if check_size(&request.proposal).is_err() || is_leaders_alone(&request.proposal.command) {
+    if check_size(&request.proposal).is_err() || is_leader_only(&request.proposal.command) {
         return Err(Fault::Malformed);
     }
-    let deadline = waiting_time(request.timeout_ms, deadline);
+    let deadline = wait_deadline(request.timeout_ms, deadline);
     let (index, outcome) = propose(shared, &request.proposal, deadline, request.hops).await?;
     Ok(ProposeReply { index, outcome: outcome.map_err(Fault::Rejected) })
 }
 
 async fn leases(shared: &Shared) -> Result<LeasesReply, Fault> {
-    shared.who_holds().await.ok_or(Fault::NoLeader)
+    shared.lease_holders().await.ok_or(Fault::NoLeader)
 }
 
-async fn watch(shared: &Shared, request: WatchRequest, deadline: Deadline) -> WatchReply {
-    let deadline = waiting_time(request.timeout_ms, deadline);
-    let mut changes = shared.view.watch();
+async fn poll_state(shared: &Shared, request: WatchRequest, deadline: Deadline) -> WatchReply {
+    let deadline = wait_deadline(request.timeout_ms, deadline);
+    let mut changes = shared.view.subscribe();
     let newer = timeout_at(deadline.instant(), changes.wait_for(|state| state.applied > request.since)).await;
     let state = match newer {
         Ok(Ok(state)) => Some(Box::new(state.without_memory())),
         _ => None,
     };
-    WatchReply { state, status: shared.seen().status.clone() }
+    WatchReply { state, status: shared.published_status().status.clone() }
 }
 
 async fn barrier(shared: &Shared, request: BarrierRequest, deadline: Deadline) -> Result<BarrierReply, Fault> {
-    let deadline = waiting_time(request.timeout_ms, deadline);
-    let (mut changes, mut data_plane_index) = (shared.view.watch(), shared.data_plane_index());
+    let deadline = wait_deadline(request.timeout_ms, deadline);
+    let (mut changes, mut data_plane_index) = (shared.view.subscribe(), shared.data_plane_index());
     let has_data_plane = shared.settings.has_data_plane;
     let reached = timeout_at(deadline.instant(), async {
         changes.wait_for(|state| state.applied >= request.index).await.is_ok()
@@ -291,8 +291,8 @@ async fn barrier(shared: &Shared, request: BarrierRequest, deadline: Deadline) -
 }
 
 async fn audit(shared: &Shared, request: AuditRequest, deadline: Deadline) -> Result<AuditReply, Fault> {
-    let deadline = waiting_time(request.timeout_ms, deadline);
-    let mut changes = shared.view.watch_own();
+    let deadline = wait_deadline(request.timeout_ms, deadline);
+    let mut changes = shared.view.subscribe_own();
     match timeout_at(deadline.instant(), changes.wait_for(|state| state.applied >= request.view)).await {
         Ok(Ok(state)) => {
             let (audit, max) = (&state.audit, request.entries_max as usize);
@@ -305,7 +305,7 @@ async fn audit(shared: &Shared, request: AuditRequest, deadline: Deadline) -> Re
 
 /// Returns the deadline of a wait: the requested timeout, but ending shortly before the call's own deadline so that the
 /// response arrives in time.
-fn waiting_time(timeout_ms: u32, deadline: Deadline) -> Deadline {
+fn wait_deadline(timeout_ms: u32, deadline: Deadline) -> Deadline {
     let asked = Duration::from_millis(timeout_ms.into()).min(WAIT_MAX);
     let margin = (deadline.remaining() / 20).min(Duration::from_millis(50));
     Deadline::after(asked.min(deadline.remaining() - margin))

@@ -79,14 +79,14 @@ pub(crate) struct Me {
 
 /// This node's Raft status as of the instant `at`. The status task writes it.
 #[derive(Clone)]
-pub(crate) struct Seen {
+pub(crate) struct PublishedStatus {
     pub(crate) status: NodeStatus,
     /// Whether a leader has been heard recently or, if this node is the leader, a majority has responded recently.
     pub(crate) has_leader: bool,
     pub(crate) at: Instant,
 }
 
-impl Default for Seen {
+impl Default for PublishedStatus {
     fn default() -> Self {
         Self { status: NodeStatus::default(), has_leader: false, at: Instant::now() }
     }
@@ -107,7 +107,7 @@ pub(crate) struct Shared {
     /// Connections whose handshake names this node's cluster and id. They carry the calls between members.
     pub(crate) peers: Callers,
     /// Anonymous connections, for announcements and for forming or joining a cluster.
-    pub(crate) strangers: Callers,
+    pub(crate) anonymous_peers: Callers,
     pub(crate) cancel: CancellationToken,
     /// The timer of all periodic loops. It slows down while the cluster is [idle].
     pub(crate) pace: Pace,
@@ -118,7 +118,7 @@ pub(crate) struct Shared {
     pub(crate) closings: Closings,
     pub(crate) diagnosis: Diagnosis,
     me: ArcSwap<Me>,
-    seen: ArcSwap<Seen>,
+    published: ArcSwap<PublishedStatus>,
     data_plane_index: watch::Sender<u64>,
     proposals: mpsc::Sender<ProposeCall>,
     proposer: u64,
@@ -130,7 +130,7 @@ pub(crate) struct Parts {
     pub(crate) settings: Settings,
     pub(crate) addresses: Addresses,
     pub(crate) peers: Callers,
-    pub(crate) strangers: Callers,
+    pub(crate) anonymous_peers: Callers,
     pub(crate) consents: mpsc::Sender<ConsentCall>,
     pub(crate) proposals: mpsc::Sender<ProposeCall>,
     pub(crate) leasing: Leasing,
@@ -146,7 +146,7 @@ impl Shared {
             view: Arc::default(),
             book: Book::default(),
             peers: parts.peers,
-            strangers: parts.strangers,
+            anonymous_peers: parts.anonymous_peers,
             cancel: CancellationToken::new(),
             consents: parts.consents,
             election: Election::new(),
@@ -155,7 +155,7 @@ impl Shared {
             closings: Closings::default(),
             diagnosis: Diagnosis::default(),
             me: ArcSwap::default(),
-            seen: ArcSwap::default(),
+            published: ArcSwap::default(),
             data_plane_index: watch::Sender::new(0),
             proposals: parts.proposals,
             proposer: parts.proposer,
@@ -192,12 +192,12 @@ impl Shared {
         self.me.load().durability.sync_time().min(SYNC_ALLOWANCE_MAX)
     }
 
-    pub(crate) fn seen(&self) -> Arc<Seen> {
-        self.seen.load_full()
+    pub(crate) fn published_status(&self) -> Arc<PublishedStatus> {
+        self.published.load_full()
     }
 
-    pub(crate) fn set_seen(&self, seen: Seen) {
-        self.seen.store(Arc::new(seen));
+    pub(crate) fn set_published_status(&self, published: PublishedStatus) {
+        self.published.store(Arc::new(published));
     }
 
     /// Returns whether this node is a member of a cluster. A member never changes to another cluster.
@@ -214,23 +214,23 @@ impl Shared {
 
     /// Updates the address book, and closes the connections to addresses that no node uses any more.
     pub(crate) fn learn(&self, news: impl IntoIterator<Item = KnownNode>) {
-        self.leave(self.book.merge(news));
+        self.disconnect(self.book.merge(news));
     }
 
     /// Like [`Self::learn`], with the addresses in the cluster state.
     pub(crate) fn learn_from(&self, state: &ClusterState) {
-        self.leave(self.book.merge_state(state));
+        self.disconnect(self.book.merge_state(state));
     }
 
-    fn leave(&self, addresses: Vec<String>) {
+    fn disconnect(&self, addresses: Vec<String>) {
         for address in addresses {
             self.peers.forget(&address);
-            self.strangers.forget(&address);
+            self.anonymous_peers.forget(&address);
         }
     }
 
     /// Returns this node's own address book entry, or `None` until it has an id.
-    pub(crate) fn card(&self) -> Option<KnownNode> {
+    pub(crate) fn own_address_entry(&self) -> Option<KnownNode> {
         let me = self.me.load();
         me.node.map(|node| KnownNode { node, boot: me.boot, addresses: self.addresses.clone() })
     }
@@ -244,9 +244,9 @@ impl Shared {
     }
 
     pub(crate) fn is_ready(&self) -> bool {
-        let seen = self.seen.load();
-        seen.has_leader
-            && seen.at.elapsed() < STATUS_AGE_MAX
+        let published = self.published.load();
+        published.has_leader
+            && published.at.elapsed() < STATUS_AGE_MAX
             && self.incarnation().is_some()
             && self.leasing.lease.holds_now()
     }

@@ -31,7 +31,7 @@ use crate::{
     options::{Compaction, Formation, Founding, Timings},
     propose,
     service::Control,
-    shared::{Me, Parts, ProposeCall, Seen, Settings, Shared},
+    shared::{Me, Parts, ProposeCall, PublishedStatus, Settings, Shared},
     start,
 };
 
@@ -116,7 +116,7 @@ impl Simulated {
             },
             addresses,
             peers: Callers::new(identity, Arc::clone(&connector)),
-            strangers: Callers::new(CallersOptions::default(), connector),
+            anonymous_peers: Callers::new(CallersOptions::default(), connector),
             consents,
             proposals: proposed,
             leasing,
@@ -134,7 +134,7 @@ impl Simulated {
             // Record the authority as the leader, so that proposals are forwarded to it.
             Deciders::Authority(authority, address) => {
                 shared.learn([known(*authority, address.clone())]);
-                shared.election.heard(TERM, *authority);
+                shared.election.record_leader_message(TERM, *authority);
             }
             Deciders::Members(Member { founders, disk, .. }) => {
                 disk.begin();
@@ -220,7 +220,7 @@ async fn follow(shared: Arc<Shared>, authority: NodeId) {
         let reply: Option<WatchReply> = ask(&shared, authority, Method::Watch, &request, deadline).await;
         let is_heard = reply.is_some();
         if is_heard {
-            shared.election.heard(TERM, authority);
+            shared.election.record_leader_message(TERM, authority);
         }
         if let Some(state) = reply.and_then(|reply| reply.state).filter(|state| state.applied > request.since) {
             shared.view.publish(Arc::new(*state));
@@ -228,7 +228,7 @@ async fn follow(shared: Arc<Shared>, authority: NodeId) {
         let me = shared.me().node;
         let leader = me.filter(|_| is_heard);
         let status = NodeStatus { node: me, leader, applied: shared.view.state().applied, ..NodeStatus::default() };
-        shared.set_seen(Seen { status, has_leader: is_heard, at: std::time::Instant::now() });
+        shared.set_published_status(PublishedStatus { status, has_leader: is_heard, at: std::time::Instant::now() });
         if !is_heard {
             sleep(POLL_PAUSE).await;
         }

@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// The tag that is mixed into the file's checksum, so that no other file is accepted as a snapshot.
-const PLACE: u64 = 0x5a;
+const CHECKSUM_TAG: u64 = 0x5a;
 /// The number of snapshots that are kept: the newest, and the previous one in case the newest is damaged.
 const KEEP: usize = 2;
 const SUFFIX: &str = "snapshot";
@@ -86,7 +86,7 @@ impl Snapshots {
     /// Stores a snapshot durably, and then deletes all but the newest two.
     pub(crate) fn save(&self, stored: &Stored) -> Result<(), StoreError> {
         let path = self.folder.join(file_name(stored.meta.last_log_id));
-        write_atomically(&path, &sealed::seal(PLACE, stored)?).map_err(StoreError::io(&path))?;
+        write_atomically(&path, &sealed::seal(CHECKSUM_TAG, stored)?).map_err(StoreError::io(&path))?;
         self.files()?.iter().rev().skip(KEEP).try_for_each(|old| remove(old))
     }
 
@@ -154,7 +154,7 @@ fn remove(path: &Path) -> Result<(), StoreError> {
 
 fn read(path: &Path) -> Result<Stored, StoreError> {
     let bytes = fs::read(path).map_err(StoreError::io(path))?;
-    Ok(sealed::open(PLACE, &path.display().to_string(), &bytes)?)
+    Ok(sealed::open(CHECKSUM_TAG, &path.display().to_string(), &bytes)?)
 }
 
 /// Returns a file name that sorts by the last log entry that the snapshot covers.

@@ -17,7 +17,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// Proposes `NodeStart` until it is applied locally, and reports the node's encryption keys. Returns the node's id if
 /// the cluster has rejected the start permanently, and `None` otherwise.
 pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
-    let mut told = None;
+    let mut last_logged = None;
     while shared.incarnation().is_none() {
         tokio::select! {
             () = shared.cancel.cancelled() => return None,
@@ -30,7 +30,7 @@ pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
         // is encrypted until then.
         let state = shared.view.state();
         let is_mixed = state.level < FeatureLevel::V1 && state.nodes.values().any(|node| node.incarnation.is_some());
-        if !is_mixed && !tell_keys(&shared, node).await {
+        if !is_mixed && !report_keys(&shared, node).await {
             continue;
         }
         let command = Command::NodeStart {
@@ -48,26 +48,26 @@ pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
                     matches!(rejection, Rejection::NodeGone(_) | Rejection::UnknownNode(_) | Rejection::OldStart(_));
                 // The proposal is retried, because the cause may be on another node. Each distinct rejection is logged
                 // only once.
-                if told.as_ref() != Some(&rejection) {
+                if last_logged.as_ref() != Some(&rejection) {
                     tracing::error!(node.id = node.0, %rejection, "the cluster refuses this node's start");
                 }
                 if is_final {
                     shared.cancel.run_until_cancelled(pass_vote_on(&shared)).await;
                     return Some(node);
                 }
-                told = Some(rejection);
+                last_logged = Some(rejection);
             }
             Err(error) => tracing::debug!(%error, "this node's start is not applied yet"),
         }
     }
     let node = shared.me().node?;
-    let mut states = shared.view.watch();
-    while !has_told(&shared, node) && !shared.cancel.is_cancelled() {
+    let mut states = shared.view.subscribe();
+    while !are_keys_reported(&shared, node) && !shared.cancel.is_cancelled() {
         tokio::select! {
             () = shared.cancel.cancelled() => {}
             // The async block drops the borrowed state, so that its lock is not held while the keys are reported.
             true = async { states.wait_for(|state| state.level >= FeatureLevel::V1).await.is_ok() } => {
-                if !tell_keys(&shared, node).await {
+                if !report_keys(&shared, node).await {
                     tokio::time::sleep(PAUSE).await;
                 }
             }
@@ -79,29 +79,29 @@ pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
 /// Waits for a removed node that was started again to lose its vote, which the others may still need. If it is the
 /// leader, it waits until the voters have changed.
 async fn pass_vote_on(shared: &Shared) {
-    while !shared.pass_vote_on().await && shared.has_leaders_seat() {
+    while !shared.pass_vote_on().await && shared.is_raft_leader() {
         tokio::time::sleep(PAUSE).await;
     }
 }
 
 /// Reports the fingerprints of this process's encryption keys to the cluster, if it has any. Returns false if the
 /// caller must retry.
-async fn tell_keys(shared: &Shared, node: NodeId) -> bool {
-    if has_told(shared, node) {
+async fn report_keys(shared: &Shared, node: NodeId) -> bool {
+    if are_keys_reported(shared, node) {
         return true;
     }
     let me = shared.me();
     let keys = ValueKeys { boot: me.boot, keys: shared.settings.value_keys.clone() };
-    let said = propose_own(shared, Command::NoteValueKeys { node, birth: me.birth, keys }, ATTEMPT_MAX).await;
-    if let Err(error) = &said {
+    let result = propose_own(shared, Command::NoteValueKeys { node, birth: me.birth, keys }, ATTEMPT_MAX).await;
+    if let Err(error) = &result {
         tracing::debug!(%error, "the cluster does not know this node's encryption keys yet");
     }
-    said.is_ok()
+    result.is_ok()
 }
 
 /// Returns whether the cluster knows this process's encryption keys, or the process has none.
-fn has_told(shared: &Shared, node: NodeId) -> bool {
+fn are_keys_reported(shared: &Shared, node: NodeId) -> bool {
     let state = shared.view.state();
     shared.settings.value_keys.is_empty()
-        || state.value_keys.get(&node).is_some_and(|told| told.boot == shared.me().boot)
+        || state.value_keys.get(&node).is_some_and(|keys| keys.boot == shared.me().boot)
 }

@@ -9,7 +9,7 @@ use openraft::RaftMetrics;
 use ringhold_model::{NodeId, wire::NodeStatus};
 
 use crate::{
-    shared::{Seen, Shared},
+    shared::{PublishedStatus, Shared},
     types::Peer,
 };
 
@@ -18,13 +18,15 @@ const TICK: Duration = Duration::from_millis(50);
 
 /// Updates the status periodically until cancelled. It also merges the addresses of each new cluster state into the
 /// address book.
-pub(crate) async fn watch(shared: Arc<Shared>) {
+pub(crate) async fn run(shared: Arc<Shared>) {
     let mut applied = 0;
     loop {
         let next = shared.raft().map(|raft| raft.metrics().borrow().clone());
         let leader = shared.leader().filter(|leader| shared.is_led_by(*leader));
         let state = shared.view.state();
-        shared.set_seen(next.map_or_else(Seen::default, |metrics| see(&metrics, leader, state.applied)));
+        shared.set_published_status(
+            next.map_or_else(PublishedStatus::default, |metrics| build_status(&metrics, leader, state.applied)),
+        );
         if state.applied != applied {
             applied = state.applied;
             shared.learn_from(&state);
@@ -38,7 +40,7 @@ pub(crate) async fn watch(shared: Arc<Shared>) {
 
 /// Builds the status. `applied` may be ahead of openraft's index if the state was fetched from another node (see
 /// `borrow`).
-fn see(metrics: &RaftMetrics<u64, Peer>, leader: Option<NodeId>, applied: u64) -> Seen {
+fn build_status(metrics: &RaftMetrics<u64, Peer>, leader: Option<NodeId>, applied: u64) -> PublishedStatus {
     let membership = metrics.membership_config.membership();
     let status = NodeStatus {
         node: Some(NodeId(metrics.id)),
@@ -49,5 +51,5 @@ fn see(metrics: &RaftMetrics<u64, Peer>, leader: Option<NodeId>, applied: u64) -
         voters: membership.voter_ids().map(NodeId).collect(),
         learners: membership.learner_ids().map(NodeId).collect(),
     };
-    Seen { status, has_leader: leader.is_some(), at: Instant::now() }
+    PublishedStatus { status, has_leader: leader.is_some(), at: Instant::now() }
 }

@@ -32,12 +32,12 @@ impl View {
     }
 
     /// Returns a receiver that is notified of every newer state.
-    pub(crate) fn watch(&self) -> watch::Receiver<Arc<ClusterState>> {
+    pub(crate) fn subscribe(&self) -> watch::Receiver<Arc<ClusterState>> {
         self.changes.subscribe()
     }
 
     /// Returns a receiver that is notified of every state that this node has applied itself.
-    pub(crate) fn watch_own(&self) -> watch::Receiver<Arc<ClusterState>> {
+    pub(crate) fn subscribe_own(&self) -> watch::Receiver<Arc<ClusterState>> {
         self.own.subscribe()
     }
 
@@ -51,12 +51,12 @@ impl View {
     /// node's own complete state replaces a fetched one, which lacks the outcomes of proposals.
     pub(crate) fn publish(&self, state: Arc<ClusterState>) {
         self.changes.send_if_modified(|newest| {
-            let is_news = state.applied >= newest.applied;
-            if is_news {
+            let is_new = state.applied >= newest.applied;
+            if is_new {
                 self.cell.store(Arc::clone(&state));
                 *newest = state;
             }
-            is_news
+            is_new
         });
     }
 }
@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_state_of_others_is_acted_by_and_is_not_this_nodes_own() {
+    fn a_fetched_state_is_published_but_not_as_this_nodes_own() {
         let at = |applied| {
             let mut state = ClusterState::default();
             (state.applied, state.range_bits) = (applied, 1);
@@ -75,8 +75,8 @@ mod tests {
         let view = View::default();
         view.publish_own(&at(3));
         view.publish(at(5));
-        assert_eq!((view.state().applied, view.watch_own().borrow().applied), (5, 3));
+        assert_eq!((view.state().applied, view.subscribe_own().borrow().applied), (5, 3));
         view.publish_own(&at(4));
-        assert_eq!((view.state().applied, view.watch_own().borrow().applied), (5, 4));
+        assert_eq!((view.state().applied, view.subscribe_own().borrow().applied), (5, 4));
     }
 }

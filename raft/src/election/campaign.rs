@@ -12,18 +12,18 @@ use ringhold_model::{
 use ringhold_rpc::Deadline;
 use tokio::{task::JoinSet, time::Instant};
 
-use super::Seat;
+use super::RaftRole;
 use crate::{runtime::CALL_MAX, shared::Shared};
 
 /// The interval at which a voter checks its election timeout.
-const LOOK: Duration = Duration::from_millis(25);
+const CHECK_INTERVAL: Duration = Duration::from_millis(25);
 /// The longest random pause after a failed pre-vote. The other voters still hear a leader, so its next heartbeat is due
 /// within this time.
 const REFUSED_PAUSE: Duration = Duration::from_millis(100);
 /// The upper bound on the round-trip time that election timeouts allow for, in milliseconds.
 const DISTANCE_MAX_MS: u64 = 600;
 /// The factor by which a voter must be faster than a slow leader to replace it.
-const NEARER_TIMES: u32 = 3;
+const SPEEDUP_MIN: u32 = 3;
 /// The number of pre-votes with which a challenger measures its latency. All of them must be fast, because on a busy
 /// machine a single one may be fast by chance.
 const PROBES: usize = 3;
@@ -35,7 +35,7 @@ struct Campaign {
     shared: Arc<Shared>,
     /// A random fraction from 0 to 1 that scales the election delay. It is redrawn after each election, so that two
     /// voters rarely stand at once.
-    chance: f64,
+    jitter: f64,
     not_before: Instant,
     /// Whether no leader was known at the previous check.
     is_vacant: bool,
@@ -46,9 +46,9 @@ struct Campaign {
 /// Starts an election whenever one is due, until cancelled.
 pub(crate) async fn run(shared: Arc<Shared>) {
     let cancel = shared.cancel.clone();
-    let mut to_beat = shared.election.to_beat.subscribe();
+    let mut delay_to_beat = shared.election.delay_to_beat.subscribe();
     let mut campaign = Campaign {
-        chance: rand::rng().random(),
+        jitter: rand::rng().random(),
         not_before: Instant::now(),
         is_vacant: false,
         term: (0, Instant::now()),
@@ -57,18 +57,18 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     loop {
         tokio::select! {
             () = cancel.cancelled() => break,
-            () = shared.pace.next(LOOK) => {}
-            _ = to_beat.changed() => {}
+            () = shared.pace.next(CHECK_INTERVAL) => {}
+            _ = delay_to_beat.changed() => {}
         }
-        let to_beat = to_beat.borrow_and_update().map(Duration::from_millis);
-        let Some(seat) = shared.seat().filter(|seat| seat.votes() && !seat.leads) else { continue };
-        if campaign.term.0 != seat.term {
-            campaign.term = (seat.term, Instant::now());
+        let delay_to_beat = delay_to_beat.borrow_and_update().map(Duration::from_millis);
+        let Some(role) = shared.raft_role().filter(|role| role.votes() && !role.leads) else { continue };
+        if campaign.term.0 != role.term {
+            campaign.term = (role.term, Instant::now());
         }
         let attempt = async {
-            match to_beat {
-                Some(leaders) => campaign.challenge(&seat, leaders).await,
-                None if campaign.is_due(&seat) => campaign.stand(&seat).await,
+            match delay_to_beat {
+                Some(leader_delay) => campaign.challenge(&role, leader_delay).await,
+                None if campaign.is_due(&role) => campaign.stand(&role).await,
                 None => {}
             }
         };
@@ -82,17 +82,17 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 impl Campaign {
     /// Returns whether the election timeout has passed and no other election is in progress. A sole voter needs no
     /// timeout.
-    fn is_due(&mut self, seat: &Seat) -> bool {
-        if seat.others().is_empty() {
+    fn is_due(&mut self, role: &RaftRole) -> bool {
+        if role.others().is_empty() {
             return Instant::now() >= self.not_before;
         }
         let silence = self.shared.election.silence();
         let was_vacant = std::mem::replace(&mut self.is_vacant, silence.is_none());
         if silence.is_none() && !was_vacant {
             // All voters learn at the same time that there is no leader, so they stagger their candidacies.
-            self.not_before = self.not_before.max(Instant::now() + self.turn(seat));
+            self.not_before = self.not_before.max(Instant::now() + self.stagger_delay(role));
         }
-        silence.is_none_or(|silence| silence >= self.patience(seat))
+        silence.is_none_or(|silence| silence >= self.election_timeout(role))
             && Instant::now() >= self.not_before
             && !self.has_voted()
             && !self.is_election_running()
@@ -105,29 +105,30 @@ impl Campaign {
 
     /// Returns the election timeout: the time without a message from the leader after which this node stands for
     /// election.
-    fn patience(&self, seat: &Seat) -> Duration {
+    fn election_timeout(&self, role: &RaftRole) -> Duration {
         let timings = &self.shared.settings.timings;
         // A leader sends no heartbeats while it compacts its log, which takes an fsync.
-        let patience = timings.election_max + timings.heartbeat + self.shared.sync_allowance() * 2 + self.turn(seat);
-        if self.shared.all_ask_before_votes() {
+        let timeout =
+            timings.election_max + timings.heartbeat + self.shared.sync_allowance() * 2 + self.stagger_delay(role);
+        if self.shared.supports_pre_vote() {
             // Voters delay their pre-vote response until the leader has timed out for them too, so the pre-vote can
             // start one round trip early.
-            patience - self.distance().min(timings.election_max * 2 / 3)
+            timeout - self.distance().min(timings.election_max * 2 / 3)
         } else {
             // Without a pre-vote, a needless candidacy would depose the leader, so wait longer.
-            patience + timings.election_min
+            timeout + timings.election_min
         }
     }
 
     /// Returns the extra delay that staggers the candidates. It is mostly random if votes are fast. If requesting votes
     /// takes longer than `election_min`, randomness cannot separate the candidates, and they go in the order of their
     /// ids.
-    fn turn(&self, seat: &Seat) -> Duration {
+    fn stagger_delay(&self, role: &RaftRole) -> Duration {
         let (leader, distance) = (self.shared.leader(), self.distance());
-        let before = seat.others().into_iter().filter(|id| *id < seat.me && Some(*id) != leader).count() as u32;
+        let before = role.others().into_iter().filter(|id| *id < role.me && Some(*id) != leader).count() as u32;
         // A candidate syncs its own vote before it requests the others, and the voters then sync theirs.
         let delay = distance + self.shared.sync_allowance() * 2;
-        self.shared.settings.timings.election_min.saturating_sub(delay).mul_f64(self.chance) + delay * before
+        self.shared.settings.timings.election_min.saturating_sub(delay).mul_f64(self.jitter) + delay * before
     }
 
     /// Returns the round-trip time to a majority that excludes the former leader, capped at [`DISTANCE_MAX_MS`].
@@ -136,62 +137,66 @@ impl Campaign {
     }
 
     /// Stands for election if this node would commit much faster than the leader, which has asked for a successor.
-    /// `leaders` is the leader's round-trip time to a majority, or the time for which its disk has stalled.
-    async fn challenge(&mut self, seat: &Seat, leaders: Duration) {
-        self.shared.election.to_beat.send_replace(None);
+    /// `leader_delay` is the leader's round-trip time to a majority, or the time for which its disk has stalled.
+    async fn challenge(&mut self, role: &RaftRole, leader_delay: Duration) {
+        self.shared.election.delay_to_beat.send_replace(None);
         tokio::time::sleep(up_to(REFUSED_PAUSE)).await;
         for _ in 0..PROBES {
             let asked = Instant::now();
-            let is_welcome = self.shared.is_open() && self.is_welcome(seat).await;
-            if !is_welcome || (asked.elapsed() + self.shared.sync_allowance()) * NEARER_TIMES > leaders {
+            let is_welcome = self.shared.accepts_new_leader() && self.wins_pre_vote(role).await;
+            if !is_welcome || (asked.elapsed() + self.shared.sync_allowance()) * SPEEDUP_MIN > leader_delay {
                 return;
             }
         }
-        self.elect(seat, "the leader has a high network latency, or its disk has stalled").await;
+        self.elect(role, "the leader has a high network latency, or its disk has stalled").await;
     }
 
     /// Runs a pre-vote after the leader has timed out, and stands for election if a majority agrees.
-    async fn stand(&mut self, seat: &Seat) {
-        let is_to_ask = self.shared.all_ask_before_votes() && !FailPoint::StandUnasked.is_set();
-        if is_to_ask && !self.is_welcome(seat).await {
+    async fn stand(&mut self, role: &RaftRole) {
+        let needs_pre_vote = self.shared.supports_pre_vote() && !FailPoint::StandUnasked.is_set();
+        if needs_pre_vote && !self.wins_pre_vote(role).await {
             self.not_before = Instant::now() + up_to(REFUSED_PAUSE);
             return;
         }
-        self.elect(seat, "no leader is heard").await;
+        self.elect(role, "no leader is heard").await;
     }
 
-    async fn elect(&mut self, seat: &Seat, why: &str) {
+    async fn elect(&mut self, role: &RaftRole, why: &str) {
         let Some(raft) = self.shared.raft() else { return };
         // A leader may have appeared, or another election may have begun, during the pre-vote.
-        let is_same_term = self.shared.seat().is_some_and(|now| now.term == seat.term);
+        let is_same_term = self.shared.raft_role().is_some_and(|now| now.term == role.term);
         let log_end = raft.data_metrics().borrow().last_log;
-        if !is_same_term || !self.shared.reaches_vote_floor(log_end) || !self.shared.is_open() || self.has_voted() {
+        if !is_same_term
+            || !self.shared.reaches_vote_floor(log_end)
+            || !self.shared.accepts_new_leader()
+            || self.has_voted()
+        {
             return;
         }
-        tracing::info!(term = seat.term + 1, "{why}; this node becomes a candidate");
+        tracing::info!(term = role.term + 1, "{why}; this node becomes a candidate");
         if let Err(error) = raft.trigger().elect().await {
             // The lifecycle task handles a Raft that has stopped.
             tracing::debug!(%error, "raft ended");
         }
-        self.chance = rand::rng().random();
+        self.jitter = rand::rng().random();
         // Before the next attempt, leave time for the votes: a round trip, and an fsync at each end.
         self.not_before =
-            Instant::now() + self.shared.settings.timings.election_min + self.turn(seat) + self.distance();
+            Instant::now() + self.shared.settings.timings.election_min + self.stagger_delay(role) + self.distance();
     }
 
     /// Returns whether this node has voted for another one so recently that the winner's first message may still be in
     /// flight. Standing now would begin a later term, and depose that leader at once.
     fn has_voted(&self) -> bool {
-        let patience = self.shared.settings.timings.election_min + self.distance() + self.shared.sync_allowance() * 2;
-        self.shared.election.voted_for(patience).is_some()
+        let timeout = self.shared.settings.timings.election_min + self.distance() + self.shared.sync_allowance() * 2;
+        self.shared.election.voted_for(timeout).is_some()
     }
 
     /// Runs a pre-vote. Returns whether a majority of each voter set, counting this node, would vote for this node now.
-    async fn is_welcome(&self, seat: &Seat) -> bool {
+    async fn wins_pre_vote(&self, role: &RaftRole) -> bool {
         let Some(log_end) = self.shared.log_end().await else { return false };
-        let mut welcomed_by = BTreeSet::from([seat.me]);
+        let mut supporters = BTreeSet::from([role.me]);
         let mut asked = JoinSet::new();
-        for voter in seat.others() {
+        for voter in role.others() {
             let Some(address) = self.shared.address_of(voter) else { continue };
             let caller = self.shared.peers.to(&address, Channel::Control, Some(voter));
             asked.spawn(async move {
@@ -199,9 +204,9 @@ impl Campaign {
                 reply.await.is_ok_and(|reply| reply.is_welcome).then_some(voter)
             });
         }
-        while !is_majority(&seat.voters, &welcomed_by) {
+        while !is_majority(&role.voters, &supporters) {
             match asked.join_next().await {
-                Some(answer) => welcomed_by.extend(answer.ok().flatten()),
+                Some(response) => supporters.extend(response.ok().flatten()),
                 None => return false,
             }
         }

@@ -22,7 +22,7 @@ struct Contact {
 
 impl Contacts {
     /// Records that `peer` responded at `now_ms` to a request that was sent at `sent_ms`.
-    pub(super) fn answered(&mut self, peer: NodeId, sent_ms: u64, now_ms: u64) {
+    pub(super) fn record_response(&mut self, peer: NodeId, sent_ms: u64, now_ms: u64) {
         let trip_ms = now_ms.saturating_sub(sent_ms);
         let contact = self.0.entry(peer).or_insert(Contact { reached_ms: sent_ms, trips_ms: [trip_ms; TRIPS] });
         contact.reached_ms = contact.reached_ms.max(sent_ms);
@@ -87,21 +87,21 @@ mod tests {
         let me = NodeId(1);
         assert_eq!(contacts.reached_ms(me, &[set(&[1])]), Some(u64::MAX), "alone");
         assert_eq!(contacts.reached_ms(me, &[set(&[1, 2, 3])]), None);
-        contacts.answered(NodeId(2), 100, 110);
+        contacts.record_response(NodeId(2), 100, 110);
         assert_eq!(contacts.reached_ms(me, &[set(&[1, 2, 3])]), Some(100), "two of three");
         assert_eq!(contacts.reached_ms(me, &[set(&[1, 2, 3, 4, 5])]), None, "two of five");
-        contacts.answered(NodeId(3), 300, 310);
-        contacts.answered(NodeId(4), 200, 210);
+        contacts.record_response(NodeId(3), 300, 310);
+        contacts.record_response(NodeId(4), 200, 210);
         assert_eq!(contacts.reached_ms(me, &[set(&[1, 2, 3, 4, 5])]), Some(200));
         assert_eq!(contacts.reached_ms(me, &[set(&[1, 3, 4]), set(&[1, 2, 5])]), Some(100), "both sets");
         assert_eq!(contacts.reached_ms(me, &[set(&[2, 3, 4])]), Some(200), "no voter itself");
     }
 
     #[test]
-    fn an_answer_that_was_overtaken_takes_nothing_back() {
+    fn a_reordered_response_does_not_move_the_last_contact_back() {
         let mut contacts = Contacts::default();
-        contacts.answered(NodeId(2), 300, 310);
-        contacts.answered(NodeId(2), 100, 700);
+        contacts.record_response(NodeId(2), 300, 310);
+        contacts.record_response(NodeId(2), 100, 700);
         assert_eq!(contacts.reached_ms(NodeId(1), &[set(&[1, 2])]), Some(300));
     }
 
@@ -111,12 +111,12 @@ mod tests {
         let (me, voters) = (NodeId(1), [set(&[1, 2, 3, 4, 5])]);
         for (peer, trip_ms) in [(2, 600), (3, 10), (4, 30), (5, 50)] {
             for sent_ms in [0, 1_000, 2_000] {
-                contacts.answered(NodeId(peer), sent_ms, sent_ms + trip_ms);
+                contacts.record_response(NodeId(peer), sent_ms, sent_ms + trip_ms);
             }
         }
         assert_eq!(contacts.distance_ms(me, &voters, None), Some(30));
         assert_eq!(contacts.distance_ms(me, &voters, Some(NodeId(3))), Some(50));
-        contacts.answered(NodeId(4), 3_000, 3_700);
+        contacts.record_response(NodeId(4), 3_000, 3_700);
         assert_eq!(contacts.distance_ms(me, &voters, None), Some(30), "one late answer says nothing");
         assert_eq!(contacts.distance_ms(me, &[set(&[1])], None), Some(0));
         assert_eq!(contacts.distance_ms(me, &[set(&[1, 8, 9])], None), None);

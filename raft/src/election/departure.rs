@@ -30,7 +30,8 @@ impl Shared {
         .await
     }
 
-    /// If this node was removed, waits until it has lost its vote. Returns false if it still votes after [`DEPARTURE_MAX`].
+    /// If this node was removed, waits until it has lost its vote. Returns false if it still votes after
+    /// [`DEPARTURE_MAX`].
     pub(crate) async fn pass_vote_on(&self) -> bool {
         let state = self.view.state();
         let is_removed = |id: &NodeId| state.nodes.get(id).is_some_and(|node| node.state == NodeState::Gone);
@@ -39,8 +40,8 @@ impl Shared {
     }
 
     /// Returns whether openraft considers this node the leader, even if it has stepped down.
-    pub(crate) fn has_leaders_seat(&self) -> bool {
-        self.seat().is_some_and(|seat| seat.leads)
+    pub(crate) fn is_raft_leader(&self) -> bool {
+        self.raft_role().is_some_and(|role| role.leads)
     }
 
     /// Waits until the leader may send these entries to `peer`. Returns false if the deadline passes first.

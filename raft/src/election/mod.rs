@@ -5,14 +5,14 @@
 //! low-latency leader, and its messages differ, so a rolling upgrade to it is not possible.
 //!
 //! ```text
-//! Raft messages  ──→ Heard     is there a leader?         ──→ campaign  runs a pre-vote, then openraft's election
-//! peer responses ──→ Contacts  who responds, how quickly? ──→ tenure    steps down without a majority; seeks a successor if slow
+//! Raft messages  ──→ HeardLeader  is there a leader?         ──→ campaign  runs a pre-vote, then openraft's election
+//! peer responses ──→ Contacts     who responds, how quickly? ──→ tenure    steps down without a majority; seeks a successor if slow
 //! ```
 //!
 //! The timing of elections affects only availability: openraft keeps terms and votes safe, and [`lease`](crate::lease)
 //! has its own rules. Two checks on votes here are needed for safety:
 //!
-//! - A term never gets a second leader, which rule L6 relies on. See [`was_led`].
+//! - A term never gets a second leader, which rule L6 relies on. See [`has_had_leader`].
 //! - A node whose log was rewound supports no candidate whose log ends before its vote floor. See
 //!   [`Shared::reaches_vote_floor`].
 //!
@@ -36,9 +36,9 @@ use parking_lot::Mutex;
 use ringhold_model::{FeatureLevel, NodeId, wire::StepDownRequest};
 use tokio::sync::watch;
 
-use self::{contacts::Contacts, heard::Heard};
+use self::{contacts::Contacts, heard::HeardLeader};
 use crate::{
-    leasing::{Lead, now_ms},
+    leasing::{LeadershipId, now_ms},
     runtime::CALL_MAX,
     shared::Shared,
     types::{LogId, Peer, Raft, Vote},
@@ -50,14 +50,14 @@ pub(crate) struct Election {
     contacts: Mutex<Contacts>,
     /// The leader that was heard last. Written by the control service; the channel wakes the tasks that wait for a
     /// change of leader.
-    heard: watch::Sender<Heard>,
+    heard: watch::Sender<HeardLeader>,
     /// The term in which this node has stepped down, and the time at which it may resume. Written by [`tenure`].
     resigned: Mutex<Option<(u64, u64)>>,
     /// The candidate that this node last voted for, and the time of that vote. Written by the control service.
     voted: Mutex<Option<(NodeId, u64)>>,
     /// The commit delay, in milliseconds, of a leader that asks for a much faster successor. Written by the control
     /// service, and consumed by [`campaign`].
-    to_beat: watch::Sender<Option<u64>>,
+    delay_to_beat: watch::Sender<Option<u64>>,
     /// The blank entry with which this node's latest leadership began. Written by the Raft network client.
     first_entry: Mutex<Option<LogId>>,
     /// For each voter, the term in which it last voted for this node, and the entry up to which their logs matched
@@ -69,33 +69,33 @@ impl Election {
     pub(crate) fn new() -> Self {
         Self {
             contacts: Mutex::default(),
-            heard: watch::Sender::new(Heard::default()),
+            heard: watch::Sender::new(HeardLeader::default()),
             resigned: Mutex::default(),
             voted: Mutex::default(),
-            to_beat: watch::Sender::new(None),
+            delay_to_beat: watch::Sender::new(None),
             first_entry: Mutex::default(),
             logs: Mutex::default(),
         }
     }
 
     /// Records that `peer` has just responded to a request that was sent at `sent_ms`.
-    pub(crate) fn answered(&self, peer: NodeId, sent_ms: u64) {
-        self.contacts.lock().answered(peer, sent_ms, now_ms());
+    pub(crate) fn record_response(&self, peer: NodeId, sent_ms: u64) {
+        self.contacts.lock().record_response(peer, sent_ms, now_ms());
     }
 
     /// Records that `voter` voted for this node in `term`, and that their logs match up to `end`.
-    pub(crate) fn note_log(&self, voter: NodeId, term: u64, end: LogId) {
+    pub(crate) fn record_matched_log(&self, voter: NodeId, term: u64, end: LogId) {
         self.logs.lock().insert(voter, (term, end));
     }
 
     /// Returns the entry up to which the log of `voter` is known to match that of this node, the leader of `term`. Only
     /// the leader of a later term could change that prefix.
-    pub(crate) fn log_of(&self, voter: NodeId, term: u64) -> Option<LogId> {
+    pub(crate) fn matched_log(&self, voter: NodeId, term: u64) -> Option<LogId> {
         self.logs.lock().get(&voter).filter(|(of, _)| *of == term).map(|(_, end)| *end)
     }
 
     /// Records the blank entry with which this node's leadership began.
-    pub(crate) fn began_with(&self, entry: LogId) {
+    pub(crate) fn record_first_entry(&self, entry: LogId) {
         *self.first_entry.lock() = Some(entry);
     }
 
@@ -106,18 +106,18 @@ impl Election {
     }
 
     /// Records that this node has voted for another node.
-    pub(crate) fn voted(&self, candidate: NodeId) {
+    pub(crate) fn record_vote(&self, candidate: NodeId) {
         *self.voted.lock() = Some((candidate, now_ms()));
     }
 
     /// Returns the candidate that this node has voted for within the given duration, if any.
-    pub(crate) fn voted_for(&self, while_ago: Duration) -> Option<NodeId> {
-        let is_recent = |at_ms: u64| now_ms() < at_ms + while_ago.as_millis() as u64;
+    pub(crate) fn voted_for(&self, within: Duration) -> Option<NodeId> {
+        let is_recent = |at_ms: u64| now_ms() < at_ms + within.as_millis() as u64;
         self.voted.lock().filter(|(_, at_ms)| is_recent(*at_ms)).map(|(candidate, _)| candidate)
     }
 
     /// Records that a message from the leader of `term` has arrived.
-    pub(crate) fn heard(&self, term: u64, leader: NodeId) {
+    pub(crate) fn record_leader_message(&self, term: u64, leader: NodeId) {
         self.heard.send_if_modified(|heard| {
             let before = heard.leader();
             heard.note(term, leader, now_ms());
@@ -134,9 +134,10 @@ impl Election {
     /// Handles a leader's notice that it has stepped down, or that it wants a faster successor.
     pub(crate) fn on_step_down(&self, request: StepDownRequest) {
         let StepDownRequest { term, unless_within_ms } = request;
-        let is_news = self.heard.send_if_modified(|heard| heard.makes_way(term, unless_within_ms.is_none(), now_ms()));
-        if is_news && unless_within_ms.is_some() {
-            self.to_beat.send_replace(unless_within_ms);
+        let is_new =
+            self.heard.send_if_modified(|heard| heard.record_step_down(term, unless_within_ms.is_none(), now_ms()));
+        if is_new && unless_within_ms.is_some() {
+            self.delay_to_beat.send_replace(unless_within_ms);
         }
     }
 
@@ -161,7 +162,7 @@ impl Election {
 }
 
 /// This node's role in Raft and the current voters, taken from openraft's metrics.
-struct Seat {
+struct RaftRole {
     me: NodeId,
     term: u64,
     /// The voters: one set, or two during joint consensus.
@@ -171,7 +172,7 @@ struct Seat {
     is_committing: bool,
 }
 
-impl Seat {
+impl RaftRole {
     fn of(metrics: &RaftMetrics<u64, Peer>) -> Self {
         let configs = metrics.membership_config.membership().get_joint_config();
         Self {
@@ -198,19 +199,19 @@ impl Seat {
 /// the leases of earlier terms (rule L6), so a delayed vote request must not give a term a second leader. The first
 /// leader grants no lease until a majority has its first entry, and from then on openraft itself rejects the second
 /// candidate for its shorter log.
-fn was_led(term: u64, accepted: &Vote, heard: Option<(u64, NodeId)>) -> bool {
+fn has_had_leader(term: u64, accepted: &Vote, heard: Option<(u64, NodeId)>) -> bool {
     let is_accepted = accepted.committed && term <= accepted.leader_id().term;
     is_accepted || heard.is_some_and(|(heard, _)| term <= heard)
 }
 
 impl Shared {
-    fn seat(&self) -> Option<Seat> {
-        self.raft().map(|raft| Seat::of(&raft.metrics().borrow()))
+    fn raft_role(&self) -> Option<RaftRole> {
+        self.raft().map(|raft| RaftRole::of(&raft.metrics().borrow()))
     }
 
     /// Returns whether this node is the only voter, so that no other node can become the leader.
     pub(crate) fn is_sole_voter(&self) -> bool {
-        self.seat().is_some_and(|seat| seat.votes() && seat.others().is_empty())
+        self.raft_role().is_some_and(|role| role.votes() && role.others().is_empty())
     }
 
     /// Returns the leader, as far as this node knows. A message from a newer leader overrides openraft's view, because
@@ -228,7 +229,7 @@ impl Shared {
     }
 
     /// Waits until the leader differs from `known`, which includes losing the leader.
-    pub(crate) async fn another_leader(&self, known: Option<NodeId>) {
+    pub(crate) async fn wait_for_leader_change(&self, known: Option<NodeId>) {
         let mut heard = self.election.heard.subscribe();
         let mut metrics = self.raft().map(|raft| raft.server_metrics());
         while self.leader() == known {
@@ -252,11 +253,11 @@ impl Shared {
 
     /// Records the arrival of a leader's message that carries `vote`, unless its term is stale. The message counts at
     /// once, although openraft may be waiting for the disk and handle it much later.
-    pub(crate) fn hear(&self, raft: &Raft, vote: &Vote) {
+    pub(crate) fn record_leader_message(&self, raft: &Raft, vote: &Vote) {
         let LeaderId { term, node_id } = *vote.leader_id();
         let known = raft.metrics().borrow().current_term;
         if term >= known {
-            self.election.heard(term, NodeId(node_id));
+            self.election.record_leader_message(term, NodeId(node_id));
         }
     }
 
@@ -265,10 +266,10 @@ impl Shared {
     /// The request is rejected if that term has already had a leader, if this node still supports its leader, or if the
     /// candidate's log ends before the vote floor. Without the second check, a candidate from a release that has no
     /// pre-vote would depose a healthy leader.
-    pub(crate) fn refusal(&self, raft: &Raft, term: u64, log_end: Option<LogId>) -> Option<VoteResponse<u64>> {
+    pub(crate) fn vote_refusal(&self, raft: &Raft, term: u64, log_end: Option<LogId>) -> Option<VoteResponse<u64>> {
         let vote = raft.metrics().borrow().vote;
-        let was_led = was_led(term, &vote, self.election.heard.borrow().leader());
-        let is_refused = was_led || !self.is_open() || !self.reaches_vote_floor(log_end);
+        let has_had_leader = has_had_leader(term, &vote, self.election.heard.borrow().leader());
+        let is_refused = has_had_leader || !self.accepts_new_leader() || !self.reaches_vote_floor(log_end);
         is_refused.then_some(VoteResponse { vote, vote_granted: false, last_log_id: None })
     }
 
@@ -284,13 +285,13 @@ impl Shared {
     /// Handles a pre-vote: returns whether this node would vote for a candidate whose log ends at the given entry. A
     /// follower that still hears its leader first waits until that leader would time out, so that the candidate need
     /// not ask again.
-    pub(crate) async fn would_vote(&self, candidates: Option<LogId>) -> bool {
-        if !self.is_open() && Lead::now(self).is_none() {
-            tokio::time::sleep(self.hears_for()).await;
+    pub(crate) async fn would_vote(&self, candidate_log_end: Option<LogId>) -> bool {
+        if !self.accepts_new_leader() && LeadershipId::current(self).is_none() {
+            tokio::time::sleep(self.time_until_leader_lost()).await;
         }
-        self.is_open()
-            && self.log_end().await.is_some_and(|own| candidates >= own)
-            && self.reaches_vote_floor(candidates)
+        self.accepts_new_leader()
+            && self.log_end().await.is_some_and(|own| candidate_log_end >= own)
+            && self.reaches_vote_floor(candidate_log_end)
     }
 
     /// Returns whether a log that ends at `log_end` has every entry that this node acknowledged before its own log was
@@ -301,28 +302,28 @@ impl Shared {
 
     /// Returns whether this node is the leader, or has recently heard from a leader that has not stepped down.
     pub(crate) fn hears_leader(&self) -> bool {
-        Lead::now(self).is_some() || !self.hears_for().is_zero()
+        LeadershipId::current(self).is_some() || !self.time_until_leader_lost().is_zero()
     }
 
     /// Returns the time until the current leader counts as lost if it sends nothing more. Zero if it is lost already.
-    fn hears_for(&self) -> Duration {
+    fn time_until_leader_lost(&self) -> Duration {
         let timings = &self.settings.timings;
         // This is shorter than a candidate's timeout, because the last heartbeat reaches each voter at a different
         // time.
-        let patience = timings.election_max.saturating_sub(timings.heartbeat);
-        self.election.silence().map_or(Duration::ZERO, |silence| patience.saturating_sub(silence))
+        let timeout = timings.election_max.saturating_sub(timings.heartbeat);
+        self.election.silence().map_or(Duration::ZERO, |silence| timeout.saturating_sub(silence))
     }
 
     /// Returns the leader that was heard last, if it has timed out. A leader that has announced its step-down does not
     /// count.
     pub(crate) fn lost_leader(&self) -> Option<NodeId> {
-        let is_lost = self.election.silence().is_some() && self.hears_for().is_zero();
+        let is_lost = self.election.silence().is_some() && self.time_until_leader_lost().is_zero();
         self.election.heard.borrow().leader().filter(|_| is_lost).map(|(_, leader)| leader)
     }
 
     /// Returns whether this node would support a new leader: it hears no leader, or its leader has asked for a faster
     /// successor.
-    pub(crate) fn is_open(&self) -> bool {
+    pub(crate) fn accepts_new_leader(&self) -> bool {
         !self.hears_leader() || self.election.heard.borrow().is_replaceable(now_ms())
     }
 
@@ -331,25 +332,25 @@ impl Shared {
     /// lost its majority.
     pub(crate) fn is_led_by(&self, leader: NodeId) -> bool {
         let timings = &self.settings.timings;
-        let Some(seat) = self.seat().filter(|seat| seat.me == leader) else {
+        let Some(role) = self.raft_role().filter(|role| role.me == leader) else {
             // A learner is sent each message only after its response to the previous one, so allow for one call's
             // timeout as well.
             return self.election.silence().is_some_and(|silence| silence < timings.election_max + CALL_MAX);
         };
-        let patience = timings.election_max * 2;
-        let reached = self.election.contacts.lock().reached_ms(seat.me, &seat.voters);
-        seat.leads && reached.is_some_and(|reached| now_ms() < reached.saturating_add(patience.as_millis() as u64))
+        let timeout = timings.election_max * 2;
+        let reached = self.election.contacts.lock().reached_ms(role.me, &role.voters);
+        role.leads && reached.is_some_and(|reached| now_ms() < reached.saturating_add(timeout.as_millis() as u64))
     }
 
     /// Returns this voter's round-trip time to a majority that excludes the current leader, in milliseconds. That is
     /// the latency it would have as the leader's successor.
     pub(crate) fn distance_ms(&self) -> Option<u64> {
-        let seat = self.seat().filter(Seat::votes)?;
-        self.election.contacts.lock().distance_ms(seat.me, &seat.voters, self.leader())
+        let role = self.raft_role().filter(RaftRole::votes)?;
+        self.election.contacts.lock().distance_ms(role.me, &role.voters, self.leader())
     }
 
     /// Returns whether every node supports the `PreVote` and `StepDown` messages.
-    fn all_ask_before_votes(&self) -> bool {
+    fn supports_pre_vote(&self) -> bool {
         self.view.state().level >= FeatureLevel::V2
     }
 }
@@ -361,9 +362,9 @@ mod tests {
     #[test]
     fn a_term_that_had_a_leader_gets_no_second_one() {
         let (voted, led) = (Vote::new(4, 2), Vote::new_committed(4, 2));
-        assert!(!was_led(4, &voted, None), "a vote for somebody is no leader yet");
-        assert!(was_led(4, &led, None) && was_led(3, &led, None));
-        assert!(!was_led(5, &led, Some((4, NodeId(2)))));
-        assert!(was_led(5, &led, Some((5, NodeId(3)))), "openraft may take its message in later");
+        assert!(!has_had_leader(4, &voted, None), "a vote for somebody is no leader yet");
+        assert!(has_had_leader(4, &led, None) && has_had_leader(3, &led, None));
+        assert!(!has_had_leader(5, &led, Some((4, NodeId(2)))));
+        assert!(has_had_leader(5, &led, Some((5, NodeId(3)))), "openraft may take its message in later");
     }
 }

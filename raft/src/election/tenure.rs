@@ -13,7 +13,7 @@ use ringhold_model::{
 use ringhold_rpc::Deadline;
 use tokio::task::JoinSet;
 
-use super::Seat;
+use super::RaftRole;
 use crate::{
     leasing::now_ms,
     runtime::CALL_MAX,
@@ -21,13 +21,13 @@ use crate::{
 };
 
 /// The interval between checks.
-const LOOK: Duration = Duration::from_millis(50);
+const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// A gap between two checks, in milliseconds, that means that this process was paused. Missing responses in that time
 /// are not blamed on peers.
-const STOOD_STILL_MS: u64 = 500;
+const PAUSE_MIN_MS: u64 = 500;
 /// The milliseconds without a response from a majority after which the leader steps down. This exceeds a round trip of
 /// 600 ms plus the interval between heartbeats.
-const UNANSWERED_MAX_MS: u64 = 800;
+const QUORUM_TIMEOUT_MS: u64 = 800;
 /// The round-trip time to a majority, in milliseconds, from which the leader asks for a faster successor.
 const FAR_MS: u64 = 100;
 /// The milliseconds for which the round-trip time must stay high, so that a burst of load does not move the leadership.
@@ -44,7 +44,7 @@ struct Tenure {
     /// The time at which this node took office, or resumed after a pause or a step-down. Missing responses before it do
     /// not count.
     since_ms: u64,
-    looked_ms: u64,
+    checked_ms: u64,
     /// The time of the last request for a faster successor.
     searched_ms: u64,
     /// While the round-trip time to a majority is high: the time at which that began, and the shortest round trip
@@ -71,63 +71,63 @@ impl Tenure {
 /// Runs the checks whenever this node is the leader, until cancelled.
 pub(crate) async fn run(shared: Arc<Shared>) {
     let mut tenure: Option<Tenure> = None;
-    let mut words = JoinSet::new();
+    let mut calls = JoinSet::new();
     loop {
         tokio::select! {
             () = shared.cancel.cancelled() => break,
-            () = shared.pace.next(LOOK) => {}
-            Some(_) = words.join_next() => continue,
+            () = shared.pace.next(CHECK_INTERVAL) => {}
+            Some(_) = calls.join_next() => continue,
         }
         let now = now_ms();
-        let Some(seat) = shared.seat().filter(|seat| seat.leads) else {
+        let Some(role) = shared.raft_role().filter(|role| role.leads) else {
             tenure = None;
             *shared.election.resigned.lock() = None;
             continue;
         };
-        let known = tenure.take().filter(|tenure| tenure.term == seat.term);
+        let known = tenure.take().filter(|tenure| tenure.term == role.term);
         let begun =
-            Tenure { term: seat.term, since_ms: now, looked_ms: now, searched_ms: 0, far: None, heartbeat_ms: 0 };
+            Tenure { term: role.term, since_ms: now, checked_ms: now, searched_ms: 0, far: None, heartbeat_ms: 0 };
         let tenure = tenure.insert(known.unwrap_or(begun));
-        if now > tenure.looked_ms + STOOD_STILL_MS || shared.election.comes_back(now) {
+        if now > tenure.checked_ms + PAUSE_MIN_MS || shared.election.resume_if_due(now) {
             tenure.since_ms = now;
         }
-        tenure.looked_ms = now;
-        if seat.others().is_empty() || shared.election.has_resigned(seat.term) {
+        tenure.checked_ms = now;
+        if role.others().is_empty() || shared.election.has_resigned(role.term) {
             continue;
         }
         let (reached, distance) = {
             let contacts = shared.election.contacts.lock();
-            (contacts.reached_ms(seat.me, &seat.voters), contacts.distance_ms(seat.me, &seat.voters, None))
+            (contacts.reached_ms(role.me, &role.voters), contacts.distance_ms(role.me, &role.voters, None))
         };
         let unanswered_ms = now.saturating_sub(reached.unwrap_or(0).max(tenure.since_ms));
         let heartbeat_ms = shared.settings.timings.heartbeat.as_millis() as u64;
-        if seat.is_committing && unanswered_ms >= heartbeat_ms && now >= tenure.heartbeat_ms + heartbeat_ms {
+        if role.is_committing && unanswered_ms >= heartbeat_ms && now >= tenure.heartbeat_ms + heartbeat_ms {
             tenure.heartbeat_ms = now;
-            shared.send_heartbeat(&mut words);
+            shared.send_heartbeat(&mut calls);
         }
         let running_sync = shared.me().durability.running_sync();
         let stalled = Some(running_sync).filter(|running| *running >= SYNC_ALLOWANCE_MAX);
         let delay_ms = stalled.map(|stalled| stalled.as_millis() as u64).max(tenure.lasting_distance(now, distance));
-        if seat.is_committing || tenure.far.is_some() || running_sync >= SYNC_ALLOWANCE_MAX / 2 {
+        if role.is_committing || tenure.far.is_some() || running_sync >= SYNC_ALLOWANCE_MAX / 2 {
             shared.pace.note_activity();
         }
         // Followers sync the new leader's vote before they respond to anything else, so allow for one fsync.
-        let unanswered_max_ms = UNANSWERED_MAX_MS + shared.sync_allowance().as_millis() as u64;
-        if unanswered_ms >= unanswered_max_ms && !FailPoint::LeadUnanswered.is_set() {
-            tracing::warn!(term = seat.term, unanswered_ms, "no majority answers this leader; it steps down");
-            *shared.election.resigned.lock() = Some((seat.term, now + RESIGNED_MS));
-            shared.make_way(&seat, None, &mut words);
+        let quorum_timeout_ms = QUORUM_TIMEOUT_MS + shared.sync_allowance().as_millis() as u64;
+        if unanswered_ms >= quorum_timeout_ms && !FailPoint::LeadUnanswered.is_set() {
+            tracing::warn!(term = role.term, unanswered_ms, "no majority answers this leader; it steps down");
+            *shared.election.resigned.lock() = Some((role.term, now + RESIGNED_MS));
+            shared.send_step_down(&role, None, &mut calls);
         } else if delay_ms.is_some() && now >= tenure.searched_ms + SEARCH_EVERY_MS {
-            tracing::debug!(term = seat.term, delay_ms, "this leader commits slowly; a faster one may take its place");
+            tracing::debug!(term = role.term, delay_ms, "this leader commits slowly; a faster one may take its place");
             tenure.searched_ms = now;
-            shared.make_way(&seat, delay_ms, &mut words);
+            shared.send_step_down(&role, delay_ms, &mut calls);
         }
     }
 }
 
 impl super::Election {
     /// Ends the step-down if no successor has taken over in time. Returns whether this node resumes leading now.
-    fn comes_back(&self, now: u64) -> bool {
+    fn resume_if_due(&self, now: u64) -> bool {
         let mut resigned = self.resigned.lock();
         let is_over = resigned.is_some_and(|(_, until)| now >= until);
         if is_over {
@@ -148,15 +148,15 @@ impl Shared {
 
     /// Sends a step-down notice to the other voters, so that they need not wait for the election timeout. With
     /// `unless_within_ms`, this node keeps leading unless a voter is much faster than that.
-    fn make_way(&self, seat: &Seat, unless_within_ms: Option<u64>, words: &mut JoinSet<()>) {
-        if !self.all_ask_before_votes() {
+    fn send_step_down(&self, role: &RaftRole, unless_within_ms: Option<u64>, calls: &mut JoinSet<()>) {
+        if !self.supports_pre_vote() {
             return;
         }
-        let request = StepDownRequest { term: seat.term, unless_within_ms };
-        for voter in seat.others() {
+        let request = StepDownRequest { term: role.term, unless_within_ms };
+        for voter in role.others() {
             let Some(address) = self.address_of(voter) else { continue };
             let caller = self.peers.to(&address, Channel::Control, Some(voter));
-            words.spawn(async move {
+            calls.spawn(async move {
                 // A voter that misses the notice falls back on its election timeout.
                 drop(caller.call_typed::<_, ()>(Method::StepDown, &request, Deadline::after(CALL_MAX)).await);
             });
@@ -170,7 +170,7 @@ mod tests {
 
     #[test]
     fn a_leader_is_far_only_after_half_a_second_and_by_its_best_round_trip() {
-        let mut tenure = Tenure { term: 1, since_ms: 0, looked_ms: 0, searched_ms: 0, far: None, heartbeat_ms: 0 };
+        let mut tenure = Tenure { term: 1, since_ms: 0, checked_ms: 0, searched_ms: 0, far: None, heartbeat_ms: 0 };
         for (now, distance, expected) in [
             (0, 400, None),
             (400, 400, None),

@@ -1,7 +1,8 @@
 //! Spaces out the handovers that only improve the balance.
 //!
-//! A range grants no holds while it is being handed over. If one batch of handovers followed the other, a transaction on many keys would
-//! always find one of its ranges closed, and wait for the whole rebalancing. So handovers run in bursts, with a quiet time after each.
+//! A range grants no holds while it is being handed over. If one batch of handovers followed the other, a transaction
+//! on many keys would always find one of its ranges closed, and wait for the whole rebalancing. So handovers run in
+//! bursts, with a quiet time after each.
 
 use std::collections::BTreeSet;
 

@@ -2,7 +2,7 @@
 
 use ringhold_model::cluster::{Change, Command, Move};
 
-use super::{bursts::Bursts, copies, evacuation, facts::Facts, loss, plan, primaries, silences::Silences};
+use super::{bursts::Bursts, evacuation, facts::Facts, loss, plan, primaries, replicas, silences::Silences};
 
 /// The most range changes in one command. At about 30 bytes each, the command stays well below the 64 KiB limit of a
 /// log entry.
@@ -12,7 +12,7 @@ const STEPS_MAX: usize = 1_024;
 /// other command.
 pub fn urgent(facts: &Facts<'_>) -> Vec<Command> {
     let mut commands: Vec<Command> =
-        batches(&primaries::relieved(facts), |moves| Command::Handover { moves }).collect();
+        batches(&primaries::urgent_handovers(facts), |moves| Command::Handover { moves }).collect();
     for changes in loss::exclusions(facts).values().chain(evacuation::exclusions(facts).values()) {
         commands.extend(batches(changes, |changes| Command::Exclude { changes }));
     }
@@ -32,16 +32,18 @@ impl Duties {
     pub fn due(&mut self, facts: &Facts<'_>) -> Vec<Command> {
         let mut commands = loss::downs(facts);
         commands.extend(batches(&loss::resets(facts), |restarts| Command::Reset { restarts }));
-        commands
-            .extend(batches(&copies::cancellations(facts), |changes: Vec<Change>| Command::CancelPending { changes }));
+        commands.extend(batches(&replicas::cancellations(facts), |changes: Vec<Change>| Command::CancelPending {
+            changes,
+        }));
         commands.extend(batches(&evacuation::additions(facts), |moves| Command::AddPending { moves }));
         match plan::new_plan(facts) {
             // The moves towards the new plan begin at the next tick, once the plan is applied.
             Some(plan) => commands.push(plan),
             None => {
-                commands.extend(batches(&copies::additions(facts), |moves| Command::AddPending { moves }));
-                let balanced: Vec<Move> = self.bursts.admit(primaries::balanced(facts), facts.now_ms);
-                commands.extend(batches(&balanced, |moves| Command::Handover { moves }));
+                commands.extend(batches(&replicas::additions(facts), |moves| Command::AddPending { moves }));
+                let balancing_handovers: Vec<Move> =
+                    self.bursts.admit(primaries::balancing_handovers(facts), facts.now_ms);
+                commands.extend(batches(&balancing_handovers, |moves| Command::Handover { moves }));
             }
         }
         commands.extend(self.silences.overdue(facts));

@@ -11,16 +11,16 @@ use ringhold_model::{
 };
 
 use super::{
-    copies::{PENDING_MAX, PENDING_PER_NODE_MAX},
     facts::{Assignment, Facts},
+    replicas::{PENDING_MAX, PENDING_PER_NODE_MAX},
 };
 
 /// Returns whether the range's primary is stopping, and all its other members are down or stopping too.
 pub(super) fn is_needed(facts: &Facts<'_>, assignment: &Assignment<'_>) -> bool {
     let leases = facts.leases;
-    let goes = |id: NodeId| leases.is_stopping(id) || !leases.may_hold(id);
+    let is_down_or_stopping = |id: NodeId| leases.is_stopping(id) || !leases.may_hold(id);
     assignment.record.primary.is_some_and(|primary| leases.is_stopping(primary) && leases.may_hold(primary))
-        && assignment.record.in_sync.iter().all(|member| goes(member.node))
+        && assignment.record.in_sync.iter().all(|member| is_down_or_stopping(member.node))
 }
 
 /// Returns the pending replicas to add. They do not wait for other moves, so only evacuations count against the limits
@@ -73,5 +73,5 @@ fn target(facts: &Facts<'_>, assignment: &Assignment<'_>) -> Option<NodeId> {
         usize::from(assignment.range.0).checked_rem(nodes.len()).map(|at| nodes[at])
     };
     let planned = assignment.wanted.iter().copied().filter(can_take).find(|id| facts.is_active(*id));
-    planned.or_else(|| spread(facts.able())).or_else(|| spread(facts.state.nodes.keys().copied().collect()))
+    planned.or_else(|| spread(facts.eligible_nodes())).or_else(|| spread(facts.state.nodes.keys().copied().collect()))
 }

@@ -41,7 +41,7 @@ impl<'a> Facts<'a> {
 
     /// Returns whether the node may be given replicas and primaries: it is active, holds a lease, and is not shutting
     /// down.
-    pub(super) fn is_able(&self, node: NodeId) -> bool {
+    pub(super) fn is_eligible(&self, node: NodeId) -> bool {
         self.is_active(node) && self.leases.stays(node)
     }
 
@@ -50,8 +50,8 @@ impl<'a> Facts<'a> {
     }
 
     /// Returns the nodes that may be given replicas and have a nonzero weight, in order of their ids.
-    pub(super) fn able(&self) -> Vec<NodeId> {
-        let nodes = self.state.nodes.iter().filter(|(id, node)| self.is_able(**id) && node.weight() > 0);
+    pub(super) fn eligible_nodes(&self) -> Vec<NodeId> {
+        let nodes = self.state.nodes.iter().filter(|(id, node)| self.is_eligible(**id) && node.weight() > 0);
         nodes.map(|(id, _)| *id).collect()
     }
 
@@ -63,9 +63,9 @@ impl<'a> Facts<'a> {
     /// and can serve that range again.
     pub(super) fn is_away(&self, node: NodeId) -> bool {
         let settings = &self.state.settings;
-        let patience_ms = u64::from(settings.reset_after_s.min(settings.rehome_after_s)) * 1_000;
+        let timeout_ms = u64::from(settings.reset_after_s.min(settings.rehome_after_s)) * 1_000;
         let is_left_out = self.state.plan.as_ref().is_some_and(|plan| plan.absent.contains(&node));
-        let is_expected = self.leases.down_ms(node).is_some_and(|down_ms| down_ms < patience_ms);
+        let is_expected = self.leases.down_ms(node).is_some_and(|down_ms| down_ms < timeout_ms);
         self.state.keeps_members() && is_expected && !is_left_out && !self.is_cut_off_but_needed(node)
     }
 
@@ -86,13 +86,13 @@ impl<'a> Facts<'a> {
     }
 
     /// Counts the range's in-sync replicas whose nodes hold a lease.
-    pub(super) fn living_copies(&self, record: &RangeRecord) -> usize {
+    pub(super) fn live_replicas(&self, record: &RangeRecord) -> usize {
         record.in_sync.iter().filter(|member| self.leases.holds(member.node)).count()
     }
 }
 
 impl Assignment<'_> {
-    pub(super) fn has_copy(&self, node: NodeId) -> bool {
+    pub(super) fn has_replica(&self, node: NodeId) -> bool {
         self.record.in_sync.iter().any(|member| member.node == node)
     }
 }

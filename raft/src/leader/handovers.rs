@@ -28,11 +28,12 @@ use crate::runtime::CALL_MAX;
 const HOLDS_WAIT_MAX: Duration = Duration::from_millis(2_700);
 /// The pause between requests while a primary has open holds.
 const POLL_PAUSE: Duration = Duration::from_millis(10);
-/// The pause between requests that keep ranges closed until their handover is applied. A primary reopens them after 1 s.
+/// The pause between requests that keep ranges closed until their handover is applied. A primary reopens them after 1
+/// s.
 const REFRESH_PAUSE: Duration = Duration::from_millis(250);
 
 /// A range and the epoch that its handover ends.
-type Place = (RangeId, Epoch);
+type RangeEpoch = (RangeId, Epoch);
 
 /// The handovers that one of the leader's loops is preparing. Dropping it cancels the preparations.
 #[derive(Debug, Default)]
@@ -46,14 +47,15 @@ pub struct Handovers {
 #[derive(Debug)]
 struct Preparation {
     /// The ranges, sorted for binary search.
-    places: Vec<Place>,
+    ranges: Vec<RangeEpoch>,
     is_ready: watch::Receiver<bool>,
     task: AbortHandle,
 }
 
 impl Handovers {
-    /// Returns the commands that may be proposed now, and starts to prepare the handovers that it leaves out. `due` must be all commands
-    /// that are due, because a preparation ends when none of its handovers is among them. `connect` returns a node's control channel.
+    /// Returns the commands that may be proposed now, and starts to prepare the handovers that it leaves out. `due`
+    /// must be all commands that are due, because a preparation ends when none of its handovers is among them.
+    /// `connect` returns a node's control channel.
     pub fn admit(
         &mut self,
         mut due: Vec<Command>,
@@ -62,7 +64,7 @@ impl Handovers {
     ) -> Vec<Command> {
         self.retain_due(&due);
         self.has_left_out = false;
-        let mut unprepared: BTreeMap<NodeId, Vec<Place>> = BTreeMap::new();
+        let mut unprepared: BTreeMap<NodeId, Vec<RangeEpoch>> = BTreeMap::new();
         due.retain_mut(|command| {
             let Command::Handover { moves } = command else { return true };
             moves.retain(|step| {
@@ -77,18 +79,18 @@ impl Handovers {
             });
             !moves.is_empty()
         });
-        for (primary, mut places) in unprepared {
-            places.sort_unstable();
+        for (primary, mut ranges) in unprepared {
+            ranges.sort_unstable();
             let (ready, is_ready) = watch::channel(false);
-            let request = PrepareHandoverRequest { ranges: places.clone() };
+            let request = PrepareHandoverRequest { ranges: ranges.clone() };
             let task = self.tasks.spawn(prepare(primary, connect(primary), request, ready));
-            self.preparations.push(Preparation { places, is_ready, task });
+            self.preparations.push(Preparation { ranges, is_ready, task });
         }
         due
     }
 
-    /// Waits until all handovers that the last call of [`Self::admit`] left out are ready, so that one log entry can carry them. Never
-    /// returns if there are none, nor a second time for the same call. Cancel safe.
+    /// Waits until all handovers that the last call of [`Self::admit`] left out are ready, so that one log entry can
+    /// carry them. Never returns if there are none, nor a second time for the same call. Cancel safe.
     pub(super) async fn prepared(&mut self) {
         if !self.has_left_out {
             future::pending::<()>().await;
@@ -118,7 +120,7 @@ impl Handovers {
 
 impl Preparation {
     fn covers(&self, step: &Move) -> bool {
-        self.places.binary_search(&(step.range, step.epoch)).is_ok()
+        self.ranges.binary_search(&(step.range, step.epoch)).is_ok()
     }
 }
 

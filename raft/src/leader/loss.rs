@@ -14,13 +14,13 @@ use super::facts::{Assignment, Facts};
 /// cause no proposal.
 pub(super) fn downs(facts: &Facts<'_>) -> Vec<Command> {
     let alive = facts.leases.alive();
-    let lives = |id: NodeId| alive.iter().any(|(living, _)| *living == id);
+    let is_alive = |id: NodeId| alive.iter().any(|(living, _)| *living == id);
     let mut commands = Vec::new();
     for (id, standing) in &facts.leases.nodes {
         let node = facts.state.nodes.get(id).filter(|node| node.state != NodeState::Gone);
         let is_current = node.is_some_and(|node| node.incarnation == Some(standing.incarnation));
         let is_down = is_current && !facts.leases.may_hold(*id) && !facts.is_away(*id);
-        if is_down && facts.state.ranges.iter().any(|record| would_change(record, *id, lives)) {
+        if is_down && facts.state.ranges.iter().any(|record| would_change(record, *id, is_alive)) {
             commands.push(Command::NodeDown { node: *id, incarnation: standing.incarnation, alive: alive.clone() });
         }
     }
@@ -43,28 +43,28 @@ pub(super) fn exclusions(facts: &Facts<'_>) -> BTreeMap<NodeId, Vec<Change>> {
 }
 
 /// Returns whether the state machine would remove the node `down` from the range.
-fn would_change(record: &RangeRecord, down: NodeId, lives: impl Fn(NodeId) -> bool) -> bool {
+fn would_change(record: &RangeRecord, down: NodeId, is_alive: impl Fn(NodeId) -> bool) -> bool {
     let is_pending = record.pending.is_some_and(|member| member.node == down);
     let has = record.in_sync.iter().any(|member| member.node == down);
-    is_pending || (has && record.in_sync.iter().any(|member| member.node != down && lives(member.node)))
+    is_pending || (has && record.in_sync.iter().any(|member| member.node != down && is_alive(member.node)))
 }
 
 /// Returns the resets of the ranges whose members have all been without a lease for `reset_after_s` (rule C6). Each
 /// range restarts empty on its first eligible planned node. If it has none, the ranges are spread over all eligible
 /// nodes.
 pub(super) fn resets(facts: &Facts<'_>) -> Vec<Restart> {
-    let able = facts.able();
-    let patience_ms = u64::from(facts.state.settings.reset_after_s) * 1_000;
-    let is_down = |node: NodeId| facts.leases.down_ms(node).is_some_and(|ms| ms >= patience_ms);
-    if !facts.leases.may_remove || able.is_empty() || !facts.state.nodes.keys().copied().any(is_down) {
+    let eligible_nodes = facts.eligible_nodes();
+    let timeout_ms = u64::from(facts.state.settings.reset_after_s) * 1_000;
+    let is_down = |node: NodeId| facts.leases.down_ms(node).is_some_and(|ms| ms >= timeout_ms);
+    if !facts.leases.may_remove || eligible_nodes.is_empty() || !facts.state.nodes.keys().copied().any(is_down) {
         return Vec::new();
     }
     let is_lost = |assignment: &Assignment<'_>| {
         !assignment.record.in_sync.is_empty() && assignment.record.in_sync.iter().all(|member| is_down(member.node))
     };
     let step = |assignment: Assignment<'_>| {
-        let planned = assignment.wanted.iter().copied().find(|id| able.contains(id));
-        let to = planned.unwrap_or(able[usize::from(assignment.range.0) % able.len()]);
+        let planned = assignment.wanted.iter().copied().find(|id| eligible_nodes.contains(id));
+        let to = planned.unwrap_or(eligible_nodes[usize::from(assignment.range.0) % eligible_nodes.len()]);
         Restart {
             range: assignment.range,
             epoch: assignment.record.epoch,

@@ -46,7 +46,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             tracing::debug!(?step, "the leader takes a step");
             tokio::select! {
                 () = shared.cancel.cancelled() => break,
-                () = take(&shared, &raft, &state, &metrics, step) => {}
+                () = apply_step(&shared, &raft, &state, &metrics, step) => {}
             }
         }
     }
@@ -55,7 +55,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 /// Returns the lease status of all nodes if this node is the leader, reaches a majority, and has applied its whole log
 /// (rule L3).
 fn leads(shared: &Shared, metrics: &RaftMetrics<u64, Peer>) -> Option<Leases> {
-    let leads = metrics.state == ServerState::Leader && shared.seen().has_leader;
+    let leads = metrics.state == ServerState::Leader && shared.published_status().has_leader;
     leads.then(|| shared.leases()).flatten().map(|(_, leases)| leases)
 }
 
@@ -83,7 +83,7 @@ fn members(metrics: &RaftMetrics<u64, Peer>, leases: &Leases, state: &ClusterSta
     }
 }
 
-async fn take(shared: &Shared, raft: &Raft, state: &ClusterState, metrics: &RaftMetrics<u64, Peer>, step: Step) {
+async fn apply_step(shared: &Shared, raft: &Raft, state: &ClusterState, metrics: &RaftMetrics<u64, Peer>, step: Step) {
     match step {
         Step::Form => form(shared, metrics).await,
         Step::AddLearner(id) => {

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! members  changes the Raft membership, one step at a time ── voters
-//! work     proposes routine commands, one after another ───── duties ── plan, copies, primaries, evacuation, loss, silences, bursts
+//! work     proposes routine commands, one after another ───── duties ── plan, replicas, primaries, evacuation, loss, silences, bursts
 //! urgent   proposes commands that requests are waiting for ── duties ── primaries, loss, evacuation
 //! ```
 //!
@@ -20,11 +20,10 @@
 //!   wait for it (rule L9).
 //! - A range is reset to empty only after all its members have been down for `reset_after_s` (rule C6).
 //!
-//! Reading order: `facts` → `duties` → `loss` → `primaries` → `plan` → `copies` → `evacuation` → `work`, `urgent` →
+//! Reading order: `facts` → `duties` → `loss` → `primaries` → `plan` → `replicas` → `evacuation` → `work`, `urgent` →
 //! `handovers`, `bursts` → `voters` → `members`.
 
 mod bursts;
-mod copies;
 mod duties;
 mod evacuation;
 mod facts;
@@ -34,6 +33,7 @@ mod loss;
 mod members;
 mod plan;
 mod primaries;
+mod replicas;
 mod silences;
 #[cfg(test)]
 mod tests;

@@ -21,11 +21,11 @@ pub(super) fn new_plan(facts: &Facts<'_>) -> Option<Command> {
         None => facts.may_plan,
         Some(plan) => {
             let left_out: BTreeSet<NodeId> = plan.absent.iter().filter(|id| facts.is_active(**id)).copied().collect();
-            plan.id < state.nodes_changed_at || left_out != absent || is_deserted(facts, plan)
+            plan.id < state.nodes_changed_at || left_out != absent || relies_on_draining_node(facts, plan)
         }
     };
-    let is_able = state.candidates_without(&absent).iter().any(|candidate| candidate.weight > 0);
-    (is_due && is_able).then(|| Command::SetPlan {
+    let is_eligible = state.candidates_without(&absent).iter().any(|candidate| candidate.weight > 0);
+    (is_due && is_eligible).then(|| Command::SetPlan {
         owners: state.target_without(&absent).owners,
         computed_at: state.applied,
         absent,
@@ -37,29 +37,29 @@ pub(super) fn new_plan(facts: &Facts<'_>) -> Option<Command> {
 /// new leader does not know how long it has been down.
 fn absent(facts: &Facts<'_>) -> BTreeSet<NodeId> {
     let left_out = |id: &NodeId| facts.state.plan.as_ref().is_some_and(|plan| plan.absent.contains(id));
-    let is_absent = |id: &NodeId| (left_out(id) && !facts.leases.holds(*id)) || is_away(facts, *id);
+    let is_absent = |id: &NodeId| (left_out(id) && !facts.leases.holds(*id)) || is_down_too_long(facts, *id);
     in_state(facts, NodeState::Active).filter(is_absent).collect()
 }
 
 /// Returns whether the plan places a replica on a draining node that lacks it, or that has been down for
 /// `rehome_after_s`. A draining node is not filled, so only a new plan can restore that replica.
-fn is_deserted(facts: &Facts<'_>, plan: &Plan) -> bool {
+fn relies_on_draining_node(facts: &Facts<'_>, plan: &Plan) -> bool {
     let leaving: Vec<NodeId> = in_state(facts, NodeState::Leaving).collect();
     if leaving.is_empty() {
         return false;
     }
     let is_wanted = |id: &NodeId| plan.owners.iter().flatten().any(|owner| owner == id);
-    leaving.iter().any(|id| is_wanted(id) && is_away(facts, *id))
+    leaving.iter().any(|id| is_wanted(id) && is_down_too_long(facts, *id))
         || facts
             .assignments()
-            .any(|assignment| assignment.wanted.iter().any(|id| leaving.contains(id) && !assignment.has_copy(*id)))
+            .any(|assignment| assignment.wanted.iter().any(|id| leaving.contains(id) && !assignment.has_replica(*id)))
 }
 
 /// Returns whether the node has been without a lease for at least `rehome_after_s`.
-fn is_away(facts: &Facts<'_>, id: NodeId) -> bool {
-    let patience_ms = u64::from(facts.state.settings.rehome_after_s) * 1_000;
+fn is_down_too_long(facts: &Facts<'_>, id: NodeId) -> bool {
+    let timeout_ms = u64::from(facts.state.settings.rehome_after_s) * 1_000;
     let down_ms = facts.leases.nodes.get(&id).and_then(|standing| standing.down_ms);
-    !facts.leases.holds(id) && down_ms.is_some_and(|down| down >= patience_ms)
+    !facts.leases.holds(id) && down_ms.is_some_and(|down| down >= timeout_ms)
 }
 
 fn in_state(facts: &Facts<'_>, state: NodeState) -> impl Iterator<Item = NodeId> {

@@ -10,7 +10,7 @@ use super::facts::{Assignment, Facts};
 ///
 /// A previous leader that has fallen silent is treated as away, although its lease may still be valid. That is safe,
 /// because the new primary needs its promise or its exclusion before it serves (rule C2).
-pub(super) fn relieved(facts: &Facts<'_>) -> Vec<Move> {
+pub(super) fn urgent_handovers(facts: &Facts<'_>) -> Vec<Move> {
     let leases = facts.leases;
     let is_stopping = |id: NodeId| leases.nodes.get(&id).is_some_and(|standing| standing.is_stopping);
     // This runs many times per second, and usually no node is affected, so avoid scanning the ranges.
@@ -18,7 +18,7 @@ pub(super) fn relieved(facts: &Facts<'_>) -> Vec<Move> {
     if !facts.state.nodes.keys().any(is_in_question) {
         return Vec::new();
     }
-    let heir = |assignment: Assignment<'_>| {
+    let successor = |assignment: Assignment<'_>| {
         let primary = assignment.record.primary?;
         let is_missing = leases.missing == Some(primary) && facts.state.keeps_members();
         let is_gone = is_missing || facts.is_away(primary);
@@ -26,33 +26,33 @@ pub(super) fn relieved(facts: &Facts<'_>) -> Vec<Move> {
             return None;
         }
         // A new leader may not have granted any lease yet, so a request for one also counts as a sign of life.
-        let lives = |id: NodeId| leases.holds(id) || (is_missing && leases.has_asked(id));
+        let is_alive = |id: NodeId| leases.holds(id) || (is_missing && leases.has_asked(id));
         let members = assignment.record.in_sync.iter().map(|member| member.node);
-        let planned = assignment.wanted.iter().copied().filter(|id| assignment.has_copy(*id));
+        let planned = assignment.wanted.iter().copied().filter(|id| assignment.has_replica(*id));
         let others: Vec<NodeId> = planned.chain(members).filter(|id| *id != primary).collect();
         let stays = others.iter().find(|id| leases.stays(**id));
-        let to = stays.or_else(|| others.iter().find(|id| is_gone && lives(**id)))?;
+        let to = stays.or_else(|| others.iter().find(|id| is_gone && is_alive(**id)))?;
         Some(step(&assignment, *to))
     };
-    facts.assignments().filter_map(heir).collect()
+    facts.assignments().filter_map(successor).collect()
 }
 
 /// Returns the handovers to the planned primaries. A range is handed over once it has no pending replica, and all its
 /// planned nodes that are alive and not stopping are in sync. Both the current and the planned primary must be alive.
-pub(super) fn balanced(facts: &Facts<'_>) -> Vec<Move> {
+pub(super) fn balancing_handovers(facts: &Facts<'_>) -> Vec<Move> {
     if facts.state.settings.moves_paused {
         return Vec::new();
     }
     let is_elsewhere = |assignment: &Assignment<'_>| assignment.wanted.first() != assignment.record.primary.as_ref();
     let is_complete = |assignment: &Assignment<'_>| {
-        let lives = assignment.record.primary.is_some_and(|primary| facts.leases.holds(primary));
-        lives
+        let is_alive = assignment.record.primary.is_some_and(|primary| facts.leases.holds(primary));
+        is_alive
             && assignment.record.pending.is_none()
-            && assignment.wanted.iter().all(|id| assignment.has_copy(*id) || !facts.leases.stays(*id))
+            && assignment.wanted.iter().all(|id| assignment.has_replica(*id) || !facts.leases.stays(*id))
     };
     let moves = facts.assignments().filter(is_elsewhere).filter(is_complete).filter_map(|assignment| {
         let first = assignment.wanted.first().copied()?;
-        let may_lead = assignment.has_copy(first) && facts.is_able(first);
+        let may_lead = assignment.has_replica(first) && facts.is_eligible(first);
         may_lead.then(|| step(&assignment, first))
     });
     moves.collect()

@@ -11,7 +11,7 @@ use super::{Facts, Handovers, urgent, work};
 use crate::{leasing::now_ms, propose::propose_as_leader, shared::Shared};
 
 /// The interval at which the loop checks for urgent commands.
-const LOOK: Duration = Duration::from_millis(25);
+const CHECK_INTERVAL: Duration = Duration::from_millis(25);
 /// The most commands that are in flight, or are being held back after they had no effect. It exceeds the number of
 /// nodes that are likely to fail at once.
 const PROPOSED_MAX: usize = 256;
@@ -23,14 +23,14 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     loop {
         tokio::select! {
             () = shared.cancel.cancelled() => break,
-            () = shared.pace.next(LOOK) => {}
+            () = shared.pace.next(CHECK_INTERVAL) => {}
             () = handovers.prepared() => {}
             Some(Ok(name)) = proposed.join_next() => {
                 names.remove(&name);
                 continue;
             }
         }
-        let Some((lead, leases)) = shared.leases().filter(|_| shared.seen().has_leader) else {
+        let Some((lead, leases)) = shared.leases().filter(|_| shared.published_status().has_leader) else {
             handovers = Handovers::default();
             continue;
         };

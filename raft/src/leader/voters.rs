@@ -103,9 +103,9 @@ fn better_voters(state: &ClusterState, members: &Members) -> Option<BTreeSet<Nod
     } else if has_gone && wanted == 1 {
         // If the leader itself is not staying, the sole voter is a live node that has the log. It becomes the next
         // leader.
-        let heir = staying.iter().find(|id| members.caught_up.contains(id));
+        let successor = staying.iter().find(|id| members.caught_up.contains(id));
         let stays = staying.iter().find(|id| **id == members.leader);
-        return stays.or(heir).map(|id| BTreeSet::from([*id]));
+        return stays.or(successor).map(|id| BTreeSet::from([*id]));
     } else if available + absent.len() >= now {
         now
     } else {

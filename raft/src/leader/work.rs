@@ -15,7 +15,7 @@ use ringhold_model::{
 use super::{Duties, Facts, Handovers, level};
 use crate::{
     handle::ProposeError,
-    leasing::{Lead, now_ms},
+    leasing::{LeadershipId, now_ms},
     options::Formation,
     propose::propose_as_leader,
     shared::Shared,
@@ -31,8 +31,8 @@ pub(super) const COMMAND_MAX: Duration = Duration::from_secs(5);
 pub(super) const FUTILE_PAUSE: Duration = Duration::from_secs(1);
 
 /// The state of this loop during one leadership.
-struct Tenure {
-    lead: Lead,
+struct WorkState {
+    lead: LeadershipId,
     began: Instant,
     duties: Duties,
     /// The digests of the commands that were recently rejected or had no effect, with the time of each attempt.
@@ -41,8 +41,8 @@ struct Tenure {
 
 /// Proposes routine commands whenever this node is the leader, until cancelled.
 pub(crate) async fn run(shared: Arc<Shared>) {
-    let (mut tenure, mut handovers) = (None, Handovers::default());
-    let mut changes = shared.view.watch();
+    let (mut work, mut handovers) = (None, Handovers::default());
+    let mut changes = shared.view.subscribe();
     loop {
         tokio::select! {
             () = shared.cancel.cancelled() => break,
@@ -54,26 +54,26 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         changes.mark_unchanged();
         tokio::select! {
             () = shared.cancel.cancelled() => break,
-            () = look(&shared, &mut tenure, &mut handovers) => {}
+            () = propose_due(&shared, &mut work, &mut handovers) => {}
         }
     }
 }
 
-async fn look(shared: &Shared, tenure: &mut Option<Tenure>, handovers: &mut Handovers) {
+async fn propose_due(shared: &Shared, work: &mut Option<WorkState>, handovers: &mut Handovers) {
     let Some((lead, leases)) = shared.leases() else {
-        (*tenure, *handovers) = (None, Handovers::default());
+        (*work, *handovers) = (None, Handovers::default());
         return;
     };
     let state = shared.view.state();
-    if !state.is_formed() || !shared.seen().has_leader {
+    if !state.is_formed() || !shared.published_status().has_leader {
         return;
     }
-    if tenure.as_ref().is_some_and(|tenure| tenure.lead != lead) {
-        *tenure = None;
+    if work.as_ref().is_some_and(|work| work.lead != lead) {
+        *work = None;
     }
-    let tenure = tenure.get_or_insert_with(|| Tenure::new(lead));
-    let may_plan = may_plan(shared, &state, tenure.began);
-    let mut duties = std::mem::take(&mut tenure.duties);
+    let work = work.get_or_insert_with(|| WorkState::new(lead));
+    let may_plan = may_plan(shared, &state, work.began);
+    let mut duties = std::mem::take(&mut work.duties);
     // Planning for a thousand nodes takes seconds, during which this thread must keep sending heartbeats.
     let seen = Arc::clone(&state);
     let decided = tokio::task::spawn_blocking(move || {
@@ -82,20 +82,20 @@ async fn look(shared: &Shared, tenure: &mut Option<Tenure>, handovers: &mut Hand
     });
     // The task fails only if it panics, which the panic hook has reported. The duties then restart with fresh timers.
     let Ok((duties, due, leases)) = decided.await else { return };
-    tenure.duties = duties;
+    work.duties = duties;
     let facts = Facts { state: &state, leases: &leases, now_ms: now_ms(), may_plan };
     let due = handovers.admit(due, &facts, |node| shared.control_channel(node));
     // The feature level is raised first, because routers take the first plan as the sign that the level is settled.
     let level_max = *shared.leasing.level_max.lock();
     for command in level::rise(&state, &shared.leasing.levels(), level_max).into_iter().chain(due) {
-        if !tenure.propose(shared, command).await {
+        if !work.propose(shared, command).await {
             break;
         }
     }
 }
 
-impl Tenure {
-    fn new(lead: Lead) -> Self {
+impl WorkState {
+    fn new(lead: LeadershipId) -> Self {
         Self { lead, began: Instant::now(), duties: Duties::default(), futile: HashMap::new() }
     }
 

@@ -15,7 +15,7 @@ use ringhold_model::{
 
 use super::{
     account::{Account, Accounts},
-    margin::at_most,
+    margin::leader_duration_ms,
     partition_arbiter::PartitionArbiter,
     standing::{Leases, Standing},
     succession::Succession,
@@ -70,7 +70,7 @@ pub struct LeaseBook {
     succession: Succession,
     /// The index of the last applied log entry, including Raft's own entries.
     log_applied: u64,
-    looked_ms: u64,
+    updated_ms: u64,
     /// The time at which the leadership began or the leader last resumed from a pause. Downtime is counted from here at
     /// the earliest.
     restarted_ms: u64,
@@ -90,7 +90,7 @@ impl LeaseBook {
             lease_ms,
             succession: Succession::new(me, voters, now_ms, lease_ms),
             log_applied: 0,
-            looked_ms: now_ms,
+            updated_ms: now_ms,
             restarted_ms: now_ms,
             beginning,
             accounts: Accounts::new(),
@@ -118,7 +118,7 @@ impl LeaseBook {
     /// Returns the voters that have yet to report on earlier leaders. The set is empty once the wait of rule L6 is
     /// over.
     pub fn unheard(&self, now_ms: u64) -> BTreeSet<NodeId> {
-        if now_ms < self.waits_until_ms() { self.succession.unheard() } else { BTreeSet::new() }
+        if now_ms < self.succession_ends_ms() { self.succession.unheard() } else { BTreeSet::new() }
     }
 
     /// Advances the book to `now_ms`. `log_applied` is the index of the last applied log entry, and `state` is the
@@ -127,17 +127,17 @@ impl LeaseBook {
     /// This detects pauses of the leader, forgets removals that were applied, opens accounts for new incarnations, and
     /// runs the partition arbiter.
     pub fn look(&mut self, now_ms: u64, log_applied: u64, state: &ClusterState) {
-        let gap_ms = now_ms.saturating_sub(self.looked_ms);
+        let gap_ms = now_ms.saturating_sub(self.updated_ms);
         if gap_ms > GAP_MAX_MS.min(self.lease_ms / 2) && !FailPoint::IgnoreStandstill.is_set() {
             tracing::warn!(gap_ms, "the leader was paused; it does not treat any lease as expired because of that");
-            self.start_waits_anew(now_ms);
+            self.restart_timers(now_ms);
         }
-        self.looked_ms = now_ms;
+        self.updated_ms = now_ms;
         self.log_applied = self.log_applied.max(log_applied);
         self.takings.retain(|_, (_, index)| index.is_none_or(|index| index > log_applied));
-        self.note_applied(now_ms, state.applied);
-        self.follow(now_ms, state);
-        self.arbiter.judge(&self.accounts, state, now_ms, self.lease_ms);
+        self.sample_applied(now_ms, state.applied);
+        self.sync_accounts(now_ms, state);
+        self.arbiter.update(&self.accounts, state, now_ms, self.lease_ms);
     }
 
     /// Records the reports that a lease request carries. Call it before [`admit`](Self::admit).
@@ -149,8 +149,8 @@ impl LeaseBook {
         let renewal = &request.renewal;
         let account = self.accounts.get_mut(&renewal.node).filter(|account| account.incarnation == renewal.incarnation);
         if let Some(account) = account {
-            let is_news = request.given_up > account.given_up;
-            if is_news || (request.given_up > 0 && FailPoint::EndLaterLeases.is_set()) {
+            let is_new = request.given_up > account.given_up;
+            if is_new || (request.given_up > 0 && FailPoint::EndLaterLeases.is_set()) {
                 (account.granted_until_ms, account.presumed_until_ms) = (now_ms, now_ms);
                 account.given_up = request.given_up;
             }
@@ -169,20 +169,20 @@ impl LeaseBook {
         now_ms: u64,
         state: &ClusterState,
     ) -> Result<Admission, LeaseRefusal> {
-        if self.current(request, state).is_err() {
+        if self.current_node(request, state).is_err() {
             // The node may have started since the last call of `look`.
-            self.follow(now_ms, state);
+            self.sync_accounts(now_ms, state);
         }
-        let node = self.current(request, state)?;
+        let node = self.current_node(request, state)?;
         if let Some(account) = self.accounts.get_mut(&request.node) {
             account.is_stopping = request.is_stopping;
             account.unreachable = request.unreachable.iter().copied().collect();
             account.reported_ms = now_ms;
         }
-        self.check_stays(request.node, now_ms)?;
+        self.check_not_leaving(request.node, now_ms)?;
         let is_checked = self.is_caught_up();
         if is_checked {
-            self.check_acts(request, node, now_ms, state)?;
+            self.check_applied_index(request, node, now_ms, state)?;
             let presumed_until_ms = now_ms + self.lease_ms / 2;
             if let Some(account) =
                 self.accounts.get_mut(&request.node).filter(|_| !FailPoint::ForgetAdmissions.is_set())
@@ -253,14 +253,14 @@ impl LeaseBook {
     /// Returns whether `node` may hold a lease from this leader or an earlier one (rules L1 and L6).
     pub fn may_hold(&self, node: NodeId, now_ms: u64) -> bool {
         let presumed = self.accounts.get(&node).map_or(0, |account| account.presumed_until_ms);
-        now_ms < presumed.max(self.waits_until_ms())
+        now_ms < presumed.max(self.succession_ends_ms())
     }
 
     /// Returns the lease status of every node at `now_ms`.
     pub fn leases(&self, now_ms: u64) -> Leases {
-        let stand = |(id, account): (&NodeId, &Account)| {
+        let standing_of = |(id, account): (&NodeId, &Account)| {
             let may_hold = self.may_hold(*id, now_ms);
-            let ended_ms = account.presumed_until_ms.max(self.waits_until_ms()).max(self.restarted_ms);
+            let ended_ms = account.presumed_until_ms.max(self.succession_ends_ms()).max(self.restarted_ms);
             let standing = Standing {
                 incarnation: account.incarnation,
                 holds: account.holds(now_ms),
@@ -277,9 +277,9 @@ impl LeaseBook {
         };
         let has_asked = |id: &NodeId| self.accounts.get(id).is_some_and(|account| account.has_asked);
         let (may_remove, has_had_time) =
-            (now_ms >= self.waits_until_ms(), now_ms >= self.beginning.now_ms + self.lease_ms / 10);
+            (now_ms >= self.succession_ends_ms(), now_ms >= self.beginning.now_ms + self.lease_ms / 10);
         Leases {
-            nodes: self.accounts.iter().map(stand).collect(),
+            nodes: self.accounts.iter().map(standing_of).collect(),
             may_remove,
             missing: self.beginning.lost.filter(|id| !may_remove && has_had_time && !has_asked(id)),
             led_ms: now_ms.saturating_sub(self.restarted_ms),
@@ -293,27 +293,27 @@ impl LeaseBook {
         (round_ms, now_ms): (u64, u64),
         state: &ClusterState,
     ) -> Result<(), LeaseRefusal> {
-        let node = self.current(request, state)?;
+        let node = self.current_node(request, state)?;
         let arrived_ms = admission.arrived_ms;
         if !self.is_caught_up() || (round_ms < arrived_ms && !FailPoint::GrantUnconfirmed.is_set()) {
             return Err(LeaseRefusal::NoMajority);
         }
-        self.check_stays(request.node, now_ms)?;
+        self.check_not_leaving(request.node, now_ms)?;
         if !admission.is_checked {
-            self.check_acts(request, node, now_ms, state)?;
+            self.check_applied_index(request, node, now_ms, state)?;
         }
         if let Some(account) = self.accounts.get_mut(&request.node) {
             // The check of rule L5 on arrival is still valid only if the node has counted as a possible lease holder
             // ever since. Otherwise a removal or a clear may have completed without it.
-            let was_reckoned_with = now_ms < account.presumed_until_ms || FailPoint::ForgetAdmissions.is_set();
-            if admission.is_checked && !was_reckoned_with {
+            let was_possible_holder = now_ms < account.presumed_until_ms || FailPoint::ForgetAdmissions.is_set();
+            if admission.is_checked && !was_possible_holder {
                 return Err(LeaseRefusal::NoMajority);
             }
             if FailPoint::CountLastAnswer.is_set() {
                 (account.granted_until_ms, account.presumed_until_ms) = (0, 0);
             }
             // Overlapping renewals may be granted in any order, so a grant never shortens the lease.
-            account.granted_until_ms = account.granted_until_ms.max(arrived_ms + at_most(self.lease_ms));
+            account.granted_until_ms = account.granted_until_ms.max(arrived_ms + leader_duration_ms(self.lease_ms));
             account.presumed_until_ms = account.presumed_until_ms.max(account.granted_until_ms);
             account.renewed_ms = Some(arrived_ms);
         }
@@ -322,7 +322,7 @@ impl LeaseBook {
 
     /// Returns the requesting node, unless it was removed from the cluster or the request is not from its current
     /// incarnation.
-    fn current<'a>(&self, request: &RenewRequest, state: &'a ClusterState) -> Result<&'a Node, LeaseRefusal> {
+    fn current_node<'a>(&self, request: &RenewRequest, state: &'a ClusterState) -> Result<&'a Node, LeaseRefusal> {
         let is_current = |node: &&Node| {
             let account = self.accounts.get(&request.node).map(|account| account.incarnation);
             let runs = Some(request.incarnation);
@@ -332,11 +332,11 @@ impl LeaseBook {
     }
 
     /// Refuses a node whose removal is waiting or in flight (rule L4), or that the partition arbiter has chosen.
-    fn check_stays(&self, node: NodeId, now_ms: u64) -> Result<(), LeaseRefusal> {
+    fn check_not_leaving(&self, node: NodeId, now_ms: u64) -> Result<(), LeaseRefusal> {
         let is_refused = self.accounts.get(&node).is_some_and(|account| now_ms < account.refused_until_ms);
         let is_taken_from = self.takings.values().any(|(nodes, _)| nodes.contains(&node));
-        let goes = is_refused || is_taken_from || self.arbiter.is_victim(node);
-        if goes { Err(LeaseRefusal::Leaving) } else { Ok(()) }
+        let is_leaving = is_refused || is_taken_from || self.arbiter.is_victim(node);
+        if is_leaving { Err(LeaseRefusal::Leaving) } else { Ok(()) }
     }
 
     /// Refuses a node whose data plane has not applied a recent enough cluster state (rule L5).
@@ -349,7 +349,7 @@ impl LeaseBook {
     /// A node whose lease continues without a gap cannot have been bypassed in either way, and loses a role only with
     /// its own consent (a promise or a retirement). So it only needs the state of one lease ago. Requiring the newest
     /// entry would cost nodes their leases whenever ranges move quickly or clears are frequent.
-    fn check_acts(
+    fn check_applied_index(
         &self,
         request: &RenewRequest,
         node: &Node,
@@ -362,27 +362,27 @@ impl LeaseBook {
             true => kept_up,
             false => kept_up.max(node.touched_at).max(state.barrier_at),
         };
-        let acts = request.data_plane_index >= needed || FailPoint::GrantToLaggards.is_set();
-        if acts { Ok(()) } else { Err(LeaseRefusal::Behind(needed)) }
+        let is_recent_enough = request.data_plane_index >= needed || FailPoint::GrantToLaggards.is_set();
+        if is_recent_enough { Ok(()) } else { Err(LeaseRefusal::Behind(needed)) }
     }
 
-    fn waits_until_ms(&self) -> u64 {
+    fn succession_ends_ms(&self) -> u64 {
         if FailPoint::ForgetFormerLeases.is_set() { self.beginning.now_ms } else { self.succession.ends_ms() }
     }
 
     /// Restarts the expiry timers after the leader was paused. A lease that could not be renewed during the pause is no
     /// evidence that its holder has failed, so it counts as valid for one more lease duration (rule L7).
-    fn start_waits_anew(&mut self, now_ms: u64) {
-        let ran_out_ms = self.waits_until_ms();
+    fn restart_timers(&mut self, now_ms: u64) {
+        let ran_out_ms = self.succession_ends_ms();
         for account in self.accounts.values_mut() {
-            if self.looked_ms < account.presumed_until_ms.max(ran_out_ms) {
-                account.presumed_until_ms = account.presumed_until_ms.max(now_ms + at_most(self.lease_ms));
+            if self.updated_ms < account.presumed_until_ms.max(ran_out_ms) {
+                account.presumed_until_ms = account.presumed_until_ms.max(now_ms + leader_duration_ms(self.lease_ms));
             }
         }
         self.restarted_ms = now_ms;
     }
 
-    fn note_applied(&mut self, now_ms: u64, applied: u64) {
+    fn sample_applied(&mut self, now_ms: u64, applied: u64) {
         let is_due = self.history.back().is_none_or(|(at, _)| now_ms >= at + self.lease_ms / HISTORY_PARTS);
         if is_due {
             self.history.push_back((now_ms, applied));
@@ -395,7 +395,7 @@ impl LeaseBook {
 
     /// Opens an account for each new incarnation, and drops the accounts of removed nodes. A node that has just started
     /// has one lease duration to request its first lease before it counts as down.
-    fn follow(&mut self, now_ms: u64, state: &ClusterState) {
+    fn sync_accounts(&mut self, now_ms: u64, state: &ClusterState) {
         let living = |id: &NodeId| state.nodes.get(id).is_some_and(|node| node.state != NodeState::Gone);
         self.accounts.retain(|id, _| living(id));
         for (id, node) in &state.nodes {
@@ -406,7 +406,7 @@ impl LeaseBook {
             }
             // Incarnations that are older than this leadership are already covered by the wait of rule L6.
             let is_new = known.is_some() || incarnation.0 > self.beginning.log_end;
-            let presumed_until_ms = if is_new { now_ms + at_most(self.lease_ms) } else { 0 };
+            let presumed_until_ms = if is_new { now_ms + leader_duration_ms(self.lease_ms) } else { 0 };
             self.accounts.insert(*id, Account::new(incarnation, presumed_until_ms));
         }
     }

@@ -2,7 +2,7 @@
 
 use ringhold_model::fail_point::FailPoint;
 
-use super::margin::until_surely;
+use super::margin::holder_duration_ms;
 
 /// Tracks until when this node may serve (rule L1). Times are in milliseconds on the node's own clock, which must keep
 /// running while the machine is suspended.
@@ -36,7 +36,7 @@ impl Holder {
             return;
         }
         let until_ms = match FailPoint::CountLeaseFromAnswer.is_set() {
-            false => asked.at_ms + until_surely(lease_ms.into()),
+            false => asked.at_ms + holder_duration_ms(lease_ms.into()),
             true => arrived_ms + u64::from(lease_ms),
         };
         self.until_ms = self.until_ms.max(until_ms);
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_that_was_overtaken_does_not_shorten_the_lease() {
+    fn a_reordered_grant_does_not_shorten_the_lease() {
         let mut holder = Holder::default();
         holder.granted(holder.ask(500), 510, 1_000);
         holder.granted(holder.ask(100), 600, 1_000);

@@ -34,7 +34,7 @@ impl PartitionArbiter {
     /// Suspects become victims only after a sixth of a lease, which gives every node time to report. The reports must
     /// also have been repeated in that time, because the last report of a crashed node remains until its lease ends. A
     /// victim is released as soon as no report involves it.
-    pub(super) fn judge(&mut self, accounts: &Accounts, state: &ClusterState, now_ms: u64, lease_ms: u64) {
+    pub(super) fn update(&mut self, accounts: &Accounts, state: &ClusterState, now_ms: u64, lease_ms: u64) {
         let mut reports = self.reports(accounts, state, now_ms);
         // Reports expire after one lease duration. A victim has no lease, so its last report would otherwise remain
         // after its crash.
@@ -57,8 +57,8 @@ impl PartitionArbiter {
     /// Returns the nodes that should lose their lease. The current victims are kept unless a smaller set resolves all
     /// reports, which happens when a node that is cut off from all others reports them one by one.
     fn choose(&self, reports: &Reports) -> BTreeSet<NodeId> {
-        let (kept, anew) = (losers(reports, self.victims.clone()), losers(reports, BTreeSet::new()));
-        if anew.len() < kept.len() { anew } else { kept }
+        let (kept, from_scratch) = (losers(reports, self.victims.clone()), losers(reports, BTreeSet::new()));
+        if from_scratch.len() < kept.len() { from_scratch } else { kept }
     }
 
     /// Collects the reports between nodes that share a range. A report counts if one of the two holds a lease, and the
@@ -94,11 +94,11 @@ fn losers(reports: &Reports, mut losers: BTreeSet<NodeId>) -> BTreeSet<NodeId> {
 fn loser(reports: &Reports) -> Option<NodeId> {
     let reported = |id: NodeId| reports.values().filter(|of| of.contains(&id)).count();
     let reporting = |id: NodeId| reports.get(&id).map_or(0, BTreeSet::len);
-    let goes = |by: NodeId, of: NodeId| if reported(of) >= reporting(by) { of } else { by };
+    let loser_of = |by: NodeId, of: NodeId| if reported(of) >= reporting(by) { of } else { by };
     let pairs = reports.iter().flat_map(|(by, all)| all.iter().map(move |of| (*by, *of)));
     let losers = pairs.map(|(by, of)| {
         let is_mutual = reports.get(&of).is_some_and(|back| back.contains(&by));
-        match (goes(by, of), goes(of, by)) {
+        match (loser_of(by, of), loser_of(of, by)) {
             (one, other) if is_mutual && one != other => by.max(of),
             (one, _) => one,
         }
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_cut_off_goes() {
+    fn the_node_that_is_cut_off_loses() {
         let table = [
             ("nobody reports", "1: 2:", None),
             ("one is reported", "1:2", Some(2)),

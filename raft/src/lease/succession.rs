@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ringhold_model::NodeId;
 
-use super::margin::at_most;
+use super::margin::leader_duration_ms;
 
 /// A new leader's wait for the leases of earlier leaders, shortened by the voters' reports.
 ///
@@ -47,11 +47,11 @@ impl Succession {
     /// Returns the end of the wait. The wait lasts at least half a lease, so that every live node can find the new
     /// leader: a lease that expired while there was no leader is no evidence that its holder has failed.
     pub(super) fn ends_ms(&self) -> u64 {
-        let whole = self.began_ms + at_most(self.lease_ms);
+        let whole = self.began_ms + leader_duration_ms(self.lease_ms);
         let own = self.last_ms.get(&self.me).copied();
         let last =
             self.voters.iter().map(|set| self.last_of(set)).chain([own]).try_fold(0, |last, of| Some(last.max(of?)));
-        let ends = last.map_or(whole, |last| whole.min(last + at_most(self.lease_ms)));
+        let ends = last.map_or(whole, |last| whole.min(last + leader_duration_ms(self.lease_ms)));
         ends.max(self.began_ms + self.lease_ms / 2)
     }
 
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_word_of_a_voter_counts() {
+    fn only_the_first_report_of_a_voter_counts() {
         let mut wait = Succession::new(NodeId(1), vec![BTreeSet::from([NodeId(1), NodeId(2)])], 10_000, LEASE);
         assert_eq!(wait.unheard(), BTreeSet::from([NodeId(1), NodeId(2)]));
         wait.heard(NodeId(1), 10_000, 300);

@@ -24,23 +24,23 @@ use crate::{
 
 /// The most renewals in flight. Each times out after one lease duration, because a later grant would already have
 /// expired.
-const ASKED_MAX: usize = 16;
+const IN_FLIGHT_MAX: usize = 16;
 
 struct LeaseClient {
     shared: Arc<Shared>,
     holder: Holder,
     was_held: bool,
     /// The leader that last responded, and the time of that response.
-    answered: Option<(NodeId, u64)>,
-    answers: JoinSet<Answer>,
+    last_response: Option<(NodeId, u64)>,
+    in_flight: JoinSet<RenewalOutcome>,
     /// The time of the next renewal.
     next: Instant,
     /// The log index that the data plane must apply before the leader grants a lease (rule L5).
-    behind: Option<u64>,
+    needed_index: Option<u64>,
 }
 
 /// The outcome of one renewal.
-struct Answer {
+struct RenewalOutcome {
     leader: NodeId,
     asked: Asked,
     reply: Option<RenewReply>,
@@ -53,27 +53,27 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         shared: Arc::clone(&shared),
         holder: Holder::default(),
         was_held: false,
-        answered: None,
-        answers: JoinSet::new(),
+        last_response: None,
+        in_flight: JoinSet::new(),
         next: Instant::now(),
-        behind: None,
+        needed_index: None,
     };
     loop {
         let leader = shared.leader();
-        let may_ask = client.answers.len() < ASKED_MAX;
+        let may_ask = client.in_flight.len() < IN_FLIGHT_MAX;
         tokio::select! {
             biased;
             () = shared.cancel.cancelled() => break,
-            Some(Ok(answer)) = client.answers.join_next() => client.take(answer),
-            () = shared.another_leader(leader) => client.next = Instant::now(),
+            Some(Ok(outcome)) = client.in_flight.join_next() => client.handle_outcome(outcome),
+            () = shared.wait_for_leader_change(leader) => client.next = Instant::now(),
             () = shared.leasing.renew_now.notified() => client.next = Instant::now(),
-            () = acts_by(&shared, client.behind.unwrap_or_default()), if client.behind.is_some() => {
-                client.behind = None;
+            () = wait_until_applied(&shared, client.needed_index.unwrap_or_default()), if client.needed_index.is_some() => {
+                client.needed_index = None;
                 client.next = Instant::now();
             }
             () = sleep_until(client.next), if may_ask => client.ask(leader),
         }
-        client.tell();
+        client.log_change();
     }
 }
 
@@ -94,9 +94,9 @@ impl LeaseClient {
             waits_for: self.shared.leasing.waits_for.lock().clone(),
         };
         let (shared, asked) = (Arc::clone(&self.shared), self.holder.ask(now_ms()));
-        self.answers.spawn(async move {
+        self.in_flight.spawn(async move {
             let reply = ask(&shared, leader, request).await;
-            Answer { leader, asked, reply }
+            RenewalOutcome { leader, asked, reply }
         });
     }
 
@@ -106,18 +106,19 @@ impl LeaseClient {
         if self.shared.me().node == Some(leader) {
             return 0;
         }
-        let answered = self.answered.filter(|(of, _)| *of == leader).map(|(_, at_ms)| now_ms().saturating_sub(at_ms));
+        let last_response =
+            self.last_response.filter(|(of, _)| *of == leader).map(|(_, at_ms)| now_ms().saturating_sub(at_ms));
         let heard = self.shared.election.unheard_ms(leader);
-        answered.into_iter().chain(heard).min().unwrap_or(u64::MAX)
+        last_response.into_iter().chain(heard).min().unwrap_or(u64::MAX)
     }
 
-    fn take(&mut self, answer: Answer) {
-        let Answer { leader, asked, reply } = answer;
+    fn handle_outcome(&mut self, outcome: RenewalOutcome) {
+        let RenewalOutcome { leader, asked, reply } = outcome;
         let Some(reply) = reply else {
             tracing::debug!(leader = leader.0, "the leader did not answer a renewal");
             return;
         };
-        self.answered = Some((leader, now_ms()));
+        self.last_response = Some((leader, now_ms()));
         let refusal = match reply {
             RenewReply::Granted { lease_ms } => {
                 self.holder.granted(asked, now_ms(), lease_ms);
@@ -132,8 +133,8 @@ impl LeaseClient {
             // This response is itself a message from the leader, so an immediate retry passes that check.
             LeaseRefusal::Unheard => self.next = now,
             // Retry as soon as the data plane has applied that index.
-            LeaseRefusal::Behind(index) => self.behind = Some(index),
-            LeaseRefusal::Leaving if self.holder.holds(now_ms()) && self.shared.tells_of_leases() => {
+            LeaseRefusal::Behind(index) => self.needed_index = Some(index),
+            LeaseRefusal::Leaving if self.holder.holds(now_ms()) && self.shared.supports_renew_lease() => {
                 self.give_up();
                 self.next = now;
             }
@@ -148,7 +149,7 @@ impl LeaseClient {
         self.shared.leasing.lease.set_until(self.holder.until_ms());
     }
 
-    fn tell(&mut self) {
+    fn log_change(&mut self) {
         let is_held = self.holder.holds(now_ms());
         match (self.was_held, is_held) {
             (false, true) => tracing::info!("this node holds a lease"),
@@ -166,7 +167,7 @@ async fn ask(shared: &Shared, leader: NodeId, request: LeaseRequest) -> Option<R
     }
     let address = shared.address_of(leader)?;
     let caller = shared.peers.to(&address, Channel::Control, Some(leader));
-    let reply = match shared.tells_of_leases() {
+    let reply = match shared.supports_renew_lease() {
         true => caller.call_typed::<_, RenewReply>(Method::RenewLease, &request, deadline).await,
         false => caller.call_typed::<_, RenewReply>(Method::Renew, &request.renewal, deadline).await,
     };
@@ -189,18 +190,18 @@ fn data_plane_index(shared: &Shared) -> u64 {
     if shared.settings.has_data_plane { *shared.data_plane_index().borrow() } else { shared.view.state().applied }
 }
 
-async fn acts_by(shared: &Shared, index: u64) {
+async fn wait_until_applied(shared: &Shared, index: u64) {
     // Neither wait can fail, because `shared` holds the senders.
     if shared.settings.has_data_plane {
         drop(shared.data_plane_index().wait_for(|reached| *reached >= index).await);
     } else {
-        drop(shared.view.watch().wait_for(|state| state.applied >= index).await);
+        drop(shared.view.subscribe().wait_for(|state| state.applied >= index).await);
     }
 }
 
 impl Shared {
     /// Returns whether every node, and therefore any leader, supports [`Method::RenewLease`].
-    fn tells_of_leases(&self) -> bool {
+    fn supports_renew_lease(&self) -> bool {
         self.view.state().level >= FeatureLevel::V2
     }
 }

@@ -19,14 +19,14 @@ use crate::{
 /// Identifies one period in which this process is the leader. A later period has a higher term, or follows a restart of
 /// Raft.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Lead {
+pub(crate) struct LeadershipId {
     run: u64,
     pub(crate) term: u64,
 }
 
 /// One leadership and its lease book.
 pub(crate) struct Leadership {
-    pub(crate) lead: Lead,
+    pub(crate) lead: LeadershipId,
     pub(crate) book: LeaseBook,
     /// The nodes that held a lease and the nodes that may have held one, at the last check for changes.
     seen: (Vec<NodeId>, Vec<NodeId>),
@@ -34,24 +34,24 @@ pub(crate) struct Leadership {
 
 /// A removal that blocks its nodes' leases (rule L4), with the leadership that began it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Held {
-    lead: Lead,
+pub(crate) struct PendingRemoval {
+    lead: LeadershipId,
     taking: Taking,
 }
 
 /// The reason why a removal cannot begin now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Obstacle {
+pub(crate) enum RemovalBlocker {
     /// This node is not the expected leader, or has not applied its whole log yet (rule L3).
     NotLeading,
     /// The given node may still hold a lease (rule L1).
     Holds(NodeId),
 }
 
-impl Lead {
+impl LeadershipId {
     /// Returns the current leadership according to openraft, unless this node has stepped down or has heard from a
     /// newer leader.
-    pub(crate) fn now(shared: &Shared) -> Option<Self> {
+    pub(crate) fn current(shared: &Shared) -> Option<Self> {
         let me = shared.me();
         let raft = me.raft.as_ref()?;
         Self::of(&me, &raft.metrics().borrow()).filter(|lead| shared.election.may_lead(lead.term))
@@ -64,10 +64,10 @@ impl Lead {
 
 /// Brings the lease book up to date, and returns the current leadership. It creates the book when this node becomes the
 /// leader, and drops it when the node is deposed. Call it often, and right before each use of the book.
-pub(crate) fn attend(shared: &Shared) -> Option<Lead> {
+pub(crate) fn refresh(shared: &Shared) -> Option<LeadershipId> {
     let me = shared.me();
     let metrics = me.raft.as_ref().map(|raft| raft.metrics().borrow().clone());
-    let lead = metrics.as_ref().and_then(|metrics| Lead::of(&me, metrics));
+    let lead = metrics.as_ref().and_then(|metrics| LeadershipId::of(&me, metrics));
     let mut leadership = shared.leasing.leadership.lock();
     let (Some(lead), Some(metrics)) = (lead, metrics) else {
         if leadership.take().is_some() {
@@ -90,18 +90,18 @@ pub(crate) fn attend(shared: &Shared) -> Option<Lead> {
 }
 
 /// Wakes the leader's duties if a lease has begun or ended since the last call.
-pub(crate) fn tell_news(shared: &Shared) {
-    if shared.leasing.leadership.lock().as_mut().is_some_and(|leadership| leadership.has_news(now_ms())) {
+pub(crate) fn notify_duties(shared: &Shared) {
+    if shared.leasing.leadership.lock().as_mut().is_some_and(|leadership| leadership.have_leases_changed(now_ms())) {
         shared.leasing.duties_due.notify_one();
     }
 }
 
 /// Admits or refuses a lease request on arrival. The admission is valid only in the returned leadership.
-pub(crate) fn admit(shared: &Shared, request: &LeaseRequest) -> Result<(Lead, Admission), LeaseRefusal> {
-    let lead = Lead::now(shared).ok_or_else(|| unconfirmed(shared))?;
+pub(crate) fn admit(shared: &Shared, request: &LeaseRequest) -> Result<(LeadershipId, Admission), LeaseRefusal> {
+    let lead = LeadershipId::current(shared).ok_or_else(|| unconfirmed_refusal(shared))?;
     let is_open = shared.leasing.leadership.lock().as_ref().is_some_and(|leadership| leadership.lead == lead);
     if !is_open {
-        attend(shared);
+        refresh(shared);
     }
     let mut leadership = shared.leasing.leadership.lock();
     let leadership =
@@ -112,14 +112,14 @@ pub(crate) fn admit(shared: &Shared, request: &LeaseRequest) -> Result<(Lead, Ad
 }
 
 /// Returns the refusal for a request that fails because this node is not the leader, or could not confirm that it is.
-pub(crate) fn unconfirmed(shared: &Shared) -> LeaseRefusal {
-    if Lead::now(shared).is_some() {
+pub(crate) fn unconfirmed_refusal(shared: &Shared) -> LeaseRefusal {
+    if LeadershipId::current(shared).is_some() {
         return LeaseRefusal::NoMajority;
     }
-    LeaseRefusal::NotLeader(shared.seen().status.leader.filter(|leader| Some(*leader) != shared.me().node))
+    LeaseRefusal::NotLeader(shared.published_status().status.leader.filter(|leader| Some(*leader) != shared.me().node))
 }
 
-fn open(shared: &Shared, lead: Lead, metrics: &RaftMetrics<u64, Peer>) -> Leadership {
+fn open(shared: &Shared, lead: LeadershipId, metrics: &RaftMetrics<u64, Peer>) -> Leadership {
     let me = NodeId(metrics.id);
     let now = now_ms();
     let configs = metrics.membership_config.membership().get_joint_config();
@@ -139,7 +139,7 @@ fn open(shared: &Shared, lead: Lead, metrics: &RaftMetrics<u64, Peer>) -> Leader
 
 impl Leadership {
     /// Returns whether a lease has begun or ended since the last call.
-    fn has_news(&mut self, now: u64) -> bool {
+    fn have_leases_changed(&mut self, now: u64) -> bool {
         let leases = self.book.leases(now);
         let holders = leases.nodes.keys().copied().filter(|id| leases.holds(*id)).collect();
         let possible = leases.nodes.keys().copied().filter(|id| leases.may_hold(*id)).collect();
@@ -152,8 +152,8 @@ impl Leadership {
 
 impl Shared {
     /// Returns the lease status of all nodes, if this node is the leader and has applied its whole log (rule L3).
-    pub(crate) fn leases(&self) -> Option<(Lead, Leases)> {
-        let lead = attend(self)?;
+    pub(crate) fn leases(&self) -> Option<(LeadershipId, Leases)> {
+        let lead = refresh(self)?;
         let leadership = self.leasing.leadership.lock();
         let leadership =
             leadership.as_ref().filter(|leadership| leadership.lead == lead && leadership.book.is_caught_up())?;
@@ -165,14 +165,18 @@ impl Shared {
     ///
     /// Raft appends the entry in the current leadership or not at all. Winning a later term takes responses from other
     /// nodes, and the entry is in Raft's queue before any of those can be.
-    pub(crate) fn take_from(&self, by: Option<Lead>, nodes: BTreeSet<NodeId>) -> Result<Held, Obstacle> {
-        let lead = attend(self).filter(|lead| by.is_none_or(|by| by == *lead)).ok_or(Obstacle::NotLeading)?;
+    pub(crate) fn take_from(
+        &self,
+        by: Option<LeadershipId>,
+        nodes: BTreeSet<NodeId>,
+    ) -> Result<PendingRemoval, RemovalBlocker> {
+        let lead = refresh(self).filter(|lead| by.is_none_or(|by| by == *lead)).ok_or(RemovalBlocker::NotLeading)?;
         let mut leadership = self.leasing.leadership.lock();
         let leadership =
             leadership.as_mut().filter(|leadership| leadership.lead == lead && leadership.book.is_caught_up());
-        let leadership = leadership.ok_or(Obstacle::NotLeading)?;
-        let taking = leadership.book.take_from(nodes, now_ms()).map_err(Obstacle::Holds)?;
-        Ok(Held { lead, taking })
+        let leadership = leadership.ok_or(RemovalBlocker::NotLeading)?;
+        let taking = leadership.book.take_from(nodes, now_ms()).map_err(RemovalBlocker::Holds)?;
+        Ok(PendingRemoval { lead, taking })
     }
 
     /// Refuses the renewals of `node` for a while, so that its lease expires and the node can be removed.
@@ -184,12 +188,12 @@ impl Shared {
 
     /// Records the outcome of a removal: its entry is in the log at `index` or before, or never will be if `index` is
     /// `None`.
-    pub(crate) fn settle(&self, held: Held, index: Option<u64>) {
+    pub(crate) fn settle_removal(&self, removal: PendingRemoval, index: Option<u64>) {
         let mut leadership = self.leasing.leadership.lock();
-        let Some(leadership) = leadership.as_mut().filter(|leadership| leadership.lead == held.lead) else { return };
+        let Some(leadership) = leadership.as_mut().filter(|leadership| leadership.lead == removal.lead) else { return };
         match index {
-            Some(index) => leadership.book.placed(held.taking, index),
-            None => leadership.book.given_up(held.taking),
+            Some(index) => leadership.book.placed(removal.taking, index),
+            None => leadership.book.given_up(removal.taking),
         }
     }
 }

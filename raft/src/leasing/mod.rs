@@ -29,13 +29,13 @@ use std::{
 
 pub use cell::{Lease, LeaseSwitch};
 pub(crate) use clock::now_ms;
-pub(crate) use leadership::{Held, Lead, Obstacle};
+pub(crate) use leadership::{LeadershipId, PendingRemoval, RemovalBlocker};
 use parking_lot::Mutex;
-pub(crate) use removal::{Hindrance, begin_removal, is_leaders_alone};
+pub(crate) use removal::{RemovalError, begin_removal, is_leader_only};
 use ringhold_model::{FeatureLevel, Incarnation, NodeId, cluster::Change};
 use tokio::sync::{Notify, mpsc};
 
-use self::{leadership::Leadership, removal::UnderWay, server::Ask};
+use self::{leadership::Leadership, removal::InFlightRemoval, server::ServerRequest};
 use crate::lease::Followed;
 
 /// The lease state that a node's tasks share. Locks are held briefly, and never across an await.
@@ -57,10 +57,10 @@ pub(crate) struct Leasing {
     pub(crate) level_max: Mutex<FeatureLevel>,
     /// This voter's last contacts with leaders (rule L6). Written by the control service and the lease server.
     followed: Mutex<Followed>,
-    /// The lease book, while this node is the leader. Only [`leadership::attend`] creates and drops it.
+    /// The lease book, while this node is the leader. Only [`leadership::refresh`] creates and drops it.
     leadership: Mutex<Option<Leadership>>,
-    asks: mpsc::Sender<Ask>,
-    removals: mpsc::Sender<UnderWay>,
+    requests: mpsc::Sender<ServerRequest>,
+    removals: mpsc::Sender<InFlightRemoval>,
 }
 
 /// For each node, the incarnation that last requested a lease and the feature level that it supports.
@@ -68,14 +68,14 @@ pub(crate) type Levels = BTreeMap<NodeId, (Incarnation, FeatureLevel)>;
 
 /// The receiving ends of the lease server's queues.
 pub(crate) struct Inbox {
-    asks: mpsc::Receiver<Ask>,
-    removals: mpsc::Receiver<UnderWay>,
+    requests: mpsc::Receiver<ServerRequest>,
+    removals: mpsc::Receiver<InFlightRemoval>,
 }
 
 impl Leasing {
     pub(crate) fn new() -> (Self, Inbox) {
-        let (asks, asked) = mpsc::channel(server::WAITING_MAX);
-        let (removals, removed) = mpsc::channel(removal::REMOVALS_MAX);
+        let (requests, request_receiver) = mpsc::channel(server::WAITING_MAX);
+        let (removals, removal_receiver) = mpsc::channel(removal::REMOVALS_MAX);
         let leasing = Self {
             lease: Lease::new(),
             renew_now: Notify::new(),
@@ -87,21 +87,21 @@ impl Leasing {
             level_max: Mutex::new(FeatureLevel::CURRENT),
             followed: Mutex::new(Followed::since(now_ms())),
             leadership: Mutex::new(None),
-            asks,
+            requests,
             removals,
         };
-        (leasing, Inbox { asks: asked, removals: removed })
+        (leasing, Inbox { requests: request_receiver, removals: removal_receiver })
     }
 
     /// Resets the record of contacts with leaders when Raft starts. The node may have followed any leader until now
     /// (rule L6).
-    pub(crate) fn raft_begins(&self) {
+    pub(crate) fn reset_leader_contacts(&self) {
         *self.followed.lock() = Followed::since(now_ms());
     }
 
     /// Records a contact with the leader of `term` (rule L6). Call it before handling that leader's message, and before
     /// this node begins a lease round as that leader.
-    pub(crate) fn follows(&self, term: u64) {
+    pub(crate) fn record_leader_contact(&self, term: u64) {
         self.followed.lock().note(term, now_ms());
     }
 
@@ -121,9 +121,9 @@ impl Leasing {
 
     pub(crate) fn set_waits_for(&self, members: Vec<Change>) {
         let mut known = self.waits_for.lock();
-        let is_news = members.iter().any(|member| !known.contains(member));
+        let is_new = members.iter().any(|member| !known.contains(member));
         *known = members;
-        if is_news {
+        if is_new {
             self.renew_now.notify_one();
         }
     }

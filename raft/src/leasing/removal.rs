@@ -9,7 +9,7 @@ use ringhold_model::cluster::{ClusterState, Command, Proposal, Rejection};
 use ringhold_rpc::Deadline;
 use tokio::sync::oneshot;
 
-use super::{Held, Leasing, Obstacle};
+use super::{Leasing, PendingRemoval, RemovalBlocker};
 use crate::{
     lease::taken_from,
     shared::Shared,
@@ -21,19 +21,19 @@ use crate::{
 pub(crate) const REMOVALS_MAX: usize = 256;
 
 /// The interval at which a removal checks whether the leases have ended.
-const LOOK: Duration = Duration::from_millis(25);
+const CHECK_INTERVAL: Duration = Duration::from_millis(25);
 
 /// A removal that was passed to Raft. Its nodes get no lease until it is applied, even if the proposer stops waiting
 /// (rule L4).
-pub(crate) struct UnderWay {
-    held: Held,
+pub(crate) struct InFlightRemoval {
+    removal: PendingRemoval,
     written: Written,
-    told: oneshot::Sender<ClientWriteResult<TypeConfig>>,
+    result_sender: oneshot::Sender<ClientWriteResult<TypeConfig>>,
 }
 
 /// The reason why a removal cannot be proposed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Hindrance {
+pub(crate) enum RemovalError {
     /// This node is not a leader that can propose it, or a lease outlasted the deadline. The caller may retry.
     NotNow,
     /// The removal is rejected up front, so that no node loses its lease over a proposal that would fail.
@@ -42,7 +42,7 @@ pub(crate) enum Hindrance {
 
 /// Returns whether only the leader itself may propose `command`, because it is decided from the lease book. Such a
 /// command is rejected if it arrives over the network.
-pub(crate) fn is_leaders_alone(command: &Command) -> bool {
+pub(crate) fn is_leader_only(command: &Command) -> bool {
     use Command::{Exclude, NodeDown, RaiseLevel, Reset};
     matches!(command.plain(), NodeDown { .. } | Reset { .. } | RaiseLevel { .. } | Exclude { .. })
 }
@@ -54,51 +54,51 @@ pub(crate) async fn begin_removal(
     shared: &Shared,
     proposal: &Proposal,
     deadline: Deadline,
-) -> Result<Option<Held>, Hindrance> {
+) -> Result<Option<PendingRemoval>, RemovalError> {
     let state = shared.view.state();
     let nodes = taken_from(&proposal.command, &state);
     if nodes.is_empty() {
         return Ok(None);
     }
-    try_out(proposal, &state)?;
+    dry_run(proposal, &state)?;
     check_last_living(shared, &proposal.command, &state)?;
     loop {
         match shared.take_from(None, nodes.clone()) {
-            Ok(held) => return Ok(Some(held)),
-            Err(Obstacle::NotLeading) => return Err(Hindrance::NotNow),
-            Err(Obstacle::Holds(_)) => nodes.iter().for_each(|node| shared.turn_away(*node)),
+            Ok(removal) => return Ok(Some(removal)),
+            Err(RemovalBlocker::NotLeading) => return Err(RemovalError::NotNow),
+            Err(RemovalBlocker::Holds(_)) => nodes.iter().for_each(|node| shared.turn_away(*node)),
         }
         if deadline.has_passed() {
-            return Err(Hindrance::NotNow);
+            return Err(RemovalError::NotNow);
         }
-        tokio::time::sleep(LOOK.min(deadline.remaining())).await;
+        tokio::time::sleep(CHECK_INTERVAL.min(deadline.remaining())).await;
     }
 }
 
 /// Rejects an unforced `RemoveNode` of a node that has the last live replica of some range. The state machine cannot
 /// check that, because it knows a range's members but not which of them are alive.
-fn check_last_living(shared: &Shared, command: &Command, state: &ClusterState) -> Result<(), Hindrance> {
+fn check_last_living(shared: &Shared, command: &Command, state: &ClusterState) -> Result<(), RemovalError> {
     let Command::RemoveNode { node, force: false } = command.plain() else { return Ok(()) };
-    let Some((_, leases)) = shared.leases() else { return Err(Hindrance::NotNow) };
+    let Some((_, leases)) = shared.leases() else { return Err(RemovalError::NotNow) };
     match leases.last_living(*node, state) {
         0 => Ok(()),
-        ranges => Err(Hindrance::Refused(Rejection::LastCopies { node: *node, ranges })),
+        ranges => Err(RemovalError::Refused(Rejection::LastCopies { node: *node, ranges })),
     }
 }
 
 /// Applies the proposal to a clone of the state, to see whether it would be rejected. The clone includes the stored
 /// outcomes, so a retried proposal gets its original outcome.
-fn try_out(proposal: &Proposal, state: &ClusterState) -> Result<(), Hindrance> {
-    let mut copy = state.clone();
-    copy.apply(state.applied + 1, proposal).map(|_| ()).map_err(Hindrance::Refused)
+fn dry_run(proposal: &Proposal, state: &ClusterState) -> Result<(), RemovalError> {
+    let mut trial = state.clone();
+    trial.apply(state.applied + 1, proposal).map(|_| ()).map_err(RemovalError::Refused)
 }
 
 impl Leasing {
     /// Hands a removal to the lease server, which settles it when Raft reports the outcome, even if the proposer has
     /// stopped waiting. Returns the receiver to await in place of `written`.
-    pub(crate) fn outlive(&self, held: Held, written: Written) -> Written {
-        let (told, waiting) = oneshot::channel();
-        if let Err(error) = self.removals.try_send(UnderWay { held, written, told }) {
+    pub(crate) fn track_removal(&self, removal: PendingRemoval, written: Written) -> Written {
+        let (result_sender, waiting) = oneshot::channel();
+        if let Err(error) = self.removals.try_send(InFlightRemoval { removal, written, result_sender }) {
             // The removal is never settled, so its nodes get no lease for the rest of this leadership. That is safe.
             tracing::error!(%error, "too many removals are under way");
         }
@@ -106,14 +106,14 @@ impl Leasing {
     }
 }
 
-impl UnderWay {
+impl InFlightRemoval {
     /// Waits for Raft's result and forwards it to the proposer. Returns the removal, with the index of its entry if
     /// that was applied.
-    pub(crate) async fn end(self) -> (Held, Option<u64>) {
-        let Ok(result) = self.written.await else { return (self.held, None) };
+    pub(crate) async fn end(self) -> (PendingRemoval, Option<u64>) {
+        let Ok(result) = self.written.await else { return (self.removal, None) };
         let index = result.as_ref().ok().map(|written| written.log_id.index);
         // The proposer may have stopped waiting.
-        drop(self.told.send(result));
-        (self.held, index)
+        drop(self.result_sender.send(result));
+        (self.removal, index)
     }
 }

@@ -12,7 +12,7 @@ use ringhold_model::{
 use ringhold_rpc::Deadline;
 use tokio::{sync::oneshot, task::JoinSet, time::Instant};
 
-use super::{Held, Inbox, clock::now_ms, leadership, leadership::Lead};
+use super::{Inbox, PendingRemoval, clock::now_ms, leadership, leadership::LeadershipId};
 use crate::{idle, lease::Admission, runtime::CALL_MAX, shared::Shared};
 
 /// The most requests that may wait for a round. That is enough for several from every node of a large cluster.
@@ -21,10 +21,10 @@ pub(super) const WAITING_MAX: usize = 4_096;
 /// requests need not wait for an earlier one to end.
 const ROUNDS_MAX: usize = 16;
 /// The interval at which the server updates the lease book, and so notices expired leases and changes of leadership.
-const LOOK: Duration = Duration::from_millis(50);
+const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A request to the lease server.
-pub(crate) enum Ask {
+pub(crate) enum ServerRequest {
     /// Requests a lease.
     Renew(LeaseRequest, oneshot::Sender<RenewReply>),
     /// Asks which nodes hold a lease. The response is `None` if this node is not the leader, or could not confirm that
@@ -33,43 +33,43 @@ pub(crate) enum Ask {
 }
 
 /// A request that waits for a heartbeat round to confirm the leader.
-enum Waiting {
+enum QueuedRequest {
     /// A lease request. Its admission is valid only in the given leadership.
-    Renewal(LeaseRequest, Lead, Admission, oneshot::Sender<RenewReply>),
+    Renewal(LeaseRequest, LeadershipId, Admission, oneshot::Sender<RenewReply>),
     Leases(oneshot::Sender<Option<LeasesReply>>),
 }
 
 /// A finished heartbeat round, with the requests that waited for it and whether a majority confirmed the leader.
 struct Round {
-    lead: Lead,
+    lead: LeadershipId,
     began_ms: u64,
-    waiting: Vec<Waiting>,
+    waiting: Vec<QueuedRequest>,
     is_confirmed: bool,
 }
 
 struct LeaseServer {
     shared: Arc<Shared>,
-    waiting: Vec<Waiting>,
+    waiting: Vec<QueuedRequest>,
     rounds: JoinSet<Round>,
     /// The earliest start of the next round. Rounds are a quarter of the renewal interval apart, so that requests that
     /// arrive together share one.
     next_round: Instant,
     /// The voters to which a `LeaderSilence` request is in flight (rule L6).
-    asked: BTreeSet<NodeId>,
-    silences: JoinSet<(Lead, NodeId, Option<u64>)>,
-    removals: JoinSet<(Held, Option<u64>)>,
+    polled_voters: BTreeSet<NodeId>,
+    silences: JoinSet<(LeadershipId, NodeId, Option<u64>)>,
+    removals: JoinSet<(PendingRemoval, Option<u64>)>,
 }
 
 /// Runs the lease server until cancelled. It refuses all requests while this node is not the leader.
 pub(crate) async fn run(shared: Arc<Shared>, mut inbox: Inbox) {
     let cancel = shared.cancel.clone();
-    let mut look = pin!(shared.pace.next(LOOK));
+    let mut tick = pin!(shared.pace.next(CHECK_INTERVAL));
     let mut server = LeaseServer {
         shared: Arc::clone(&shared),
         waiting: Vec::new(),
         rounds: JoinSet::new(),
         next_round: Instant::now(),
-        asked: BTreeSet::new(),
+        polled_voters: BTreeSet::new(),
         silences: JoinSet::new(),
         removals: JoinSet::new(),
     };
@@ -77,25 +77,25 @@ pub(crate) async fn run(shared: Arc<Shared>, mut inbox: Inbox) {
         let may_begin = server.rounds.len() < ROUNDS_MAX && !server.waiting.is_empty();
         tokio::select! {
             () = cancel.cancelled() => break,
-            () = &mut look => {
-                look.set(shared.pace.next(LOOK));
-                server.look();
+            () = &mut tick => {
+                tick.set(shared.pace.next(CHECK_INTERVAL));
+                server.tick();
             }
-            Some(ask) = inbox.asks.recv() => server.take_in(ask),
-            () = tokio::time::sleep_until(server.next_round), if may_begin => server.begin(),
-            Some(Ok(round)) = server.rounds.join_next() => server.answer(round),
-            Some(Ok((lead, voter, silent_ms))) = server.silences.join_next() => server.hear(lead, voter, silent_ms),
+            Some(incoming) = inbox.requests.recv() => server.enqueue(incoming),
+            () = tokio::time::sleep_until(server.next_round), if may_begin => server.begin_round(),
+            Some(Ok(round)) = server.rounds.join_next() => server.finish_round(round),
+            Some(Ok((lead, voter, silent_ms))) = server.silences.join_next() => server.record_silence(lead, voter, silent_ms),
             Some(removal) = inbox.removals.recv() => drop(server.removals.spawn(removal.end())),
-            Some(Ok((held, index))) = server.removals.join_next() => server.shared.settle(held, index),
+            Some(Ok((removal, index))) = server.removals.join_next() => server.shared.settle_removal(removal, index),
         }
     }
 }
 
 impl LeaseServer {
-    fn look(&mut self) {
-        match leadership::attend(&self.shared) {
+    fn tick(&mut self) {
+        match leadership::refresh(&self.shared) {
             Some(lead) => {
-                leadership::tell_news(&self.shared);
+                leadership::notify_duties(&self.shared);
                 self.ask_voters(lead);
             }
             None => self.waiting.drain(..).for_each(|waiting| waiting.refuse(&self.shared)),
@@ -103,15 +103,15 @@ impl LeaseServer {
     }
 
     /// Queues a request for the next round, or refuses it at once.
-    fn take_in(&mut self, ask: Ask) {
-        let waiting = match ask {
-            Ask::Leases(done) => Waiting::Leases(done),
-            Ask::Renew(request, done) => match leadership::admit(&self.shared, &request) {
-                Ok((lead, admission)) => Waiting::Renewal(request, lead, admission, done),
-                Err(refusal) => return tell(done, RenewReply::Refused(refusal)),
+    fn enqueue(&mut self, incoming: ServerRequest) {
+        let waiting = match incoming {
+            ServerRequest::Leases(done) => QueuedRequest::Leases(done),
+            ServerRequest::Renew(request, done) => match leadership::admit(&self.shared, &request) {
+                Ok((lead, admission)) => QueuedRequest::Renewal(request, lead, admission, done),
+                Err(refusal) => return respond(done, RenewReply::Refused(refusal)),
             },
         };
-        if self.waiting.len() < WAITING_MAX && Lead::now(&self.shared).is_some() {
+        if self.waiting.len() < WAITING_MAX && LeadershipId::current(&self.shared).is_some() {
             self.waiting.push(waiting);
         } else {
             waiting.refuse(&self.shared);
@@ -120,34 +120,34 @@ impl LeaseServer {
 
     /// Starts one heartbeat round for all waiting requests. The round begins after they arrived, so its success proves
     /// that this node was still the leader at their arrival (rule L2).
-    fn begin(&mut self) {
-        let lead = leadership::attend(&self.shared);
-        let waiting = std::mem::take(&mut self.waiting).into_iter().filter(Waiting::is_wanted);
-        let (waiting, void): (Vec<_>, Vec<_>) = waiting.partition(|waiting| waiting.is_for(lead));
-        void.into_iter().for_each(|waiting| waiting.refuse(&self.shared));
+    fn begin_round(&mut self) {
+        let lead = leadership::refresh(&self.shared);
+        let waiting = std::mem::take(&mut self.waiting).into_iter().filter(QueuedRequest::is_wanted);
+        let (waiting, stale): (Vec<_>, Vec<_>) = waiting.partition(|waiting| waiting.is_for(lead));
+        stale.into_iter().for_each(|waiting| waiting.refuse(&self.shared));
         let (Some(lead), Some(raft)) = (lead, self.shared.raft()) else { return };
         if waiting.is_empty() {
             return;
         }
         let timings = &self.shared.settings.timings;
-        let (pause, patience) = (timings.renew_every / 4, timings.lease / 2);
+        let (pause, timeout) = (timings.renew_every / 4, timings.lease / 2);
         self.next_round = Instant::now() + pause;
         let began_ms = now_ms();
         // The leader is part of the confirming majority, so the round counts as its own contact with this term's leader
         // (rule L6).
-        self.shared.leasing.follows(lead.term);
+        self.shared.leasing.record_leader_contact(lead.term);
         // A sole voter is a majority by itself. Asking openraft would only add delay, because it waits for the disk at
         // every commit.
         let is_alone = self.shared.is_sole_voter();
         self.rounds.spawn(async move {
             let is_confirmed =
-                is_alone || matches!(tokio::time::timeout(patience, raft.ensure_linearizable()).await, Ok(Ok(_)));
+                is_alone || matches!(tokio::time::timeout(timeout, raft.ensure_linearizable()).await, Ok(Ok(_)));
             Round { lead, began_ms, waiting, is_confirmed }
         });
     }
 
-    fn answer(&mut self, round: Round) {
-        let leads = leadership::attend(&self.shared) == Some(round.lead);
+    fn finish_round(&mut self, round: Round) {
+        let leads = leadership::refresh(&self.shared) == Some(round.lead);
         if !leads || !round.is_confirmed {
             round.waiting.into_iter().for_each(|waiting| waiting.refuse(&self.shared));
             return;
@@ -157,30 +157,30 @@ impl LeaseServer {
         if let Some(leadership) = self.shared.leasing.leadership.lock().as_mut() {
             for waiting in round.waiting {
                 match waiting {
-                    Waiting::Renewal(request, _, admission, done) => {
-                        tell(
+                    QueuedRequest::Renewal(request, _, admission, done) => {
+                        respond(
                             done,
                             leadership.book.renew(&request.renewal, admission, (round.began_ms, now_ms), &state),
                         );
                     }
-                    Waiting::Leases(done) => {
-                        let knows = leadership.book.is_caught_up();
-                        tell(done, knows.then(|| leadership.book.leases(now_ms).reply(&state)));
+                    QueuedRequest::Leases(done) => {
+                        let is_caught_up = leadership.book.is_caught_up();
+                        respond(done, is_caught_up.then(|| leadership.book.leases(now_ms).reply(&state)));
                     }
                 }
             }
         }
-        leadership::tell_news(&self.shared);
+        leadership::notify_duties(&self.shared);
     }
 
     /// Asks each voter that has not reported yet how long ago it last heard from an earlier leader (rule L6). A failed
     /// request is retried at the next tick.
-    fn ask_voters(&mut self, lead: Lead) {
+    fn ask_voters(&mut self, lead: LeadershipId) {
         let unheard =
             self.shared.leasing.leadership.lock().as_ref().map(|leadership| leadership.book.unheard(now_ms()));
         for voter in unheard.unwrap_or_default() {
             let Some(address) = self.shared.book.rpc_address(voter) else { continue };
-            if !self.asked.insert(voter) {
+            if !self.polled_voters.insert(voter) {
                 continue;
             }
             let caller = self.shared.peers.to(&address, Channel::Control, Some(voter));
@@ -193,8 +193,8 @@ impl LeaseServer {
         }
     }
 
-    fn hear(&mut self, lead: Lead, voter: NodeId, silent_ms: Option<u64>) {
-        self.asked.remove(&voter);
+    fn record_silence(&mut self, lead: LeadershipId, voter: NodeId, silent_ms: Option<u64>) {
+        self.polled_voters.remove(&voter);
         let mut leadership = self.shared.leasing.leadership.lock();
         if let (Some(silent_ms), Some(leadership)) =
             (silent_ms, leadership.as_mut().filter(|leadership| leadership.lead == lead))
@@ -204,7 +204,7 @@ impl LeaseServer {
     }
 }
 
-impl Waiting {
+impl QueuedRequest {
     fn is_wanted(&self) -> bool {
         match self {
             Self::Renewal(.., done) => !done.is_closed(),
@@ -212,7 +212,7 @@ impl Waiting {
         }
     }
 
-    fn is_for(&self, lead: Option<Lead>) -> bool {
+    fn is_for(&self, lead: Option<LeadershipId>) -> bool {
         match self {
             Self::Renewal(_, admitted, ..) => lead == Some(*admitted),
             Self::Leases(_) => lead.is_some(),
@@ -222,14 +222,14 @@ impl Waiting {
     /// Refuses the request, because this node's leadership could not be confirmed.
     fn refuse(self, shared: &Shared) {
         match self {
-            Self::Renewal(.., done) => tell(done, RenewReply::Refused(leadership::unconfirmed(shared))),
-            Self::Leases(done) => tell(done, None),
+            Self::Renewal(.., done) => respond(done, RenewReply::Refused(leadership::unconfirmed_refusal(shared))),
+            Self::Leases(done) => respond(done, None),
         }
     }
 }
 
 /// Sends a response. The requester may have stopped waiting.
-fn tell<T>(done: oneshot::Sender<T>, reply: T) {
+fn respond<T>(done: oneshot::Sender<T>, reply: T) {
     drop(done.send(reply));
 }
 
@@ -243,16 +243,16 @@ impl Shared {
         let renewal = &request.renewal;
         self.leasing.levels.lock().insert(renewal.node, (renewal.incarnation, level));
         let (done, waiting) = oneshot::channel();
-        let is_queued = self.leasing.asks.try_send(Ask::Renew(request, done)).is_ok();
+        let is_queued = self.leasing.requests.try_send(ServerRequest::Renew(request, done)).is_ok();
         let refused = RenewReply::Refused(LeaseRefusal::NoMajority);
         if is_queued { waiting.await.unwrap_or(refused) } else { refused }
     }
 
     /// Asks this node's lease server which nodes hold a lease. Returns `None` unless a majority confirms that this node
     /// is the leader.
-    pub(crate) async fn who_holds(&self) -> Option<LeasesReply> {
+    pub(crate) async fn lease_holders(&self) -> Option<LeasesReply> {
         let (done, waiting) = oneshot::channel();
-        self.leasing.asks.try_send(Ask::Leases(done)).ok()?;
+        self.leasing.requests.try_send(ServerRequest::Leases(done)).ok()?;
         waiting.await.ok()?
     }
 }

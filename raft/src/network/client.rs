@@ -36,13 +36,13 @@ const UNREACHABLE_PAUSE: Duration = Duration::from_millis(150);
 /// The most messages in flight to one peer. A leader sends ten heartbeats per second, and each may take a second.
 const CALLS_MAX: usize = 24;
 /// The most messages with entries in flight to one peer.
-const FLIGHTS_MAX: usize = 8;
+const APPENDS_IN_FLIGHT_MAX: usize = 8;
 /// The time that new entries wait for the previous append's response before they are sent ahead. A nearby peer responds
 /// sooner, and so gets larger batches.
 const AHEAD_AFTER: Duration = Duration::from_millis(25);
 
 type Request = AppendEntriesRequest<TypeConfig>;
-type Answer = Result<AppendEntriesResponse<u64>, Failure<RaftError<u64>>>;
+type AppendResult = Result<AppendEntriesResponse<u64>, Failure<RaftError<u64>>>;
 
 /// The error for appends and heartbeats after this leader has stepped down. It sends none, so that the others elect a
 /// successor.
@@ -57,78 +57,78 @@ pub(crate) struct Client<L> {
     /// The messages in flight. Each task returns whether the peer accepted its message.
     calls: JoinSet<bool>,
     /// Whether the peer accepted the last message whose response is known. `None` if there has been no response yet.
-    follows: Option<bool>,
+    is_accepting: Option<bool>,
     /// The last entry that the peer is known to have, along with all earlier ones.
-    known: Option<LogId>,
-    /// The appends in flight, each with its last entry and the receiver of its response. They continue from `known`
+    matched: Option<LogId>,
+    /// The appends in flight, each with its last entry and the receiver of its response. They continue from `matched`
     /// without a gap.
-    flights: VecDeque<(LogId, oneshot::Receiver<Answer>)>,
+    appends_in_flight: VecDeque<(LogId, oneshot::Receiver<AppendResult>)>,
     /// The last entry that was sent, and the time of sending.
     sent: Option<(LogId, Instant)>,
     /// The highest commit position that was sent to the peer.
-    told: Option<LogId>,
+    sent_commit: Option<LogId>,
 }
 
 impl<L: RaftLogReader<TypeConfig>> Client<L> {
     pub(super) fn new(link: Link, log: L) -> Self {
-        let (calls, flights) = (JoinSet::new(), VecDeque::new());
-        Self { link, log, calls, follows: None, known: None, flights, sent: None, told: None }
+        let (calls, appends_in_flight) = (JoinSet::new(), VecDeque::new());
+        Self { link, log, calls, is_accepting: None, matched: None, appends_in_flight, sent: None, sent_commit: None }
     }
 
     /// Sends a message without entries. If the peer accepted the previous message, this reports success at once;
     /// otherwise it waits for the response. A client's first message always waits, so the single calls that confirm a
     /// leader (rule L2) get real responses.
-    async fn tell(&mut self, request: Request) -> Answer {
-        while let Some(taken) = self.calls.try_join_next() {
-            self.follows = self.follows.map(|follows| follows && taken.unwrap_or(false));
+    async fn send_empty(&mut self, request: Request) -> AppendResult {
+        while let Some(accepted) = self.calls.try_join_next() {
+            self.is_accepting = self.is_accepting.map(|is_accepting| is_accepting && accepted.unwrap_or(false));
         }
-        if self.follows != Some(true) || self.calls.len() >= CALLS_MAX {
-            let answer = self.link.append(&request).await;
-            self.follows = Some(is_taken(&answer));
-            return answer;
+        if self.is_accepting != Some(true) || self.calls.len() >= CALLS_MAX {
+            let response = self.link.append(&request).await;
+            self.is_accepting = Some(is_accepted(&response));
+            return response;
         }
-        self.say(request);
+        self.send_empty_detached(request);
         Ok(AppendEntriesResponse::Success)
     }
 
     /// Sends a message without entries, and does not wait for the response.
-    fn say(&mut self, request: Request) {
+    fn send_empty_detached(&mut self, request: Request) {
         let link = self.link.clone();
-        self.told = self.told.max(request.leader_commit);
-        self.calls.spawn(async move { is_taken(&link.append(&request).await) });
+        self.sent_commit = self.sent_commit.max(request.leader_commit);
+        self.calls.spawn(async move { is_accepted(&link.append(&request).await) });
     }
 
     /// Sends the entries from index `first` to `last`, unless they are already in flight, and waits for the oldest
     /// outstanding response. Newer entries are sent ahead during the wait.
-    async fn append(&mut self, request: Request, first: u64, last: LogId) -> Answer {
+    async fn append(&mut self, request: Request, first: u64, last: LogId) -> AppendResult {
         let (vote, leader_commit) = (request.vote, request.leader_commit);
-        if self.flights.is_empty() || self.known.is_none_or(|known| known.index + 1 != first) {
-            self.flights.clear();
+        if self.appends_in_flight.is_empty() || self.matched.is_none_or(|matched| matched.index + 1 != first) {
+            self.appends_in_flight.clear();
             self.send(request, last);
-        } else if leader_commit > self.told && self.calls.len() < CALLS_MAX {
+        } else if leader_commit > self.sent_commit && self.calls.len() < CALLS_MAX {
             // The entries are already in flight, but with an older commit position, so send the new one separately.
-            self.say(Request { entries: Vec::new(), ..request });
+            self.send_empty_detached(Request { entries: Vec::new(), ..request });
         }
         loop {
-            let may_send = self.flights.len() < FLIGHTS_MAX;
-            let Some((end, answer)) = self.flights.front_mut() else { return Err(lost()) };
+            let may_send = self.appends_in_flight.len() < APPENDS_IN_FLIGHT_MAX;
+            let Some((end, response)) = self.appends_in_flight.front_mut() else { return Err(lost()) };
             tokio::select! {
                 biased;
-                answer = answer => {
-                    let answer = match answer {
-                        Ok(answer) => answer,
+                response = response => {
+                    let response = match response {
+                        Ok(response) => response,
                         Err(_) => Err(lost()),
                     };
-                    let follows = is_taken(&answer);
-                    (self.follows, self.known) = (Some(follows), follows.then_some(*end));
-                    self.flights.pop_front();
-                    let Some(known) = self.known else {
-                        self.flights.clear();
-                        return answer;
+                    let is_accepting = is_accepted(&response);
+                    (self.is_accepting, self.matched) = (Some(is_accepting), is_accepting.then_some(*end));
+                    self.appends_in_flight.pop_front();
+                    let Some(matched) = self.matched else {
+                        self.appends_in_flight.clear();
+                        return response;
                     };
-                    return Ok(reached(known, last));
+                    return Ok(response_for(matched, last));
                 }
-                (previous, entries) = newer(&self.link, &mut self.log, vote, self.sent), if may_send => {
+                (previous, entries) = next_entries(&self.link, &mut self.log, vote, self.sent), if may_send => {
                     if let Some(end) = entries.last().map(|entry| entry.log_id) {
                         self.send(Request { vote, prev_log_id: Some(previous), leader_commit, entries }, end);
                     }
@@ -138,16 +138,16 @@ impl<L: RaftLogReader<TypeConfig>> Client<L> {
     }
 
     fn send(&mut self, request: Request, end: LogId) {
-        let (link, (done, answer)) = (self.link.clone(), oneshot::channel());
+        let (link, (done, response)) = (self.link.clone(), oneshot::channel());
         self.sent = Some((end, Instant::now()));
-        self.told = self.told.max(request.leader_commit);
-        self.flights.push_back((end, answer));
+        self.sent_commit = self.sent_commit.max(request.leader_commit);
+        self.appends_in_flight.push_back((end, response));
         self.calls.spawn(async move {
-            let answer = link.append(&request).await;
-            let is_taken = is_taken(&answer);
+            let response = link.append(&request).await;
+            let is_accepted = is_accepted(&response);
             // The receiver is gone if the peer has rejected an earlier append.
-            drop(done.send(answer));
-            is_taken
+            drop(done.send(response));
+            is_accepted
         });
     }
 }
@@ -158,7 +158,7 @@ fn lost() -> Failure<RaftError<u64>> {
 
 /// Waits for new entries of this leader after the last one sent. Returns the id of that last entry, and the new
 /// entries.
-async fn newer(
+async fn next_entries(
     link: &Link,
     log: &mut impl RaftLogReader<TypeConfig>,
     vote: Vote,
@@ -184,37 +184,37 @@ async fn may_send(link: &Link, entries: &[Entry]) -> bool {
 }
 
 /// Returns the response for openraft, which asked to send the entries up to `last`, if the peer has those up to
-/// `known`.
-fn reached(known: LogId, last: LogId) -> AppendEntriesResponse<u64> {
-    if known.index < last.index {
-        AppendEntriesResponse::PartialSuccess(Some(known))
+/// `matched`.
+fn response_for(matched: LogId, last: LogId) -> AppendEntriesResponse<u64> {
+    if matched.index < last.index {
+        AppendEntriesResponse::PartialSuccess(Some(matched))
     } else {
         AppendEntriesResponse::Success
     }
 }
 
-const fn is_taken(answer: &Answer) -> bool {
-    matches!(answer, Ok(AppendEntriesResponse::Success))
+const fn is_accepted(response: &AppendResult) -> bool {
+    matches!(response, Ok(AppendEntriesResponse::Success))
 }
 
 impl<L: RaftLogReader<TypeConfig>> RaftNetwork<TypeConfig> for Client<L> {
-    async fn append_entries(&mut self, request: Request, _: RPCOption) -> Answer {
+    async fn append_entries(&mut self, request: Request, _: RPCOption) -> AppendResult {
         let (election, term) = (&self.link.shared.election, request.vote.leader_id().term);
         if election.has_resigned(term) {
             return Err(RPCError::Unreachable(Unreachable::new(&Resigned)));
         }
         let (Some(first), Some(last)) = (request.entries.first(), request.entries.last()) else {
-            return self.tell(request).await;
+            return self.send_empty(request).await;
         };
         let (first, last) = (first.log_id.index, last.log_id);
         let begins =
             |entry: &&Entry| matches!(entry.payload, EntryPayload::Blank) && entry.log_id.leader_id.term == term;
-        request.entries.iter().find(begins).into_iter().for_each(|entry| election.began_with(entry.log_id));
+        request.entries.iter().find(begins).into_iter().for_each(|entry| election.record_first_entry(entry.log_id));
         if self.sent.is_none() {
-            self.known = election.log_of(NodeId(self.link.target), term);
+            self.matched = election.matched_log(NodeId(self.link.target), term);
         }
-        match self.known.filter(|known| known.index >= first) {
-            Some(known) => Ok(reached(known, last)),
+        match self.matched.filter(|matched| matched.index >= first) {
+            Some(matched) => Ok(response_for(matched, last)),
             None if may_send(&self.link, &request.entries).await => self.append(request, first, last).await,
             None => Err(lost()),
         }
@@ -236,7 +236,7 @@ impl<L: RaftLogReader<TypeConfig>> RaftNetwork<TypeConfig> for Client<L> {
         let timeout = self.link.write_timeout();
         let reply: VoteResponse<u64> = self.link.call((Method::RaftVote, RPCTypes::Vote), &request, timeout).await?;
         if let Some(end) = common_end(request.last_log_id, reply.last_log_id).filter(|_| reply.vote_granted) {
-            self.link.shared.election.note_log(NodeId(self.link.target), request.vote.leader_id().term, end);
+            self.link.shared.election.record_matched_log(NodeId(self.link.target), request.vote.leader_id().term, end);
         }
         Ok(reply)
     }
@@ -248,9 +248,9 @@ impl<L: RaftLogReader<TypeConfig>> RaftNetwork<TypeConfig> for Client<L> {
 
 /// Returns the entry up to which a candidate's and a voter's logs match, if their last entries prove it. They do if
 /// both come from the same leader, because one log is then a prefix of the other.
-fn common_end(candidates: Option<LogId>, voters: Option<LogId>) -> Option<LogId> {
-    let (candidates, voters) = (candidates?, voters?);
-    (candidates.leader_id == voters.leader_id).then_some(candidates.min(voters))
+fn common_end(candidate_end: Option<LogId>, voter_end: Option<LogId>) -> Option<LogId> {
+    let (candidate_end, voter_end) = (candidate_end?, voter_end?);
+    (candidate_end.leader_id == voter_end.leader_id).then_some(candidate_end.min(voter_end))
 }
 
 #[cfg(test)]

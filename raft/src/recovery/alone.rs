@@ -10,7 +10,7 @@ use ringhold_model::{
 
 /// Restarts the node `id` with the boot count `boot`, and removes all other nodes. It applies ordinary commands, so
 /// that their ranges are handled as in a running cluster. All data in memory is lost, including that of `id`.
-pub(super) fn leave_alone(state: &mut ClusterState, id: NodeId, boot: u64) -> Result<(), Rejection> {
+pub(super) fn remove_other_nodes(state: &mut ClusterState, id: NodeId, boot: u64) -> Result<(), Rejection> {
     let node = state.nodes.get(&id).ok_or(Rejection::UnknownNode(id))?;
     let start = Command::NodeStart {
         node: id,
@@ -24,8 +24,8 @@ pub(super) fn leave_alone(state: &mut ClusterState, id: NodeId, boot: u64) -> Re
     // `NodeStart` checks the node's encryption keys, so record keys that pass. The real process reports its own when it
     // starts.
     if let Some(keys) = keys_in_use(state) {
-        let told = Command::NoteValueKeys { node: id, birth: node.birth, keys: ValueKeys { boot, keys } };
-        apply(state, told)?;
+        let reported = Command::NoteValueKeys { node: id, birth: node.birth, keys: ValueKeys { boot, keys } };
+        apply(state, reported)?;
     }
     apply(state, start)?;
     if is_leaving {
@@ -43,8 +43,9 @@ pub(super) fn leave_alone(state: &mut ClusterState, id: NodeId, boot: u64) -> Re
 
 /// Returns the encryption keys of any node that was running. They are compatible with those of all other nodes.
 fn keys_in_use(state: &ClusterState) -> Option<Vec<ValueKey>> {
-    let told = |(id, node): (&NodeId, &Node)| state.value_keys.get(id).filter(|told| told.boot == node.boot);
-    state.nodes.iter().filter_map(told).map(|told| told.keys.clone()).find(|keys| !keys.is_empty())
+    let reported =
+        |(id, node): (&NodeId, &Node)| state.value_keys.get(id).filter(|reported| reported.boot == node.boot);
+    state.nodes.iter().filter_map(reported).map(|reported| reported.keys.clone()).find(|keys| !keys.is_empty())
 }
 
 pub(super) fn apply(state: &mut ClusterState, command: Command) -> Outcome {

@@ -10,7 +10,7 @@ use ringhold_model::{
 
 use super::{
     Begun, RecoveryError,
-    alone::{apply, leave_alone},
+    alone::{apply, remove_other_nodes},
 };
 use crate::{
     folder::Folder,
@@ -57,7 +57,7 @@ pub(super) fn begin(
     mut state: ClusterState,
     term: u64,
 ) -> Result<Begun, RecoveryError> {
-    leave_alone(&mut state, node, identity.boot)?;
+    remove_other_nodes(&mut state, node, identity.boot)?;
     let cluster = ClusterId(rand::random::<u64>().max(1));
     state.cluster = cluster;
 
@@ -72,7 +72,7 @@ pub(super) fn begin(
     };
     let bytes = state.to_bytes().map_err(|error| StoreError::Corrupt(error.to_string()))?;
     let log = store::open(kind, &folder.log(cluster, kind), Arc::new(|_| {}))?;
-    log.begin_behind(last, Vote::new(term, node.0))?;
+    log.start_after(last, Vote::new(term, node.0))?;
     Snapshots::open(&folder.snapshots(cluster))?.save(&Stored { meta, state: bytes })?;
 
     identity.standing = Standing::Registered { cluster, node };

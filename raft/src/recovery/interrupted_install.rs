@@ -1,12 +1,12 @@
 //! Starts a node that release 0.2.0 or earlier left with a purged log but without the leader's snapshot.
 //!
-//! Those releases purged the log while they were still writing the snapshot. After a crash in between, the log ends at an entry that no
-//! snapshot covers. The log is then rewound to the node's previous snapshot, and the leader sends its snapshot again, since the node never
-//! acknowledged it.
+//! Those releases purged the log while they were still writing the snapshot. After a crash in between, the log ends at
+//! an entry that no snapshot covers. The log is then rewound to the node's previous snapshot, and the leader sends its
+//! snapshot again, since the node never acknowledged it.
 //!
-//! The node has forgotten entries that it had acknowledged, so its shorter log must not decide elections. It keeps its vote, and stores the
-//! log's former end as its *vote floor*: it supports no candidate whose log ends before that, including itself. It therefore votes exactly
-//! as it would have with the snapshot.
+//! The node has forgotten entries that it had acknowledged, so its shorter log must not decide elections. It keeps its
+//! vote, and stores the log's former end as its *vote floor*: it supports no candidate whose log ends before that,
+//! including itself. It therefore votes exactly as it would have with the snapshot.
 
 use ringhold_model::NodeId;
 

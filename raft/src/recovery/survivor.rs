@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// The timeout for checking whether another member is still running.
-const ANSWER_MAX: Duration = Duration::from_secs(3);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The locked data folder of a stopped node, and the newest cluster state in it.
 pub struct Survivor {
@@ -36,15 +36,15 @@ impl Survivor {
     /// Locks the folder and reads its newest state. Entries that the node did not know to be committed are applied too:
     /// some may have been acknowledged, and no majority is left to tell which. Blocking.
     pub fn open(path: &Path) -> Result<Self, RecoveryError> {
-        let nobody = || RecoveryError::NotAMember(path.to_owned());
+        let not_a_member = || RecoveryError::NotAMember(path.to_owned());
         let unreadable = |source| IdentityError::Io { path: path.to_owned(), source };
         if !path.join("identity").try_exists().map_err(unreadable)? {
-            return Err(nobody());
+            return Err(not_a_member());
         }
         let folder = Folder::open(path)?;
-        let identity = Identity::read(&folder)?.ok_or_else(nobody)?;
-        let node = identity.standing.node().ok_or_else(nobody)?;
-        let kind = StoreKind::named(&identity.store).ok_or_else(nobody)?;
+        let identity = Identity::read(&folder)?.ok_or_else(not_a_member)?;
+        let node = identity.standing.node().ok_or_else(not_a_member)?;
+        let kind = StoreKind::named(&identity.store).ok_or_else(not_a_member)?;
         let cluster = identity.standing.cluster();
         let log = store::open(kind, &folder.log(cluster, kind), Arc::new(|_| {}))?;
         let snapshot = Snapshots::open(&folder.snapshots(cluster))?.covering(log.purged()?)?;
@@ -64,7 +64,7 @@ impl Survivor {
             }
         }
         if !state.is_formed() {
-            return Err(nobody());
+            return Err(not_a_member());
         }
         Ok(Self { folder, identity, kind, node, term, state })
     }
@@ -102,8 +102,11 @@ impl Survivor {
             let caller = Caller::new(CallerOptions::new(address.clone(), hello), Arc::new(TcpConnector::default()));
             calls.spawn(async move {
                 let request = AnnounceRequest { cluster: ClusterId(0), me: None };
-                let reply =
-                    caller.call_typed::<_, AnnounceReply>(Method::Announce, &request, Deadline::after(ANSWER_MAX));
+                let reply = caller.call_typed::<_, AnnounceReply>(
+                    Method::Announce,
+                    &request,
+                    Deadline::after(RESPONSE_TIMEOUT),
+                );
                 // This probe has no certificate. A peer that demands TLS is assumed to be the member, and alive.
                 (reply.await.is_ok() || speaks_only_tls(&address).await).then_some((id, address))
             });

@@ -48,7 +48,7 @@ struct State {
     /// The durability tracker of the running process.
     durability: Durability,
     /// The lock that is held during a sync, so that only one runs at a time.
-    turn: Arc<tokio::sync::Mutex<()>>,
+    sync_lock: Arc<tokio::sync::Mutex<()>>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -108,7 +108,7 @@ impl Disk {
         let mut state = self.0.lock();
         state.unsynced.clear();
         state.written = state.synced.clone();
-        (state.durability, state.turn, state.is_frozen, state.start_failure) = Default::default();
+        (state.durability, state.sync_lock, state.is_frozen, state.start_failure) = Default::default();
     }
 
     /// Returns the tracker of which entries of the running process are durable.
@@ -135,7 +135,7 @@ impl Disk {
 
     async fn change(&self, write: StoreWrite, change: Change) {
         self.between_crash_points(write, |state, is_last| {
-            state.written.take(&change);
+            state.written.apply(&change);
             state.unsynced.push(change);
             if is_last {
                 state.synced = state.written.clone();
@@ -173,20 +173,20 @@ impl Disk {
     /// Makes all earlier writes durable.
     async fn sync(&self) {
         let durability = self.durability();
-        let turn = Arc::clone(&self.0.lock().turn);
-        let _turn = turn.lock().await;
+        let sync_lock = Arc::clone(&self.0.lock().sync_lock);
+        let _guard = sync_lock.lock().await;
         let (count, appends) = (self.0.lock().unsynced.len(), durability.unsynced());
         durability.begin_sync();
         self.wait_for_sync().await;
         let mut state = self.0.lock();
         let State { synced, unsynced, .. } = &mut *state;
-        unsynced.drain(..count).for_each(|change| synced.take(&change));
+        unsynced.drain(..count).for_each(|change| synced.apply(&change));
         durability.end_sync(appends);
     }
 }
 
 impl Records {
-    fn take(&mut self, change: &Change) {
+    fn apply(&mut self, change: &Change) {
         match change {
             Change::Append(entries) => {
                 self.entries.extend(entries.iter().map(|entry| (entry.log_id.index, entry.clone())));

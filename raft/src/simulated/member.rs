@@ -22,7 +22,7 @@ use crate::{
     error::RunError,
     idle,
     leader::{self, Duties, Facts, Handovers},
-    leasing::{self, Lead, now_ms},
+    leasing::{self, LeadershipId, now_ms},
     network::Network,
     options::{Compaction, Founding},
     propose::propose_as_leader,
@@ -33,7 +33,7 @@ use crate::{
 };
 
 /// The interval at which the leader's duties are checked.
-const LOOK: Duration = Duration::from_millis(25);
+const CHECK_INTERVAL: Duration = Duration::from_millis(25);
 /// The timeout of one of the leader's commands.
 const COMMAND_MAX: Duration = Duration::from_secs(5);
 /// The milliseconds for which a command that had no effect is not proposed again.
@@ -60,8 +60,8 @@ pub(super) async fn run(shared: Arc<Shared>, member: Member, leases: leasing::In
     };
     let mut tasks = JoinSet::new();
     tasks.spawn(member.disk.clone().keep_syncing());
-    tasks.spawn(status::watch(Arc::clone(&shared)));
-    tasks.spawn(idle::watch(Arc::clone(&shared)));
+    tasks.spawn(status::run(Arc::clone(&shared)));
+    tasks.spawn(idle::run(Arc::clone(&shared)));
     tasks.spawn(announce::keep_announcing(Arc::clone(&shared)));
     tasks.spawn(borrow::run(Arc::clone(&shared)));
     tasks.spawn(election::campaign::run(Arc::clone(&shared)));
@@ -91,7 +91,7 @@ async fn begin(shared: &Arc<Shared>, member: &Member) -> Result<Raft, RunError> 
         Some(_) => raft_config(shared),
         None => Config { snapshot_policy: SnapshotPolicy::Never, ..raft_config(shared) },
     };
-    shared.leasing.raft_begins();
+    shared.leasing.reset_leader_contacts();
     let me = shared.me();
     let network = Network { shared: Arc::clone(shared), log: member.disk.clone() };
     let node = me.node.unwrap_or_default().0;
@@ -103,13 +103,15 @@ async fn begin(shared: &Arc<Shared>, member: &Member) -> Result<Raft, RunError> 
 }
 
 async fn do_duties(shared: Arc<Shared>) {
-    let mut tenure: Option<(Lead, Duties)> = None;
+    let mut tenure: Option<(LeadershipId, Duties)> = None;
     let mut handovers = Handovers::default();
     let mut futile: BTreeMap<Vec<u8>, u64> = BTreeMap::new();
     loop {
-        sleep(LOOK).await;
+        sleep(CHECK_INTERVAL).await;
         let state = shared.view.state();
-        let Some((lead, leases)) = shared.leases().filter(|_| shared.seen().has_leader && state.is_formed()) else {
+        let Some((lead, leases)) =
+            shared.leases().filter(|_| shared.published_status().has_leader && state.is_formed())
+        else {
             (tenure, handovers) = (None, Handovers::default());
             continue;
         };

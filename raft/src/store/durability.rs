@@ -8,10 +8,10 @@
 //! | --- | --- | --- |
 //! | a leader sends an entry | the store's log reader | a restarted leader keeps its term, and would reuse the id of an entry that it lost |
 //! | a follower acknowledges an entry | the control service | the leader counts the acknowledgement towards a majority |
-//! | a node applies an entry | the store's `save_committed` | a sole voter commits without anybody's acknowledgement |
+//! | a node applies an entry | the store's `save_committed` | a sole voter commits without any acknowledgement |
 //! | a node purges entries | the store's `purge` | openraft purges without waiting until the leader's snapshot is on disk |
 //!
-//! A leader counts its own copy towards a majority at once. That is sound, because the rest of that majority only gets entries that the
+//! A leader counts its own log towards a majority at once. That is sound, because the rest of that majority only gets entries that the
 //! leader has synced. Votes and truncations are synced, with everything before them, before openraft goes on.
 
 use std::{

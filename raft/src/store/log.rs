@@ -75,7 +75,7 @@ impl LogStore {
 
     /// Initialises an empty log durably, so that its first entry will follow `last`. Blocking; the store must not be in
     /// use by Raft.
-    pub(crate) fn begin_behind(&self, last: LogId, vote: Vote) -> Result<(), StoreError> {
+    pub(crate) fn start_after(&self, last: LogId, vote: Vote) -> Result<(), StoreError> {
         self.disk.put_meta(Meta::Vote, seal_value(Meta::Vote, &vote)?)?;
         self.disk.put_meta(Meta::Purged, seal_value(Meta::Purged, &last)?)?;
         self.disk.sync()
@@ -208,7 +208,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.value(Meta::Vote).map_err(|error| StorageIOError::read_vote(AnyError::new(&error)).into())
     }
 
-    /// openraft calls this before every apply, so waiting for the entries here keeps it from applying any that could still be lost.
+    /// openraft calls this before every apply, so waiting for the entries here keeps it from applying any that could
+    /// still be lost.
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), StorageError> {
         self.note_committed(committed).await.map_err(|error| failed_write(&error))
     }
@@ -261,16 +262,16 @@ fn entry(record: &Record) -> Result<Entry, StoreError> {
 
 /// Returns the checksum tag of a metadata value. The tags count down from `u64::MAX`, so they never equal a log index,
 /// which is the tag of an entry.
-fn meta_place(meta: Meta) -> u64 {
+fn meta_tag(meta: Meta) -> u64 {
     u64::MAX - meta as u64
 }
 
 fn seal_value<T: Serialize>(meta: Meta, value: &T) -> Result<Vec<u8>, StoreError> {
-    Ok(sealed::seal(meta_place(meta), value)?)
+    Ok(sealed::seal(meta_tag(meta), value)?)
 }
 
 fn read_value<T: DeserializeOwned>(disk: &dyn LogDisk, meta: Meta) -> Result<Option<T>, StoreError> {
-    Ok(disk.meta(meta)?.map(|bytes| sealed::open(meta_place(meta), meta.key(), &bytes)).transpose()?)
+    Ok(disk.meta(meta)?.map(|bytes| sealed::open(meta_tag(meta), meta.key(), &bytes)).transpose()?)
 }
 
 /// Checks that every record can be decoded, and that the log has no gap between the purge marker and its end.

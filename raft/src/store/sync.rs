@@ -74,7 +74,8 @@ impl SyncThread {
         Ok(Self { queue: Some(queue), durability, thread: Some(thread) })
     }
 
-    /// Queues a write. The returned receiver completes when it is done; dropping the receiver does not cancel the write.
+    /// Queues a write. The returned receiver completes when it is done; dropping the receiver does not cancel the
+    /// write.
     pub(super) fn queue(&self, write: Write) -> Result<oneshot::Receiver<()>, StoreError> {
         self.durability.check()?;
         let (done, waiting) = oneshot::channel();

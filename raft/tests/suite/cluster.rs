@@ -22,7 +22,7 @@ use tempfile::TempDir;
 use tokio::sync::mpsc;
 
 /// The timeout of every wait. It is generous for debug builds on a loaded machine; most waits take a hundredth of it.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns a loopback address for one node alone. On 127.0.0.1, any other socket could take the node's port while it is
 /// stopped.
@@ -260,17 +260,17 @@ fn voters_of(state: &ClusterState) -> usize {
     }
 }
 
-/// Waits until `condition` holds. After [`PATIENCE`], it panics with a message that names `what`.
+/// Waits until `condition` holds. After [`WAIT_TIMEOUT`], it panics with a message that names `what`.
 pub(crate) fn wait_for(what: &str, mut condition: impl FnMut() -> bool) {
     let start = Instant::now();
     while !condition() {
-        assert!(start.elapsed() < PATIENCE, "waited in vain for {what}");
+        assert!(start.elapsed() < WAIT_TIMEOUT, "waited in vain for {what}");
         thread::sleep(Duration::from_millis(10));
     }
 }
 
 /// Asserts that `condition` keeps holding for the duration `during`.
-pub(crate) fn stays(what: &str, during: Duration, mut condition: impl FnMut() -> bool) {
+pub(crate) fn assert_keeps_holding(what: &str, during: Duration, mut condition: impl FnMut() -> bool) {
     let start = Instant::now();
     while start.elapsed() < during {
         assert!(condition(), "no longer: {what}");
@@ -293,6 +293,6 @@ pub(crate) fn write(handle: &Handle, name: &str, timeout: Duration) -> Result<u6
 }
 
 /// Like [`write`], but with the longest timeout, and panics if the proposal fails.
-pub(crate) fn write_surely(handle: &Handle, name: &str) -> u64 {
-    write(handle, name, PATIENCE).unwrap()
+pub(crate) fn must_write(handle: &Handle, name: &str) -> u64 {
+    write(handle, name, WAIT_TIMEOUT).unwrap()
 }

@@ -8,7 +8,7 @@ use ringhold_model::{
 };
 use ringhold_rpc::{CallError, Caller, CallerOptions, Deadline, Hello, TcpConnector};
 
-use crate::cluster::{Cluster, PATIENCE, block_on, wait_for, write_surely};
+use crate::cluster::{Cluster, WAIT_TIMEOUT, block_on, must_write, wait_for};
 
 /// Returns the slot of the seed with the lowest address, which proposes the cluster.
 fn proposer(cluster: &Cluster) -> usize {
@@ -26,7 +26,7 @@ fn ask_consent(cluster: &Cluster, at: usize, id: ClusterId) -> Result<ConsentRep
     let request = ConsentRequest { cluster: id, seeds, birth: 1 };
     block_on(async {
         let caller = caller(&cluster.slots[at].address, ClusterId(0), None);
-        caller.call_typed(Method::Consent, &request, Deadline::after(PATIENCE)).await
+        caller.call_typed(Method::Consent, &request, Deadline::after(WAIT_TIMEOUT)).await
     })
 }
 
@@ -56,7 +56,7 @@ fn a_seed_consents_to_one_cluster_until_a_later_proposal_supersedes_it_for_ever(
     let seat = cluster.handle(others[0]).node_id();
     let reach = |id| {
         let caller = caller(&cluster.slots[others[0]].address, id, seat);
-        block_on(async { caller.call(Method::RaftVote, b"", Deadline::after(PATIENCE)).await.unwrap_err() })
+        block_on(async { caller.call(Method::RaftVote, b"", Deadline::after(WAIT_TIMEOUT)).await.unwrap_err() })
     };
     assert!(matches!(reach(old), CallError::Unreachable(_)));
     assert!(matches!(reach(newer), CallError::Fault(_)));
@@ -116,6 +116,6 @@ fn a_founder_that_loses_its_disk_at_any_moment_of_the_formation_leaves_one_clust
 fn assert_one_cluster(cluster: &Cluster) {
     let ids: Vec<_> = cluster.handles().iter().map(|handle| handle.cluster_id()).collect();
     assert!(ids.iter().all(|id| *id == ids[0] && *id != ClusterId(0)), "{ids:?}");
-    write_surely(&cluster.handle(0), "it-works");
+    must_write(&cluster.handle(0), "it-works");
     wait_for("three voters that live", || cluster.handle(0).status().voters.len() == 3);
 }

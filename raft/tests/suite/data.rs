@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 use crate::cluster::{block_on, wait_for};
 
 #[test]
-fn data_connections_go_to_the_sink_and_barriers_wait_for_what_it_acts_by() {
+fn data_connections_go_to_the_sink_and_barriers_wait_for_the_data_plane() {
     let dir = tempfile::tempdir().unwrap();
     let (sink, mut connections) = mpsc::channel(1);
     let options = Options { data_sink: Some(sink), ..Options::new(dir.path(), Listen::At("127.0.0.1:0".to_owned())) };

@@ -9,7 +9,7 @@ use ringhold_model::{
 use ringhold_raft::{BuildError, Formation, Listen, Node, Options};
 use ringhold_rpc::Deadline;
 
-use crate::cluster::{Cluster, PATIENCE, block_on, stays, wait_for, write_surely};
+use crate::cluster::{Cluster, WAIT_TIMEOUT, assert_keeps_holding, block_on, must_write, wait_for};
 
 #[test]
 fn a_node_alone_is_a_cluster_at_once() {
@@ -22,7 +22,7 @@ fn a_node_alone_is_a_cluster_at_once() {
     let state = handle.state();
     assert_eq!(state.ranges.len(), 64);
     assert!(state.ranges.iter().all(|range| range.primary == Some(NodeId(1))));
-    write_surely(&handle, "x");
+    must_write(&handle, "x");
 }
 
 #[test]
@@ -52,7 +52,7 @@ fn no_cluster_forms_while_a_seed_is_missing() {
     let mut cluster = Cluster::of_seeds(3);
     cluster.start(0);
     cluster.start(1);
-    stays("no cluster without the third seed", Duration::from_secs(2), || {
+    assert_keeps_holding("no cluster without the third seed", Duration::from_secs(2), || {
         cluster.handles().iter().all(|handle| !handle.state().is_formed() && !handle.is_ready())
     });
     cluster.start(2);
@@ -85,7 +85,7 @@ fn seeds_with_different_lists_do_not_form_a_cluster() {
     let last = cluster.slots.iter().position(|slot| slot.address == longer[longer.len() - 1]).unwrap();
     cluster.slots[last].formation = Formation::Seeds(longer);
     cluster.start_all();
-    stays("no cluster from two lists", Duration::from_secs(2), || {
+    assert_keeps_holding("no cluster from two lists", Duration::from_secs(2), || {
         cluster.handles().iter().all(|handle| !handle.state().is_formed())
     });
 }
@@ -110,7 +110,7 @@ fn a_list_of_seeds_can_be_corrected_before_the_cluster_is_formed() {
     let mut ids: Vec<_> = cluster.handles().iter().filter_map(|handle| handle.node_id()).collect();
     ids.sort();
     assert_eq!(ids, [1, 2, 3].map(NodeId));
-    write_surely(&cluster.handle(0), "x");
+    must_write(&cluster.handle(0), "x");
 }
 
 #[test]
@@ -148,7 +148,7 @@ fn a_node_that_stops_while_it_joins_goes_on_later() {
 #[test]
 fn a_node_joins_a_running_cluster_through_any_member() {
     let mut cluster = Cluster::started(3);
-    write_surely(&cluster.handle(0), "before");
+    must_write(&cluster.handle(0), "before");
     let through = cluster.slots[cluster.follower()].address.clone();
     let at = cluster.add_slot(Formation::Join(vec![through]));
     cluster.start(at);
@@ -157,7 +157,7 @@ fn a_node_joins_a_running_cluster_through_any_member() {
     assert_eq!(joined.node_id(), Some(NodeId(4)));
     assert!(joined.state().namespace_id("before").is_some());
     assert_eq!(joined.status().voters.len(), 3);
-    write_surely(&joined, "after");
+    must_write(&joined, "after");
 }
 
 #[test]
@@ -182,7 +182,7 @@ fn a_wiped_seed_that_is_cut_off_forms_no_cluster_of_its_own() {
     }
     cluster.wipe(lowest);
     cluster.start(lowest);
-    stays("a wiped seed stays without a cluster", Duration::from_secs(2), || {
+    assert_keeps_holding("a wiped seed stays without a cluster", Duration::from_secs(2), || {
         let handle = cluster.handle(lowest);
         !handle.state().is_formed() && !handle.is_ready()
     });
@@ -227,7 +227,7 @@ fn a_cluster_is_scaled_in_to_one_node() {
         for at in &order[..2] {
             let id = cluster.handle(*at).node_id().unwrap();
             let remove = Command::RemoveNode { node: id, force: true };
-            block_on(stays.propose(remove, Deadline::after(PATIENCE))).unwrap();
+            block_on(stays.propose(remove, Deadline::after(WAIT_TIMEOUT))).unwrap();
             wait_for("one voter that stays", || {
                 let voters = stays.status().voters;
                 let agrees = |other: usize| other == *at || cluster.handle(other).status().voters == voters;
@@ -235,6 +235,6 @@ fn a_cluster_is_scaled_in_to_one_node() {
             });
             cluster.stop(*at);
         }
-        write_surely(&stays, "since");
+        must_write(&stays, "since");
     }
 }

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use ringhold_raft::Handle;
 
-use crate::cluster::{Cluster, stays, wait_for};
+use crate::cluster::{Cluster, assert_keeps_holding, wait_for};
 
 /// An observation period that is longer than a healthy cluster needs to become idle.
-const WATCHED_FOR: Duration = Duration::from_secs(2);
+const OBSERVED_FOR: Duration = Duration::from_secs(2);
 
 fn idle_cluster() -> Cluster {
     let cluster = Cluster::started(3);
@@ -21,7 +21,7 @@ fn assert_active_while_it_leads(leader: &Handle) {
     let is_active = || !leader.is_idle() || leader.status().leader != leader.node_id();
     wait_for("the leader to resume", is_active);
     // An expired lease causes log entries, which keep the leader active for a while anyway, so observe for longer.
-    stays("the leader's usual pace", WATCHED_FOR * 3, is_active);
+    assert_keeps_holding("the leader's usual pace", OBSERVED_FOR * 3, is_active);
 }
 
 #[test]
@@ -41,7 +41,7 @@ fn a_follower_is_not_idle_without_a_leader() {
     [other, leader].into_iter().for_each(|at| cluster.stop(at));
     let survivor = cluster.handle(survivor);
     wait_for("the follower to resume", || !survivor.is_idle());
-    stays("the follower's usual pace", WATCHED_FOR, || !survivor.is_idle());
+    assert_keeps_holding("the follower's usual pace", OBSERVED_FOR, || !survivor.is_idle());
 }
 
 #[test]

@@ -12,7 +12,7 @@ use ringhold_raft::{
     store::{LogDisk, Meta, RedbDisk, SledDisk},
 };
 
-use crate::cluster::{Cluster, stays, write_surely};
+use crate::cluster::{Cluster, assert_keeps_holding, must_write};
 
 #[test]
 fn a_node_without_any_snapshot_catches_up_and_elects_nobody_who_lacks_its_purged_entries() {
@@ -32,7 +32,7 @@ fn restart_after_interrupted_install(store: StoreKind, snapshots_kept: usize) {
     let behind = cluster.follower();
     cluster.stop(behind);
     for n in 0..70 {
-        write_surely(&cluster.handle(cluster.running()[0]), &format!("n{n}"));
+        must_write(&cluster.handle(cluster.running()[0]), &format!("n{n}"));
     }
     let (whole, crashed) = (cluster.leader(), cluster.follower());
     cluster.stop(whole);
@@ -53,7 +53,7 @@ fn restart_after_interrupted_install(store: StoreKind, snapshots_kept: usize) {
 
     cluster.start(crashed);
     cluster.start(behind);
-    stays("two nodes that lack committed entries have no leader", Duration::from_secs(2), || {
+    assert_keeps_holding("two nodes that lack committed entries have no leader", Duration::from_secs(2), || {
         assert!(!cluster.is_finished(crashed), "the node does not start");
         cluster.handles().iter().all(|handle| handle.status().leader.is_none())
     });

@@ -9,7 +9,7 @@ use ringhold_model::{
 use ringhold_raft::ProposeError;
 use ringhold_rpc::Deadline;
 
-use crate::cluster::{Cluster, block_on, wait_for, write, write_surely};
+use crate::cluster::{Cluster, block_on, must_write, wait_for, write};
 
 /// The time allowed for a failover. The target is 3 s, but test machines may be slow and busy.
 const ELECTION_MAX: Duration = Duration::from_secs(10);
@@ -18,14 +18,14 @@ const ELECTION_MAX: Duration = Duration::from_secs(10);
 fn a_proposal_to_a_follower_reaches_the_leader() {
     let cluster = Cluster::started(3);
     let follower = cluster.handle(cluster.follower());
-    let index = write_surely(&follower, "through-a-follower");
+    let index = must_write(&follower, "through-a-follower");
     wait_for("the follower to apply it", || follower.state().applied >= index);
     assert!(follower.state().namespace_id("through-a-follower").is_some());
     cluster.wait_equal();
 }
 
 #[test]
-fn a_refusal_of_the_rule_book_comes_back_as_it_is() {
+fn a_rejection_by_the_state_machine_reaches_the_proposer() {
     let cluster = Cluster::started(3);
     let follower = cluster.handle(cluster.follower());
     let command = Command::RemoveNamespace { namespace: NamespaceId(999) };
@@ -40,7 +40,7 @@ fn a_proposal_above_the_bound_of_the_log_is_refused_and_harms_nothing() {
     let command = Command::CreateNamespace { name: "n".repeat(70_000) };
     let refused = block_on(async { handle.propose(command, Deadline::after(Duration::from_secs(30))).await });
     assert!(matches!(refused, Err(ProposeError::TooLarge { .. })), "{refused:?}");
-    write_surely(&handle, "fine");
+    must_write(&handle, "fine");
 }
 
 #[test]
@@ -51,7 +51,7 @@ fn proposals_work_again_soon_after_losing_the_leader() {
         let survivor = cluster.handle(cluster.follower());
         cluster.stop(leader);
         let start = Instant::now();
-        write_surely(&survivor, &format!("round-{round}"));
+        must_write(&survivor, &format!("round-{round}"));
         let took = start.elapsed();
         println!("first proposal after losing the leader: {took:?}");
         assert!(took < ELECTION_MAX, "{took:?}");
@@ -75,5 +75,5 @@ fn without_a_majority_proposals_fail_in_time_and_nobody_is_ready() {
     assert!(start.elapsed() < ELECTION_MAX, "{:?}", start.elapsed());
     cluster.start_all();
     wait_for("ready again", || handle.is_ready());
-    write_surely(&handle, "all-agree");
+    must_write(&handle, "all-agree");
 }

@@ -20,7 +20,7 @@ use ringhold_raft::{Handle, Lease, Node};
 use ringhold_rpc::{CallError, Caller, CallerOptions, Deadline, Hello, TcpConnector};
 use rustix::time::{ClockId, clock_gettime};
 
-use crate::cluster::{Cluster, PATIENCE, block_on, stays, wait_for, write_surely};
+use crate::cluster::{Cluster, WAIT_TIMEOUT, assert_keeps_holding, block_on, must_write, wait_for};
 
 /// Returns the current time on the lease clock, in milliseconds.
 fn now_ms() -> u64 {
@@ -29,7 +29,7 @@ fn now_ms() -> u64 {
 }
 
 fn propose(handle: &Handle, command: Command) -> (u64, Reply) {
-    block_on(async { handle.propose(command, Deadline::after(PATIENCE)).await }).unwrap()
+    block_on(async { handle.propose(command, Deadline::after(WAIT_TIMEOUT)).await }).unwrap()
 }
 
 fn caller(cluster: &Cluster, at: usize) -> Caller {
@@ -45,7 +45,7 @@ fn caller(cluster: &Cluster, at: usize) -> Caller {
 }
 
 fn ask_leases(cluster: &Cluster, at: usize) -> Result<LeasesReply, CallError> {
-    block_on(async { caller(cluster, at).call_typed(Method::Leases, &(), Deadline::after(PATIENCE)).await })
+    block_on(async { caller(cluster, at).call_typed(Method::Leases, &(), Deadline::after(WAIT_TIMEOUT)).await })
 }
 
 fn holds(state: &ClusterState, id: NodeId) -> bool {
@@ -53,7 +53,7 @@ fn holds(state: &ClusterState, id: NodeId) -> bool {
 }
 
 /// Spawns a thread that waits until node `id` is a member of no range, and returns that time on the lease clock.
-fn watch_removal(handle: Handle, id: NodeId) -> thread::JoinHandle<u64> {
+fn track_removal(handle: Handle, id: NodeId) -> thread::JoinHandle<u64> {
     thread::spawn(move || {
         wait_for("the node to leave its ranges", || !holds(&handle.state(), id));
         now_ms()
@@ -84,7 +84,7 @@ fn leases_are_granted_and_renewed_and_the_leader_says_who_holds_one() {
 }
 
 #[test]
-fn a_data_plane_that_does_not_act_gets_no_lease_and_loses_the_one_it_has() {
+fn a_node_whose_data_plane_lags_gets_no_lease_and_loses_the_one_it_has() {
     let mut cluster = Cluster::of_seeds(1);
     let (sink, _connections) = tokio::sync::mpsc::channel(1);
     cluster.data_sink = Some(sink);
@@ -93,10 +93,12 @@ fn a_data_plane_that_does_not_act_gets_no_lease_and_loses_the_one_it_has() {
     wait_for("the first plan", || handle.state().plan.is_some());
     // Before the first plan the node had no ranges, so it could get a lease without applying any state (rule L5).
     wait_for("a lease of before the plan to end", || !handle.lease().holds_now());
-    stays("without a lease", Duration::from_millis(500), || !handle.lease().holds_now() && !handle.is_ready());
+    assert_keeps_holding("without a lease", Duration::from_millis(500), || {
+        !handle.lease().holds_now() && !handle.is_ready()
+    });
     handle.set_data_plane_index(handle.state().applied);
     wait_for("the node to be ready", || handle.is_ready());
-    write_surely(&handle, "it-does-not-act-by-this");
+    must_write(&handle, "it-does-not-act-by-this");
     wait_for("its lease to end", || !handle.lease().holds_now());
     assert!(!handle.is_ready());
     handle.set_data_plane_index(handle.state().applied);
@@ -110,7 +112,7 @@ fn a_node_that_died_leaves_its_ranges_after_its_lease_and_is_filled_again_when_i
     let (id, lease) = (cluster.handle(at).node_id().unwrap(), cluster.handle(at).lease());
     assert!(holds(&cluster.handle(at).state(), id));
     let survivor = cluster.handle(cluster.leader());
-    let removal = watch_removal(survivor.clone(), id);
+    let removal = track_removal(survivor.clone(), id);
     let until_ms = lease.until_ms();
     cluster.stop(at);
     assert!(removal.join().unwrap() >= until_ms, "not while it may serve");
@@ -152,7 +154,7 @@ fn when_the_leader_dies_the_next_one_grants_at_once_and_removes_it_after_its_lea
     let mut cluster = Cluster::started(3);
     let at = cluster.leader();
     let (id, lease) = (cluster.handle(at).node_id().unwrap(), cluster.handle(at).lease());
-    let removal = watch_removal(cluster.handle(cluster.follower()), id);
+    let removal = track_removal(cluster.handle(cluster.follower()), id);
     let until_ms = lease.until_ms();
     cluster.stop(at);
     let survivors = cluster.handles();
@@ -193,7 +195,7 @@ fn a_node_cut_off_from_a_majority_loses_its_lease_and_keeps_its_data() {
 }
 
 #[test]
-fn a_leader_that_stood_still_takes_nobodys_memory_for_lost() {
+fn a_leader_that_was_paused_removes_no_replica() {
     let mut cluster = Cluster::of_seeds(2);
     // The seed with the lowest address is the only voter, so it remains the leader while it is paused.
     let leader = (0..2).min_by_key(|at| cluster.slots[*at].address.clone()).unwrap();
@@ -223,14 +225,14 @@ fn a_leader_that_stood_still_takes_nobodys_memory_for_lost() {
     brake.send(crate::cluster::timings().lease * 2).unwrap();
     wait_for("the leases to end", || !other.lease().holds_now() && !handle.lease().holds_now());
     wait_for("both to hold one again", || other.lease().holds_now() && handle.lease().holds_now());
-    write_surely(&other, "after-it");
+    must_write(&other, "after-it");
     assert_eq!(handle.state().ranges, before);
     handle.shutdown();
     thread.join().unwrap().unwrap();
 }
 
 #[test]
-fn who_is_about_to_stop_is_relieved_of_its_primaries() {
+fn a_node_that_is_about_to_stop_hands_over_its_primaries() {
     let cluster = Cluster::started(3);
     let at = cluster.follower();
     let handle = cluster.handle(at);
@@ -272,7 +274,7 @@ fn a_living_node_is_removed_only_after_its_lease() {
     let (asked, removed) = (cluster.handle(asked), cluster.handle(at));
     let id = removed.node_id().unwrap();
     let missing = Command::RemoveNode { node: NodeId(99), force: false };
-    assert!(block_on(async { asked.propose(missing, Deadline::after(PATIENCE)).await }).is_err());
+    assert!(block_on(async { asked.propose(missing, Deadline::after(WAIT_TIMEOUT)).await }).is_err());
     let (index, _) = propose(&asked, Command::RemoveNode { node: id, force: false });
     assert!(!removed.lease().holds_now(), "it served until then");
     wait_for("the removal", || asked.state().applied >= index);
@@ -308,7 +310,7 @@ fn a_voter_speaks_of_earlier_leaders_only_from_within_the_askers_term() {
     let (leader, follower) = (cluster.leader(), cluster.follower());
     let ask = |term| {
         let request = LeaderSilenceRequest { term };
-        let deadline = Deadline::after(PATIENCE);
+        let deadline = Deadline::after(WAIT_TIMEOUT);
         let caller = caller(&cluster, follower);
         block_on(async { caller.call_typed::<_, LeaderSilenceReply>(Method::LeaderSilence, &request, deadline).await })
     };
@@ -318,7 +320,7 @@ fn a_voter_speaks_of_earlier_leaders_only_from_within_the_askers_term() {
 }
 
 #[test]
-fn a_lease_is_given_only_to_who_asks_for_itself() {
+fn a_node_may_request_a_lease_only_for_itself() {
     let cluster = Cluster::started(3);
     let leader = cluster.leader();
     let handle = cluster.handle(cluster.follower());
@@ -340,7 +342,7 @@ fn a_lease_is_given_only_to_who_asks_for_itself() {
         };
         let options = CallerOptions::new(&cluster.slots[leader].address, hello);
         let caller = Caller::new(options, Arc::new(TcpConnector::default()));
-        let deadline = Deadline::after(PATIENCE);
+        let deadline = Deadline::after(WAIT_TIMEOUT);
         block_on(async { caller.call_typed::<_, RenewReply>(Method::Renew, &request, deadline).await })
     };
     assert_eq!(ask(None).unwrap_err(), CallError::Fault(Fault::WrongPeer));
@@ -373,7 +375,7 @@ fn what_only_a_leader_may_decide_is_not_taken_from_others() {
     let command = Command::NodeDown { node, incarnation, alive: Vec::new() };
     let request = ProposeRequest { proposal: handle.name(command), timeout_ms: 1_000, hops: 1 };
     let answer = block_on(async {
-        let deadline = Deadline::after(PATIENCE);
+        let deadline = Deadline::after(WAIT_TIMEOUT);
         caller(&cluster, leader).call_typed::<_, ProposeReply>(Method::Propose, &request, deadline).await
     });
     assert_eq!(answer.unwrap_err(), CallError::Fault(Fault::Malformed));

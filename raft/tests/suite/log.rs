@@ -9,7 +9,7 @@ use ringhold_model::{
 use ringhold_raft::Compaction;
 use ringhold_rpc::{CallError, Caller, CallerOptions, Deadline, Hello, TcpConnector};
 
-use crate::cluster::{Cluster, block_on, wait_for, write_surely};
+use crate::cluster::{Cluster, block_on, must_write, wait_for};
 
 #[test]
 fn a_node_that_missed_the_purged_log_is_brought_up_by_a_snapshot() {
@@ -21,7 +21,7 @@ fn a_node_that_missed_the_purged_log_is_brought_up_by_a_snapshot() {
     cluster.stop(behind);
     let leader = cluster.handle(cluster.leader());
     for n in 0..120 {
-        write_surely(&leader, &format!("n{n}"));
+        must_write(&leader, &format!("n{n}"));
     }
     cluster.start(behind);
     cluster.wait_healthy();
@@ -48,7 +48,7 @@ fn stranger(address: &str) -> Caller {
 }
 
 #[test]
-fn a_watch_answers_when_the_state_moves_and_a_barrier_when_it_was_applied() {
+fn a_state_poll_returns_on_a_change_and_a_barrier_once_it_is_applied() {
     let cluster = Cluster::started(3);
     let follower = cluster.follower();
     let (handle, address) = (cluster.handle(follower), cluster.slots[follower].address.clone());

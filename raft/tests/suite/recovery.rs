@@ -8,12 +8,12 @@ use ringhold_model::{
 use ringhold_raft::{Formation, RecoveryError, StoreKind, Survivor, restore};
 use ringhold_rpc::Deadline;
 
-use crate::cluster::{Cluster, PATIENCE, block_on, wait_for, write_surely};
+use crate::cluster::{Cluster, WAIT_TIMEOUT, block_on, must_write, wait_for};
 
 #[test]
 fn a_survivor_goes_on_alone_with_all_that_was_agreed_and_others_join_anew() {
     let mut cluster = Cluster::started(3);
-    write_surely(&cluster.handle(0), "kept");
+    must_write(&cluster.handle(0), "kept");
     cluster.wait_equal();
     let (old, survivor) = (cluster.handle(0).cluster_id(), cluster.follower());
     let id = cluster.handle(survivor).node_id().unwrap();
@@ -40,7 +40,7 @@ fn a_survivor_goes_on_alone_with_all_that_was_agreed_and_others_join_anew() {
     assert!(state.namespace_id("kept").is_some());
     assert!(state.nodes.iter().all(|(other, node)| (*other == id) == (node.state != NodeState::Gone)));
     assert!(state.ranges.iter().all(|range| range.primary == Some(id)));
-    write_surely(&handle, "since");
+    must_write(&handle, "since");
 
     // The returning nodes must not affect the new cluster, although they are a majority of the old voters.
     let others: Vec<usize> = (0..3).filter(|at| *at != survivor).collect();
@@ -64,7 +64,7 @@ fn a_survivor_goes_on_alone_with_all_that_was_agreed_and_others_join_anew() {
 #[test]
 fn a_saved_state_begins_a_cluster_in_an_empty_folder() {
     let mut cluster = Cluster::started(1);
-    write_surely(&cluster.handle(0), "kept");
+    must_write(&cluster.handle(0), "kept");
     wait_for("the level to rise", || cluster.handle(0).state().level == FeatureLevel::CURRENT);
     let state = cluster.handle(0).state();
     let at = cluster.add_slot(Formation::Alone);
@@ -78,7 +78,7 @@ fn a_saved_state_begins_a_cluster_in_an_empty_folder() {
     let handle = cluster.handle(at);
     assert_eq!(handle.cluster_id(), begun.cluster);
     assert!(handle.state().namespace_id("kept").is_some());
-    write_surely(&handle, "since");
+    must_write(&handle, "since");
     cluster.stop(at);
     cluster.start(at);
     cluster.wait_healthy();
@@ -96,7 +96,7 @@ fn a_cluster_that_encrypts_values_can_begin_again() {
     let config = CacheConfig { encryption_enabled: true, ..CacheConfig::default() };
     let namespace = handle.state().namespace_id("default").unwrap();
     let put = Command::PutConfig { namespace, config };
-    block_on(handle.propose(put, Deadline::after(PATIENCE))).unwrap();
+    block_on(handle.propose(put, Deadline::after(WAIT_TIMEOUT))).unwrap();
     let state = handle.state();
     cluster.stop(0);
 
@@ -111,7 +111,7 @@ fn a_cluster_that_encrypts_values_can_begin_again() {
 }
 
 #[test]
-fn a_folder_of_nobody_cannot_go_on() {
+fn a_folder_of_no_member_cannot_be_recovered() {
     let empty = tempfile::tempdir().unwrap();
     assert!(matches!(Survivor::open(empty.path()), Err(RecoveryError::NotAMember(_))));
     assert_eq!(std::fs::read_dir(empty.path()).unwrap().count(), 0, "it is left as it was");

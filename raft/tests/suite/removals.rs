@@ -4,7 +4,7 @@ use ringhold_model::cluster::Command;
 use ringhold_raft::RunError;
 use ringhold_rpc::Deadline;
 
-use crate::cluster::{Cluster, PATIENCE, block_on, wait_for, write_surely};
+use crate::cluster::{Cluster, WAIT_TIMEOUT, block_on, must_write, wait_for};
 
 #[test]
 fn a_leader_may_be_stopped_as_soon_as_its_removal_is_acknowledged() {
@@ -15,7 +15,7 @@ fn a_leader_may_be_stopped_as_soon_as_its_removal_is_acknowledged() {
             remove(&cluster, at, leader);
             cluster.stop(at);
         }
-        write_surely(&cluster.handle(last), "since");
+        must_write(&cluster.handle(last), "since");
     }
 }
 
@@ -31,10 +31,10 @@ fn a_removed_leader_that_is_started_again_passes_its_vote_on_before_it_ends() {
     cluster.start_all();
     assert!(matches!(cluster.end_of(leader), Err(RunError::Removed(_))));
     wait_for("the last node to serve", || cluster.handle(last).is_ready());
-    write_surely(&cluster.handle(last), "since");
+    must_write(&cluster.handle(last), "since");
 }
 
 fn remove(cluster: &Cluster, at: usize, through: usize) {
     let command = Command::RemoveNode { node: cluster.handle(at).node_id().unwrap(), force: true };
-    block_on(cluster.handle(through).propose(command, Deadline::after(PATIENCE))).unwrap();
+    block_on(cluster.handle(through).propose(command, Deadline::after(WAIT_TIMEOUT))).unwrap();
 }

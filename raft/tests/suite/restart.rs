@@ -3,7 +3,7 @@
 use ringhold_model::cluster::NodeState;
 use ringhold_raft::{RunError, StoreKind};
 
-use crate::cluster::{Cluster, wait_for, write_surely};
+use crate::cluster::{Cluster, must_write, wait_for};
 
 #[test]
 fn a_restarted_node_has_a_new_incarnation_and_nothing_of_what_it_had() {
@@ -33,7 +33,7 @@ fn a_stop_never_changes_the_membership() {
     let id = cluster.handle(stopped).node_id().unwrap();
     cluster.stop(stopped);
     let handle = cluster.handle(cluster.leader());
-    write_surely(&handle, "while-it-is-away");
+    must_write(&handle, "while-it-is-away");
     assert!(handle.status().voters.contains(&id));
     assert_eq!(handle.state().nodes[&id].state, NodeState::Active);
 }
@@ -46,7 +46,7 @@ fn a_majority_and_then_all_come_back_from_disk_on_either_store() {
         cluster.start_all();
         cluster.wait_healthy();
         let cluster_id = cluster.handle(0).cluster_id();
-        write_surely(&cluster.handle(1), "kept");
+        must_write(&cluster.handle(1), "kept");
         for majority in [[0, 1].as_slice(), &[0, 1, 2]] {
             let before: Vec<_> = cluster.handles().iter().map(|handle| handle.incarnation().unwrap()).collect();
             for at in majority {
@@ -60,7 +60,7 @@ fn a_majority_and_then_all_come_back_from_disk_on_either_store() {
                 let is_new = handle.incarnation().unwrap() > before[at];
                 assert_eq!(is_new, majority.contains(&at), "only a restarted node has a new incarnation");
             }
-            write_surely(&cluster.handle(2), "still-writable");
+            must_write(&cluster.handle(2), "still-writable");
         }
     }
 }
@@ -71,7 +71,7 @@ fn a_node_restarted_under_a_new_address_is_served_again() {
     let moved = cluster.follower();
     let id = cluster.handle(moved).node_id().unwrap();
     cluster.stop(moved);
-    write_surely(&cluster.handle(cluster.leader()), "while-it-moves");
+    must_write(&cluster.handle(cluster.leader()), "while-it-moves");
     cluster.move_away(moved);
     cluster.start(moved);
     cluster.wait_healthy();
@@ -102,7 +102,7 @@ fn the_leader_restarted_alone_is_not_ready_until_it_reaches_a_majority() {
     }
     cluster.start(leader);
     let alone = cluster.handle(leader);
-    crate::cluster::stays("not ready alone", std::time::Duration::from_secs(2), || !alone.is_ready());
+    crate::cluster::assert_keeps_holding("not ready alone", std::time::Duration::from_secs(2), || !alone.is_ready());
     cluster.start_all();
     wait_for("ready again", || alone.is_ready());
     cluster.wait_healthy();

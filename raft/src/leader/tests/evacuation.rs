@@ -4,8 +4,8 @@ use ringhold_model::FeatureLevel;
 
 use super::world::{World, changes, steps};
 use crate::leader::{
-    copies::cancellations,
     evacuation::{additions, exclusions},
+    replicas::cancellations,
 };
 
 /// Returns a world in which node 1 is stopping.

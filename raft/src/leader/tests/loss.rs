@@ -9,7 +9,7 @@ use super::world::{PLANNED, World, changes};
 use crate::leader::loss::{downs, exclusions, resets};
 
 /// Returns the ranges that the leader would reset, each as `range:new primary`.
-fn begun_again(world: &World) -> Vec<String> {
+fn due_resets(world: &World) -> Vec<String> {
     let restarts = resets(&world.facts());
     let of_now =
         |restart: &Restart| world.state.range(restart.range).is_some_and(|record| record.in_sync == restart.members);
@@ -30,7 +30,7 @@ fn down(world: &World) -> Vec<(u64, Vec<u64>)> {
 }
 
 #[test]
-fn who_is_down_leaves_where_others_can_do_without_it() {
+fn a_down_node_leaves_the_ranges_that_have_another_live_member() {
     type Change = fn(&mut World);
     let table: [(&str, &str, Change, &[u64]); 9] = [
         ("all live", "12>12", |_| (), &[]),
@@ -61,7 +61,7 @@ fn who_is_down_leaves_where_others_can_do_without_it() {
 }
 
 #[test]
-fn who_is_away_stays_a_member_for_as_long_as_lost_ranges_wait() {
+fn an_away_node_stays_a_member_until_the_reset_timeout() {
     type Change = fn(&mut World);
     let table: [(&str, Change, &[u64]); 7] = [
         ("just away", |world| world.dies(2, 0), &[]),
@@ -172,7 +172,7 @@ fn ranges_without_a_living_member_begin_again_after_a_while() {
     for (name, ranges, change, expected) in table {
         let mut world = World::of(3, ranges);
         change(&mut world);
-        assert_eq!(begun_again(&world), expected, "{name}");
+        assert_eq!(due_resets(&world), expected, "{name}");
     }
 }
 
@@ -183,7 +183,7 @@ fn a_member_that_never_started_is_waited_for_as_long_as_the_leader_leads() {
     world.leases.led_ms = 29_000;
     assert!(resets(&world.facts()).is_empty());
     world.leases.led_ms = 30_000;
-    assert_eq!(begun_again(&world), ["0:1"]);
+    assert_eq!(due_resets(&world), ["0:1"]);
 }
 
 #[test]

@@ -1,11 +1,11 @@
 //! Tests of the leader's duties: a table for each duty, and property tests of all of them against the state machine.
 
-mod copies;
 mod evacuation;
 mod handovers;
 mod loss;
 mod plan;
 mod primaries;
+mod replicas;
 mod silences;
 mod together;
 mod world;

@@ -37,7 +37,7 @@ fn a_plan_is_made_when_the_nodes_changed_and_the_first_waits() {
 }
 
 #[test]
-fn who_is_down_for_long_is_left_out_until_it_is_back() {
+fn a_node_that_is_down_for_long_is_left_out_until_it_returns() {
     let mut world = planned();
     world.dies(3, 59_999);
     assert_eq!(left_out(&world), None);

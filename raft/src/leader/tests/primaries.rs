@@ -3,7 +3,7 @@
 use ringhold_model::NodeId;
 
 use super::world::{World, steps};
-use crate::leader::primaries::{balanced, relieved};
+use crate::leader::primaries::{balancing_handovers, urgent_handovers};
 
 #[test]
 fn ranges_go_to_the_first_owner_once_all_living_owners_are_in_sync() {
@@ -25,12 +25,12 @@ fn ranges_go_to_the_first_owner_once_all_living_owners_are_in_sync() {
     for (name, range, change, expected) in table {
         let mut world = World::of(3, range);
         change(&mut world);
-        assert_eq!(steps(&balanced(&world.facts())), expected, "{name}");
+        assert_eq!(steps(&balancing_handovers(&world.facts())), expected, "{name}");
     }
 }
 
 #[test]
-fn who_is_away_is_relieved_of_its_primaries_and_stays_a_member() {
+fn an_away_node_loses_its_primaries_and_stays_a_member() {
     type Change = fn(&mut World);
     let table: [(&str, &str, Change, &[&str]); 6] = [
         ("to the first of the plan that lives", "32>123", |_| (), &["0:3"]),
@@ -44,9 +44,9 @@ fn who_is_away_is_relieved_of_its_primaries_and_stays_a_member() {
         let mut world = World::of(3, range);
         world.dies(1, 0);
         change(&mut world);
-        assert_eq!(steps(&relieved(&world.facts())), [""; 0], "{name}: not before all nodes can read the rest");
+        assert_eq!(steps(&urgent_handovers(&world.facts())), [""; 0], "{name}: not before all nodes can read the rest");
         world.keeps_members();
-        assert_eq!(steps(&relieved(&world.facts())), expected, "{name}");
+        assert_eq!(steps(&urgent_handovers(&world.facts())), expected, "{name}");
     }
 }
 
@@ -65,12 +65,12 @@ fn a_former_leader_that_nobody_hears_is_relieved_before_its_lease_surely_ended()
         (1..=3).for_each(|id| world.is_silent(id));
         (world.leases.may_remove, world.leases.missing) = (false, Some(NodeId(1)));
         change(&mut world);
-        assert_eq!(steps(&relieved(&world.facts())), expected, "{name}");
+        assert_eq!(steps(&urgent_handovers(&world.facts())), expected, "{name}");
     }
 }
 
 #[test]
-fn who_stops_is_relieved_of_its_primaries() {
+fn a_stopping_node_hands_over_its_primaries() {
     type Change = fn(&mut World);
     let table: [(&str, &str, Change, &[&str]); 8] = [
         ("to the first of the plan", "32>123 12>2", |_| (), &["0:3"]),
@@ -86,6 +86,6 @@ fn who_stops_is_relieved_of_its_primaries() {
         let mut world = World::of(3, ranges);
         world.standing(1).is_stopping = true;
         change(&mut world);
-        assert_eq!(steps(&relieved(&world.facts())), expected, "{name}");
+        assert_eq!(steps(&urgent_handovers(&world.facts())), expected, "{name}");
     }
 }

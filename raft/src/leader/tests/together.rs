@@ -116,7 +116,7 @@ impl Cluster {
             Event::Weighs(id, weight) => {
                 self.apply(Command::SetWeight { node: NodeId(id), weight: Some(weight) });
             }
-            Event::Copies(copies) => self.patch(|patch| patch.replication_factor = Some(copies)),
+            Event::Copies(replicas) => self.patch(|patch| patch.replication_factor = Some(replicas)),
             Event::Pauses(paused) => self.patch(|patch| patch.moves_paused = Some(paused)),
             Event::CancelsMoves => drop(self.apply(Command::CancelMoves)),
             Event::Passes(ms) => self.pass(ms),
@@ -247,14 +247,14 @@ proptest! {
         let state = &cluster.state;
         let plan = state.plan.as_ref().unwrap();
         prop_assert!(plan.absent.is_empty(), "all are back: {:?}", plan.absent);
-        let able = state.candidates().iter().filter(|node| node.weight > 0).count();
-        let copies = usize::from(state.settings.replication_factor).min(able);
+        let eligible_nodes = state.candidates().iter().filter(|node| node.weight > 0).count();
+        let replicas = usize::from(state.settings.replication_factor).min(eligible_nodes);
         for (record, wanted) in state.ranges.iter().zip(&plan.owners) {
             let members: BTreeSet<NodeId> = record.in_sync.iter().map(|member| member.node).collect();
             prop_assert_eq!(record.primary, wanted.first().copied());
             prop_assert_eq!(members, wanted.iter().copied().collect());
             prop_assert_eq!(record.pending, None);
-            prop_assert_eq!(wanted.len(), copies);
+            prop_assert_eq!(wanted.len(), replicas);
         }
         let leaves = |id: &NodeId| state.nodes[id].state == NodeState::Leaving;
         prop_assert!(plan.owners.iter().flatten().all(|id| !leaves(id)), "who is drained holds nothing");

@@ -19,14 +19,14 @@ fn settled() -> World {
 #[test]
 fn a_lease_ends_when_it_is_not_renewed_and_may_come_back() {
     let mut world = settled();
-    assert_eq!(world.possible(), [0; 0]);
+    assert_eq!(world.possible_holders(), [0; 0]);
     world.renew(2).unwrap();
-    assert_eq!((world.holders(), world.possible()), (vec![2], vec![2]));
+    assert_eq!((world.holders(), world.possible_holders()), (vec![2], vec![2]));
     assert_eq!(world.take_from(2), Err(NodeId(2)));
     world.pass(COUNTED - 1);
     assert_eq!(world.holders(), [2]);
     world.pass(1);
-    assert!(world.holders().is_empty() && world.possible().is_empty());
+    assert!(world.holders().is_empty() && world.possible_holders().is_empty());
     assert_eq!(world.leases().nodes[&NodeId(2)].down_ms, Some(0));
     world.pass(70);
     assert_eq!(world.leases().nodes[&NodeId(2)].down_ms, Some(70));
@@ -40,34 +40,34 @@ fn a_lease_counts_from_when_it_was_asked_for_also_if_it_is_granted_late() {
     let (request, arrived) = (world.request(2), world.now);
     let admission = world.admit(&request).unwrap();
     world.pass(300);
-    world.answer(&request, admission, arrived).unwrap();
+    world.decide(&request, admission, arrived).unwrap();
     world.pass(COUNTED - 301);
     assert_eq!(world.holders(), [2]);
     world.pass(1);
-    assert!(world.possible().is_empty());
+    assert!(world.possible_holders().is_empty());
 }
 
 #[test]
-fn who_asked_may_hold_a_lease_until_it_is_answered() {
+fn an_admitted_node_counts_as_a_possible_lease_holder() {
     let mut world = settled();
     let (request, arrived) = (world.request(2), world.now);
     let admission = world.admit(&request).unwrap();
-    assert_eq!((world.holders(), world.possible()), (vec![], vec![2]), "barriers wait for it");
+    assert_eq!((world.holders(), world.possible_holders()), (vec![], vec![2]), "barriers wait for it");
     assert_eq!(world.take_from(2), Err(NodeId(2)), "and nothing is taken from it");
     let index = world.entry();
     world.state.barrier_at = index;
     world.node(2).touched_at = index;
     world.pass(LEASE / 2 - 1);
-    assert_eq!(world.answer(&request, admission, arrived), Ok(()), "it did act by all there was");
+    assert_eq!(world.decide(&request, admission, arrived), Ok(()), "it did act by all there was");
     world.pass(2 * LEASE);
     let admission = world.admit(&world.request(2)).unwrap();
     world.pass(LEASE / 2);
-    assert_eq!(world.possible(), [0; 0], "nobody answered");
-    assert_eq!(world.answer(&request, admission, world.now), Err(LeaseRefusal::NoMajority), "it is too late now");
+    assert_eq!(world.possible_holders(), [0; 0], "nobody answered");
+    assert_eq!(world.decide(&request, admission, world.now), Err(LeaseRefusal::NoMajority), "it is too late now");
 }
 
 #[test]
-fn who_acts_by_too_little_is_refused_at_once_and_holds_up_nobody() {
+fn a_lagging_node_is_refused_at_once_and_delays_no_removal() {
     let mut world = settled();
     let index = world.entry();
     world.node(2).touched_at = index;
@@ -94,11 +94,11 @@ fn what_a_leader_admits_before_it_has_caught_up_is_checked_when_it_has() {
     let mut world = behind();
     let (request, arrived) = (world.request(2), world.now);
     let admission = world.admit(&request).unwrap();
-    assert_eq!(world.answer(&request, admission, arrived), Err(LeaseRefusal::NoMajority));
+    assert_eq!(world.decide(&request, admission, arrived), Err(LeaseRefusal::NoMajority));
     let index = world.entry();
     assert_eq!(index, LOG_END);
     world.node(2).touched_at = index;
-    assert_eq!(world.answer(&request, admission, arrived), Err(LeaseRefusal::Behind(index)), "it did not know of that");
+    assert_eq!(world.decide(&request, admission, arrived), Err(LeaseRefusal::Behind(index)), "it did not know of that");
 }
 
 #[test]
@@ -150,7 +150,7 @@ fn while_a_lease_runs_the_node_has_to_keep_up_but_not_with_the_very_last_entry()
         world.node(2).touched_at = index;
         world.state.barrier_at = index;
         assert_eq!(
-            world.renew_acting_by(2, data_plane_index),
+            world.renew_at_index(2, data_plane_index),
             Ok(()),
             "barriers wait for it, and nothing goes without its word"
         );
@@ -159,20 +159,20 @@ fn while_a_lease_runs_the_node_has_to_keep_up_but_not_with_the_very_last_entry()
     world.pass(COUNTED);
     let index = world.entry();
     world.node(2).touched_at = index;
-    assert_eq!(world.renew_acting_by(2, index - 1), Err(LeaseRefusal::Behind(index)), "now it has none");
-    assert_eq!(world.renew_acting_by(2, index), Ok(()));
+    assert_eq!(world.renew_at_index(2, index - 1), Err(LeaseRefusal::Behind(index)), "now it has none");
+    assert_eq!(world.renew_at_index(2, index), Ok(()));
 }
 
 #[test]
-fn who_falls_a_lease_behind_gets_none_until_it_has_caught_up() {
+fn a_node_that_lags_by_a_lease_duration_is_refused() {
     let mut world = settled();
     world.renew(2).unwrap();
     let data_plane_index = world.log_applied;
     let index = world.entry();
     world.pass_with(LEASE - 200, &[2]);
-    assert_eq!(world.renew_acting_by(2, data_plane_index), Ok(()), "not for so long");
+    assert_eq!(world.renew_at_index(2, data_plane_index), Ok(()), "not for so long");
     world.pass(300);
-    assert_eq!(world.renew_acting_by(2, data_plane_index), Err(LeaseRefusal::Behind(index)));
+    assert_eq!(world.renew_at_index(2, data_plane_index), Err(LeaseRefusal::Behind(index)));
 }
 
 #[test]
@@ -180,7 +180,7 @@ fn a_new_leader_grants_at_once_and_removes_later() {
     let mut world = World::new();
     world.renew(2).unwrap();
     assert_eq!(world.holders(), [2]);
-    assert_eq!(world.possible(), [1, 2, 3], "leases of an earlier leader may run");
+    assert_eq!(world.possible_holders(), [1, 2, 3], "leases of an earlier leader may run");
     assert!(!world.leases().may_remove && world.leases().may_hold(NodeId(3)));
     world.book.heard(NodeId(1), BEGAN, 300);
     world.book.heard(NodeId(3), BEGAN + 20, 270);
@@ -188,36 +188,36 @@ fn a_new_leader_grants_at_once_and_removes_later() {
     world.pass(770);
     assert!(world.leases().may_remove);
     assert!(world.book.unheard(world.now).is_empty(), "nobody is asked any more");
-    assert_eq!(world.possible(), [2]);
+    assert_eq!(world.possible_holders(), [2]);
 }
 
 #[test]
-fn a_leader_that_stood_still_takes_nobody_for_down_but_does_not_count_on_anyone() {
+fn after_a_pause_of_the_leader_holders_count_as_neither_down_nor_alive() {
     let mut world = settled();
     world.pass_with(2 * LEASE, &[1, 2]);
     world.now += 5 * LEASE;
     world.look();
     assert_eq!(world.holders(), [0; 0]);
-    assert_eq!(world.possible(), [1, 2], "3 was down before");
+    assert_eq!(world.possible_holders(), [1, 2], "3 was down before");
     assert_eq!(world.leases().nodes[&NodeId(3)].down_ms, Some(0), "the time it is down counts anew");
     world.pass(COUNTED);
-    assert_eq!(world.possible(), [0; 0]);
+    assert_eq!(world.possible_holders(), [0; 0]);
     world.pass(400);
     assert_eq!(world.leases().nodes[&NodeId(2)].down_ms, Some(400));
 }
 
 #[test]
-fn a_leader_that_stood_still_while_it_waited_for_earlier_leases_waits_anew() {
+fn a_leader_that_was_paused_restarts_its_wait_for_earlier_leases() {
     let mut world = World::new();
     world.now += 4 * LEASE;
     world.look();
-    assert_eq!(world.possible(), [1, 2, 3]);
+    assert_eq!(world.possible_holders(), [1, 2, 3]);
     world.pass(COUNTED);
-    assert_eq!(world.possible(), [0; 0]);
+    assert_eq!(world.possible_holders(), [0; 0]);
 }
 
 #[test]
-fn who_is_being_removed_gets_no_lease_until_the_entry_is_applied_or_given_up() {
+fn a_node_gets_no_lease_until_its_removal_is_applied_or_cancelled() {
     let mut world = settled();
     let taking = world.take_from(2).unwrap();
     assert_eq!(world.renew(2), Err(LeaseRefusal::Leaving));
@@ -234,7 +234,7 @@ fn who_is_being_removed_gets_no_lease_until_the_entry_is_applied_or_given_up() {
 }
 
 #[test]
-fn who_is_turned_away_loses_its_lease_and_may_ask_again_later() {
+fn a_refused_node_loses_its_lease_and_may_get_one_later() {
     let mut world = settled();
     world.renew(2).unwrap();
     world.book.turn_away(NodeId(2), world.now);
@@ -250,7 +250,7 @@ fn who_is_turned_away_loses_its_lease_and_may_ask_again_later() {
 }
 
 #[test]
-fn what_a_node_says_of_itself_is_known_also_when_it_gets_no_lease() {
+fn reports_are_recorded_even_if_the_lease_is_refused() {
     let mut world = settled();
     let request = ringhold_model::wire::RenewRequest { is_stopping: true, data_plane_index: 0, ..world.request(2) };
     world.node(2).touched_at = LOG_END;
@@ -290,24 +290,24 @@ fn a_lease_that_was_given_up_has_ended_for_the_leader_too() {
     world.pass(100);
     assert_eq!(world.take_from(2), Err(NodeId(2)));
     assert_eq!(world.book.take_word(&after(&world, 1), world.now), Ok(()));
-    assert!(world.holders().is_empty() && world.possible().is_empty());
-    assert_eq!(world.answer(&late, admission, arrived), Err(LeaseRefusal::NoMajority), "the node would not take it");
+    assert!(world.holders().is_empty() && world.possible_holders().is_empty());
+    assert_eq!(world.decide(&late, admission, arrived), Err(LeaseRefusal::NoMajority), "the node would not take it");
     assert!(world.take_from(2).is_ok());
 }
 
 #[test]
 fn only_the_lease_that_was_given_up_ends() {
     let mut world = settled();
-    for word in [after(&world, 1), after(&world, 1), after(&world, 0)] {
-        assert_eq!(world.book.take_word(&word, world.now), Ok(()));
+    for report in [after(&world, 1), after(&world, 1), after(&world, 0)] {
+        assert_eq!(world.book.take_word(&report, world.now), Ok(()));
         world.renew(2).unwrap();
         world.pass(100);
     }
-    assert_eq!((world.holders(), world.possible()), (vec![2], vec![2]));
+    assert_eq!((world.holders(), world.possible_holders()), (vec![2], vec![2]));
     let (again, overtaken) = (after(&world, 1), after(&world, 0));
     assert_eq!(world.book.take_word(&again, world.now), Ok(()));
     assert_eq!(world.book.take_word(&overtaken, world.now), Ok(()));
-    assert_eq!((world.holders(), world.possible()), (vec![2], vec![2]), "it was asked for since");
+    assert_eq!((world.holders(), world.possible_holders()), (vec![2], vec![2]), "it was asked for since");
 }
 
 #[test]
@@ -318,10 +318,10 @@ fn of_renewals_that_overlap_the_one_asked_last_counts() {
     world.pass(200);
     let second = world.admit(&request).unwrap();
     world.pass(100);
-    world.answer(&request, second, world.now).unwrap();
-    world.answer(&request, first, world.now).unwrap();
+    world.decide(&request, second, world.now).unwrap();
+    world.decide(&request, first, world.now).unwrap();
     world.pass(asked + 200 + COUNTED - world.now - 1);
-    assert_eq!((world.holders(), world.possible()), (vec![2], vec![2]));
+    assert_eq!((world.holders(), world.possible_holders()), (vec![2], vec![2]));
 }
 
 #[test]

@@ -36,7 +36,7 @@ fn old_round() -> bool {
     let admission = world.admit(&request).unwrap();
     let arrived = world.now;
     world.pass(40);
-    let answer = world.answer(&request, admission, arrived - 1);
+    let answer = world.decide(&request, admission, arrived - 1);
     assert!(matches!(answer, Ok(()) | Err(LeaseRefusal::NoMajority)));
     answer.is_ok()
 }
@@ -72,7 +72,7 @@ fn behind_its_removal() -> bool {
     let mut world = World::settled();
     let index = world.entry();
     world.node(2).touched_at = index;
-    world.renew_acting_by(2, index - 1).is_ok()
+    world.renew_at_index(2, index - 1).is_ok()
 }
 
 /// A node without a lease has not applied a clear, whose barrier did not wait for it. Returns whether it gets a lease
@@ -80,7 +80,7 @@ fn behind_its_removal() -> bool {
 fn behind_a_barrier() -> bool {
     let mut world = World::settled();
     world.state.barrier_at = world.entry();
-    world.renew_acting_by(2, world.state.barrier_at - 1).is_ok()
+    world.renew_at_index(2, world.state.barrier_at - 1).is_ok()
 }
 
 /// A node keeps renewing while its data plane falls further and further behind. Returns whether all renewals are
@@ -89,7 +89,7 @@ fn falls_behind() -> bool {
     let mut world = World::settled();
     let data_plane_index = world.entry();
     for _ in 0..30 {
-        if world.renew_acting_by(2, data_plane_index).is_err() {
+        if world.renew_at_index(2, data_plane_index).is_err() {
             return false;
         }
         world.entry();
@@ -114,7 +114,7 @@ fn forgotten_lease() -> bool {
 
 /// The leader is paused for three lease durations. Returns whether it can then remove a node that had no chance to
 /// renew (rule L7).
-fn stood_still() -> bool {
+fn paused_leader() -> bool {
     let mut world = World::settled();
     world.renew(2).unwrap();
     world.now += 3 * LEASE;
@@ -132,21 +132,21 @@ fn removal_meets_admission() -> bool {
 
 /// A node gives up its lease while a grant is in flight. Returns whether that grant lets it serve after its removal
 /// (rule L10).
-fn grant_meets_word() -> bool {
+fn grant_after_giving_up() -> bool {
     let mut world = World::settled();
     let mut holder = Holder::default();
     let asked = holder.ask(world.now);
     world.renew(2).unwrap();
     holder.give_up();
-    let word = LeaseRequest { given_up: holder.given_up(), ..world.request(2).into() };
-    world.book.take_word(&word, world.now).unwrap();
+    let report = LeaseRequest { given_up: holder.given_up(), ..world.request(2).into() };
+    world.book.take_word(&report, world.now).unwrap();
     assert!(world.take_from(2).is_ok(), "it said so itself");
     holder.granted(asked, world.now, LEASE as u32);
     holder.holds(world.now)
 }
 
 #[test]
-fn every_rule_keeps_off_its_harm() {
+fn every_rule_prevents_its_unsafe_outcome() {
     let table: [(FailPoint, Harm); 11] = [
         (CountLeaseFromAnswer, late_grant),
         (GrantUnconfirmed, old_round),
@@ -157,8 +157,8 @@ fn every_rule_keeps_off_its_harm() {
         (GrantToLaggards, falls_behind),
         (ForgetAdmissions, removal_meets_admission),
         (ForgetFormerLeases, forgotten_lease),
-        (IgnoreStandstill, stood_still),
-        (TakeLeaseGivenUp, grant_meets_word),
+        (IgnoreStandstill, paused_leader),
+        (TakeLeaseGivenUp, grant_after_giving_up),
     ];
     for (rule, harm) in table {
         assert!(!harm(), "{rule:?} is not set");

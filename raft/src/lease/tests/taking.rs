@@ -14,7 +14,7 @@ fn change(range: u16, node: u64) -> Change {
 }
 
 #[test]
-fn who_has_no_say_must_have_no_lease() {
+fn removals_without_consent_wait_for_the_end_of_the_lease() {
     let mut world = World::new();
     world.range(&[2, 3]);
     world.range(&[1]);
@@ -51,7 +51,7 @@ fn who_has_no_say_must_have_no_lease() {
 }
 
 #[test]
-fn a_living_node_has_the_last_copy_where_the_others_are_away() {
+fn a_live_node_has_the_last_replica_if_the_other_members_are_away() {
     let mut world = World::settled();
     world.range(&[1, 2]);
     world.range(&[2, 3]);

@@ -6,24 +6,24 @@ use ringhold_model::{NodeId, wire::LeaseRefusal};
 use super::world::{LEASE, World};
 
 /// The time until a suspect becomes a victim, plus one tick for the leader to notice.
-const HEARING: u64 = LEASE / 6 + 50;
+const ARBITRATION_MS: u64 = LEASE / 6 + 50;
 
 /// Returns a world in which nodes 2 and 3 share a range and have reported each other as unreachable.
 fn cut() -> World {
     let mut world = World::settled();
     world.range(&[2, 3]);
     world.pass_with(LEASE, &[1, 2, 3]);
-    insist(&mut world, &[(2, &[3]), (3, &[2])]);
+    report_twice(&mut world, &[(2, &[3]), (3, &[2])]);
     world
 }
 
 /// Sends each node's report of unreachable peers twice, so that the arbiter acts on the reports.
-fn insist(world: &mut World, reports: &[(u64, &[u64])]) {
+fn report_twice(world: &mut World, reports: &[(u64, &[u64])]) {
     for _ in 0..2 {
         for (by, unreachable) in reports {
             world.renew_reporting(*by, unreachable).unwrap();
         }
-        world.pass(HEARING / 2);
+        world.pass(ARBITRATION_MS / 2);
     }
 }
 
@@ -46,7 +46,7 @@ fn the_last_report_of_a_dead_victim_expires() {
     world.range(&[1, 3]);
     world.range(&[2, 3]);
     world.pass_with(LEASE, &[1, 2, 3]);
-    insist(&mut world, &[(3, &[1, 2])]);
+    report_twice(&mut world, &[(3, &[1, 2])]);
     assert!(world.leases().nodes[&NodeId(3)].is_cut_off);
     world.pass_with(LEASE, &[1, 2]);
     assert!(!world.leases().nodes[&NodeId(3)].is_cut_off, "it would stand in the way of later arbitrations");
@@ -58,9 +58,9 @@ fn a_wrong_victim_is_released_when_its_reporter_turns_out_to_be_cut_off() {
     world.range(&[1, 3]);
     world.range(&[2, 3]);
     world.pass_with(LEASE, &[1, 2, 3]);
-    insist(&mut world, &[(3, &[2])]);
+    report_twice(&mut world, &[(3, &[2])]);
     assert_eq!(world.renew(2), Err(LeaseRefusal::Leaving));
-    insist(&mut world, &[(3, &[1, 2]), (1, &[])]);
+    report_twice(&mut world, &[(3, &[1, 2]), (1, &[])]);
     assert_eq!((world.renew(2), world.renew_reporting(3, &[1, 2])), (Ok(()), Err(LeaseRefusal::Leaving)));
 }
 
@@ -78,7 +78,7 @@ fn the_victim_loses_its_lease_is_removed_and_comes_back() {
     world.book.placed(taking, index);
     world.state.ranges[0].in_sync.truncate(1);
     world.node(3).touched_at = index;
-    assert_eq!(world.renew_acting_by(3, index - 1), Err(LeaseRefusal::Behind(index)));
+    assert_eq!(world.renew_at_index(3, index - 1), Err(LeaseRefusal::Behind(index)));
     assert_eq!(world.renew_reporting(3, &[2]), Ok(()), "they share nothing any more");
 }
 
@@ -97,10 +97,10 @@ fn reports_about_nodes_that_share_nothing_or_hold_no_lease_do_nothing() {
     world.range(&[2, 3]);
     world.renew_reporting(1, &[2]).unwrap();
     world.renew_reporting(2, &[3]).unwrap();
-    world.pass(HEARING);
+    world.pass(ARBITRATION_MS);
     assert_eq!(world.renew_reporting(2, &[3]), Ok(()), "1 and 2 share no range");
     assert_eq!(world.renew(3), Ok(()), "3 held no lease: its removal is on its way anyway");
-    insist(&mut world, &[(2, &[3])]);
+    report_twice(&mut world, &[(2, &[3])]);
     assert_eq!(world.renew(3), Err(LeaseRefusal::Leaving), "now it does");
 }
 
@@ -111,11 +111,11 @@ fn everyone_is_heard_before_anyone_goes() {
     world.range(&[2, 3]);
     world.pass_with(LEASE, &[1, 2, 3]);
     world.renew_reporting(3, &[2]).unwrap();
-    world.pass(HEARING - 100);
+    world.pass(ARBITRATION_MS - 100);
     world.renew_reporting(3, &[1, 2]).unwrap();
     world.renew_reporting(2, &[3]).unwrap();
     world.renew_reporting(1, &[3]).unwrap();
-    world.pass(HEARING - 100);
+    world.pass(ARBITRATION_MS - 100);
     assert_eq!(world.renew_reporting(2, &[3]), Ok(()));
     assert_eq!(world.renew_reporting(3, &[1, 2]), Ok(()), "not yet");
     world.pass(100);
@@ -129,7 +129,7 @@ fn a_reporter_that_is_cut_off_itself_stays_the_victim_without_a_lease() {
     world.range(&[1, 3]);
     world.range(&[2, 3]);
     world.pass_with(LEASE, &[1, 2, 3]);
-    insist(&mut world, &[(3, &[1, 2])]);
+    report_twice(&mut world, &[(3, &[1, 2])]);
     for _ in 0..20 {
         assert_eq!(world.renew_reporting(3, &[1, 2]), Err(LeaseRefusal::Leaving));
         world.pass_with(100, &[1, 2]);

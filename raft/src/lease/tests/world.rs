@@ -91,7 +91,7 @@ impl World {
         self.ask(&self.request(id))
     }
 
-    pub(super) fn renew_acting_by(&mut self, id: u64, data_plane_index: u64) -> Result<(), LeaseRefusal> {
+    pub(super) fn renew_at_index(&mut self, id: u64, data_plane_index: u64) -> Result<(), LeaseRefusal> {
         self.ask(&RenewRequest { data_plane_index, ..self.request(id) })
     }
 
@@ -102,7 +102,7 @@ impl World {
 
     pub(super) fn ask(&mut self, request: &RenewRequest) -> Result<(), LeaseRefusal> {
         let admission = self.admit(request)?;
-        self.answer(request, admission, self.now)
+        self.decide(request, admission, self.now)
     }
 
     /// Delivers a request to the leader, without granting it yet.
@@ -112,7 +112,7 @@ impl World {
     }
 
     /// Decides on an admitted request after a confirmed round that began at `round_ms`.
-    pub(super) fn answer(
+    pub(super) fn decide(
         &mut self,
         request: &RenewRequest,
         admission: Admission,
@@ -141,7 +141,7 @@ impl World {
     }
 
     /// Returns the nodes that may hold a lease, as far as the leader can tell.
-    pub(super) fn possible(&self) -> Vec<u64> {
+    pub(super) fn possible_holders(&self) -> Vec<u64> {
         self.state.nodes.keys().filter(|id| self.book.may_hold(**id, self.now)).map(|id| id.0).collect()
     }
 

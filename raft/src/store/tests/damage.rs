@@ -8,7 +8,7 @@ use std::sync::{
 use openraft::{RaftLogReader as _, storage::RaftLogStorage as _};
 use parking_lot::Mutex;
 
-use super::{KINDS, StoreKind, append, block_on, entry, log_id, opened, sound};
+use super::{KINDS, StoreKind, append, block_on, entry, log_id, opened, panic_on_fatal};
 use crate::{
     store::{LogDisk, LogStore, Meta, READ_ENTRIES_MAX, Record, RedbDisk, SledDisk, StoreError},
     types::Vote,
@@ -203,7 +203,7 @@ fn after_one_failed_sync_nothing_is_acknowledged_and_no_sync_is_tried_again() {
 #[test]
 fn many_waiters_share_one_sync() {
     let disk = Arc::new(Failing::default());
-    let store = LogStore::open(Arc::clone(&disk) as _, sound()).unwrap();
+    let store = LogStore::open(Arc::clone(&disk) as _, panic_on_fatal()).unwrap();
     block_on(async {
         let mut votes = tokio::task::JoinSet::new();
         for term in 0..200 {

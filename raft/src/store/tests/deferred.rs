@@ -14,7 +14,7 @@ use openraft::{
 };
 use parking_lot::Mutex;
 
-use super::{block_on, entry, log_id, sound};
+use super::{block_on, entry, log_id, panic_on_fatal};
 use crate::store::{LogDisk, LogStore, Meta, Record, SledDisk, StoreError};
 
 /// A disk on which each sync waits for a permit, until the sender of permits is dropped.
@@ -60,7 +60,7 @@ async fn is_ready(step: impl Future) -> bool {
 fn an_entry_is_not_sent_acknowledged_or_applied_before_its_sync() {
     let (dir, (permits, gate)) = (tempfile::tempdir().unwrap(), sync_channel(2));
     let disk = Gated(SledDisk::open(dir.path()).unwrap(), Mutex::new(gate));
-    let mut store = LogStore::open(Arc::new(disk), sound()).unwrap();
+    let mut store = LogStore::open(Arc::new(disk), panic_on_fatal()).unwrap();
     // The sender is rebound after the store, so it is dropped first. A failed assertion then unblocks the sync thread
     // before the store joins it.
     let permits = permits;

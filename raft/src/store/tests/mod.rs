@@ -19,12 +19,12 @@ use crate::types::{Entry, LogId, Peer};
 const KINDS: [StoreKind; 2] = [StoreKind::Sled, StoreKind::Redb];
 
 /// Returns an `on_fatal` callback that panics, for a store that must not fail.
-fn sound() -> OnFatal {
+fn panic_on_fatal() -> OnFatal {
     Arc::new(|error| panic!("the store failed: {error}"))
 }
 
 fn opened(kind: StoreKind, folder: &Path) -> Result<LogStore, StoreError> {
-    open(kind, folder, sound())
+    open(kind, folder, panic_on_fatal())
 }
 
 fn log_id(index: u64) -> LogId {

@@ -1,7 +1,7 @@
 //! Tests of which pending replicas the leader adds and cancels.
 
 use super::world::{World, changes, steps};
-use crate::leader::copies::{additions, cancellations};
+use crate::leader::replicas::{additions, cancellations};
 
 #[test]
 fn missing_owners_are_added_one_at_a_time() {
@@ -38,7 +38,7 @@ fn only_nodes_that_live_stay_and_are_reached_are_added() {
 }
 
 #[test]
-fn a_range_waits_with_new_copies_for_a_member_that_is_away() {
+fn a_range_gets_no_new_replica_while_a_member_is_away() {
     let mut world = World::of(4, "13>12 14>13");
     world.keeps_members();
     world.dies(2, 29_999);
@@ -60,7 +60,7 @@ fn paused_moves_still_restore_what_is_lost() {
 }
 
 #[test]
-fn so_many_are_filled_at_a_time() {
+fn the_number_of_pending_replicas_is_limited() {
     let world = World::of(4, &"12>1 ".repeat(100));
     assert_eq!(additions(&world.facts()).len(), 64, "a node");
     let world = World::of(4, &"12>1 13>1 14>1 ".repeat(60));
@@ -70,7 +70,7 @@ fn so_many_are_filled_at_a_time() {
 }
 
 #[test]
-fn copies_that_come_to_nothing_are_given_up() {
+fn pending_replicas_that_are_unwanted_or_cannot_be_filled_are_cancelled() {
     type Change = fn(&mut World);
     let table: [(&str, Change, &[&str]); 8] = [
         ("under way", |_| (), &[]),

@@ -29,8 +29,8 @@ pub(super) fn additions(facts: &Facts<'_>) -> Vec<Move> {
         *pending.entry(member.node).or_default() += 1;
     }
     let mut total: usize = pending.values().sum();
-    let copies_wanted = usize::from(facts.state.settings.replication_factor).min(facts.able().len());
-    let lacks = |assignment: &Assignment<'_>| assignment.wanted.iter().any(|id| !assignment.has_copy(*id));
+    let replicas_wanted = usize::from(facts.state.settings.replication_factor).min(facts.eligible_nodes().len());
+    let lacks = |assignment: &Assignment<'_>| assignment.wanted.iter().any(|id| !assignment.has_replica(*id));
     let waits = |assignment: &Assignment<'_>| {
         let members = &assignment.record.in_sync;
         assignment.record.pending.is_some()
@@ -39,18 +39,18 @@ pub(super) fn additions(facts: &Facts<'_>) -> Vec<Move> {
     };
     let mut assignments: Vec<_> =
         facts.assignments().filter(|assignment| lacks(assignment) && !waits(assignment)).collect();
-    assignments.sort_by_key(|assignment| facts.living_copies(assignment.record));
+    assignments.sort_by_key(|assignment| facts.live_replicas(assignment.record));
     let mut moves = Vec::new();
     for assignment in assignments {
         if total >= PENDING_MAX {
             break;
         }
-        let is_lost = facts.living_copies(assignment.record) < copies_wanted;
+        let is_lost = facts.live_replicas(assignment.record) < replicas_wanted;
         if facts.state.settings.moves_paused && !is_lost {
             continue;
         }
-        let has_room = |id: &NodeId| pending.get(id).is_none_or(|count| *count < PENDING_PER_NODE_MAX);
-        if let Some(to) = missing(facts, &assignment).find(has_room) {
+        let has_capacity = |id: &NodeId| pending.get(id).is_none_or(|count| *count < PENDING_PER_NODE_MAX);
+        if let Some(to) = missing(facts, &assignment).find(has_capacity) {
             *pending.entry(to).or_default() += 1;
             total += 1;
             moves.push(Move { range: assignment.range, epoch: assignment.record.epoch, to });
@@ -63,24 +63,24 @@ pub(super) fn additions(facts: &Facts<'_>) -> Vec<Move> {
 /// data, so it must be alive and reach them.
 fn missing<'a>(facts: &'a Facts<'_>, assignment: &'a Assignment<'_>) -> impl Iterator<Item = NodeId> + 'a {
     let primary = assignment.record.primary.filter(|primary| facts.leases.holds(*primary));
-    let could_come = move |id: &NodeId| {
+    let can_be_filled = move |id: &NodeId| {
         let is_reached = primary.is_some_and(|primary| !facts.leases.is_unreachable(*id, primary));
-        is_reached && !assignment.has_copy(*id) && facts.is_able(*id)
+        is_reached && !assignment.has_replica(*id) && facts.is_eligible(*id)
     };
-    assignment.wanted.iter().copied().filter(could_come)
+    assignment.wanted.iter().copied().filter(can_be_filled)
 }
 
 /// Returns the pending replicas that are no longer wanted, or whose node is down, stopping, or unreachable from the
 /// primary.
 pub(super) fn cancellations(facts: &Facts<'_>) -> Vec<Change> {
-    let hopeless = |assignment: &Assignment<'_>, member: Member| {
+    let should_cancel = |assignment: &Assignment<'_>, member: Member| {
         let by_primary = assignment.record.primary.is_some_and(|by| facts.leases.is_unreachable(member.node, by));
         let is_planned = assignment.wanted.contains(&member.node) && facts.is_active(member.node);
         let is_wanted = is_planned || evacuation::is_needed(facts, assignment);
         !is_wanted || by_primary || facts.leases.is_stopping(member.node) || !facts.leases.may_hold(member.node)
     };
     let change = |assignment: Assignment<'_>| {
-        let member = assignment.record.pending.filter(|member| hopeless(&assignment, *member))?;
+        let member = assignment.record.pending.filter(|member| should_cancel(&assignment, *member))?;
         Some(Change { range: assignment.range, epoch: assignment.record.epoch, member })
     };
     facts.assignments().filter_map(change).collect()
