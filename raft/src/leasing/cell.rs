@@ -26,6 +26,7 @@ impl Lease {
     ///
     /// A read must call this after it has read the value, and under the same lock (rule L8). A fence keeps earlier
     /// loads from being reordered after the clock read.
+    #[inline]
     pub fn holds_now(&self) -> bool {
         fence(Ordering::Acquire);
         now_ms() < self.until_ms.load(Ordering::Acquire)

@@ -11,6 +11,7 @@ const CLOCK: ClockId = ClockId::Monotonic;
 
 /// Returns the milliseconds since the machine booted. This needs no system call where the kernel exposes the clock
 /// through the vDSO.
+#[inline]
 pub(crate) fn now_ms() -> u64 {
     let now = clock_gettime(CLOCK);
     now.tv_sec.unsigned_abs() * 1_000 + now.tv_nsec.unsigned_abs() / 1_000_000
