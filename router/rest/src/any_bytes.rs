@@ -2,12 +2,11 @@
 
 use std::sync::LazyLock;
 
-use crate::{
-    api::{call::Call, calls},
-    rest::{ApiError, Limits},
-};
+use bytes::Bytes;
 
-static CALLS: LazyLock<Vec<Call>> = LazyLock::new(|| calls::calls(&Limits::default()));
+use crate::{definition::Call, error::ApiError, parse::Limits, routing::table};
+
+static CALLS: LazyLock<Vec<Call>> = LazyLock::new(|| table::calls(&Limits::default(), Bytes::new()));
 
 /// Parses a query string and a body with the schemas of every endpoint, and returns the errors.
 pub fn refusals(query: Option<&str>, body: &[u8]) -> impl Iterator<Item = ApiError> {

@@ -23,16 +23,17 @@ use serde::Deserialize;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::{
-    api::{
-        call::{Ask, Call, Draft, Nothing, word},
+    context::{
         origin::settled,
         state::{ApiState, namespace_name},
     },
+    definition::{Ask, Call, Draft, Nothing, word},
+    error::{ApiError, CallKind, FieldFault},
     openapi::{
         operation::{text_content, text_response},
         schema,
     },
-    rest::{ApiError, CallKind, FieldFault, render::splice},
+    respond::splice,
 };
 
 /// The header with which a client resumes an event stream.

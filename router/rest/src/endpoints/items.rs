@@ -12,9 +12,11 @@ use utoipa::openapi::schema::ObjectBuilder;
 
 use super::get::query::Consistency;
 use crate::{
-    api::{parsed_headers::ParsedHeaders, respond::Reply, state::ApiState},
+    context::{parsed_headers::ParsedHeaders, state::ApiState},
+    error::{ApiError, CallKind},
     openapi::schema,
-    rest::{self, ApiError, CallKind},
+    parse,
+    respond::Reply,
 };
 
 /// The initial buffer capacity for a small response, in bytes, not counting the key.
@@ -30,7 +32,12 @@ pub(super) const STORED: &str = "Every in-sync replica has the item.";
 /// Starts the definition of an item endpoint from its method, route, required scope and variant.
 macro_rules! item_call {
     ($method:ident $path:literal, $scope:ident, $call:ident) => {
-        Draft::of_items(Method::$method, $path, Permission::Granted(Scope::$scope, Reach::Keys), ItemCall::$call)
+        $crate::endpoints::dispatch::define(
+            Method::$method,
+            $path,
+            Permission::Granted(Scope::$scope, Reach::Keys),
+            ItemCall::$call,
+        )
     };
 }
 pub(super) use item_call;
@@ -46,7 +53,7 @@ pub(super) fn path_key<'p>(
     path: &'p str,
     route: &str,
 ) -> Result<Cow<'p, str>, ApiError> {
-    let key = rest::path_key(path.strip_prefix(route).unwrap_or_default(), &api.options().limits)?;
+    let key = parse::path_key(path.strip_prefix(route).unwrap_or_default(), &api.options().limits)?;
     api.to_api_error(caller.check_key(&key), CallKind::Read)?;
     Ok(key)
 }

@@ -8,13 +8,14 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::{
-    api::{
-        call::{Ask, Call, Draft, Success},
+    context::{
         origin::settled,
         state::{ApiState, namespace_name},
     },
+    definition::{Ask, Call, Draft, Success},
+    error::{ApiError, CallKind},
     openapi::{example::KEY, schema},
-    rest::{self, ApiError, CallKind, Limits},
+    parse::{self, Limits},
 };
 
 const ROUTE: &str = "/api/cache/locate/{*key}";
@@ -49,7 +50,7 @@ struct Place {
 }
 
 async fn locate(api: Arc<ApiState>, ask: Ask) -> Result<Success<Place>, ApiError> {
-    let key = rest::path_key(ask.segment(), &api.options().limits)?;
+    let key = parse::path_key(ask.segment(), &api.options().limits)?;
     api.to_api_error(settled(&ask.head.extensions)?.check_key(&key), CallKind::Read)?;
     let found = api.cache.find_namespace(namespace_name(&ask.head.headers)?, ask.deadline).await;
     let Some(namespace) = api.to_api_error(found, CallKind::Read)? else {

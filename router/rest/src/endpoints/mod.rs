@@ -1,39 +1,27 @@
-//! The REST endpoints, one module per topic.
+//! The endpoints that read, write, list and delete items, one module per topic.
 //!
 //! A topic keeps its routes, request parsing, handlers, responses and OpenAPI schemas together. A small topic is one file.
 
-mod analytics;
-mod api_keys;
 pub(crate) mod atomic;
-mod audit;
-mod backup;
 pub(crate) mod batch;
 mod clear;
-pub(crate) mod cluster;
-pub(crate) mod config;
 pub(crate) mod delete;
+mod dispatch;
 pub(crate) mod events;
 pub(crate) mod export;
 pub(crate) mod get;
-mod health;
 pub(crate) mod import;
 mod items;
 pub(crate) mod keys;
 mod locate;
 mod members;
-mod namespaces;
-mod notifications;
-pub(crate) mod pages;
 pub(crate) mod set;
-pub(crate) mod stats;
 pub(crate) mod transaction;
 mod warm;
-mod whoami;
-mod write_behind;
 
-use crate::{api::call::Call, openapi::schema::Named, rest::Limits};
+use crate::{definition::Call, openapi::schema::Named, parse::Limits};
 
-/// Returns the definitions of all endpoints except the pages. Their routes are the labels of the request metrics.
+/// Returns the definitions of the endpoints in this module.
 pub(crate) fn calls(limits: &Limits) -> impl Iterator<Item = Call> {
     let groups: [Vec<Call>; _] = [
         // The busiest endpoints come first, because routes are looked up in this order.
@@ -59,18 +47,6 @@ pub(crate) fn calls(limits: &Limits) -> impl Iterator<Item = Call> {
         clear::preview::calls().into(),
         export::calls().into(),
         import::calls().into(),
-        stats::calls().into(),
-        config::calls(limits).into(),
-        analytics::calls().into(),
-        write_behind::calls().into(),
-        namespaces::calls().into(),
-        notifications::calls().into(),
-        api_keys::calls().into(),
-        audit::calls().into(),
-        whoami::calls().into(),
-        cluster::calls().collect(),
-        backup::calls().into(),
-        health::calls().into(),
     ];
     groups.into_iter().flatten()
 }
@@ -90,3 +66,6 @@ pub(crate) fn schemas(limits: &Limits) -> Named {
     export::schemas::add(&mut all);
     all
 }
+
+#[cfg(test)]
+mod tests;

@@ -4,7 +4,7 @@
 //! other functions work on those slices: they detect a value's kind, parse integers and strings, and write strings and
 //! timestamps. This module knows nothing about requests, API limits or HTTP.
 //!
-//! Reading order: `read` → `reader` → `scanner` → `compact`, `kind`, `number`, `stamp` → `split` (streams).
+//! Reading order: `read` → `reader` → `scanner` → `compact`, `kind`, `number`, `timestamp` → `split` (streams).
 
 mod compact;
 mod kind;
@@ -13,7 +13,7 @@ mod read;
 mod reader;
 mod scanner;
 mod split;
-mod stamp;
+mod timestamp;
 
 pub use compact::{DEPTH_MAX, JsonFault, compact, unescape};
 pub use kind::{JsonKind, kind};
@@ -22,4 +22,9 @@ pub use read::{Error, Error as Unfit, items, list, members, object, utf8};
 pub use reader::{Fields, Member, Reader, Value};
 pub use ringhold_model::json_text::{as_it_stands, write_string};
 pub use split::{Format, Layout, Piece, SplitFault, Splitter};
-pub use stamp::{parse_stamp, write_stamp};
+pub use timestamp::{parse_timestamp, write_timestamp};
+
+/// Another name for [`parse_timestamp`].
+pub use timestamp::parse_timestamp as parse_stamp;
+/// Another name for [`write_timestamp`].
+pub use timestamp::write_timestamp as write_stamp;

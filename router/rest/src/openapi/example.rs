@@ -1,15 +1,13 @@
 //! Sample data for the examples in the OpenAPI document. Example bodies are written by the same functions as real
 //! responses.
 
-use ringhold_model::{
-    Epoch, Version,
-    config::{Backend, Strategy},
-    value::Kind,
-    wire::ItemRef,
-};
+use ringhold_model::{Epoch, Version, config::Strategy, value::Kind, wire::ItemRef};
 use serde_json::Value;
 
-use crate::rest::{ApiError, CallKind, Coverage, FieldFault, render};
+use crate::{
+    coverage::Coverage,
+    error::{ApiError, CallKind, FieldFault},
+};
 
 pub(crate) const NOW_MS: u64 = 1_767_323_045_678;
 pub(crate) const KEY: &str = "user:123";
@@ -33,18 +31,6 @@ pub(crate) fn body(write: impl FnOnce(&mut Vec<u8>)) -> Value {
     let mut out = Vec::new();
     write(&mut out);
     serde_json::from_slice(&out).unwrap_or_default()
-}
-
-/// Returns the result of storing the sample item.
-pub(crate) fn stored() -> render::Stored {
-    render::Stored {
-        size: ITEM.size,
-        ttl_ms: Some(3_600_000),
-        backend: Backend::Memory,
-        strategy: Strategy::Lru,
-        version: VERSION,
-        copies: 1,
-    }
 }
 
 pub(crate) fn field_fault() -> ApiError {

@@ -10,10 +10,15 @@ pub(super) mod schemas;
 use ringhold_model::wire::Action;
 use ringhold_router_core::cache::{Caller, One, Outcome};
 
-use super::items::{ANSWER_BYTES, ITEM_BYTES, path_key};
+use super::{
+    get::{self, response::Loader},
+    items::{ANSWER_BYTES, ITEM_BYTES, path_key},
+    set::{self, response::Stored},
+};
 use crate::{
-    api::{item_request::ItemRequest, respond::Reply, state::ApiState},
-    rest::{self, ApiError, render},
+    context::{item_request::ItemRequest, state::ApiState},
+    error::ApiError,
+    respond::Reply,
 };
 
 const INCR_PATH: &str = "/api/cache/incr/";
@@ -37,15 +42,15 @@ pub(crate) async fn incr(api: &ApiState, caller: &Caller, request: ItemRequest<'
 
 pub(crate) async fn getset(api: &ApiState, caller: &Caller, request: ItemRequest<'_>) -> Result<Reply, ApiError> {
     let deadline = request.deadline(api);
-    rest::set::ITEM.check_query(request.query)?;
+    set::request::ITEM.check_query(request.query)?;
     let key = path_key(api, caller, request.path, GETSET_PATH)?;
     let body = api.declared_body(&request.parsed.body, request.body).await?;
-    let mut set = rest::set::parse_keyed(&body, key, &api.options().limits)?;
+    let mut set = set::request::parse_keyed(&body, key, &api.options().limits)?;
     api.settle_ttl(&mut set).await?;
     let action = Action::Swap { n: 0, record: set.record() };
     let answer = |outcome: Outcome<'_>, backend| {
         let Outcome::Swapped { version, ttl_ms, strategy, copies, previous } = outcome else { return None };
-        let stored = render::Stored { size: set.value.len() as u64, ttl_ms, backend, strategy, version, copies };
+        let stored = Stored { size: set.value.len() as u64, ttl_ms, backend, strategy, version, copies };
         let bytes = |item: &ringhold_model::wire::ItemRef<'_>| {
             ITEM_BYTES + item.value.len() + item.metadata.map_or(0, <[u8]>::len)
         };
@@ -67,7 +72,7 @@ pub(crate) async fn touch(api: &ApiState, caller: &Caller, request: ItemRequest<
             let bytes = ANSWER_BYTES + key.len();
             Some(Reply::tagged(version, bytes, |out| response::touched(out, &key, version, ttl_ms)))
         }
-        Outcome::Miss => Some(Reply::json(ANSWER_BYTES, |out| render::miss(out, &key, render::Loader::Anybody))),
+        Outcome::Miss => Some(Reply::json(ANSWER_BYTES, |out| get::response::miss(out, &key, Loader::Anybody))),
         _ => None,
     };
     api.write((caller, request.parsed, deadline), One { key: &key, backend: touch.backend, action }, answer).await

@@ -10,11 +10,10 @@ use ringhold_model::{
 
 use crate::{
     endpoints::set::request::{chosen, kept},
+    error::{ApiError, FieldFault, Location},
     json,
-    rest::{
+    parse::{
         body,
-        fault::ApiError,
-        field::{FieldFault, Location},
         limits::Limits,
         names::Names,
         tags::{self, Metadata},

@@ -7,7 +7,7 @@ use crate::{
         get::response::cache_item,
         set::response::{Stored, outcome},
     },
-    rest::render::splice::{number, raw, string, ttl, version},
+    respond::splice::{number, raw, string, ttl, version},
 };
 
 /// Writes the response of `getset`: the fields of a `set` response, and the previous item.

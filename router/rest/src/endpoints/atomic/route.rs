@@ -7,16 +7,16 @@ use serde_json::{Value, json};
 
 use super::response;
 use crate::{
-    api::{
-        call::{Call, Draft},
-        item_request::ItemCall,
+    definition::{Call, ItemCall},
+    endpoints::{
+        items::{SET, STORED, item_call},
+        set::{response::Stored, route::stored},
     },
-    endpoints::items::{SET, STORED, item_call},
     openapi::{
-        example::{ITEM, KEY, VERSION, body, stored},
+        example::{ITEM, KEY, VERSION, body},
         operation::tagged,
     },
-    rest::{Limits, render},
+    parse::Limits,
 };
 
 const TOUCH: &[u16] = &[400, 408, 412, 413, 415, 422, 500, 503, 504];
@@ -60,7 +60,7 @@ fn counted() -> Value {
 
 fn swapped() -> Value {
     let version = Version { seq: VERSION.seq + 1, ..VERSION };
-    let stored = render::Stored { size: 19, version, ..stored() };
+    let stored = Stored { size: 19, version, ..stored() };
     body(|out| response::swapped(out, KEY, &stored, Some(&ITEM)))
 }
 

@@ -9,7 +9,7 @@ use crate::{
         AnySchema, Field, Named, any_of, boolean, count, count_or_null, item, key_field, may, message, must, named,
         named_or_null, object, success,
     },
-    rest::Limits,
+    parse::Limits,
 };
 
 pub(in crate::endpoints) fn add(all: &mut Named, limits: &Limits) {

@@ -16,22 +16,30 @@ use self::{
     response::Results,
 };
 use super::{
-    get::{lease::loader, response::Loader},
+    get::{
+        lease::loader,
+        response::{Loader, read_at_ms},
+    },
     items::reads,
-    set::{request::ItemFault, response::Stored},
+    set::{
+        self,
+        request::{ItemFault, SetRequest},
+        response::Stored,
+    },
 };
 use crate::{
-    api::{
+    context::{
         item_request::ItemRequest,
-        respond::Reply,
         state::{ApiState, shown},
     },
-    rest::{self, ApiError, CallKind},
+    error::{ApiError, CallKind},
+    parse,
+    respond::Reply,
 };
 
 /// Handles `set-batch`.
 pub(crate) async fn set_batch(api: &ApiState, caller: &Caller, request: ItemRequest<'_>) -> Result<Reply, ApiError> {
-    rest::set::ITEM.check_query(request.query)?;
+    set::request::ITEM.check_query(request.query)?;
     let body = api.declared_body(&request.parsed.body, request.body).await?;
     let mut items = request::parse_set(&body, &api.options().limits)?;
     for set in items.iter_mut().flatten() {
@@ -76,7 +84,7 @@ pub(crate) async fn get_batch(api: &ApiState, caller: &Caller, request: ItemRequ
         match outcome {
             Outcome::Hit(item) => {
                 let backend = *backend.get_or_insert_with(|| api.backend_now(query.backend));
-                writer.results.hit(key, &item, (backend, rest::render::read_at_ms(&item, sent_ms)), loader);
+                writer.results.hit(key, &item, (backend, read_at_ms(&item, sent_ms)), loader);
             }
             Outcome::Miss => writer.results.miss(key, loader),
             outcome => writer.results.failed(Some(key), &api.unexpected(Some(outcome), CallKind::Read)),
@@ -99,7 +107,7 @@ pub(crate) async fn get_batch(api: &ApiState, caller: &Caller, request: ItemRequ
 /// Handles `delete-batch`.
 pub(crate) async fn delete_batch(api: &ApiState, caller: &Caller, request: ItemRequest<'_>) -> Result<Reply, ApiError> {
     let deadline = request.deadline(api);
-    let backend = rest::query::backend_of(request.query, &rest::query::DELETE)?.backend;
+    let backend = parse::query::backend_of(request.query, &parse::query::DELETE)?.backend;
     let body = api.declared_body(&request.parsed.body, request.body).await?;
     let keys = request::parse_get(&body, &api.options().limits)?;
     let mut writer = BatchWriter::new(&keys);
@@ -154,7 +162,7 @@ impl<'b, T: AsRef<str>> BatchWriter<'b, T> {
     }
 }
 
-impl Operation for rest::set::SetRequest<'_> {
+impl Operation for SetRequest<'_> {
     fn subject(&self) -> Option<Subject<'_>> {
         Some(Subject::new(&self.key, self.backend, Access::Store))
     }

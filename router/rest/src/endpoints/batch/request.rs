@@ -5,9 +5,13 @@ use std::borrow::Cow;
 use ringhold_model::wire::Ttl;
 
 use crate::{
-    endpoints::set::request::{ItemFault, SetRequest},
+    endpoints::set::{
+        request as set,
+        request::{ItemFault, SetRequest},
+    },
+    error::{ApiError, Location},
     json,
-    rest::{body, fault::ApiError, field::Location, key, limits::Limits, set, tags::Metadata, value, word},
+    parse::{body, key, limits::Limits, tags::Metadata, value, word},
 };
 
 /// An item to store, or its validation error.

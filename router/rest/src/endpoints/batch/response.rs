@@ -4,16 +4,14 @@ use bytes::Bytes;
 use ringhold_model::{config::Backend, wire::ItemRef};
 
 use crate::{
+    coverage::Coverage,
     endpoints::{
         delete::response::deleted,
         get::response::{Loader, hit, miss},
         set::response::{Stored, stored},
     },
-    rest::{
-        coverage::Coverage,
-        fault::ApiError,
-        render::splice::{number, optional_string, raw},
-    },
+    error::ApiError,
+    respond::splice::{number, optional_string, raw},
 };
 
 /// The bytes reserved at the start of the buffer for the summary, whose counts are known only after all results are

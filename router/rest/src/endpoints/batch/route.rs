@@ -7,23 +7,22 @@ use serde_json::{Value, json};
 
 use super::response;
 use crate::{
-    api::{
-        call::{Call, Draft},
-        item_request::ItemCall,
-    },
+    definition::{Call, ItemCall},
     endpoints::{
         get::{
             response::Loader,
             route::{CONSISTENCY, EARLY, LEASE, PEEK, STALE},
         },
         items::{BATCH, item_call, switch},
+        set::route::stored,
     },
+    error::CallKind,
     openapi::{
-        example::{COVERAGE, ITEM, NOW_MS, body, field_fault, stored, unavailable},
+        example::{COVERAGE, ITEM, NOW_MS, body, field_fault, unavailable},
         operation::covered,
         schema,
     },
-    rest::{CallKind, LEASE_S_MAX, WAIT_MS_MAX},
+    parse::{LEASE_S_MAX, WAIT_MS_MAX},
 };
 
 const NOT_ATOMIC: &str =

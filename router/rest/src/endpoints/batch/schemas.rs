@@ -7,7 +7,7 @@ use crate::{
         AnySchema, Named, any, any_of, count, covered_object, fixed, list, message, must, named, object, success,
         text_or_null,
     },
-    rest::Limits,
+    parse::Limits,
 };
 
 pub(in crate::endpoints) fn add(all: &mut Named, limits: &Limits) {

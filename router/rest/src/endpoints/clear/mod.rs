@@ -8,7 +8,7 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 use http::Method;
 use ringhold_model::{config::Backend, key::TAGS_MAX};
-use ringhold_router_core::cache::{Afterwards, Filter, Permission, Reach, Removed, Scope};
+use ringhold_router_core::cache::{Afterwards, Filter, Permission, Reach, Scope};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use utoipa::{
@@ -16,15 +16,14 @@ use utoipa::{
     openapi::schema::{ArrayBuilder, ObjectBuilder, Type},
 };
 
-use super::config::is_configured;
 use crate::{
-    api::{
-        call::{Ask, Call, Covered, Draft, Nothing, word},
+    context::{
         origin::caller,
-        state::{ApiState, shown},
+        state::{ApiState, complete},
     },
+    definition::{Ask, Call, Covered, Draft, Nothing, word},
+    error::{ApiError, CallKind},
     openapi::{example::COVERAGE, schema},
-    rest::{self, ApiError, CallKind},
 };
 
 pub(super) fn calls() -> [Call; 2] {
@@ -131,7 +130,7 @@ async fn clear(api: Arc<ApiState>, ask: Ask<Nothing, ClearParams>) -> Result<Cov
     let (deadline, ClearParams { pattern, backend: named }) = (ask.deadline, ask.query);
     let backend = api.backend(named, deadline, CallKind::Write).await?;
     if let Some(named) = named {
-        is_configured(&api, named, &["query", "backend"], deadline).await?;
+        api.check_configured(named, &["query", "backend"], deadline).await?;
     }
     let namespace = api.namespace(&ask.head.headers, deadline, CallKind::Write).await?;
     let filter = namespace.map(|namespace| Filter { namespace, backend, pattern: pattern.as_deref() });
@@ -152,7 +151,7 @@ async fn invalidate(api: Arc<ApiState>, ask: Ask<Outdated>) -> Result<Covered<In
     let (deadline, Outdated { tags, pattern, backend: named }) = (ask.deadline, ask.body);
     let tags = tags.unwrap_or_default();
     if let Some(backend) = named {
-        is_configured(&api, backend, &["body", "backend"], deadline).await?;
+        api.check_configured(backend, &["body", "backend"], deadline).await?;
     }
     let namespace = api.namespace(&ask.head.headers, deadline, CallKind::Write).await?;
     let mut all = api.cache.nothing_removed();
@@ -187,18 +186,6 @@ async fn invalidate(api: Arc<ApiState>, ask: Ask<Outdated>) -> Result<Covered<In
 pub(super) fn named_something(ask: &Ask<Outdated>) -> Result<(), ApiError> {
     let is_empty = ask.body.tags.as_ref().is_none_or(Vec::is_empty) && ask.body.pattern.is_none();
     if is_empty { Err(ask.invalid_body("Give `tags`, `pattern` or both")) } else { Ok(()) }
-}
-
-/// Returns the coverage of a bulk deletion, or a 503 `incomplete` error unless every range has confirmed it.
-pub(super) fn complete(removed: &Removed) -> Result<rest::Coverage, ApiError> {
-    let (coverage, deleted_count) = (shown(&removed.coverage), removed.count);
-    if removed.is_done && coverage.is_complete() {
-        return Ok(coverage);
-    }
-    let detail = format!(
-        "Some ranges could not be reached; {deleted_count} items were removed so far. It is safe to repeat the call"
-    );
-    Err(ApiError::Incomplete { detail, deleted_count, coverage })
 }
 
 #[cfg(test)]

@@ -14,12 +14,10 @@ use utoipa::ToSchema;
 
 use super::{ClearParams, Outdated, named_something};
 use crate::{
-    api::{
-        call::{Ask, Call, Covered, Draft, Nothing},
-        state::{ApiState, shown},
-    },
+    context::state::{ApiState, shown},
+    definition::{Ask, Call, Covered, Draft, Nothing},
+    error::{ApiError, CallKind},
     openapi::example::{COVERAGE, KEY},
-    rest::{ApiError, CallKind},
 };
 
 /// The maximum number of keys that a preview lists.

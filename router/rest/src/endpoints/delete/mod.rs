@@ -9,8 +9,10 @@ use ringhold_router_core::cache::{Caller, One, Outcome};
 
 use super::items::{ANSWER_BYTES, path_key};
 use crate::{
-    api::{item_request::ItemRequest, respond::Reply, state::ApiState},
-    rest::{self, ApiError, query::DELETE},
+    context::{item_request::ItemRequest, state::ApiState},
+    error::ApiError,
+    parse::{self, query::DELETE},
+    respond::Reply,
 };
 
 /// The part of the path that precedes the key.
@@ -21,7 +23,7 @@ pub(crate) async fn delete(api: &ApiState, caller: &Caller, mut request: ItemReq
     let deadline = request.deadline(api);
     request.check_no_body(api, &DELETE).await?;
     let key = path_key(api, caller, request.path, DELETE_PATH)?;
-    let backend = rest::query::backend_of(request.query, &DELETE)?.backend;
+    let backend = parse::query::backend_of(request.query, &DELETE)?.backend;
     let op = One { key: &key, backend, action: Action::Delete { n: 0, when: Vec::new() } };
     let answer = |outcome: Outcome<'_>, _| {
         let Outcome::Deleted { found } = outcome else { return None };

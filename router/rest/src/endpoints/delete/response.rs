@@ -1,6 +1,6 @@
 //! The response of `delete`.
 
-use crate::{json::write_string, rest::render::splice::raw};
+use crate::{json::write_string, respond::splice::raw};
 
 /// Writes the response of `delete`. `found` is whether the item existed.
 pub fn deleted(out: &mut Vec<u8>, key: &str, found: bool) {

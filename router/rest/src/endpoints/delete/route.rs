@@ -5,16 +5,13 @@ use ringhold_router_core::cache::{Permission, Reach, Scope};
 
 use super::response;
 use crate::{
-    api::{
-        call::{Call, Draft},
-        item_request::ItemCall,
-    },
+    definition::{Call, ItemCall},
     endpoints::items::{GUARDED, item_call},
     openapi::{
         example::{KEY, body},
         operation::answer,
     },
-    rest::Limits,
+    parse::Limits,
 };
 
 const DELETED: &str = "The item was deleted, or did not exist.";

@@ -27,16 +27,14 @@ use utoipa::openapi::Content;
 
 use self::response::{Source, Tail};
 use crate::{
-    api::{
-        call::{Ask, Call, Draft, Nothing, word},
-        state::{ApiState, namespace_name, shown},
-    },
+    context::state::{ApiState, namespace_name, shown},
+    definition::{Ask, Call, Draft, Nothing, word},
+    error::{ApiError, CallKind},
     openapi::{
         example::{COVERAGE, ITEM, KEY, NOW_MS, body},
         operation::{answer, text_content},
         schema,
     },
-    rest::{ApiError, CallKind},
 };
 
 const PAGE_ITEMS: usize = 1_000;

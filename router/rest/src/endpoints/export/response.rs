@@ -13,11 +13,9 @@ use ringhold_model::{
 };
 
 use crate::{
+    coverage::Coverage,
     endpoints::get::response::cache_item,
-    rest::{
-        coverage::Coverage,
-        render::splice::{number, raw, seconds, stamp, string},
-    },
+    respond::splice::{number, raw, seconds, string, timestamp},
 };
 
 /// The summary at the end of an export.
@@ -34,7 +32,7 @@ pub struct Tail {
 /// Writes the start of an export in the JSON format.
 pub fn json_head(out: &mut Vec<u8>, namespace: &str, exported_at_ms: u64) {
     string(out, "{\"success\":true,\"format\":\"json\",\"namespace\":", namespace);
-    stamp(out, ",\"exported_at\":", exported_at_ms);
+    timestamp(out, ",\"exported_at\":", exported_at_ms);
     raw(out, ",\"data\":{");
 }
 
@@ -88,7 +86,7 @@ fn entry(out: &mut Vec<u8>, key: &str, item: &ItemRef<'_>, source: Source) {
     if let Some(ttl_ms) = item.ttl_ms {
         number(out, ",\"ttl_ms\":", ttl_ms);
     }
-    stamp(out, ",\"exported_at\":", source.now_ms);
+    timestamp(out, ",\"exported_at\":", source.now_ms);
     out.push(b'}');
 }
 
@@ -104,7 +102,7 @@ pub(super) fn add_stale_ttl(out: &mut Vec<u8>, stale_ms: u64) {
 /// Writes the closing line of an NDJSON export.
 pub fn ndjson_tail(out: &mut Vec<u8>, namespace: &str, tail: &Tail) {
     string(out, "{\"success\":true,\"format\":\"ndjson\",\"namespace\":", namespace);
-    stamp(out, ",\"exported_at\":", tail.exported_at_ms);
+    timestamp(out, ",\"exported_at\":", tail.exported_at_ms);
     number(out, ",\"total_items\":", tail.items);
     tail.coverage.write_members(out);
     raw(out, "}\n");

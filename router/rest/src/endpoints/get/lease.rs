@@ -6,17 +6,21 @@ use std::time::Duration;
 use ringhold_model::{FeatureLevel, Version, wire::Ttl};
 use ringhold_router_core::cache::{Call, Loading, One, Outcome, Permission, Reach, Scope};
 
-use super::{query::ReadQuery, response::Loader};
+use super::{
+    query::{self, ReadQuery},
+    response::Loader,
+};
 use crate::{
-    api::{respond::Reply, state::ApiState},
+    context::state::ApiState,
     endpoints::set::request::SetRequest,
-    rest::{self, ApiError, CallKind},
+    error::{ApiError, CallKind},
+    respond::Reply,
 };
 
 impl ApiState {
     /// Parses the query of a read. `stale` is ignored below feature level 2, where stale items do not exist.
     pub(crate) async fn read_query(&self, query: Option<&str>) -> Result<ReadQuery, ApiError> {
-        let query = rest::query::read(query)?;
+        let query = query::read(query)?;
         let takes_stale = query.takes_stale && self.has_stale_items(CallKind::Read).await?;
         Ok(ReadQuery { takes_stale, ..query })
     }

@@ -15,12 +15,9 @@ use ringhold_router_core::cache::{Call, Caller, One, Outcome, wall_ms};
 use self::response::Loader;
 use super::items::{ANSWER_BYTES, ITEM_BYTES, path_key, reads};
 use crate::{
-    api::{
-        item_request::ItemRequest,
-        respond::{CacheStatus, Reply, Tag},
-        state::ApiState,
-    },
-    rest::{ApiError, CallKind, render},
+    context::{item_request::ItemRequest, state::ApiState},
+    error::{ApiError, CallKind},
+    respond::{CacheStatus, Reply, Tag, splice::seconds},
 };
 
 /// The part of the path that precedes the key.
@@ -39,7 +36,7 @@ pub(crate) async fn get(api: &ApiState, caller: &Caller, request: ItemRequest<'_
             let tag = Tag::of_item(item.version, api.shared.view.load().state.level);
             let read_ms = response::read_at_ms(&item, sent_ms);
             let age_s = read_ms.saturating_sub(item.created_at_ms) / 1_000;
-            let status = CacheStatus::Hit { age_s, ttl_s: item.ttl_ms.map(render::seconds) };
+            let status = CacheStatus::Hit { age_s, ttl_s: item.ttl_ms.map(seconds) };
             if let Some(at) = Condition::first_unmet(when, Some(item.version)) {
                 return unmet(when, at, (item.version, tag)).map(|reply| reply.with_status(status));
             }

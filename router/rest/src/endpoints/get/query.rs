@@ -2,11 +2,13 @@
 
 use ringhold_model::{config::Backend, wire::Action};
 
-use crate::rest::{
-    fault::ApiError,
-    limits::{LEASE_S_MAX, WAIT_MS_MAX},
-    names::Names,
-    query::{FALSE_OR_TRUE, Params, QUERY},
+use crate::{
+    error::ApiError,
+    parse::{
+        limits::{LEASE_S_MAX, WAIT_MS_MAX},
+        names::Names,
+        query::{FALSE_OR_TRUE, Params, QUERY},
+    },
 };
 
 /// The parameter names that `get` and `get-batch` accept.

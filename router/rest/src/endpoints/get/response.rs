@@ -7,7 +7,7 @@ use ringhold_model::{
 };
 use ringhold_router_core::cache::wall_ms;
 
-use crate::rest::render::splice::{self, number, raw, stamp, string, ttl, version};
+use crate::respond::splice::{self, number, raw, string, timestamp, ttl, version};
 
 /// The milliseconds by which a node's wall clock may lag behind the system's clock, because the node rounds it.
 const ROUNDING_MS: u64 = 3;
@@ -42,7 +42,7 @@ pub fn hit(out: &mut Vec<u8>, key: &str, item: &ItemRef<'_>, (backend, read_ms):
         string(out, ",\"structure\":", name);
     }
     match item.ttl_ms {
-        Some(ttl_ms) => stamp(out, ",\"expires_at\":", read_ms.saturating_add(ttl_ms)),
+        Some(ttl_ms) => timestamp(out, ",\"expires_at\":", read_ms.saturating_add(ttl_ms)),
         None => raw(out, ",\"expires_at\":null"),
     }
     raw(out, "}}");
@@ -89,8 +89,8 @@ pub(crate) fn cache_item(out: &mut Vec<u8>, key: &str, item: &ItemRef<'_>, backe
     raw(out, ",\"data_type\":\"");
     raw(out, item.data_type.data_type().as_str());
     ttl(out, "\",\"ttl\":", item.ttl_ms);
-    stamp(out, ",\"created_at\":", item.created_at_ms);
-    stamp(out, ",\"accessed_at\":", item.accessed_at_ms);
+    timestamp(out, ",\"created_at\":", item.created_at_ms);
+    timestamp(out, ",\"accessed_at\":", item.accessed_at_ms);
     number(out, ",\"access_count\":", item.access_count);
     number(out, ",\"size\":", item.size);
     raw(out, ",\"metadata\":");

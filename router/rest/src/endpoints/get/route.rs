@@ -8,17 +8,14 @@ use utoipa::openapi::{content::ContentBuilder, example::ExampleBuilder, response
 
 use super::response::{self, Loader};
 use crate::{
-    api::{
-        call::{Call, Draft},
-        item_request::ItemCall,
-    },
+    definition::{Call, ItemCall},
     endpoints::items::{GUARDED, item_call, switch},
     openapi::{
         example::{ITEM, KEY, NOW_MS, VERSION, body},
         operation::{age, cache_status, etag, plain},
         schema::{self, named},
     },
-    rest::{LEASE_S_MAX, Limits, WAIT_MS_MAX},
+    parse::{LEASE_S_MAX, Limits, WAIT_MS_MAX},
 };
 
 /// An example of a claim's token.

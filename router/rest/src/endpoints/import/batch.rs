@@ -10,8 +10,9 @@ use super::{
 };
 use crate::{
     endpoints::set::request::ItemFault,
+    error::{ApiError, CallKind},
     json::Piece,
-    rest::{self, ApiError, CallKind},
+    parse,
 };
 
 /// An unparsed item that is buffered until its batch is full.
@@ -97,7 +98,7 @@ impl Import<'_> {
         {
             item.set.value = item.set.data_type.to_json(&item.set.value).into_owned().into();
             item.set.data_type = item.set.data_type.data_type().into();
-            rest::value::check_size(&item.set.value, limits)
+            parse::value::check_size(&item.set.value, limits)
                 .map_err(|error| ItemFault { key: Some(item.set.key.clone()), error })?;
         }
         match &piece {

@@ -7,7 +7,6 @@
 //! Reading order: this file → `batch` → `request` → `room`, `preview` → `response`.
 
 mod batch;
-pub(crate) mod budget;
 mod preview;
 pub mod request;
 pub(super) mod response;
@@ -30,24 +29,25 @@ use utoipa::openapi::{request_body::RequestBodyBuilder, schema::ObjectBuilder};
 
 use self::{
     batch::Held,
-    budget::Share,
     request::{Terms, exported, exported_bytes_max, refusal},
     response::{Counts, Imported},
     room::Room,
 };
 use super::export::document;
 use crate::{
-    api::{
-        call::{Ask, Call, Covered, Draft, Raw},
+    context::{
+        import_budget::Share,
         state::{ApiState, check_coding, shown},
     },
+    definition::{Ask, Call, Covered, Draft, Raw},
+    error::{ApiError, CallKind, FieldFault},
     json::{Format, Layout, Splitter},
     openapi::{
         example::{COVERAGE, field_fault},
         operation::json_content,
         schema,
     },
-    rest::{self, ApiError, CallKind, FieldFault},
+    parse,
 };
 
 const BATCH_ITEMS: usize = 500;
@@ -157,7 +157,7 @@ async fn import(api: Arc<ApiState>, ask: Ask<Raw, ImportParams>) -> Result<Cover
 
 fn format_of(headers: &HeaderMap) -> Result<Format, ApiError> {
     check_coding(headers)?;
-    rest::import_format(headers.get(CONTENT_TYPE).map(http::HeaderValue::as_bytes))
+    parse::import_format(headers.get(CONTENT_TYPE).map(http::HeaderValue::as_bytes))
 }
 
 impl<'c> Import<'c> {
@@ -204,7 +204,7 @@ impl<'c> Import<'c> {
     async fn read(&mut self, mut body: Body, format: Format) -> Result<(), ApiError> {
         let limits = &self.api.options().limits;
         let mut splitter = Splitter::new(format, limits.item_bytes()).with_large_items(exported_bytes_max(limits));
-        let mut share = Share::of(&self.api.common.large_items);
+        let mut share = Share::of(&self.api.budgets.large_items);
         let mut decoder = Decoder::default();
         // Only the time spent waiting for the client counts against the timeout, not the time spent storing items.
         let (mut received, mut waited) = (0_u64, Duration::ZERO);

@@ -15,12 +15,10 @@ use super::{
     response::{Counts, Imported},
 };
 use crate::{
-    api::{
-        call::{Ask, Call, Draft, Raw, Success},
-        state::ApiState,
-    },
+    context::state::ApiState,
+    definition::{Ask, Call, Draft, Raw, Success},
+    error::{ApiError, CallKind},
     openapi::schema,
-    rest::{ApiError, CallKind},
 };
 
 pub(super) fn call() -> Call {

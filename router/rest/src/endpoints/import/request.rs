@@ -15,15 +15,16 @@ use serde_json::value::RawValue;
 
 use self::value::Form;
 use crate::{
-    endpoints::set::request::{ItemFault, SetRequest},
-    json::{self, Fields, Piece, SplitFault, parse_stamp},
-    rest::{
-        batch, body,
-        fault::ApiError,
-        field::{FieldFault, Location},
-        limits::Limits,
-        set, word,
+    endpoints::{
+        batch::request as batch,
+        set::{
+            request as set,
+            request::{ItemFault, SetRequest},
+        },
     },
+    error::{ApiError, FieldFault, Location},
+    json::{self, Fields, Piece, SplitFault, parse_timestamp},
+    parse::{body, limits::Limits, word},
 };
 
 const NAMES: [&str; NAMES_LENGTH] = [
@@ -124,7 +125,7 @@ pub fn parse<'a>(piece: &Piece<'a>, limits: &Limits, terms: Terms) -> Result<Imp
 
 /// Parses an export's `exported_at` from a raw JSON string into Unix milliseconds.
 pub fn exported(raw: &[u8]) -> Option<u64> {
-    parse_stamp(&serde_json::from_slice::<Cow<'_, str>>(raw).ok()?)
+    parse_timestamp(&serde_json::from_slice::<Cow<'_, str>>(raw).ok()?)
 }
 
 /// Parses a bare key and value into an item with default settings.
@@ -269,12 +270,12 @@ fn history(
 /// Parses an optional timestamp field into Unix milliseconds, and appends any validation error to `faults`.
 fn time(raw: Option<&str>, name: &'static str, location: &Location<'_>, faults: &mut Vec<FieldFault>) -> Option<u64> {
     let raw = raw.filter(|raw| body::is_given(raw))?;
-    stamp(raw, location, name).map_err(|fault| faults.push(fault)).ok()
+    timestamp(raw, location, name).map_err(|fault| faults.push(fault)).ok()
 }
 
-fn stamp(raw: &str, location: &Location<'_>, name: &'static str) -> Result<u64, FieldFault> {
+fn timestamp(raw: &str, location: &Location<'_>, name: &'static str) -> Result<u64, FieldFault> {
     let text = word::string(raw, location, &[name])?;
-    parse_stamp(&text).ok_or_else(|| {
+    parse_timestamp(&text).ok_or_else(|| {
         let msg = "Input should be a valid datetime, as 2026-01-02T03:04:05.678Z";
         location.fault("datetime_parsing", &[name], msg).with_text(&text)
     })

@@ -7,9 +7,9 @@ use utoipa::ToSchema;
 
 use super::preview::name_of;
 use crate::{
-    api::state::ApiState,
+    context::state::ApiState,
+    error::{ApiError, CallKind},
     openapi::schema,
-    rest::{ApiError, CallKind},
 };
 
 /// The maximum number of failed items that a response lists. The rest are only counted.

@@ -12,8 +12,8 @@ use ringhold_router_core::cache::{Capacity, Footprint, Limit, One, Outcome, Read
 
 use super::request::ImportItem;
 use crate::{
-    api::state::ApiState,
-    rest::{ApiError, CallKind},
+    context::state::ApiState,
+    error::{ApiError, CallKind},
 };
 
 /// The capacity estimates of the backends that an import writes to.

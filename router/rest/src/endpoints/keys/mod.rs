@@ -17,18 +17,15 @@ use utoipa::ToSchema;
 
 use self::cursor::{Cursor, Walk};
 use crate::{
-    api::{
-        call::{Ask, Call, Covered, Draft, Nothing, word},
-        state::{ApiState, shown},
-    },
+    context::state::{ApiState, shown},
+    definition::{Ask, Call, Covered, Draft, Nothing, word},
+    error::{ApiError, CallKind, FieldFault},
     openapi::{
         example::{COVERAGE, ITEM, KEY},
         schema::{self, item::structure},
     },
-    rest::{
-        ApiError, CallKind, FieldFault, known_tags,
-        render::{key_base64, seconds, time},
-    },
+    parse::known_tags,
+    respond::splice::{key_base64, seconds, time},
 };
 
 /// The offset above which a listing needs a permit, because every node must return that many keys.
@@ -168,7 +165,7 @@ async fn sorted(
 ) -> Result<(Page, cache::Coverage), ApiError> {
     let turn = match offset {
         ..=DEEP_OFFSET => None,
-        _ => Some(tokio::time::timeout(deadline.remaining(), api.common.deep_pages.acquire()).await),
+        _ => Some(tokio::time::timeout(deadline.remaining(), api.budgets.deep_pages.acquire()).await),
     };
     if matches!(turn, Some(Err(_))) {
         return Err(ApiError::unavailable(

@@ -13,14 +13,13 @@ use super::{
     write_member, write_score, wrong_type,
 };
 use crate::{
-    api::{
-        call::{Ask, Raw},
-        respond::Reply,
-        state::ApiState,
-    },
-    rest::{
-        ApiError, CallKind, FieldFault, StructureError, condition,
-        render::splice::{self, number, raw},
+    context::state::ApiState,
+    definition::{Ask, Raw},
+    error::{ApiError, CallKind, FieldFault, StructureError},
+    parse::condition,
+    respond::{
+        Reply,
+        splice::{self, number, raw},
     },
 };
 

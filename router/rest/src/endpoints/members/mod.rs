@@ -18,8 +18,8 @@ use std::borrow::Cow;
 use ringhold_model::key::{is_escaped, key_text};
 
 use crate::{
+    error::{ApiError, StructureError},
     json::write_string,
-    rest::{ApiError, StructureError},
 };
 
 /// The type of a structure.

@@ -15,14 +15,12 @@ use super::{
     write_member, write_score, wrong_type,
 };
 use crate::{
-    api::{
-        call::{Ask, Nothing},
-        respond::Reply,
-        state::ApiState,
-    },
-    rest::{
-        ApiError, CallKind, FieldFault,
-        render::splice::{self, number, optional_string, raw},
+    context::state::ApiState,
+    definition::{Ask, Nothing},
+    error::{ApiError, CallKind, FieldFault},
+    respond::{
+        Reply,
+        splice::{self, number, optional_string, raw},
     },
 };
 

@@ -1,6 +1,6 @@
 //! Decodes the RESP2 replies of commands.
 
-use crate::rest::ApiError;
+use crate::error::ApiError;
 
 /// One decoded RESP2 reply.
 #[derive(Clone, Debug, PartialEq, Eq)]

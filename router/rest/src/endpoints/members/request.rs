@@ -10,8 +10,9 @@ use super::{
 };
 use crate::{
     endpoints::set::request::kept,
+    error::{ApiError, FieldFault, Location, Step},
     json::{self, JsonKind},
-    rest::{ApiError, FieldFault, Limits, Location, Step, body, names::Names, value, word},
+    parse::{Limits, body, names::Names, value, word},
 };
 
 const BODY: Location<'static> = Location::BODY;

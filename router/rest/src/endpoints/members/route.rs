@@ -6,10 +6,10 @@ use serde_json::json;
 
 use super::{change, page};
 use crate::{
-    api::call::{Call, Draft},
+    definition::{Call, Draft},
     endpoints::items::switch,
     openapi::{operation::answer, schema},
-    rest::Limits,
+    parse::Limits,
 };
 
 const ROUTE: &str = "/api/cache/members/{*key}";

@@ -9,12 +9,13 @@ use ringhold_rpc::Deadline;
 
 use super::replies::{self, Value};
 use crate::{
-    api::{
-        call::Ask,
+    context::{
         origin::settled,
         state::{ApiState, namespace_name},
     },
-    rest::{self, ApiError, CallKind},
+    definition::Ask,
+    error::{ApiError, CallKind},
+    parse,
 };
 
 /// The maximum size of the members in one response, in bytes. It is twice the largest structure, because members may be
@@ -30,7 +31,7 @@ pub(super) struct Target {
 
 impl Target {
     pub(super) fn of<B, Q>(api: &ApiState, ask: &Ask<B, Q>) -> Result<Self, ApiError> {
-        let key = rest::path_key(ask.segment(), &api.options().limits)?.into_owned();
+        let key = parse::path_key(ask.segment(), &api.options().limits)?.into_owned();
         let caller = settled(&ask.head.extensions)?.clone();
         api.to_api_error(caller.check_key(&key), CallKind::Read)?;
         Ok(Self { caller, namespace: namespace_name(&ask.head.headers)?.to_owned(), key })

@@ -12,7 +12,7 @@ use crate::{
         AnySchema, Field, Named, any_of, boolean, count, count_or_null, derived, item, list, may, must, named, object,
         success, text, text_or_null, word,
     },
-    rest::Limits,
+    parse::Limits,
 };
 
 const REQUESTS: [&str; 4] = ["HashChanges", "SetChanges", "ZsetChanges", "ListChanges"];

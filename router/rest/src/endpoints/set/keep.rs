@@ -13,10 +13,11 @@ use ringhold_router_core::cache::{Call, Caller, One, Outcome, Reads};
 use ringhold_rpc::Deadline;
 use tokio::time::Instant;
 
-use super::{request::SetRequest, store};
+use super::{query::Keep, request::SetRequest, store};
 use crate::{
-    api::{parsed_headers::ParsedHeaders, respond::Reply, state::ApiState},
-    rest::{ApiError, CallKind, Unmet, query::Keep},
+    context::{parsed_headers::ParsedHeaders, state::ApiState},
+    error::{ApiError, CallKind, Unmet},
+    respond::Reply,
 };
 
 /// The maximum number of read-and-write attempts before the request fails with 409.

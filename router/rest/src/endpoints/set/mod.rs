@@ -1,6 +1,7 @@
 //! `POST /api/cache/set`: stores one item.
 
 mod keep;
+pub(crate) mod query;
 pub mod request;
 pub(crate) mod response;
 pub(super) mod route;
@@ -12,14 +13,15 @@ use ringhold_rpc::Deadline;
 
 use super::items::ANSWER_BYTES;
 use crate::{
-    api::{item_request::ItemRequest, parsed_headers::ParsedHeaders, respond::Reply, state::ApiState},
-    rest::{self, ApiError},
+    context::{item_request::ItemRequest, parsed_headers::ParsedHeaders, state::ApiState},
+    error::ApiError,
+    respond::Reply,
 };
 
 /// Handles `set`.
 pub(crate) async fn set(api: &ApiState, caller: &Caller, request: ItemRequest<'_>) -> Result<Reply, ApiError> {
     let deadline = request.deadline(api);
-    let keep = rest::query::keep(request.query)?;
+    let keep = query::keep(request.query)?;
     let body = api.declared_body(&request.parsed.body, request.body).await?;
     let mut set = request::parse(&body, &api.options().limits)?;
     api.settle_ttl(&mut set).await?;

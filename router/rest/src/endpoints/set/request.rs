@@ -9,12 +9,10 @@ use ringhold_model::{
 };
 
 use crate::{
+    error::{ApiError, FieldFault, Location},
     json::{Fields, JsonKind, Member, Reader, Value},
-    rest::{
-        body, condition,
-        fault::ApiError,
-        field::{FieldFault, Location},
-        key,
+    parse::{
+        body, condition, key,
         limits::Limits,
         names::{Names, TOLD_MAX},
         tags::{self, Metadata},

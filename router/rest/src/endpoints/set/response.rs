@@ -5,7 +5,7 @@ use ringhold_model::{
     config::{Backend, Strategy},
 };
 
-use crate::rest::render::splice::{number, raw, string, ttl, version};
+use crate::respond::splice::{number, raw, string, ttl, version};
 
 /// The result of a successful write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,18 +1,16 @@
 //! The route of `set`, with parameters and examples for the OpenAPI document.
 
 use http::Method;
+use ringhold_model::config::{Backend, Strategy};
 use ringhold_router_core::cache::{Permission, Reach, Scope};
 use serde_json::{Value, json};
 
-use super::response;
+use super::response::{self, Stored};
 use crate::{
-    api::{
-        call::{Call, Draft},
-        item_request::ItemCall,
-    },
+    definition::{Call, ItemCall},
     endpoints::items::{SET, STORED, item_call, switch},
     openapi::{
-        example::{KEY, body, stored},
+        example::{ITEM, KEY, VERSION, body},
         operation::tagged,
     },
 };
@@ -44,4 +42,16 @@ fn item() -> Value {
         "strategy": "lru",
         "metadata": {"tags": ["user", "profile"], "source": "database"}
     })
+}
+
+/// Returns the result of storing the sample item.
+pub(in crate::endpoints) fn stored() -> Stored {
+    Stored {
+        size: ITEM.size,
+        ttl_ms: Some(3_600_000),
+        backend: Backend::Memory,
+        strategy: Strategy::Lru,
+        version: VERSION,
+        copies: 1,
+    }
 }

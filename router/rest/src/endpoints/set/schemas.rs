@@ -7,7 +7,7 @@ use crate::{
         AnySchema, Field, Named, all_of, any, any_of, boolean, count, count_or_null, item, key_field, list, may,
         message, must, named, object, or_null, success, text, text_or_null, word,
     },
-    rest::Limits,
+    parse::Limits,
 };
 
 /// Matches padded base64 in its canonical form, in which the unused bits are zero.

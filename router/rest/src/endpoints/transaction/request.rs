@@ -12,11 +12,15 @@ use ringhold_router_core::cache::Scope;
 use crate::{
     endpoints::{
         atomic::request::{IncrRequest, incr_fields},
-        set::request::{self as set, SetRequest, chosen, kept},
+        set::{
+            request as set,
+            request::{SetRequest, chosen, kept},
+        },
     },
+    error::{ApiError, FieldFault, Location},
     json::{self, JsonKind},
-    rest::{
-        ApiError, FieldFault, Limits, Location, body, condition, key,
+    parse::{
+        Limits, body, condition, key,
         names::{Names, TOLD_MAX},
         word,
     },

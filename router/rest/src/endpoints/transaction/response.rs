@@ -4,9 +4,14 @@ use ringhold_model::config::Backend;
 use ringhold_router_core::cache::OwnedOutcome;
 
 use super::request::Operation;
-use crate::rest::render::{
-    self, Counted, Loader, Stored,
-    splice::{number, raw, string},
+use crate::{
+    endpoints::{
+        atomic::{self, response::Counted},
+        delete,
+        get::{self, response::Loader},
+        set::{self, response::Stored},
+    },
+    respond::splice::{number, raw, string},
 };
 
 /// Writes the response. `sent_ms` is the time at which the transaction began.
@@ -21,17 +26,23 @@ pub(super) fn committed(out: &mut Vec<u8>, operations: &[Operation<'_>], outcome
         match (outcome, operation) {
             (OwnedOutcome::Hit(item), _) => {
                 let item = item.borrow();
-                render::hit(out, key, &item, (backend, render::read_at_ms(&item, sent_ms)), Loader::Anybody);
+                get::response::hit(
+                    out,
+                    key,
+                    &item,
+                    (backend, get::response::read_at_ms(&item, sent_ms)),
+                    Loader::Anybody,
+                );
             }
             (&OwnedOutcome::Stored { version, ttl_ms, strategy, copies }, Operation::Set(set)) => {
                 let size = set.value.len() as u64;
-                render::stored(out, key, &Stored { size, ttl_ms, backend, strategy, version, copies });
+                set::response::stored(out, key, &Stored { size, ttl_ms, backend, strategy, version, copies });
             }
             (&OwnedOutcome::Counted { value, version, ttl_ms, copies }, _) => {
-                render::counted(out, key, &Counted { value, version, copies, ttl_ms });
+                atomic::response::counted(out, key, &Counted { value, version, copies, ttl_ms });
             }
-            (&OwnedOutcome::Deleted { found }, _) => render::deleted(out, key, found),
-            _ => render::miss(out, key, Loader::Anybody),
+            (&OwnedOutcome::Deleted { found }, _) => delete::response::deleted(out, key, found),
+            _ => get::response::miss(out, key, Loader::Anybody),
         }
         out.push(b'}');
     }

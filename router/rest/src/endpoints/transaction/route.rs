@@ -6,12 +6,12 @@ use serde_json::{Value, json};
 
 use super::{request, response, transaction};
 use crate::{
-    api::call::{Call, Draft},
+    definition::{Call, Draft},
     openapi::{
         example::{NOW_MS, VERSION, body},
         operation::answer,
     },
-    rest::Limits,
+    parse::Limits,
 };
 
 const ERRORS: &[u16] = &[400, 403, 408, 4096, 413, 415, 422, 500, 503, 504, 507];

@@ -12,8 +12,8 @@ use ringhold_router_core::cache::{
 
 use super::request::Operation;
 use crate::{
-    api::state::ApiState,
-    rest::{ApiError, CallKind, Outcome},
+    context::state::ApiState,
+    error::{ApiError, CallKind, Outcome},
 };
 
 /// Runs and commits the operations, and returns the outcome of each.

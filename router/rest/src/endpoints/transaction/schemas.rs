@@ -8,7 +8,7 @@ use crate::{
         AnySchema, Field, Named, any_of, boolean, count, derived, item, key_field, list, may, message, must, named,
         object, or_null, success, text_or_null, word,
     },
-    rest::Limits,
+    parse::Limits,
 };
 
 pub(in crate::endpoints) fn add(all: &mut Named, limits: &Limits) {

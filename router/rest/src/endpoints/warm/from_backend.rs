@@ -26,17 +26,16 @@ use serde_json::json;
 use tokio::time::{Instant, sleep_until};
 
 use crate::{
-    api::{
-        call::{Answer, Ask, Call, Covered, Draft, Nothing, word},
-        state::{ApiState, shown},
-    },
+    context::state::{ApiState, shown},
+    definition::{Answer, Ask, Call, Covered, Draft, Nothing, word},
     endpoints::import::response::{Counts, Imported, of_item},
+    error::{ApiError, CallKind},
     openapi::{
         example::COVERAGE,
         operation::{text_content, text_response},
         schema,
     },
-    rest::{self, ApiError, CallKind},
+    parse,
 };
 
 const PAGE_ITEMS: u32 = 500;
@@ -135,7 +134,7 @@ struct Warming {
 }
 
 async fn warm_from(api: Arc<ApiState>, ask: Ask<Nothing, WarmFromParams>) -> Result<Response, ApiError> {
-    let source = rest::path_backend(ask.segment(), "source")?;
+    let source = parse::path_backend(ask.segment(), "source")?;
     let target = api.backend(ask.query.backend, ask.deadline, CallKind::Read).await?;
     if source == target {
         let detail = format!("The items are in `{source}` already; name another backend as the target");
@@ -232,7 +231,7 @@ impl Warming {
     }
 
     async fn store(&mut self, namespace: NamespaceId, items: &[(&str, ItemRef<'_>)]) -> Result<(), ApiError> {
-        let tags: Vec<_> = items.iter().map(|(_, item)| rest::known_tags(item.metadata)).collect();
+        let tags: Vec<_> = items.iter().map(|(_, item)| parse::known_tags(item.metadata)).collect();
         let writes = items.iter().zip(&tags).map(|((key, item), tags)| {
             let record = record(item, tags.iter().map(AsRef::as_ref).collect());
             One { key, backend: Some(self.target), action: Action::Set { n: 0, record } }

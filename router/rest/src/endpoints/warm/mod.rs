@@ -12,26 +12,28 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::{
-    batch::{request::parse_warm, store},
+    batch::{request::parse_warm, response::Results, store},
     items::BATCH,
+    set::route::stored,
 };
 use crate::{
-    api::{
-        call::{Ask, Call, Draft, Raw, word},
+    context::{
         origin::settled,
-        respond::Reply,
         state::{ApiState, namespace_name},
     },
+    definition::{Ask, Call, Draft, Raw, word},
+    error::ApiError,
     openapi::{
-        example::{COVERAGE, body, stored},
+        example::{COVERAGE, body},
         operation::covered,
         schema,
     },
-    rest::{ApiError, Limits, lifetime, render},
+    parse::{Limits, lifetime},
+    respond::Reply,
 };
 
 pub(super) fn calls(limits: &Limits) -> [Call; 1] {
-    let mut results = render::Results::new(2);
+    let mut results = Results::new(2);
     ["config:app", "stats:daily"].iter().for_each(|key| results.stored(key, &stored()));
     let answer = body(|out| out.extend(results.into_writes(&COVERAGE)));
     let items =

@@ -2,7 +2,7 @@
 
 use crate::{
     openapi::schema::{AnySchema, Named, map, named},
-    rest::Limits,
+    parse::Limits,
 };
 
 pub(in crate::endpoints) fn add(all: &mut Named, limits: &Limits) {

@@ -21,14 +21,13 @@ mod sniff;
 mod values;
 mod window;
 
-use thiserror::Error;
-
-pub use sniff::Layout;
-
 use document::Document;
 use lines::Lines;
+use thiserror::Error;
 use values::Values;
 use window::{Cut, Window};
+
+pub use sniff::Layout;
 
 /// The declared format of a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -13,7 +13,7 @@ use utoipa::{
 };
 
 use super::{AnySchema, all_of, any, any_of, coverage, list, object, success};
-use crate::rest::shape::is;
+use crate::parse::shape::is;
 
 /// Returns the named schemas of all types that `T` refers to, followed by the schema of `T` itself.
 pub(crate) fn of<T: ToSchema>() -> Vec<(String, AnySchema)> {

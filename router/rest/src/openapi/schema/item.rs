@@ -1,44 +1,20 @@
 //! The schemas of an item and its parts: keys, backends, strategies, TTLs, values and metadata.
 
 use ringhold_model::{
-    config::{Backend, DataType, Strategy},
-    key::{TAG_BYTES_MAX, TAGS_MAX},
+    config::{Backend, Strategy},
+    key::TAG_BYTES_MAX,
 };
 use serde_json::json;
 use utoipa::openapi::schema::{KnownFormat, ObjectBuilder, SchemaFormat, Type};
 
-use super::{
-    AnySchema, Field, Named, any, boolean, count, count_or_null, list, may, must, named, object, or_null, text, time,
-    word, words_and_null,
-};
-use crate::rest::{Limits, OFFSET_MAX, PAGE_KEYS_DEFAULT, PAGE_KEYS_MAX, PATTERN_BYTES_MAX, shape};
+use super::{Field, boolean, count, may, must, named, object, or_null, text, time, word, words_and_null};
+use crate::parse::{Limits, OFFSET_MAX, PAGE_KEYS_DEFAULT, PAGE_KEYS_MAX, PATTERN_BYTES_MAX, shape};
 
 /// Matches `*` or a comma-separated list of entity tags.
 const ENTITY_TAGS_REGEX: &str = r#"^(\*|(W/)?"[!#-~]*"( *, *(W/)?"[!#-~]*")*)$"#;
 
-pub(crate) fn add(all: &mut Named, limits: &Limits) {
-    all.push(("Key", key(limits).into()));
-    all.push(("Tag", tag().into()));
-    all.push(("Value", any(VALUE).into()));
-    all.push(("Metadata", metadata()));
-    all.push(("Ttl", ttl(limits).into()));
-    all.push(("DataType", word(DATA_TYPE, DataType::ALL.iter().map(|word| word.as_str())).into()));
-    all.push(("Backend", backend_word().into()));
-    all.push(("Strategy", word(&strategy(), strategies()).into()));
-    all.push(("CacheItem", cache_item().into()));
-}
-
-const VALUE: &str = "Any JSON value. It is returned as it was sent, including the spelling of numbers (a 20-digit \
-    integer, `1.50`, `1E5`), the order of keys and Unicode; only insignificant whitespace is dropped. It may be \
-    nested at most 128 levels deep and must not contain unpaired surrogates.";
-const DATA_TYPE: &str = "The type of the value. If omitted, it is inferred as `string`, `number`, `boolean`, `list` \
-    or `dictionary`, or as `json` for null. If given, the value must match it: `json` accepts any value, and `binary` \
-    a base64 string.";
 const BACKEND: &str =
     "The backend that stores items. A backend that is not configured on the nodes is refused with 422.";
-const TIERS: &str = "With `write_through`, an item is written to a backend first and then kept in memory; a read loads it again if it \
-    was evicted. Items of the backend `memory` are written to CACHE_WRITE_STORE. With `write_behind`, a write is acknowledged once \
-    it is in memory and in the journals, and reaches the backend later.";
 
 /// Returns the schema of a cache key.
 pub(crate) fn key(limits: &Limits) -> ObjectBuilder {
@@ -134,10 +110,6 @@ pub(crate) fn tag() -> ObjectBuilder {
     text("A label for invalidation.").min_length(Some(1)).max_length(Some(TAG_BYTES_MAX))
 }
 
-pub(crate) fn tags(description: &str) -> utoipa::openapi::schema::ArrayBuilder {
-    list(description, named("Tag")).max_items(Some(TAGS_MAX)).unique_items(true)
-}
-
 /// Returns the schema of a field that selects a backend, where null means the default one.
 pub(crate) fn backend_choice() -> ObjectBuilder {
     text("The backend. If null or omitted, the default backend is used.")
@@ -152,33 +124,12 @@ pub(crate) fn strategy_choice() -> ObjectBuilder {
         .enum_values(Some(words_and_null(strategies())))
 }
 
-fn strategy() -> String {
-    let policies = Strategy::ALL.iter().filter(|strategy| !strategy.is_in_tiers());
-    let policies: Vec<_> = policies.map(|policy| format!("`{policy}`: {}", policy.about())).collect();
-    format!("The eviction policy. {} {TIERS}", policies.join(" "))
-}
-
 pub(crate) fn strategies() -> impl Iterator<Item = &'static str> {
     Strategy::ALL.iter().map(|word| word.as_str())
 }
 
 fn backends() -> impl Iterator<Item = &'static str> {
     Backend::ALL.iter().map(|word| word.as_str())
-}
-
-fn ttl(limits: &Limits) -> ObjectBuilder {
-    count_or_null("The TTL in seconds; 0 means no expiry. If null or omitted, the configured `default_ttl` applies.")
-        .maximum(Some(limits.ttl_seconds))
-        .examples([3600])
-}
-
-fn metadata() -> AnySchema {
-    object(
-        "Your own data about the item, at most 16 KiB. If omitted, it is `{}`.",
-        [may("tags", tags("The tags by which the item can be invalidated."))],
-    )
-    .schema_type(or_null(Type::Object))
-    .into()
 }
 
 /// Returns the fields with which a response shows an item's key: `key`, and `key_base64` for a binary key.
@@ -188,61 +139,12 @@ pub(crate) fn shown_key() -> [Field; 2] {
     [must("key", text("The key.")), may("key_base64", text(bytes))]
 }
 
-fn cache_item() -> ObjectBuilder {
-    object(
-        "A cached item.",
-        shown_key().into_iter().chain([
-            must("value", named("Value")),
-            must("data_type", named("DataType")),
-            must("ttl", count_or_null("The remaining TTL in seconds, rounded up; null if the item never expires.")),
-            must("created_at", time("When the item was written.")),
-            must("accessed_at", time("When the item was last read, or when it was written if it has never been read.")),
-            must("access_count", count("The number of reads that have hit the item.")),
-            must("size", count("The size of the stored value in bytes.")),
-            must("metadata", named("Metadata")),
-            must("version", version()),
-            must("strategy", named("Strategy")),
-            may(
-                "strategy_from",
-                text(
-                    "Present only in exports. The value `config` means that the item's strategy is the one \
-                    configured for its namespace.",
-                ),
-            ),
-            must("backend", named("Backend")),
-            may(
-                "raw",
-                boolean(
-                    "Present only in exports. If true, the item holds raw bytes instead of JSON: the text of the \
-                    string in `value`, or its decoded base64 if `data_type` is `binary`.",
-                ),
-            ),
-            may("structure", structure()),
-            may("expires_at", expires_at()),
-            may("ttl_ms", count("The remaining TTL in milliseconds. Present only in exports.")),
-            may(
-                "stale_ttl",
-                count(
-                    "The number of seconds for which the item is kept for stale reads after it expires. Present \
-                    only in exports.",
-                ),
-            ),
-            may("exported_at", time("When the item was exported. Present only in exports.")),
-        ]),
-    )
-}
-
 pub(crate) fn structure() -> ObjectBuilder {
     text(
         "The type of the structure, if the item is a hash, list, set or sorted set. Its value is then the members as \
         JSON. Present only in exports, key listings and the responses to reads.",
     )
     .enum_values(Some(["hash", "list", "set", "sorted_set"]))
-}
-
-fn expires_at() -> ObjectBuilder {
-    time("When the item expires. Null if it never expires. Present only in the responses to reads.")
-        .schema_type(or_null(Type::String))
 }
 
 pub(crate) fn version() -> ObjectBuilder {

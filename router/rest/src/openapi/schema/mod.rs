@@ -4,19 +4,16 @@
 //! JSON Schema can express.
 
 pub(crate) mod derived;
-mod error;
 pub(crate) mod item;
 
 use serde_json::{Value, json};
 use utoipa::openapi::{
     Ref, RefOr,
     schema::{
-        AdditionalProperties, AllOfBuilder, AnyOfBuilder, Array, ArrayBuilder, ComponentsBuilder, KnownFormat, Object,
-        ObjectBuilder, Schema, SchemaFormat, SchemaType, Type,
+        AdditionalProperties, AllOfBuilder, AnyOfBuilder, Array, ArrayBuilder, KnownFormat, Object, ObjectBuilder,
+        Schema, SchemaFormat, SchemaType, Type,
     },
 };
-
-use crate::rest::Limits;
 
 pub(crate) use item::{
     access_key_id, backend_choice, backend_word, consistency, cursor, entity_tags, key, limit, namespace, node_id,
@@ -25,13 +22,6 @@ pub(crate) use item::{
 
 /// A schema or a reference to one.
 pub(crate) type AnySchema = RefOr<Schema>;
-
-pub(super) fn components(builder: ComponentsBuilder, mut all: Named, limits: &Limits) -> ComponentsBuilder {
-    item::add(&mut all, limits);
-    all.push(("Coverage", coverage_schema().into()));
-    error::add(&mut all);
-    all.into_iter().fold(builder, |builder, (name, schema)| builder.schema(name, schema))
-}
 
 /// A list of schemas with their component names.
 pub(crate) type Named = Vec<(&'static str, AnySchema)>;
@@ -187,17 +177,4 @@ pub(crate) fn key_field() -> Field {
 
 pub(crate) fn covered_object(description: &str, fields: impl IntoIterator<Item = Field>) -> ObjectBuilder {
     object(description, fields.into_iter().chain(coverage()))
-}
-
-fn coverage_schema() -> ObjectBuilder {
-    object(
-        "How much of the cluster contributed to the response. The node counts are also in the header \
-         `X-Cache-Coverage`.",
-        [
-            must("nodes", count("The number of nodes that responded.")),
-            must("nodes_total", count("The number of nodes that should have responded.")),
-            must("ranges", count("The number of ranges that the response covers.")),
-            must("ranges_total", count("The number of ranges that the response should cover.")),
-        ],
-    )
 }

@@ -9,8 +9,9 @@ use ringhold_model::{
 
 use super::*;
 use crate::{
+    coverage::Coverage,
+    endpoints::export::response,
     json::{Format, Splitter},
-    rest::{Coverage, render},
 };
 
 const ITEM: ItemRef<'static> = ItemRef {
@@ -49,19 +50,19 @@ fn read(stream: &[u8]) -> Vec<Result<ImportItem<'static>, ItemFault<'static>>> {
 
 #[test]
 fn what_was_exported_is_read_back_in_both_forms() {
-    let tail = render::Tail { items: 2, exported_at_ms: 1, coverage: Coverage::default() };
+    let tail = response::Tail { items: 2, exported_at_ms: 1, coverage: Coverage::default() };
     let forever = ItemRef { ttl_ms: None, metadata: None, ..ITEM.clone() };
-    let source = |strategy| render::Source { backend: Backend::Memory, strategy, now_ms: 5 };
+    let source = |strategy| response::Source { backend: Backend::Memory, strategy, now_ms: 5 };
     let mut json = Vec::new();
-    render::json_head(&mut json, "default", 1);
-    render::json_entry(&mut json, true, "a\"\u{fc}", &ITEM, source(Strategy::Fifo));
-    render::json_entry(&mut json, false, "b", &forever, source(Strategy::Lru));
-    render::json_tail(&mut json, &tail);
+    response::json_head(&mut json, "default", 1);
+    response::json_entry(&mut json, true, "a\"\u{fc}", &ITEM, source(Strategy::Fifo));
+    response::json_entry(&mut json, false, "b", &forever, source(Strategy::Lru));
+    response::json_tail(&mut json, &tail);
     serde_json::from_slice::<serde_json::Value>(&json).unwrap();
     let mut lines = Vec::new();
-    render::ndjson_entry(&mut lines, "a\"\u{fc}", &ITEM, source(Strategy::Fifo));
-    render::ndjson_entry(&mut lines, "b", &forever, source(Strategy::Lru));
-    render::ndjson_tail(&mut lines, "default", &tail);
+    response::ndjson_entry(&mut lines, "a\"\u{fc}", &ITEM, source(Strategy::Fifo));
+    response::ndjson_entry(&mut lines, "b", &forever, source(Strategy::Lru));
+    response::ndjson_tail(&mut lines, "default", &tail);
     for stream in [json, lines] {
         let items: Vec<_> = read(&stream).into_iter().map(Result::unwrap).collect();
         let record = items[0].record(true);
@@ -91,8 +92,8 @@ fn structures_are_read_back_as_such() {
     ] {
         let value = kind.from_json(json.as_bytes()).unwrap().into_owned();
         let mut line = Vec::new();
-        let source = render::Source { backend: Backend::Memory, strategy: Strategy::Lru, now_ms: 5 };
-        render::ndjson_entry(&mut line, "a", &ItemRef { value: &value, data_type: kind, ..ITEM }, source);
+        let source = response::Source { backend: Backend::Memory, strategy: Strategy::Lru, now_ms: 5 };
+        response::ndjson_entry(&mut line, "a", &ItemRef { value: &value, data_type: kind, ..ITEM }, source);
         let item = read(&line).remove(0).unwrap();
         assert_eq!((&*item.set.value, item.set.data_type), (&*value, kind));
     }

@@ -2,7 +2,7 @@
 
 use ringhold_model::wire::Ttl;
 
-use crate::rest::{body, render::seconds};
+use crate::{parse::body, respond::splice::seconds};
 
 /// The longest TTL that a node can store, in seconds (about 34 years). Redis clients can set TTLs up to this limit.
 pub(super) const SECONDS_MAX: u64 = (1_u64 << 40).div_ceil(1_000);

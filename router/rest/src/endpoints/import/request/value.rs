@@ -10,7 +10,8 @@ use ringhold_model::{
 
 use crate::{
     endpoints::set::request::SetRequest,
-    rest::{fault::ApiError, field::Location, limits::Limits, value::check_size},
+    error::{ApiError, Location},
+    parse::{limits::Limits, value::check_size},
 };
 
 /// The form in which a value is stored.

@@ -2,6 +2,7 @@ use proptest::prelude::*;
 use ringhold_model::{config::DataType, key::METADATA_BYTES_MAX};
 
 use super::*;
+use crate::error::Step;
 
 fn read(body: &str) -> Result<SetRequest<'_>, ApiError> {
     parse(body.as_bytes(), &Limits::default())
@@ -10,9 +11,9 @@ fn read(body: &str) -> Result<SetRequest<'_>, ApiError> {
 /// Returns the validation errors of a body, each formatted as `type at.path`.
 fn faults(body: &str) -> Vec<String> {
     let Err(ApiError::Invalid(faults)) = read(body) else { panic!("{body} is not refused with 422") };
-    let step = |step: &crate::rest::Step| match step {
-        crate::rest::Step::Name(name) => name.clone(),
-        crate::rest::Step::Index(index) => index.to_string(),
+    let step = |step: &Step| match step {
+        Step::Name(name) => name.clone(),
+        Step::Index(index) => index.to_string(),
     };
     let path = |fault: &FieldFault| fault.loc.iter().map(step).collect::<Vec<_>>().join(".");
     faults.iter().map(|fault| format!("{} {}", fault.kind, path(fault))).collect()

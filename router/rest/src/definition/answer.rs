@@ -1,0 +1,92 @@
+//! Responses whose JSON body and OpenAPI schema are both derived from a Rust type.
+
+use axum::response::{IntoResponse, Response};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use crate::{
+    coverage::Coverage,
+    openapi::schema::{AnySchema, derived},
+    respond,
+};
+
+/// A response that is serialised and documented from its `Body` type.
+pub(crate) trait Answer: IntoResponse {
+    type Body: Serialize + ToSchema;
+    const IS_COVERED: bool = false;
+
+    /// Returns the schema of the complete response, given the schema of `Body`.
+    fn whole(told: AnySchema) -> AnySchema {
+        derived::answer(told, Self::IS_COVERED)
+    }
+
+    fn json(&self) -> Vec<u8>;
+}
+
+/// A response with `"success": true` and the fields of `T`.
+pub(crate) struct Success<T>(pub(crate) T);
+/// A response like [`Success`] that also reports how many nodes and ranges contributed to it.
+pub(crate) struct Covered<T>(pub(crate) T, pub(crate) Coverage);
+/// A response with only the fields of `T`.
+pub(crate) struct Plain<T>(pub(crate) T);
+
+impl<T: Serialize + ToSchema> Answer for Success<T> {
+    type Body = T;
+
+    fn json(&self) -> Vec<u8> {
+        successful(&self.0, None)
+    }
+}
+
+impl<T: Serialize + ToSchema> Answer for Covered<T> {
+    type Body = T;
+    const IS_COVERED: bool = true;
+
+    fn json(&self) -> Vec<u8> {
+        successful(&self.0, Some(&self.1))
+    }
+}
+
+impl<T: Serialize + ToSchema> Answer for Plain<T> {
+    type Body = T;
+
+    fn whole(told: AnySchema) -> AnySchema {
+        told
+    }
+
+    fn json(&self) -> Vec<u8> {
+        // Serialising these types cannot fail.
+        serde_json::to_vec(&self.0).unwrap_or_default()
+    }
+}
+
+fn successful(told: &impl Serialize, coverage: Option<&Coverage>) -> Vec<u8> {
+    let mut out = b"{\"success\":true".to_vec();
+    let start = out.len();
+    let _ = serde_json::to_writer(&mut out, told);
+    out[start] = b',';
+    out.pop();
+    if let Some(coverage) = coverage {
+        coverage.write_members(&mut out);
+    }
+    out.push(b'}');
+    out
+}
+
+impl<T: Serialize + ToSchema> IntoResponse for Success<T> {
+    fn into_response(self) -> Response {
+        respond::json(0, |out| *out = self.json())
+    }
+}
+
+impl<T: Serialize + ToSchema> IntoResponse for Covered<T> {
+    fn into_response(self) -> Response {
+        respond::json_covered(0, &self.1, |out| *out = self.json())
+    }
+}
+
+impl<T: Serialize + ToSchema> IntoResponse for Plain<T> {
+    fn into_response(self) -> Response {
+        respond::json(0, |out| *out = self.json())
+    }
+}

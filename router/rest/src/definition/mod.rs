@@ -1,0 +1,159 @@
+//! The definition of an endpoint. Its route, its required permission, the validation of its requests and its part of
+//! the OpenAPI document are all derived from this one definition.
+//!
+//! Reading order: this file → `draft` (the builder) → `takes` (requests) → `answer` (responses) → `item_call`.
+
+mod answer;
+mod draft;
+mod item_call;
+mod takes;
+
+use std::sync::Arc;
+
+use axum::{Router, body::Body, extract::State, response::Response, routing::on};
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use http::{Method, Request, request::Parts};
+use ringhold_model::cluster::Command;
+use ringhold_router_core::cache::Permission;
+use ringhold_rpc::Deadline;
+use serde_json::Value;
+use utoipa::openapi::{
+    path::{HttpMethod, OperationBuilder},
+    response::ResponseBuilder,
+};
+
+use crate::{
+    context::{origin::audited, state::ApiState},
+    error::{ApiError, FieldFault},
+    openapi::{Documented, schema::AnySchema},
+};
+
+pub(crate) use self::answer::{Answer, Covered, Plain, Success};
+pub(crate) use self::{
+    draft::Draft,
+    item_call::ItemCall,
+    takes::{Nothing, OfBackend, Raw, Takes, word},
+};
+
+pub(crate) struct Call {
+    pub(crate) method: Method,
+    /// The route, with at most one path parameter: `{id}` matches one segment, and `{*key}` the rest of the path, which
+    /// may be empty or contain slashes.
+    pub(crate) path: &'static str,
+    /// The permission that the caller needs.
+    pub(crate) need: Permission,
+    operation: OperationBuilder,
+    /// The documented error statuses, which select shared responses of the OpenAPI document.
+    errors: Vec<u16>,
+    schemas: Vec<(String, AnySchema)>,
+    /// Whether the endpoint is left out of the OpenAPI document.
+    is_unlisted: bool,
+    takes: Takes,
+    run: Run,
+    /// The item endpoint that this definition describes, if it is one.
+    pub(crate) item_call: Option<ItemCall>,
+}
+
+pub(crate) type Answered = BoxFuture<'static, Result<Response, ApiError>>;
+pub(crate) type Run = Arc<dyn Fn(Arc<ApiState>, Request<Body>, Arc<Takes>) -> Answered + Send + Sync>;
+
+pub(crate) struct Ask<B = Nothing, Q = Nothing> {
+    pub(crate) head: Parts,
+    pub(crate) query: Q,
+    pub(crate) body: B,
+    pub(crate) deadline: Deadline,
+    route: &'static str,
+    /// The JSON text that `body` was parsed from.
+    text: Bytes,
+}
+
+impl<B, Q> Ask<B, Q> {
+    /// Returns a validation error for the body as a whole. The error echoes the body.
+    pub(crate) fn invalid_body(&self, message: &str) -> ApiError {
+        let text = String::from_utf8_lossy(&self.text);
+        ApiError::invalid(FieldFault::new("value_error", &["body"], message).with_raw(text.trim()))
+    }
+
+    /// Returns the path parameter, still percent-encoded.
+    pub(crate) fn segment(&self) -> &str {
+        open_part(self.route, self.head.uri.path()).unwrap_or_default()
+    }
+
+    /// Attaches the request's caller to `command`, so that the command is recorded in the audit log.
+    pub(crate) fn audited(&self, command: Command) -> Command {
+        audited(command, &self.head.extensions)
+    }
+}
+
+/// Matches `path` against `route`. Returns the path parameter, which is empty if the route has none, or `None` if the
+/// path does not match.
+pub(crate) fn open_part<'p>(route: &str, path: &'p str) -> Option<&'p str> {
+    let Some((before, rest)) = route.split_once('{') else { return (route == path).then_some("") };
+    let (name, after) = rest.split_once('}')?;
+    let part = path.strip_prefix(before)?.strip_suffix(after)?;
+    (name.starts_with('*') || (!part.is_empty() && !part.contains('/'))).then_some(part)
+}
+
+impl Call {
+    /// Documents an additional response with this status.
+    pub(crate) fn or(mut self, status: &str, answer: ResponseBuilder) -> Self {
+        self.operation = self.operation.response(status, answer);
+        self
+    }
+
+    pub(crate) fn route(self, router: Router<Arc<ApiState>>) -> Router<Arc<ApiState>> {
+        let (run, takes) = (self.run, Arc::new(self.takes));
+        let answer = move |State(api): State<Arc<ApiState>>, request: Request<Body>| run(api, request, takes.clone());
+        let answer = on(self.method.try_into().expect("the methods of the definitions are known"), answer);
+        match self.path.split_once("{*") {
+            Some((before, _)) => router.route(before, answer.clone()).route(self.path, answer),
+            None => router.route(self.path, answer),
+        }
+    }
+
+    /// Validates a query string and a body against the endpoint's schemas, without running its handler.
+    pub(crate) fn read(&self, query: Option<&str>, body: &[u8]) -> Result<(), ApiError> {
+        self.takes.query::<Value>(query)?;
+        self.takes.json::<Value>(body).map(drop)
+    }
+
+    /// Returns the endpoint's part of the OpenAPI document, or `None` if the endpoint is unlisted.
+    pub(crate) fn document(self) -> Option<Documented> {
+        if self.is_unlisted {
+            return None;
+        }
+        let method = match self.method.as_str() {
+            "GET" => HttpMethod::Get,
+            "PUT" => HttpMethod::Put,
+            "PATCH" => HttpMethod::Patch,
+            "DELETE" => HttpMethod::Delete,
+            _ => HttpMethod::Post,
+        };
+        let (path, operation) = (self.path.replace("{*", "{"), self.operation.build());
+        Some(Documented { path, method, need: self.need, operation, errors: self.errors, schemas: self.schemas })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_path_belongs_to_a_route_that_is_open_for_one_part() {
+        for (route, path, part) in [
+            ("/api/keys", "/api/keys", Some("")),
+            ("/api/keys", "/api/keys/", None),
+            ("/api/keys/{id}", "/api/keys/7", Some("7")),
+            ("/api/keys/{id}", "/api/keys/", None),
+            ("/api/keys/{id}", "/api/keys/7/rotate", None),
+            ("/api/keys/{id}/rotate", "/api/keys/%37/rotate", Some("%37")),
+            ("/api/keys/{id}/rotate", "/api/keys//rotate", None),
+            ("/api/cache/get/{*key}", "/api/cache/get/a/b/", Some("a/b/")),
+            ("/api/cache/get/{*key}", "/api/cache/get/", Some("")),
+            ("/api/cache/get/{*key}", "/api/cache/get", None),
+        ] {
+            assert_eq!(open_part(route, path), part, "{route} {path}");
+        }
+    }
+}

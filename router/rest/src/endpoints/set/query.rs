@@ -1,0 +1,24 @@
+//! The query parameters of `set`.
+
+use super::request::ONE;
+use crate::{
+    error::ApiError,
+    parse::query::{FALSE_OR_TRUE, Params},
+};
+
+/// The query parameters of `set`, which select the properties of an existing item that the write keeps.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Keep {
+    /// Whether to keep the item's remaining TTL.
+    pub ttl: bool,
+    /// Whether to keep the item's raw form, if it holds bytes rather than JSON text.
+    pub kind: bool,
+}
+
+/// Parses the query string of `set`.
+pub fn keep(query: Option<&str>) -> Result<Keep, ApiError> {
+    let mut params = Params::read(query, &ONE);
+    let ttl = params.one_of("keep_ttl", FALSE_OR_TRUE) == Some(1);
+    let kind = params.one_of("keep_kind", FALSE_OR_TRUE) == Some(1);
+    params.done(Keep { ttl, kind })
+}

@@ -1,0 +1,29 @@
+//! The parsers and limits that all endpoints share.
+//!
+//! Nothing here talks to nodes, waits or keeps state. Requests borrow from the body that they were parsed from, and a
+//! parser reports all validation errors of a request, not only the first.
+//!
+//! Reading order: `limits` → `names` (unknown names) → `body`, `query` → `word`, `key`, `value`, `tags`, `namespace`,
+//! `condition` (single fields) → `shape` (validation against a schema).
+
+pub(crate) mod body;
+pub mod condition;
+pub(crate) mod key;
+pub(crate) mod limits;
+pub mod names;
+pub mod namespace;
+pub mod query;
+pub mod shape;
+pub(crate) mod tags;
+pub(crate) mod value;
+pub(crate) mod word;
+
+pub use body::{check_content_type, import_format};
+pub use key::{path_backend, path_key, path_text};
+pub use limits::{
+    HOT_KEYS_DEFAULT, HOT_KEYS_MAX, LEASE_S_MAX, Limits, OFFSET_MAX, PAGE_KEYS_DEFAULT, PAGE_KEYS_MAX,
+    PATTERN_BYTES_MAX, PREFIXES_DEFAULT, PREFIXES_MAX, WAIT_MS_MAX,
+};
+pub use ringhold_model::metadata::known_tags;
+pub use value::lifetime;
+pub use word::unconfigured;

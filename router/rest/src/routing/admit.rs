@@ -1,0 +1,112 @@
+//! Admission: authenticates and authorises a request, and applies rate limits, before a handler sees it.
+
+use std::sync::Arc;
+
+use axum::{
+    body::HttpBody,
+    extract::{Request, State},
+    middleware::Next,
+    response::Response,
+};
+use ringhold_model::wire::Fault;
+use ringhold_router_core::{
+    cache::{ADMIN, Cache, Caller, Failure, Permission, RateLimitStatus, Reach, Reason},
+    connections::Peer,
+};
+
+use super::{revocable::RevocableBody, table::need_of};
+use crate::{
+    context::{origin::Origin, parsed_headers::ParsedHeaders, state::ApiState},
+    error::{ApiError, CallKind},
+    respond,
+};
+
+/// The axum middleware that either rejects a request, or attaches its caller and passes it to the routes.
+pub(super) async fn admit(
+    State(api): State<Arc<ApiState>>,
+    mut request: Request,
+    next: Next,
+) -> Result<Response, ApiError> {
+    let origin = request.extensions().get::<Origin>();
+    let peer = origin.ok_or_else(|| ApiError::Internal("the request has no origin".into()))?.peer.clone();
+    let (method, uri) = (request.method(), request.uri());
+    let parsed = ParsedHeaders::new(&api, method, uri.authority(), request.headers());
+    let need = need_of(method, uri.path());
+    let (caller, standing) = check(&api, need, &parsed, &peer).await?;
+    request.extensions_mut().insert(caller.clone());
+    let response = match caller.grant() {
+        None => next.run(request).await,
+        Some(_) => {
+            api.to_api_error(run_while_valid(&api.cache, (&caller, need), request, next).await, CallKind::Read)?
+        }
+    };
+    Ok(respond::with_standing(response, standing))
+}
+
+/// Runs a handler, and aborts its upload, its work and its streamed response when the caller's credential is revoked or
+/// expires.
+async fn run_while_valid(
+    cache: &Cache,
+    (caller, need): (&Caller, Permission),
+    request: Request,
+    next: Next,
+) -> Result<Response, Failure> {
+    let response = tokio::select! {
+        biased;
+        response = next.run(request.map(|body| RevocableBody::wrap(body, cache, caller))) => response,
+        // Two kinds of handlers are not aborted. Admin requests end within the request deadline, and one that rotates
+        // its own API key must still deliver the new secret. A transaction, whose route accepts any authenticated
+        // caller, checks the credential before its commit and must then report the result.
+        failure = cache.lapsed(caller), if need != ADMIN && need != Permission::Known => return Err(failure),
+    };
+    if response.status().is_client_error() {
+        // The handler reports an aborted upload as malformed, so check whether the credential is the real cause.
+        cache.confirm(caller)?;
+    }
+    let is_streamed = response.body().size_hint().exact().is_none();
+    Ok(if is_streamed { response.map(|body| RevocableBody::wrap(body, cache, caller)) } else { response })
+}
+
+/// Authenticates the caller, charges its rate limit and checks its permissions. Returns the caller, and its rate
+/// limit status if it has a limit.
+pub(super) async fn check(
+    api: &ApiState,
+    need: Permission,
+    parsed: &ParsedHeaders,
+    peer: &Peer,
+) -> Result<(Caller, Option<RateLimitStatus>), ApiError> {
+    if let Err(error) = &parsed.welcome {
+        return Err(error.clone());
+    }
+    if need == Permission::Public {
+        return Ok((Caller::anyone(peer.address), None));
+    }
+    let caller = api.cache.identify(parsed.credential.as_deref(), peer.address).await;
+    if !peer.activity.is_assigned(caller.tenant()) {
+        api.to_api_error(Box::pin(await_slot(api, &caller, peer)).await, CallKind::Read)?;
+    }
+    // The request is charged before permissions are checked, so that guessing API keys is rate limited too.
+    let standing = api.to_api_error(api.cache.charge_request(&caller).await, CallKind::Read)?;
+    // An invalid namespace name is reported later, by the handler.
+    let namespace = parsed.namespace().ok();
+    api.to_api_error(caller.check(need, namespace), CallKind::Read)?;
+    if let (Permission::Granted(_, Reach::Keys), Some(name)) = (need, namespace) {
+        api.to_api_error(api.cache.check_operations(name), CallKind::Read)?;
+    }
+    Ok((caller, standing))
+}
+
+/// Waits until the connection has been assigned one of the connection slots of the caller's tenant.
+///
+/// # Errors
+/// Fails if the caller's credential is revoked or expires during the wait, or if the request times out.
+async fn await_slot(api: &ApiState, caller: &Caller, peer: &Peer) -> Result<(), Failure> {
+    tokio::select! {
+        biased;
+        () = peer.activity.assign(caller.tenant()) => api.cache.confirm(caller),
+        failure = api.cache.lapsed(caller) => Err(failure),
+        () = tokio::time::sleep_until(api.deadline().instant()) => {
+            Err(Failure::not_applied(Reason::Refused(Fault::Overloaded)))
+        }
+    }
+}

@@ -1,0 +1,179 @@
+//! The path from a parsed HTTP request to its endpoint: admission, routing, tracing and error responses.
+//!
+//! Handlers return `Result<Response, ApiError>`. An error gets its body here, because handlers do not know the request
+//! id. Reading order: this file → `admit` → `table` → `routes` → `revocable`, `traced`.
+
+mod admit;
+mod revocable;
+mod routes;
+pub(crate) mod table;
+mod traced;
+
+use std::{
+    panic::AssertUnwindSafe,
+    pin::{Pin, pin},
+    sync::Arc,
+};
+
+use axum::{body::Body, response::IntoResponse};
+use futures_util::FutureExt;
+use http::{HeaderMap, Method, Request, Response, header::ORIGIN};
+use ringhold_model::RouterId;
+use ringhold_router_core::{
+    Shared,
+    cache::{Cache, Permission},
+    connections::Peer,
+};
+use tokio::time::Instant;
+use tower::ServiceExt;
+
+use self::table::frequent_call;
+use crate::{
+    admin::openapi::openapi,
+    context::{
+        item_request::ItemRequest,
+        origin::Origin,
+        parsed_headers::ParsedHeaders,
+        site::check_host_field,
+        state::{ApiState, Budgets},
+    },
+    definition::ItemCall,
+    error::ApiError,
+    respond::{self, Finished, RequestIds, RequestTag},
+};
+
+/// The REST state that all workers of a router share.
+#[derive(Debug)]
+pub struct Common {
+    budgets: Arc<Budgets>,
+    /// The routes, without a worker's state. They are built once, because building their definitions leaves megabytes
+    /// in a thread's heap.
+    routes: axum::Router<Arc<ApiState>>,
+}
+
+impl Common {
+    /// Builds the OpenAPI document and the routes for the router's settings.
+    pub fn new(shared: &Shared) -> Self {
+        let limits = &shared.options.limits;
+        // Serialising the document cannot fail.
+        let document = openapi(limits, shared.admission.is_on).to_json().unwrap_or_default();
+        let calls = table::calls(limits, document.into());
+        let routes = calls.into_iter().fold(axum::Router::new(), |routes, call| call.route(routes));
+        Self { budgets: Arc::default(), routes }
+    }
+}
+
+/// The REST front end of one router worker.
+#[derive(Debug)]
+pub struct Api {
+    state: Arc<ApiState>,
+    routes: axum::Router,
+}
+
+impl Api {
+    /// Creates the front end for the worker that owns `cache`.
+    pub fn new(shared: Arc<Shared>, cache: Cache, common: Arc<Common>, router: RouterId) -> Self {
+        let state = Arc::new(ApiState::new(shared, cache, common.budgets.clone(), router));
+        let routes = routes::routes(common.routes.clone(), state.clone());
+        Self { state, routes }
+    }
+
+    /// Returns whether the router is shutting down.
+    pub(crate) fn is_leaving(&self) -> bool {
+        self.state.shared.is_leaving()
+    }
+
+    /// Handles one request that hyper has parsed. Errors and panics become error responses.
+    pub(crate) async fn handle(&self, request: Request<Body>, peer: &Peer) -> Response<Body> {
+        let start = Instant::now();
+        let call = frequent_call(request.method(), request.uri().path());
+        if let Some(call) =
+            call.filter(|_| !request.headers().contains_key(ORIGIN) && check_host_field(&request).is_ok())
+        {
+            let (head, mut body) = request.into_parts();
+            let (method, uri, headers) = (&head.method, &head.uri, &head.headers);
+            let parsed = &ParsedHeaders::new(&self.state, method, uri.authority(), headers);
+            let request =
+                ItemRequest { method, path: uri.path(), query: uri.query(), headers, parsed, body: &mut body, start };
+            return self.answer(call, request, peer).await.into_response();
+        }
+        match self.span(request.method(), request.uri().path(), request.headers()) {
+            None => self.handle_plain(request, peer, start).await,
+            // Boxed, so that the traced future does not enlarge the future of untraced requests.
+            Some(span) => {
+                Box::pin(self.answer_for(span, self.handle_plain(request, peer, start), Response::status)).await
+            }
+        }
+    }
+
+    async fn handle_plain(&self, request: Request<Body>, peer: &Peer, start: Instant) -> Response<Body> {
+        let id = self.state.ids.choose(RequestIds::given(request.headers()));
+        let (method, uri) = (request.method().clone(), request.uri().clone());
+        let response = respond::finish(caught(pin!(self.route(request, peer, &id))).await, &id);
+        self.state.note(&method, uri.path(), response.status(), start.elapsed(), &id);
+        response
+    }
+
+    async fn route(
+        &self,
+        mut request: Request<Body>,
+        peer: &Peer,
+        id: &RequestTag,
+    ) -> Result<Response<Body>, ApiError> {
+        check_host_field(&request)?;
+        request.extensions_mut().insert(Origin { peer: peer.clone(), tag: id.clone() });
+        match self.routes.clone().oneshot(request).await {
+            Ok(response) => Ok(response),
+            Err(never) => match never {},
+        }
+    }
+
+    /// Parses the headers of a request that arrived on the fast path.
+    pub(crate) fn parse_headers(&self, method: &Method, headers: &HeaderMap) -> ParsedHeaders {
+        ParsedHeaders::new(&self.state, method, None, headers)
+    }
+
+    /// Handles a request to one of the busiest item endpoints, bypassing axum. The request must have exactly one valid
+    /// `Host` header and no `Origin`.
+    pub(crate) async fn answer(&self, call: (ItemCall, Permission), request: ItemRequest<'_>, peer: &Peer) -> Finished {
+        match self.span(request.method, request.path, request.headers) {
+            None => self.answer_plain(call, request, peer).await,
+            Some(span) => {
+                Box::pin(self.answer_for(span, self.answer_plain(call, request, peer), Finished::status)).await
+            }
+        }
+    }
+
+    async fn answer_plain(
+        &self,
+        (call, need): (ItemCall, Permission),
+        request: ItemRequest<'_>,
+        peer: &Peer,
+    ) -> Finished {
+        let ItemRequest { method, path, parsed, start, .. } = request;
+        let answering = pin!(async {
+            let (caller, standing) = admit::check(&self.state, need, parsed, peer).await?;
+            Ok((call.answer(&self.state, &caller, request).await, standing))
+        });
+        let (reply, standing) = caught(answering).await.unwrap_or_else(|error| (Err(error), None));
+        let finished = Finished { reply, standing, id: self.state.ids.choose(parsed.id.as_ref()), at: Instant::now() };
+        self.state.note(method, path, finished.status(), finished.at - start, &finished.id);
+        finished
+    }
+
+    /// Waits for the transactions that have outlived their requests, so that stopping the worker does not cut off a commit.
+    pub async fn finish_transactions(&self) {
+        self.state.transactions.finish().await;
+    }
+
+    /// Periodically reports to the cluster which API keys were used. Runs until it is dropped.
+    pub async fn note_uses(&self) {
+        self.state.cache.note_uses().await;
+    }
+}
+
+/// Awaits a handler and turns a panic into an error. The future is pinned by the caller, because moving it is expensive.
+async fn caught<A>(answering: Pin<&mut impl Future<Output = Result<A, ApiError>>>) -> Result<A, ApiError> {
+    let answer = AssertUnwindSafe(answering).catch_unwind().await;
+    answer.unwrap_or_else(|_| Err(ApiError::Internal("The router failed on this request; please report it".into())))
+}

@@ -1,0 +1,36 @@
+//! Serves one connection, switching between the fast path and hyper as its requests require.
+
+use std::net::SocketAddr;
+
+use ringhold_router_core::connections::{Front, Peer, Stream, TimedIo};
+use tokio::io::AsyncWriteExt;
+
+use super::{
+    fast_path::{FastPath, Left},
+    hyper,
+};
+use crate::routing::Api;
+
+impl Front for Api {
+    /// Serves requests on the fast path, and hands the connection to hyper for each request that the fast path
+    /// declines.
+    async fn serve<S: Stream>(&self, mut io: TimedIo<S>, peer: SocketAddr) {
+        let peer = Peer { address: peer.ip(), activity: io.activity.clone() };
+        let mut fast_path = FastPath::default();
+        loop {
+            match fast_path.serve(&mut io, self, &peer).await {
+                Ok(Left::Others) => {}
+                Ok(Left::Nothing) => {
+                    let _ = io.shutdown().await;
+                    return;
+                }
+                Err(error) => return tracing::debug!(%error, "a connection ended early"),
+            }
+            // Boxed, so that hyper's large future does not enlarge connections that never need it.
+            match Box::pin(hyper::serve(io, self, &peer)).await {
+                Some(between) => io = between,
+                None => return,
+            }
+        }
+    }
+}

@@ -1,0 +1,148 @@
+//! The fast path: it parses plain requests for items and writes their responses directly on the connection.
+//!
+//! These requests are most of the traffic, and a full HTTP implementation costs more than the rest of their handling.
+//! The fast path accepts only unambiguous requests (see [`head`]), and leaves any other in the read buffer, unchanged,
+//! for hyper. Both paths use the same admission and handlers.
+//!
+//! Reading order: this file → `head` → `body` → `date`.
+
+mod body;
+mod date;
+mod head;
+#[cfg(test)]
+mod tests;
+
+use std::{io, mem};
+
+use bytes::Buf;
+use http::{
+    StatusCode,
+    header::{CONNECTION, CONTENT_LENGTH},
+};
+use ringhold_router_core::connections::{BUFFER_BYTES, Peer, Phase, REFUSAL_PAUSE, TimedIo};
+use tokio::{
+    io::{AsyncRead, AsyncWrite, AsyncWriteExt},
+    time::Instant,
+};
+
+use self::{
+    body::Rest,
+    head::{Found, Heads},
+};
+use crate::{
+    context::{item_request::ItemRequest, parsed_headers::ParsedHeaders},
+    respond::{Fields, Finished},
+    routing::Api,
+};
+
+/// The largest response body, in bytes, that is copied behind its headers into one buffer. Larger bodies use a vectored
+/// write.
+const COPIED_BYTES_MAX: usize = 16 * 1024;
+
+/// The state that the fast path keeps between the requests of a connection.
+#[derive(Default)]
+pub(super) struct FastPath {
+    heads: Heads,
+    /// The parsed headers of the last request.
+    parsed: Option<ParsedHeaders>,
+    /// The size of the last request in bytes. The next one is usually as long, so a buffer of this size receives it in
+    /// one read.
+    expected: usize,
+    out: Vec<u8>,
+}
+
+/// The reason why the fast path stopped serving a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Left {
+    /// The next request in the read buffer needs hyper.
+    Others,
+    /// The connection must be closed.
+    Nothing,
+}
+
+impl FastPath {
+    /// Serves requests until one needs hyper or the connection ends.
+    pub(super) async fn serve<S>(&mut self, io: &mut TimedIo<S>, api: &Api, peer: &Peer) -> io::Result<Left>
+    where
+        S: AsyncRead + AsyncWrite + Unpin + Send,
+    {
+        loop {
+            let plain = match self.heads.find(&io.inbox) {
+                Found::Plain(plain) => plain,
+                Found::Other => return Ok(Left::Others),
+                Found::Part => {
+                    if !io.inbox.is_empty() {
+                        io.activity.heard();
+                    }
+                    if std::future::poll_fn(|context| io.poll_fill(self.expected, context)).await? > 0 {
+                        continue;
+                    }
+                    return Ok(if io.inbox.is_empty() { Left::Nothing } else { Left::Others });
+                }
+            };
+            io.activity.enter(Phase::Answering);
+            let start = Instant::now();
+            self.expected = (plain.head_bytes + plain.body_bytes).min(BUFFER_BYTES / 2);
+            let line = io.inbox.split_to(plain.head_bytes);
+            let (path, query) = plain.target(&line);
+            let mut body = Rest { io, left: plain.body_bytes };
+            if mem::take(&mut self.heads.are_new) {
+                self.parsed = None;
+            }
+            let (method, headers) = (&plain.method, self.heads.fields());
+            let parsed = self.parsed.get_or_insert_with(|| api.parse_headers(method, headers));
+            let request = ItemRequest { method, path, query, headers, parsed, body: &mut body, start };
+            let finished = api.answer(plain.call, request, peer).await;
+            let is_read = body.left == 0;
+            drop(line);
+            if !self.send(io, api, finished, is_read).await? {
+                return Ok(Left::Nothing);
+            }
+            io.tidy();
+        }
+    }
+
+    /// Sends a response, and returns whether the connection stays open.
+    ///
+    /// It closes if the request body was not fully read, because the next request could not be found. It also closes if
+    /// the router is shutting down or needs the connection's slot.
+    async fn send<S>(&mut self, io: &mut TimedIo<S>, api: &Api, finished: Finished, is_read: bool) -> io::Result<bool>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let goes_on = is_read && !api.is_leaving() && !io.activity.is_leaving();
+        let (status, now) = (finished.status(), finished.at);
+        if status == StatusCode::TOO_MANY_REQUESTS {
+            tokio::time::sleep(REFUSAL_PAUSE).await;
+        }
+        let out = &mut self.out;
+        out.clear();
+        if status == StatusCode::OK {
+            out.extend_from_slice(b"HTTP/1.1 200 OK\r\n");
+        } else {
+            for part in ["HTTP/1.1 ", status.as_str(), " ", status.canonical_reason().unwrap_or_default(), "\r\n"] {
+                out.extend_from_slice(part.as_bytes());
+            }
+        }
+        finished.put_fields(out);
+        date::put(now, out);
+        if !goes_on {
+            out.put(CONNECTION, b"close");
+        }
+        let body = finished.into_body();
+        if let Some(body) = &body {
+            out.put(CONTENT_LENGTH, itoa::Buffer::new().format(body.len()).as_bytes());
+        }
+        out.extend_from_slice(b"\r\n");
+        let body = body.unwrap_or_default();
+        if body.len() <= COPIED_BYTES_MAX {
+            out.extend_from_slice(&body);
+            io.write_all(out).await?;
+        } else {
+            io.write_all_buf(&mut out.chain(body)).await?;
+        }
+        io.flush().await?;
+        io.activity.enter(Phase::Idle(now));
+        Ok(goes_on)
+    }
+}

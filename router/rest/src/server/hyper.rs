@@ -1,0 +1,120 @@
+//! Serves the requests that the fast path declines: hyper parses them and axum routes them.
+//!
+//! The connection returns to the fast path between requests.
+
+use std::{
+    convert::Infallible,
+    future::poll_fn,
+    pin::Pin,
+    sync::atomic::{AtomicBool, Ordering::Relaxed},
+    task::Poll,
+};
+
+use axum::body::Body;
+use http::{
+    HeaderValue, Request, Response, StatusCode, Version,
+    header::{CONNECTION, TRANSFER_ENCODING, UPGRADE},
+};
+use hyper::{
+    body::{Body as _, Incoming},
+    server::conn::http1,
+    service::service_fn,
+};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use ringhold_router_core::connections::{Activity, BUFFER_BYTES, Peer, Phase, REFUSAL_PAUSE, TimedIo};
+use tokio::io::{AsyncRead, AsyncWrite};
+
+use super::tracked_body::{AnswerBody, TrackedBody};
+use crate::routing::Api;
+
+/// The maximum number of headers in a request. hyper responds with 431 to more.
+const HEADERS_MAX: usize = 100;
+/// The maximum size of the request line and headers together, in bytes. It covers the longest key fully
+/// percent-encoded, the longest credential, and the headers that browsers and proxies add.
+const HEAD_BYTES_MAX: usize = 32 * 1024;
+
+/// Serves one or more requests with hyper. Returns the connection once it is idle between requests, or `None` if it was
+/// closed.
+pub(super) async fn serve<S>(io: TimedIo<S>, api: &Api, peer: &Peer) -> Option<TimedIo<S>>
+where
+    S: AsyncRead + AsyncWrite + Unpin,
+{
+    let (activity, is_scan) = (io.activity.clone(), is_scan(&io.inbox));
+    // This flag is set when the connection is certain to be at a request boundary once the response has been sent.
+    let is_between = AtomicBool::new(false);
+    let service = service_fn(|request: Request<Incoming>| {
+        let (answering, is_plain) = (activity.answer(), is_plain(&request));
+        let (activity, is_between) = (&activity, &is_between);
+        async move {
+            let response = answer(api, request, peer, activity).await;
+            is_between.store(is_plain && !response.headers().contains_key(CONNECTION), Relaxed);
+            Ok::<_, Infallible>(response.map(|body| AnswerBody::new(body, answering)))
+        }
+    });
+    let mut connection = http1::Builder::new()
+        .timer(TokioTimer::new())
+        // `TimedIo` enforces the real timeouts. This longer one only makes hyper poll the socket again after each
+        // response.
+        .header_read_timeout(io.patience())
+        // Like the fast path, respond to a client that has shut down its sending side (RFC 9112, section 9.6). Scans
+        // are the exception: a half-close looks just like a disconnect, which must cancel them.
+        .half_close(!is_scan)
+        .max_headers(HEADERS_MAX)
+        .max_header_size(HEAD_BYTES_MAX)
+        .max_buf_size(BUFFER_BYTES)
+        .writev(false)
+        .serve_connection(TokioIo::new(io), service);
+    let ended = poll_fn(|context| match Pin::new(&mut connection).poll(context) {
+        Poll::Ready(ended) => Poll::Ready(Some(ended)),
+        Poll::Pending if is_between.load(Relaxed) && matches!(activity.phase(), Phase::Idle(_)) => Poll::Ready(None),
+        Poll::Pending => Poll::Pending,
+    });
+    match ended.await {
+        None => {
+            let parts = connection.into_parts();
+            let mut io = parts.io.into_inner();
+            io.put_back(&parts.read_buf);
+            return Some(io);
+        }
+        Some(Err(error)) => tracing::debug!(%error, "a connection ended early"),
+        Some(Ok(())) => {}
+    }
+    None
+}
+
+/// Returns whether the request that starts with `head` makes the nodes scan their keys, or is an endless stream.
+fn is_scan(head: &[u8]) -> bool {
+    let target = head.split(|byte| *byte == b' ').nth(1).unwrap_or_default();
+    let Some(call) = target.strip_prefix(b"/api/cache/") else { return false };
+    ["keys", "export", "analytics/", "clear", "invalidate", "warm/", "events"]
+        .iter()
+        .any(|scan| call.starts_with(scan.as_bytes()))
+}
+
+/// Returns whether a request is HTTP/1.1 and has no header that affects framing or the connection, apart from
+/// `Content-Length`.
+fn is_plain(request: &Request<Incoming>) -> bool {
+    let headers = request.headers();
+    let is_told = [CONNECTION, TRANSFER_ENCODING, UPGRADE].iter().any(|name| headers.contains_key(name));
+    request.version() == Version::HTTP_11 && !is_told
+}
+
+/// Handles one request. Adds `Connection: close` if the body was not fully read, because the next request could not be
+/// found. It also does so if the router is shutting down or needs the connection's slot.
+async fn answer(api: &Api, request: Request<Incoming>, peer: &Peer, activity: &Activity) -> Response<Body> {
+    let (mut response, is_read) = if request.body().is_end_stream() {
+        (api.handle(request.map(Body::new), peer).await, true)
+    } else {
+        let (head, body) = request.into_parts();
+        let (body, read_flag) = TrackedBody::new(body);
+        let response = api.handle(Request::from_parts(head, Body::new(body)), peer).await;
+        (response, read_flag.is_read())
+    };
+    if !is_read || api.is_leaving() || activity.is_leaving() {
+        response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+    }
+    if response.status() == StatusCode::TOO_MANY_REQUESTS {
+        tokio::time::sleep(REFUSAL_PAUSE).await;
+    }
+    response
+}
