@@ -4,11 +4,11 @@ use std::sync::LazyLock;
 
 use bytes::Bytes;
 
-use crate::{definition::Call, error::ApiError, parse::Limits, routing::table};
+use crate::{definition::Endpoint, error::ApiError, parse::Limits, routing::table};
 
-static CALLS: LazyLock<Vec<Call>> = LazyLock::new(|| table::calls(&Limits::default(), Bytes::new()));
+static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| table::definitions(&Limits::default(), Bytes::new()));
 
 /// Parses a query string and a body with the schemas of every endpoint, and returns the errors.
 pub fn refusals(query: Option<&str>, body: &[u8]) -> impl Iterator<Item = ApiError> {
-    CALLS.iter().filter_map(move |call| call.read(query, body).err())
+    ENDPOINTS.iter().filter_map(move |endpoint| endpoint.validate(query, body).err())
 }

@@ -19,14 +19,14 @@ pub(crate) type RequestBody<'b> = dyn Body<Data = Bytes, Error = axum::Error> + 
 pub(crate) async fn read_body(
     body: &mut RequestBody<'_>,
     bytes_max: usize,
-    patience: &ClientTimeouts,
+    timeouts: &ClientTimeouts,
 ) -> Result<Bytes, ApiError> {
     let declared = body.size_hint().exact();
     if declared.is_some_and(|length| length > bytes_max as u64) {
         return Err(too_large(bytes_max));
     }
-    let mut wait = Wait { patience: patience.for_body(declared.unwrap_or(bytes_max as u64)), end: None };
-    let Some(first) = wait.next_chunk(body).await? else { return Ok(Bytes::new()) };
+    let mut timeout = BodyTimeout { duration: timeouts.for_body(declared.unwrap_or(bytes_max as u64)), end: None };
+    let Some(first) = timeout.next_chunk(body).await? else { return Ok(Bytes::new()) };
     if declared == Some(first.len() as u64) {
         return Ok(first);
     }
@@ -37,26 +37,26 @@ pub(crate) async fn read_body(
             return Err(too_large(bytes_max));
         }
         whole.extend_from_slice(&bytes);
-        chunk = wait.next_chunk(body).await?;
+        chunk = timeout.next_chunk(body).await?;
     }
     Ok(whole.freeze())
 }
 
 /// The timeout for reading one body.
-struct Wait {
-    patience: std::time::Duration,
+struct BodyTimeout {
+    duration: std::time::Duration,
     /// The deadline, which is set when the reader first has to wait. Most bodies have already arrived, so they need no
     /// clock read.
     end: Option<Instant>,
 }
 
-impl Wait {
+impl BodyTimeout {
     async fn next_chunk(&mut self, body: &mut RequestBody<'_>) -> Result<Option<Bytes>, ApiError> {
         loop {
             let frame = match body.frame().now_or_never() {
                 Some(frame) => frame,
                 None => {
-                    let end = *self.end.get_or_insert_with(|| Instant::now() + self.patience);
+                    let end = *self.end.get_or_insert_with(|| Instant::now() + self.duration);
                     let waited = tokio::time::timeout_at(end, body.frame()).await;
                     waited.map_err(|_| ApiError::RequestTimeout)?
                 }

@@ -10,21 +10,21 @@ use crate::{
 };
 
 /// The error message for a missing or invalid credential. It does not reveal what is wrong with the credential.
-pub(crate) const UNKNOWN: &str = "A valid API key or token is needed (X-API-Key, or Authorization: Bearer)";
+pub(crate) const UNAUTHENTICATED: &str = "A valid API key or token is needed (X-API-Key, or Authorization: Bearer)";
 /// The error message for a correctly signed JWT with the wrong audience. Only the token's holder sees it, so it may be
 /// specific.
 const MISDIRECTED: &str =
     "The token is for another audience: its claim `aud` must name one of CACHE_JWT_AUDIENCE, or be left out";
 /// The error message for an attempt to change API keys while authentication is off.
-pub(crate) const OFF: &str = "Authentication is off on this router (CACHE_AUTH_ENABLED), so anybody could create and revoke API keys; turn it on first";
+pub(crate) const AUTHENTICATION_OFF: &str = "Authentication is off on this router (CACHE_AUTH_ENABLED), so anybody could create and revoke API keys; turn it on first";
 /// The error message for a fan-out to which no node responded.
-pub(super) const NOBODY: &str =
+pub(super) const NO_NODE_RESPONDED: &str =
     "No node responded in time: the nodes are unreachable, or busy with other scans; try again shortly";
 
 impl ApiState {
     /// Converts the failure of a bulk deletion that no range has confirmed. A retryable failure becomes 503
     /// `incomplete`, with the number of items that earlier steps deleted.
-    pub(crate) fn undone(&self, failure: &Failure, deleted_count: u64) -> ApiError {
+    pub(crate) fn deletion_error(&self, failure: &Failure, deleted_count: u64) -> ApiError {
         match self.error(failure, CallKind::Write) {
             ApiError::Unavailable { detail, .. } => {
                 let view = self.shared.view.load();
@@ -40,10 +40,10 @@ impl ApiState {
     pub(crate) fn error(&self, failure: &Failure, kind: CallKind) -> ApiError {
         let detail = match &failure.reason {
             Reason::Refused(fault) => return refusal(fault, failure.applied, kind),
-            Reason::UnknownCaller => return ApiError::Unauthorized(UNKNOWN),
+            Reason::UnknownCaller => return ApiError::Unauthorized(UNAUTHENTICATED),
             Reason::MisdirectedToken => return ApiError::Unauthorized(MISDIRECTED),
             Reason::Forbidden(detail) => return ApiError::Forbidden(detail.clone()),
-            Reason::RateLimited(standing) => return ApiError::RateLimited(*standing),
+            Reason::RateLimited(limit_status) => return ApiError::RateLimited(*limit_status),
             Reason::TooManyOperations(limit) => return ApiError::TooManyOperations(*limit),
             Reason::DeadlinePassed => {
                 let outcome = match failure.applied {
@@ -61,7 +61,7 @@ impl ApiState {
                 "The change is committed, but not every serving node has applied it yet; it is safe to repeat the call"
             }
             Reason::Contended => "Other clients keep changing the key; try again shortly",
-            Reason::NoAnswer => NOBODY,
+            Reason::NoAnswer => NO_NODE_RESPONDED,
             Reason::NoLeader => "The cluster has no leader with a majority at the moment; try again shortly",
             Reason::NoView => "The router has not reached the cluster yet; are its nodes running?",
         };
@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_write_that_may_be_done_is_never_told_as_not_applied() {
+    fn a_possibly_applied_write_is_never_reported_as_not_applied() {
         let fault = Fault::NotEnoughCopies { have: 1, need: 2 };
         for (applied, outcome) in
             [(Applied::No, error::Outcome::NotApplied), (Applied::Unknown, error::Outcome::Unknown)]

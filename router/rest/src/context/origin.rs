@@ -4,24 +4,24 @@ use http::Extensions;
 use ringhold_model::cluster::{Caller, Command};
 use ringhold_router_core::{cache, connections::Peer};
 
-use crate::{error::ApiError, respond::RequestTag};
+use crate::{error::ApiError, respond::RequestId};
 
 /// The connection and id of a request. It is attached to every request that axum routes.
 #[derive(Clone, Debug)]
 pub(crate) struct Origin {
     pub(crate) peer: Peer,
-    pub(crate) tag: RequestTag,
+    pub(crate) id: RequestId,
 }
 
 /// Returns the caller that admission has attached to a request.
-pub(crate) fn settled(extensions: &Extensions) -> Result<&cache::Caller, ApiError> {
+pub(crate) fn admitted_caller(extensions: &Extensions) -> Result<&cache::Caller, ApiError> {
     extensions.get().ok_or_else(|| ApiError::Internal("nobody has settled who calls".into()))
 }
 
 /// Returns the caller in the form that the audit log records.
 pub(crate) fn caller(extensions: &Extensions) -> Option<Caller> {
     let (origin, caller) = (extensions.get::<Origin>()?, extensions.get::<cache::Caller>()?);
-    Some(caller.for_audit(origin.tag.as_str().to_owned()))
+    Some(caller.for_audit(origin.id.as_str().to_owned()))
 }
 
 /// Attaches the request's caller to `command`, so that the command is recorded in the audit log.

@@ -8,7 +8,7 @@ use ringhold_model::wire::Condition;
 use super::{
     credential::credential,
     site::{check_host, check_site},
-    state::{ApiState, Declared, namespace_name},
+    state::{ApiState, ContentChecks, namespace_name},
 };
 use crate::{error::ApiError, parse::condition, respond::RequestIds};
 
@@ -17,9 +17,9 @@ pub(crate) struct ParsedHeaders {
     /// The client's `X-Request-Id`, if it is valid.
     pub(crate) id: Option<HeaderValue>,
     /// The result of the `Origin` and `Host` checks, which guard against cross-site requests.
-    pub(crate) welcome: Result<(), ApiError>,
+    pub(crate) site_check: Result<(), ApiError>,
     pub(crate) credential: Option<String>,
-    pub(crate) body: Declared,
+    pub(crate) body: ContentChecks,
     namespace: Result<String, ApiError>,
     conditions: Result<Vec<Condition>, ApiError>,
 }
@@ -29,9 +29,9 @@ impl ParsedHeaders {
     pub(crate) fn new(api: &ApiState, method: &Method, target: Option<&Authority>, headers: &HeaderMap) -> Self {
         Self {
             id: RequestIds::given(headers).cloned(),
-            welcome: check_site(api, method, headers).and_then(|()| check_host(api, target, headers)),
+            site_check: check_site(api, method, headers).and_then(|()| check_host(api, target, headers)),
             credential: credential(headers).map(str::to_owned),
-            body: Declared::of(headers),
+            body: ContentChecks::of(headers),
             namespace: namespace_name(headers).map(str::to_owned),
             conditions: condition::in_headers(headers),
         }

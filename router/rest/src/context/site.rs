@@ -21,7 +21,7 @@ const X_FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host")
 const X_REQUESTED_WITH: HeaderName = HeaderName::from_static("x-requested-with");
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 /// Headers that only browsers send, and that a page's scripts cannot remove.
-const OF_BROWSERS: [HeaderName; 4] = [
+const BROWSER_HEADERS: [HeaderName; 4] = [
     header::ORIGIN,
     SEC_FETCH_SITE,
     HeaderName::from_static("sec-fetch-mode"),
@@ -84,15 +84,18 @@ fn is_known(host: &str, allowed: &[String]) -> bool {
 }
 
 fn is_browser(headers: &HeaderMap) -> bool {
-    OF_BROWSERS.iter().any(|name| headers.contains_key(name))
+    BROWSER_HEADERS.iter().any(|name| headers.contains_key(name))
         || headers.get(header::USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"Mozilla"))
 }
 
 /// Rejects a state-changing request from a web page whose origin is neither this router nor in `ALLOWED_ORIGINS`.
 pub(super) fn check_site(api: &ApiState, method: &Method, headers: &HeaderMap) -> Result<(), ApiError> {
     let Some(origin) = headers.get(header::ORIGIN) else { return Ok(()) };
-    let is_look = matches!(*method, Method::GET | Method::HEAD | Method::OPTIONS);
-    if is_look || is_own(origin.as_bytes(), headers) || is_listed(origin.as_bytes(), &api.options().allowed_origins) {
+    let is_safe_method = matches!(*method, Method::GET | Method::HEAD | Method::OPTIONS);
+    if is_safe_method
+        || is_own(origin.as_bytes(), headers)
+        || is_listed(origin.as_bytes(), &api.options().allowed_origins)
+    {
         return Ok(());
     }
     Err(ApiError::Forbidden("Pages of this site may not call the API from browsers; see ALLOWED_ORIGINS".into()))
@@ -198,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn browsers_are_known_by_what_they_cannot_leave_out() {
+    fn browsers_are_recognised_by_their_mandatory_headers() {
         for header in [
             ("origin", "null"),
             ("sec-fetch-site", "none"),

@@ -21,7 +21,7 @@ use tokio::sync::Semaphore;
 
 use super::{
     body::{RequestBody, read_body},
-    failure::NOBODY,
+    failure::NO_NODE_RESPONDED,
     import_budget::LargeItemBudget,
     transactions::RunningTransactions,
 };
@@ -29,7 +29,7 @@ use crate::{
     coverage,
     error::{ApiError, CallKind},
     parse,
-    respond::{RequestIds, RequestTag},
+    respond::{RequestId, RequestIds},
 };
 
 /// The maximum number of concurrent key listings with a large offset. Each may buffer 100,000 keys per node.
@@ -73,11 +73,18 @@ impl ApiState {
     }
 
     /// Records a completed request in the metrics and the access log.
-    pub(crate) fn note(&self, method: &Method, path: &str, status: StatusCode, duration: Duration, tag: &RequestTag) {
+    pub(crate) fn record_request(
+        &self,
+        method: &Method,
+        path: &str,
+        status: StatusCode,
+        duration: Duration,
+        id: &RequestId,
+    ) {
         let Shared { metrics, options, access, .. } = &*self.shared;
         metrics.record(path, status.as_u16(), options.tracking.then_some(duration));
         if let Some(access) = access {
-            access.note(method.as_str(), path, status.as_u16(), duration, tag.as_str());
+            access.note(method.as_str(), path, status.as_u16(), duration, id.as_str());
         }
     }
 
@@ -86,7 +93,7 @@ impl ApiState {
     }
 
     /// Returns complete coverage, for a response that needed no node.
-    pub(crate) fn whole(&self) -> Coverage {
+    pub(crate) fn full_coverage(&self) -> Coverage {
         self.cache.whole()
     }
 
@@ -98,13 +105,13 @@ impl ApiState {
     /// Reads a JSON body. Another content type is rejected unless the body is empty, because some clients label an
     /// empty body as a form.
     pub(crate) async fn json_body(&self, headers: &HeaderMap, body: &mut RequestBody<'_>) -> Result<Bytes, ApiError> {
-        self.declared_body(&Declared::of(headers), body).await
+        self.checked_json_body(&ContentChecks::of(headers), body).await
     }
 
     /// Reads a JSON body like [`Self::json_body`], with content headers that were already parsed.
-    pub(crate) async fn declared_body(
+    pub(crate) async fn checked_json_body(
         &self,
-        declared: &Declared,
+        declared: &ContentChecks,
         body: &mut RequestBody<'_>,
     ) -> Result<Bytes, ApiError> {
         let options = self.options();
@@ -198,13 +205,17 @@ impl ApiState {
 }
 
 /// Returns `coverage`, or a 503 error if no node responded at all.
-pub(crate) fn contributed(coverage: Coverage) -> Result<Coverage, ApiError> {
-    if coverage.nodes_done() == 0 { Err(ApiError::unavailable(NOBODY, CallKind::Read)) } else { Ok(coverage) }
+pub(crate) fn require_any_node(coverage: Coverage) -> Result<Coverage, ApiError> {
+    if coverage.nodes_done() == 0 {
+        Err(ApiError::unavailable(NO_NODE_RESPONDED, CallKind::Read))
+    } else {
+        Ok(coverage)
+    }
 }
 
 /// Returns the coverage of a bulk deletion, or a 503 `incomplete` error unless every range has confirmed it.
-pub(crate) fn complete(removed: &Removed) -> Result<coverage::Coverage, ApiError> {
-    let (coverage, deleted_count) = (shown(&removed.coverage), removed.count);
+pub(crate) fn require_complete(removed: &Removed) -> Result<coverage::Coverage, ApiError> {
+    let (coverage, deleted_count) = (coverage_counts(&removed.coverage), removed.count);
     if removed.is_done && coverage.is_complete() {
         return Ok(coverage);
     }
@@ -215,12 +226,12 @@ pub(crate) fn complete(removed: &Removed) -> Result<coverage::Coverage, ApiError
 }
 
 /// The results of checking a request's `Content-Type` and `Content-Encoding`.
-pub(crate) struct Declared {
+pub(crate) struct ContentChecks {
     json: Result<(), ApiError>,
     coding: Result<(), ApiError>,
 }
 
-impl Declared {
+impl ContentChecks {
     pub(crate) fn of(headers: &HeaderMap) -> Self {
         let json = parse::check_content_type(headers.get(CONTENT_TYPE).map(http::HeaderValue::as_bytes));
         Self { json, coding: check_coding(headers) }
@@ -242,7 +253,7 @@ pub(crate) fn namespace_name(headers: &HeaderMap) -> Result<&str, ApiError> {
 }
 
 /// Converts the cache layer's coverage into the counts that responses show.
-pub(crate) fn shown(coverage: &Coverage) -> coverage::Coverage {
+pub(crate) fn coverage_counts(coverage: &Coverage) -> coverage::Coverage {
     coverage::Coverage {
         nodes: coverage.nodes_done() as u32,
         nodes_total: coverage.nodes_total as u32,

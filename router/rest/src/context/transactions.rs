@@ -9,7 +9,7 @@ use tracing::Instrument;
 
 use crate::{
     error::{ApiError, CallKind},
-    respond::Reply,
+    respond::ItemResponse,
 };
 
 /// The limit on the total request size of one worker's running transactions, in bytes. Further transactions wait.
@@ -35,8 +35,8 @@ impl RunningTransactions {
         bytes: usize,
         deadline: Deadline,
         kind: CallKind,
-        transaction: impl Future<Output = Result<Reply, ApiError>> + Send + 'static,
-    ) -> Result<Reply, ApiError> {
+        transaction: impl Future<Output = Result<ItemResponse, ApiError>> + Send + 'static,
+    ) -> Result<ItemResponse, ApiError> {
         let bytes = bytes.clamp(TRANSACTION_BYTES_MIN, RUNNING_BYTES_MAX) as u32;
         let room = tokio::time::timeout_at(deadline.instant(), self.bytes.clone().acquire_many_owned(bytes)).await;
         let Ok(Ok(room)) = room else {

@@ -1,12 +1,12 @@
 //! The definition of an endpoint. Its route, its required permission, the validation of its requests and its part of
 //! the OpenAPI document are all derived from this one definition.
 //!
-//! Reading order: this file → `draft` (the builder) → `takes` (requests) → `answer` (responses) → `item_call`.
+//! Reading order: this file → `builder` → `validator` (requests) → `response` → `item_endpoint`.
 
-mod answer;
-mod draft;
-mod item_call;
-mod takes;
+mod builder;
+mod item_endpoint;
+mod response;
+mod validator;
 
 use std::sync::Arc;
 
@@ -29,36 +29,36 @@ use crate::{
     openapi::{Documented, schema::AnySchema},
 };
 
-pub(crate) use self::answer::{Answer, Covered, Plain, Success};
+pub(crate) use self::response::{Covered, JsonResponse, Plain, Success};
 pub(crate) use self::{
-    draft::Draft,
-    item_call::ItemCall,
-    takes::{Nothing, OfBackend, Raw, Takes, word},
+    builder::EndpointBuilder,
+    item_endpoint::ItemEndpoint,
+    validator::{BackendParam, Nothing, Raw, Validator, word},
 };
 
-pub(crate) struct Call {
+pub(crate) struct Endpoint {
     pub(crate) method: Method,
     /// The route, with at most one path parameter: `{id}` matches one segment, and `{*key}` the rest of the path, which
     /// may be empty or contain slashes.
     pub(crate) path: &'static str,
     /// The permission that the caller needs.
-    pub(crate) need: Permission,
+    pub(crate) permission: Permission,
     operation: OperationBuilder,
     /// The documented error statuses, which select shared responses of the OpenAPI document.
     errors: Vec<u16>,
     schemas: Vec<(String, AnySchema)>,
     /// Whether the endpoint is left out of the OpenAPI document.
     is_unlisted: bool,
-    takes: Takes,
-    run: Run,
+    validator: Validator,
+    run: Handler,
     /// The item endpoint that this definition describes, if it is one.
-    pub(crate) item_call: Option<ItemCall>,
+    pub(crate) item_endpoint: Option<ItemEndpoint>,
 }
 
-pub(crate) type Answered = BoxFuture<'static, Result<Response, ApiError>>;
-pub(crate) type Run = Arc<dyn Fn(Arc<ApiState>, Request<Body>, Arc<Takes>) -> Answered + Send + Sync>;
+pub(crate) type ResponseFuture = BoxFuture<'static, Result<Response, ApiError>>;
+pub(crate) type Handler = Arc<dyn Fn(Arc<ApiState>, Request<Body>, Arc<Validator>) -> ResponseFuture + Send + Sync>;
 
-pub(crate) struct Ask<B = Nothing, Q = Nothing> {
+pub(crate) struct Input<B = Nothing, Q = Nothing> {
     pub(crate) head: Parts,
     pub(crate) query: Q,
     pub(crate) body: B,
@@ -68,7 +68,7 @@ pub(crate) struct Ask<B = Nothing, Q = Nothing> {
     text: Bytes,
 }
 
-impl<B, Q> Ask<B, Q> {
+impl<B, Q> Input<B, Q> {
     /// Returns a validation error for the body as a whole. The error echoes the body.
     pub(crate) fn invalid_body(&self, message: &str) -> ApiError {
         let text = String::from_utf8_lossy(&self.text);
@@ -76,8 +76,8 @@ impl<B, Q> Ask<B, Q> {
     }
 
     /// Returns the path parameter, still percent-encoded.
-    pub(crate) fn segment(&self) -> &str {
-        open_part(self.route, self.head.uri.path()).unwrap_or_default()
+    pub(crate) fn path_parameter(&self) -> &str {
+        match_route(self.route, self.head.uri.path()).unwrap_or_default()
     }
 
     /// Attaches the request's caller to `command`, so that the command is recorded in the audit log.
@@ -88,34 +88,35 @@ impl<B, Q> Ask<B, Q> {
 
 /// Matches `path` against `route`. Returns the path parameter, which is empty if the route has none, or `None` if the
 /// path does not match.
-pub(crate) fn open_part<'p>(route: &str, path: &'p str) -> Option<&'p str> {
+pub(crate) fn match_route<'p>(route: &str, path: &'p str) -> Option<&'p str> {
     let Some((before, rest)) = route.split_once('{') else { return (route == path).then_some("") };
     let (name, after) = rest.split_once('}')?;
     let part = path.strip_prefix(before)?.strip_suffix(after)?;
     (name.starts_with('*') || (!part.is_empty() && !part.contains('/'))).then_some(part)
 }
 
-impl Call {
+impl Endpoint {
     /// Documents an additional response with this status.
-    pub(crate) fn or(mut self, status: &str, answer: ResponseBuilder) -> Self {
-        self.operation = self.operation.response(status, answer);
+    pub(crate) fn also_responds(mut self, status: &str, response: ResponseBuilder) -> Self {
+        self.operation = self.operation.response(status, response);
         self
     }
 
     pub(crate) fn route(self, router: Router<Arc<ApiState>>) -> Router<Arc<ApiState>> {
-        let (run, takes) = (self.run, Arc::new(self.takes));
-        let answer = move |State(api): State<Arc<ApiState>>, request: Request<Body>| run(api, request, takes.clone());
-        let answer = on(self.method.try_into().expect("the methods of the definitions are known"), answer);
+        let (run, validator) = (self.run, Arc::new(self.validator));
+        let handler =
+            move |State(api): State<Arc<ApiState>>, request: Request<Body>| run(api, request, validator.clone());
+        let handler = on(self.method.try_into().expect("the methods of the definitions are known"), handler);
         match self.path.split_once("{*") {
-            Some((before, _)) => router.route(before, answer.clone()).route(self.path, answer),
-            None => router.route(self.path, answer),
+            Some((before, _)) => router.route(before, handler.clone()).route(self.path, handler),
+            None => router.route(self.path, handler),
         }
     }
 
     /// Validates a query string and a body against the endpoint's schemas, without running its handler.
-    pub(crate) fn read(&self, query: Option<&str>, body: &[u8]) -> Result<(), ApiError> {
-        self.takes.query::<Value>(query)?;
-        self.takes.json::<Value>(body).map(drop)
+    pub(crate) fn validate(&self, query: Option<&str>, body: &[u8]) -> Result<(), ApiError> {
+        self.validator.query::<Value>(query)?;
+        self.validator.json::<Value>(body).map(drop)
     }
 
     /// Returns the endpoint's part of the OpenAPI document, or `None` if the endpoint is unlisted.
@@ -131,7 +132,14 @@ impl Call {
             _ => HttpMethod::Post,
         };
         let (path, operation) = (self.path.replace("{*", "{"), self.operation.build());
-        Some(Documented { path, method, need: self.need, operation, errors: self.errors, schemas: self.schemas })
+        Some(Documented {
+            path,
+            method,
+            permission: self.permission,
+            operation,
+            errors: self.errors,
+            schemas: self.schemas,
+        })
     }
 }
 
@@ -140,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_path_belongs_to_a_route_that_is_open_for_one_part() {
+    fn a_path_matches_a_route_with_one_parameter() {
         for (route, path, part) in [
             ("/api/keys", "/api/keys", Some("")),
             ("/api/keys", "/api/keys/", None),
@@ -153,7 +161,7 @@ mod tests {
             ("/api/cache/get/{*key}", "/api/cache/get/", Some("")),
             ("/api/cache/get/{*key}", "/api/cache/get", None),
         ] {
-            assert_eq!(open_part(route, path), part, "{route} {path}");
+            assert_eq!(match_route(route, path), part, "{route} {path}");
         }
     }
 }

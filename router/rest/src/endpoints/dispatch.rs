@@ -9,20 +9,20 @@ use tokio::time::Instant;
 
 use super::{atomic, batch, delete, get, set};
 use crate::{
-    context::{item_request::ItemRequest, origin::settled, parsed_headers::ParsedHeaders, state::ApiState},
-    definition::{Answered, Draft, ItemCall, Raw, Takes},
+    context::{item_request::ItemRequest, origin::admitted_caller, parsed_headers::ParsedHeaders, state::ApiState},
+    definition::{EndpointBuilder, ItemEndpoint, Raw, ResponseFuture, Validator},
     error::ApiError,
-    respond::Reply,
+    respond::ItemResponse,
 };
 
-impl ItemCall {
+impl ItemEndpoint {
     /// Runs the endpoint's handler for an admitted request.
-    pub(crate) async fn answer(
+    pub(crate) async fn handle(
         self,
         api: &ApiState,
         caller: &Caller,
         request: ItemRequest<'_>,
-    ) -> Result<Reply, ApiError> {
+    ) -> Result<ItemResponse, ApiError> {
         match self {
             Self::Get => get::get(api, caller, request).await,
             Self::Set => set::set(api, caller, request).await,
@@ -37,21 +37,26 @@ impl ItemCall {
     }
 
     /// Runs the endpoint's handler for a request that axum has routed.
-    async fn answer_routed(self, api: Arc<ApiState>, request: Request<Body>) -> Result<Reply, ApiError> {
+    async fn handle_routed(self, api: Arc<ApiState>, request: Request<Body>) -> Result<ItemResponse, ApiError> {
         let start = Instant::now();
         let (head, mut body) = request.into_parts();
         let (path, query) = (head.uri.path(), head.uri.query());
         let (method, headers) = (&head.method, &head.headers);
         let parsed = &ParsedHeaders::new(&api, method, head.uri.authority(), headers);
         let request = ItemRequest { method, path, query, headers, parsed, body: &mut body, start };
-        self.answer(&api, settled(&head.extensions)?, request).await
+        self.handle(&api, admitted_caller(&head.extensions)?, request).await
     }
 }
 
 /// Starts the definition of an item endpoint.
-pub(super) fn define(method: Method, path: &'static str, need: Permission, call: ItemCall) -> Draft<Reply, Raw> {
-    let run = move |api: Arc<ApiState>, request: Request<Body>, _: Arc<Takes>| -> Answered {
-        Box::pin(async move { call.answer_routed(api, request).await.map(IntoResponse::into_response) })
+pub(super) fn define(
+    method: Method,
+    path: &'static str,
+    permission: Permission,
+    endpoint: ItemEndpoint,
+) -> EndpointBuilder<ItemResponse, Raw> {
+    let run = move |api: Arc<ApiState>, request: Request<Body>, _: Arc<Validator>| -> ResponseFuture {
+        Box::pin(async move { endpoint.handle_routed(api, request).await.map(IntoResponse::into_response) })
     };
-    Draft::of_items(method, path, need, call, Arc::new(run))
+    EndpointBuilder::item_endpoint(method, path, permission, endpoint, Arc::new(run))
 }

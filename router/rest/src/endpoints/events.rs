@@ -24,10 +24,10 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::{
     context::{
-        origin::settled,
+        origin::admitted_caller,
         state::{ApiState, namespace_name},
     },
-    definition::{Ask, Call, Draft, Nothing, word},
+    definition::{Endpoint, EndpointBuilder, Input, Nothing, word},
     error::{ApiError, CallKind, FieldFault},
     openapi::{
         operation::{text_content, text_response},
@@ -46,30 +46,35 @@ const HEARTBEAT_PERIOD: Duration = Duration::from_secs(3);
 const EXAMPLE: &str = "event: ready\nid: 8cGv2gUJAQEDBA\ndata: {}\n\nevent: set\nid: 8cGv2gUJAQEDBQ\n\
     data: {\"kind\":\"set\",\"key\":\"user:1\",\"event\":\"set\",\"version\":\"9-1\",\"backend\":\"memory\"}\n\n";
 
-pub(super) fn calls() -> [Call; 1] {
+pub(super) fn definitions() -> [Endpoint; 1] {
     let about = "An endless stream of server-sent events, without values. After `ready`, every change is reported at least once, in order for \
                  each key, until a `reset` says that events may have been lost.";
     let content = text_content(
         "The events `ready`, `set`, `delete`, `expire`, `evict`, `clear`, `reset` and `heartbeat`.",
         Some(EXAMPLE.into()),
     );
-    let call = Draft::new(Method::GET, "/api/cache/events", Permission::Granted(Scope::Read, Reach::Keys), events)
-        .about("events", "keys", "Watch changes", about)
-        .in_namespace()
-        .header(
-            "Last-Event-ID",
-            schema::text(""),
-            "Resume after the event with this id, which may come from any router.",
-        )
-        .of_pattern("Only keys that match. Clears are always reported, unless `kinds` leaves them out.")
-        .query("kinds", schema::text(""), "Only these kinds, separated by commas: set, delete, expire, evict, clear.")
-        .query(
-            "backend",
-            schema::backend_word(),
-            "Report only the events of this backend. If omitted, all backends are included.",
-        )
-        .sends(text_response("The stream of events.", EVENT_STREAM, content), &[422, 500, 503, 504]);
-    [call]
+    let endpoint =
+        EndpointBuilder::new(Method::GET, "/api/cache/events", Permission::Granted(Scope::Read, Reach::Keys), events)
+            .about("events", "keys", "Watch changes", about)
+            .in_namespace()
+            .header(
+                "Last-Event-ID",
+                schema::text(""),
+                "Resume after the event with this id, which may come from any router.",
+            )
+            .pattern_param("Only keys that match. Clears are always reported, unless `kinds` leaves them out.")
+            .query(
+                "kinds",
+                schema::text(""),
+                "Only these kinds, separated by commas: set, delete, expire, evict, clear.",
+            )
+            .query(
+                "backend",
+                schema::backend_word(),
+                "Report only the events of this backend. If omitted, all backends are included.",
+            )
+            .responds_with(text_response("The stream of events.", EVENT_STREAM, content), &[422, 500, 503, 504]);
+    [endpoint]
 }
 
 #[derive(Deserialize)]
@@ -112,9 +117,9 @@ impl Filter {
     }
 }
 
-async fn events(api: Arc<ApiState>, ask: Ask<Nothing, EventsParams>) -> Result<Response, ApiError> {
-    let (headers, deadline) = (&ask.head.headers, ask.deadline);
-    let filter = Filter::new(settled(&ask.head.extensions)?.clone(), ask.query)?;
+async fn events(api: Arc<ApiState>, input: Input<Nothing, EventsParams>) -> Result<Response, ApiError> {
+    let (headers, deadline) = (&input.head.headers, input.deadline);
+    let filter = Filter::new(admitted_caller(&input.head.extensions)?.clone(), input.query)?;
     let namespace = namespace_name(headers)?;
     if !api.to_api_error(api.cache.supports(FeatureLevel::V3, deadline).await, CallKind::Read)? {
         let fault = Fault::Unsupported("change events work when all nodes are upgraded".into());

@@ -16,11 +16,11 @@ use crate::{
     error::{ApiError, CallKind},
     openapi::schema,
     parse,
-    respond::Reply,
+    respond::ItemResponse,
 };
 
 /// The initial buffer capacity for a small response, in bytes, not counting the key.
-pub(super) const ANSWER_BYTES: usize = 256;
+pub(super) const RESPONSE_BYTES: usize = 256;
 /// The initial buffer capacity for an item's JSON, in bytes, not counting the key, value and metadata.
 pub(super) const ITEM_BYTES: usize = 448;
 /// The documented error statuses of conditional endpoints without a body, of `set`, and of batches.
@@ -30,17 +30,17 @@ pub(super) const BATCH: &[u16] = &[400, 408, 413, 415, 422, 500, 503, 504];
 pub(super) const STORED: &str = "Every in-sync replica has the item.";
 
 /// Starts the definition of an item endpoint from its method, route, required scope and variant.
-macro_rules! item_call {
-    ($method:ident $path:literal, $scope:ident, $call:ident) => {
+macro_rules! item_endpoint {
+    ($method:ident $path:literal, $scope:ident, $variant:ident) => {
         $crate::endpoints::dispatch::define(
             Method::$method,
             $path,
             Permission::Granted(Scope::$scope, Reach::Keys),
-            ItemCall::$call,
+            ItemEndpoint::$variant,
         )
     };
 }
-pub(super) use item_call;
+pub(super) use item_endpoint;
 
 pub(super) fn switch() -> ObjectBuilder {
     schema::boolean("").default(Some(json!(false)))
@@ -66,27 +66,35 @@ pub(super) fn reads(consistency: Consistency) -> Reads {
     }
 }
 
+/// The parts of a request that every single-key write needs.
+#[derive(Clone, Copy)]
+pub(super) struct WriteContext<'r> {
+    pub(super) caller: &'r Caller,
+    pub(super) parsed: &'r ParsedHeaders,
+    pub(super) deadline: Deadline,
+}
+
 impl ApiState {
-    /// Performs one write, adding the conditions from the request's headers. `answer` builds the response from a
+    /// Performs one write, adding the conditions from the request's headers. `respond` builds the response from a
     /// successful outcome and the item's backend.
     pub(super) async fn write(
         &self,
-        (caller, parsed, deadline): (&Caller, &ParsedHeaders, Deadline),
+        WriteContext { caller, parsed, deadline }: WriteContext<'_>,
         mut op: One<'_>,
-        answer: impl FnOnce(Outcome<'_>, Backend) -> Option<Reply> + Send,
-    ) -> Result<Reply, ApiError> {
+        respond: impl FnOnce(Outcome<'_>, Backend) -> Option<ItemResponse> + Send,
+    ) -> Result<ItemResponse, ApiError> {
         let (when, backend) = (parsed.conditions()?, op.backend);
         let in_headers = when.len();
         if let Some(own) = op.action.when_mut() {
             own.splice(0..0, when.iter().cloned());
         }
-        let answer = |outcome: Outcome<'_>| match outcome {
+        let respond = |outcome: Outcome<'_>| match outcome {
             Outcome::Conflict(conflict) => Err(ApiError::from_conflict(conflict, in_headers)),
             Outcome::Failed(failure) => Err(self.error(&failure, CallKind::Write)),
-            outcome => answer(outcome, self.backend_now(backend)).ok_or_else(another_answer),
+            outcome => respond(outcome, self.backend_now(backend)).ok_or_else(unexpected_response),
         };
         let call = Call { caller, namespace: parsed.namespace()?, reads: Reads::Fresh, deadline };
-        self.to_api_error(self.cache.one(call, &op, answer).await, CallKind::Write)?
+        self.to_api_error(self.cache.one(call, &op, respond).await, CallKind::Write)?
     }
 
     /// Returns the error for an outcome that the endpoint does not treat as a success.
@@ -94,11 +102,11 @@ impl ApiState {
         match outcome {
             Some(wire::Outcome::Failed(failure)) => self.error(&failure, kind),
             Some(wire::Outcome::Conflict(conflict)) => ApiError::from_conflict(conflict, 0),
-            _ => another_answer(),
+            _ => unexpected_response(),
         }
     }
 }
 
-fn another_answer() -> ApiError {
+fn unexpected_response() -> ApiError {
     ApiError::Internal("A node returned an unexpected reply".into())
 }

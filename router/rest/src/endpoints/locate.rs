@@ -9,10 +9,10 @@ use utoipa::ToSchema;
 
 use crate::{
     context::{
-        origin::settled,
+        origin::admitted_caller,
         state::{ApiState, namespace_name},
     },
-    definition::{Ask, Call, Draft, Success},
+    definition::{Endpoint, EndpointBuilder, Input, Success},
     error::{ApiError, CallKind},
     openapi::{example::KEY, schema},
     parse::{self, Limits},
@@ -20,9 +20,9 @@ use crate::{
 
 const ROUTE: &str = "/api/cache/locate/{*key}";
 
-pub(super) fn calls(limits: &Limits) -> [Call; 1] {
+pub(super) fn definitions(limits: &Limits) -> [Endpoint; 1] {
     let example = Place { key: KEY.into(), range: Some(517), primary: Some(2), copies: vec![1] };
-    let call = Draft::new(Method::GET, ROUTE, Permission::Granted(Scope::Read, Reach::Keys), locate)
+    let endpoint = EndpointBuilder::new(Method::GET, ROUTE, Permission::Granted(Scope::Read, Reach::Keys), locate)
         .about(
             "locate",
             "keys",
@@ -31,8 +31,8 @@ pub(super) fn calls(limits: &Limits) -> [Call; 1] {
         )
         .in_namespace()
         .path("key", schema::key(limits), "The cache key, percent-encoded. It may contain `/`.")
-        .answers("The key's range, primary and replicas.", Success(example), &[422, 500, 503, 504]);
-    [call]
+        .responds("The key's range, primary and replicas.", Success(example), &[422, 500, 503, 504]);
+    [endpoint]
 }
 
 #[derive(Serialize, ToSchema)]
@@ -49,10 +49,10 @@ struct Place {
     copies: Vec<u64>,
 }
 
-async fn locate(api: Arc<ApiState>, ask: Ask) -> Result<Success<Place>, ApiError> {
-    let key = parse::path_key(ask.segment(), &api.options().limits)?;
-    api.to_api_error(settled(&ask.head.extensions)?.check_key(&key), CallKind::Read)?;
-    let found = api.cache.find_namespace(namespace_name(&ask.head.headers)?, ask.deadline).await;
+async fn locate(api: Arc<ApiState>, input: Input) -> Result<Success<Place>, ApiError> {
+    let key = parse::path_key(input.path_parameter(), &api.options().limits)?;
+    api.to_api_error(admitted_caller(&input.head.extensions)?.check_key(&key), CallKind::Read)?;
+    let found = api.cache.find_namespace(namespace_name(&input.head.headers)?, input.deadline).await;
     let Some(namespace) = api.to_api_error(found, CallKind::Read)? else {
         return Ok(Success(Place { key: key.into_owned(), range: None, primary: None, copies: Vec::new() }));
     };

@@ -19,11 +19,11 @@ pub(crate) mod set;
 pub(crate) mod transaction;
 mod warm;
 
-use crate::{definition::Call, openapi::schema::Named, parse::Limits};
+use crate::{definition::Endpoint, openapi::schema::Named, parse::Limits};
 
 /// Returns the definitions of the endpoints in this module.
-pub(crate) fn calls(limits: &Limits) -> impl Iterator<Item = Call> {
-    let groups: [Vec<Call>; _] = [
+pub(crate) fn definitions(limits: &Limits) -> impl Iterator<Item = Endpoint> {
+    let groups: [Vec<Endpoint>; _] = [
         // The busiest endpoints come first, because routes are looked up in this order.
         vec![
             get::route::get(limits),
@@ -35,18 +35,18 @@ pub(crate) fn calls(limits: &Limits) -> impl Iterator<Item = Call> {
             atomic::route::incr(limits),
             atomic::route::getset(limits),
             atomic::route::touch(limits),
-            transaction::route::call(),
+            transaction::route::definition(),
         ],
-        members::route::calls(limits).into(),
-        warm::calls(limits).into(),
-        warm::from_backend::calls().into(),
-        keys::calls().into(),
-        locate::calls(limits).into(),
-        events::calls().into(),
-        clear::calls().into(),
-        clear::preview::calls().into(),
-        export::calls().into(),
-        import::calls().into(),
+        members::route::definitions(limits).into(),
+        warm::definitions(limits).into(),
+        warm::from_backend::definitions().into(),
+        keys::definitions().into(),
+        locate::definitions(limits).into(),
+        events::definitions().into(),
+        clear::definitions().into(),
+        clear::preview::definitions().into(),
+        export::definitions().into(),
+        import::definitions().into(),
     ];
     groups.into_iter().flatten()
 }

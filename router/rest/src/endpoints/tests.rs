@@ -70,8 +70,8 @@ fn remaining_seconds_are_rounded_up() {
         (Some(3_599_999), "3600"),
         (Some(3_600_000), "3600"),
     ] {
-        let answer = text(|out| hit(out, "k", &ItemRef { ttl_ms, ..ITEM }, (Backend::Memory, 0), Loader::Anybody));
-        assert!(answer.contains(&format!("\"ttl\":{shown},")), "{answer}");
+        let response = text(|out| hit(out, "k", &ItemRef { ttl_ms, ..ITEM }, (Backend::Memory, 0), Loader::Anybody));
+        assert!(response.contains(&format!("\"ttl\":{shown},")), "{response}");
     }
 }
 
@@ -103,11 +103,11 @@ fn batches_count_and_keep_the_order() {
     results.miss("a", Loader::Anybody);
     results.hit("b", &ITEM, (Backend::Memory, 0), Loader::Anybody);
     results.failed(Some("c"), &error);
-    let answer: serde_json::Value = serde_json::from_slice(&results.into_reads(&COVERAGE)).unwrap();
-    let counts = ["total_keys", "found_count", "not_found_count", "failed_count"].map(|name| answer[name].as_u64());
+    let response: serde_json::Value = serde_json::from_slice(&results.into_reads(&COVERAGE)).unwrap();
+    let counts = ["total_keys", "found_count", "not_found_count", "failed_count"].map(|name| response[name].as_u64());
     assert_eq!(counts, [Some(3), Some(1), Some(1), Some(1)]);
-    assert_eq!(answer["results"][0]["result"]["found"], false);
-    assert_eq!(answer["results"][1]["result"]["cache_item"]["value"], 1.5);
+    assert_eq!(response["results"][0]["result"]["found"], false);
+    assert_eq!(response["results"][1]["result"]["cache_item"]["value"], 1.5);
 }
 
 #[test]
@@ -150,7 +150,7 @@ fn kinds<T: std::fmt::Debug>(result: Result<T, ApiError>) -> Vec<&'static str> {
 }
 
 #[test]
-fn words_are_checked_and_other_parameters_stepped_over() {
+fn enum_parameters_are_checked_and_unknown_ones_ignored() {
     assert_eq!(read(Some("consistency=strict&_=1767323045")).unwrap().consistency, Consistency::Strict);
     assert_eq!(read(Some("consistency=fresh")), read(None));
     assert!(read(Some("peek=true")).unwrap().is_peek && !read(Some("peek=false")).unwrap().is_peek);

@@ -74,8 +74,8 @@ impl ApiError {
             Self::UnmetInTransaction { index, what, version } => {
                 write_string(out, &format!("Operation {index}: {}", what.detail(version.is_some())));
             }
-            Self::RateLimited(standing) => {
-                let limit = standing.rate_limit.limit;
+            Self::RateLimited(limit_status) => {
+                let limit = limit_status.rate_limit.limit;
                 write_string(out, &format!("The caller has reached its limit of {limit} requests per minute"));
             }
             Self::TooManyOperations(limit) => {

@@ -312,7 +312,7 @@ impl ApiError {
         match self {
             Self::Unavailable { retry_after_s, .. } => Some(*retry_after_s),
             Self::Incomplete { .. } | Self::TooManyOperations(_) => Some(1),
-            Self::RateLimited(standing) => Some(standing.resets_in_s() as u32),
+            Self::RateLimited(limit_status) => Some(limit_status.resets_in_s() as u32),
             _ => None,
         }
     }
@@ -320,7 +320,7 @@ impl ApiError {
     /// Returns the caller's rate limit status, if the rate limit caused this error.
     pub const fn standing(&self) -> Option<RateLimitStatus> {
         match self {
-            Self::RateLimited(standing) => Some(*standing),
+            Self::RateLimited(limit_status) => Some(*limit_status),
             _ => None,
         }
     }

@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn text_stays_and_only_whitespace_goes() {
+    fn only_whitespace_is_removed() {
         for same in [
             "12345678901234567890",
             "1.50",

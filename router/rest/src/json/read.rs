@@ -93,7 +93,7 @@ pub fn members(text: &str, members_max: usize) -> Result<(Vec<Member<'_>>, usize
 fn whole<'a, T>(text: &'a str, wanted: JsonKind, read: impl FnOnce(&mut Reader<'a>) -> Option<T>) -> Result<T, Error> {
     let mut reader = Reader::new(text);
     let found = if reader.kind() == wanted { read(&mut reader) } else { None };
-    found.filter(|_| reader.is_over()).ok_or_else(|| error(text, wanted))
+    found.filter(|_| reader.is_at_end()).ok_or_else(|| error(text, wanted))
 }
 
 /// Diagnoses a text that could not be parsed as the `wanted` kind.
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn malformed_is_told_from_another_kind() {
+    fn malformed_json_is_distinguished_from_the_wrong_kind() {
         let object = |text| object(text, &["a"], 0).err();
         for (text, expected) in [("[1]", JsonKind::Array), ("null", JsonKind::Null), (" 1e5 ", JsonKind::Number)] {
             assert_eq!(object(text), Some(Error::Kind(expected)));

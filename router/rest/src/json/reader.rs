@@ -83,7 +83,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns whether only whitespace remains.
-    pub(super) fn is_over(&mut self) -> bool {
+    pub(super) fn is_at_end(&mut self) -> bool {
         self.peek().is_none()
     }
 
@@ -101,7 +101,7 @@ impl<'a> Reader<'a> {
         let mut has_more = self.open(b']')?;
         while has_more {
             element(self)?;
-            has_more = self.go_on(b']')?;
+            has_more = self.next_element(b']')?;
         }
         Some(())
     }
@@ -124,7 +124,7 @@ impl<'a> Reader<'a> {
                 None if fields.others.len() < others_max => fields.others.push((&self.text[name], value)),
                 None => {}
             }
-            has_more = self.go_on(b'}')?;
+            has_more = self.next_element(b'}')?;
         }
         fields.whole = &self.text[start..self.at];
         Some(())
@@ -135,7 +135,7 @@ impl<'a> Reader<'a> {
         let mut has_more = self.open(b'}')?;
         while has_more {
             self.member().map(|(name, value)| member(&self.text[name], value))?;
-            has_more = self.go_on(b'}')?;
+            has_more = self.next_element(b'}')?;
         }
         Some(())
     }
@@ -163,7 +163,7 @@ impl<'a> Reader<'a> {
 
     /// Consumes a comma or the closing bracket `end`, and returns whether another element follows.
     #[inline(always)]
-    fn go_on(&mut self, end: u8) -> Option<bool> {
+    fn next_element(&mut self, end: u8) -> Option<bool> {
         match self.next()? {
             b',' => self.peek().map(|_| true),
             byte => (byte == end).then_some(false),

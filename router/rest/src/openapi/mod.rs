@@ -14,7 +14,7 @@ use self::schema::AnySchema;
 pub(crate) struct Documented {
     pub(crate) path: String,
     pub(crate) method: HttpMethod,
-    pub(crate) need: Permission,
+    pub(crate) permission: Permission,
     pub(crate) operation: Operation,
     /// The error statuses, which select shared responses. A fourth digit selects a variant, so 4091 is a 409.
     pub(crate) errors: Vec<u16>,

@@ -35,17 +35,17 @@ pub(crate) fn etag() -> Header {
     header(Type::String, "The version of the item in quotes, if there is one.")
 }
 
-pub(crate) fn answer(description: &str, schema: &str, example: Value) -> ResponseBuilder {
+pub(crate) fn json_response(description: &str, schema: &str, example: Value) -> ResponseBuilder {
     plain(description).content("application/json", json_content(schema, example))
 }
 
 /// Builds a JSON response with an `ETag` header.
 pub(crate) fn tagged(description: &str, schema: &str, example: Value) -> ResponseBuilder {
-    answer(description, schema, example).header("ETag", etag())
+    json_response(description, schema, example).header("ETag", etag())
 }
 
 pub(crate) fn covered(description: &str, schema: &str, example: Value) -> ResponseBuilder {
-    answer(description, schema, example).header("X-Cache-Coverage", coverage_header())
+    json_response(description, schema, example).header("X-Cache-Coverage", coverage_header())
 }
 
 /// Builds a response with the `X-Request-Id` header and no content.

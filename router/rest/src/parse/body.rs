@@ -1,8 +1,8 @@
 //! The parsing steps that all bodies share: checking the content type, and cutting the JSON into raw fields.
 
 use super::{
-    names::{Names, TOLD_MAX},
-    word,
+    names::{Names, UNKNOWN_NAMES_MAX},
+    scalar,
 };
 use crate::{
     error::{ApiError, FieldFault, Location},
@@ -56,7 +56,7 @@ pub(crate) fn members<'a, const N: usize>(
     names: &[&'static str; N],
 ) -> Result<Fields<'a, N>, ApiError> {
     let text = text(body)?;
-    json::object(text, names, TOLD_MAX)
+    json::object(text, names, UNKNOWN_NAMES_MAX)
         .map_err(|error| refusal(error, text, "model_attributes_type", "Input should be a valid object"))
 }
 
@@ -81,7 +81,7 @@ pub(crate) fn object_at<'a, const N: usize>(
     let values = values.map(|value| value.map(|value| value.raw));
     let all = names.iter().zip(values).zip(repeated);
     let twice = all.filter_map(|((name, raw), is_repeated)| Some((name, raw.filter(|_| is_repeated)?)));
-    let mut faults: Vec<_> = twice.map(|(name, raw)| word::repeated(raw, location, &[name])).collect();
+    let mut faults: Vec<_> = twice.map(|(name, raw)| scalar::repeated(raw, location, &[name])).collect();
     faults.append(&mut known.faults(others, location));
     Ok((values, faults))
 }
@@ -101,7 +101,7 @@ pub(crate) fn refusal(error: json::Error, text: &str, kind: &'static str, msg: &
 }
 
 /// Returns a 422 error with `faults`, or `Ok` if there are none.
-pub(super) fn verdict(faults: Vec<FieldFault>) -> Result<(), ApiError> {
+pub(super) fn into_result(faults: Vec<FieldFault>) -> Result<(), ApiError> {
     if faults.is_empty() { Ok(()) } else { Err(ApiError::Invalid(faults)) }
 }
 

@@ -14,7 +14,7 @@
 use http::{HeaderMap, HeaderName, header};
 use ringhold_model::{Version, wire::Condition};
 
-use super::{body, word};
+use super::{body, scalar};
 use crate::error::{ApiError, FieldFault, Location};
 
 /// The maximum number of entity tags in one header.
@@ -42,7 +42,7 @@ pub fn in_headers(headers: &HeaderMap) -> Result<Vec<Condition>, ApiError> {
             }
         }
     }
-    body::verdict(faults).map(|()| conditions)
+    body::into_result(faults).map(|()| conditions)
 }
 
 /// Parses the raw `if_absent` and `if_version` fields, and appends any validation errors to `faults`.
@@ -54,14 +54,14 @@ pub(crate) fn in_body(
 ) -> Vec<Condition> {
     let mut conditions = Vec::new();
     if let Some(raw) = if_absent.filter(|raw| body::is_given(raw)) {
-        match word::boolean(raw, location, &["if_absent"]) {
+        match scalar::boolean(raw, location, &["if_absent"]) {
             Ok(true) => conditions.push(Condition::Absent),
             Ok(false) => {}
             Err(fault) => faults.push(fault),
         }
     }
     if let Some(raw) = if_version.filter(|raw| body::is_given(raw)) {
-        match word::string(raw, location, &["if_version"]) {
+        match scalar::string(raw, location, &["if_version"]) {
             // Clients copy the version from the `version` field or from the `ETag` header, so `W/` and quotes are
             // tolerated.
             Ok(text) => {

@@ -8,7 +8,7 @@ use ringhold_model::{
     key::{KeyFault, TAG_BYTES_MAX, check_key},
 };
 
-use super::{limits::Limits, word};
+use super::{limits::Limits, scalar};
 use crate::error::{ApiError, FieldFault, Location, capital};
 
 /// Percent-decodes and validates the key in a path. The key may contain `/`.
@@ -27,7 +27,7 @@ pub fn path_text<'a>(encoded: &'a str, name: &str) -> Result<Cow<'a, str>, ApiEr
 /// Parses the path parameter `name` as a backend.
 pub fn path_backend(encoded: &str, name: &str) -> Result<Backend, ApiError> {
     let location = Location { part: "path", index: None, name: None };
-    word::backend_at(&path_text(encoded, name)?, &location, &[name]).map_err(ApiError::invalid)
+    scalar::backend_at(&path_text(encoded, name)?, &location, &[name]).map_err(ApiError::invalid)
 }
 
 /// Percent-decodes text. The result must be UTF-8.
@@ -51,7 +51,7 @@ pub(crate) fn body_key<'a>(
     path: &[&str],
     limits: &Limits,
 ) -> Result<Cow<'a, str>, FieldFault> {
-    let key = word::string(raw, location, path)?;
+    let key = scalar::string(raw, location, path)?;
     checked(&key, location, path, limits)?;
     Ok(key)
 }

@@ -3,7 +3,7 @@
 //! Nothing here talks to nodes, waits or keeps state. Requests borrow from the body that they were parsed from, and a
 //! parser reports all validation errors of a request, not only the first.
 //!
-//! Reading order: `limits` → `names` (unknown names) → `body`, `query` → `word`, `key`, `value`, `tags`, `namespace`,
+//! Reading order: `limits` → `names` (unknown names) → `body`, `query` → `scalar`, `key`, `value`, `tags`, `namespace`,
 //! `condition` (single fields) → `shape` (validation against a schema).
 
 pub(crate) mod body;
@@ -13,10 +13,10 @@ pub(crate) mod limits;
 pub mod names;
 pub mod namespace;
 pub mod query;
+pub(crate) mod scalar;
 pub mod shape;
 pub(crate) mod tags;
 pub(crate) mod value;
-pub(crate) mod word;
 
 pub use body::{check_content_type, import_format};
 pub use key::{path_backend, path_key, path_text};
@@ -25,5 +25,5 @@ pub use limits::{
     PATTERN_BYTES_MAX, PREFIXES_DEFAULT, PREFIXES_MAX, WAIT_MS_MAX,
 };
 pub use ringhold_model::metadata::known_tags;
+pub use scalar::unconfigured;
 pub use value::lifetime;
-pub use word::unconfigured;

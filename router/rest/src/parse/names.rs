@@ -24,11 +24,11 @@ pub struct Names<'n> {
 }
 
 /// The maximum number of unknown names that one response reports.
-pub(crate) const TOLD_MAX: usize = 20;
+pub(crate) const UNKNOWN_NAMES_MAX: usize = 20;
 /// The length to which names are truncated for matching and in error messages, in characters.
 const CHARS_MAX: usize = 64;
 /// The number of letters in a name for each typo that is tolerated when matching it.
-const LETTERS_A_SLIP: usize = 6;
+const LETTERS_PER_TYPO: usize = 6;
 
 /// Groups of names that different APIs use for the same thing, in lower case and without separators.
 const SYNONYMS: &[&[&str]] = &[
@@ -68,8 +68,8 @@ impl<'n> Names<'n> {
     /// body that was too long to read.
     pub fn check_no_body(&self, bytes: Option<&[u8]>) -> Result<(), ApiError> {
         let text = bytes.map_or("...".into(), String::from_utf8_lossy);
-        match json::members(&text, TOLD_MAX) {
-            Ok((members, _)) => body::verdict(self.faults(members, &Location::BODY)),
+        match json::members(&text, UNKNOWN_NAMES_MAX) {
+            Ok((members, _)) => body::into_result(self.faults(members, &Location::BODY)),
             Err(_) if matches!(text.trim(), "" | "null" | "[]") => Ok(()),
             Err(_) => {
                 let msg = format!("This call takes no body; {}", listed("query", self.query));
@@ -84,7 +84,7 @@ impl<'n> Names<'n> {
             "query" => ("query", self.query, self.body, "body"),
             _ => ("body", self.body, self.query, "query"),
         };
-        let hint = match (meant(given, here), meant(given, there)) {
+        let hint = match (suggestion(given, here), suggestion(given, there)) {
             (Some(name), _) => format!("; did you mean `{name}`?"),
             (None, Some(name)) => format!("; `{name}` belongs in the {elsewhere}"),
             (None, None) if self.is_strict => String::new(),
@@ -110,9 +110,9 @@ impl<'n> Names<'n> {
 }
 
 /// Returns the known name of which `given` is probably a misspelling or a synonym.
-fn meant<'n>(given: &str, names: &[&'n str]) -> Option<&'n str> {
+fn suggestion<'n>(given: &str, names: &[&'n str]) -> Option<&'n str> {
     let given = plain(given);
-    let is_spelled = |name: &str| osa_distance(name, &given) <= name.len() / LETTERS_A_SLIP;
+    let is_spelled = |name: &str| osa_distance(name, &given) <= name.len() / LETTERS_PER_TYPO;
     let is_called = |name: &str| SYNONYMS.iter().any(|words| words.contains(&name) && words.contains(&&*given));
     let find = |is_meant: &dyn Fn(&str) -> bool| names.iter().copied().find(|name| is_meant(&plain(name)));
     let tags = || (names.contains(&"metadata") && matches!(&*given, "tags" | "tag")).then_some("metadata.tags");
@@ -138,7 +138,7 @@ mod tests {
     const CLEAR: Names<'_> = Names::strict(&["backend", "pattern"], &[]);
     const SET: Names<'_> = Names::lenient(&[], &["key", "ttl", "if_absent", "metadata"]);
 
-    fn said(names: &Names<'_>, given: &str, location: &Location<'_>) -> Option<String> {
+    fn message(names: &Names<'_>, given: &str, location: &Location<'_>) -> Option<String> {
         names.fault(given, location).map(|fault| fault.msg)
     }
 
@@ -153,28 +153,28 @@ mod tests {
             ("colour", ""),
         ] {
             let expected = format!("`{given}` is not known in the query{hint} {all}");
-            assert_eq!(said(&CLEAR, given, &query), Some(expected));
+            assert_eq!(message(&CLEAR, given, &query), Some(expected));
         }
         let expected =
             "`pattern` is not known in the body; `pattern` belongs in the query (nothing is taken in the body)";
-        assert_eq!(said(&CLEAR, "pattern", &Location::BODY).as_deref(), Some(expected));
-        assert!(said(&CLEAR, &"x".repeat(9_000), &query).is_some_and(|msg| msg.len() < 300));
+        assert_eq!(message(&CLEAR, "pattern", &Location::BODY).as_deref(), Some(expected));
+        assert!(message(&CLEAR, &"x".repeat(9_000), &query).is_some_and(|msg| msg.len() < 300));
     }
 
     #[test]
-    fn who_stores_is_refused_only_another_word_for_what_there_is() {
+    fn a_lenient_endpoint_rejects_only_near_misses_of_known_names() {
         for given in ["expire", "TTL", "ifAbsent", "if-absent", "nx", "tags", "Metadata", "metdata"] {
-            assert!(said(&SET, given, &Location::BODY).is_some(), "{given}");
+            assert!(message(&SET, given, &Location::BODY).is_some(), "{given}");
         }
         let fields_of_answers =
             ["value", "size", "version", "copies", "created_at", "accessed_at", "access_count", "strategy_from"];
         for given in fields_of_answers.into_iter().chain(["source", "keys", "id", "type", "", "\u{1f600}"]) {
-            assert_eq!(said(&SET, given, &Location::BODY), None, "{given}");
+            assert_eq!(message(&SET, given, &Location::BODY), None, "{given}");
         }
     }
 
     #[test]
-    fn a_body_that_holds_nothing_is_none() {
+    fn an_empty_body_counts_as_no_body() {
         for empty in ["", " ", "{}", " { } ", "null", "[]"] {
             assert_eq!(CLEAR.check_no_body(Some(empty.as_bytes())), Ok(()), "{empty:?}");
         }

@@ -17,9 +17,9 @@ use utoipa::{
 
 use super::{
     body,
-    names::{Names, TOLD_MAX},
+    names::{Names, UNKNOWN_NAMES_MAX},
     query::{Params, QUERY},
-    word,
+    scalar,
 };
 use crate::{
     error::{ApiError, FieldFault, Location, Step, capital},
@@ -93,12 +93,12 @@ impl Shape {
                 continue;
             };
             if let Some(again) = given.last() {
-                faults.push(word::repeated(again, &BODY, &[name]));
+                faults.push(scalar::repeated(again, &BODY, &[name]));
             }
             values.insert(name.clone(), value(schema, raw, &[Step::Name(name.clone())], &mut faults));
         }
         let others = members.iter().filter_map(|(name, raw)| Some(names.fault(name, &BODY)?.with_raw(raw)));
-        faults.extend(others.take(TOLD_MAX));
+        faults.extend(others.take(UNKNOWN_NAMES_MAX));
         typed(values, faults, &BODY)
     }
 
@@ -133,7 +133,7 @@ fn typed<T: DeserializeOwned>(
     faults: Vec<FieldFault>,
     location: &Location<'_>,
 ) -> Result<T, ApiError> {
-    body::verdict(faults)?;
+    body::into_result(faults)?;
     let typed = serde_json::from_value(Value::Object(values));
     typed.map_err(|fault| ApiError::invalid(location.fault("value_error", &[], capital(&fault.to_string()))))
 }
@@ -147,10 +147,10 @@ fn value(schema: &Schema, raw: &str, path: &[Step], faults: &mut Vec<FieldFault>
         Schema::Object(object) if body::is_given(raw) || !is(&object.schema_type, &Type::Null) => {
             let (min, max) = (bound(&object.minimum, 0), bound(&object.maximum, u64::MAX));
             match &object.schema_type {
-                kind if is(kind, &Type::Integer) => word::number(raw, &BODY, &[], min, max).map(Value::from),
-                kind if is(kind, &Type::Boolean) => word::boolean(raw, &BODY, &[]).map(Value::from),
+                kind if is(kind, &Type::Integer) => scalar::number(raw, &BODY, &[], min, max).map(Value::from),
+                kind if is(kind, &Type::Boolean) => scalar::boolean(raw, &BODY, &[]).map(Value::from),
                 kind if is(kind, &Type::Object) => return map(object, raw, path, faults),
-                _ => word::string(raw, &BODY, &[]).and_then(|text| fit(object, &text).map(|()| Value::from(&*text))),
+                _ => scalar::string(raw, &BODY, &[]).and_then(|text| fit(object, &text).map(|()| Value::from(&*text))),
             }
         }
         _ => Ok(Value::Null),
@@ -218,7 +218,7 @@ fn map(object: &Object, raw: &str, path: &[Step], faults: &mut Vec<FieldFault>) 
         }
         let value = value(schema, raw, &path, faults);
         if values.insert(name, value).is_some() {
-            faults.push(at(word::repeated(raw, &BODY, &[]), &BODY, &path));
+            faults.push(at(scalar::repeated(raw, &BODY, &[]), &BODY, &path));
         }
     }
     Value::Object(values)
@@ -262,7 +262,7 @@ fn one_of(text: &str, words: &[Value]) -> Result<(), FieldFault> {
     if words.clone().any(|word| word == text) {
         return Ok(());
     }
-    Err(BODY.fault("enum", &[], format!("Input should be {}", word::listed(words))).with_text(text))
+    Err(BODY.fault("enum", &[], format!("Input should be {}", scalar::listed(words))).with_text(text))
 }
 
 /// Sets the location of `fault` to `path` within the request part of `location`.

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use ringhold_model::key::{METADATA_BYTES_MAX, TAGS_MAX};
 
-use super::{key, word};
+use super::{key, scalar};
 use crate::{
     error::{FieldFault, Location, Step, capital},
     json::{self, Fields, JsonKind, kind},
@@ -63,7 +63,7 @@ fn tags_in<'a>(raw: &'a str, location: &Location<'_>, faults: &mut Vec<FieldFaul
         return Vec::new();
     };
     if is_repeated {
-        faults.push(word::repeated(tags.raw, location, &["metadata", "tags"]));
+        faults.push(scalar::repeated(tags.raw, location, &["metadata", "tags"]));
     }
     tag_list(tags.raw, location, &["metadata", "tags"], faults)
 }
@@ -85,7 +85,7 @@ pub(super) fn tag_list<'a>(
     }
     let mut tags: Vec<Cow<'a, str>> = Vec::with_capacity(items.len());
     for (index, item) in items.iter().enumerate() {
-        let tag = word::string(item.raw, location, path).and_then(|tag| {
+        let tag = scalar::string(item.raw, location, path).and_then(|tag| {
             key::tag(&tag, location, path)?;
             if tags.contains(&tag) {
                 return Err(location.fault("value_error", path, "The tag is given more than once").with_text(&tag));

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use ringhold_model::{config::DataType, wire::Ttl};
 
-use super::{body, limits::Limits, word};
+use super::{body, limits::Limits, scalar};
 use crate::{
     error::{ApiError, FieldFault, Location, capital},
     json::{self, JsonKind, kind, unescape},
@@ -66,7 +66,7 @@ pub(crate) fn ttl(raw: &str, location: &Location<'_>, limits: &Limits) -> Result
     if !body::is_given(raw) {
         return Ok(Ttl::Default);
     }
-    word::number(raw, location, &["ttl"], 0, limits.ttl_seconds).map(lifetime)
+    scalar::number(raw, location, &["ttl"], 0, limits.ttl_seconds).map(lifetime)
 }
 
 /// Applies the raw fields `stale_ttl` and `ttl_jitter` to a TTL. Jitter shortens the TTL by a random amount, so that
@@ -78,7 +78,7 @@ pub(crate) fn shaped(
     limits: &Limits,
 ) -> Result<Ttl, FieldFault> {
     let seconds = |raw: Option<&str>, name| match raw.filter(|raw| body::is_given(raw)) {
-        Some(raw) => word::number(raw, location, &[name], 0, limits.ttl_seconds),
+        Some(raw) => scalar::number(raw, location, &[name], 0, limits.ttl_seconds),
         None => Ok(0),
     };
     let (stale_ms, jitter_ms) = (seconds(stale_ttl, "stale_ttl")? * 1_000, seconds(jitter, "ttl_jitter")? * 1_000);

@@ -1,8 +1,8 @@
 //! Builds HTTP responses: JSON bodies, cache and rate limit headers, and error responses.
 //!
-//! Reading order: this file → `splice` (JSON writers) → `fields` (headers) → `request_id`.
+//! Reading order: this file → `splice` (JSON writers) → `headers` → `request_id`.
 
-mod fields;
+mod headers;
 mod request_id;
 pub(crate) mod splice;
 
@@ -23,8 +23,8 @@ use tokio::time::Instant;
 use crate::{coverage::Coverage, error::ApiError};
 
 pub(crate) use self::{
-    fields::Fields,
-    request_id::{RequestIds, RequestTag, X_REQUEST_ID},
+    headers::HeaderSink,
+    request_id::{RequestId, RequestIds, X_REQUEST_ID},
 };
 
 /// The header that reports how many nodes contributed to a response, such as `3/3`.
@@ -42,7 +42,7 @@ const NO_STORE: &str = "no-store";
 
 /// Builds a 200 response from the JSON that `write` produces. `bytes` is the expected length.
 pub(crate) fn json(bytes: usize, write: impl FnOnce(&mut Vec<u8>)) -> Response {
-    Reply::json(bytes, write).into_response()
+    ItemResponse::json(bytes, write).into_response()
 }
 
 /// Builds a 200 response from finished JSON text.
@@ -54,10 +54,10 @@ pub(crate) fn json_text(text: impl Into<Body>) -> Response {
 
 /// The successful response of an item endpoint, in a form that both the fast path and hyper can send.
 #[derive(Debug)]
-pub(crate) struct Reply {
+pub(crate) struct ItemResponse {
     /// The JSON body, or `None` for 304 Not Modified.
     text: Option<Bytes>,
-    tag: Option<Tag>,
+    tag: Option<EntityTag>,
     coverage: Option<Coverage>,
     cache: Option<CacheStatus>,
 }
@@ -71,7 +71,7 @@ pub(crate) enum CacheStatus {
     Miss,
 }
 
-impl Reply {
+impl ItemResponse {
     /// Builds a 200 response from the JSON that `write` produces. `bytes` is the expected length.
     pub(crate) fn json(bytes: usize, write: impl FnOnce(&mut Vec<u8>)) -> Self {
         let mut text = Vec::with_capacity(bytes);
@@ -80,7 +80,7 @@ impl Reply {
     }
 
     /// Builds a 200 response like [`Self::json`], with an `ETag`.
-    pub(crate) fn tagged(tag: impl Into<Tag>, bytes: usize, write: impl FnOnce(&mut Vec<u8>)) -> Self {
+    pub(crate) fn tagged(tag: impl Into<EntityTag>, bytes: usize, write: impl FnOnce(&mut Vec<u8>)) -> Self {
         Self { tag: Some(tag.into()), ..Self::json(bytes, write) }
     }
 
@@ -90,7 +90,7 @@ impl Reply {
     }
 
     /// Builds a 304 response, for a client that already has this version of the item.
-    pub(crate) const fn not_modified(tag: Tag) -> Self {
+    pub(crate) const fn not_modified(tag: EntityTag) -> Self {
         Self { text: None, tag: Some(tag), coverage: None, cache: None }
     }
 
@@ -104,7 +104,7 @@ impl Reply {
         if self.text.is_some() { StatusCode::OK } else { StatusCode::NOT_MODIFIED }
     }
 
-    fn put_fields(&self, head: &mut impl Fields) {
+    fn put_headers(&self, head: &mut impl HeaderSink) {
         if self.text.is_some() {
             head.put(CONTENT_TYPE, JSON.as_bytes());
         }
@@ -120,7 +120,7 @@ impl Reply {
     }
 }
 
-fn put_cache_status(status: CacheStatus, head: &mut impl Fields) {
+fn put_cache_status(status: CacheStatus, head: &mut impl HeaderSink) {
     let CacheStatus::Hit { age_s, ttl_s } = status else { return head.put(CACHE_STATUS, b"Ringhold; fwd=miss") };
     let mut number = itoa::Buffer::new();
     head.put(AGE, number.format(age_s).as_bytes());
@@ -136,43 +136,43 @@ fn put_cache_status(status: CacheStatus, head: &mut impl Fields) {
     }
 }
 
-impl IntoResponse for Reply {
+impl IntoResponse for ItemResponse {
     fn into_response(self) -> Response {
         let mut response = Response::new(Body::empty());
         *response.status_mut() = self.status();
-        self.put_fields(response.headers_mut());
+        self.put_headers(response.headers_mut());
         response.map(|empty| self.text.map_or(empty, Body::from))
     }
 }
 
 /// The complete result of a request to an item endpoint. Only HTTP framing remains to be added.
 #[derive(Debug)]
-pub(crate) struct Finished {
-    pub(crate) reply: Result<Reply, ApiError>,
-    pub(crate) standing: Option<RateLimitStatus>,
-    pub(crate) id: RequestTag,
+pub(crate) struct CompletedRequest {
+    pub(crate) result: Result<ItemResponse, ApiError>,
+    pub(crate) limit_status: Option<RateLimitStatus>,
+    pub(crate) id: RequestId,
     /// The time at which the handler finished.
     pub(crate) at: Instant,
 }
 
-impl Finished {
+impl CompletedRequest {
     /// Returns the HTTP status.
     pub(crate) fn status(&self) -> StatusCode {
-        self.reply.as_ref().map_or_else(ApiError::status, Reply::status)
+        self.result.as_ref().map_or_else(ApiError::status, ItemResponse::status)
     }
 
     /// Writes the response headers into `head`.
-    pub(crate) fn put_fields(&self, head: &mut impl Fields) {
-        let mut standing = self.standing;
-        match &self.reply {
-            Ok(reply) => reply.put_fields(head),
+    pub(crate) fn put_headers(&self, head: &mut impl HeaderSink) {
+        let mut limit_status = self.limit_status;
+        match &self.result {
+            Ok(response) => response.put_headers(head),
             Err(error) => {
                 put_error(error, head);
-                standing = error.standing().or(standing);
+                limit_status = error.standing().or(limit_status);
             }
         }
-        if let Some(standing) = standing {
-            put_standing(standing, head);
+        if let Some(limit_status) = limit_status {
+            put_rate_limit(limit_status, head);
         }
         head.put(X_REQUEST_ID, self.id.as_bytes());
         head.put(CACHE_CONTROL, NO_STORE.as_bytes());
@@ -180,34 +180,34 @@ impl Finished {
 
     /// Returns the body, or `None` for 304 Not Modified.
     pub(crate) fn into_body(self) -> Option<Bytes> {
-        self.reply.map_or_else(|error| Some(body_of(&error, &self.id).into()), |reply| reply.text)
+        self.result.map_or_else(|error| Some(body_of(&error, &self.id).into()), |response| response.text)
     }
 }
 
-impl IntoResponse for Finished {
+impl IntoResponse for CompletedRequest {
     fn into_response(self) -> Response {
         let mut response = Response::new(Body::empty());
         *response.status_mut() = self.status();
-        self.put_fields(response.headers_mut());
+        self.put_headers(response.headers_mut());
         response.map(|empty| self.into_body().map_or(empty, Body::from))
     }
 }
 
 /// An item's entity tag (RFC 9110, section 8.8), which is its version in quotes.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Tag {
+pub(crate) struct EntityTag {
     version: Version,
     /// Whether the response has content that can change while the version stays the same.
     is_weak: bool,
 }
 
-impl From<Version> for Tag {
+impl From<Version> for EntityTag {
     fn from(version: Version) -> Self {
         Self { version, is_weak: false }
     }
 }
 
-impl Tag {
+impl EntityTag {
     /// Returns the tag for a response that shows a whole item. The tag is weak, because the remaining TTL and access
     /// count change while the version stays the same. Up to feature level 1 it is strong, because routers of that level
     /// do not accept weak tags in `If-Match`.
@@ -216,7 +216,7 @@ impl Tag {
     }
 }
 
-fn put_etag(Tag { version, is_weak }: Tag, head: &mut impl Fields) {
+fn put_etag(EntityTag { version, is_weak }: EntityTag, head: &mut impl HeaderSink) {
     /// The longest tag: `W/`, two numbers of 20 digits, a dash and two quotes.
     const BYTES_MAX: usize = 45;
     let mut text = [b'"'; BYTES_MAX];
@@ -245,22 +245,22 @@ pub(crate) fn covered(mut response: Response, coverage: &Coverage) -> Response {
 }
 
 /// Adds the rate limit headers, if the caller has a rate limit.
-pub(crate) fn with_standing(mut response: Response, standing: Option<RateLimitStatus>) -> Response {
-    if let Some(standing) = standing {
-        put_standing(standing, response.headers_mut());
+pub(crate) fn with_rate_limit(mut response: Response, limit_status: Option<RateLimitStatus>) -> Response {
+    if let Some(limit_status) = limit_status {
+        put_rate_limit(limit_status, response.headers_mut());
     }
     response
 }
 
-fn put_standing(standing: RateLimitStatus, head: &mut impl Fields) {
-    let RateLimitStatus { rate_limit, remaining, .. } = standing;
+fn put_rate_limit(limit_status: RateLimitStatus, head: &mut impl HeaderSink) {
+    let RateLimitStatus { rate_limit, remaining, .. } = limit_status;
     let policy = format!("\"requests\";q={};w={}", rate_limit.limit, rate_limit.window.as_secs());
-    let state = format!("\"requests\";r={remaining};t={}", standing.resets_in_s());
+    let state = format!("\"requests\";r={remaining};t={}", limit_status.resets_in_s());
     head.put(RATE_LIMIT_POLICY, policy.as_bytes());
     head.put(RATE_LIMIT, state.as_bytes());
 }
 
-fn put_error(error: &ApiError, head: &mut impl Fields) {
+fn put_error(error: &ApiError, head: &mut impl HeaderSink) {
     head.put(CONTENT_TYPE, JSON.as_bytes());
     if let Some(seconds) = error.retry_after_s() {
         head.put(RETRY_AFTER, itoa::Buffer::new().format(seconds).as_bytes());
@@ -276,7 +276,7 @@ fn put_error(error: &ApiError, head: &mut impl Fields) {
     }
 }
 
-fn body_of(error: &ApiError, id: &RequestTag) -> Vec<u8> {
+fn body_of(error: &ApiError, id: &RequestId) -> Vec<u8> {
     if let ApiError::Internal(detail) = error {
         tracing::error!(request.id = id.as_str(), detail, "a request failed by a fault of the router");
     }
@@ -294,14 +294,14 @@ impl IntoResponse for ApiError {
 }
 
 /// Completes a routed response: adds the request id and `Cache-Control`, and writes the body of an error.
-pub(crate) fn finish(answer: Result<Response, ApiError>, id: &RequestTag) -> Response {
-    let mut response = answer.unwrap_or_else(IntoResponse::into_response);
+pub(crate) fn finish(result: Result<Response, ApiError>, id: &RequestId) -> Response {
+    let mut response = result.unwrap_or_else(IntoResponse::into_response);
     if let Some(error) = response.extensions_mut().remove::<ApiError>() {
         *response.body_mut() = Body::from(body_of(&error, id));
         // axum has set the length of the empty placeholder body.
         response.headers_mut().remove(CONTENT_LENGTH);
         put_error(&error, response.headers_mut());
-        response = with_standing(response, error.standing());
+        response = with_rate_limit(response, error.standing());
     }
     let headers = response.headers_mut();
     headers.put(X_REQUEST_ID, id.as_bytes());
@@ -325,7 +325,7 @@ mod tests {
         };
         for version in [Version::default(), Version { epoch: Epoch(u64::MAX), seq: u64::MAX }] {
             assert_eq!(etag(version.into()), format!("\"{version}\""));
-            let of_item = |level| etag(Tag::of_item(version, level));
+            let of_item = |level| etag(EntityTag::of_item(version, level));
             assert_eq!(of_item(FeatureLevel::V1), format!("\"{version}\""));
             assert_eq!(of_item(FeatureLevel::CURRENT), format!("W/\"{version}\""));
         }

@@ -19,14 +19,14 @@ pub(crate) struct RequestIds {
 
 /// The id of one request.
 #[derive(Clone, Debug)]
-pub(crate) enum RequestTag {
+pub(crate) enum RequestId {
     /// An id that the client sent.
     Given(HeaderValue),
     /// An id that the router generated.
     Made([u8; 24]),
 }
 
-impl RequestTag {
+impl RequestId {
     /// Returns the id as the bytes of a header value.
     pub(crate) fn as_bytes(&self) -> &[u8] {
         match self {
@@ -55,15 +55,15 @@ impl RequestIds {
     }
 
     /// Returns the `given` id, or generates one if there is none.
-    pub(crate) fn choose(&self, given: Option<&HeaderValue>) -> RequestTag {
-        given.map_or_else(|| self.fresh(), |value| RequestTag::Given(value.clone()))
+    pub(crate) fn choose(&self, given: Option<&HeaderValue>) -> RequestId {
+        given.map_or_else(|| self.fresh(), |value| RequestId::Given(value.clone()))
     }
 
-    fn fresh(&self) -> RequestTag {
+    fn fresh(&self) -> RequestId {
         let n = self.next.fetch_add(1, Ordering::Relaxed);
         let mut text = self.prefix;
         hex(n, &mut text[16..]);
-        RequestTag::Made(text)
+        RequestId::Made(text)
     }
 }
 

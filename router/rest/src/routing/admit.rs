@@ -14,7 +14,7 @@ use ringhold_router_core::{
     connections::Peer,
 };
 
-use super::{revocable::RevocableBody, table::need_of};
+use super::{revocable::RevocableBody, table::permission_for};
 use crate::{
     context::{origin::Origin, parsed_headers::ParsedHeaders, state::ApiState},
     error::{ApiError, CallKind},
@@ -31,23 +31,23 @@ pub(super) async fn admit(
     let peer = origin.ok_or_else(|| ApiError::Internal("the request has no origin".into()))?.peer.clone();
     let (method, uri) = (request.method(), request.uri());
     let parsed = ParsedHeaders::new(&api, method, uri.authority(), request.headers());
-    let need = need_of(method, uri.path());
-    let (caller, standing) = check(&api, need, &parsed, &peer).await?;
+    let permission = permission_for(method, uri.path());
+    let (caller, limit_status) = check(&api, permission, &parsed, &peer).await?;
     request.extensions_mut().insert(caller.clone());
     let response = match caller.grant() {
         None => next.run(request).await,
         Some(_) => {
-            api.to_api_error(run_while_valid(&api.cache, (&caller, need), request, next).await, CallKind::Read)?
+            api.to_api_error(run_while_valid(&api.cache, (&caller, permission), request, next).await, CallKind::Read)?
         }
     };
-    Ok(respond::with_standing(response, standing))
+    Ok(respond::with_rate_limit(response, limit_status))
 }
 
 /// Runs a handler, and aborts its upload, its work and its streamed response when the caller's credential is revoked or
 /// expires.
 async fn run_while_valid(
     cache: &Cache,
-    (caller, need): (&Caller, Permission),
+    (caller, permission): (&Caller, Permission),
     request: Request,
     next: Next,
 ) -> Result<Response, Failure> {
@@ -57,7 +57,7 @@ async fn run_while_valid(
         // Two kinds of handlers are not aborted. Admin requests end within the request deadline, and one that rotates
         // its own API key must still deliver the new secret. A transaction, whose route accepts any authenticated
         // caller, checks the credential before its commit and must then report the result.
-        failure = cache.lapsed(caller), if need != ADMIN && need != Permission::Known => return Err(failure),
+        failure = cache.lapsed(caller), if permission != ADMIN && permission != Permission::Known => return Err(failure),
     };
     if response.status().is_client_error() {
         // The handler reports an aborted upload as malformed, so check whether the credential is the real cause.
@@ -71,14 +71,14 @@ async fn run_while_valid(
 /// limit status if it has a limit.
 pub(super) async fn check(
     api: &ApiState,
-    need: Permission,
+    permission: Permission,
     parsed: &ParsedHeaders,
     peer: &Peer,
 ) -> Result<(Caller, Option<RateLimitStatus>), ApiError> {
-    if let Err(error) = &parsed.welcome {
+    if let Err(error) = &parsed.site_check {
         return Err(error.clone());
     }
-    if need == Permission::Public {
+    if permission == Permission::Public {
         return Ok((Caller::anyone(peer.address), None));
     }
     let caller = api.cache.identify(parsed.credential.as_deref(), peer.address).await;
@@ -86,14 +86,14 @@ pub(super) async fn check(
         api.to_api_error(Box::pin(await_slot(api, &caller, peer)).await, CallKind::Read)?;
     }
     // The request is charged before permissions are checked, so that guessing API keys is rate limited too.
-    let standing = api.to_api_error(api.cache.charge_request(&caller).await, CallKind::Read)?;
+    let limit_status = api.to_api_error(api.cache.charge_request(&caller).await, CallKind::Read)?;
     // An invalid namespace name is reported later, by the handler.
     let namespace = parsed.namespace().ok();
-    api.to_api_error(caller.check(need, namespace), CallKind::Read)?;
-    if let (Permission::Granted(_, Reach::Keys), Some(name)) = (need, namespace) {
+    api.to_api_error(caller.check(permission, namespace), CallKind::Read)?;
+    if let (Permission::Granted(_, Reach::Keys), Some(name)) = (permission, namespace) {
         api.to_api_error(api.cache.check_operations(name), CallKind::Read)?;
     }
-    Ok((caller, standing))
+    Ok((caller, limit_status))
 }
 
 /// Waits until the connection has been assigned one of the connection slots of the caller's tenant.

@@ -27,7 +27,7 @@ use ringhold_router_core::{
 use tokio::time::Instant;
 use tower::ServiceExt;
 
-use self::table::frequent_call;
+use self::table::hot_endpoint;
 use crate::{
     admin::openapi::openapi,
     context::{
@@ -37,9 +37,9 @@ use crate::{
         site::check_host_field,
         state::{ApiState, Budgets},
     },
-    definition::ItemCall,
+    definition::ItemEndpoint,
     error::ApiError,
-    respond::{self, Finished, RequestIds, RequestTag},
+    respond::{self, CompletedRequest, RequestId, RequestIds},
 };
 
 /// The REST state that all workers of a router share.
@@ -57,8 +57,8 @@ impl Common {
         let limits = &shared.options.limits;
         // Serialising the document cannot fail.
         let document = openapi(limits, shared.admission.is_on).to_json().unwrap_or_default();
-        let calls = table::calls(limits, document.into());
-        let routes = calls.into_iter().fold(axum::Router::new(), |routes, call| call.route(routes));
+        let definitions = table::definitions(limits, document.into());
+        let routes = definitions.into_iter().fold(axum::Router::new(), |routes, endpoint| endpoint.route(routes));
         Self { budgets: Arc::default(), routes }
     }
 }
@@ -86,42 +86,37 @@ impl Api {
     /// Handles one request that hyper has parsed. Errors and panics become error responses.
     pub(crate) async fn handle(&self, request: Request<Body>, peer: &Peer) -> Response<Body> {
         let start = Instant::now();
-        let call = frequent_call(request.method(), request.uri().path());
-        if let Some(call) =
-            call.filter(|_| !request.headers().contains_key(ORIGIN) && check_host_field(&request).is_ok())
+        let endpoint = hot_endpoint(request.method(), request.uri().path());
+        if let Some(endpoint) =
+            endpoint.filter(|_| !request.headers().contains_key(ORIGIN) && check_host_field(&request).is_ok())
         {
             let (head, mut body) = request.into_parts();
             let (method, uri, headers) = (&head.method, &head.uri, &head.headers);
             let parsed = &ParsedHeaders::new(&self.state, method, uri.authority(), headers);
             let request =
                 ItemRequest { method, path: uri.path(), query: uri.query(), headers, parsed, body: &mut body, start };
-            return self.answer(call, request, peer).await.into_response();
+            return self.handle_item(endpoint, request, peer).await.into_response();
         }
         match self.span(request.method(), request.uri().path(), request.headers()) {
-            None => self.handle_plain(request, peer, start).await,
+            None => self.handle_untraced(request, peer, start).await,
             // Boxed, so that the traced future does not enlarge the future of untraced requests.
             Some(span) => {
-                Box::pin(self.answer_for(span, self.handle_plain(request, peer, start), Response::status)).await
+                Box::pin(self.in_span(span, self.handle_untraced(request, peer, start), Response::status)).await
             }
         }
     }
 
-    async fn handle_plain(&self, request: Request<Body>, peer: &Peer, start: Instant) -> Response<Body> {
+    async fn handle_untraced(&self, request: Request<Body>, peer: &Peer, start: Instant) -> Response<Body> {
         let id = self.state.ids.choose(RequestIds::given(request.headers()));
         let (method, uri) = (request.method().clone(), request.uri().clone());
-        let response = respond::finish(caught(pin!(self.route(request, peer, &id))).await, &id);
-        self.state.note(&method, uri.path(), response.status(), start.elapsed(), &id);
+        let response = respond::finish(catch_panic(pin!(self.route(request, peer, &id))).await, &id);
+        self.state.record_request(&method, uri.path(), response.status(), start.elapsed(), &id);
         response
     }
 
-    async fn route(
-        &self,
-        mut request: Request<Body>,
-        peer: &Peer,
-        id: &RequestTag,
-    ) -> Result<Response<Body>, ApiError> {
+    async fn route(&self, mut request: Request<Body>, peer: &Peer, id: &RequestId) -> Result<Response<Body>, ApiError> {
         check_host_field(&request)?;
-        request.extensions_mut().insert(Origin { peer: peer.clone(), tag: id.clone() });
+        request.extensions_mut().insert(Origin { peer: peer.clone(), id: id.clone() });
         match self.routes.clone().oneshot(request).await {
             Ok(response) => Ok(response),
             Err(never) => match never {},
@@ -135,30 +130,45 @@ impl Api {
 
     /// Handles a request to one of the busiest item endpoints, bypassing axum. The request must have exactly one valid
     /// `Host` header and no `Origin`.
-    pub(crate) async fn answer(&self, call: (ItemCall, Permission), request: ItemRequest<'_>, peer: &Peer) -> Finished {
+    pub(crate) async fn handle_item(
+        &self,
+        endpoint: (ItemEndpoint, Permission),
+        request: ItemRequest<'_>,
+        peer: &Peer,
+    ) -> CompletedRequest {
         match self.span(request.method, request.path, request.headers) {
-            None => self.answer_plain(call, request, peer).await,
+            None => self.handle_item_untraced(endpoint, request, peer).await,
             Some(span) => {
-                Box::pin(self.answer_for(span, self.answer_plain(call, request, peer), Finished::status)).await
+                Box::pin(self.in_span(
+                    span,
+                    self.handle_item_untraced(endpoint, request, peer),
+                    CompletedRequest::status,
+                ))
+                .await
             }
         }
     }
 
-    async fn answer_plain(
+    async fn handle_item_untraced(
         &self,
-        (call, need): (ItemCall, Permission),
+        (endpoint, permission): (ItemEndpoint, Permission),
         request: ItemRequest<'_>,
         peer: &Peer,
-    ) -> Finished {
+    ) -> CompletedRequest {
         let ItemRequest { method, path, parsed, start, .. } = request;
-        let answering = pin!(async {
-            let (caller, standing) = admit::check(&self.state, need, parsed, peer).await?;
-            Ok((call.answer(&self.state, &caller, request).await, standing))
+        let handler = pin!(async {
+            let (caller, limit_status) = admit::check(&self.state, permission, parsed, peer).await?;
+            Ok((endpoint.handle(&self.state, &caller, request).await, limit_status))
         });
-        let (reply, standing) = caught(answering).await.unwrap_or_else(|error| (Err(error), None));
-        let finished = Finished { reply, standing, id: self.state.ids.choose(parsed.id.as_ref()), at: Instant::now() };
-        self.state.note(method, path, finished.status(), finished.at - start, &finished.id);
-        finished
+        let (result, limit_status) = catch_panic(handler).await.unwrap_or_else(|error| (Err(error), None));
+        let completed = CompletedRequest {
+            result,
+            limit_status,
+            id: self.state.ids.choose(parsed.id.as_ref()),
+            at: Instant::now(),
+        };
+        self.state.record_request(method, path, completed.status(), completed.at - start, &completed.id);
+        completed
     }
 
     /// Waits for the transactions that have outlived their requests, so that stopping the worker does not cut off a commit.
@@ -173,7 +183,7 @@ impl Api {
 }
 
 /// Awaits a handler and turns a panic into an error. The future is pinned by the caller, because moving it is expensive.
-async fn caught<A>(answering: Pin<&mut impl Future<Output = Result<A, ApiError>>>) -> Result<A, ApiError> {
-    let answer = AssertUnwindSafe(answering).catch_unwind().await;
-    answer.unwrap_or_else(|_| Err(ApiError::Internal("The router failed on this request; please report it".into())))
+async fn catch_panic<A>(handler: Pin<&mut impl Future<Output = Result<A, ApiError>>>) -> Result<A, ApiError> {
+    let result = AssertUnwindSafe(handler).catch_unwind().await;
+    result.unwrap_or_else(|_| Err(ApiError::Internal("The router failed on this request; please report it".into())))
 }

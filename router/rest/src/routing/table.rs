@@ -8,53 +8,59 @@ use ringhold_router_core::cache::{ADMIN, Permission};
 
 use crate::{
     admin::{self, endpoints::pages},
-    definition::{Call, ItemCall, open_part},
+    definition::{Endpoint, ItemEndpoint, match_route},
     endpoints,
     parse::Limits,
 };
 
 /// The path prefix of the analytics endpoints, which share one metrics label.
-const COUNTED_TOGETHER: &str = "/api/cache/analytics/";
+const ANALYTICS_PREFIX: &str = "/api/cache/analytics/";
 
 /// Returns the definitions of all endpoints for these limits. `document` is the body of `/openapi.json`.
-pub(crate) fn calls(limits: &Limits, document: Bytes) -> Vec<Call> {
-    api_calls(limits).chain(pages::calls(document)).collect()
+pub(crate) fn definitions(limits: &Limits, document: Bytes) -> Vec<Endpoint> {
+    api_definitions(limits).chain(pages::definitions(document)).collect()
 }
 
 /// Returns the definitions of all endpoints except the pages. The busiest ones come first.
-fn api_calls(limits: &Limits) -> impl Iterator<Item = Call> {
-    endpoints::calls(limits).chain(admin::endpoints::calls(limits))
+fn api_definitions(limits: &Limits) -> impl Iterator<Item = Endpoint> {
+    endpoints::definitions(limits).chain(admin::endpoints::definitions(limits))
 }
 
 /// The facts about an endpoint that admission needs before axum has routed a request.
-struct Known {
+struct Route {
     method: Method,
     route: &'static str,
-    need: Permission,
-    item_call: Option<ItemCall>,
+    permission: Permission,
+    item_endpoint: Option<ItemEndpoint>,
 }
 
-impl Known {
+impl Route {
     /// Returns whether a request is for this endpoint. Like axum, it compares the path without percent-decoding it.
-    fn is(&self, method: &Method, path: &str) -> bool {
-        self.method == method && open_part(self.route, path).is_some()
+    fn matches(&self, method: &Method, path: &str) -> bool {
+        self.method == method && match_route(self.route, path).is_some()
     }
 }
 
-static KNOWN: LazyLock<Vec<Known>> = LazyLock::new(|| {
-    let known = |Call { method, path: route, need, item_call, .. }: Call| Known { method, route, need, item_call };
-    calls(&Limits::default(), Bytes::new()).into_iter().map(known).collect()
+static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
+    let entry = |Endpoint { method, path: route, permission, item_endpoint, .. }: Endpoint| Route {
+        method,
+        route,
+        permission,
+        item_endpoint,
+    };
+    definitions(&Limits::default(), Bytes::new()).into_iter().map(entry).collect()
 });
 
 /// Returns the endpoint and its required permission, if the request is for one of the busiest item endpoints.
-pub(crate) fn frequent_call(method: &Method, path: &str) -> Option<(ItemCall, Permission)> {
+pub(crate) fn hot_endpoint(method: &Method, path: &str) -> Option<(ItemEndpoint, Permission)> {
     // The busiest endpoints are at the start of the list, so the search stops after them.
-    let mut calls = KNOWN.iter().map_while(|known| Some((known, known.item_call.filter(|call| call.is_frequent())?)));
-    calls.find(|(known, _)| known.is(method, path)).map(|(known, call)| (call, known.need))
+    let mut definitions =
+        ROUTES.iter().map_while(|entry| Some((entry, entry.item_endpoint.filter(|endpoint| endpoint.is_hot())?)));
+    definitions.find(|(entry, _)| entry.matches(method, path)).map(|(entry, endpoint)| (endpoint, entry.permission))
 }
 
 /// Returns the permission that a request requires.
-pub(crate) fn need_of(method: &Method, path: &str) -> Permission {
+pub(crate) fn permission_for(method: &Method, path: &str) -> Permission {
     // axum serves HEAD on every GET route. CORS preflights carry no credentials and never reach a handler.
     let method = match *method {
         Method::HEAD => &Method::GET,
@@ -62,16 +68,16 @@ pub(crate) fn need_of(method: &Method, path: &str) -> Permission {
         _ => method,
     };
     // Unknown routes require the admin permission, so that a missing entry fails closed.
-    KNOWN.iter().find(|known| known.is(method, path)).map_or(ADMIN, |known| known.need)
+    ROUTES.iter().find(|entry| entry.matches(method, path)).map_or(ADMIN, |entry| entry.permission)
 }
 
 /// Returns the route labels for metrics and traces: each path up to its path parameter.
 pub fn labels() -> Vec<&'static str> {
-    let label = |call: Call| match call.path {
-        path if path.starts_with(COUNTED_TOGETHER) => COUNTED_TOGETHER,
+    let label = |endpoint: Endpoint| match endpoint.path {
+        path if path.starts_with(ANALYTICS_PREFIX) => ANALYTICS_PREFIX,
         path => path.split('{').next().unwrap_or_default(),
     };
-    let mut labels: Vec<_> = api_calls(&Limits::default()).map(label).collect();
+    let mut labels: Vec<_> = api_definitions(&Limits::default()).map(label).collect();
     labels.dedup();
     labels
 }
@@ -84,7 +90,7 @@ mod tests {
     use crate::admin::openapi::openapi;
 
     #[test]
-    fn what_is_not_listed_is_for_admins() {
+    fn unknown_routes_need_the_admin_permission() {
         for (method, path) in [
             ("GET", "/api/keys"),
             ("GET", "/api/cache/unheard-of"),
@@ -98,14 +104,14 @@ mod tests {
             ("GET", "/docsx"),
             ("get", "/health"),
         ] {
-            assert_eq!(need_of(&method.parse().unwrap(), path), ADMIN, "{method} {path}");
+            assert_eq!(permission_for(&method.parse().unwrap(), path), ADMIN, "{method} {path}");
         }
     }
 
     #[test]
-    fn head_asks_for_what_get_asks_for() {
+    fn head_needs_the_same_permission_as_get() {
         for path in ["/", "/metrics", "/api/cache/get/k", "/api/cache/keys", "/api/cluster", "/api/keys"] {
-            assert_eq!(need_of(&Method::HEAD, path), need_of(&Method::GET, path), "{path}");
+            assert_eq!(permission_for(&Method::HEAD, path), permission_for(&Method::GET, path), "{path}");
         }
     }
 
@@ -120,13 +126,13 @@ mod tests {
 
     /// Lists the admin-only endpoints, so that an endpoint cannot become admin-only by accident.
     #[test]
-    fn calls_for_admins_are_those_that_are_meant() {
+    fn only_the_expected_endpoints_are_admin_only() {
         let document = serde_json::to_value(openapi(&Limits::default(), true)).unwrap();
         let mut found = Vec::new();
         for (path, item) in document["paths"].as_object().unwrap() {
             for method in item.as_object().unwrap().keys() {
                 let method: Method = method.to_uppercase().parse().unwrap();
-                if matches!(need_of(&method, path), Permission::Granted(Scope::Admin, _)) {
+                if matches!(permission_for(&method, path), Permission::Granted(Scope::Admin, _)) {
                     found.push(format!("{method} {path}"));
                 }
             }

@@ -16,7 +16,7 @@ impl Api {
         // The span is named after the route, because the rest of the path contains cache keys.
         let route = self.state.shared.metrics.route_of(path).filter(|route| route.starts_with("/api/"))?;
         let parent = headers.get("traceparent").and_then(|value| TraceContext::from_header(value.as_bytes()));
-        let method = known(method);
+        let method = method_name(method);
         let mut span = Span::begin(Kind::Server, format!("{method} {route}"), parent)?;
         span.note("http.request.method", Value::Text(method.into()));
         span.note("http.route", Value::Text(route.into()));
@@ -24,30 +24,30 @@ impl Api {
     }
 
     /// Runs a request's future in `span`, and records the response status.
-    pub(super) async fn answer_for<A>(
+    pub(super) async fn in_span<A>(
         &self,
         mut span: Span,
-        answering: impl Future<Output = A>,
+        handler: impl Future<Output = A>,
         status: impl Fn(&A) -> StatusCode,
     ) -> A {
         // Nodes at feature level 0 cannot parse a trace context, so it is not propagated to them.
-        let answer = if self.state.shared.view.load().state.level > FeatureLevel::V0 {
-            span.run(answering).await
+        let response = if self.state.shared.view.load().state.level > FeatureLevel::V0 {
+            span.run(handler).await
         } else {
-            answering.await
+            handler.await
         };
-        let status = status(&answer);
+        let status = status(&response);
         span.note("http.response.status_code", Value::Number(status.as_u16().into()));
         if status.is_server_error() {
             span.fail(status);
         }
-        answer
+        response
     }
 }
 
 /// Returns the method name for a span. OpenTelemetry requires `_OTHER` for non-standard methods, because a client may
 /// send any word.
-fn known(method: &Method) -> &'static str {
+fn method_name(method: &Method) -> &'static str {
     let standard = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "TRACE", "CONNECT"];
     standard.into_iter().find(|known| method == known).unwrap_or("_OTHER")
 }
@@ -57,8 +57,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_of_clients_that_are_no_methods_are_not_kept() {
-        assert_eq!(known(&Method::PATCH), "PATCH");
-        assert_eq!(known(&Method::from_bytes(&[b'A'; 20_000]).unwrap()), "_OTHER");
+    fn non_standard_methods_are_not_recorded() {
+        assert_eq!(method_name(&Method::PATCH), "PATCH");
+        assert_eq!(method_name(&Method::from_bytes(&[b'A'; 20_000]).unwrap()), "_OTHER");
     }
 }

@@ -6,7 +6,7 @@ use ringhold_router_core::connections::{Front, Peer, Stream, TimedIo};
 use tokio::io::AsyncWriteExt;
 
 use super::{
-    fast_path::{FastPath, Left},
+    fast_path::{Exit, FastPath},
     hyper,
 };
 use crate::routing::Api;
@@ -19,8 +19,8 @@ impl Front for Api {
         let mut fast_path = FastPath::default();
         loop {
             match fast_path.serve(&mut io, self, &peer).await {
-                Ok(Left::Others) => {}
-                Ok(Left::Nothing) => {
+                Ok(Exit::NeedsHyper) => {}
+                Ok(Exit::Close) => {
                     let _ = io.shutdown().await;
                     return;
                 }

@@ -24,7 +24,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use ringhold_router_core::connections::{Activity, BUFFER_BYTES, Peer, Phase, REFUSAL_PAUSE, TimedIo};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use super::tracked_body::{AnswerBody, TrackedBody};
+use super::tracked_body::{ResponseBody, TrackedBody};
 use crate::routing::Api;
 
 /// The maximum number of headers in a request. hyper responds with 431 to more.
@@ -46,9 +46,9 @@ where
         let (answering, is_plain) = (activity.answer(), is_plain(&request));
         let (activity, is_between) = (&activity, &is_between);
         async move {
-            let response = answer(api, request, peer, activity).await;
+            let response = handle(api, request, peer, activity).await;
             is_between.store(is_plain && !response.headers().contains_key(CONNECTION), Relaxed);
-            Ok::<_, Infallible>(response.map(|body| AnswerBody::new(body, answering)))
+            Ok::<_, Infallible>(response.map(|body| ResponseBody::new(body, answering)))
         }
     });
     let mut connection = http1::Builder::new()
@@ -95,13 +95,13 @@ fn is_scan(head: &[u8]) -> bool {
 /// `Content-Length`.
 fn is_plain(request: &Request<Incoming>) -> bool {
     let headers = request.headers();
-    let is_told = [CONNECTION, TRANSFER_ENCODING, UPGRADE].iter().any(|name| headers.contains_key(name));
-    request.version() == Version::HTTP_11 && !is_told
+    let affects_framing = [CONNECTION, TRANSFER_ENCODING, UPGRADE].iter().any(|name| headers.contains_key(name));
+    request.version() == Version::HTTP_11 && !affects_framing
 }
 
 /// Handles one request. Adds `Connection: close` if the body was not fully read, because the next request could not be
 /// found. It also does so if the router is shutting down or needs the connection's slot.
-async fn answer(api: &Api, request: Request<Incoming>, peer: &Peer, activity: &Activity) -> Response<Body> {
+async fn handle(api: &Api, request: Request<Incoming>, peer: &Peer, activity: &Activity) -> Response<Body> {
     let (mut response, is_read) = if request.body().is_end_stream() {
         (api.handle(request.map(Body::new), peer).await, true)
     } else {

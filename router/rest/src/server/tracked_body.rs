@@ -61,18 +61,18 @@ impl Body for TrackedBody {
 }
 
 /// A response body that keeps its connection marked as busy until the body has been sent or dropped.
-pub(super) struct AnswerBody {
+pub(super) struct ResponseBody {
     body: axum::body::Body,
     _answering: Answering,
 }
 
-impl AnswerBody {
+impl ResponseBody {
     pub(super) fn new(body: axum::body::Body, answering: Answering) -> Self {
         Self { body, _answering: answering }
     }
 }
 
-impl Body for AnswerBody {
+impl Body for ResponseBody {
     type Data = Bytes;
     type Error = axum::Error;
 

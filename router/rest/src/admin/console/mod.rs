@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn no_name_is_there_twice_once_the_modules_are_one() {
+    fn top_level_names_are_unique_across_modules() {
         let (script, mut names) = (joined(), HashSet::new());
         for line in script.lines() {
             let line = line.strip_prefix("async ").unwrap_or(line);

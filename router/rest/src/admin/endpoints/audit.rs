@@ -13,7 +13,7 @@ use utoipa::ToSchema;
 
 use crate::{
     context::state::ApiState,
-    definition::{Ask, Call, Draft, Nothing, Success},
+    definition::{Endpoint, EndpointBuilder, Input, Nothing, Success},
     error::{ApiError, CallKind, FieldFault},
     openapi::{
         example::{NOW_MS, REQUEST_ID},
@@ -22,14 +22,14 @@ use crate::{
     respond::splice::time,
 };
 
-pub(super) fn calls() -> [Call; 1] {
+pub(super) fn definitions() -> [Endpoint; 1] {
     let about = "The last 1,000 changes to the configuration, namespaces, quotas, API keys and the cluster, including refused ones, and \
         200 recent clears of whole namespaces and changes of their keyspace notifications.";
-    let page = Draft::new(Method::GET, "/api/audit", ADMIN, list)
+    let page = EndpointBuilder::new(Method::GET, "/api/audit", ADMIN, list)
         .about("audit", "access", "Read the audit log", about)
         .query("limit", schema::rows(1_000, 100), "The maximum number of entries on the page.")
         .query("cursor", schema::cursor(), "The `next_cursor` of the previous page.")
-        .answers("A page of the audit log, with the newest entry first.", example(), &[422, 500, 503, 504]);
+        .responds("A page of the audit log, with the newest entry first.", example(), &[422, 500, 503, 504]);
     [page]
 }
 
@@ -138,8 +138,8 @@ fn example() -> Success<Log> {
     Log::new(&AuditReply { entries: vec![entry.into()], total: 1 }, 100)
 }
 
-async fn list(api: Arc<ApiState>, ask: Ask<Nothing, Page>) -> Result<Success<Log>, ApiError> {
-    let (deadline, Page { limit, cursor }) = (ask.deadline, ask.query);
+async fn list(api: Arc<ApiState>, input: Input<Nothing, Page>) -> Result<Success<Log>, ApiError> {
+    let (deadline, Page { limit, cursor }) = (input.deadline, input.query);
     let before = match cursor.as_deref() {
         None | Some("") => u64::MAX,
         Some(text) => text.parse().map_err(|_| {

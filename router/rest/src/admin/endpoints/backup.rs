@@ -21,7 +21,7 @@ use utoipa::{
 
 use crate::{
     context::state::{ApiState, namespace_name},
-    definition::{Ask, Call, Draft, Success},
+    definition::{Endpoint, EndpointBuilder, Input, Success},
     error::{ApiError, CallKind, FieldFault},
     openapi::schema,
     parse::shape::BYTES_32,
@@ -29,7 +29,7 @@ use crate::{
 
 const ERRORS: &[u16] = &[400, 408, 4093, 413, 415, 422, 500, 503, 504];
 
-pub(super) fn calls() -> [Call; 3] {
+pub(super) fn definitions() -> [Endpoint; 3] {
     let (key, wrapped) = (STANDARD.encode([7; DATA_KEY_BYTES]), STANDARD.encode([9; 69]));
     let wrapping = "A node encrypts the data key of a backup with its encryption key. The response is 409 if the \
         nodes have no encryption key.";
@@ -38,22 +38,22 @@ pub(super) fn calls() -> [Call; 3] {
     let foreign = "Rows that another cluster wrote are not items of this one, but a write to the same key overwrites them. memcached \
         cannot be checked.";
     [
-        Draft::new(Method::POST, "/api/cluster/backup/wrap-key", ADMIN, wrap)
+        EndpointBuilder::new(Method::POST, "/api/cluster/backup/wrap-key", ADMIN, wrap)
             .about("wrapDataKey", "operations", "Wrap the data key of a backup", wrapping)
-            .takes(json!({"data_key": key}))
-            .answers(
+            .required_body(json!({"data_key": key}))
+            .responds(
                 "The wrapped key.",
                 Success(Wrapped { wrapped_key: wrapped.clone(), encryption_key_id: "2026".into() }),
                 ERRORS,
             ),
-        Draft::new(Method::POST, "/api/cluster/backup/unwrap-key", ADMIN, unwrap)
+        EndpointBuilder::new(Method::POST, "/api/cluster/backup/unwrap-key", ADMIN, unwrap)
             .about("unwrapDataKey", "operations", "Unwrap the data key of a backup", unwrapping)
-            .takes(json!({"wrapped_key": wrapped}))
-            .answers("The data key.", Success(Unwrapped { data_key: key }), ERRORS),
-        Draft::new(Method::GET, "/api/cluster/backup/foreign-rows", ADMIN, foreign_rows)
+            .required_body(json!({"wrapped_key": wrapped}))
+            .responds("The data key.", Success(Unwrapped { data_key: key }), ERRORS),
+        EndpointBuilder::new(Method::GET, "/api/cluster/backup/foreign-rows", ADMIN, foreign_rows)
             .about("foreignRows", "operations", "Find another cluster's rows in the backends", foreign)
             .in_namespace()
-            .answers(
+            .responds(
                 "The backends that hold such rows of the namespace.",
                 Success(ForeignRows { backends: vec![Backend::Redis.as_str()] }),
                 &[4093, 422, 500, 503, 504],
@@ -115,9 +115,9 @@ pub(super) fn decode_32(text: &str, field: &'static str) -> Result<[u8; 32], Api
     bytes.ok_or_else(|| ApiError::invalid(fault()))
 }
 
-async fn wrap(api: Arc<ApiState>, ask: Ask<Wrap>) -> Result<Success<Wrapped>, ApiError> {
-    let request = DataKeyRequest::Wrap(decode_32(&ask.body.data_key, "data_key")?);
-    let wrapped = api.cache.data_key(&request, ask.deadline).await;
+async fn wrap(api: Arc<ApiState>, input: Input<Wrap>) -> Result<Success<Wrapped>, ApiError> {
+    let request = DataKeyRequest::Wrap(decode_32(&input.body.data_key, "data_key")?);
+    let wrapped = api.cache.data_key(&request, input.deadline).await;
     let (node, wrapped) = wrapped.map_err(|failure| key_error(&api, &failure, "The nodes have no encryption key"))?;
     let view = api.shared.view.load();
     let key = view.state.value_keys.get(&node).and_then(|keys| keys.keys.first());
@@ -125,10 +125,10 @@ async fn wrap(api: Arc<ApiState>, ask: Ask<Wrap>) -> Result<Success<Wrapped>, Ap
     Ok(Success(Wrapped { wrapped_key: STANDARD.encode(wrapped), encryption_key_id }))
 }
 
-async fn unwrap(api: Arc<ApiState>, ask: Ask<Unwrap>) -> Result<Success<Unwrapped>, ApiError> {
+async fn unwrap(api: Arc<ApiState>, input: Input<Unwrap>) -> Result<Success<Unwrapped>, ApiError> {
     const UNKNOWN: &str = "No encryption key of the nodes unwraps this key";
-    let wrapped = STANDARD.decode(&ask.body.wrapped_key).map_err(|_| ApiError::Conflict(UNKNOWN.into()))?;
-    let key = api.cache.data_key(&DataKeyRequest::Unwrap(wrapped), ask.deadline).await;
+    let wrapped = STANDARD.decode(&input.body.wrapped_key).map_err(|_| ApiError::Conflict(UNKNOWN.into()))?;
+    let key = api.cache.data_key(&DataKeyRequest::Unwrap(wrapped), input.deadline).await;
     let (_, key) = key.map_err(|failure| key_error(&api, &failure, UNKNOWN))?;
     Ok(Success(Unwrapped { data_key: STANDARD.encode(key) }))
 }
@@ -144,8 +144,8 @@ fn key_error(api: &ApiState, failure: &Failure, missing: &str) -> ApiError {
     }
 }
 
-async fn foreign_rows(api: Arc<ApiState>, ask: Ask) -> Result<Success<ForeignRows>, ApiError> {
-    let backends = api.cache.foreign_rows(namespace_name(&ask.head.headers)?, ask.deadline).await;
+async fn foreign_rows(api: Arc<ApiState>, input: Input) -> Result<Success<ForeignRows>, ApiError> {
+    let backends = api.cache.foreign_rows(namespace_name(&input.head.headers)?, input.deadline).await;
     let backends = api.to_api_error(backends, CallKind::Read)?;
     Ok(Success(ForeignRows { backends: backends.into_iter().map(Backend::as_str).collect() }))
 }

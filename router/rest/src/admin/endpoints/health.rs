@@ -15,12 +15,12 @@ use serde_json::json;
 use utoipa::ToSchema;
 
 use crate::{
-    context::state::{ApiState, shown},
-    definition::{Ask, Call, Draft, Nothing, Plain},
+    context::state::{ApiState, coverage_counts},
+    definition::{Endpoint, EndpointBuilder, Input, Nothing, Plain},
     error::ApiError,
     openapi::{
         example::NOW_MS,
-        operation::{answer, covered, text_content, text_response},
+        operation::{covered, json_response, text_content, text_response},
         schema,
     },
     respond::{self, splice::time},
@@ -29,10 +29,11 @@ use crate::{
 /// The timeout for the nodes' statistics. It is short, because `/health` is polled often and must respond quickly.
 const HEALTH_WAIT: Duration = Duration::from_millis(1_000);
 
-pub(super) fn calls() -> [Call; 4] {
+pub(super) fn definitions() -> [Endpoint; 4] {
     let check = || vec![Check { name: "leader", ok: true, detail: "node 2 leads".into() }];
     let healthy = || Health { checks: check(), ..Health::new(State::Healthy, NOW_MS) };
-    let cannot = answer("Requests cannot be served.", "HealthResponse", json!(Health::new(State::Unhealthy, NOW_MS)));
+    let cannot =
+        json_response("Requests cannot be served.", "HealthResponse", json!(Health::new(State::Unhealthy, NOW_MS)));
     let about = "A health report for people and dashboards. The status code is always 200; `status` in the body says \
         whether the cluster is healthy.";
     let text = text_response(
@@ -41,32 +42,30 @@ pub(super) fn calls() -> [Call; 4] {
         text_content("The metrics in the OpenMetrics text format.", None),
     );
     [
-        Draft::new(Method::GET, "/health", Permission::Public, health)
+        EndpointBuilder::new(Method::GET, "/health", Permission::Public, health)
             .about("health", "service", "Health", about)
-            .sends(covered("The health report.", "HealthResponse", json!(healthy())), &[500]),
-        Draft::new(Method::GET, "/livez", Permission::Public, live).about("livez", "service", "Liveness", "").answers(
-            "The router's process is running and responds to requests.",
-            Plain(healthy()),
-            &[500],
-        ),
-        Draft::new(Method::GET, "/readyz", Permission::Public, ready)
+            .responds_with(covered("The health report.", "HealthResponse", json!(healthy())), &[500]),
+        EndpointBuilder::new(Method::GET, "/livez", Permission::Public, live)
+            .about("livez", "service", "Liveness", "")
+            .responds("The router's process is running and responds to requests.", Plain(healthy()), &[500]),
+        EndpointBuilder::new(Method::GET, "/readyz", Permission::Public, ready)
             .about("readyz", "service", "Readiness", "")
             .query("verbose", schema::text(""), "If present, with any value, the response lists the individual checks.")
-            .tells("Requests can be served.", Plain(healthy()), &[500])
-            .or("503", cannot),
-        Draft::new(Method::GET, "/metrics", Permission::Granted(Scope::Read, Reach::Cluster), metrics)
+            .responds_as("Requests can be served.", Plain(healthy()), &[500])
+            .also_responds("503", cannot),
+        EndpointBuilder::new(Method::GET, "/metrics", Permission::Granted(Scope::Read, Reach::Cluster), metrics)
             .about(
                 "metrics",
                 "service",
                 "Metrics",
                 "The router's Prometheus metrics. The response is 404 if CACHE_METRICS_ENABLED is false.",
             )
-            .sends(text, &[404, 500]),
+            .responds_with(text, &[404, 500]),
     ]
 }
 
 #[derive(Deserialize)]
-struct ItemRequest {
+struct ReadyParams {
     verbose: Option<String>,
 }
 
@@ -114,25 +113,28 @@ impl Health {
 }
 
 /// Handles `/livez`, which succeeds whenever the process responds.
-async fn live(api: Arc<ApiState>, _: Ask) -> Result<Plain<Health>, ApiError> {
+async fn live(api: Arc<ApiState>, _: Input) -> Result<Plain<Health>, ApiError> {
     Ok(Plain(Health::now(&api, State::Healthy)))
 }
 
 /// Handles `/readyz`. Returns 200 if the router has a view, a leader is known, all ranges have primaries, and the
 /// router is not shutting down.
-async fn ready(api: Arc<ApiState>, ask: Ask<Nothing, ItemRequest>) -> Result<(StatusCode, Plain<Health>), ApiError> {
+async fn ready(
+    api: Arc<ApiState>,
+    input: Input<Nothing, ReadyParams>,
+) -> Result<(StatusCode, Plain<Health>), ApiError> {
     let checks = checks(&api);
     let (status, state) = match checks.iter().all(|check| check.ok) {
         true => (StatusCode::OK, State::Healthy),
         false => (StatusCode::SERVICE_UNAVAILABLE, State::Unhealthy),
     };
-    let checks = if ask.query.verbose.is_some() { checks } else { Vec::new() };
+    let checks = if input.query.verbose.is_some() { checks } else { Vec::new() };
     Ok((status, Plain(Health { checks, ..Health::now(&api, state) })))
 }
 
 /// Handles `/health`, a report for people and dashboards. The status code is always 200, and the verdict is in the
 /// body.
-async fn health(api: Arc<ApiState>, _: Ask) -> Result<Response, ApiError> {
+async fn health(api: Arc<ApiState>, _: Input) -> Result<Response, ApiError> {
     let mut checks = checks(&api);
     let nodes = api.cache.node_stats(None, Deadline::after(HEALTH_WAIT)).await;
     checks.extend(backends(&nodes));
@@ -147,7 +149,7 @@ async fn health(api: Arc<ApiState>, _: Ask) -> Result<Response, ApiError> {
     let (room, reservations) = (api.cache.warnings(&nodes, None), api.cache.reservation_warnings(&nodes));
     let warnings = [api.options().warnings(), certificate_warnings(), silent, room, reservations].concat();
     let health = Health { checks, warnings, ..Health::now(&api, state) };
-    Ok(respond::covered(Plain(health).into_response(), &shown(&coverage)))
+    Ok(respond::covered(Plain(health).into_response(), &coverage_counts(&coverage)))
 }
 
 fn checks(api: &ApiState) -> Vec<Check> {
@@ -194,8 +196,8 @@ fn without_state(api: &ApiState) -> String {
 /// Returns one check for each configured backend, listing the nodes that report an error for it.
 fn backends(nodes: &[(NodeId, Option<NodeStats>)]) -> Vec<Check> {
     let states = || {
-        let told = nodes.iter().filter_map(|(node, stats)| Some((node, stats.as_ref()?)));
-        told.flat_map(|(node, stats)| stats.backends.iter().map(move |state| (*node, state)))
+        let reports = nodes.iter().filter_map(|(node, stats)| Some((node, stats.as_ref()?)));
+        reports.flat_map(|(node, stats)| stats.backends.iter().map(move |state| (*node, state)))
     };
     let check = |backend: Backend| {
         states().any(|(_, state)| state.backend == backend).then_some(())?;
@@ -210,7 +212,7 @@ fn backends(nodes: &[(NodeId, Option<NodeStats>)]) -> Vec<Check> {
     Backend::ALL.iter().copied().filter_map(check).collect()
 }
 
-async fn metrics(api: Arc<ApiState>, _: Ask) -> Result<Response, ApiError> {
+async fn metrics(api: Arc<ApiState>, _: Input) -> Result<Response, ApiError> {
     if !api.options().metrics {
         return Err(ApiError::UnknownRoute);
     }

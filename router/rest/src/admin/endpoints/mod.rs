@@ -16,23 +16,23 @@ pub(crate) mod stats;
 mod whoami;
 mod write_behind;
 
-use crate::{definition::Call, parse::Limits};
+use crate::{definition::Endpoint, parse::Limits};
 
 /// Returns the definitions of all administration endpoints except the pages.
-pub(crate) fn calls(limits: &Limits) -> impl Iterator<Item = Call> {
-    let groups: [Vec<Call>; _] = [
-        stats::calls().into(),
-        config::calls(limits).into(),
-        analytics::calls().into(),
-        write_behind::calls().into(),
-        namespaces::calls().into(),
-        notifications::calls().into(),
-        api_keys::calls().into(),
-        audit::calls().into(),
-        whoami::calls().into(),
-        cluster::calls().collect(),
-        backup::calls().into(),
-        health::calls().into(),
+pub(crate) fn definitions(limits: &Limits) -> impl Iterator<Item = Endpoint> {
+    let groups: [Vec<Endpoint>; _] = [
+        stats::definitions().into(),
+        config::definitions(limits).into(),
+        analytics::definitions().into(),
+        write_behind::definitions().into(),
+        namespaces::definitions().into(),
+        notifications::definitions().into(),
+        api_keys::definitions().into(),
+        audit::definitions().into(),
+        whoami::definitions().into(),
+        cluster::definitions().collect(),
+        backup::definitions().into(),
+        health::definitions().into(),
     ];
     groups.into_iter().flatten()
 }

@@ -14,24 +14,24 @@ use serde_json::json;
 use utoipa::ToSchema;
 
 use crate::{
-    context::state::{ApiState, complete, contributed, shown},
-    definition::{Ask, Call, Covered, Draft, Success},
+    context::state::{ApiState, coverage_counts, require_any_node, require_complete},
+    definition::{Covered, Endpoint, EndpointBuilder, Input, Success},
     error::{ApiError, CallKind, FieldFault},
     openapi::{example::COVERAGE, schema},
     parse,
 };
 
-pub(super) fn calls() -> [Call; 3] {
+pub(super) fn definitions() -> [Endpoint; 3] {
     let seen = Permission::Granted(Scope::Read, Reach::Namespaces);
     let replaces = "Replaces all limits of the namespace, and creates it if necessary. Requests that exceed them are refused: 413 for a \
         value, 429 for operations, 507 for items and memory. While the namespace is within `reserved_memory` and `reserved_items`, \
         writes to other namespaces evict none of its items; these two stay unchanged if omitted. Reservations that together need \
         more than half of a node's limit are refused with 422.";
     [
-        Draft::new(Method::GET, "/api/namespaces", seen, list)
+        EndpointBuilder::new(Method::GET, "/api/namespaces", seen, list)
             .about("listNamespaces", "cluster", "List namespaces", "Lists the namespaces with their usage and quotas.")
-            .answers("All namespaces.", Covered(Namespaces::example(), COVERAGE), &[500, 503, 504]),
-        Draft::new(Method::DELETE, "/api/namespaces/{namespace}", ADMIN, remove)
+            .responds("All namespaces.", Covered(Namespaces::example(), COVERAGE), &[500, 503, 504]),
+        EndpointBuilder::new(Method::DELETE, "/api/namespaces/{namespace}", ADMIN, remove)
             .about(
                 "removeNamespace",
                 "cluster",
@@ -39,16 +39,16 @@ pub(super) fn calls() -> [Call; 3] {
                 "Removes the namespace and all its items. `default` cannot be removed (422).",
             )
             .path("namespace", schema::removable_namespace(), "The name of the namespace.")
-            .answers(
+            .responds(
                 "The namespace was removed, or did not exist.",
-                Removed::told("team-a", true),
+                Removed::response("team-a", true),
                 &[422, 500, 5030, 504],
             ),
-        Draft::new(Method::PUT, "/api/namespaces/{namespace}/quota", ADMIN, set_quota)
+        EndpointBuilder::new(Method::PUT, "/api/namespaces/{namespace}/quota", ADMIN, set_quota)
             .about("setQuota", "cluster", "Set the quota of a namespace", replaces)
             .path("namespace", schema::namespace(), "The name of the namespace.")
-            .takes(json!({"max_memory": 1 << 30, "max_operations_per_second": 5_000, "max_value_size": 65_536}))
-            .answers(
+            .required_body(json!({"max_memory": 1 << 30, "max_operations_per_second": 5_000, "max_value_size": 65_536}))
+            .responds(
                 "The quota is in force on every serving node.",
                 Covered(QuotaSet::new("team-a", Quota::EXAMPLE), COVERAGE),
                 &[400, 408, 4093, 413, 415, 422, 500, 503, 504],
@@ -194,7 +194,7 @@ impl Namespaces {
 }
 
 impl Removed {
-    fn told(namespace: &str, found: bool) -> Success<Self> {
+    fn response(namespace: &str, found: bool) -> Success<Self> {
         let message = if found { "Removed" } else { "No such namespace" };
         Success(Self { found, message, namespace: namespace.into() })
     }
@@ -206,12 +206,12 @@ impl QuotaSet {
     }
 }
 
-async fn list(api: Arc<ApiState>, ask: Ask) -> Result<Covered<Namespaces>, ApiError> {
-    let deadline = ask.deadline;
+async fn list(api: Arc<ApiState>, input: Input) -> Result<Covered<Namespaces>, ApiError> {
+    let deadline = input.deadline;
     // Another router may have created or removed a namespace a moment ago.
     api.catch_up(CallKind::Read, deadline).await?;
     let nodes = api.cache.node_stats(None, deadline).await;
-    let coverage = shown(&contributed(api.cache.contributors(&nodes))?);
+    let coverage = coverage_counts(&require_any_node(api.cache.contributors(&nodes))?);
     let mut sizes: BTreeMap<NamespaceId, (u64, u64)> = BTreeMap::new();
     for space in nodes.iter().filter_map(|(_, stats)| stats.as_ref()).flat_map(|stats| &stats.spaces) {
         let (items, bytes) = sizes.entry(space.namespace).or_default();
@@ -219,7 +219,7 @@ async fn list(api: Arc<ApiState>, ask: Ask) -> Result<Covered<Namespaces>, ApiEr
         *bytes += space.bytes;
     }
     let view = api.shared.view.load_full();
-    let caller = ask.head.extensions.get::<Caller>();
+    let caller = input.head.extensions.get::<Caller>();
     let is_seen = |name: &str| caller.is_none_or(|caller| caller.sees(name));
     let seen = view.state.namespaces.iter().filter(|(_, namespace)| is_seen(&namespace.name));
     let rows = seen.map(|(id, namespace)| {
@@ -230,9 +230,9 @@ async fn list(api: Arc<ApiState>, ask: Ask) -> Result<Covered<Namespaces>, ApiEr
 }
 
 /// Removes a namespace and all its items. Returns 200 only if every range has confirmed the removal.
-async fn remove(api: Arc<ApiState>, ask: Ask) -> Result<Success<Removed>, ApiError> {
-    let deadline = ask.deadline;
-    let name = parse::namespace::from_path(ask.segment())?;
+async fn remove(api: Arc<ApiState>, input: Input) -> Result<Success<Removed>, ApiError> {
+    let deadline = input.deadline;
+    let name = parse::namespace::from_path(input.path_parameter())?;
     if name == DEFAULT_NAMESPACE {
         let detail = "The namespace `default` cannot be removed; clear it instead";
         return Err(ApiError::invalid(FieldFault::new("value_error", &["path", "namespace"], detail)));
@@ -240,24 +240,24 @@ async fn remove(api: Arc<ApiState>, ask: Ask) -> Result<Success<Removed>, ApiErr
     // Another router may have created or removed a namespace of this name a moment ago.
     api.catch_up(CallKind::Write, deadline).await?;
     let Some(namespace) = api.shared.view.load().namespace(&name) else {
-        return Ok(Removed::told(&name, false));
+        return Ok(Removed::response(&name, false));
     };
-    let command = ask.audited(Command::RemoveNamespace { namespace });
+    let command = input.audited(Command::RemoveNamespace { namespace });
     let removed = api.cache.remove_namespace(namespace, command, deadline).await;
-    complete(&removed.map_err(|failure| api.undone(&failure, 0))?)?;
-    Ok(Removed::told(&name, true))
+    require_complete(&removed.map_err(|failure| api.deletion_error(&failure, 0))?)?;
+    Ok(Removed::response(&name, true))
 }
 
 /// Sets a namespace's quota, creating the namespace if necessary. Responds once every serving node has applied the
 /// quota.
-async fn set_quota(api: Arc<ApiState>, ask: Ask<Quota>) -> Result<Covered<QuotaSet>, ApiError> {
-    let deadline = ask.deadline;
-    let name = parse::namespace::from_path(ask.segment())?;
+async fn set_quota(api: Arc<ApiState>, input: Input<Quota>) -> Result<Covered<QuotaSet>, ApiError> {
+    let deadline = input.deadline;
+    let name = parse::namespace::from_path(input.path_parameter())?;
     let namespace = api.to_api_error(api.cache.present_namespace(&name, deadline).await, CallKind::Write)?;
-    let command = ask.audited(ask.body.command(namespace, api.shared.view.load().state.level));
+    let command = input.audited(input.body.command(namespace, api.shared.view.load().state.level));
     let (_, coverage) = api.to_api_error(api.cache.change(command, deadline).await, CallKind::Write)?;
     let reservation = api.shared.view.load().state.reservations.get(&namespace).copied().unwrap_or_default();
-    Ok(Covered(QuotaSet::new(&name, Quota::new(ask.body.into(), reservation)), shown(&coverage)))
+    Ok(Covered(QuotaSet::new(&name, Quota::new(input.body.into(), reservation)), coverage_counts(&coverage)))
 }
 
 #[cfg(test)]

@@ -11,23 +11,23 @@ use serde_json::json;
 use utoipa::{ToSchema, openapi::schema::ObjectBuilder};
 
 use crate::{
-    context::state::{ApiState, shown},
-    definition::{Ask, Call, Covered, Draft},
+    context::state::{ApiState, coverage_counts},
+    definition::{Covered, Endpoint, EndpointBuilder, Input},
     error::{ApiError, CallKind},
     openapi::{example::COVERAGE, schema},
     parse::{self, shape::NOTIFY_FLAGS},
 };
 
-pub(super) fn calls() -> [Call; 1] {
+pub(super) fn definitions() -> [Endpoint; 1] {
     let about = "Does what `CONFIG SET notify-keyspace-events` does on the Redis port, and creates the namespace if necessary. The event \
                  stream of the REST API does not depend on it.";
     let example = Covered(NotificationsSet { namespace: "team-a".into(), flags: "gxE".into() }, COVERAGE);
-    let call = Draft::new(Method::PUT, "/api/namespaces/{namespace}/notifications", ADMIN, set)
+    let endpoint = EndpointBuilder::new(Method::PUT, "/api/namespaces/{namespace}/notifications", ADMIN, set)
         .about("setNotifications", "cluster", "Set the keyspace notifications of a namespace", about)
         .path("namespace", schema::namespace(), "The name of the namespace.")
-        .takes(json!({"flags": "Egx"}))
-        .answers("The flags are in force.", example, &[400, 408, 4093, 413, 415, 422, 500, 503, 504]);
-    [call]
+        .required_body(json!({"flags": "Egx"}))
+        .responds("The flags are in force.", example, &[400, 408, 4093, 413, 415, 422, 500, 503, 504]);
+    [endpoint]
 }
 
 #[derive(Deserialize, ToSchema)]
@@ -50,11 +50,11 @@ struct NotificationsSet {
     flags: String,
 }
 
-async fn set(api: Arc<ApiState>, ask: Ask<Notifications>) -> Result<Covered<NotificationsSet>, ApiError> {
-    let name = parse::namespace::from_path(ask.segment())?;
-    let flags = ask.body.flags.parse::<NotifyFlags>().map_err(|fault| ask.invalid_body(&fault.to_string()))?;
-    let namespace = api.to_api_error(api.cache.present_namespace(&name, ask.deadline).await, CallKind::Write)?;
-    let command = ask.audited(Command::SetNotifications { namespace, flags });
-    let (_, coverage) = api.to_api_error(api.cache.change(command, ask.deadline).await, CallKind::Write)?;
-    Ok(Covered(NotificationsSet { namespace: name.to_string(), flags: flags.to_string() }, shown(&coverage)))
+async fn set(api: Arc<ApiState>, input: Input<Notifications>) -> Result<Covered<NotificationsSet>, ApiError> {
+    let name = parse::namespace::from_path(input.path_parameter())?;
+    let flags = input.body.flags.parse::<NotifyFlags>().map_err(|fault| input.invalid_body(&fault.to_string()))?;
+    let namespace = api.to_api_error(api.cache.present_namespace(&name, input.deadline).await, CallKind::Write)?;
+    let command = input.audited(Command::SetNotifications { namespace, flags });
+    let (_, coverage) = api.to_api_error(api.cache.change(command, input.deadline).await, CallKind::Write)?;
+    Ok(Covered(NotificationsSet { namespace: name.to_string(), flags: flags.to_string() }, coverage_counts(&coverage)))
 }

@@ -20,40 +20,41 @@ use utoipa::{
 use crate::{
     admin::{console, docs::page},
     context::state::ApiState,
-    definition::{Ask, Call, Draft, Plain},
+    definition::{Endpoint, EndpointBuilder, Input, Plain},
     error::ApiError,
     openapi::operation::{plain, text_content},
     respond,
 };
 
 /// Returns the definitions of the pages. `openapi` is the body of `/openapi.json`.
-pub(crate) fn calls(openapi: Bytes) -> [Call; 8] {
-    let openapi = move |_, _: Ask| std::future::ready(Ok(respond::json_text(openapi.clone())));
+pub(crate) fn definitions(openapi: Bytes) -> [Endpoint; 8] {
+    let openapi = move |_, _: Input| std::future::ready(Ok(respond::json_text(openapi.clone())));
     let shown = |path, id, summary: &str, content_type: &str, content| {
-        let draft = Draft::new(Method::GET, path, Permission::Public, documents).about(id, "service", summary, "");
-        draft.sends(plain(summary).content(content_type, content), &[500])
+        let builder =
+            EndpointBuilder::new(Method::GET, path, Permission::Public, documents).about(id, "service", summary, "");
+        builder.responds_with(plain(summary).content(content_type, content), &[500])
     };
     let text = |about| text_content(about, None);
     [
-        Draft::new(Method::GET, "/", Permission::Public, front)
+        EndpointBuilder::new(Method::GET, "/", Permission::Public, front)
             .about("root", "service", "Version and links", "")
-            .answers("The router's version and the paths of the API documentation.", FRONT, &[500]),
-        Draft::new(Method::GET, "/console", Permission::Public, console)
+            .responds("The router's version and the paths of the API documentation.", FRONT, &[500]),
+        EndpointBuilder::new(Method::GET, "/console", Permission::Public, console)
             .about(
                 "console",
                 "service",
                 "Console",
                 "The web console. The response is 404 if CACHE_CONSOLE_ENABLED is false.",
             )
-            .sends(plain("Console").content("text/html", text("An HTML page.")), &[404, 500]),
+            .responds_with(plain("Console").content("text/html", text("An HTML page.")), &[404, 500]),
         shown("/docs", "docs", "Swagger UI", "text/html", text("An HTML page.")),
         shown("/redoc", "redoc", "Redoc", "text/html", text("An HTML page.")),
-        Draft::new(Method::GET, "/openapi.json", Permission::Public, openapi)
+        EndpointBuilder::new(Method::GET, "/openapi.json", Permission::Public, openapi)
             .about("openapi", "service", "This document", "")
-            .sends(plain("This document").content("application/json", document()), &[500]),
-        Draft::new(Method::GET, "/console/{*file}", Permission::Public, console).unlisted(),
-        Draft::new(Method::GET, "/docs/{*file}", Permission::Public, documents).unlisted(),
-        Draft::new(Method::GET, "/redoc/{*file}", Permission::Public, documents).unlisted(),
+            .responds_with(plain("This document").content("application/json", document()), &[500]),
+        EndpointBuilder::new(Method::GET, "/console/{*file}", Permission::Public, console).unlisted(),
+        EndpointBuilder::new(Method::GET, "/docs/{*file}", Permission::Public, documents).unlisted(),
+        EndpointBuilder::new(Method::GET, "/redoc/{*file}", Permission::Public, documents).unlisted(),
     ]
 }
 
@@ -90,15 +91,15 @@ fn document() -> Content {
     ContentBuilder::new().schema(Some(schema)).example(Some(json!({"openapi": "3.1.0"}))).build()
 }
 
-async fn front(api: Arc<ApiState>, _: Ask) -> Result<Plain<Front>, ApiError> {
+async fn front(api: Arc<ApiState>, _: Input) -> Result<Plain<Front>, ApiError> {
     Ok(Plain(Front { version: api.options().release, ..FRONT.0 }))
 }
 
-async fn console(api: Arc<ApiState>, ask: Ask) -> Result<Response, ApiError> {
-    let file = console::file(ask.head.uri.path(), &ask.head.headers);
+async fn console(api: Arc<ApiState>, input: Input) -> Result<Response, ApiError> {
+    let file = console::file(input.head.uri.path(), &input.head.headers);
     file.filter(|_| api.options().console).ok_or(ApiError::UnknownRoute)
 }
 
-async fn documents(_: Arc<ApiState>, ask: Ask) -> Result<Response, ApiError> {
-    page(ask.head.uri.path(), &ask.head.headers).ok_or(ApiError::UnknownRoute)
+async fn documents(_: Arc<ApiState>, input: Input) -> Result<Response, ApiError> {
+    page(input.head.uri.path(), &input.head.headers).ok_or(ApiError::UnknownRoute)
 }

@@ -11,13 +11,13 @@ use utoipa::{ToSchema, openapi::schema::ArrayBuilder};
 use super::api_keys::{scope_words, scopes};
 use crate::{
     context::{origin::caller, state::ApiState},
-    definition::{Ask, Call, Draft, Success},
+    definition::{Endpoint, EndpointBuilder, Input, Success},
     error::{ApiError, CallKind},
     openapi::example::NOW_MS,
     respond::splice::time,
 };
 
-pub(super) fn calls() -> [Call; 1] {
+pub(super) fn definitions() -> [Endpoint; 1] {
     let about = "Works with any valid API key or token. If authentication is off, everybody may do everything.";
     let example = Success(WhoAmI {
         is_authentication_on: true,
@@ -28,9 +28,9 @@ pub(super) fn calls() -> [Call; 1] {
         rate_limit_per_minute: Some(6_000),
         expires_at: Some(time(NOW_MS + 7_776_000_000)),
     });
-    let whoami = Draft::new(Method::GET, "/api/whoami", Permission::Known, whoami)
+    let whoami = EndpointBuilder::new(Method::GET, "/api/whoami", Permission::Known, whoami)
         .about("whoAmI", "access", "Show the caller's permissions", about)
-        .answers("The caller's identity, permissions and rate limit.", example, &[500, 503, 504]);
+        .responds("The caller's identity, permissions and rate limit.", example, &[500, 503, 504]);
     [whoami]
 }
 
@@ -41,7 +41,7 @@ struct WhoAmI {
     is_authentication_on: bool,
     /// The caller's API key, token or address, as it appears in the audit log.
     who: String,
-    #[schema(schema_with = may)]
+    #[schema(schema_with = granted_scopes)]
     scopes: Vec<&'static str>,
     /// The namespaces that the caller may access. Null if it may access all of them.
     #[schema(required)]
@@ -57,18 +57,18 @@ struct WhoAmI {
     expires_at: Option<String>,
 }
 
-fn may() -> ArrayBuilder {
+fn granted_scopes() -> ArrayBuilder {
     scopes().description(Some("The caller's scopes. `admin` includes the other scopes."))
 }
 
-async fn whoami(api: Arc<ApiState>, ask: Ask) -> Result<Success<WhoAmI>, ApiError> {
-    api.await_view(ask.deadline, CallKind::Read).await?;
-    let who = ask.head.extensions.get::<Caller>();
+async fn whoami(api: Arc<ApiState>, input: Input) -> Result<Success<WhoAmI>, ApiError> {
+    api.await_view(input.deadline, CallKind::Read).await?;
+    let who = input.head.extensions.get::<Caller>();
     let grant = who.and_then(Caller::grant);
     let text = |pattern: &Pattern| pattern.as_str().to_owned();
     Ok(Success(WhoAmI {
         is_authentication_on: api.shared.admission.is_on,
-        who: caller(&ask.head.extensions).map(|caller| caller.who).unwrap_or_default(),
+        who: caller(&input.head.extensions).map(|caller| caller.who).unwrap_or_default(),
         scopes: scope_words(grant.map_or(Scopes { read: true, write: true, admin: true }, |grant| grant.scopes)),
         namespaces: grant.and_then(|grant| grant.namespaces.clone()),
         key_patterns: grant.and_then(|grant| Some(grant.patterns.as_ref()?.iter().map(text).collect())),

@@ -13,9 +13,9 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::{
-    context::state::{ApiState, contributed, shown},
+    context::state::{ApiState, coverage_counts, require_any_node},
     coverage::Coverage,
-    definition::{Ask, Call, Covered, Draft, Nothing},
+    definition::{Covered, Endpoint, EndpointBuilder, Input, Nothing},
     error::{ApiError, CallKind},
     openapi::{
         example::{COVERAGE, KEY, NOW_MS},
@@ -30,49 +30,54 @@ const LETTERS: &str = "/api/cache/write-behind/dead-letters";
 /// node.
 const CHANGE_ERRORS: &[u16] = &[422, 500, 5030, 504];
 
-pub(super) fn calls() -> [Call; 4] {
+pub(super) fn definitions() -> [Endpoint; 4] {
     let (tag, which) = (
         "configuration",
         "Only the rejected item with this key. If omitted, all rejected items of the namespace are included.",
     );
-    let [look, change] = [Scope::Read, Scope::Write].map(|scope| Permission::Granted(scope, Reach::Namespace));
+    let [read, change] = [Scope::Read, Scope::Write].map(|scope| Permission::Granted(scope, Reach::Namespace));
     let waiting = "The number and age of the `write_behind` items that have not reached their backends yet, across \
         all namespaces.";
     let refused = "These items are served from memory and do not delay others. One that is too large is retried only when it is written \
         again or replayed; the others are retried with a backoff of up to a minute.";
     let dropping = "Deletes the items from memory and from their backends, which may hold older values.";
     [
-        Draft::new(Method::GET, "/api/cache/write-behind", Permission::Granted(Scope::Read, Reach::Cluster), status)
-            .about("writeBehind", tag, "Pending write-behind items", waiting)
-            .in_namespace()
-            .answers(
-                "The pending writes, in total and for each backend.",
-                Covered(Status::new(&[example_queue()]), COVERAGE),
-                &[422, 500, 503, 504],
-            ),
-        Draft::new(Method::GET, LETTERS, look, letters)
+        EndpointBuilder::new(
+            Method::GET,
+            "/api/cache/write-behind",
+            Permission::Granted(Scope::Read, Reach::Cluster),
+            status,
+        )
+        .about("writeBehind", tag, "Pending write-behind items", waiting)
+        .in_namespace()
+        .responds(
+            "The pending writes, in total and for each backend.",
+            Covered(Status::new(&[example_queue()]), COVERAGE),
+            &[422, 500, 503, 504],
+        ),
+        EndpointBuilder::new(Method::GET, LETTERS, read, letters)
             .about("deadLetters", tag, "Items that backends rejected", refused)
             .in_namespace()
             .query("limit", schema::rows(PAGE_KEYS_MAX, PAGE_KEYS_DEFAULT), "The maximum number of items to list.")
-            .answers(
+            .responds(
                 "The rejected items, sorted by backend and key.",
                 Covered(Refused { dead_letters: vec![example_letter().into()] }, COVERAGE),
                 &[422, 500, 503, 504],
             ),
-        Draft::new(Method::POST, LETTERS, change, replay)
+        EndpointBuilder::new(Method::POST, LETTERS, change, replay)
             .about("replayDeadLetters", tag, "Retry rejected items", "")
             .in_namespace()
             .query("key", schema::text(""), which)
-            .answers(
+            .responds(
                 "The number of items that were queued for a retry.",
                 Covered(Replayed { replayed_count: 1 }, COVERAGE),
                 CHANGE_ERRORS,
             ),
-        Draft::new(Method::DELETE, LETTERS, change, remove)
+        EndpointBuilder::new(Method::DELETE, LETTERS, change, remove)
             .about("dropDeadLetters", tag, "Delete rejected items", dropping)
             .in_namespace()
             .query("key", schema::text(""), which)
-            .answers(
+            .responds(
                 "The number of items that were deleted.",
                 Covered(Dropped { deleted_count: 1 }, COVERAGE),
                 CHANGE_ERRORS,
@@ -203,42 +208,42 @@ fn example_letter() -> DeadLetter {
     }
 }
 
-async fn status(api: Arc<ApiState>, ask: Ask) -> Result<Covered<Status>, ApiError> {
-    let (replies, coverage) = tell(&api, &ask, Letters::Leave, CallKind::Read).await?;
+async fn status(api: Arc<ApiState>, input: Input) -> Result<Covered<Status>, ApiError> {
+    let (replies, coverage) = ask_nodes(&api, &input, Letters::Leave, CallKind::Read).await?;
     let mut queues: Vec<BehindQueue> = Vec::new();
-    for told in replies.iter().flat_map(|reply| &reply.queues) {
-        match queues.iter_mut().find(|queue| queue.backend == told.backend) {
-            Some(queue) => queue.add(told),
-            None => queues.push(*told),
+    for report in replies.iter().flat_map(|reply| &reply.queues) {
+        match queues.iter_mut().find(|queue| queue.backend == report.backend) {
+            Some(queue) => queue.add(report),
+            None => queues.push(*report),
         }
     }
     queues.sort_by_key(|queue| queue.backend);
     Ok(Covered(Status::new(&queues), coverage))
 }
 
-async fn letters(api: Arc<ApiState>, ask: Ask<Nothing, Page>) -> Result<Covered<Refused>, ApiError> {
-    let max = ask.query.limit;
-    let (replies, coverage) = tell(&api, &ask, Letters::List { max }, CallKind::Read).await?;
+async fn letters(api: Arc<ApiState>, input: Input<Nothing, Page>) -> Result<Covered<Refused>, ApiError> {
+    let max = input.query.limit;
+    let (replies, coverage) = ask_nodes(&api, &input, Letters::List { max }, CallKind::Read).await?;
     let mut letters: Vec<DeadLetter> = replies.into_iter().flat_map(|reply| reply.letters).collect();
     letters.sort_by(|one, other| (one.backend, &one.key).cmp(&(other.backend, &other.key)));
     letters.truncate(max as usize);
     Ok(Covered(Refused { dead_letters: letters.into_iter().map(Letter::from).collect() }, coverage))
 }
 
-async fn replay(api: Arc<ApiState>, ask: Ask<Nothing, Which>) -> Result<Covered<Replayed>, ApiError> {
-    let letters = Letters::Replay { key: ask.query.key.clone() };
-    let (replayed_count, coverage) = change(&api, &ask, letters).await?;
+async fn replay(api: Arc<ApiState>, input: Input<Nothing, Which>) -> Result<Covered<Replayed>, ApiError> {
+    let letters = Letters::Replay { key: input.query.key.clone() };
+    let (replayed_count, coverage) = change(&api, &input, letters).await?;
     Ok(Covered(Replayed { replayed_count }, coverage))
 }
 
-async fn remove(api: Arc<ApiState>, ask: Ask<Nothing, Which>) -> Result<Covered<Dropped>, ApiError> {
-    let letters = Letters::Drop { key: ask.query.key.clone() };
-    let (deleted_count, coverage) = change(&api, &ask, letters).await?;
+async fn remove(api: Arc<ApiState>, input: Input<Nothing, Which>) -> Result<Covered<Dropped>, ApiError> {
+    let letters = Letters::Drop { key: input.query.key.clone() };
+    let (deleted_count, coverage) = change(&api, &input, letters).await?;
     Ok(Covered(Dropped { deleted_count }, coverage))
 }
 
-async fn change<Q>(api: &ApiState, ask: &Ask<Nothing, Q>, letters: Letters) -> Result<(u64, Coverage), ApiError> {
-    let (replies, coverage) = tell(api, ask, letters, CallKind::Write).await?;
+async fn change<Q>(api: &ApiState, input: &Input<Nothing, Q>, letters: Letters) -> Result<(u64, Coverage), ApiError> {
+    let (replies, coverage) = ask_nodes(api, input, letters, CallKind::Write).await?;
     let count = replies.iter().map(|reply| reply.done).sum();
     if coverage.is_complete() {
         return Ok((count, coverage));
@@ -248,16 +253,16 @@ async fn change<Q>(api: &ApiState, ask: &Ask<Nothing, Q>, letters: Letters) -> R
     Err(ApiError::Incomplete { detail, deleted_count: count, coverage })
 }
 
-async fn tell<Q>(
+async fn ask_nodes<Q>(
     api: &ApiState,
-    ask: &Ask<Nothing, Q>,
+    input: &Input<Nothing, Q>,
     letters: Letters,
     kind: CallKind,
 ) -> Result<(Vec<BehindReply>, Coverage), ApiError> {
-    let namespace = api.namespace(&ask.head.headers, ask.deadline, kind).await?.unwrap_or(NO_NAMESPACE);
+    let namespace = api.namespace(&input.head.headers, input.deadline, kind).await?.unwrap_or(NO_NAMESPACE);
     let view = api.shared.view.load_full();
-    let nodes = api.cache.node_behind(&BehindRequest { namespace, letters }, ask.deadline).await;
+    let nodes = api.cache.node_behind(&BehindRequest { namespace, letters }, input.deadline).await;
     let coverage = Cache::contributors_by(&view, &nodes);
-    let coverage = shown(&if kind == CallKind::Read { contributed(coverage)? } else { coverage });
-    Ok((nodes.into_iter().filter_map(|(_, told)| told).collect(), coverage))
+    let coverage = coverage_counts(&if kind == CallKind::Read { require_any_node(coverage)? } else { coverage });
+    Ok((nodes.into_iter().filter_map(|(_, report)| report).collect(), coverage))
 }

@@ -12,7 +12,7 @@ use utoipa::openapi::{
 use super::{enums, guard, schemas, shared};
 use crate::{
     admin::{self, endpoints::pages},
-    definition::Call,
+    definition::Endpoint,
     endpoints,
     openapi::{Documented, schema},
     parse::Limits,
@@ -27,8 +27,10 @@ const ABOUT: &str = "Ringhold is a distributed cache. Requests and responses are
 /// Builds the OpenAPI document of all endpoints. With `is_guarded`, it includes their authentication requirements.
 /// The result is deterministic.
 pub(crate) fn openapi(limits: &Limits, is_guarded: bool) -> OpenApi {
-    let calls = endpoints::calls(limits).chain(admin::endpoints::calls(limits)).chain(pages::calls(Bytes::new()));
-    let mut calls: Vec<_> = calls.filter_map(Call::document).collect();
+    let definitions = endpoints::definitions(limits)
+        .chain(admin::endpoints::definitions(limits))
+        .chain(pages::definitions(Bytes::new()));
+    let mut definitions: Vec<_> = definitions.filter_map(Endpoint::document).collect();
     let components = schemas::components(ComponentsBuilder::new(), endpoints::schemas(limits), limits);
     let components = shared::shared_parameters()
         .into_iter()
@@ -38,7 +40,7 @@ pub(crate) fn openapi(limits: &Limits, is_guarded: bool) -> OpenApi {
     let components = if is_guarded { guard::schemes(components) } else { components };
     // The last schema with a given name wins. Closed schemas go last, so that a type used in both a strict request and
     // a response rejects unknown fields.
-    let schemas = calls.iter_mut().flat_map(|call| std::mem::take(&mut call.schemas));
+    let schemas = definitions.iter_mut().flat_map(|endpoint| std::mem::take(&mut endpoint.schemas));
     let (closed, open): (Vec<_>, Vec<_>) = schemas.partition(|(_, schema)| schema::derived::is_closed(schema));
     let components = open.into_iter().chain(closed).fold(components, |all, (name, schema)| all.schema(name, schema));
     let tags = shared::TAGS.map(|(name, about)| TagBuilder::new().name(name).description(Some(about)).build());
@@ -47,7 +49,7 @@ pub(crate) fn openapi(limits: &Limits, is_guarded: bool) -> OpenApi {
         // A relative server URL keeps working behind a proxy that adds a path prefix.
         .servers(Some([Server::new(".")]))
         .tags(Some(tags))
-        .paths(paths(calls, is_guarded))
+        .paths(paths(definitions, is_guarded))
         .components(Some(components.build()))
         .build();
     enums::refer_to_named(&mut document);
@@ -63,11 +65,11 @@ fn info() -> Info {
         .build()
 }
 
-fn paths(calls: Vec<Documented>, is_guarded: bool) -> Paths {
+fn paths(definitions: Vec<Documented>, is_guarded: bool) -> Paths {
     let mut paths = Paths::new();
-    for Documented { path, method, need, operation, errors, .. } in calls {
-        let operation = guard::limited(need, shared::with_errors(operation, &errors));
-        let operation = if is_guarded { guard::guarded(need, operation) } else { operation };
+    for Documented { path, method, permission, operation, errors, .. } in definitions {
+        let operation = guard::limited(permission, shared::with_errors(operation, &errors));
+        let operation = if is_guarded { guard::guarded(permission, operation) } else { operation };
         let item = PathItem::new(method, operation);
         match paths.paths.get_mut(&path) {
             Some(known) => known.merge_operations(item),

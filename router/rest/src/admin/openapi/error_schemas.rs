@@ -3,7 +3,7 @@
 use utoipa::openapi::schema::{ObjectBuilder, Type};
 
 use crate::openapi::schema::{
-    Named, any, any_of, boolean, count, list, may, must, named, object, text, text_or_null, word,
+    Named, any, any_of, boolean, count, list, named, object, optional, required, text, text_or_null, word,
 };
 
 pub(super) fn add(all: &mut Named) {
@@ -18,13 +18,13 @@ fn field_error() -> ObjectBuilder {
     object(
         "One validation error in the body or a parameter.",
         [
-            must("type", text("The type of the error, as pydantic names it.")),
-            must(
+            required("type", text("The type of the error, as pydantic names it.")),
+            required(
                 "loc",
                 list("The location: `body`, `query`, `path` or `header`, followed by field names and indexes.", step),
             ),
-            must("msg", text("A human-readable description of the error.")),
-            must("input", any("The invalid input, truncated if it is long.")),
+            required("msg", text("A human-readable description of the error.")),
+            required("input", any("The invalid input, truncated if it is long.")),
         ],
     )
 }
@@ -33,9 +33,9 @@ fn validation_error() -> ObjectBuilder {
     object(
         "All validation errors in the body or the parameters.",
         [
-            must("detail", list("One entry for each validation error.", named("FieldError")).min_items(Some(1))),
-            must("code", word("", ["validation_error"])),
-            must("request_id", text("The id of the request, as in the header `X-Request-Id`.")),
+            required("detail", list("One entry for each validation error.", named("FieldError")).min_items(Some(1))),
+            required("code", word("", ["validation_error"])),
+            required("request_id", text("The id of the request, as in the header `X-Request-Id`.")),
         ],
     )
 }
@@ -44,8 +44,8 @@ fn error() -> ObjectBuilder {
     object(
         "Why a request failed.",
         [
-            must("detail", text("A human-readable description of the error.")),
-            must(
+            required("detail", text("A human-readable description of the error.")),
+            required(
                 "code",
                 word(
                     "A stable error code for programs.",
@@ -79,24 +79,24 @@ fn error() -> ObjectBuilder {
                     ],
                 ),
             ),
-            must("request_id", text("The id of the request, as in the header `X-Request-Id`.")),
-            may("outcome", outcome()),
-            may("version", version()),
-            may(
+            required("request_id", text("The id of the request, as in the header `X-Request-Id`.")),
+            optional("outcome", outcome()),
+            optional("version", version()),
+            optional(
                 "index",
                 count(
                     "With status 409, the position of the transaction operation or member change that failed, \
                     counted from 0.",
                 ),
             ),
-            may(
+            optional(
                 "deleted_count",
                 count(
                     "With the code `incomplete`, the number of items deleted so far. It is safe to retry the request.",
                 ),
             ),
-            may("coverage", named("Coverage")),
-            may("complete", boolean("Present only with the code `incomplete`, and always false.")),
+            optional("coverage", named("Coverage")),
+            optional("complete", boolean("Present only with the code `incomplete`, and always false.")),
         ],
     )
 }
@@ -109,10 +109,10 @@ fn item_error() -> ObjectBuilder {
     object(
         "Why one item failed.",
         [
-            must("detail", detail),
-            must("code", text("A stable error code for programs.")),
-            may("outcome", outcome()),
-            may("version", version()),
+            required("detail", detail),
+            required("code", text("A stable error code for programs.")),
+            optional("outcome", outcome()),
+            optional("version", version()),
         ],
     )
 }

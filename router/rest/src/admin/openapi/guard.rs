@@ -21,8 +21,8 @@ pub(super) fn schemes(components: ComponentsBuilder) -> ComponentsBuilder {
 }
 
 /// Adds an operation's required permission, and its 401 and 403 responses. Public operations are unchanged.
-pub(super) fn guarded(need: Permission, mut operation: Operation) -> Operation {
-    let asked = match need {
+pub(super) fn guarded(permission: Permission, mut operation: Operation) -> Operation {
+    let asked = match permission {
         Permission::Public => return operation,
         Permission::Known => "Needs any valid API key or token.".to_owned(),
         Permission::Granted(scope, reach) => {
@@ -43,7 +43,7 @@ pub(super) fn guarded(need: Permission, mut operation: Operation) -> Operation {
         None => asked,
     });
     let refusals = [("401", "Unauthorized"), ("403", "Forbidden")];
-    for (status, name) in refusals.into_iter().take(if need == Permission::Known { 1 } else { 2 }) {
+    for (status, name) in refusals.into_iter().take(if permission == Permission::Known { 1 } else { 2 }) {
         let response = RefOr::<Response>::Ref(Ref::from_response_name(name));
         operation.responses.responses.insert(status.to_owned(), response);
     }
@@ -51,8 +51,8 @@ pub(super) fn guarded(need: Permission, mut operation: Operation) -> Operation {
 }
 
 /// Adds the 429 response to an operation, unless it is public and therefore not rate limited.
-pub(super) fn limited(need: Permission, mut operation: Operation) -> Operation {
-    if need != Permission::Public {
+pub(super) fn limited(permission: Permission, mut operation: Operation) -> Operation {
+    if permission != Permission::Public {
         let response = RefOr::<Response>::Ref(Ref::from_response_name("TooManyRequests"));
         operation.responses.responses.insert("429".to_owned(), response);
     }

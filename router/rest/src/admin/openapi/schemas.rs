@@ -11,7 +11,7 @@ use crate::{
     openapi::schema::{
         AnySchema, Named, any, boolean, count, count_or_null,
         item::{backend_word, key, shown_key, strategies, structure, tag, version},
-        list, may, must, named, object, or_null, text, time, word,
+        list, named, object, optional, or_null, required, text, time, word,
     },
     parse::Limits,
 };
@@ -62,7 +62,7 @@ fn ttl(limits: &Limits) -> ObjectBuilder {
 fn metadata() -> AnySchema {
     object(
         "Your own data about the item, at most 16 KiB. If omitted, it is `{}`.",
-        [may("tags", tags("The tags by which the item can be invalidated."))],
+        [optional("tags", tags("The tags by which the item can be invalidated."))],
     )
     .schema_type(or_null(Type::Object))
     .into()
@@ -76,42 +76,45 @@ fn cache_item() -> ObjectBuilder {
     object(
         "A cached item.",
         shown_key().into_iter().chain([
-            must("value", named("Value")),
-            must("data_type", named("DataType")),
-            must("ttl", count_or_null("The remaining TTL in seconds, rounded up; null if the item never expires.")),
-            must("created_at", time("When the item was written.")),
-            must("accessed_at", time("When the item was last read, or when it was written if it has never been read.")),
-            must("access_count", count("The number of reads that have hit the item.")),
-            must("size", count("The size of the stored value in bytes.")),
-            must("metadata", named("Metadata")),
-            must("version", version()),
-            must("strategy", named("Strategy")),
-            may(
+            required("value", named("Value")),
+            required("data_type", named("DataType")),
+            required("ttl", count_or_null("The remaining TTL in seconds, rounded up; null if the item never expires.")),
+            required("created_at", time("When the item was written.")),
+            required(
+                "accessed_at",
+                time("When the item was last read, or when it was written if it has never been read."),
+            ),
+            required("access_count", count("The number of reads that have hit the item.")),
+            required("size", count("The size of the stored value in bytes.")),
+            required("metadata", named("Metadata")),
+            required("version", version()),
+            required("strategy", named("Strategy")),
+            optional(
                 "strategy_from",
                 text(
                     "Present only in exports. The value `config` means that the item's strategy is the one \
                     configured for its namespace.",
                 ),
             ),
-            must("backend", named("Backend")),
-            may(
+            required("backend", named("Backend")),
+            optional(
                 "raw",
                 boolean(
                     "Present only in exports. If true, the item holds raw bytes instead of JSON: the text of the \
                     string in `value`, or its decoded base64 if `data_type` is `binary`.",
                 ),
             ),
-            may("structure", structure()),
-            may("expires_at", expires_at()),
-            may("ttl_ms", count("The remaining TTL in milliseconds. Present only in exports.")),
-            may(
+            optional("structure", structure()),
+            optional("expires_at", expires_at()),
+            optional("ttl_ms", count("The remaining TTL in milliseconds. Present only in exports.")),
+            optional(
                 "stale_ttl",
                 count(
                     "The number of seconds for which the item is kept for stale reads after it expires. Present \
                     only in exports.",
                 ),
             ),
-            may("exported_at", time("When the item was exported. Present only in exports.")),
+            optional("exported_at", time("When the item was exported. Present only in exports.")),
         ]),
     )
 }
@@ -126,10 +129,10 @@ fn coverage_schema() -> ObjectBuilder {
         "How much of the cluster contributed to the response. The node counts are also in the header \
          `X-Cache-Coverage`.",
         [
-            must("nodes", count("The number of nodes that responded.")),
-            must("nodes_total", count("The number of nodes that should have responded.")),
-            must("ranges", count("The number of ranges that the response covers.")),
-            must("ranges_total", count("The number of ranges that the response should cover.")),
+            required("nodes", count("The number of nodes that responded.")),
+            required("nodes_total", count("The number of nodes that should have responded.")),
+            required("ranges", count("The number of ranges that the response covers.")),
+            required("ranges_total", count("The number of ranges that the response should cover.")),
         ],
     )
 }

@@ -17,7 +17,7 @@ use crate::{
     error::{ApiError, CallKind, Outcome, StructureError, Unmet},
     openapi::{
         example,
-        operation::{answer, header, parameter},
+        operation::{header, json_response, parameter},
         schema,
     },
 };
@@ -75,7 +75,7 @@ const ERRORS: [Shared; 25] = [
         ApiError::Malformed("The body is not valid JSON: expected value at line 1 column 9".into())
     }),
     (401, "Unauthorized", "The API key or token is missing, invalid, expired or revoked.", || {
-        ApiError::Unauthorized(failure::UNKNOWN)
+        ApiError::Unauthorized(failure::UNAUTHENTICATED)
     }),
     (403, "Forbidden", "The API key or token does not grant access to this.", || {
         ApiError::Forbidden("This call needs the scope `write`".into())
@@ -104,7 +104,7 @@ const ERRORS: [Shared; 25] = [
         4094,
         "KeysNotNow",
         "Authentication is off on this router, or the cluster has the maximum number of API keys.",
-        || ApiError::Conflict(failure::OFF.into()),
+        || ApiError::Conflict(failure::AUTHENTICATION_OFF.into()),
     ),
     (4095, "SameBackend", "The source and the target are the same backend.", || {
         ApiError::Conflict("The items are in `memory` already; name another backend as the target".into())
@@ -166,7 +166,7 @@ pub(super) fn shared_responses() -> impl Iterator<Item = (&'static str, Response
     ERRORS.into_iter().map(|(status, name, description, error)| {
         let schema = if status == 422 { "ValidationError" } else { "Error" };
         let body = serde_json::from_slice(&error().body(example::REQUEST_ID)).unwrap_or_default();
-        let response = answer(description, schema, body);
+        let response = json_response(description, schema, body);
         let response = match status {
             401 => response.header("WWW-Authenticate", header(Type::String, "The authentication scheme to use.")),
             429 | 503 | 5030 => response.header("Retry-After", header(Type::Integer, "Seconds until you may retry.")),

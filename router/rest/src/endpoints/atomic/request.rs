@@ -9,15 +9,16 @@ use ringhold_model::{
 };
 
 use crate::{
-    endpoints::set::request::{chosen, kept},
+    endpoints::set::request::{collect_error, optional_enum},
     error::{ApiError, FieldFault, Location},
     json,
     parse::{
         body,
         limits::Limits,
         names::Names,
+        scalar,
         tags::{self, Metadata},
-        value, word,
+        value,
     },
 };
 
@@ -85,19 +86,19 @@ pub(crate) fn incr_fields<'a>(
 ) -> Option<IncrRequest<'a>> {
     let Metadata { text: metadata, tags } =
         metadata.map(|raw| tags::metadata(json::Value::of(raw), location, faults)).unwrap_or_default();
-    let by = kept(integer(by, location, "by", 1), faults);
-    let initial = kept(integer(initial, location, "initial", 0), faults);
-    let ttl = kept(ttl.map_or(Ok(Ttl::Default), |raw| value::ttl(raw, location, limits)), faults);
-    let backend = kept(chosen(backend, &["backend"], location, word::backend), faults);
-    let strategy = kept(chosen(strategy, &["strategy"], location, word::strategy), faults);
+    let by = collect_error(integer(by, location, "by", 1), faults);
+    let initial = collect_error(integer(initial, location, "initial", 0), faults);
+    let ttl = collect_error(ttl.map_or(Ok(Ttl::Default), |raw| value::ttl(raw, location, limits)), faults);
+    let backend = collect_error(optional_enum(backend, &["backend"], location, scalar::backend), faults);
+    let strategy = collect_error(optional_enum(strategy, &["strategy"], location, scalar::strategy), faults);
     Some(IncrRequest { by: by?, initial: initial?, ttl: ttl?, backend: backend?, strategy: strategy?, metadata, tags })
 }
 
 /// Parses the body of a `touch` request.
 pub fn touch(bytes: &[u8], limits: &Limits) -> Result<TouchRequest, ApiError> {
     let ([ttl, backend], mut faults) = body::object(body::given(bytes), &TOUCH_NAMES, &TOUCH)?;
-    let ttl = kept(ttl.map_or(Ok(Ttl::Default), |raw| value::ttl(raw, &BODY, limits)), &mut faults);
-    let backend = kept(chosen(backend, &["backend"], &BODY, word::backend), &mut faults);
+    let ttl = collect_error(ttl.map_or(Ok(Ttl::Default), |raw| value::ttl(raw, &BODY, limits)), &mut faults);
+    let backend = collect_error(optional_enum(backend, &["backend"], &BODY, scalar::backend), &mut faults);
     match (ttl, backend, faults.is_empty()) {
         (Some(ttl), Some(backend), true) => Ok(TouchRequest { ttl, backend }),
         _ => Err(ApiError::Invalid(faults)),
@@ -105,7 +106,7 @@ pub fn touch(bytes: &[u8], limits: &Limits) -> Result<TouchRequest, ApiError> {
 }
 
 fn integer(raw: Option<&str>, location: &Location<'_>, name: &str, default: i64) -> Result<i64, FieldFault> {
-    raw.filter(|raw| body::is_given(raw)).map_or(Ok(default), |raw| word::integer(raw, location, &[name]))
+    raw.filter(|raw| body::is_given(raw)).map_or(Ok(default), |raw| scalar::integer(raw, location, &[name]))
 }
 
 #[cfg(test)]

@@ -7,9 +7,9 @@ use serde_json::{Value, json};
 
 use super::response;
 use crate::{
-    definition::{Call, ItemCall},
+    definition::{Endpoint, ItemEndpoint},
     endpoints::{
-        items::{SET, STORED, item_call},
+        items::{SET, STORED, item_endpoint},
         set::{response::Stored, route::stored},
     },
     openapi::{
@@ -29,28 +29,31 @@ const SWAPPING: &str =
 const TOUCHING: &str = "The new TTL counts from now. The value, metadata and access count stay, and the version changes. The item counts as \
      recently used for eviction.";
 
-pub(in crate::endpoints) fn incr(limits: &Limits) -> Call {
-    item_call!(POST "/api/cache/incr/{*key}", ReadWrite, Incr)
+pub(in crate::endpoints) fn incr(limits: &Limits) -> Endpoint {
+    item_endpoint!(POST "/api/cache/incr/{*key}", ReadWrite, Incr)
         .about("incr", "atomic", "Add to a number", COUNTING)
         .keyed(limits)
-        .may_take_named("IncrRequest", json!({"by": 1, "initial": 0, "ttl": 60}))
-        .sends(tagged("Every in-sync replica has the new value.", "IncrResponse", counted()), INCR)
+        .optional_raw_body("IncrRequest", json!({"by": 1, "initial": 0, "ttl": 60}))
+        .responds_with(tagged("Every in-sync replica has the new value.", "IncrResponse", counted()), INCR)
 }
 
-pub(in crate::endpoints) fn getset(limits: &Limits) -> Call {
-    item_call!(POST "/api/cache/getset/{*key}", ReadWrite, Getset)
+pub(in crate::endpoints) fn getset(limits: &Limits) -> Endpoint {
+    item_endpoint!(POST "/api/cache/getset/{*key}", ReadWrite, Getset)
         .about("getset", "atomic", "Store an item and return the previous one", SWAPPING)
         .keyed(limits)
-        .takes_named("GetsetRequest", json!({"value": {"name": "Jane Doe"}, "ttl": 3600}))
-        .sends(tagged(STORED, "GetsetResponse", swapped()), SET)
+        .required_raw_body("GetsetRequest", json!({"value": {"name": "Jane Doe"}, "ttl": 3600}))
+        .responds_with(tagged(STORED, "GetsetResponse", swapped()), SET)
 }
 
-pub(in crate::endpoints) fn touch(limits: &Limits) -> Call {
-    item_call!(POST "/api/cache/touch/{*key}", Write, Touch)
+pub(in crate::endpoints) fn touch(limits: &Limits) -> Endpoint {
+    item_endpoint!(POST "/api/cache/touch/{*key}", Write, Touch)
         .about("touch", "atomic", "Give an item a new TTL", TOUCHING)
         .keyed(limits)
-        .may_take_named("TouchRequest", json!({"ttl": 900}))
-        .sends(tagged("The item's new TTL, or `found: false` if it does not exist.", "TouchResponse", touched()), TOUCH)
+        .optional_raw_body("TouchRequest", json!({"ttl": 900}))
+        .responds_with(
+            tagged("The item's new TTL, or `found: false` if it does not exist.", "TouchResponse", touched()),
+            TOUCH,
+        )
 }
 
 fn counted() -> Value {

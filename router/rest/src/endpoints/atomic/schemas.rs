@@ -6,8 +6,8 @@ use utoipa::openapi::schema::{KnownFormat, ObjectBuilder, SchemaFormat, Type};
 use crate::{
     endpoints::set::schemas::{set_request, stored},
     openapi::schema::{
-        AnySchema, Field, Named, any_of, boolean, count, count_or_null, item, key_field, may, message, must, named,
-        named_or_null, object, success,
+        AnySchema, Field, Named, any_of, boolean, count, count_or_null, item, key_field, message, named, named_or_null,
+        object, optional, required, success,
     },
     parse::Limits,
 };
@@ -35,17 +35,21 @@ fn incr_request() -> AnySchema {
 
 pub(in crate::endpoints) fn incr_fields() -> [Field; 6] {
     [
-        may("by", item::integer_or_null("The amount to add; may be negative.").default(Some(json!(1)))),
-        may("initial", item::integer_or_null("The starting value if the item does not exist.").default(Some(json!(0)))),
-        may("ttl", named("Ttl")),
-        may("backend", item::backend_choice()),
-        may("strategy", item::strategy_choice()),
-        may("metadata", named("Metadata")),
+        optional("by", item::integer_or_null("The amount to add; may be negative.").default(Some(json!(1)))),
+        optional(
+            "initial",
+            item::integer_or_null("The starting value if the item does not exist.").default(Some(json!(0))),
+        ),
+        optional("ttl", named("Ttl")),
+        optional("backend", item::backend_choice()),
+        optional("strategy", item::strategy_choice()),
+        optional("metadata", named("Metadata")),
     ]
 }
 
 fn touch_request() -> AnySchema {
-    object("The new TTL of an item.", [may("ttl", named("Ttl")), may("backend", item::backend_choice())]).into()
+    object("The new TTL of an item.", [optional("ttl", named("Ttl")), optional("backend", item::backend_choice())])
+        .into()
 }
 
 fn incr() -> ObjectBuilder {
@@ -58,10 +62,10 @@ fn incr() -> ObjectBuilder {
         [
             success(),
             key_field(),
-            must("value", sum),
-            must("version", item::version()),
-            must("copies", count("The number of replicas that hold the write, including the primary.")),
-            must("ttl", count_or_null("The remaining TTL in seconds; null if the item never expires.")),
+            required("value", sum),
+            required("version", item::version()),
+            required("copies", count("The number of replicas that hold the write, including the primary.")),
+            required("ttl", count_or_null("The remaining TTL in seconds; null if the item never expires.")),
         ],
     )
 }
@@ -69,10 +73,10 @@ fn incr() -> ObjectBuilder {
 fn getset() -> ObjectBuilder {
     let fields = [
         success(),
-        must("found", boolean("Whether the key had an item before this write.")),
+        required("found", boolean("Whether the key had an item before this write.")),
         message(),
         key_field(),
-        must("cache_item", named_or_null("CacheItem")),
+        required("cache_item", named_or_null("CacheItem")),
     ];
     object(
         "The previous item (`cache_item`, null if there was none) and the details of the new one.",
@@ -81,6 +85,6 @@ fn getset() -> ObjectBuilder {
 }
 
 fn touch_hit() -> ObjectBuilder {
-    let ttl = must("ttl", count_or_null("The TTL in seconds; null if the item never expires."));
-    object("", [success(), item::found(true), message(), key_field(), ttl, must("version", item::version())])
+    let ttl = required("ttl", count_or_null("The TTL in seconds; null if the item never expires."));
+    object("", [success(), item::found(true), message(), key_field(), ttl, required("version", item::version())])
 }

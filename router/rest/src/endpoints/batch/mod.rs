@@ -17,7 +17,7 @@ use self::{
 };
 use super::{
     get::{
-        lease::loader,
+        claim::loader,
         response::{Loader, read_at_ms},
     },
     items::reads,
@@ -30,20 +30,24 @@ use super::{
 use crate::{
     context::{
         item_request::ItemRequest,
-        state::{ApiState, shown},
+        state::{ApiState, coverage_counts},
     },
     error::{ApiError, CallKind},
     parse,
-    respond::Reply,
+    respond::ItemResponse,
 };
 
 /// Handles `set-batch`.
-pub(crate) async fn set_batch(api: &ApiState, caller: &Caller, request: ItemRequest<'_>) -> Result<Reply, ApiError> {
+pub(crate) async fn set_batch(
+    api: &ApiState,
+    caller: &Caller,
+    request: ItemRequest<'_>,
+) -> Result<ItemResponse, ApiError> {
     set::request::ITEM.check_query(request.query)?;
-    let body = api.declared_body(&request.parsed.body, request.body).await?;
+    let body = api.checked_json_body(&request.parsed.body, request.body).await?;
     let mut items = request::parse_set(&body, &api.options().limits)?;
     for set in items.iter_mut().flatten() {
-        api.settle_ttl(set).await?;
+        api.downgrade_stale_ttl(set).await?;
     }
     store(api, caller, request.parsed.namespace()?, &items).await
 }
@@ -54,7 +58,7 @@ pub(super) async fn store(
     caller: &Caller,
     namespace: &str,
     items: &[SetItem<'_>],
-) -> Result<Reply, ApiError> {
+) -> Result<ItemResponse, ApiError> {
     let (mut writer, mut default) = (BatchWriter::new(items), None);
     let mut on_outcome = |at: usize, outcome: Outcome<'_>| {
         let Some(set) = writer.item(at) else { return };
@@ -68,15 +72,19 @@ pub(super) async fn store(
     };
     let call = Call { caller, namespace, reads: Reads::Fresh, deadline: api.deadline() };
     let coverage = api.to_api_error(api.cache.run(call, &items, &mut on_outcome).await, CallKind::Write)?;
-    let coverage = shown(&coverage);
-    Ok(Reply::covered(coverage, writer.finish().into_writes(&coverage)))
+    let coverage = coverage_counts(&coverage);
+    Ok(ItemResponse::covered(coverage, writer.finish().into_writes(&coverage)))
 }
 
 /// Handles `get-batch`.
-pub(crate) async fn get_batch(api: &ApiState, caller: &Caller, request: ItemRequest<'_>) -> Result<Reply, ApiError> {
+pub(crate) async fn get_batch(
+    api: &ApiState,
+    caller: &Caller,
+    request: ItemRequest<'_>,
+) -> Result<ItemResponse, ApiError> {
     let deadline = request.deadline(api);
     let query = api.read_query(request.query).await?;
-    let body = api.declared_body(&request.parsed.body, request.body).await?;
+    let body = api.checked_json_body(&request.parsed.body, request.body).await?;
     let keys = request::parse_get(&body, &api.options().limits)?;
     let (mut writer, mut backend, sent_ms) = (BatchWriter::new(&keys), None, wall_ms());
     let mut on_outcome = |at: usize, outcome: Outcome<'_>, loader: Loader| {
@@ -100,15 +108,19 @@ pub(crate) async fn get_batch(api: &ApiState, caller: &Caller, request: ItemRequ
             Box::pin(api.cache.read_or_claim(call, &ops, loading, &mut on_outcome)).await
         }
     };
-    let coverage = shown(&api.to_api_error(done, CallKind::Read)?);
-    Ok(Reply::covered(coverage, writer.finish().into_reads(&coverage)))
+    let coverage = coverage_counts(&api.to_api_error(done, CallKind::Read)?);
+    Ok(ItemResponse::covered(coverage, writer.finish().into_reads(&coverage)))
 }
 
 /// Handles `delete-batch`.
-pub(crate) async fn delete_batch(api: &ApiState, caller: &Caller, request: ItemRequest<'_>) -> Result<Reply, ApiError> {
+pub(crate) async fn delete_batch(
+    api: &ApiState,
+    caller: &Caller,
+    request: ItemRequest<'_>,
+) -> Result<ItemResponse, ApiError> {
     let deadline = request.deadline(api);
     let backend = parse::query::backend_of(request.query, &parse::query::DELETE)?.backend;
-    let body = api.declared_body(&request.parsed.body, request.body).await?;
+    let body = api.checked_json_body(&request.parsed.body, request.body).await?;
     let keys = request::parse_get(&body, &api.options().limits)?;
     let mut writer = BatchWriter::new(&keys);
     let mut on_outcome = |at: usize, outcome: Outcome<'_>| {
@@ -120,8 +132,9 @@ pub(crate) async fn delete_batch(api: &ApiState, caller: &Caller, request: ItemR
     };
     let call = Call { caller, namespace: request.parsed.namespace()?, reads: Reads::Fresh, deadline };
     let ops = Keys { keys: &keys, backend, action: Action::Delete { n: 0, when: Vec::new() } };
-    let coverage = shown(&api.to_api_error(api.cache.run(call, &ops, &mut on_outcome).await, CallKind::Write)?);
-    Ok(Reply::covered(coverage, writer.finish().into_deletes(&coverage)))
+    let coverage =
+        coverage_counts(&api.to_api_error(api.cache.run(call, &ops, &mut on_outcome).await, CallKind::Write)?);
+    Ok(ItemResponse::covered(coverage, writer.finish().into_deletes(&coverage)))
 }
 
 /// Writes the results of a batch in request order, inserting the errors of invalid items at their positions.

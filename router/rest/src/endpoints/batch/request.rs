@@ -11,7 +11,7 @@ use crate::{
     },
     error::{ApiError, Location},
     json,
-    parse::{body, key, limits::Limits, tags::Metadata, value, word},
+    parse::{body, key, limits::Limits, scalar, tags::Metadata, value},
 };
 
 /// An item to store, or its validation error.
@@ -28,7 +28,7 @@ pub fn parse_set<'a>(bytes: &'a [u8], limits: &Limits) -> Result<Vec<SetItem<'a>
 pub fn parse_get<'a>(bytes: &'a [u8], limits: &Limits) -> Result<Vec<KeyItem<'a>>, ApiError> {
     items(bytes, limits, |reader, n| {
         let (location, raw) = (Location::item(n), reader.value()?.raw);
-        let text = word::string(raw, &location, &[]).map_err(|fault| (None, fault));
+        let text = scalar::string(raw, &location, &[]).map_err(|fault| (None, fault));
         let key = text.and_then(|key| match key::checked(&key, &location, &[], limits) {
             Ok(()) => Ok(key),
             Err(fault) => Err((Some(key), fault)),
@@ -53,7 +53,7 @@ pub fn parse_warm<'a>(bytes: &'a [u8], limits: &Limits) -> Result<Vec<SetItem<'a
 
 /// Builds a `set` request with default settings from a raw JSON key and its value.
 pub(crate) fn warm_item<'a>(name: &'a str, value: json::Value<'a>, limits: &Limits) -> SetItem<'a> {
-    let key = word::string(name, &Location::BODY, &[])
+    let key = scalar::string(name, &Location::BODY, &[])
         .map_err(|fault| ItemFault { key: None, error: ApiError::invalid(fault) })?;
     let location = Location { part: "body", index: None, name: Some(&key) };
     let value = match (key::checked(&key, &location, &[], limits), value::value(value, None, &location)) {

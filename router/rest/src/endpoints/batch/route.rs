@@ -7,13 +7,13 @@ use serde_json::{Value, json};
 
 use super::response;
 use crate::{
-    definition::{Call, ItemCall},
+    definition::{Endpoint, ItemEndpoint},
     endpoints::{
         get::{
             response::Loader,
             route::{CONSISTENCY, EARLY, LEASE, PEEK, STALE},
         },
-        items::{BATCH, item_call, switch},
+        items::{BATCH, item_endpoint, switch},
         set::route::stored,
     },
     error::CallKind,
@@ -30,36 +30,36 @@ const NOT_ATOMIC: &str =
 const WAIT_BATCH: &str = "With `lease`, the milliseconds to wait for items that other callers are loading. A caller that gets a lease for any item \
      does not wait.";
 
-pub(in crate::endpoints) fn get_batch() -> Call {
-    item_call!(POST "/api/cache/get-batch", Read, GetBatch)
+pub(in crate::endpoints) fn get_batch() -> Endpoint {
+    item_endpoint!(POST "/api/cache/get-batch", Read, GetBatch)
         .about("getBatch", "batches", "Read many items", "Results keep the order of the request.")
         .in_namespace()
-        .of_backend()
+        .backend_param()
         .query("consistency", schema::consistency(), CONSISTENCY)
         .query("peek", switch(), PEEK)
         .query("lease", schema::count("").minimum(Some(1)).maximum(Some(LEASE_S_MAX)), LEASE)
         .query("wait", schema::count("").maximum(Some(WAIT_MS_MAX)).default(Some(json!(0))), WAIT_BATCH)
         .query("early", schema::count("").maximum(Some(LEASE_S_MAX)).default(Some(json!(0))), EARLY)
         .query("stale", switch(), STALE)
-        .takes_named("GetBatchRequest", json!(["user:123", "user:456", "user:789"]))
-        .sends(covered("The result for each key.", "GetBatchResponse", read_batch()), BATCH)
+        .required_raw_body("GetBatchRequest", json!(["user:123", "user:456", "user:789"]))
+        .responds_with(covered("The result for each key.", "GetBatchResponse", read_batch()), BATCH)
 }
 
-pub(in crate::endpoints) fn set_batch() -> Call {
-    item_call!(POST "/api/cache/set-batch", Write, SetBatch)
+pub(in crate::endpoints) fn set_batch() -> Endpoint {
+    item_endpoint!(POST "/api/cache/set-batch", Write, SetBatch)
         .about("setBatch", "batches", "Store many items", NOT_ATOMIC)
         .in_namespace()
-        .takes_named("SetBatchRequest", batch())
-        .sends(covered("The result for each item.", "SetBatchResponse", stored_batch()), BATCH)
+        .required_raw_body("SetBatchRequest", batch())
+        .responds_with(covered("The result for each item.", "SetBatchResponse", stored_batch()), BATCH)
 }
 
-pub(in crate::endpoints) fn delete_batch() -> Call {
-    item_call!(POST "/api/cache/delete-batch", Write, DeleteBatch)
+pub(in crate::endpoints) fn delete_batch() -> Endpoint {
+    item_endpoint!(POST "/api/cache/delete-batch", Write, DeleteBatch)
         .about("deleteBatch", "batches", "Delete many items", "Results keep the order of the request.")
         .in_namespace()
-        .of_backend()
-        .takes_named("DeleteBatchRequest", json!(["user:123", "user:456"]))
-        .sends(covered("The result for each key.", "DeleteBatchResponse", deleted_batch()), BATCH)
+        .backend_param()
+        .required_raw_body("DeleteBatchRequest", json!(["user:123", "user:456"]))
+        .responds_with(covered("The result for each key.", "DeleteBatchResponse", deleted_batch()), BATCH)
 }
 
 fn batch() -> Value {

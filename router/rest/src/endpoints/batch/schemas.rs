@@ -4,7 +4,7 @@ use utoipa::openapi::schema::ObjectBuilder;
 
 use crate::{
     openapi::schema::{
-        AnySchema, Named, any, any_of, count, covered_object, fixed, list, message, must, named, object, success,
+        AnySchema, Named, any, any_of, count, covered_object, fixed, list, message, named, object, required, success,
         text_or_null,
     },
     parse::Limits,
@@ -45,9 +45,9 @@ fn keys(limits: &Limits, description: &str) -> AnySchema {
 
 /// Returns the schema of a batch's results, each of which has either a `result` or an `error`.
 fn results(result: &str) -> AnySchema {
-    let item_key = || must("key", text_or_null("The item's key. Null if the request gave no usable key for it."));
-    let good = object("", [item_key(), must("success", fixed(true, "")), must("result", named(result))]);
-    let bad = object("", [item_key(), must("success", fixed(false, "")), must("error", named("ItemError"))]);
+    let item_key = || required("key", text_or_null("The item's key. Null if the request gave no usable key for it."));
+    let good = object("", [item_key(), required("success", fixed(true, "")), required("result", named(result))]);
+    let bad = object("", [item_key(), required("success", fixed(false, "")), required("error", named("ItemError"))]);
     list("One result for each entry of the request, in the same order.", any_of("", [good.into(), bad.into()])).into()
 }
 
@@ -57,10 +57,10 @@ fn set_batch() -> ObjectBuilder {
         [
             success(),
             message(),
-            must("total_items", count("")),
-            must("successful_count", count("")),
-            must("failed_count", count("")),
-            must("results", results("SetResponse")),
+            required("total_items", count("")),
+            required("successful_count", count("")),
+            required("failed_count", count("")),
+            required("results", results("SetResponse")),
         ],
     )
 }
@@ -71,11 +71,11 @@ fn get_batch() -> ObjectBuilder {
         [
             success(),
             message(),
-            must("total_keys", count("")),
-            must("found_count", count("")),
-            must("not_found_count", count("")),
-            must("failed_count", count("The number of keys that were invalid or could not be read.")),
-            must("results", results("GetResponse")),
+            required("total_keys", count("")),
+            required("found_count", count("")),
+            required("not_found_count", count("")),
+            required("failed_count", count("The number of keys that were invalid or could not be read.")),
+            required("results", results("GetResponse")),
         ],
     )
 }
@@ -86,11 +86,11 @@ fn delete_batch() -> ObjectBuilder {
         [
             success(),
             message(),
-            must("total_keys", count("")),
-            must("deleted_count", count("")),
-            must("not_found_count", count("")),
-            must("failed_count", count("The number of keys that were invalid or could not be deleted.")),
-            must("results", results("DeleteResponse")),
+            required("total_keys", count("")),
+            required("deleted_count", count("")),
+            required("not_found_count", count("")),
+            required("failed_count", count("The number of keys that were invalid or could not be deleted.")),
+            required("results", results("DeleteResponse")),
         ],
     )
 }

@@ -19,22 +19,22 @@ use utoipa::{
 use crate::{
     context::{
         origin::caller,
-        state::{ApiState, complete},
+        state::{ApiState, require_complete},
     },
-    definition::{Ask, Call, Covered, Draft, Nothing, word},
+    definition::{Covered, Endpoint, EndpointBuilder, Input, Nothing, word},
     error::{ApiError, CallKind},
     openapi::{example::COVERAGE, schema},
 };
 
-pub(super) fn calls() -> [Call; 2] {
-    let need = Permission::Granted(Scope::Write, Reach::Namespace);
+pub(super) fn definitions() -> [Endpoint; 2] {
+    let permission = Permission::Granted(Scope::Write, Reach::Namespace);
     let done = "The items were removed from every range.";
     let cleared = Cleared { message: message("Cleared", 42), deleted_count: 42, pattern: Some("user:*".into()) };
     let tags = vec!["user".into(), "profile".into()];
     let pattern = Some("temp:*".into());
     let invalidated = Invalidated { message: message("Invalidated", 7), deleted_count: 7, tags, pattern };
     [
-        Draft::new(Method::POST, "/api/cache/clear", need, clear)
+        EndpointBuilder::new(Method::POST, "/api/cache/clear", permission, clear)
             .about(
                 "clear",
                 "keys",
@@ -43,10 +43,10 @@ pub(super) fn calls() -> [Call; 2] {
                  the selected backend.",
             )
             .in_namespace()
-            .of_pattern("Include only the keys that match this glob.")
-            .of_backend()
-            .answers(done, Covered(cleared, COVERAGE), &[422, 500, 5030, 504]),
-        Draft::new(Method::POST, "/api/cache/invalidate", need, invalidate)
+            .pattern_param("Include only the keys that match this glob.")
+            .backend_param()
+            .responds(done, Covered(cleared, COVERAGE), &[422, 500, 5030, 504]),
+        EndpointBuilder::new(Method::POST, "/api/cache/invalidate", permission, invalidate)
             .about(
                 "invalidate",
                 "keys",
@@ -54,9 +54,9 @@ pub(super) fn calls() -> [Call; 2] {
                 "Deletes the items that match the pattern or have any of the tags.",
             )
             .in_namespace()
-            .takes(json!({"tags": ["user", "profile"], "pattern": "temp:*"}))
+            .required_body(json!({"tags": ["user", "profile"], "pattern": "temp:*"}))
             .at_least_one("At least one of `tags` and `pattern` must be given.", &["backend"])
-            .answers(done, Covered(invalidated, COVERAGE), &[400, 408, 413, 415, 422, 500, 5030, 504]),
+            .responds(done, Covered(invalidated, COVERAGE), &[400, 408, 413, 415, 422, 500, 5030, 504]),
     ]
 }
 
@@ -70,7 +70,7 @@ pub(super) struct ClearParams {
 /// Selects the items to delete: those that match the pattern or have any of the tags.
 #[derive(Deserialize, ToSchema)]
 #[schema(as = InvalidateRequest)]
-pub(super) struct Outdated {
+pub(super) struct Invalidation {
     #[schema(schema_with = tags)]
     pub(super) tags: Option<Vec<String>>,
     #[schema(schema_with = pattern)]
@@ -126,34 +126,34 @@ fn message(verb: &str, count: u64) -> String {
     format!("{verb} {count} item{}", if count == 1 { "" } else { "s" })
 }
 
-async fn clear(api: Arc<ApiState>, ask: Ask<Nothing, ClearParams>) -> Result<Covered<Cleared>, ApiError> {
-    let (deadline, ClearParams { pattern, backend: named }) = (ask.deadline, ask.query);
+async fn clear(api: Arc<ApiState>, input: Input<Nothing, ClearParams>) -> Result<Covered<Cleared>, ApiError> {
+    let (deadline, ClearParams { pattern, backend: named }) = (input.deadline, input.query);
     let backend = api.backend(named, deadline, CallKind::Write).await?;
     if let Some(named) = named {
         api.check_configured(named, &["query", "backend"], deadline).await?;
     }
-    let namespace = api.namespace(&ask.head.headers, deadline, CallKind::Write).await?;
+    let namespace = api.namespace(&input.head.headers, deadline, CallKind::Write).await?;
     let filter = namespace.map(|namespace| Filter { namespace, backend, pattern: pattern.as_deref() });
     let removed = match filter {
         None => Ok(api.cache.nothing_removed()),
         Some(filter) if pattern.is_some() => api.cache.remove(filter, &[], deadline).await,
-        Some(filter) => api.cache.clear(filter, caller(&ask.head.extensions), Afterwards::Speak, deadline).await,
+        Some(filter) => api.cache.clear(filter, caller(&input.head.extensions), Afterwards::Speak, deadline).await,
     };
-    let removed = removed.map_err(|failure| api.undone(&failure, 0))?;
-    let coverage = complete(&removed)?;
+    let removed = removed.map_err(|failure| api.deletion_error(&failure, 0))?;
+    let coverage = require_complete(&removed)?;
     let verb = if removed.is_estimate { "Cleared about" } else { "Cleared" };
     let (message, deleted_count) = (message(verb, removed.count), removed.count);
     Ok(Covered(Cleared { message, deleted_count, pattern }, coverage))
 }
 
-async fn invalidate(api: Arc<ApiState>, ask: Ask<Outdated>) -> Result<Covered<Invalidated>, ApiError> {
-    named_something(&ask)?;
-    let (deadline, Outdated { tags, pattern, backend: named }) = (ask.deadline, ask.body);
+async fn invalidate(api: Arc<ApiState>, input: Input<Invalidation>) -> Result<Covered<Invalidated>, ApiError> {
+    check_not_empty(&input)?;
+    let (deadline, Invalidation { tags, pattern, backend: named }) = (input.deadline, input.body);
     let tags = tags.unwrap_or_default();
     if let Some(backend) = named {
         api.check_configured(backend, &["body", "backend"], deadline).await?;
     }
-    let namespace = api.namespace(&ask.head.headers, deadline, CallKind::Write).await?;
+    let namespace = api.namespace(&input.head.headers, deadline, CallKind::Write).await?;
     let mut all = api.cache.nothing_removed();
     let words: Vec<&str> = tags.iter().map(String::as_str).collect();
     // Without a `backend` field, all backends are invalidated. The removals run concurrently, because each waits for a
@@ -172,9 +172,9 @@ async fn invalidate(api: Arc<ApiState>, ask: Ask<Outdated>) -> Result<Covered<In
         }
     }
     if let Some(failure) = failure {
-        return Err(api.undone(&failure, all.count));
+        return Err(api.deletion_error(&failure, all.count));
     }
-    let coverage = complete(&all)?;
+    let coverage = require_complete(&all)?;
     let (message, deleted_count) = match all.count {
         0 => ("No item has such a tag or matches the pattern".into(), 0),
         count => (message("Invalidated", count), count),
@@ -183,9 +183,9 @@ async fn invalidate(api: Arc<ApiState>, ask: Ask<Outdated>) -> Result<Covered<In
 }
 
 /// Rejects an invalidation that has neither tags nor a pattern.
-pub(super) fn named_something(ask: &Ask<Outdated>) -> Result<(), ApiError> {
-    let is_empty = ask.body.tags.as_ref().is_none_or(Vec::is_empty) && ask.body.pattern.is_none();
-    if is_empty { Err(ask.invalid_body("Give `tags`, `pattern` or both")) } else { Ok(()) }
+pub(super) fn check_not_empty(input: &Input<Invalidation>) -> Result<(), ApiError> {
+    let is_empty = input.body.tags.as_ref().is_none_or(Vec::is_empty) && input.body.pattern.is_none();
+    if is_empty { Err(input.invalid_body("Give `tags`, `pattern` or both")) } else { Ok(()) }
 }
 
 #[cfg(test)]
@@ -193,7 +193,7 @@ mod tests {
     use super::*;
 
     fn faults(at: usize, query: &str, body: &str) -> usize {
-        match calls()[at].read(Some(query), body.as_bytes()) {
+        match definitions()[at].validate(Some(query), body.as_bytes()) {
             Ok(()) => 0,
             Err(ApiError::Invalid(faults)) => faults.len(),
             Err(other) => panic!("{other:?}"),
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_removal_takes_nothing_that_it_does_not_know() {
+    fn deletions_reject_unknown_parameters_and_fields() {
         for query in ["patern=a*", "prefix=a", "tags=a", "namespace=b", "x", "%70attern%20=a", "%ff=1"] {
             assert_eq!(faults(0, query, "{}"), 1, "{query}");
         }

@@ -12,10 +12,10 @@ use serde::Serialize;
 use serde_json::json;
 use utoipa::ToSchema;
 
-use super::{ClearParams, Outdated, named_something};
+use super::{ClearParams, Invalidation, check_not_empty};
 use crate::{
-    context::state::{ApiState, shown},
-    definition::{Ask, Call, Covered, Draft, Nothing},
+    context::state::{ApiState, coverage_counts},
+    definition::{Covered, Endpoint, EndpointBuilder, Input, Nothing},
     error::{ApiError, CallKind},
     openapi::example::{COVERAGE, KEY},
 };
@@ -23,11 +23,11 @@ use crate::{
 /// The maximum number of keys that a preview lists.
 const KEYS_MAX: usize = 20;
 
-pub(in crate::endpoints) fn calls() -> [Call; 2] {
-    let need = Permission::Granted(Scope::Read, Reach::Namespace);
+pub(in crate::endpoints) fn definitions() -> [Endpoint; 2] {
+    let permission = Permission::Granted(Scope::Read, Reach::Namespace);
     let example = || Covered(Preview { count: 42, keys: vec![KEY.into()] }, COVERAGE);
     [
-        Draft::new(Method::POST, "/api/cache/clear/preview", need, clear)
+        EndpointBuilder::new(Method::POST, "/api/cache/clear/preview", permission, clear)
             .about(
                 "previewClear",
                 "keys",
@@ -35,10 +35,10 @@ pub(in crate::endpoints) fn calls() -> [Call; 2] {
                 "Shows how many items would be deleted, and their first 20 keys. Nothing is deleted.",
             )
             .in_namespace()
-            .of_pattern("Include only the keys that match this glob, as `clear` does.")
-            .of_backend()
-            .answers("The number of items that match now, and their first keys.", example(), &[422, 500, 503, 504]),
-        Draft::new(Method::POST, "/api/cache/invalidate/preview", need, invalidate)
+            .pattern_param("Include only the keys that match this glob, as `clear` does.")
+            .backend_param()
+            .responds("The number of items that match now, and their first keys.", example(), &[422, 500, 503, 504]),
+        EndpointBuilder::new(Method::POST, "/api/cache/invalidate/preview", permission, invalidate)
             .about(
                 "previewInvalidate",
                 "keys",
@@ -46,9 +46,9 @@ pub(in crate::endpoints) fn calls() -> [Call; 2] {
                 "Shows how many items would be deleted, and their first 20 keys. Nothing is deleted.",
             )
             .in_namespace()
-            .takes(json!({"tags": ["user", "profile"], "pattern": "temp:*"}))
+            .required_body(json!({"tags": ["user", "profile"], "pattern": "temp:*"}))
             .at_least_one("At least one of `tags` and `pattern` must be given.", &["backend"])
-            .answers(
+            .responds(
                 "The number of items that match now, and their first keys.",
                 example(),
                 &[400, 408, 413, 415, 422, 500, 503, 504],
@@ -66,24 +66,24 @@ struct Preview {
     keys: Vec<String>,
 }
 
-async fn clear(api: Arc<ApiState>, ask: Ask<Nothing, ClearParams>) -> Result<Covered<Preview>, ApiError> {
-    let backend = api.backend(ask.query.backend, ask.deadline, CallKind::Read).await?;
-    let namespace = api.namespace(&ask.head.headers, ask.deadline, CallKind::Read).await?;
-    let mut found = Found::new(&api);
+async fn clear(api: Arc<ApiState>, input: Input<Nothing, ClearParams>) -> Result<Covered<Preview>, ApiError> {
+    let backend = api.backend(input.query.backend, input.deadline, CallKind::Read).await?;
+    let namespace = api.namespace(&input.head.headers, input.deadline, CallKind::Read).await?;
+    let mut found = Matches::new(&api);
     if let Some(namespace) = namespace {
-        let filter = Filter { namespace, backend, pattern: ask.query.pattern.as_deref() };
-        found.add(&api, filter, &[], ask.deadline).await?;
+        let filter = Filter { namespace, backend, pattern: input.query.pattern.as_deref() };
+        found.add(&api, filter, &[], input.deadline).await?;
     }
-    Ok(found.told())
+    Ok(found.finish())
 }
 
-async fn invalidate(api: Arc<ApiState>, ask: Ask<Outdated>) -> Result<Covered<Preview>, ApiError> {
-    named_something(&ask)?;
-    let (deadline, Outdated { tags, pattern, backend: named }) = (ask.deadline, ask.body);
+async fn invalidate(api: Arc<ApiState>, input: Input<Invalidation>) -> Result<Covered<Preview>, ApiError> {
+    check_not_empty(&input)?;
+    let (deadline, Invalidation { tags, pattern, backend: named }) = (input.deadline, input.body);
     let tags = tags.unwrap_or_default();
     let tags: Vec<&str> = tags.iter().map(String::as_str).collect();
-    let mut found = Found::new(&api);
-    if let Some(namespace) = api.namespace(&ask.head.headers, deadline, CallKind::Read).await? {
+    let mut found = Matches::new(&api);
+    if let Some(namespace) = api.namespace(&input.head.headers, deadline, CallKind::Read).await? {
         let backends = match named {
             Some(backend) => BTreeSet::from([backend]),
             None => in_use(&api, namespace, deadline).await,
@@ -93,7 +93,7 @@ async fn invalidate(api: Arc<ApiState>, ask: Ask<Outdated>) -> Result<Covered<Pr
             found.add(&api, filter, &tags, deadline).await?;
         }
     }
-    Ok(found.told())
+    Ok(found.finish())
 }
 
 /// Returns `memory` and the backends that hold items of the namespace. Others are skipped, because nodes reject a scan
@@ -106,14 +106,14 @@ async fn in_use(api: &ApiState, namespace: NamespaceId, deadline: Deadline) -> B
 }
 
 /// The matching items found so far.
-struct Found {
+struct Matches {
     preview: Preview,
     coverage: cache::Coverage,
 }
 
-impl Found {
+impl Matches {
     fn new(api: &ApiState) -> Self {
-        Self { preview: Preview { count: 0, keys: Vec::new() }, coverage: api.whole() }
+        Self { preview: Preview { count: 0, keys: Vec::new() }, coverage: api.full_coverage() }
     }
 
     /// Adds the items that match the filter's pattern or have one of `tags`. With neither a pattern nor tags, all items
@@ -133,10 +133,10 @@ impl Found {
         Ok(())
     }
 
-    fn told(mut self) -> Covered<Preview> {
+    fn finish(mut self) -> Covered<Preview> {
         self.preview.keys.sort_unstable();
         self.preview.keys.dedup();
         self.preview.keys.truncate(KEYS_MAX);
-        Covered(self.preview, shown(&self.coverage))
+        Covered(self.preview, coverage_counts(&self.coverage))
     }
 }

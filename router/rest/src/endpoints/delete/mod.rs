@@ -7,27 +7,31 @@ pub(super) mod schemas;
 use ringhold_model::wire::Action;
 use ringhold_router_core::cache::{Caller, One, Outcome};
 
-use super::items::{ANSWER_BYTES, path_key};
+use super::items::{RESPONSE_BYTES, WriteContext, path_key};
 use crate::{
     context::{item_request::ItemRequest, state::ApiState},
     error::ApiError,
     parse::{self, query::DELETE},
-    respond::Reply,
+    respond::ItemResponse,
 };
 
 /// The part of the path that precedes the key.
 const DELETE_PATH: &str = "/api/cache/delete/";
 
 /// Handles `delete`.
-pub(crate) async fn delete(api: &ApiState, caller: &Caller, mut request: ItemRequest<'_>) -> Result<Reply, ApiError> {
+pub(crate) async fn delete(
+    api: &ApiState,
+    caller: &Caller,
+    mut request: ItemRequest<'_>,
+) -> Result<ItemResponse, ApiError> {
     let deadline = request.deadline(api);
     request.check_no_body(api, &DELETE).await?;
     let key = path_key(api, caller, request.path, DELETE_PATH)?;
     let backend = parse::query::backend_of(request.query, &DELETE)?.backend;
     let op = One { key: &key, backend, action: Action::Delete { n: 0, when: Vec::new() } };
-    let answer = |outcome: Outcome<'_>, _| {
+    let respond = |outcome: Outcome<'_>, _| {
         let Outcome::Deleted { found } = outcome else { return None };
-        Some(Reply::json(ANSWER_BYTES, |out| response::deleted(out, &key, found)))
+        Some(ItemResponse::json(RESPONSE_BYTES, |out| response::deleted(out, &key, found)))
     };
-    api.write((caller, request.parsed, deadline), op, answer).await
+    api.write(WriteContext { caller, parsed: request.parsed, deadline }, op, respond).await
 }

@@ -5,21 +5,21 @@ use ringhold_router_core::cache::{Permission, Reach, Scope};
 
 use super::response;
 use crate::{
-    definition::{Call, ItemCall},
-    endpoints::items::{GUARDED, item_call},
+    definition::{Endpoint, ItemEndpoint},
+    endpoints::items::{GUARDED, item_endpoint},
     openapi::{
         example::{KEY, body},
-        operation::answer,
+        operation::json_response,
     },
     parse::Limits,
 };
 
 const DELETED: &str = "The item was deleted, or did not exist.";
 
-pub(in crate::endpoints) fn delete(limits: &Limits) -> Call {
-    item_call!(DELETE "/api/cache/delete/{*key}", Write, Delete)
+pub(in crate::endpoints) fn delete(limits: &Limits) -> Endpoint {
+    item_endpoint!(DELETE "/api/cache/delete/{*key}", Write, Delete)
         .about("delete", "cache", "Delete an item", "")
         .keyed(limits)
-        .of_backend()
-        .sends(answer(DELETED, "DeleteResponse", body(|out| response::deleted(out, KEY, true))), GUARDED)
+        .backend_param()
+        .responds_with(json_response(DELETED, "DeleteResponse", body(|out| response::deleted(out, KEY, true))), GUARDED)
 }

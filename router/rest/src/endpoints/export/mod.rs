@@ -27,37 +27,42 @@ use utoipa::openapi::Content;
 
 use self::response::{Source, Tail};
 use crate::{
-    context::state::{ApiState, namespace_name, shown},
-    definition::{Ask, Call, Draft, Nothing, word},
+    context::state::{ApiState, coverage_counts, namespace_name},
+    definition::{Endpoint, EndpointBuilder, Input, Nothing, word},
     error::{ApiError, CallKind},
     openapi::{
         example::{COVERAGE, ITEM, KEY, NOW_MS, body},
-        operation::{answer, text_content},
+        operation::{json_response, text_content},
         schema,
     },
 };
 
 const PAGE_ITEMS: usize = 1_000;
 
-pub(super) fn calls() -> [Call; 1] {
+pub(super) fn definitions() -> [Endpoint; 1] {
     let about = "Streams the items. The export ends with its item count and coverage. If the stream breaks off, that \
         ending is missing, and an export in the JSON format is then not valid JSON.";
-    let items = answer("The exported items.", "ExportResponse", document()).content(
+    let items = json_response("The exported items.", "ExportResponse", document()).content(
         "application/x-ndjson",
         lines("One item per line. The last line has the item count and coverage of the export."),
     );
-    let call = Draft::new(Method::GET, "/api/cache/export", Permission::Granted(Scope::Read, Reach::Namespace), export)
-        .about("export", "transfer", "Export items", about)
-        .in_namespace()
-        .query(
-            "format",
-            schema::word("", ["json", "ndjson"]).default(Some(json!("json"))),
-            "`json` returns one JSON object, and `ndjson` one item per line.",
-        )
-        .of_pattern("Include only the keys that match this glob.")
-        .of_backend()
-        .sends(items, &[422, 500, 503, 504]);
-    [call]
+    let endpoint = EndpointBuilder::new(
+        Method::GET,
+        "/api/cache/export",
+        Permission::Granted(Scope::Read, Reach::Namespace),
+        export,
+    )
+    .about("export", "transfer", "Export items", about)
+    .in_namespace()
+    .query(
+        "format",
+        schema::word("", ["json", "ndjson"]).default(Some(json!("json"))),
+        "`json` returns one JSON object, and `ndjson` one item per line.",
+    )
+    .pattern_param("Include only the keys that match this glob.")
+    .backend_param()
+    .responds_with(items, &[422, 500, 503, 504]);
+    [endpoint]
 }
 
 const TAIL: Tail = Tail { items: 1, exported_at_ms: NOW_MS, coverage: COVERAGE };
@@ -116,13 +121,13 @@ enum Stage {
     Done,
 }
 
-async fn export(api: Arc<ApiState>, ask: Ask<Nothing, ExportParams>) -> Result<Response, ApiError> {
-    let (headers, ExportParams { format, pattern, backend }) = (&ask.head.headers, ask.query);
+async fn export(api: Arc<ApiState>, input: Input<Nothing, ExportParams>) -> Result<Response, ApiError> {
+    let (headers, ExportParams { format, pattern, backend }) = (&input.head.headers, input.query);
     let mut export = Export {
         api: api.clone(),
         format,
         namespace_name: namespace_name(headers)?.to_owned(),
-        namespace: api.namespace(headers, ask.deadline, CallKind::Read).await?,
+        namespace: api.namespace(headers, input.deadline, CallKind::Read).await?,
         backend: api.backend_now(backend),
         pattern,
         started_ms: wall_ms(),
@@ -177,7 +182,7 @@ impl Export {
     async fn page(&mut self, out: &mut Vec<u8>) -> Result<(), Failure> {
         let Stage::From(from_hash) = self.stage else { return Ok(()) };
         let Some(namespace) = self.namespace else {
-            self.coverage = self.api.whole();
+            self.coverage = self.api.full_coverage();
             self.stage = Stage::Tail;
             return Ok(());
         };
@@ -206,7 +211,8 @@ impl Export {
     }
 
     fn tail(&mut self, out: &mut Vec<u8>) {
-        let tail = Tail { items: self.items, exported_at_ms: self.started_ms, coverage: shown(&self.coverage) };
+        let tail =
+            Tail { items: self.items, exported_at_ms: self.started_ms, coverage: coverage_counts(&self.coverage) };
         match self.format {
             Format::Json => response::json_tail(out, &tail),
             Format::Ndjson => response::ndjson_tail(out, &self.namespace_name, &tail),

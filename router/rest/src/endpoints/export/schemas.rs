@@ -2,7 +2,7 @@
 
 use utoipa::openapi::schema::ObjectBuilder;
 
-use crate::openapi::schema::{Named, count, covered_object, map, must, named, success, text, time, word};
+use crate::openapi::schema::{Named, count, covered_object, map, named, required, success, text, time, word};
 
 pub(in crate::endpoints) fn add(all: &mut Named) {
     all.push(("ExportResponse", export().into()));
@@ -13,11 +13,11 @@ fn export() -> ObjectBuilder {
         "An export in the JSON format.",
         [
             success(),
-            must("format", word("", ["json"])),
-            must("namespace", text("")),
-            must("exported_at", time("When the export began.")),
-            must("data", map("The items, by key.", named("CacheItem"))),
-            must("total_items", count("")),
+            required("format", word("", ["json"])),
+            required("namespace", text("")),
+            required("exported_at", time("When the export began.")),
+            required("data", map("The items, by key.", named("CacheItem"))),
+            required("total_items", count("")),
         ],
     )
 }

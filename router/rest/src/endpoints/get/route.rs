@@ -8,8 +8,8 @@ use utoipa::openapi::{content::ContentBuilder, example::ExampleBuilder, response
 
 use super::response::{self, Loader};
 use crate::{
-    definition::{Call, ItemCall},
-    endpoints::items::{GUARDED, item_call, switch},
+    definition::{Endpoint, ItemEndpoint},
+    endpoints::items::{GUARDED, item_endpoint, switch},
     openapi::{
         example::{ITEM, KEY, NOW_MS, VERSION, body},
         operation::{age, cache_status, etag, plain},
@@ -31,19 +31,22 @@ pub(in crate::endpoints) const EARLY: &str = "With `lease`, if the item has fewe
 pub(in crate::endpoints) const STALE: &str =
     "Also return an expired item while its `stale_ttl` lasts. It is marked as `stale`.";
 
-pub(in crate::endpoints) fn get(limits: &Limits) -> Call {
-    item_call!(GET "/api/cache/get/{*key}", Read, Get)
+pub(in crate::endpoints) fn get(limits: &Limits) -> Endpoint {
+    item_endpoint!(GET "/api/cache/get/{*key}", Read, Get)
         .about("get", "cache", "Read an item", "The read counts as an access to the item, unless `peek` is set.")
         .keyed(limits)
-        .of_backend()
+        .backend_param()
         .query("consistency", schema::consistency(), CONSISTENCY)
         .query("peek", switch(), PEEK)
         .query("lease", schema::count("").minimum(Some(1)).maximum(Some(LEASE_S_MAX)), LEASE)
         .query("wait", schema::count("").maximum(Some(WAIT_MS_MAX)).default(Some(json!(0))), WAIT)
         .query("early", schema::count("").maximum(Some(LEASE_S_MAX)).default(Some(json!(0))), EARLY)
         .query("stale", switch(), STALE)
-        .sends(hit_or_miss(), GUARDED)
-        .or("304", with_item_headers(plain("The item's entity tag matches `If-None-Match`. The response has no body.")))
+        .responds_with(hit_or_miss(), GUARDED)
+        .also_responds(
+            "304",
+            with_item_headers(plain("The item's entity tag matches `If-None-Match`. The response has no body.")),
+        )
 }
 
 fn hit_or_miss() -> ResponseBuilder {

@@ -3,7 +3,7 @@
 use utoipa::openapi::schema::ObjectBuilder;
 
 use crate::openapi::schema::{
-    Field, Named, any_of, fixed, item, key_field, may, message, must, named, object, success, text_or_null,
+    Field, Named, any_of, fixed, item, key_field, message, named, object, optional, required, success, text_or_null,
 };
 
 pub(in crate::endpoints) fn add(all: &mut Named) {
@@ -13,15 +13,15 @@ pub(in crate::endpoints) fn add(all: &mut Named) {
 }
 
 fn hit() -> ObjectBuilder {
-    let stale = may(
+    let stale = optional(
         "stale",
         fixed(true, "Present, and true, if the item has expired. Only reads with `stale=true` return such items."),
     );
-    object("", [success(), item::found(true), stale, token(), must("cache_item", named("CacheItem"))])
+    object("", [success(), item::found(true), stale, token(), required("cache_item", named("CacheItem"))])
 }
 
 fn token() -> Field {
-    may(
+    optional(
         "token",
         text_or_null(
             "With `lease`, the `if_version` for the caller that should load the item; null if another caller is loading it.",

@@ -5,8 +5,8 @@ use ringhold_router_core::cache::{One, Outcome, Reads, wall_ms};
 
 use super::{
     Import, Mode,
+    capacity::Prediction,
     request::{self, ImportItem, ImportPiece},
-    room::Prediction,
 };
 use crate::{
     endpoints::set::request::ItemFault,
@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// An unparsed item that is buffered until its batch is full.
-pub(super) struct Held {
+pub(super) struct BufferedItem {
     at: u64,
     name: Option<Vec<u8>>,
     /// Whether this is a bare key and value rather than an item object.
@@ -25,7 +25,7 @@ pub(super) struct Held {
     text: Option<Vec<u8>>,
 }
 
-impl Held {
+impl BufferedItem {
     pub(super) fn of(piece: Piece<'_>) -> Self {
         match piece {
             Piece::Item { at, name, text } => {
@@ -56,18 +56,18 @@ impl Held {
 impl Import<'_> {
     /// Parses and stores the buffered items. In a preview, it only predicts their outcomes.
     pub(super) async fn flush(&mut self) -> Result<(), ApiError> {
-        let held = std::mem::take(&mut self.held);
-        self.held_bytes = 0;
+        let buffered = std::mem::take(&mut self.buffered);
+        self.buffered_bytes = 0;
         self.terms.now_ms = wall_ms();
-        let mut valid = Vec::with_capacity(held.len());
-        for held in &held {
-            let piece = self.parse(held);
-            let at = held.at.saturating_sub(self.ahead);
+        let mut valid = Vec::with_capacity(buffered.len());
+        for buffered in &buffered {
+            let piece = self.parse(buffered);
+            let at = buffered.at.saturating_sub(self.prepended_lines);
             match piece {
                 Ok(ImportPiece::Item(item)) => valid.push((at, item)),
-                Ok(ImportPiece::Expired) => self.told.expired += 1,
+                Ok(ImportPiece::Expired) => self.summary.expired += 1,
                 Ok(ImportPiece::Tail { .. }) => {}
-                Err(ItemFault { key, error }) => self.told.fail(at, key.as_deref(), error),
+                Err(ItemFault { key, error }) => self.summary.fail(at, key.as_deref(), error),
             }
         }
         let (mut places, mut items): (Vec<u64>, Vec<&ImportItem<'_>>) =
@@ -75,10 +75,13 @@ impl Import<'_> {
         match self.mode {
             Mode::Evict => {}
             Mode::Refuse => {
-                let exceeded = self.room.admit(&items).await?;
+                let exceeded = self.capacity.admit(&items).await?;
                 let checked = places.into_iter().zip(items).zip(exceeded);
                 let admitted = checked.filter_map(|((at, item), exceeded)| {
-                    exceeded.inspect(|limit| self.told.refuse(at, &item.set.key, limit)).is_none().then_some((at, item))
+                    exceeded
+                        .inspect(|limit| self.summary.refuse(at, &item.set.key, limit))
+                        .is_none()
+                        .then_some((at, item))
                 });
                 (places, items) = admitted.unzip();
             }
@@ -89,9 +92,9 @@ impl Import<'_> {
 
     /// Parses one buffered item. `ringhold import` sends an export's closing line first, so that the export time is
     /// known before the items arrive.
-    fn parse<'h>(&mut self, held: &'h Held) -> Result<ImportPiece<'h>, ItemFault<'h>> {
+    fn parse<'h>(&mut self, buffered: &'h BufferedItem) -> Result<ImportPiece<'h>, ItemFault<'h>> {
         let limits = &self.api.options().limits;
-        let mut piece = request::parse(&held.piece(), limits, self.terms)?;
+        let mut piece = request::parse(&buffered.piece(), limits, self.terms)?;
         // Until all nodes support this data type, such as a list, the value is stored as plain JSON.
         if let ImportPiece::Item(item) = &mut piece
             && item.set.data_type.level() > self.api.shared.view.load().state.level
@@ -103,14 +106,14 @@ impl Import<'_> {
         }
         match &piece {
             ImportPiece::Tail { exported_at_ms } => {
-                if held.at == 1 {
+                if buffered.at == 1 {
                     self.terms.exported_at_ms = *exported_at_ms;
-                    self.ahead = 1;
+                    self.prepended_lines = 1;
                 }
-                self.is_open = false;
+                self.awaits_closing_line = false;
             }
-            ImportPiece::Item(item) => self.is_open |= item.is_exported,
-            ImportPiece::Expired => self.is_open = true,
+            ImportPiece::Item(item) => self.awaits_closing_line |= item.is_exported,
+            ImportPiece::Expired => self.awaits_closing_line = true,
         }
         Ok(piece)
     }
@@ -128,20 +131,21 @@ impl Import<'_> {
             let space = (self.namespace, self.api.backend_now(write.backend));
             self.evictions.note(&self.api.cache, space, self.api.deadline()).await;
         }
-        let mut settle =
-            |at: usize, outcome: Outcome<'_>| self.told.settle(self.api, (places[at], writes[at].key), outcome);
+        let mut on_outcome = |at: usize, outcome: Outcome<'_>| {
+            self.summary.record_outcome(self.api, (places[at], writes[at].key), outcome)
+        };
         let scope = (Reads::Fresh, self.api.deadline());
-        let coverage = self.api.cache.run_in(self.namespace, scope, &&writes[..], &mut settle).await;
+        let coverage = self.api.cache.run_in(self.namespace, scope, &&writes[..], &mut on_outcome).await;
         self.coverage.join(&coverage);
         self.check_generations()
     }
 
     async fn predict(&mut self, places: &[u64], items: &[&ImportItem<'_>]) -> Result<(), ApiError> {
-        for ((at, item), prediction) in places.iter().zip(items).zip(self.room.predict(items).await?) {
+        for ((at, item), prediction) in places.iter().zip(items).zip(self.capacity.predict(items).await?) {
             match prediction {
-                Prediction::Stored => self.told.counts.stored += 1,
-                Prediction::Skipped => self.told.counts.skipped += 1,
-                Prediction::Failed(error) => self.told.fail(*at, Some(&item.set.key), error),
+                Prediction::Stored => self.summary.counts.stored += 1,
+                Prediction::Skipped => self.summary.counts.skipped += 1,
+                Prediction::Failed(error) => self.summary.fail(*at, Some(&item.set.key), error),
             }
         }
         Ok(())
@@ -153,7 +157,7 @@ impl Import<'_> {
             view.state.generation(self.namespace, *backend) != *generation
         };
         if self.generations.iter().any(changed) {
-            let count = self.told.counts.stored;
+            let count = self.summary.counts.stored;
             return Err(ApiError::Conflict(format!(
                 "The cache was cleared during the import, which stopped after {count} items"
             )));

@@ -4,13 +4,13 @@
 //! Memory use is constant, because each bounded batch is stored before more is read. An invalid item is reported and
 //! does not affect the others. A concurrent clear stops the import, which would otherwise bring back cleared items.
 //!
-//! Reading order: this file → `batch` → `request` → `room`, `preview` → `response`.
+//! Reading order: this file → `batch` → `request` → `capacity`, `preview` → `response`.
 
 mod batch;
+mod capacity;
 mod preview;
 pub mod request;
 pub(super) mod response;
-mod room;
 pub(super) mod schemas;
 
 use std::{
@@ -28,18 +28,18 @@ use serde_json::json;
 use utoipa::openapi::{request_body::RequestBodyBuilder, schema::ObjectBuilder};
 
 use self::{
-    batch::Held,
+    batch::BufferedItem,
+    capacity::CapacityCheck,
     request::{Terms, exported, exported_bytes_max, refusal},
     response::{Counts, Imported},
-    room::Room,
 };
 use super::export::document;
 use crate::{
     context::{
         import_budget::Share,
-        state::{ApiState, check_coding, shown},
+        state::{ApiState, check_coding, coverage_counts},
     },
-    definition::{Ask, Call, Covered, Draft, Raw},
+    definition::{Covered, Endpoint, EndpointBuilder, Input, Raw},
     error::{ApiError, CallKind, FieldFault},
     json::{Format, Layout, Splitter},
     openapi::{
@@ -55,7 +55,7 @@ const BATCH_ITEMS: usize = 500;
 const BATCH_BYTES: usize = 1024 * 1024;
 /// The factor by which an import's body timeout exceeds the usual one, because the client often produces the items
 /// while it sends them.
-const PATIENCE_TIMES: u32 = 3;
+const BODY_TIMEOUT_FACTOR: u32 = 3;
 
 /// The description of the request body. It mentions NDJSON only in prose, because client generators reject unknown
 /// media types in request bodies.
@@ -65,27 +65,27 @@ const BODY: &str = "An export, a list of items, or an object of keys and values.
 
 const ERRORS: &[u16] = &[400, 408, 409, 413, 415, 422, 500, 503, 504];
 
-pub(super) fn calls() -> [Call; 2] {
+pub(super) fn definitions() -> [Endpoint; 2] {
     let about = "Reads the body as a stream and stores each item independently. Metadata and access counts are \
         preserved, and TTLs count from the time of the export. The import stops with 409 if the namespace is cleared \
         while it runs.";
     let on_full = schema::word("", ["evict", "refuse"]).default(Some(json!("evict")));
     let mut example = Imported::new(Counts { stored: 99, ..Counts::default() }, 5);
     example.fail(17, Some("user:456"), field_fault());
-    let example = example.told(Some(Evicted { count: 20, by: "max_items", limit: Some(10_000) }));
-    let call =
-        Draft::new(Method::POST, "/api/cache/import", Permission::Granted(Scope::Write, Reach::Namespace), import)
-            .about("import", "transfer", "Import items", about)
-            .in_namespace()
-            .query("on_conflict", conflict_choice(), "Whether to replace or skip an item whose key already exists.")
-            .query("on_full", on_full, "With `refuse`, an item that would evict another one fails instead.")
-            .takes_forms(request_body())
-            .answers(
-                "The numbers of items that were stored, were skipped or failed.",
-                Covered(example, COVERAGE),
-                ERRORS,
-            );
-    [call, preview::call()]
+    let example = example.finish(Some(Evicted { count: 20, by: "max_items", limit: Some(10_000) }));
+    let endpoint = EndpointBuilder::new(
+        Method::POST,
+        "/api/cache/import",
+        Permission::Granted(Scope::Write, Reach::Namespace),
+        import,
+    )
+    .about("import", "transfer", "Import items", about)
+    .in_namespace()
+    .query("on_conflict", conflict_choice(), "Whether to replace or skip an item whose key already exists.")
+    .query("on_full", on_full, "With `refuse`, an item that would evict another one fails instead.")
+    .custom_body(request_body())
+    .responds("The numbers of items that were stored, were skipped or failed.", Covered(example, COVERAGE), ERRORS);
+    [endpoint, preview::definition()]
 }
 
 fn request_body() -> RequestBodyBuilder {
@@ -130,29 +130,29 @@ struct Import<'c> {
     generations: Vec<(Backend, Generation)>,
     if_absent: bool,
     mode: Mode,
-    room: Room<'c>,
+    capacity: CapacityCheck<'c>,
     terms: Terms,
     /// Whether exported items have arrived, but not yet the export's closing line.
-    is_open: bool,
+    awaits_closing_line: bool,
     /// The number of lines that `ringhold import` sent before the file. They are subtracted from the line numbers in
     /// errors.
-    ahead: u64,
+    prepended_lines: u64,
     /// The layout of the body, once it has been detected.
     layout: Option<Layout>,
     evictions: Evictions,
-    held: Vec<Held>,
-    held_bytes: usize,
-    told: Imported,
+    buffered: Vec<BufferedItem>,
+    buffered_bytes: usize,
+    summary: Imported,
     coverage: cache::Coverage,
 }
 
-async fn import(api: Arc<ApiState>, ask: Ask<Raw, ImportParams>) -> Result<Covered<Imported>, ApiError> {
-    let format = format_of(&ask.head.headers)?;
-    let namespace = api.namespace_for_write(&ask.head.headers, ask.deadline).await?;
-    let mut import = Import::start(&api, namespace, ask.query.on_full, ask.query.on_conflict).await?;
-    import.read_all(ask.body.0, format).await.map_err(|error| error.after(import.told.counts.stored))?;
+async fn import(api: Arc<ApiState>, input: Input<Raw, ImportParams>) -> Result<Covered<Imported>, ApiError> {
+    let format = format_of(&input.head.headers)?;
+    let namespace = api.namespace_for_write(&input.head.headers, input.deadline).await?;
+    let mut import = Import::start(&api, namespace, input.query.on_full, input.query.on_conflict).await?;
+    import.read_all(input.body.0, format).await.map_err(|error| error.after(import.summary.counts.stored))?;
     let evicted = import.evictions.since(&api.cache, namespace, api.deadline()).await;
-    Ok(Covered(import.told.told(evicted), shown(&import.coverage)))
+    Ok(Covered(import.summary.finish(evicted), coverage_counts(&import.coverage)))
 }
 
 fn format_of(headers: &HeaderMap) -> Result<Format, ApiError> {
@@ -181,23 +181,23 @@ impl<'c> Import<'c> {
             generations: Backend::ALL.iter().map(generation).collect(),
             if_absent,
             mode,
-            room: Room::new(api, namespace, if_absent),
+            capacity: CapacityCheck::new(api, namespace, if_absent),
             terms: Terms { now_ms: wall_ms(), exported_at_ms: None, takes_bytes },
-            is_open: false,
-            ahead: 0,
+            awaits_closing_line: false,
+            prepended_lines: 0,
             layout: None,
             evictions: Evictions::default(),
-            held: Vec::new(),
-            held_bytes: 0,
-            told: Imported::default(),
-            coverage: api.whole(),
+            buffered: Vec::new(),
+            buffered_bytes: 0,
+            summary: Imported::default(),
+            coverage: api.full_coverage(),
         })
     }
 
     async fn read_all(&mut self, body: Body, format: Format) -> Result<(), ApiError> {
         self.read(body, format).await?;
-        self.told.is_cut = self.is_open && self.layout == Some(Layout::Lines);
-        self.told.is_plain = self.layout == Some(Layout::Plain);
+        self.summary.is_cut = self.awaits_closing_line && self.layout == Some(Layout::Lines);
+        self.summary.is_plain = self.layout == Some(Layout::Plain);
         Ok(())
     }
 
@@ -210,8 +210,8 @@ impl<'c> Import<'c> {
         let (mut received, mut waited) = (0_u64, Duration::ZERO);
         loop {
             let asked = Instant::now();
-            let patience = self.api.options().patience.for_body(received) * PATIENCE_TIMES;
-            let frame = tokio::time::timeout(patience.saturating_sub(waited), body.frame())
+            let timeout = self.api.options().patience.for_body(received) * BODY_TIMEOUT_FACTOR;
+            let frame = tokio::time::timeout(timeout.saturating_sub(waited), body.frame())
                 .await
                 .map_err(|_| ApiError::RequestTimeout)?;
             waited += asked.elapsed();
@@ -241,23 +241,23 @@ impl<'c> Import<'c> {
     /// Moves all complete items from the splitter into the current batch, and stores the batch whenever it is full.
     async fn take(&mut self, splitter: &mut Splitter) -> Result<(), ApiError> {
         while let Some(piece) = splitter.next().map_err(refusal)? {
-            let held = Held::of(piece);
-            self.held_bytes += held.bytes();
-            self.held.push(held);
-            if self.held.len() >= BATCH_ITEMS || self.held_bytes >= BATCH_BYTES {
+            let buffered = BufferedItem::of(piece);
+            self.buffered_bytes += buffered.bytes();
+            self.buffered.push(buffered);
+            if self.buffered.len() >= BATCH_ITEMS || self.buffered_bytes >= BATCH_BYTES {
                 splitter.release();
-                self.know(splitter);
+                self.update_layout(splitter);
                 self.flush().await?;
             }
         }
-        self.know(splitter);
+        self.update_layout(splitter);
         Ok(())
     }
 
     /// Copies what the splitter has detected so far: the layout, any ignored member and the time of the export.
-    fn know(&mut self, splitter: &Splitter) {
+    fn update_layout(&mut self, splitter: &Splitter) {
         self.layout = splitter.layout();
-        self.told.ignored = splitter.ignored().map(|name| String::from_utf8_lossy(name).into_owned());
+        self.summary.ignored = splitter.ignored().map(|name| String::from_utf8_lossy(name).into_owned());
         self.terms.exported_at_ms = splitter.exported_at().and_then(exported).or(self.terms.exported_at_ms);
     }
 }

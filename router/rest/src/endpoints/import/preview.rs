@@ -16,12 +16,12 @@ use super::{
 };
 use crate::{
     context::state::ApiState,
-    definition::{Ask, Call, Draft, Raw, Success},
+    definition::{Endpoint, EndpointBuilder, Input, Raw, Success},
     error::{ApiError, CallKind},
     openapi::schema,
 };
 
-pub(super) fn call() -> Call {
+pub(super) fn definition() -> Endpoint {
     let about = "Takes the body of an import and stores nothing. The items fit if `used + needed` is at most `usable` for every limit.";
     let (scope, node) = (LimitScope::Node, NodeId(1));
     let limit = Limit { counts_items: true, scope, node, setting: 10_000, usable: 9_800, used: 120, needed: 66 };
@@ -31,20 +31,25 @@ pub(super) fn call() -> Call {
         max_value_size: 1_048_576,
         limits: vec![LimitBody::new(Backend::Memory, &limit)],
     };
-    Draft::new(Method::POST, "/api/cache/import/preview", Permission::Granted(Scope::Write, Reach::Namespace), preview)
-        .about("previewImport", "transfer", "Preview an import", about)
-        .in_namespace()
-        .query(
-            "on_conflict",
-            conflict_choice(),
-            "Whether the import would replace or skip an item whose key already exists.",
-        )
-        .takes_forms(request_body())
-        .answers(
-            "The outcome that the import would have if all items fit, and the room that they need.",
-            Success(example),
-            ERRORS,
-        )
+    EndpointBuilder::new(
+        Method::POST,
+        "/api/cache/import/preview",
+        Permission::Granted(Scope::Write, Reach::Namespace),
+        preview,
+    )
+    .about("previewImport", "transfer", "Preview an import", about)
+    .in_namespace()
+    .query(
+        "on_conflict",
+        conflict_choice(),
+        "Whether the import would replace or skip an item whose key already exists.",
+    )
+    .custom_body(request_body())
+    .responds(
+        "The outcome that the import would have if all items fit, and the room that they need.",
+        Success(example),
+        ERRORS,
+    )
 }
 
 #[derive(Deserialize)]
@@ -105,15 +110,15 @@ pub(super) const fn name_of(limit: &Limit) -> &'static str {
     if limit.counts_items { "max_items" } else { "max_memory" }
 }
 
-async fn preview(api: Arc<ApiState>, ask: Ask<Raw, PreviewParams>) -> Result<Success<Preview>, ApiError> {
-    let format = super::format_of(&ask.head.headers)?;
-    let namespace = api.namespace(&ask.head.headers, ask.deadline, CallKind::Read).await?.unwrap_or(NO_NAMESPACE);
-    let mut import = Import::start(&api, namespace, Mode::Preview, ask.query.on_conflict).await?;
-    import.read_all(ask.body.0, format).await?;
+async fn preview(api: Arc<ApiState>, input: Input<Raw, PreviewParams>) -> Result<Success<Preview>, ApiError> {
+    let format = super::format_of(&input.head.headers)?;
+    let namespace = api.namespace(&input.head.headers, input.deadline, CallKind::Read).await?.unwrap_or(NO_NAMESPACE);
+    let mut import = Import::start(&api, namespace, Mode::Preview, input.query.on_conflict).await?;
+    import.read_all(input.body.0, format).await?;
     Ok(Success(Preview {
-        limits: import.room.limits().map(|(backend, limit)| LimitBody::new(backend, limit)).collect(),
+        limits: import.capacity.limits().map(|(backend, limit)| LimitBody::new(backend, limit)).collect(),
         max_ttl: api.options().limits.ttl_seconds,
         max_value_size: api.options().limits.value_bytes,
-        outcome: import.told.predicted(),
+        outcome: import.summary.predicted(),
     }))
 }

@@ -24,7 +24,7 @@ use crate::{
     },
     error::{ApiError, FieldFault, Location},
     json::{self, Fields, Piece, SplitFault, parse_timestamp},
-    parse::{body, limits::Limits, word},
+    parse::{body, limits::Limits, scalar},
 };
 
 const NAMES: [&str; NAMES_LENGTH] = [
@@ -203,7 +203,10 @@ fn build<'a>(
     let wide = Limits { key_bytes: KEY_BYTES_LIMIT, ttl_seconds: limits.ttl_seconds.max(ttl::SECONDS_MAX), ..*limits };
     let limits = if is_exported || form != Form::Json { &wide } else { limits };
     let ttl_ms = ttl_ms.filter(|raw| body::is_given(raw)).and_then(|raw| {
-        set::kept(word::number(raw, location, &["ttl_ms"], 0, limits.ttl_seconds.saturating_mul(1_000)), &mut faults)
+        set::collect_error(
+            scalar::number(raw, location, &["ttl_ms"], 0, limits.ttl_seconds.saturating_mul(1_000)),
+            &mut faults,
+        )
     });
 
     let Fields { whole, values, repeated: all_repeated, others } = fields;
@@ -254,7 +257,7 @@ fn history(
     }
     let created = time(raw[7], "created_at", location, faults);
     let accessed = time(raw[8], "accessed_at", location, faults);
-    let count = count.map(|raw| word::number(raw, location, &["access_count"], 0, u64::MAX));
+    let count = count.map(|raw| scalar::number(raw, location, &["access_count"], 0, u64::MAX));
     let access_count = match count {
         Some(Err(fault)) => {
             faults.push(fault);
@@ -274,7 +277,7 @@ fn time(raw: Option<&str>, name: &'static str, location: &Location<'_>, faults: 
 }
 
 fn timestamp(raw: &str, location: &Location<'_>, name: &'static str) -> Result<u64, FieldFault> {
-    let text = word::string(raw, location, &[name])?;
+    let text = scalar::string(raw, location, &[name])?;
     parse_timestamp(&text).ok_or_else(|| {
         let msg = "Input should be a valid datetime, as 2026-01-02T03:04:05.678Z";
         location.fault("datetime_parsing", &[name], msg).with_text(&text)

@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// The maximum number of failed items that a response lists. The rest are only counted.
-const FAULTS_MAX: usize = 100;
+const ERRORS_MAX: usize = 100;
 
 /// What became of them so far.
 #[derive(Clone, Copy, Debug, Default, Serialize, ToSchema)]
@@ -96,7 +96,7 @@ impl Imported {
     }
 
     /// Records the outcome of a write. `item` is the item's position in the input.
-    pub(crate) fn settle(&mut self, api: &ApiState, (item, key): (u64, &str), outcome: Outcome<'_>) {
+    pub(crate) fn record_outcome(&mut self, api: &ApiState, (item, key): (u64, &str), outcome: Outcome<'_>) {
         match outcome {
             Outcome::Stored { .. } => self.counts.stored += 1,
             Outcome::Conflict(_) => self.counts.skipped += 1,
@@ -109,9 +109,9 @@ impl Imported {
         self.counts.failed += 1;
         // Within a batch, failures are not recorded in input order, so each one is inserted at its sorted position.
         let at = self.errors.partition_point(|failed| failed.item <= item);
-        if at < FAULTS_MAX {
+        if at < ERRORS_MAX {
             self.errors.insert(at, Failed { item, key: key.map(str::to_owned), error });
-            self.errors.truncate(FAULTS_MAX);
+            self.errors.truncate(ERRORS_MAX);
         }
     }
 
@@ -129,12 +129,12 @@ impl Imported {
 
     /// Finishes the summary of a preview.
     pub(super) fn predicted(self) -> Self {
-        let mut outcome = self.told(None);
+        let mut outcome = self.finish(None);
         outcome.message = outcome.message.replacen("Imported", "Would import", 1);
         outcome
     }
 
-    pub(crate) fn told(mut self, evicted: Option<Evicted>) -> Self {
+    pub(crate) fn finish(mut self, evicted: Option<Evicted>) -> Self {
         self.total_items = self.counts.total() + self.expired;
         (self.evicted_count, self.evicted_by) = evicted.map_or((0, None), |evicted| (evicted.count, Some(evicted.by)));
         self.message = format!("Imported {} of {} items", self.counts.stored, self.total_items);
@@ -167,13 +167,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_message_tells_what_is_not_there() {
+    fn the_message_explains_missing_items() {
         let counts = Counts { stored: 7, ..Counts::default() };
-        let imported = Imported { counts, expired: 2, ..Imported::default() }.told(None);
+        let imported = Imported { counts, expired: 2, ..Imported::default() }.finish(None);
         assert_eq!(imported.message, "Imported 7 of 9 items; 2 had expired since they were exported");
         let evicted = Evicted { count: 3, by: "max_items", limit: Some(4) };
         let memory = Evicted { count: 1, by: "max_memory", limit: Some(5) };
-        let imported = Imported { is_cut: true, ..Imported::default() }.told(Some(memory.and(evicted)));
+        let imported = Imported { is_cut: true, ..Imported::default() }.finish(Some(memory.and(evicted)));
         assert_eq!(
             imported.message,
             "Imported 0 of 0 items; 4 were evicted meanwhile, because the cache is full (max_items is 4 for each node); \

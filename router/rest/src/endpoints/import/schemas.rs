@@ -1,6 +1,6 @@
 //! The OpenAPI schemas of `import`.
 
-use crate::openapi::schema::{AnySchema, Named, any, any_of, item, list, map, must, named, object};
+use crate::openapi::schema::{AnySchema, Named, any, any_of, item, list, map, named, object, required};
 
 pub(in crate::endpoints) fn add(all: &mut Named) {
     all.push(("ImportItem", item::import_item().into()));
@@ -16,7 +16,7 @@ fn import_document() -> AnySchema {
             any("Any other value is reported as a failed entry and does not affect the others.").into(),
         ],
     );
-    object("An export in the JSON format.", [must("data", map("The items, by key.", item))]).into()
+    object("An export in the JSON format.", [required("data", map("The items, by key.", item))]).into()
 }
 
 fn import() -> AnySchema {

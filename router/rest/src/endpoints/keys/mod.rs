@@ -17,8 +17,8 @@ use utoipa::ToSchema;
 
 use self::cursor::{Cursor, Walk};
 use crate::{
-    context::state::{ApiState, shown},
-    definition::{Ask, Call, Covered, Draft, Nothing, word},
+    context::state::{ApiState, coverage_counts},
+    definition::{Covered, Endpoint, EndpointBuilder, Input, Nothing, word},
     error::{ApiError, CallKind, FieldFault},
     openapi::{
         example::{COVERAGE, ITEM, KEY},
@@ -31,23 +31,28 @@ use crate::{
 /// The offset above which a listing needs a permit, because every node must return that many keys.
 const DEEP_OFFSET: u32 = 5_000;
 
-pub(super) fn calls() -> [Call; 1] {
+pub(super) fn definitions() -> [Endpoint; 1] {
     let about = "Without `cursor`, keys are listed in key order from `offset`, and the next page begins at `next_offset`. With \
         `cursor`, they are scanned in hash order: begin with an empty cursor and continue with `next_cursor`. A scan costs only \
         its page, and returns exactly once each key that exists throughout.";
     let example =
         Page { total_keys: Some(250), next_offset: Some(1), keys: vec![Entry::new(KEY, &ITEM)], ..Page::of(1) };
-    let call = Draft::new(Method::GET, "/api/cache/keys", Permission::Granted(Scope::Read, Reach::Namespace), list)
-        .about("keys", "keys", "List keys", about)
-        .in_namespace()
-        .of_pattern("List only the keys that match this glob. If omitted, all keys are listed.")
-        .query("tag", schema::tag(), "Only items with this tag. The pages of a scan may then be shorter than `limit`.")
-        .query("limit", schema::limit(), "The maximum number of keys on the page.")
-        .query("offset", schema::offset(), "The number of keys to skip, in key order. It is ignored with `cursor`.")
-        .query("cursor", schema::cursor(), "Empty to begin a scan, or the `next_cursor` to continue it.")
-        .of_backend()
-        .answers("A page of keys.", Covered(example, COVERAGE), &[422, 500, 503, 504]);
-    [call]
+    let endpoint =
+        EndpointBuilder::new(Method::GET, "/api/cache/keys", Permission::Granted(Scope::Read, Reach::Namespace), list)
+            .about("keys", "keys", "List keys", about)
+            .in_namespace()
+            .pattern_param("List only the keys that match this glob. If omitted, all keys are listed.")
+            .query(
+                "tag",
+                schema::tag(),
+                "Only items with this tag. The pages of a scan may then be shorter than `limit`.",
+            )
+            .query("limit", schema::limit(), "The maximum number of keys on the page.")
+            .query("offset", schema::offset(), "The number of keys to skip, in key order. It is ignored with `cursor`.")
+            .query("cursor", schema::cursor(), "Empty to begin a scan, or the `next_cursor` to continue it.")
+            .backend_param()
+            .responds("A page of keys.", Covered(example, COVERAGE), &[422, 500, 503, 504]);
+    [endpoint]
 }
 
 #[derive(Deserialize)]
@@ -137,23 +142,23 @@ impl Entry {
     }
 }
 
-async fn list(api: Arc<ApiState>, ask: Ask<Nothing, KeysParams>) -> Result<Covered<Page>, ApiError> {
-    let (deadline, params) = (ask.deadline, &ask.query);
+async fn list(api: Arc<ApiState>, input: Input<Nothing, KeysParams>) -> Result<Covered<Page>, ApiError> {
+    let (deadline, params) = (input.deadline, &input.query);
     let backend = api.backend(params.backend, deadline, CallKind::Read).await?;
-    let namespace = api.namespace(&ask.head.headers, deadline, CallKind::Read).await?;
+    let namespace = api.namespace(&input.head.headers, deadline, CallKind::Read).await?;
     // A cursor takes precedence over an offset.
     let offset = if params.cursor.is_some() { 0 } else { params.offset.unwrap_or(0) };
     let Some(namespace) = namespace else {
         let page = Page { total_keys: Some(0), offset, ..Page::of(params.limit) };
-        return Ok(Covered(page, shown(&api.whole())));
+        return Ok(Covered(page, coverage_counts(&api.full_coverage())));
     };
     let filter = Filter { namespace, backend, pattern: params.pattern.as_deref() };
     let tag = params.tag.as_deref();
     let (page, coverage) = match &params.cursor {
-        Some(cursor) => walk(&api, (filter, tag), cursor, params.limit, deadline).await?,
+        Some(cursor) => scan(&api, (filter, tag), cursor, params.limit, deadline).await?,
         None => sorted(&api, (filter, tag), (offset, params.limit), deadline).await?,
     };
-    Ok(Covered(page, shown(&coverage)))
+    Ok(Covered(page, coverage_counts(&coverage)))
 }
 
 /// Returns one page in key order.
@@ -182,7 +187,7 @@ async fn sorted(
 }
 
 /// Returns one page of a scan in hash order. Only the first page includes the total number of keys.
-async fn walk(
+async fn scan(
     api: &ApiState,
     (filter, tag): (Filter<'_>, Option<&str>),
     text: &str,
@@ -229,7 +234,7 @@ mod tests {
     use super::*;
 
     fn faults(query: &str) -> Vec<&'static str> {
-        match calls()[0].read(Some(query), b"{}") {
+        match definitions()[0].validate(Some(query), b"{}") {
             Ok(()) => Vec::new(),
             Err(ApiError::Invalid(faults)) => faults.iter().map(|fault| fault.kind).collect(),
             Err(other) => panic!("{other:?}"),

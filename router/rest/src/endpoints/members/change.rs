@@ -14,28 +14,28 @@ use super::{
 };
 use crate::{
     context::state::ApiState,
-    definition::{Ask, Raw},
+    definition::{Input, Raw},
     error::{ApiError, CallKind, FieldFault, StructureError},
     parse::condition,
     respond::{
-        Reply,
+        ItemResponse,
         splice::{self, number, raw},
     },
 };
 
-pub(super) async fn post(api: Arc<ApiState>, mut ask: Ask<Raw>) -> Result<Reply, ApiError> {
-    let target = Target::of(&api, &ask)?;
-    if !condition::in_headers(&ask.head.headers)?.is_empty() {
+pub(super) async fn post(api: Arc<ApiState>, mut input: Input<Raw>) -> Result<ItemResponse, ApiError> {
+    let target = Target::of(&api, &input)?;
+    if !condition::in_headers(&input.head.headers)?.is_empty() {
         let message = "Changes of members take no If-Match or If-None-Match";
         return Err(ApiError::invalid(FieldFault::new("extra_forbidden", &["header"], message)));
     }
-    let body = api.json_body(&ask.head.headers, &mut ask.body.0).await?;
+    let body = api.json_body(&input.head.headers, &mut input.body.0).await?;
     let (own_api, bytes, deadline) = (api.clone(), body.len(), api.deadline());
     let task = async move { apply(&own_api, &target, &body, deadline).await };
     api.transactions.run(bytes, deadline, CallKind::Write, task).await
 }
 
-async fn apply(api: &ApiState, target: &Target, body: &[u8], deadline: Deadline) -> Result<Reply, ApiError> {
+async fn apply(api: &ApiState, target: &Target, body: &[u8], deadline: Deadline) -> Result<ItemResponse, ApiError> {
     let Changes { structure, forms, mut commands, ttl } = request::parse(body, &api.options().limits)?;
     if forms.iter().any(|form| form.returns_content()) {
         let permission = Permission::Granted(Scope::ReadWrite, Reach::Keys);
@@ -51,7 +51,7 @@ async fn apply(api: &ApiState, target: &Target, body: &[u8], deadline: Deadline)
     commands.extend([KeyCommand::new("type", &[]), KeyCommand::new(structure.size_command(), &[])]);
     let respond = |replies: &[Value<'_>]| response(&target.key, structure, &forms, replies);
     let body = run(api, (target, deadline), (&commands, rollback), respond).await?;
-    Ok(Reply::json(0, |out| *out = body))
+    Ok(ItemResponse::json(0, |out| *out = body))
 }
 
 fn response(key: &str, structure: Structure, forms: &[&Form], replies: &[Value<'_>]) -> Result<Vec<u8>, ApiError> {

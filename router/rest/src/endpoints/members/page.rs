@@ -16,10 +16,10 @@ use super::{
 };
 use crate::{
     context::state::ApiState,
-    definition::{Ask, Nothing},
+    definition::{Input, Nothing},
     error::{ApiError, CallKind, FieldFault},
     respond::{
-        Reply,
+        ItemResponse,
         splice::{self, number, optional_string, raw},
     },
 };
@@ -40,16 +40,16 @@ struct Selection {
     position: u64,
 }
 
-pub(super) async fn get(api: Arc<ApiState>, ask: Ask<Nothing, PageQuery>) -> Result<Reply, ApiError> {
-    let (target, deadline) = (Target::of(&api, &ask)?, ask.deadline);
-    let position = match ask.query.cursor.as_deref().unwrap_or_default() {
+pub(super) async fn get(api: Arc<ApiState>, input: Input<Nothing, PageQuery>) -> Result<ItemResponse, ApiError> {
+    let (target, deadline) = (Target::of(&api, &input)?, input.deadline);
+    let position = match input.query.cursor.as_deref().unwrap_or_default() {
         "" => 0,
         cursor => cursor.parse().map_err(|_| {
             let message = "The cursor is not the `next_cursor` of a page";
             ApiError::invalid(FieldFault::new("value_error", &["query", "cursor"], message).with_text(cursor))
         })?,
     };
-    let (selection, own_api) = (Selection { query: ask.query, position }, api.clone());
+    let (selection, own_api) = (Selection { query: input.query, position }, api.clone());
     let task = async move {
         // Without list support (an older node, or an external default backend), any list command would fail the request.
         let has_lists = own_api.cache.list_refusal().is_none();
@@ -60,7 +60,7 @@ pub(super) async fn get(api: Arc<ApiState>, ask: Ask<Nothing, PageQuery>) -> Res
         }
         let respond = |replies: &[Value<'_>]| selection.response(&target.key, replies);
         let body = run(&own_api, (&target, deadline), (&commands, Rollback::NotNeeded), respond).await?;
-        Ok(Reply::json(0, |out| *out = body))
+        Ok(ItemResponse::json(0, |out| *out = body))
     };
     api.transactions.run(0, deadline, CallKind::Read, task).await
 }

@@ -9,10 +9,10 @@ use super::{
     run::KeyCommand,
 };
 use crate::{
-    endpoints::set::request::kept,
+    endpoints::set::request::collect_error,
     error::{ApiError, FieldFault, Location, Step},
     json::{self, JsonKind},
-    parse::{Limits, body, names::Names, value, word},
+    parse::{Limits, body, names::Names, scalar, value},
 };
 
 const BODY: Location<'static> = Location::BODY;
@@ -86,16 +86,17 @@ pub(super) fn parse<'a>(bytes: &'a [u8], limits: &Limits) -> Result<Changes<'a>,
     let ([structure, list, ttl], mut faults) = body::object(bytes, &BODY_FIELDS, &Names::strict(&[], &BODY_FIELDS))?;
     let structure = required(structure, "type", &BODY).and_then(|raw| {
         let names = Structure::ALL.into_iter().map(Structure::as_str);
-        word::choice(&word::string(raw, &BODY, &["type"])?, names, &BODY, &["type"])
+        scalar::choice(&scalar::string(raw, &BODY, &["type"])?, names, &BODY, &["type"])
     });
-    let structure = kept(structure, &mut faults);
+    let structure = collect_error(structure, &mut faults);
     let list = required(list, "changes", &BODY).and_then(|raw| {
         let fault = |_| BODY.fault("list_type", &["changes"], "Input should be a valid list").with_raw(raw);
         json::list(raw, limits.batch_items).map_err(fault)
     });
-    let list = kept(list, &mut faults);
+    let list = collect_error(list, &mut faults);
     let ttl = ttl.filter(|raw| body::is_given(raw));
-    let ttl = ttl.and_then(|raw| kept(word::number(raw, &BODY, &["ttl"], 0, limits.ttl_seconds), &mut faults));
+    let ttl =
+        ttl.and_then(|raw| collect_error(scalar::number(raw, &BODY, &["ttl"], 0, limits.ttl_seconds), &mut faults));
     let Some((structure, (items, total))) = structure.zip(list) else { return Err(ApiError::Invalid(faults)) };
     if total > limits.batch_items {
         let max = limits.batch_items;
@@ -128,7 +129,7 @@ impl<'a> Changes<'a> {
         let mut command = KeyCommand::new(form.commands[0], &[]);
         for &name in form.fields {
             let raw = required(given().find(|(own, _)| *own == name).map(|(_, raw)| raw), name, location);
-            match kept(raw.and_then(|raw| argument(name, raw, location)), &mut faults) {
+            match collect_error(raw.and_then(|raw| argument(name, raw, location)), &mut faults) {
                 Some(side) if name == "side" => command.name = form.commands[usize::from(*side == *b"right")],
                 Some(argument) => {
                     value::check_size(&argument, limits)?;
@@ -160,11 +161,11 @@ fn form_of(structure: Structure, raw: &str, location: &Location<'_>) -> Result<&
         return Err(ApiError::invalid(fault.with_raw(raw)));
     }
     let ([op], _) = body::object_at(raw.as_bytes(), &["op"], &Names::lenient(&[], &[]), location)?;
-    let op = required(op, "op", location).and_then(|op| word::string(op, location, &["op"]));
+    let op = required(op, "op", location).and_then(|op| scalar::string(op, location, &["op"]));
     let op = op.map_err(ApiError::invalid)?;
     let forms = || FORMS.iter().filter(|form| form.structure == structure);
     forms().find(|form| form.op == op).ok_or_else(|| {
-        let ops = word::listed(forms().map(|form| form.op));
+        let ops = scalar::listed(forms().map(|form| form.op));
         let message = format!("Input should be {ops} for a {}", structure.as_str());
         ApiError::invalid(location.fault("enum", &["op"], message).with_text(&op))
     })
@@ -178,7 +179,7 @@ fn required<'a>(raw: Option<&'a str>, name: &str, location: &Location<'_>) -> Re
 fn argument<'a>(name: &str, raw: &'a str, location: &Location<'_>) -> Result<Cow<'a, [u8]>, FieldFault> {
     let fault = |kind, message: &str| location.fault(kind, &[name], message).with_raw(raw);
     let text = match name {
-        "index" => word::integer(raw, location, &[name])?.to_string().into(),
+        "index" => scalar::integer(raw, location, &[name])?.to_string().into(),
         "score" | "by" if json::kind(raw) == JsonKind::Number => {
             let is_in_range = ringhold_commands::number::float(raw.as_bytes()).is_some();
             // The error echoes the number as a string, because many JSON parsers would reject it too.
@@ -187,14 +188,14 @@ fn argument<'a>(name: &str, raw: &'a str, location: &Location<'_>) -> Result<Cow
         }
         "by" => return Err(fault("float_type", "Input should be a valid number")),
         "score" => {
-            let text = word::string(raw, location, &[name]).ok().filter(|text| INFINITE_SCORES.contains(&&**text));
+            let text = scalar::string(raw, location, &[name]).ok().filter(|text| INFINITE_SCORES.contains(&&**text));
             text.ok_or_else(|| fault("float_type", "Input should be a valid number, 'inf' or '-inf'"))?
         }
         "side" => {
-            let text = word::string(raw, location, &[name]).ok().filter(|text| SIDES.contains(&&**text));
+            let text = scalar::string(raw, location, &[name]).ok().filter(|text| SIDES.contains(&&**text));
             text.ok_or_else(|| fault("enum", "Input should be 'left' or 'right'"))?
         }
-        _ => word::string(raw, location, &[name])?,
+        _ => scalar::string(raw, location, &[name])?,
     };
     Ok(match text {
         text if is_escaped(&text) => key_bytes(&text).into_owned().into(),

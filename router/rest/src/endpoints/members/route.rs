@@ -6,9 +6,9 @@ use serde_json::json;
 
 use super::{change, page};
 use crate::{
-    definition::{Call, Draft},
+    definition::{Endpoint, EndpointBuilder},
     endpoints::items::switch,
-    openapi::{operation::answer, schema},
+    openapi::{operation::json_response, schema},
     parse::Limits,
 };
 
@@ -21,12 +21,12 @@ const CHANGING: &str = "Applies the changes in order, isolated from other reques
     structure, and removing the last one deletes the key. `increment` and `pop` also need the scope `read`. Where structures cannot be \
     stored, because a backend keeps the namespace's items or some nodes run an older release, the request is refused with 422.";
 
-pub(in crate::endpoints) fn calls(limits: &Limits) -> [Call; 2] {
+pub(in crate::endpoints) fn definitions(limits: &Limits) -> [Endpoint; 2] {
     let members = json!([{"member": "bob", "score": 7}, {"member": "ann", "score": 12.5}]);
     let page = json!({
         "success": true, "key": "scores", "found": true, "type": "sorted_set", "size": 2, "members": members, "next_cursor": null,
     });
-    let read = Draft::new(Method::GET, ROUTE, Permission::Granted(Scope::Read, Reach::Keys), page::get)
+    let read = EndpointBuilder::new(Method::GET, ROUTE, Permission::Granted(Scope::Read, Reach::Keys), page::get)
         .about("get_members", "structures", "Read the members of a hash, set, sorted set or list", READING)
         .in_namespace()
         .path("key", schema::key(limits), KEY)
@@ -38,15 +38,18 @@ pub(in crate::endpoints) fn calls(limits: &Limits) -> [Call; 2] {
             schema::text(""),
             "Return only this field or member, if it exists. This does not work on a list.",
         )
-        .sends(answer("One page of members.", "MembersResponse", page), &[4097, 413, 422, 500, 503, 504]);
+        .responds_with(
+            json_response("One page of members.", "MembersResponse", page),
+            &[4097, 413, 422, 500, 503, 504],
+        );
     let changes = json!([{"op": "set", "member": "bob", "score": 7}, {"op": "increment", "member": "ann", "by": 2.5}]);
     let changed = json!({"success": true, "key": "scores", "type": "sorted_set", "size": 2, "results": [true, 12.5]});
     let errors = [400, 408, 4097, 413, 415, 422, 500, 503, 504, 507];
-    let write = Draft::new(Method::POST, ROUTE, Permission::Granted(Scope::Write, Reach::Keys), change::post)
+    let write = EndpointBuilder::new(Method::POST, ROUTE, Permission::Granted(Scope::Write, Reach::Keys), change::post)
         .about("change_members", "structures", "Change the members of a hash, set, sorted set or list", CHANGING)
         .in_namespace()
         .path("key", schema::key(limits), KEY)
-        .takes_named("ChangeMembersRequest", json!({"type": "sorted_set", "changes": changes, "ttl": 3600}))
-        .sends(answer("All changes were applied.", "ChangeMembersResponse", changed), &errors);
+        .required_raw_body("ChangeMembersRequest", json!({"type": "sorted_set", "changes": changes, "ttl": 3600}))
+        .responds_with(json_response("All changes were applied.", "ChangeMembersResponse", changed), &errors);
     [read, write]
 }

@@ -10,10 +10,10 @@ use ringhold_rpc::Deadline;
 use super::replies::{self, Value};
 use crate::{
     context::{
-        origin::settled,
+        origin::admitted_caller,
         state::{ApiState, namespace_name},
     },
-    definition::Ask,
+    definition::Input,
     error::{ApiError, CallKind},
     parse,
 };
@@ -30,11 +30,11 @@ pub(super) struct Target {
 }
 
 impl Target {
-    pub(super) fn of<B, Q>(api: &ApiState, ask: &Ask<B, Q>) -> Result<Self, ApiError> {
-        let key = parse::path_key(ask.segment(), &api.options().limits)?.into_owned();
-        let caller = settled(&ask.head.extensions)?.clone();
+    pub(super) fn of<B, Q>(api: &ApiState, input: &Input<B, Q>) -> Result<Self, ApiError> {
+        let key = parse::path_key(input.path_parameter(), &api.options().limits)?.into_owned();
+        let caller = admitted_caller(&input.head.extensions)?.clone();
         api.to_api_error(caller.check_key(&key), CallKind::Read)?;
-        Ok(Self { caller, namespace: namespace_name(&ask.head.headers)?.to_owned(), key })
+        Ok(Self { caller, namespace: namespace_name(&input.head.headers)?.to_owned(), key })
     }
 }
 

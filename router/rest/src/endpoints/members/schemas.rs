@@ -9,8 +9,8 @@ use super::{
 };
 use crate::{
     openapi::schema::{
-        AnySchema, Field, Named, any_of, boolean, count, count_or_null, derived, item, list, may, must, named, object,
-        success, text, text_or_null, word,
+        AnySchema, Field, Named, any_of, boolean, count, count_or_null, derived, item, list, named, object, optional,
+        required, success, text, text_or_null, word,
     },
     parse::Limits,
 };
@@ -30,7 +30,7 @@ const RESULTS: &str = "One for each change. `set`: whether the member is new. `r
 
 pub(in crate::endpoints) fn add(all: &mut Named, limits: &Limits) {
     for form in &FORMS {
-        let fields = std::iter::once(must("op", word("", [form.op]))).chain(form.fields.iter().copied().map(field));
+        let fields = std::iter::once(required("op", word("", [form.op]))).chain(form.fields.iter().copied().map(field));
         all.push((form.name, closed(object("", fields))));
     }
     for (structure, name) in Structure::ALL.into_iter().zip(REQUESTS) {
@@ -39,7 +39,8 @@ pub(in crate::endpoints) fn add(all: &mut Named, limits: &Limits) {
             list("The changes to apply, in order. Each one sees the effects of those before it.", any_of("", forms))
                 .max_items(Some(limits.batch_items));
         let ttl = count_or_null(TTL).maximum(Some(limits.ttl_seconds));
-        let fields = [must("type", word("", [structure.as_str()])), must("changes", changes), may("ttl", ttl)];
+        let fields =
+            [required("type", word("", [structure.as_str()])), required("changes", changes), optional("ttl", ttl)];
         all.push((name, closed(object("", fields))));
     }
     all.push((
@@ -47,27 +48,27 @@ pub(in crate::endpoints) fn add(all: &mut Named, limits: &Limits) {
         any_of("The changes to apply to one hash, set, sorted set or list.", REQUESTS.map(named)),
     ));
     let result = any_of("", [boolean("").into(), Object::with_type(Type::Number).into(), text_or_null("").into()]);
-    let kind = must("type", word("", Structure::ALL.map(Structure::as_str)));
-    let fields = head().into_iter().chain([kind, must("results", list(RESULTS, result))]);
+    let kind = required("type", word("", Structure::ALL.map(Structure::as_str)));
+    let fields = head().into_iter().chain([kind, required("results", list(RESULTS, result))]);
     all.push(("ChangeMembersResponse", object("", fields).into()));
     for (name, fields) in MEMBERS {
         all.push((name, object("", fields.iter().copied().map(field)).into()));
     }
     let kinds = Structure::ALL.map(|structure| Value::from(structure.as_str())).into_iter().chain([Value::Null]);
     let page = [
-        must("found", boolean("Whether the key exists.")),
-        must(
+        required("found", boolean("Whether the key exists.")),
+        required(
             "type",
             text_or_null("The type of the structure. Null if the key does not exist.").enum_values(Some(kinds)),
         ),
-        must("members", list("", any_of("", MEMBERS.map(|(name, _)| named(name))))),
-        must("next_cursor", text_or_null("The cursor of the next page; null after the last one.")),
+        required("members", list("", any_of("", MEMBERS.map(|(name, _)| named(name))))),
+        required("next_cursor", text_or_null("The cursor of the next page; null after the last one.")),
     ];
     all.push(("MembersResponse", object("", head().into_iter().chain(page)).into()));
 }
 
 fn head() -> Vec<Field> {
-    let size = must("size", count("The number of members in the whole structure."));
+    let size = required("size", count("The number of members in the whole structure."));
     [success()].into_iter().chain(item::shown_key()).chain([size]).collect()
 }
 
@@ -84,7 +85,7 @@ fn field(name: &'static str) -> Field {
         "side" => word("The end of the list to use: `left` is its start and `right` its end.", SIDES).into(),
         _ => text(TEXT).into(),
     };
-    must(name, schema)
+    required(name, schema)
 }
 
 fn closed(object: ObjectBuilder) -> AnySchema {

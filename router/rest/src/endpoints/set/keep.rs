@@ -9,15 +9,15 @@ use ringhold_model::{
     value::Kind,
     wire::{Action, Condition, Pick, Ttl},
 };
-use ringhold_router_core::cache::{Call, Caller, One, Outcome, Reads};
-use ringhold_rpc::Deadline;
+use ringhold_router_core::cache::{Call, One, Outcome, Reads};
 use tokio::time::Instant;
 
 use super::{query::Keep, request::SetRequest, store};
 use crate::{
-    context::{parsed_headers::ParsedHeaders, state::ApiState},
+    context::state::ApiState,
+    endpoints::items::WriteContext,
     error::{ApiError, CallKind, Unmet},
-    respond::Reply,
+    respond::ItemResponse,
 };
 
 /// The maximum number of read-and-write attempts before the request fails with 409.
@@ -35,23 +35,24 @@ struct Existing {
 /// unchanged.
 pub(super) async fn set(
     api: &ApiState,
-    (caller, parsed, deadline): (&Caller, &ParsedHeaders, Deadline),
+    context: WriteContext<'_>,
     mut request: SetRequest<'_>,
     mut keep: Keep,
-) -> Result<Reply, ApiError> {
+) -> Result<ItemResponse, ApiError> {
+    let WriteContext { caller, parsed, deadline } = context;
     if keep.ttl && api.to_api_error(api.cache.supports(FeatureLevel::V3, deadline).await, CallKind::Write)? {
         (request.ttl, keep.ttl) = (request.ttl.or_keep(), false);
     }
     let conditions = &request.when;
     if !(keep.ttl || keep.kind) || conditions.contains(&Condition::Absent) {
-        return store(api, (caller, parsed, deadline), &request).await;
+        return store(api, context, &request).await;
     }
     // Read from the primary, because the kept expiry time must be measured on the clock of the node that applies the
     // write.
     let call = Call { caller, namespace: parsed.namespace()?, reads: Reads::Strict, deadline };
     for _ in 0..ATTEMPTS_MAX {
         let mut set = request.clone();
-        match look(api, call, &request).await? {
+        match read_existing(api, call, &request).await? {
             Some(Existing { version, kind, ttl }) => {
                 if keep.ttl {
                     set.ttl = ttl;
@@ -63,18 +64,18 @@ pub(super) async fn set(
             }
             None => set.when.push(Condition::Absent),
         }
-        match store(api, (caller, parsed, deadline), &set).await {
+        match store(api, context, &set).await {
             // The client's own conditions hold, so the added version check failed: another write came first. Retry.
             Err(ApiError::Unmet { what: Unmet::Body, version })
                 if Condition::first_unmet(conditions, version).is_none() => {}
-            told => return told,
+            result => return result,
         }
     }
     let detail = "Other clients keep writing to this key, so its TTL or kind cannot be kept. Nothing was changed";
     Err(ApiError::Conflict(detail.into()))
 }
 
-async fn look(api: &ApiState, call: Call<'_>, request: &SetRequest<'_>) -> Result<Option<Existing>, ApiError> {
+async fn read_existing(api: &ApiState, call: Call<'_>, request: &SetRequest<'_>) -> Result<Option<Existing>, ApiError> {
     let has_clock = api.to_api_error(api.cache.supports(FeatureLevel::V2, call.deadline).await, CallKind::Write)?;
     let (action, start) = (if has_clock { Action::Pick(Pick::Nothing) } else { Action::Peek }, Instant::now());
     let existing = |outcome: Outcome<'_>| match outcome {

@@ -14,9 +14,10 @@ use crate::{
     parse::{
         body, condition, key,
         limits::Limits,
-        names::{Names, TOLD_MAX},
+        names::{Names, UNKNOWN_NAMES_MAX},
+        scalar,
         tags::{self, Metadata},
-        value, word,
+        value,
     },
 };
 
@@ -110,7 +111,7 @@ pub(crate) fn read_item<'a>(
         return Some(Err(ItemFault { key: None, error }));
     }
     let mut fields = Fields::default();
-    reader.object(&NAMES, TOLD_MAX, &mut fields)?;
+    reader.object(&NAMES, UNKNOWN_NAMES_MAX, &mut fields)?;
     let key = fields.values[0].as_ref().map(|key| key.raw);
     Some(build(&mut fields, location, limits, None).map_err(|error| ItemFault { key: key.and_then(key_text), error }))
 }
@@ -126,7 +127,7 @@ pub struct ItemFault<'a> {
 
 /// Decodes a raw JSON value as a key. Returns `None` if it is not a string.
 pub(crate) fn key_text(raw: &str) -> Option<Cow<'_, str>> {
-    word::string(raw, &Location::BODY, &[]).ok()
+    scalar::string(raw, &Location::BODY, &[]).ok()
 }
 
 pub(crate) fn build<'a>(
@@ -139,7 +140,7 @@ pub(crate) fn build<'a>(
     let mut faults = Vec::new();
     if *repeated != [false; FIELDS] {
         for ((name, raw), _) in NAMES.iter().zip(&*values).zip(repeated).filter(|(_, twice)| **twice) {
-            faults.push(word::repeated(raw.as_ref().map_or("null", |raw| raw.raw), location, &[name]));
+            faults.push(scalar::repeated(raw.as_ref().map_or("null", |raw| raw.raw), location, &[name]));
         }
     }
     let [key, value, data_type, ttl, backend, strategy, metadata, if_absent, if_version, stale_ttl, jitter] = values;
@@ -150,11 +151,11 @@ pub(crate) fn build<'a>(
         Some(key) => Ok(key),
         None => raw(key).ok_or_else(|| missing("key")).and_then(|raw| key::body_key(raw, location, &["key"], limits)),
     };
-    let data_type = raw(data_type).map(|raw| word::data_type(raw, location)).transpose();
+    let data_type = raw(data_type).map(|raw| scalar::data_type(raw, location)).transpose();
     let ttl = raw(ttl).map_or(Ok(Ttl::Default), |raw| value::ttl(raw, location, limits));
     let ttl = ttl.and_then(|ttl| value::shaped(ttl, (raw(stale_ttl), raw(jitter)), location, limits));
-    let backend = chosen(raw(backend), &["backend"], location, word::backend);
-    let strategy = chosen(raw(strategy), &["strategy"], location, word::strategy);
+    let backend = optional_enum(raw(backend), &["backend"], location, scalar::backend);
+    let strategy = optional_enum(raw(strategy), &["strategy"], location, scalar::strategy);
     let Metadata { text: metadata, tags } =
         metadata.take().map(|value| tags::metadata(value, location, &mut faults)).unwrap_or_default();
     let when = condition::in_body(raw(if_absent), raw(if_version), location, &mut faults);
@@ -163,16 +164,16 @@ pub(crate) fn build<'a>(
         .ok_or_else(|| missing("value"))
         .and_then(|value| value::value(value, *data_type.as_ref().unwrap_or(&None), location));
 
-    let key = kept(key, &mut faults);
-    let data_type = kept(data_type, &mut faults);
-    let ttl = kept(ttl, &mut faults);
-    let backend = kept(backend, &mut faults);
-    let strategy = kept(strategy, &mut faults);
-    let value = kept(value, &mut faults);
+    let key = collect_error(key, &mut faults);
+    let data_type = collect_error(data_type, &mut faults);
+    let ttl = collect_error(ttl, &mut faults);
+    let backend = collect_error(backend, &mut faults);
+    let strategy = collect_error(strategy, &mut faults);
+    let value = collect_error(value, &mut faults);
     // Clients may send back an item that `get` returned, so `expires_at` is tolerated beside the equivalent `ttl`.
-    let is_told = |(name, _): &Member<'_>| has_ttl && *name == "\"expires_at\"";
+    let is_redundant = |(name, _): &Member<'_>| has_ttl && *name == "\"expires_at\"";
     if !others.is_empty() {
-        faults.append(&mut ONE.faults(others.drain(..).filter(|other| !is_told(other)), location));
+        faults.append(&mut ONE.faults(others.drain(..).filter(|other| !is_redundant(other)), location));
     }
     let (Some(key), Some(data_type), Some(ttl), Some(backend), Some(strategy), Some(value), true) =
         (key, data_type, ttl, backend, strategy, value, faults.is_empty())
@@ -186,7 +187,7 @@ pub(crate) fn build<'a>(
 
 /// Parses an optional enum field with `read`. Returns `None` if the field is missing or null.
 #[inline(always)]
-pub(crate) fn chosen<T>(
+pub(crate) fn optional_enum<T>(
     raw: Option<&str>,
     path: &[&str],
     location: &Location<'_>,
@@ -194,12 +195,12 @@ pub(crate) fn chosen<T>(
 ) -> Result<Option<T>, FieldFault> {
     match raw.filter(|raw| body::is_given(raw)) {
         None => Ok(None),
-        Some(raw) => read(&word::string(raw, location, path)?, location).map(Some),
+        Some(raw) => read(&scalar::string(raw, location, path)?, location).map(Some),
     }
 }
 
 #[inline(always)]
-pub(crate) fn kept<T>(result: Result<T, FieldFault>, faults: &mut Vec<FieldFault>) -> Option<T> {
+pub(crate) fn collect_error<T>(result: Result<T, FieldFault>, faults: &mut Vec<FieldFault>) -> Option<T> {
     result.map_err(|fault| faults.push(fault)).ok()
 }
 

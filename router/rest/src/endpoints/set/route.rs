@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use super::response::{self, Stored};
 use crate::{
-    definition::{Call, ItemCall},
-    endpoints::items::{SET, STORED, item_call, switch},
+    definition::{Endpoint, ItemEndpoint},
+    endpoints::items::{SET, STORED, item_endpoint, switch},
     openapi::{
         example::{ITEM, KEY, VERSION, body},
         operation::tagged,
@@ -22,14 +22,14 @@ const KEEP_TTL: &str =
 const KEEP_KIND: &str = "If the existing item holds raw bytes, as a Redis client's value does, a `string` is stored as its text and \
     `binary` as its bytes, not as JSON. Use it to write back a value that was read.";
 
-pub(in crate::endpoints) fn set() -> Call {
-    item_call!(POST "/api/cache/set", Write, Set)
+pub(in crate::endpoints) fn set() -> Endpoint {
+    item_endpoint!(POST "/api/cache/set", Write, Set)
         .about("set", "cache", "Store an item", SETTING)
-        .on_conditions()
+        .conditional()
         .query("keep_ttl", switch(), KEEP_TTL)
         .query("keep_kind", switch(), KEEP_KIND)
-        .takes_named("CacheRequest", item())
-        .sends(tagged(STORED, "SetResponse", body(|out| response::stored(out, KEY, &stored()))), SET)
+        .required_raw_body("CacheRequest", item())
+        .responds_with(tagged(STORED, "SetResponse", body(|out| response::stored(out, KEY, &stored()))), SET)
 }
 
 fn item() -> Value {

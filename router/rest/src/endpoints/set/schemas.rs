@@ -4,8 +4,8 @@ use utoipa::openapi::schema::{ObjectBuilder, Type};
 
 use crate::{
     openapi::schema::{
-        AnySchema, Field, Named, all_of, any, any_of, boolean, count, count_or_null, item, key_field, list, may,
-        message, must, named, object, or_null, success, text, text_or_null, word,
+        AnySchema, Field, Named, all_of, any, any_of, boolean, count, count_or_null, item, key_field, list, message,
+        named, object, optional, or_null, required, success, text, text_or_null, word,
     },
     parse::Limits,
 };
@@ -14,7 +14,7 @@ use crate::{
 const BASE64_REGEX: &str = r"^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/][AQgw]==|[A-Za-z0-9+/]{2}[AEIMQUYcgkosw048]=)?$";
 
 pub(in crate::endpoints) fn add(all: &mut Named, limits: &Limits) {
-    all.push(("CacheRequest", set_request([must("key", named("Key"))], limits)));
+    all.push(("CacheRequest", set_request([required("key", named("Key"))], limits)));
     all.push(("SetResponse", set().into()));
 }
 
@@ -23,31 +23,31 @@ pub(in crate::endpoints) fn set_request(key: impl IntoIterator<Item = Field>, li
     let if_absent = boolean("Store only if the key does not exist.").schema_type(or_null(Type::Boolean));
     let if_version = text_or_null("Store only if the existing item has this `version`; otherwise 409.");
     let fields = [
-        must("value", named("Value")),
-        may("data_type", named("DataType")),
-        may("ttl", named("Ttl")),
-        may(
+        required("value", named("Value")),
+        optional("data_type", named("DataType")),
+        optional("ttl", named("Ttl")),
+        optional(
             "stale_ttl",
             seconds(
                 "The number of seconds for which the item is kept after it expires, for reads with `stale=true`. \
                 This needs the `memory` backend without write-through or write-behind.",
             ),
         ),
-        may(
+        optional(
             "ttl_jitter",
             seconds(
                 "The `ttl` is shortened by a random time of up to this many seconds, so that items do not expire together.",
             ),
         ),
-        may("backend", item::backend_choice()),
-        may("strategy", item::strategy_choice()),
-        may("metadata", named("Metadata")),
-        may("if_absent", if_absent),
-        may("if_version", if_version),
+        optional("backend", item::backend_choice()),
+        optional("strategy", item::strategy_choice()),
+        optional("metadata", named("Metadata")),
+        optional("if_absent", if_absent),
+        optional("if_version", if_version),
     ];
     let fields = object("An item to store.", key.into_iter().chain(fields));
     let typed = |word_: &'static str, value: AnySchema| -> AnySchema {
-        object("", [may("data_type", word("", [word_])), may("value", value)]).title(Some(word_)).into()
+        object("", [optional("data_type", word("", [word_])), optional("value", value)]).title(Some(word_)).into()
     };
     let plain = |plain: Type| -> AnySchema { ObjectBuilder::new().schema_type(plain).into() };
     let items = list("", any("")).into();
@@ -73,11 +73,11 @@ fn set() -> ObjectBuilder {
 /// Returns the response fields that describe a stored item.
 pub(in crate::endpoints) fn stored() -> [Field; 6] {
     [
-        must("size", count("The size of the stored value in bytes.")),
-        must("ttl", count_or_null("The TTL in seconds; null if the item never expires.")),
-        must("backend", named("Backend")),
-        must("strategy", named("Strategy")),
-        must("version", item::version()),
-        must("copies", count("The number of replicas that hold the write, including the primary.")),
+        required("size", count("The size of the stored value in bytes.")),
+        required("ttl", count_or_null("The TTL in seconds; null if the item never expires.")),
+        required("backend", named("Backend")),
+        required("strategy", named("Strategy")),
+        required("version", item::version()),
+        required("copies", count("The number of replicas that hold the write, including the primary.")),
     ]
 }

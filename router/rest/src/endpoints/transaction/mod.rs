@@ -19,13 +19,13 @@ use ringhold_rpc::Deadline;
 use self::request::Operation;
 use crate::{
     context::{
-        origin::settled,
+        origin::admitted_caller,
         state::{ApiState, namespace_name},
     },
-    definition::{Ask, Raw},
+    definition::{Input, Raw},
     error::{ApiError, CallKind, FieldFault},
     parse::condition,
-    respond::Reply,
+    respond::ItemResponse,
 };
 
 /// A request whose body has arrived.
@@ -36,9 +36,9 @@ struct Received {
     deadline: Deadline,
 }
 
-async fn transaction(api: Arc<ApiState>, ask: Ask<Raw>) -> Result<Reply, ApiError> {
-    let Ask { head, body: Raw(mut body), .. } = ask;
-    let (caller, namespace) = (settled(&head.extensions)?.clone(), namespace_name(&head.headers)?.to_owned());
+async fn transaction(api: Arc<ApiState>, input: Input<Raw>) -> Result<ItemResponse, ApiError> {
+    let Input { head, body: Raw(mut body), .. } = input;
+    let (caller, namespace) = (admitted_caller(&head.extensions)?.clone(), namespace_name(&head.headers)?.to_owned());
     if !condition::in_headers(&head.headers)?.is_empty() {
         let message = "A transaction takes no If-Match or If-None-Match; give its operations if_version or if_absent";
         return Err(ApiError::invalid(FieldFault::new("extra_forbidden", &["header"], message)));
@@ -46,10 +46,10 @@ async fn transaction(api: Arc<ApiState>, ask: Ask<Raw>) -> Result<Reply, ApiErro
     let body = api.json_body(&head.headers, &mut body).await?;
     let (own_api, bytes, deadline) = (api.clone(), body.len(), api.deadline());
     let received = Received { caller, namespace, body, deadline };
-    api.transactions.run(bytes, deadline, CallKind::Write, async move { answer(&own_api, &received).await }).await
+    api.transactions.run(bytes, deadline, CallKind::Write, async move { handle(&own_api, &received).await }).await
 }
 
-async fn answer(api: &ApiState, received: &Received) -> Result<Reply, ApiError> {
+async fn handle(api: &ApiState, received: &Received) -> Result<ItemResponse, ApiError> {
     let Received { caller, namespace, body, deadline } = received;
     let options = api.options();
     let operations = request::parse(body, &options.limits)?;
@@ -62,7 +62,7 @@ async fn answer(api: &ApiState, received: &Received) -> Result<Reply, ApiError> 
     };
     let sent_ms = wall_ms();
     let results = run::run(api, terms, namespace, &operations).await?;
-    Ok(Reply::json(0, |out| response::committed(out, &operations, &results, sent_ms)))
+    Ok(ItemResponse::json(0, |out| response::committed(out, &operations, &results, sent_ms)))
 }
 
 /// Checks that the caller has the permission that each operation's own endpoint would require.

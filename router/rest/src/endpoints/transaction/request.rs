@@ -14,15 +14,15 @@ use crate::{
         atomic::request::{IncrRequest, incr_fields},
         set::{
             request as set,
-            request::{SetRequest, chosen, kept},
+            request::{SetRequest, collect_error, optional_enum},
         },
     },
     error::{ApiError, FieldFault, Location},
     json::{self, JsonKind},
     parse::{
         Limits, body, condition, key,
-        names::{Names, TOLD_MAX},
-        word,
+        names::{Names, UNKNOWN_NAMES_MAX},
+        scalar,
     },
 };
 
@@ -137,7 +137,7 @@ fn operation<'a>(raw: &'a str, location: &Location<'_>, limits: &Limits) -> Resu
         return Err(ApiError::Invalid(faults));
     }
     let op = op.ok_or_else(|| location.fault("missing", &["op"], "Field required").with_raw(raw));
-    let op = op.and_then(|op| word::string(op, location, &["op"])).map_err(ApiError::invalid)?;
+    let op = op.and_then(|op| scalar::string(op, location, &["op"])).map_err(ApiError::invalid)?;
     let fields = OperationFields { raw, location, limits };
     match &*op {
         "get" => fields.keyed(&Names::lenient(&[], &KEYED_FIELDS)).map(Operation::Get),
@@ -164,7 +164,7 @@ impl<'a> OperationFields<'a, '_> {
     fn keyed(&self, names: &Names<'_>) -> Result<Target<'a>, ApiError> {
         let (fields, mut faults) = body::object_at(self.raw.as_bytes(), &KEYED_FIELDS, names, self.location)?;
         let [_, key, if_absent, if_version, backend] = fields;
-        let backend = kept(chosen(backend, &["backend"], self.location, word::backend), &mut faults);
+        let backend = collect_error(optional_enum(backend, &["backend"], self.location, scalar::backend), &mut faults);
         let target = self.target([key, if_absent, if_version], &mut faults);
         let target = target.filter(|_| faults.is_empty()).ok_or(ApiError::Invalid(faults))?;
         self.check_backend(backend.flatten()).map(|()| target)
@@ -172,8 +172,8 @@ impl<'a> OperationFields<'a, '_> {
 
     fn set(&self, keep_ttl: Option<&str>) -> Result<SetRequest<'a>, ApiError> {
         let keep_ttl = keep_ttl.filter(|raw| body::is_given(raw));
-        let keep_ttl = keep_ttl.map(|raw| word::boolean(raw, self.location, &["keep_ttl"])).transpose();
-        let mut fields = json::object(self.raw, &set::NAMES, TOLD_MAX)
+        let keep_ttl = keep_ttl.map(|raw| scalar::boolean(raw, self.location, &["keep_ttl"])).transpose();
+        let mut fields = json::object(self.raw, &set::NAMES, UNKNOWN_NAMES_MAX)
             .map_err(|error| body::refusal(error, self.raw, "dict_type", "Input should be a valid object"))?;
         fields.others.retain(|(name, _)| *name != "\"keep_ttl\"");
         let mut set = set::build(&mut fields, self.location, self.limits, None)?;
@@ -196,7 +196,7 @@ impl<'a> OperationFields<'a, '_> {
     fn target(&self, fields: [Option<&'a str>; 3], faults: &mut Vec<FieldFault>) -> Option<Target<'a>> {
         let ([key, if_absent, if_version], location) = (fields, self.location);
         let key = key.ok_or_else(|| location.fault("missing", &["key"], "Field required").with_raw(self.raw));
-        let key = kept(key.and_then(|raw| key::body_key(raw, location, &["key"], self.limits)), faults);
+        let key = collect_error(key.and_then(|raw| key::body_key(raw, location, &["key"], self.limits)), faults);
         let when = condition::in_body(if_absent, if_version, location, faults);
         Some(Target { key: key?, when })
     }

@@ -6,10 +6,10 @@ use serde_json::{Value, json};
 
 use super::{request, response, transaction};
 use crate::{
-    definition::{Call, Draft},
+    definition::{Endpoint, EndpointBuilder},
     openapi::{
         example::{NOW_MS, VERSION, body},
-        operation::answer,
+        operation::json_response,
     },
     parse::Limits,
 };
@@ -21,13 +21,13 @@ const ABOUT: &str = "Runs the operations in order, isolated from all other reque
     without write-through or write-behind. `get` needs the scope `read`, `set` and `delete` need `write`, and `incr` \
     needs both.";
 
-pub(in crate::endpoints) fn call() -> Call {
+pub(in crate::endpoints) fn definition() -> Endpoint {
     // The scopes depend on the body, so the handler checks them.
-    Draft::new(Method::POST, "/api/cache/transaction", Permission::Known, transaction)
+    EndpointBuilder::new(Method::POST, "/api/cache/transaction", Permission::Known, transaction)
         .about("transaction", "atomic", "Read and change several items together", ABOUT)
         .in_namespace()
-        .takes_named("TransactionRequest", operations())
-        .sends(answer("All operations were applied.", "TransactionResponse", committed()), ERRORS)
+        .required_raw_body("TransactionRequest", operations())
+        .responds_with(json_response("All operations were applied.", "TransactionResponse", committed()), ERRORS)
 }
 
 fn operations() -> Value {

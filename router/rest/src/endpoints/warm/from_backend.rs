@@ -26,8 +26,8 @@ use serde_json::json;
 use tokio::time::{Instant, sleep_until};
 
 use crate::{
-    context::state::{ApiState, shown},
-    definition::{Answer, Ask, Call, Covered, Draft, Nothing, word},
+    context::state::{ApiState, coverage_counts},
+    definition::{Covered, Endpoint, EndpointBuilder, Input, JsonResponse, Nothing, word},
     endpoints::import::response::{Counts, Imported, of_item},
     error::{ApiError, CallKind},
     openapi::{
@@ -44,36 +44,41 @@ const BATCH_BYTES: usize = 1024 * 1024;
 /// The maximum of the `items_per_second` parameter.
 const PACE_MAX: u32 = 1_000_000;
 
-pub(in crate::endpoints) fn calls() -> [Call; 1] {
+pub(in crate::endpoints) fn definitions() -> [Endpoint; 1] {
     let about = "Copies the items of one backend into another, such as from a database into memory, with their remaining TTLs. Existing \
         items in the target are kept. Copying stops if the client stops reading the response.";
     let progress = "One line of running counts after each page of items. The last line has the format of an import's \
         response. If the copy ends early, the last line has `success: false` and an `error` instead.";
     let counts = |stored, skipped| Counts { stored, skipped, ..Counts::default() };
     let first = line(&Progress { total_items: 800, counts: counts(500, 0) });
-    let last = Covered(Imported::new(counts(780, 20), 0).told(None), COVERAGE).json();
+    let last = Covered(Imported::new(counts(780, 20), 0).finish(None), COVERAGE).json();
     let lines = format!("{}{}\n", String::from_utf8_lossy(&first), String::from_utf8_lossy(&last));
     let pace = schema::count("").minimum(Some(1)).maximum(Some(PACE_MAX));
-    let call = Draft::new(Method::POST, PATH, Permission::Granted(Scope::Write, Reach::Namespace), warm_from)
-        .about("warmFrom", "transfer", "Copy items from another backend", about)
-        .in_namespace()
-        .path("source", schema::backend_word(), "The backend to copy from.")
-        .query("backend", schema::backend_word(), "The backend to copy to. If omitted, the default backend is used.")
-        .of_pattern("Include only the keys that match this glob.")
-        .query(
-            "items_per_second",
-            pace,
-            "The maximum number of items to copy per second. If omitted, there is no limit.",
-        )
-        .sends(
-            text_response(
-                "A stream of progress reports.",
-                "application/x-ndjson",
-                text_content(progress, Some(json!(lines))),
-            ),
-            &[4095, 422, 500, 503, 504],
-        );
-    [call]
+    let endpoint =
+        EndpointBuilder::new(Method::POST, PATH, Permission::Granted(Scope::Write, Reach::Namespace), warm_from)
+            .about("warmFrom", "transfer", "Copy items from another backend", about)
+            .in_namespace()
+            .path("source", schema::backend_word(), "The backend to copy from.")
+            .query(
+                "backend",
+                schema::backend_word(),
+                "The backend to copy to. If omitted, the default backend is used.",
+            )
+            .pattern_param("Include only the keys that match this glob.")
+            .query(
+                "items_per_second",
+                pace,
+                "The maximum number of items to copy per second. If omitted, there is no limit.",
+            )
+            .responds_with(
+                text_response(
+                    "A stream of progress reports.",
+                    "application/x-ndjson",
+                    text_content(progress, Some(json!(lines))),
+                ),
+                &[4095, 422, 500, 503, 504],
+            );
+    [endpoint]
 }
 
 const PATH: &str = "/api/cache/warm/{source}";
@@ -103,9 +108,9 @@ struct Ended {
     counts: Counts,
 }
 
-fn line(told: &impl Serialize) -> Vec<u8> {
+fn line(value: &impl Serialize) -> Vec<u8> {
     // Serialising these types cannot fail.
-    let mut out = serde_json::to_vec(told).unwrap_or_default();
+    let mut out = serde_json::to_vec(value).unwrap_or_default();
     out.push(b'\n');
     out
 }
@@ -124,37 +129,37 @@ struct Warming {
     began: Instant,
     /// The number of matching items in the source at the start.
     total: u64,
-    told: Imported,
+    summary: Imported,
     evictions: Evictions,
     coverage: Coverage,
     /// The key hash at which the scan continues, or `None` once it has finished.
     from_hash: Option<u64>,
     /// Whether the last line of the response has been written.
-    is_told: bool,
+    is_finished: bool,
 }
 
-async fn warm_from(api: Arc<ApiState>, ask: Ask<Nothing, WarmFromParams>) -> Result<Response, ApiError> {
-    let source = parse::path_backend(ask.segment(), "source")?;
-    let target = api.backend(ask.query.backend, ask.deadline, CallKind::Read).await?;
+async fn warm_from(api: Arc<ApiState>, input: Input<Nothing, WarmFromParams>) -> Result<Response, ApiError> {
+    let source = parse::path_backend(input.path_parameter(), "source")?;
+    let target = api.backend(input.query.backend, input.deadline, CallKind::Read).await?;
     if source == target {
         let detail = format!("The items are in `{source}` already; name another backend as the target");
         return Err(ApiError::Conflict(detail));
     }
-    let namespace = api.namespace(&ask.head.headers, ask.deadline, CallKind::Read).await?;
+    let namespace = api.namespace(&input.head.headers, input.deadline, CallKind::Read).await?;
     let mut warming = Warming {
         namespace,
         source,
         target,
         generations: generations(&api, namespace, [source, target]),
-        pattern: ask.query.pattern,
-        pace: ask.query.items_per_second,
+        pattern: input.query.pattern,
+        pace: input.query.items_per_second,
         began: Instant::now(),
         total: 0,
-        told: Imported::default(),
+        summary: Imported::default(),
         evictions: Evictions::default(),
-        coverage: api.whole(),
+        coverage: api.full_coverage(),
         from_hash: namespace.map(|_| 0),
-        is_told: false,
+        is_finished: false,
         api,
     };
     // Count before sending the headers, so that an unavailable backend results in an error status.
@@ -184,15 +189,15 @@ impl Warming {
 
     /// Copies the next page and returns its line of the response. Returns `None` after the last line.
     async fn next(&mut self) -> Option<Bytes> {
-        if self.is_told {
+        if self.is_finished {
             return None;
         }
         let page = self.page().await;
-        let counts = self.told.counts;
+        let counts = self.summary.counts;
         if page.is_ok() && self.from_hash.is_some() {
             return Some(line(&Progress { total_items: self.total, counts }).into());
         }
-        self.is_told = true;
+        self.is_finished = true;
         if let Err(error) = page {
             return Some(line(&Ended { success: false, error, counts }).into());
         }
@@ -200,8 +205,8 @@ impl Warming {
             Some(namespace) => self.evictions.since(&self.api.cache, namespace, self.api.deadline()).await,
             None => None,
         };
-        let told = std::mem::take(&mut self.told).told(evicted);
-        let mut last = Covered(told, shown(&self.coverage)).json();
+        let summary = std::mem::take(&mut self.summary).finish(evicted);
+        let mut last = Covered(summary, coverage_counts(&self.coverage)).json();
         last.push(b'\n');
         Some(last.into())
     }
@@ -209,7 +214,7 @@ impl Warming {
     async fn page(&mut self) -> Result<(), ApiError> {
         let (Some(namespace), Some(from_hash)) = (self.namespace, self.from_hash) else { return Ok(()) };
         if let Some(pace) = self.pace {
-            let seen = self.told.counts.total() as f64;
+            let seen = self.summary.counts.total() as f64;
             sleep_until(self.began + Duration::from_secs_f64(seen / f64::from(pace))).await;
         }
         let filter = Filter { namespace, backend: self.source, pattern: self.pattern.as_deref() };
@@ -241,12 +246,12 @@ impl Warming {
         if generations(&self.api, Some(namespace), [self.source, self.target]) != self.generations {
             return Err(ApiError::Conflict(format!(
                 "The cache was cleared meanwhile; {} items were stored before",
-                self.told.counts.stored
+                self.summary.counts.stored
             )));
         }
         self.evictions.note(&self.api.cache, (namespace, self.target), self.api.deadline()).await;
         let mut on_outcome = |at: usize, outcome: Outcome<'_>| {
-            self.told.settle(&self.api, (self.told.counts.total() + 1, writes[at].key), outcome);
+            self.summary.record_outcome(&self.api, (self.summary.counts.total() + 1, writes[at].key), outcome);
         };
         let scope = (Reads::Fresh, self.api.deadline());
         self.api.cache.run_in(namespace, scope, &&writes[..], &mut on_outcome).await;

@@ -18,10 +18,10 @@ use super::{
 };
 use crate::{
     context::{
-        origin::settled,
+        origin::admitted_caller,
         state::{ApiState, namespace_name},
     },
-    definition::{Ask, Call, Draft, Raw, word},
+    definition::{Endpoint, EndpointBuilder, Input, Raw, word},
     error::ApiError,
     openapi::{
         example::{COVERAGE, body},
@@ -29,31 +29,32 @@ use crate::{
         schema,
     },
     parse::{Limits, lifetime},
-    respond::Reply,
+    respond::ItemResponse,
 };
 
-pub(super) fn calls(limits: &Limits) -> [Call; 1] {
+pub(super) fn definitions(limits: &Limits) -> [Endpoint; 1] {
     let mut results = Results::new(2);
     ["config:app", "stats:daily"].iter().for_each(|key| results.stored(key, &stored()));
-    let answer = body(|out| out.extend(results.into_writes(&COVERAGE)));
+    let example = body(|out| out.extend(results.into_writes(&COVERAGE)));
     let items =
         json!({"config:app": {"version": "1.0.0", "features": ["auth", "api"]}, "stats:daily": {"users": 1000}});
     let about = "Stores the keys and values of one JSON object. Data types are inferred, and whatever no query \
         parameter sets takes its default.";
     let ttl = schema::count("").maximum(Some(limits.ttl_seconds));
-    let call = Draft::new(Method::POST, "/api/cache/warm", Permission::Granted(Scope::Write, Reach::Keys), warm)
-        .about("warm", "batches", "Store values by key", about)
-        .lenient()
-        .in_namespace()
-        .query(
-            "ttl",
-            ttl,
-            "The TTL of all items in seconds; 0 means no expiry. If omitted, the configured `default_ttl` applies.",
-        )
-        .of_backend()
-        .takes_named("WarmRequest", items)
-        .sends(covered("The result for each item.", "SetBatchResponse", answer), BATCH);
-    [call]
+    let endpoint =
+        EndpointBuilder::new(Method::POST, "/api/cache/warm", Permission::Granted(Scope::Write, Reach::Keys), warm)
+            .about("warm", "batches", "Store values by key", about)
+            .lenient()
+            .in_namespace()
+            .query(
+                "ttl",
+                ttl,
+                "The TTL of all items in seconds; 0 means no expiry. If omitted, the configured `default_ttl` applies.",
+            )
+            .backend_param()
+            .required_raw_body("WarmRequest", items)
+            .responds_with(covered("The result for each item.", "SetBatchResponse", example), BATCH);
+    [endpoint]
 }
 
 #[derive(Deserialize)]
@@ -63,13 +64,13 @@ struct WarmParams {
     backend: Option<Backend>,
 }
 
-async fn warm(api: Arc<ApiState>, ask: Ask<Raw, WarmParams>) -> Result<Reply, ApiError> {
-    let Ask { head, query, mut body, .. } = ask;
+async fn warm(api: Arc<ApiState>, input: Input<Raw, WarmParams>) -> Result<ItemResponse, ApiError> {
+    let Input { head, query, mut body, .. } = input;
     let body = api.json_body(&head.headers, &mut body.0).await?;
     let mut items = parse_warm(&body, &api.options().limits)?;
     for item in items.iter_mut().flatten() {
         item.backend = query.backend;
         item.ttl = query.ttl.map_or(Ttl::Default, lifetime);
     }
-    store(&api, settled(&head.extensions)?, namespace_name(&head.headers)?, &items).await
+    store(&api, admitted_caller(&head.extensions)?, namespace_name(&head.headers)?, &items).await
 }

@@ -61,7 +61,7 @@ fn escapes_are_read_wherever_a_chunk_ends() {
         for (before, after) in (0..36).flat_map(|before| [(before, 0), (before, 20)]) {
             let text = format!(r#""\t{}{first}{second}{}""#, "a".repeat(before), "a".repeat(after));
             let mut reader = Reader::new(&text);
-            let is_taken = reader.value().is_some() && reader.is_over();
+            let is_taken = reader.value().is_some() && reader.is_at_end();
             assert_eq!(is_taken, serde_json::from_str::<&RawValue>(&text).is_ok(), "{text}");
         }
     }
@@ -73,7 +73,7 @@ proptest! {
     #[test]
     fn a_text_is_taken_or_refused_as_serde_json_does_and_means_the_same(text in damaged()) {
         let mut reader = Reader::new(&text);
-        let value = reader.value().filter(|_| reader.is_over());
+        let value = reader.value().filter(|_| reader.is_at_end());
         let known = serde_json::from_str::<&RawValue>(&text).ok();
         prop_assert_eq!(value.as_ref().map(|value| value.raw), known.map(RawValue::get));
         let Some((raw, compact)) = value.map(|value| (value.raw, value.compact())) else { return Ok(()) };

@@ -98,7 +98,7 @@ impl Document {
                 },
             };
             match cut {
-                Step::On => {}
+                Step::Continue => {}
                 Step::Found(cut) => return Ok(Some((self.items, cut))),
                 Step::Wait => return self.pause(window),
             }
@@ -189,7 +189,7 @@ impl Document {
         self.name.clear();
         self.name.extend_from_slice(window.slice(range));
         self.state = State::Colon;
-        Ok(Step::On)
+        Ok(Step::Continue)
     }
 
     fn in_value(&mut self, window: &mut Window, item_bytes_max: usize) -> Result<Step, SplitFault> {
@@ -203,12 +203,12 @@ impl Document {
         {
             self.exported_at = Some(window.slice(range).to_vec());
         }
-        Ok(Step::On)
+        Ok(Step::Continue)
     }
 }
 
 enum Step {
-    On,
+    Continue,
     Wait,
     Found(Cut),
 }

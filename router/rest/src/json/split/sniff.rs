@@ -53,16 +53,16 @@ fn of_object(text: &[u8], is_all: bool, is_ended: bool) -> Option<Layout> {
     let mut names = Names::default();
     let end = names.read(text);
     match end {
-        _ if names.has_data && (names.has_items || names.is_answer) => Some(Layout::Document),
-        End::Later if !is_all => None,
+        _ if names.has_data && (names.has_items || names.is_api_response) => Some(Layout::Document),
+        End::Incomplete if !is_all => None,
         _ if names.is_export() => Some(Layout::Document),
-        End::Later if names.is_item => Some(if is_ended { Layout::Document } else { Layout::Lines }),
-        End::Later if !is_ended && !names.is_answer => Some(Layout::Plain),
+        End::Incomplete if names.is_item => Some(if is_ended { Layout::Document } else { Layout::Lines }),
+        End::Incomplete if !is_ended && !names.is_api_response => Some(Layout::Plain),
         End::At(end) if names.is_item && memchr(b'\n', &text[..end]).is_some() => {
             Some(Layout::Values { is_list: false })
         }
         End::At(_) if names.is_item || names.is_tail() => Some(Layout::Lines),
-        End::At(_) if names.count > 0 && !names.is_answer => Some(Layout::Plain),
+        End::At(_) if names.count > 0 && !names.is_api_response => Some(Layout::Plain),
         _ => Some(Layout::Document),
     }
 }
@@ -73,8 +73,8 @@ fn of_line(line: &[u8]) -> Layout {
     let mut names = Names::default();
     match names.read(line) {
         End::At(_) if names.is_item || names.is_tail() => Layout::Lines,
-        End::At(_) | End::Later if names.is_export() && !names.is_item => Layout::Document,
-        End::At(_) if names.count > 0 && !names.is_answer => Layout::Plain,
+        End::At(_) | End::Incomplete if names.is_export() && !names.is_item => Layout::Document,
+        End::At(_) if names.count > 0 && !names.is_api_response => Layout::Plain,
         _ => Layout::Lines,
     }
 }
@@ -91,7 +91,7 @@ struct Names {
     /// Whether the object has a member that exports do not have.
     has_foreign: bool,
     /// Whether the object has `success` or `request_id`, as API responses do.
-    is_answer: bool,
+    is_api_response: bool,
     /// How many of `coverage` and `total_items` the object has. An export's closing line has both.
     ends: usize,
 }
@@ -100,33 +100,33 @@ enum End {
     /// The object is complete, and has this many bytes.
     At(usize),
     /// The object has not fully arrived yet.
-    Later,
+    Incomplete,
     /// The text is not a valid object.
-    Never,
+    Invalid,
 }
 
 /// Passes the raw name and value of each member of the object that `text` begins with to `visit`. The last value may be incomplete.
 fn members(text: &[u8], visit: &mut dyn FnMut(&[u8], &[u8])) -> End {
-    let Some(mut rest) = text.strip_prefix(b"{").map(<[u8]>::trim_ascii_start) else { return End::Never };
+    let Some(mut rest) = text.strip_prefix(b"{").map(<[u8]>::trim_ascii_start) else { return End::Invalid };
     loop {
         match rest.first() {
-            None => return End::Later,
+            None => return End::Incomplete,
             Some(b'}') => return End::At(text.len() - rest.len() + 1),
             Some(b'"') => {}
-            Some(_) => return End::Never,
+            Some(_) => return End::Invalid,
         }
-        let Some(end) = ValueScan::default().run(rest) else { return End::Later };
+        let Some(end) = ValueScan::default().run(rest) else { return End::Incomplete };
         let (name, after) = rest.split_at(end);
         rest = match after.trim_ascii_start() {
             [b':', value @ ..] => value.trim_ascii_start(),
             other => {
                 visit(name, &[]);
-                return if other.is_empty() { End::Later } else { End::Never };
+                return if other.is_empty() { End::Incomplete } else { End::Invalid };
             }
         };
         let end = ValueScan::default().run(rest);
         visit(name, &rest[..end.unwrap_or(rest.len())]);
-        let Some(end) = end else { return End::Later };
+        let Some(end) = end else { return End::Incomplete };
         rest = rest[end..].trim_ascii_start();
         rest = rest.strip_prefix(b",").map_or(rest, <[u8]>::trim_ascii_start);
     }
@@ -149,7 +149,7 @@ impl Names {
         }
         match name {
             b"\"key\"" | b"\"value\"" => self.is_item = true,
-            b"\"success\"" | b"\"request_id\"" => self.is_answer = true,
+            b"\"success\"" | b"\"request_id\"" => self.is_api_response = true,
             b"\"coverage\"" | b"\"total_items\"" => self.ends += 1,
             _ => {}
         }
@@ -157,7 +157,7 @@ impl Names {
 
     /// Returns whether `data` holds the items of an export. Otherwise it is an ordinary key.
     fn is_export(&self) -> bool {
-        self.has_data && (self.has_items || self.is_answer || !self.has_foreign)
+        self.has_data && (self.has_items || self.is_api_response || !self.has_foreign)
     }
 
     fn is_tail(&self) -> bool {

@@ -74,7 +74,7 @@ impl Values {
 
     /// Handles running out of buffered bytes. Returns an error if the stream is truncated.
     fn pause(&self, window: &Window) -> Result<Option<(u64, Cut)>, SplitFault> {
-        let is_over = matches!(self.state, State::Done) || (!self.is_list && matches!(self.state, State::ItemOrEnd));
-        if is_over || !window.is_ended() { Ok(None) } else { Err(SplitFault::Truncated) }
+        let is_at_end = matches!(self.state, State::Done) || (!self.is_list && matches!(self.state, State::ItemOrEnd));
+        if is_at_end || !window.is_ended() { Ok(None) } else { Err(SplitFault::Truncated) }
     }
 }

@@ -31,20 +31,20 @@ pub(crate) fn inline<T: ToSchema>() -> AnySchema {
 }
 
 /// Extends the schema of a response type with `success` and, if `is_covered`, with the coverage fields.
-pub(crate) fn answer(told: AnySchema, is_covered: bool) -> AnySchema {
-    let RefOr::T(Schema::Object(told)) = told else { return told };
-    let builder = object(told.description.as_deref().unwrap_or_default(), [success()]);
-    let builder = told.properties.into_iter().fold(builder, |builder, (name, schema)| builder.property(name, schema));
-    let builder = told.required.into_iter().fold(builder, ObjectBuilder::required);
+pub(crate) fn response(body: AnySchema, is_covered: bool) -> AnySchema {
+    let RefOr::T(Schema::Object(body)) = body else { return body };
+    let builder = object(body.description.as_deref().unwrap_or_default(), [success()]);
+    let builder = body.properties.into_iter().fold(builder, |builder, (name, schema)| builder.property(name, schema));
+    let builder = body.required.into_iter().fold(builder, ObjectBuilder::required);
     let covered = is_covered.then(coverage).into_iter().flatten();
     covered.fold(builder, |builder, field| builder.property(field.name, field.schema).required(field.name)).into()
 }
 
-/// Extends an object's schema to require at least one field, not counting those in `choosing`. A field that is null or
+/// Extends an object's schema to require at least one field, not counting those in `selectors`. A field that is null or
 /// an empty list does not count.
-pub(crate) fn at_least_one(schema: AnySchema, description: &str, choosing: &[&str]) -> AnySchema {
+pub(crate) fn at_least_one(schema: AnySchema, description: &str, selectors: &[&str]) -> AnySchema {
     let RefOr::T(Schema::Object(object)) = &schema else { return schema };
-    let fields = object.properties.iter().filter(|(name, _)| !choosing.contains(&name.as_str()));
+    let fields = object.properties.iter().filter(|(name, _)| !selectors.contains(&name.as_str()));
     let given = fields.map(|(name, field)| {
         let given = ObjectBuilder::new().title(Some(name.as_str())).required(name);
         let value: AnySchema = match field {

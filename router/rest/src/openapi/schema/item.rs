@@ -7,7 +7,7 @@ use ringhold_model::{
 use serde_json::json;
 use utoipa::openapi::schema::{KnownFormat, ObjectBuilder, SchemaFormat, Type};
 
-use super::{Field, boolean, count, may, must, named, object, or_null, text, time, word, words_and_null};
+use super::{Field, boolean, count, named, object, optional, or_null, required, text, time, word, words_and_null};
 use crate::parse::{Limits, OFFSET_MAX, PAGE_KEYS_DEFAULT, PAGE_KEYS_MAX, PATTERN_BYTES_MAX, shape};
 
 /// Matches `*` or a comma-separated list of entity tags.
@@ -136,7 +136,7 @@ fn backends() -> impl Iterator<Item = &'static str> {
 pub(crate) fn shown_key() -> [Field; 2] {
     let bytes = "The key in base64; present only for a binary key. `key` is then U+0010 followed by the \
         percent-encoded bytes, a form that every endpoint accepts.";
-    [must("key", text("The key.")), may("key_base64", text(bytes))]
+    [required("key", text("The key.")), optional("key_base64", text(bytes))]
 }
 
 pub(crate) fn structure() -> ObjectBuilder {
@@ -161,43 +161,43 @@ pub(crate) fn import_item() -> ObjectBuilder {
         "An item in the format of an export. It needs at least `value`, and a `ttl` of null means no expiry here. An \
          invalid item fails without affecting the others.",
         [
-            may("key", named("Key")),
-            may("value", named("Value")),
-            may("data_type", named("DataType")),
-            may("ttl", named("Ttl")),
-            may(
+            optional("key", named("Key")),
+            optional("value", named("Value")),
+            optional("data_type", named("DataType")),
+            optional("ttl", named("Ttl")),
+            optional(
                 "ttl_ms",
                 count(
                     "The TTL in milliseconds. It is used if `ttl` is omitted or equals this value rounded up to \
                     seconds.",
                 ),
             ),
-            may(
+            optional(
                 "stale_ttl",
                 count("The number of seconds for which the item is kept for stale reads after it expires."),
             ),
-            may("created_at", time("")),
-            may("accessed_at", time("")),
-            may("access_count", count("")),
-            may("metadata", named("Metadata")),
-            may("strategy", strategy_choice()),
-            may(
+            optional("created_at", time("")),
+            optional("accessed_at", time("")),
+            optional("access_count", count("")),
+            optional("metadata", named("Metadata")),
+            optional("strategy", strategy_choice()),
+            optional(
                 "strategy_from",
                 text(
                     "With the value `config`, the item gets the strategy that is configured for the target namespace \
                     instead of `strategy`.",
                 ),
             ),
-            may("backend", backend_choice()),
-            may(
+            optional("backend", backend_choice()),
+            optional(
                 "raw",
                 boolean(
                     "If true, the item is stored as raw bytes instead of JSON: the text of the string in `value`, \
                     or its decoded base64 if `data_type` is `binary`.",
                 ),
             ),
-            may("structure", structure()),
-            may(
+            optional("structure", structure()),
+            optional(
                 "exported_at",
                 time(
                     "When the item was exported; its TTL counts from then. If omitted, the TTL counts from the \
@@ -210,5 +210,5 @@ pub(crate) fn import_item() -> ObjectBuilder {
 
 /// Returns the field `found` with a fixed value, which distinguishes a hit's schema from a miss's.
 pub(crate) fn found(value: bool) -> super::Field {
-    must("found", boolean("").enum_values(Some([value])))
+    required("found", boolean("").enum_values(Some([value])))
 }

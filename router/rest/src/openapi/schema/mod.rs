@@ -33,12 +33,12 @@ pub(crate) struct Field {
 }
 
 /// Returns a required field.
-pub(crate) fn must(name: &'static str, schema: impl Into<AnySchema>) -> Field {
+pub(crate) fn required(name: &'static str, schema: impl Into<AnySchema>) -> Field {
     Field { name, is_required: true, schema: schema.into() }
 }
 
 /// Returns an optional field.
-pub(crate) fn may(name: &'static str, schema: impl Into<AnySchema>) -> Field {
+pub(crate) fn optional(name: &'static str, schema: impl Into<AnySchema>) -> Field {
     Field { name, is_required: false, schema: schema.into() }
 }
 
@@ -105,18 +105,18 @@ pub(crate) fn fixed(value: bool, description: &str) -> ObjectBuilder {
 }
 
 pub(crate) fn success() -> Field {
-    must("success", fixed(true, ""))
+    required("success", fixed(true, ""))
 }
 
 pub(crate) fn message() -> Field {
-    must("message", text("A human-readable message; its wording may change."))
+    required("message", text("A human-readable message; its wording may change."))
 }
 
 /// Returns the fields `coverage` and `complete`, which the response of every fan-out has.
 fn coverage() -> [Field; 2] {
     [
-        must("coverage", named("Coverage")),
-        must("complete", boolean("False when part of the cluster did not contribute.")),
+        required("coverage", named("Coverage")),
+        required("complete", boolean("False when part of the cluster did not contribute.")),
     ]
 }
 
@@ -172,7 +172,7 @@ fn words_and_null(words: impl IntoIterator<Item = &'static str>) -> Vec<Value> {
 }
 
 pub(crate) fn key_field() -> Field {
-    must("key", named("Key"))
+    required("key", named("Key"))
 }
 
 pub(crate) fn covered_object(description: &str, fields: impl IntoIterator<Item = Field>) -> ObjectBuilder {

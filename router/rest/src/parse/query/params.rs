@@ -10,8 +10,8 @@ use crate::{
     error::{ApiError, FieldFault},
     parse::{
         body,
-        names::{Names, TOLD_MAX},
-        word,
+        names::{Names, UNKNOWN_NAMES_MAX},
+        scalar,
     },
 };
 
@@ -29,7 +29,7 @@ impl<'a> Params<'a> {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
             let Some(name) = known(name, names.query) else {
                 others += usize::from(!name.is_empty());
-                if (1..=TOLD_MAX).contains(&others) {
+                if (1..=UNKNOWN_NAMES_MAX).contains(&others) {
                     let fault = names.fault(&decoded(name).unwrap_or(Cow::Borrowed(name)), &QUERY);
                     params.faults.extend(fault.map(|fault| fault.with_text(value)));
                 }
@@ -61,7 +61,7 @@ impl<'a> Params<'a> {
 
     pub(crate) fn backend(&mut self) -> Option<Backend> {
         let text = self.take("backend")?;
-        word::backend(&text, &QUERY).map_err(|fault| self.faults.push(fault)).ok()
+        scalar::backend(&text, &QUERY).map_err(|fault| self.faults.push(fault)).ok()
     }
 
     pub(crate) fn number(&mut self, name: &str, min: u64, max: u64) -> Option<u64> {
@@ -86,7 +86,7 @@ impl<'a> Params<'a> {
     }
 
     pub(crate) fn done<T>(self, value: T) -> Result<T, ApiError> {
-        body::verdict(self.faults).map(|()| value)
+        body::into_result(self.faults).map(|()| value)
     }
 }
 

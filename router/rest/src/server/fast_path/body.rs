@@ -15,12 +15,12 @@ use tokio::io::{AsyncRead, AsyncWrite};
 const WHOLE_BYTES_MAX: usize = 4 * BUFFER_BYTES;
 
 /// The unread part of a request body.
-pub(super) struct Rest<'c, S> {
+pub(super) struct UnreadBody<'c, S> {
     pub(super) io: &'c mut TimedIo<S>,
     pub(super) left: usize,
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> Body for Rest<'_, S> {
+impl<S: AsyncRead + AsyncWrite + Unpin> Body for UnreadBody<'_, S> {
     type Data = Bytes;
     type Error = axum::Error;
 
@@ -73,7 +73,7 @@ mod tests {
         let time = Duration::from_secs(60);
         let options = ServeOptions { head_timeout: time, idle_timeout: time, write_stall: time, grace: time };
         let mut io = TimedIo::new(server, Activity::begin(CancellationToken::new()), options);
-        let mut body = Rest { io: &mut io, left: WHOLE_BYTES_MAX };
+        let mut body = UnreadBody { io: &mut io, left: WHOLE_BYTES_MAX };
         client.write_all(b"[").await.unwrap();
         assert!(body.frame().now_or_never().is_none());
         assert_eq!(body.io.inbox.len(), 1);

@@ -6,7 +6,7 @@ use http::header::DATE;
 use time::OffsetDateTime;
 use tokio::time::Instant;
 
-use crate::respond::Fields;
+use crate::respond::HeaderSink;
 
 thread_local! {
     /// The formatted date, and the instant at which it becomes outdated.
@@ -14,7 +14,7 @@ thread_local! {
 }
 
 /// Writes the `Date` header of a response that is sent at `now`.
-pub(super) fn put(now: Instant, head: &mut impl Fields) {
+pub(super) fn put(now: Instant, head: &mut impl HeaderSink) {
     KNOWN.with_borrow_mut(|known| {
         if known.as_ref().is_none_or(|(_, end)| *end <= now) {
             let time = OffsetDateTime::now_utc();
@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_date_is_as_the_standard_has_it() {
+    fn dates_follow_rfc_9110() {
         let time = OffsetDateTime::from_unix_timestamp(784_111_777).unwrap();
         assert_eq!(text(time), "Sun, 06 Nov 1994 08:49:37 GMT");
     }

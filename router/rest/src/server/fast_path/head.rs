@@ -15,7 +15,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, header};
 use ringhold_model::text::utf8;
 use ringhold_router_core::cache::Permission;
 
-use crate::{context::host::is_valid_host, definition::ItemCall, routing::table::frequent_call};
+use crate::{context::host::is_valid_host, definition::ItemEndpoint, routing::table::hot_endpoint};
 
 /// The number of buffered bytes after which an incomplete head is left to hyper.
 const BYTES_MAX: usize = 8 * 1024;
@@ -28,19 +28,19 @@ const DIGITS_MAX: usize = 10;
 
 /// The result of parsing the start of a connection's read buffer.
 #[derive(Debug)]
-pub(super) enum Found {
+pub(super) enum Parsed {
     /// A complete head that the fast path can serve.
-    Plain(Plain),
+    Plain(PlainHead),
     /// An empty buffer, or an incomplete head that may still qualify for the fast path.
-    Part,
+    Incomplete,
     /// A request that hyper must parse.
     Other,
 }
 
-/// The request line and sizes of a fast-path request. Its headers are in [`Heads`].
+/// The request line and sizes of a fast-path request. Its headers are in [`HeadParser`].
 #[derive(Debug)]
-pub(super) struct Plain {
-    pub(super) call: (ItemCall, Permission),
+pub(super) struct PlainHead {
+    pub(super) endpoint: (ItemEndpoint, Permission),
     pub(super) method: Method,
     /// The offsets in the head at which the path ends, and at which the whole target, including the query, ends.
     path_end: usize,
@@ -49,7 +49,7 @@ pub(super) struct Plain {
     pub(super) body_bytes: usize,
 }
 
-impl Plain {
+impl PlainHead {
     /// Returns the path and the query string, as slices of `head`.
     pub(super) fn target<'h>(&self, head: &'h [u8]) -> (&'h str, Option<&'h str>) {
         let text = |part| utf8(part).unwrap_or_default();
@@ -60,7 +60,7 @@ impl Plain {
 
 /// The head parser of one connection, which caches the headers of the last request.
 #[derive(Default)]
-pub(super) struct Heads {
+pub(super) struct HeadParser {
     /// The raw header lines, including the empty line that ends them.
     text: Bytes,
     /// The position of the `Content-Length` digits in `text`.
@@ -71,24 +71,24 @@ pub(super) struct Heads {
     pub(super) are_new: bool,
 }
 
-impl Heads {
+impl HeadParser {
     /// Returns the headers of the last parsed request.
     pub(super) const fn fields(&self) -> &HeaderMap {
         &self.fields
     }
 
     /// Parses the request head at the start of `inbox`.
-    pub(super) fn find(&mut self, inbox: &[u8]) -> Found {
-        let part = if inbox.len() < BYTES_MAX { Found::Part } else { Found::Other };
+    pub(super) fn find(&mut self, inbox: &[u8]) -> Parsed {
+        let part = if inbox.len() < BYTES_MAX { Parsed::Incomplete } else { Parsed::Other };
         let Some(line_end) = memchr::memchr2(b'\r', b'\n', inbox) else {
             let may_become_one = |start: &&[u8]| start.starts_with(inbox) || inbox.starts_with(start);
-            return if STARTS.iter().any(may_become_one) { part } else { Found::Other };
+            return if STARTS.iter().any(may_become_one) { part } else { Parsed::Other };
         };
-        let Some(plain) = first_line(&inbox[..line_end]) else { return Found::Other };
+        let Some(plain) = first_line(&inbox[..line_end]) else { return Parsed::Other };
         match inbox[line_end..] {
             [b'\r', b'\n', ..] => {}
             [b'\r'] => return part,
-            _ => return Found::Other,
+            _ => return Parsed::Other,
         }
         let fields = &inbox[line_end + 2..];
         let fields_bytes = match self.recognise(fields) {
@@ -96,15 +96,15 @@ impl Heads {
             None => match self.read(fields) {
                 Some(true) => self.text.len(),
                 Some(false) => return part,
-                None => return Found::Other,
+                None => return Parsed::Other,
             },
         };
         let (head_bytes, body_bytes) = (line_end + 2 + fields_bytes, self.body_bytes);
         // The GET handler never reads a body, so hyper has to deal with this one.
         if body_bytes > 0 && plain.method == Method::GET {
-            return Found::Other;
+            return Parsed::Other;
         }
-        Found::Plain(Plain { head_bytes, body_bytes, ..plain })
+        Parsed::Plain(PlainHead { head_bytes, body_bytes, ..plain })
     }
 
     /// Returns the length of the headers in `text` if they equal the cached ones, apart from `Content-Length`, which it
@@ -143,15 +143,15 @@ impl Heads {
             let at = text.len() - rest.len();
             rest = rest.strip_prefix(line.value)?.strip_prefix(b"\r\n")?;
             let name = HeaderName::from_bytes(line.name.as_bytes()).ok()?;
-            self.judge(&name, line.value)?;
+            self.check_header(&name, line.value)?;
             if name == header::CONTENT_LENGTH {
                 (self.digits, self.body_bytes) = (Some(at..at + line.value.len()), length_of(line.value)?);
             }
             let value = HeaderValue::from_maybe_shared(kept.slice(at..at + line.value.len())).ok()?;
             self.fields.append(name, value);
         }
-        let is_whole = rest.starts_with(b"\r\n") && text.len() - rest.len() + 2 == length;
-        if !is_whole || !self.fields.contains_key(header::HOST) {
+        let is_complete = rest.starts_with(b"\r\n") && text.len() - rest.len() + 2 == length;
+        if !is_complete || !self.fields.contains_key(header::HOST) {
             return None;
         }
         (self.text, self.are_new) = (kept, true);
@@ -159,8 +159,8 @@ impl Heads {
     }
 
     /// Returns `None` if this header, or a repetition of it, rules out the fast path.
-    fn judge(&self, name: &HeaderName, value: &[u8]) -> Option<()> {
-        let is_fit = match *name {
+    fn check_header(&self, name: &HeaderName, value: &[u8]) -> Option<()> {
+        let is_allowed = match *name {
             header::CONTENT_LENGTH => !self.fields.contains_key(name),
             header::HOST => !self.fields.contains_key(name) && is_valid_host(value),
             header::CONNECTION => value.eq_ignore_ascii_case(b"keep-alive"),
@@ -169,7 +169,7 @@ impl Heads {
             header::ORIGIN => false,
             _ => true,
         };
-        (is_fit && value.iter().all(|byte| matches!(byte, b' '..=b'~'))).then_some(())
+        (is_allowed && value.iter().all(|byte| matches!(byte, b' '..=b'~'))).then_some(())
     }
 }
 
@@ -180,7 +180,7 @@ fn length_of(digits: &[u8]) -> Option<usize> {
 }
 
 /// Parses a request line without its CRLF. Returns `None` unless it is for one of the busiest item endpoints.
-fn first_line(line: &[u8]) -> Option<Plain> {
+fn first_line(line: &[u8]) -> Option<PlainHead> {
     let target = line.strip_suffix(b" HTTP/1.1")?;
     let (method, start) = match target {
         [b'G', b'E', b'T', b' ', ..] => (Method::GET, 4),
@@ -193,8 +193,8 @@ fn first_line(line: &[u8]) -> Option<Plain> {
     if !target[start..path_end].iter().all(is_plain) || !target[path_end..].iter().skip(1).all(is_plain) {
         return None;
     }
-    let call = frequent_call(&method, utf8(&target[start..path_end])?)?;
-    Some(Plain { call, method, path_end, target_end, head_bytes: 0, body_bytes: 0 })
+    let endpoint = hot_endpoint(&method, utf8(&target[start..path_end])?)?;
+    Some(PlainHead { endpoint, method, path_end, target_end, head_bytes: 0, body_bytes: 0 })
 }
 
 /// A lookup table of the bytes that the fast path accepts in a path or query: the literal characters of RFC 3986,

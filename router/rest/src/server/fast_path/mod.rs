@@ -26,12 +26,12 @@ use tokio::{
 };
 
 use self::{
-    body::Rest,
-    head::{Found, Heads},
+    body::UnreadBody,
+    head::{HeadParser, Parsed},
 };
 use crate::{
     context::{item_request::ItemRequest, parsed_headers::ParsedHeaders},
-    respond::{Fields, Finished},
+    respond::{CompletedRequest, HeaderSink},
     routing::Api,
 };
 
@@ -42,7 +42,7 @@ const COPIED_BYTES_MAX: usize = 16 * 1024;
 /// The state that the fast path keeps between the requests of a connection.
 #[derive(Default)]
 pub(super) struct FastPath {
-    heads: Heads,
+    parser: HeadParser,
     /// The parsed headers of the last request.
     parsed: Option<ParsedHeaders>,
     /// The size of the last request in bytes. The next one is usually as long, so a buffer of this size receives it in
@@ -53,31 +53,31 @@ pub(super) struct FastPath {
 
 /// The reason why the fast path stopped serving a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Left {
+pub(super) enum Exit {
     /// The next request in the read buffer needs hyper.
-    Others,
+    NeedsHyper,
     /// The connection must be closed.
-    Nothing,
+    Close,
 }
 
 impl FastPath {
     /// Serves requests until one needs hyper or the connection ends.
-    pub(super) async fn serve<S>(&mut self, io: &mut TimedIo<S>, api: &Api, peer: &Peer) -> io::Result<Left>
+    pub(super) async fn serve<S>(&mut self, io: &mut TimedIo<S>, api: &Api, peer: &Peer) -> io::Result<Exit>
     where
         S: AsyncRead + AsyncWrite + Unpin + Send,
     {
         loop {
-            let plain = match self.heads.find(&io.inbox) {
-                Found::Plain(plain) => plain,
-                Found::Other => return Ok(Left::Others),
-                Found::Part => {
+            let plain = match self.parser.find(&io.inbox) {
+                Parsed::Plain(plain) => plain,
+                Parsed::Other => return Ok(Exit::NeedsHyper),
+                Parsed::Incomplete => {
                     if !io.inbox.is_empty() {
                         io.activity.heard();
                     }
                     if std::future::poll_fn(|context| io.poll_fill(self.expected, context)).await? > 0 {
                         continue;
                     }
-                    return Ok(if io.inbox.is_empty() { Left::Nothing } else { Left::Others });
+                    return Ok(if io.inbox.is_empty() { Exit::Close } else { Exit::NeedsHyper });
                 }
             };
             io.activity.enter(Phase::Answering);
@@ -85,18 +85,18 @@ impl FastPath {
             self.expected = (plain.head_bytes + plain.body_bytes).min(BUFFER_BYTES / 2);
             let line = io.inbox.split_to(plain.head_bytes);
             let (path, query) = plain.target(&line);
-            let mut body = Rest { io, left: plain.body_bytes };
-            if mem::take(&mut self.heads.are_new) {
+            let mut body = UnreadBody { io, left: plain.body_bytes };
+            if mem::take(&mut self.parser.are_new) {
                 self.parsed = None;
             }
-            let (method, headers) = (&plain.method, self.heads.fields());
+            let (method, headers) = (&plain.method, self.parser.fields());
             let parsed = self.parsed.get_or_insert_with(|| api.parse_headers(method, headers));
             let request = ItemRequest { method, path, query, headers, parsed, body: &mut body, start };
-            let finished = api.answer(plain.call, request, peer).await;
+            let completed = api.handle_item(plain.endpoint, request, peer).await;
             let is_read = body.left == 0;
             drop(line);
-            if !self.send(io, api, finished, is_read).await? {
-                return Ok(Left::Nothing);
+            if !self.send(io, api, completed, is_read).await? {
+                return Ok(Exit::Close);
             }
             io.tidy();
         }
@@ -106,12 +106,18 @@ impl FastPath {
     ///
     /// It closes if the request body was not fully read, because the next request could not be found. It also closes if
     /// the router is shutting down or needs the connection's slot.
-    async fn send<S>(&mut self, io: &mut TimedIo<S>, api: &Api, finished: Finished, is_read: bool) -> io::Result<bool>
+    async fn send<S>(
+        &mut self,
+        io: &mut TimedIo<S>,
+        api: &Api,
+        completed: CompletedRequest,
+        is_read: bool,
+    ) -> io::Result<bool>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let goes_on = is_read && !api.is_leaving() && !io.activity.is_leaving();
-        let (status, now) = (finished.status(), finished.at);
+        let keep_alive = is_read && !api.is_leaving() && !io.activity.is_leaving();
+        let (status, now) = (completed.status(), completed.at);
         if status == StatusCode::TOO_MANY_REQUESTS {
             tokio::time::sleep(REFUSAL_PAUSE).await;
         }
@@ -124,12 +130,12 @@ impl FastPath {
                 out.extend_from_slice(part.as_bytes());
             }
         }
-        finished.put_fields(out);
+        completed.put_headers(out);
         date::put(now, out);
-        if !goes_on {
+        if !keep_alive {
             out.put(CONNECTION, b"close");
         }
-        let body = finished.into_body();
+        let body = completed.into_body();
         if let Some(body) = &body {
             out.put(CONTENT_LENGTH, itoa::Buffer::new().format(body.len()).as_bytes());
         }
@@ -143,6 +149,6 @@ impl FastPath {
         }
         io.flush().await?;
         io.activity.enter(Phase::Idle(now));
-        Ok(goes_on)
+        Ok(keep_alive)
     }
 }

@@ -13,7 +13,7 @@ use hyper::{
 use hyper_util::rt::TokioIo;
 use proptest::{prelude::*, sample::Index};
 
-use super::head::{Found, Heads};
+use super::head::{HeadParser, Parsed};
 
 const GET: &str = "GET /api/cache/get/user:1 HTTP/1.1\r\n";
 const SET: &str = "POST /api/cache/set HTTP/1.1\r\n";
@@ -45,21 +45,21 @@ fn by_hyper(bytes: &[u8]) -> Option<Seen> {
 }
 
 /// Parses `bytes` with the fast path. Returns `None` if the fast path leaves the request to hyper.
-fn by_hand(heads: &mut Heads, bytes: &[u8]) -> Option<Seen> {
-    let Found::Plain(plain) = heads.find(bytes) else { return None };
+fn by_fast_path(parser: &mut HeadParser, bytes: &[u8]) -> Option<Seen> {
+    let Parsed::Plain(plain) = parser.find(bytes) else { return None };
     let (path, query) = plain.target(&bytes[..plain.head_bytes]);
     Some(Seen {
         method: plain.method.to_string(),
         path: path.to_owned(),
         query: query.map(str::to_owned),
-        headers: heads.fields().clone(),
+        headers: parser.fields().clone(),
         body_bytes: plain.body_bytes as u64,
     })
 }
 
 #[test]
-fn what_clients_send_is_taken() {
-    let mut heads = Heads::default();
+fn typical_requests_use_the_fast_path() {
+    let mut parser = HeadParser::default();
     for (head, body_bytes) in [
         (format!("{GET}Host: 127.0.0.1:8000\r\n\r\n"), 0),
         (format!("{GET}Host: cache\r\nUser-Agent: curl/8.5.0\r\nAccept: */*\r\n\r\n"), 0),
@@ -70,7 +70,7 @@ fn what_clients_send_is_taken() {
         ("GET /api/cache/get/k? HTTP/1.1\r\nhost: cache\r\n\r\n".into(), 0),
         ("POST /api/cache/set HTTP/1.1\r\nhost: cache\r\ncontent-length: 0\r\n\r\nGET /".into(), 0),
     ] {
-        let seen = by_hand(&mut heads, head.as_bytes()).unwrap_or_else(|| panic!("{head}"));
+        let seen = by_fast_path(&mut parser, head.as_bytes()).unwrap_or_else(|| panic!("{head}"));
         assert_eq!(seen.body_bytes, body_bytes, "{head}");
         assert_eq!(Some(seen), by_hyper(head.as_bytes()), "{head}");
     }
@@ -79,37 +79,37 @@ fn what_clients_send_is_taken() {
 #[test]
 fn fields_that_differ_only_in_the_length_are_not_read_again() {
     let head = |length: &str| format!("{SET}Host: cache\r\nContent-Length: {length}\r\nAccept: */*\r\n\r\n");
-    let mut heads = Heads::default();
+    let mut parser = HeadParser::default();
     for (at, length) in ["21", "7", "1234567890", "0", "007", "21"].into_iter().enumerate() {
         let head = head(length);
-        assert_eq!(by_hand(&mut heads, head.as_bytes()), by_hyper(head.as_bytes()), "{length}");
+        assert_eq!(by_fast_path(&mut parser, head.as_bytes()), by_hyper(head.as_bytes()), "{length}");
         assert!(
-            matches!(heads.find(head.as_bytes()), Found::Plain(plain) if plain.head_bytes == head.len()),
+            matches!(parser.find(head.as_bytes()), Parsed::Plain(plain) if plain.head_bytes == head.len()),
             "{length}"
         );
-        assert_eq!(std::mem::take(&mut heads.are_new), at == 0, "{length}");
+        assert_eq!(std::mem::take(&mut parser.are_new), at == 0, "{length}");
     }
     for length in ["", "+5", "5 ", "5, 5", "5x", "12345678901", "5\r\nContent-Length: 5", "5\r\nTE: gzip"] {
-        assert!(by_hand(&mut heads, head("21").as_bytes()).is_some());
-        assert!(matches!(heads.find(head(length).as_bytes()), Found::Other), "{length}");
+        assert!(by_fast_path(&mut parser, head("21").as_bytes()).is_some());
+        assert!(matches!(parser.find(head(length).as_bytes()), Parsed::Other), "{length}");
     }
 }
 
 #[test]
 fn a_part_of_a_head_is_waited_for() {
     let head = format!("{SET}Host: cache\r\nContent-Length: 21\r\n\r\n");
-    let mut heads = Heads::default();
+    let mut parser = HeadParser::default();
     for end in 0..head.len() {
-        assert!(matches!(heads.find(&head.as_bytes()[..end]), Found::Part), "{end}");
+        assert!(matches!(parser.find(&head.as_bytes()[..end]), Parsed::Incomplete), "{end}");
     }
     let long = format!("GET /api/cache/get/{}", "a".repeat(10_000));
     for other in [long.as_str(), "GET /l", "PUT", "\u{0}", "\r", "\n", "GET /api/cache/get/a HTTP/1.1\n"] {
-        assert!(matches!(heads.find(other.as_bytes()), Found::Other), "{other}");
+        assert!(matches!(parser.find(other.as_bytes()), Parsed::Other), "{other}");
     }
 }
 
 #[test]
-fn what_could_be_read_in_two_ways_is_left() {
+fn ambiguous_requests_are_left_to_hyper() {
     let host = "Host: cache\r\n";
     for head in [
         format!("{SET}{host}Content-Length: 5\r\nContent-Length: 5\r\n\r\n"),
@@ -146,7 +146,7 @@ fn what_could_be_read_in_two_ways_is_left() {
         format!("GET /api/cache/keys HTTP/1.1\r\n{host}\r\n"),
         format!("DELETE /api/cache/delete/a HTTP/1.1\r\n{host}\r\n"),
     ] {
-        assert!(matches!(Heads::default().find(head.as_bytes()), Found::Other), "{head}");
+        assert!(matches!(HeadParser::default().find(head.as_bytes()), Parsed::Other), "{head}");
     }
 }
 
@@ -174,7 +174,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(4_096))]
 
     #[test]
-    fn whatever_is_taken_means_the_same_to_hyper(
+    fn the_fast_path_and_hyper_agree_on_every_accepted_request(
         line in prop::sample::select(vec![GET, SET, "GET /api/cache/get/a?b HTTP/1.1\r\n", "POST /api/cache/get-batch HTTP/1.1\r\n"]),
         pieces in prop::collection::vec(piece(), 0..5),
         changes in prop::collection::vec((any::<Index>(), 0..3_u8, any::<u8>()), 0..3),
@@ -189,15 +189,15 @@ proptest! {
                 _ => drop(bytes.remove(at)),
             }
         }
-        let mut heads = Heads::default();
-        let alone = by_hand(&mut heads, &bytes);
+        let mut parser = HeadParser::default();
+        let alone = by_fast_path(&mut parser, &bytes);
         if alone.is_some() {
             prop_assert_eq!(&alone, &by_hyper(&bytes));
         }
         // The result must not depend on which headers are cached from an earlier request.
         for before in [format!("{GET}Host: cache\r\n\r\n"), whole.replace(": 5", ": 123"), whole] {
-            by_hand(&mut heads, before.as_bytes());
-            prop_assert_eq!(&alone, &by_hand(&mut heads, &bytes));
+            by_fast_path(&mut parser, before.as_bytes());
+            prop_assert_eq!(&alone, &by_fast_path(&mut parser, &bytes));
         }
     }
 }

@@ -79,8 +79,8 @@ impl UseInMinute {
 /// router or any node has seen, because a node's clock may be slightly ahead. `ends` holds the end-of-minute samples of
 /// all nodes, in any order.
 pub(super) fn hour(counted: &[Minute], ends: &[MinuteEnd], ranges_total: u64, now_ms: u64) -> Vec<UseInMinute> {
-    let told = counted.iter().map(|known| known.minute).chain(ends.iter().map(|end| end.minute));
-    let present = told.max().unwrap_or_default().max(now_ms / 60_000);
+    let reported = counted.iter().map(|known| known.minute).chain(ends.iter().map(|end| end.minute));
+    let present = reported.max().unwrap_or_default().max(now_ms / 60_000);
     let of_minute = |minute| {
         let known = counted.iter().find(|counted| counted.minute == minute).copied();
         let mut end = MinuteEnd::default();
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn minutes_end_with_what_all_nodes_held_and_nothing_where_none_tells() {
+    fn minutes_merge_the_nodes_samples_and_are_null_without_any() {
         let end = |minute, ranges, items, fullest| MinuteEnd {
             minute,
             ranges,
@@ -121,10 +121,10 @@ mod tests {
             times_us: HistogramParts(vec![(40, 98), (fullest, 1)]),
         };
         let minutes = shown(&[], &[end(100, 4, 60, 500), end(99, 6, 60, 300), end(100, 4, 20, 700)], 100 * 60_000);
-        let told = |at: usize| ["total_items", "fullest_node", "latency_us"].map(|name| minutes[at][name].clone());
+        let reported = |at: usize| ["total_items", "fullest_node", "latency_us"].map(|name| minutes[at][name].clone());
         let fullest = |bytes: u64| json!({"memory_usage": bytes, "max_memory": 900});
-        assert_eq!(told(59), [json!(80), fullest(700), json!({"p50": 40, "p99": 500})]);
-        assert_eq!(told(58), [json!(80), fullest(300), json!({"p50": 40, "p99": 300})], "a node has gone since");
-        assert_eq!(told(57), [Value::Null, Value::Null, json!({"p50": null, "p99": null})]);
+        assert_eq!(reported(59), [json!(80), fullest(700), json!({"p50": 40, "p99": 500})]);
+        assert_eq!(reported(58), [json!(80), fullest(300), json!({"p50": 40, "p99": 300})], "a node has gone since");
+        assert_eq!(reported(57), [Value::Null, Value::Null, json!({"p50": null, "p99": null})]);
     }
 }

@@ -22,15 +22,15 @@ use utoipa::{
 };
 
 use crate::{
-    context::{failure::OFF, state::ApiState},
-    definition::{Ask, Call, Draft, Success},
+    context::{failure::AUTHENTICATION_OFF, state::ApiState},
+    definition::{Endpoint, EndpointBuilder, Input, Success},
     error::{ApiError, CallKind, FieldFault, capital},
     openapi::{example::NOW_MS, schema},
     parse::{self, shape::PLAIN},
     respond::splice::time,
 };
 
-pub(super) fn calls() -> [Call; 5] {
+pub(super) fn definitions() -> [Endpoint; 5] {
     let making = "The API key is valid on every router once this call returns. The response is 409 if authentication is off, or if the \
         cluster has 1,000 API keys.";
     let rotating = "The current secret stays valid during the overlap; a secret left from an earlier rotation expires at once. The \
@@ -43,25 +43,27 @@ pub(super) fn calls() -> [Call; 5] {
         "expires_in": 7_776_000,
         "rate_limit_per_minute": 6_000
     });
-    let told = |message, is_rotated| {
+    let example = |message, is_rotated| {
         let text = "rh_5d1f0c3a9b7e4286_Zm9yIHRoZSBkb2N1bWVudCBvbmx5LCBvcGVucyBub3Ro".to_owned();
-        Success(KeyTold { message, api_key: text, key: ApiKey::example(is_rotated, Some(6_000)) })
+        Success(KeyWithSecret { message, api_key: text, key: ApiKey::example(is_rotated, Some(6_000)) })
     };
     [
-        Draft::new(Method::POST, "/api/keys", ADMIN, create)
+        EndpointBuilder::new(Method::POST, "/api/keys", ADMIN, create)
             .about("createKey", "access", "Create an API key", making)
-            .takes(key)
-            .answers(
+            .required_body(key)
+            .responds(
                 "The API key and its secret, which is not shown again.",
-                told(MADE, false),
+                example(CREATED, false),
                 &[400, 408, 4094, 413, 415, 422, 500, 503, 504],
             ),
-        Draft::new(Method::GET, "/api/keys", ADMIN, list).about("listKeys", "access", "List API keys", "").answers(
-            "All API keys, without their secrets.",
-            Success(Keys { total_keys: 1, keys: vec![ApiKey::example(true, None)] }),
-            &[500, 503, 504],
-        ),
-        Draft::new(Method::DELETE, "/api/keys/{id}", ADMIN, revoke)
+        EndpointBuilder::new(Method::GET, "/api/keys", ADMIN, list)
+            .about("listKeys", "access", "List API keys", "")
+            .responds(
+                "All API keys, without their secrets.",
+                Success(Keys { total_keys: 1, keys: vec![ApiKey::example(true, None)] }),
+                &[500, 503, 504],
+            ),
+        EndpointBuilder::new(Method::DELETE, "/api/keys/{id}", ADMIN, revoke)
             .about(
                 "revokeKey",
                 "access",
@@ -69,25 +71,25 @@ pub(super) fn calls() -> [Call; 5] {
                 "Every router rejects the API key within a second. The response is 409 if authentication is off.",
             )
             .path("id", schema::access_key_id(), "The id of the API key.")
-            .answers(
+            .responds(
                 "The API key was revoked, or did not exist.",
-                Revoked::told(EXAMPLE_ID, true),
+                Revoked::response(EXAMPLE_ID, true),
                 &[4094, 422, 500, 503, 504],
             ),
-        Draft::new(Method::POST, "/api/keys/{id}/rotate", ADMIN, rotate)
+        EndpointBuilder::new(Method::POST, "/api/keys/{id}/rotate", ADMIN, rotate)
             .about("rotateKey", "access", "Rotate an API key's secret", rotating)
             .path("id", schema::access_key_id(), "The id of the API key.")
-            .may_take(json!({"overlap": 3_600}))
-            .answers(
+            .optional_body(json!({"overlap": 3_600}))
+            .responds(
                 "The API key and its new secret, which is not shown again.",
-                told("The API key has a new secret", true),
+                example("The API key has a new secret", true),
                 &[400, 4041, 408, 4094, 413, 415, 422, 500, 503, 504],
             ),
-        restore::call(),
+        restore::definition(),
     ]
 }
 
-const MADE: &str = "The API key was created; its secret is not shown again";
+const CREATED: &str = "The API key was created; its secret is not shown again";
 const ROTATED: &str =
     "The API key has a new secret, which is not shown again; the old one stays valid until the overlap ends";
 const EXAMPLE_ID: KeyId = KeyId(0x5d1f_0c3a_9b7e_4286);
@@ -156,7 +158,7 @@ struct ApiKey {
 
 #[derive(Serialize, ToSchema)]
 #[schema(as = ApiKeyTold)]
-struct KeyTold {
+struct KeyWithSecret {
     /// A human-readable message; its wording may change.
     message: &'static str,
     /// The secret to send with requests. The cluster stores only its hash, so it cannot be shown again.
@@ -256,16 +258,16 @@ impl ApiKey {
 }
 
 impl Revoked {
-    fn told(id: KeyId, found: bool) -> Success<Self> {
+    fn response(id: KeyId, found: bool) -> Success<Self> {
         let message = if found { "The API key was revoked" } else { "No such key" };
         Success(Self { found, message, id: cache::id_text(id) })
     }
 }
 
 /// Creates an API key. The secret appears only in the response; the cluster stores its hash.
-async fn create(api: Arc<ApiState>, ask: Ask<NewKey>) -> Result<Success<KeyTold>, ApiError> {
-    check_on(&api)?;
-    let (now_ms, wanted) = (wall_ms(), &ask.body);
+async fn create(api: Arc<ApiState>, input: Input<NewKey>) -> Result<Success<KeyWithSecret>, ApiError> {
+    check_authentication_on(&api)?;
+    let (now_ms, wanted) = (wall_ms(), &input.body);
     let mut key = AccessKey {
         name: wanted.name.clone(),
         scopes: scopes_of(&wanted.scopes),
@@ -285,33 +287,33 @@ async fn create(api: Arc<ApiState>, ask: Ask<NewKey>) -> Result<Success<KeyTold>
         Some(per_minute) => AccessCommand::PutLimited { id, key, per_minute },
         None => AccessCommand::Put { id, key },
     };
-    propose(&api, id, command, &ask).await?;
-    told(&api, id, text.0, MADE)
+    propose(&api, id, command, &input).await?;
+    secret_response(&api, id, text.0, CREATED)
 }
 
-async fn list(api: Arc<ApiState>, ask: Ask) -> Result<Success<Keys>, ApiError> {
-    api.catch_up(CallKind::Read, ask.deadline).await?;
+async fn list(api: Arc<ApiState>, input: Input) -> Result<Success<Keys>, ApiError> {
+    api.catch_up(CallKind::Read, input.deadline).await?;
     let state = &api.shared.view.load_full().state;
     let key = |(id, key): (&KeyId, &AccessKey)| ApiKey::new(*id, key, state.key_limits.get(id).copied());
     Ok(Success(Keys { total_keys: state.keys.len(), keys: state.keys.iter().map(key).collect() }))
 }
 
-async fn rotate(api: Arc<ApiState>, ask: Ask<Rotation>) -> Result<Success<KeyTold>, ApiError> {
-    check_on(&api)?;
-    let id = id_in(ask.segment())?;
+async fn rotate(api: Arc<ApiState>, input: Input<Rotation>) -> Result<Success<KeyWithSecret>, ApiError> {
+    check_authentication_on(&api)?;
+    let id = id_in(input.path_parameter())?;
     let text = cache::new_text(id).ok_or_else(no_randomness)?;
-    let old_ends_at_ms = wall_ms() + ask.body.overlap.unwrap_or(OVERLAP_DEFAULT) * 1_000;
+    let old_ends_at_ms = wall_ms() + input.body.overlap.unwrap_or(OVERLAP_DEFAULT) * 1_000;
     let command = AccessCommand::Rotate { id, hash: cache::hash(&text.0), old_ends_at_ms };
-    propose(&api, id, command, &ask).await?;
-    told(&api, id, text.0, ROTATED)
+    propose(&api, id, command, &input).await?;
+    secret_response(&api, id, text.0, ROTATED)
 }
 
-async fn revoke(api: Arc<ApiState>, ask: Ask) -> Result<Success<Revoked>, ApiError> {
-    check_on(&api)?;
-    let id = id_in(ask.segment())?;
-    match propose(&api, id, AccessCommand::Revoke { id }, &ask).await {
-        Ok(()) => Ok(Revoked::told(id, true)),
-        Err(ApiError::UnknownKey(_)) => Ok(Revoked::told(id, false)),
+async fn revoke(api: Arc<ApiState>, input: Input) -> Result<Success<Revoked>, ApiError> {
+    check_authentication_on(&api)?;
+    let id = id_in(input.path_parameter())?;
+    match propose(&api, id, AccessCommand::Revoke { id }, &input).await {
+        Ok(()) => Ok(Revoked::response(id, true)),
+        Err(ApiError::UnknownKey(_)) => Ok(Revoked::response(id, false)),
         Err(error) => Err(error),
     }
 }
@@ -324,9 +326,9 @@ fn id_in(segment: &str) -> Result<KeyId, ApiError> {
     })
 }
 
-async fn propose<B>(api: &ApiState, id: KeyId, command: AccessCommand, ask: &Ask<B>) -> Result<(), ApiError> {
-    api.await_view(ask.deadline, CallKind::Write).await?;
-    match api.cache.propose(ask.audited(Command::Access(command)), ask.deadline).await {
+async fn propose<B>(api: &ApiState, id: KeyId, command: AccessCommand, input: &Input<B>) -> Result<(), ApiError> {
+    api.await_view(input.deadline, CallKind::Write).await?;
+    match api.cache.propose(input.audited(Command::Access(command)), input.deadline).await {
         Ok(_) => Ok(()),
         Err(failure) if is_unknown(&failure) => Err(ApiError::UnknownKey(cache::id_text(id))),
         Err(failure) => Err(api.error(&failure, CallKind::Write)),
@@ -338,15 +340,20 @@ fn is_unknown(failure: &Failure) -> bool {
 }
 
 /// Builds the response that reveals a new secret. The router's view already includes the change.
-fn told(api: &ApiState, id: KeyId, api_key: String, message: &'static str) -> Result<Success<KeyTold>, ApiError> {
+fn secret_response(
+    api: &ApiState,
+    id: KeyId,
+    api_key: String,
+    message: &'static str,
+) -> Result<Success<KeyWithSecret>, ApiError> {
     let state = &api.shared.view.load_full().state;
     // Another request may already have revoked the key.
     let key = state.keys.get(&id).ok_or_else(|| ApiError::UnknownKey(cache::id_text(id)))?;
-    Ok(Success(KeyTold { message, api_key, key: ApiKey::new(id, key, state.key_limits.get(&id).copied()) }))
+    Ok(Success(KeyWithSecret { message, api_key, key: ApiKey::new(id, key, state.key_limits.get(&id).copied()) }))
 }
 
-fn check_on(api: &ApiState) -> Result<(), ApiError> {
-    if api.shared.admission.is_on { Ok(()) } else { Err(ApiError::Conflict(OFF.into())) }
+fn check_authentication_on(api: &ApiState) -> Result<(), ApiError> {
+    if api.shared.admission.is_on { Ok(()) } else { Err(ApiError::Conflict(AUTHENTICATION_OFF.into())) }
 }
 
 fn no_randomness() -> ApiError {

@@ -9,17 +9,18 @@ use serde_json::json;
 use utoipa::ToSchema;
 
 use super::{
-    ADMIN, ApiKey, check_on, id_in, name, propose, scopes_of, wanted_namespaces, wanted_patterns, wanted_scopes,
+    ADMIN, ApiKey, check_authentication_on, id_in, name, propose, scopes_of, wanted_namespaces, wanted_patterns,
+    wanted_scopes,
 };
 use crate::{
     admin::endpoints::backup::{bytes_32, decode_32},
     context::state::ApiState,
-    definition::{Ask, Call, Draft, Success},
+    definition::{Endpoint, EndpointBuilder, Input, Success},
     error::{ApiError, capital},
     openapi::{example::NOW_MS, schema},
 };
 
-pub(super) fn call() -> Call {
+pub(super) fn definition() -> Endpoint {
     let about = "`ringhold restore` uses this endpoint. If an API key with this id exists, it stays unchanged. The \
         response is 409 if authentication is off, if the cluster has 1,000 API keys, or if the fields contradict each \
         other.";
@@ -29,11 +30,11 @@ pub(super) fn call() -> Call {
         "created_at_ms": NOW_MS,
         "secret_sha256": "ungWv48Bz+pBQUDeXa4iI7ADYaOWF3qctBD/YfIAFa0="
     });
-    Draft::new(Method::PUT, "/api/keys/{id}", ADMIN, restore)
+    EndpointBuilder::new(Method::PUT, "/api/keys/{id}", ADMIN, restore)
         .about("restoreKey", "access", "Restore an API key", about)
         .path("id", schema::access_key_id(), "The id of the API key.")
-        .takes(example)
-        .answers(
+        .required_body(example)
+        .responds(
             "The API key that now has this id.",
             Success(Restored { key: ApiKey::example(false, None) }),
             &[400, 408, 4094, 413, 415, 422, 500, 503, 504],
@@ -98,11 +99,11 @@ impl SavedKey {
     }
 }
 
-async fn restore(api: Arc<ApiState>, ask: Ask<SavedKey>) -> Result<Success<Restored>, ApiError> {
-    check_on(&api)?;
-    let (id, key) = (id_in(ask.segment())?, ask.body.key()?);
+async fn restore(api: Arc<ApiState>, input: Input<SavedKey>) -> Result<Success<Restored>, ApiError> {
+    check_authentication_on(&api)?;
+    let (id, key) = (id_in(input.path_parameter())?, input.body.key()?);
     key.check().map_err(|fault| ApiError::Conflict(capital(&fault)))?;
-    propose(&api, id, AccessCommand::Restore { id, key, per_minute: ask.body.rate_limit_per_minute }, &ask).await?;
+    propose(&api, id, AccessCommand::Restore { id, key, per_minute: input.body.rate_limit_per_minute }, &input).await?;
     let state = &api.shared.view.load_full().state;
     let key = state.keys.get(&id).ok_or_else(|| ApiError::Conflict("The key was revoked meanwhile".into()))?;
     Ok(Success(Restored { key: ApiKey::new(id, key, state.key_limits.get(&id).copied()) }))

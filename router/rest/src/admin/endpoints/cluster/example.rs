@@ -112,20 +112,20 @@ pub(super) fn cluster() -> Covered<ClusterResponse> {
     let (state, status, reports) = (state(), status(), reports());
     let diff = towards_plan(&state);
     let view = ClusterView { state: &state, status: &status, reports: &reports, diff: &diff };
-    let answer = ClusterResponse::new(&view, transfers(&diff, &reports, None));
-    Covered(answer, Coverage { nodes: 4, nodes_total: 4, ranges: 8, ranges_total: 8 })
+    let response = ClusterResponse::new(&view, transfers(&diff, &reports, None));
+    Covered(response, Coverage { nodes: 4, nodes_total: 4, ranges: 8, ranges_total: 8 })
 }
 
-fn told(message: &str) -> Covered<PlanResponse> {
+fn plan_response(message: &str) -> Covered<PlanResponse> {
     Covered(PlanResponse { message: message.into(), plan: towards_plan(&state()) }, COVERAGE)
 }
 
 pub(super) fn planned() -> Covered<PlanResponse> {
-    told("What the change would move; nothing was changed")
+    plan_response("What the change would move; nothing was changed")
 }
 
 pub(super) fn applied() -> Covered<PlanResponse> {
-    told("The change is made, and the data that it affects is being moved")
+    plan_response("The change is made, and the data that it affects is being moved")
 }
 
 pub(super) fn settings_changed() -> Covered<SettingsChangeResponse> {
@@ -135,7 +135,7 @@ pub(super) fn settings_changed() -> Covered<SettingsChangeResponse> {
 pub(super) fn node_changed() -> Covered<NodeChangeResponse> {
     let message = "The node is being drained; it may be stopped when safe-to-stop says so".into();
     let node = ChangedNode { id: 1, membership: "leaving".into() };
-    Covered(NodeChangeResponse { message, node, plan: told("").0.plan }, COVERAGE)
+    Covered(NodeChangeResponse { message, node, plan: plan_response("").0.plan }, COVERAGE)
 }
 
 pub(super) fn safe_to_stop() -> Covered<SafeToStopResponse> {

@@ -16,14 +16,18 @@ mod status;
 use ringhold_router_core::cache::{Permission, Reach, Scope};
 
 use self::change::Change;
-use crate::definition::Call;
+use crate::definition::Endpoint;
 
 /// The permission for the read-only cluster endpoints.
-const LOOK: Permission = Permission::Granted(Scope::Read, Reach::Cluster);
+const READ_CLUSTER: Permission = Permission::Granted(Scope::Read, Reach::Cluster);
 /// The documented errors of a cluster change. 4040 is the 404 for an unknown node, and 4093 the 409 for a change that
 /// the cluster's state does not allow.
 const CHANGE_ERRORS: &[u16] = &[400, 4040, 408, 4093, 413, 415, 422, 500, 503, 504];
 
-pub(super) fn calls() -> impl Iterator<Item = Call> {
-    status::calls().into_iter().chain(plan::calls()).chain(settings::calls()).chain(nodes::calls())
+pub(super) fn definitions() -> impl Iterator<Item = Endpoint> {
+    status::definitions()
+        .into_iter()
+        .chain(plan::definitions())
+        .chain(settings::definitions())
+        .chain(nodes::definitions())
 }

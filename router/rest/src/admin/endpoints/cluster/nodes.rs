@@ -16,7 +16,7 @@ use utoipa::{
 };
 
 use super::{
-    CHANGE_ERRORS, LOOK,
+    CHANGE_ERRORS, READ_CLUSTER,
     change::weight,
     example,
     gather::gather,
@@ -25,14 +25,14 @@ use super::{
     response::{ChangedNode, NodeChangeResponse, SafeToStopResponse},
 };
 use crate::{
-    context::state::{ApiState, shown},
-    definition::{Ask, Call, Covered, Draft},
+    context::state::{ApiState, coverage_counts},
+    definition::{Covered, Endpoint, EndpointBuilder, Input},
     error::{ApiError, CallKind, FieldFault},
     openapi::schema,
     parse,
 };
 
-pub(super) fn calls() -> [Call; 4] {
+pub(super) fn definitions() -> [Endpoint; 4] {
     let draining = "The node hands over all its ranges and gets no new ones. It keeps serving meanwhile, and may be stopped or removed \
         once it is empty. `cancel` ends the drain.";
     let removing = "Removes a node that will never return; its id is not reused. The request is refused with 409 \
@@ -42,7 +42,7 @@ pub(super) fn calls() -> [Call; 4] {
     let (tag, changed, id) = ("operations", "The node, and the data that has to move.", "The id of the node.");
     let node = |example: u64| schema::node_id().examples([example]);
     [
-        Draft::new(Method::PATCH, "/api/cluster/nodes/{id}", ADMIN, weigh)
+        EndpointBuilder::new(Method::PATCH, "/api/cluster/nodes/{id}", ADMIN, weigh)
             .about(
                 "weighNode",
                 tag,
@@ -50,9 +50,9 @@ pub(super) fn calls() -> [Call; 4] {
                 "The weight sets the node's share of the ranges, relative to the other nodes.",
             )
             .path("id", node(2), id)
-            .takes(json!({"weight": 200}))
-            .answers(changed, example::node_changed(), CHANGE_ERRORS),
-        Draft::new(Method::POST, "/api/cluster/nodes/{id}/drain", ADMIN, drain)
+            .required_body(json!({"weight": 200}))
+            .responds(changed, example::node_changed(), CHANGE_ERRORS),
+        EndpointBuilder::new(Method::POST, "/api/cluster/nodes/{id}/drain", ADMIN, drain)
             .about("drainNode", tag, "Drain a node", draining)
             .path("id", node(3), id)
             .query(
@@ -60,17 +60,17 @@ pub(super) fn calls() -> [Call; 4] {
                 ObjectBuilder::new().schema_type(Type::Boolean),
                 "If true, the drain is cancelled. This is the same as `cancel` in the body.",
             )
-            .may_take(json!({"cancel": false}))
-            .answers(changed, example::node_changed(), CHANGE_ERRORS),
-        Draft::new(Method::POST, "/api/cluster/nodes/{id}/remove", ADMIN, remove)
+            .optional_body(json!({"cancel": false}))
+            .responds(changed, example::node_changed(), CHANGE_ERRORS),
+        EndpointBuilder::new(Method::POST, "/api/cluster/nodes/{id}/remove", ADMIN, remove)
             .about("removeNode", tag, "Remove a node permanently", removing)
             .path("id", node(7), id)
-            .may_take(json!({"force": false}))
-            .answers(changed, example::node_changed(), CHANGE_ERRORS),
-        Draft::new(Method::GET, "/api/cluster/nodes/{id}/safe-to-stop", LOOK, safe_to_stop)
+            .optional_body(json!({"force": false}))
+            .responds(changed, example::node_changed(), CHANGE_ERRORS),
+        EndpointBuilder::new(Method::GET, "/api/cluster/nodes/{id}/safe-to-stop", READ_CLUSTER, safe_to_stop)
             .about("safeToStop", tag, "Check whether a node is safe to stop", safe)
             .path("id", node(2), id)
-            .answers(
+            .responds(
                 "Whether the node is safe to stop, and if not, why.",
                 example::safe_to_stop(),
                 &[4040, 422, 500, 503, 504],
@@ -96,13 +96,13 @@ struct RemoveRequest {
     force: Option<bool>,
 }
 
-type Answer = Result<Covered<NodeChangeResponse>, ApiError>;
+type NodeChangeResult = Result<Covered<NodeChangeResponse>, ApiError>;
 
-async fn drain(api: Arc<ApiState>, ask: Ask<DrainRequest, DrainRequest>) -> Answer {
-    let cancel = [ask.body.cancel, ask.query.cancel].contains(&Some(true));
+async fn drain(api: Arc<ApiState>, input: Input<DrainRequest, DrainRequest>) -> NodeChangeResult {
+    let cancel = [input.body.cancel, input.query.cancel].contains(&Some(true));
     change(
         &api,
-        &ask,
+        &input,
         |node| Command::Drain { node, cancel },
         |_| {
             let message = match cancel {
@@ -115,11 +115,11 @@ async fn drain(api: Arc<ApiState>, ask: Ask<DrainRequest, DrainRequest>) -> Answ
     .await
 }
 
-async fn remove(api: Arc<ApiState>, ask: Ask<RemoveRequest>) -> Answer {
-    let force = ask.body.force.unwrap_or_default();
+async fn remove(api: Arc<ApiState>, input: Input<RemoveRequest>) -> NodeChangeResult {
+    let force = input.body.force.unwrap_or_default();
     change(
         &api,
-        &ask,
+        &input,
         |node| Command::RemoveNode { node, force },
         |reply| match reply {
             Reply::Ranges { reset: lost @ 1.., .. } => {
@@ -131,11 +131,11 @@ async fn remove(api: Arc<ApiState>, ask: Ask<RemoveRequest>) -> Answer {
     .await
 }
 
-async fn weigh(api: Arc<ApiState>, ask: Ask<NodePatch>) -> Answer {
-    let weight = ask.body.weight;
+async fn weigh(api: Arc<ApiState>, input: Input<NodePatch>) -> NodeChangeResult {
+    let weight = input.body.weight;
     change(
         &api,
-        &ask,
+        &input,
         |node| Command::SetWeight { node, weight },
         |_| match weight {
             Some(weight) => format!("The node has the weight {weight}"),
@@ -145,32 +145,32 @@ async fn weigh(api: Arc<ApiState>, ask: Ask<NodePatch>) -> Answer {
     .await
 }
 
-async fn safe_to_stop(api: Arc<ApiState>, ask: Ask) -> Result<Covered<SafeToStopResponse>, ApiError> {
-    let node = node_in(ask.segment())?;
-    api.catch_up(CallKind::Read, ask.deadline).await?;
+async fn safe_to_stop(api: Arc<ApiState>, input: Input) -> Result<Covered<SafeToStopResponse>, ApiError> {
+    let node = node_in(input.path_parameter())?;
+    api.catch_up(CallKind::Read, input.deadline).await?;
     check_member(&api, node)?;
     let (reports, coverage) = gather(&api).await;
     let view = api.shared.view.load_full();
     let safety = report::safety(&view.state, &api.shared.view.status(), &reports, node);
-    Ok(Covered(safety, shown(&coverage)))
+    Ok(Covered(safety, coverage_counts(&coverage)))
 }
 
 /// Proposes a change to the node in the path, and responds with the moves that the change causes.
 async fn change<B, Q>(
     api: &ApiState,
-    ask: &Ask<B, Q>,
+    input: &Input<B, Q>,
     command: impl FnOnce(NodeId) -> Command,
     message: impl FnOnce(&Reply) -> String,
-) -> Answer {
-    let (node, kind) = (node_in(ask.segment())?, CallKind::Write);
+) -> NodeChangeResult {
+    let (node, kind) = (node_in(input.path_parameter())?, CallKind::Write);
     let command = command(node);
-    api.catch_up(kind, ask.deadline).await?;
+    api.catch_up(kind, input.deadline).await?;
     check_member(api, node)?;
     let forecast = forecast(api, vec![command.clone()], Layout::Changed, kind).await?;
-    let (_, reply) = api.propose(ask.audited(command), ask.deadline).await?;
+    let (_, reply) = api.propose(input.audited(command), input.deadline).await?;
     let changed = ChangedNode { id: node.0, membership: forecast.membership(node).to_owned() };
-    let answer = NodeChangeResponse { message: message(&reply), node: changed, plan: forecast.plan };
-    Ok(Covered(answer, forecast.coverage))
+    let response = NodeChangeResponse { message: message(&reply), node: changed, plan: forecast.plan };
+    Ok(Covered(response, forecast.coverage))
 }
 
 fn node_in(segment: &str) -> Result<NodeId, ApiError> {

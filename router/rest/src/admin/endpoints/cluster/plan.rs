@@ -12,19 +12,19 @@ use ringhold_router_core::cache::{self, ADMIN};
 use serde_json::json;
 
 use super::{
-    CHANGE_ERRORS, Change, LOOK, example,
+    CHANGE_ERRORS, Change, READ_CLUSTER, example,
     gather::gather,
     report,
     response::{self, Plan, PlanResponse},
 };
 use crate::{
-    context::state::{ApiState, shown},
+    context::state::{ApiState, coverage_counts},
     coverage::Coverage,
-    definition::{Ask, Call, Covered, Draft, Nothing},
+    definition::{Covered, Endpoint, EndpointBuilder, Input, Nothing},
     error::{ApiError, CallKind},
 };
 
-pub(super) fn calls() -> [Call; 5] {
+pub(super) fn definitions() -> [Endpoint; 5] {
     let change = || json!({"replication_factor": 3, "weights": {"4": 200}, "drain": [1], "remove": []});
     let cancelling = "Replicas that are being filled are dropped, and the present layout becomes the plan until the nodes, weights or \
         number of replicas change. Lost replicas are still rebuilt.";
@@ -32,7 +32,7 @@ pub(super) fn calls() -> [Call; 5] {
         resumes paused moves.";
     let moved = "The data that has to move.";
     [
-        Draft::new(Method::POST, "/api/cluster/plan", LOOK, plan)
+        EndpointBuilder::new(Method::POST, "/api/cluster/plan", READ_CLUSTER, plan)
             .about(
                 "plan",
                 "operations",
@@ -40,26 +40,26 @@ pub(super) fn calls() -> [Call; 5] {
                 "Shows the moves that a change would cause, without applying it. With an empty body or none, it shows \
                  the moves that remain.",
             )
-            .may_take(change())
-            .answers("The data that would have to move.", example::planned(), CHANGE_ERRORS),
-        Draft::new(Method::POST, "/api/cluster/apply", ADMIN, apply)
+            .optional_body(change())
+            .responds("The data that would have to move.", example::planned(), CHANGE_ERRORS),
+        EndpointBuilder::new(Method::POST, "/api/cluster/apply", ADMIN, apply)
             .about("apply", "operations", "Change the cluster", applying)
-            .may_take(change())
-            .answers(moved, example::applied(), CHANGE_ERRORS),
-        Draft::new(Method::POST, "/api/cluster/pause", ADMIN, pause)
+            .optional_body(change())
+            .responds(moved, example::applied(), CHANGE_ERRORS),
+        EndpointBuilder::new(Method::POST, "/api/cluster/pause", ADMIN, pause)
             .about("pause", "operations", "Pause moves", "Replicas stay where they are; lost ones are still rebuilt.")
-            .answers(moved, example::applied(), MOVES_ERRORS),
-        Draft::new(Method::POST, "/api/cluster/resume", ADMIN, resume)
+            .responds(moved, example::applied(), MOVES_ERRORS),
+        EndpointBuilder::new(Method::POST, "/api/cluster/resume", ADMIN, resume)
             .about(
                 "resume",
                 "operations",
                 "Resume moves",
                 "Resumes paused moves. This is the same as `apply` with an empty body.",
             )
-            .answers(moved, example::applied(), MOVES_ERRORS),
-        Draft::new(Method::POST, "/api/cluster/cancel", ADMIN, cancel)
+            .responds(moved, example::applied(), MOVES_ERRORS),
+        EndpointBuilder::new(Method::POST, "/api/cluster/cancel", ADMIN, cancel)
             .about("cancel", "operations", "Cancel moves", cancelling)
-            .answers(moved, example::applied(), MOVES_ERRORS),
+            .responds(moved, example::applied(), MOVES_ERRORS),
     ]
 }
 
@@ -90,17 +90,17 @@ impl Forecast {
         response::state_word(state, false)
     }
 
-    fn answer(self, message: &str) -> Answer {
+    fn respond(self, message: &str) -> PlanResult {
         Ok(Covered(PlanResponse { message: message.to_owned(), plan: self.plan }, self.coverage))
     }
 }
 
-type Answer = Result<Covered<PlanResponse>, ApiError>;
+type PlanResult = Result<Covered<PlanResponse>, ApiError>;
 
 /// Shows the moves that a change would cause, or the remaining moves if the change is empty. Nothing is applied.
-async fn plan(api: Arc<ApiState>, ask: Ask<Change>) -> Answer {
-    let commands = ask.body.commands()?;
-    api.catch_up(CallKind::Read, ask.deadline).await?;
+async fn plan(api: Arc<ApiState>, input: Input<Change>) -> PlanResult {
+    let commands = input.body.commands()?;
+    api.catch_up(CallKind::Read, input.deadline).await?;
     let is_empty = commands.is_empty();
     let forecast = forecast(&api, commands, Layout::Present, CallKind::Read).await?;
     let message = match (is_empty, forecast.plan.is_reached) {
@@ -109,30 +109,32 @@ async fn plan(api: Arc<ApiState>, ask: Ask<Change>) -> Answer {
         (false, true) => "The change would move nothing",
         (false, false) => "What the change would move; nothing was changed",
     };
-    forecast.answer(message)
+    forecast.respond(message)
 }
 
 /// Applies a change, and responds with the moves that it causes. An empty change resumes paused moves.
-async fn apply(api: Arc<ApiState>, ask: Ask<Change>) -> Answer {
-    match ask.body.commands()? {
-        commands if commands.is_empty() => make(&api, &ask, vec![paused(false)], RESUMED).await,
-        commands => make(&api, &ask, commands, "The change is made, and the data that it affects is being moved").await,
+async fn apply(api: Arc<ApiState>, input: Input<Change>) -> PlanResult {
+    match input.body.commands()? {
+        commands if commands.is_empty() => propose_all(&api, &input, vec![paused(false)], RESUMED).await,
+        commands => {
+            propose_all(&api, &input, commands, "The change is made, and the data that it affects is being moved").await
+        }
     }
 }
 
 const RESUMED: &str = "Moves are resumed";
 
-async fn pause(api: Arc<ApiState>, ask: Ask<Nothing>) -> Answer {
-    make(&api, &ask, vec![paused(true)], "Moves are paused; lost replicas are still rebuilt").await
+async fn pause(api: Arc<ApiState>, input: Input<Nothing>) -> PlanResult {
+    propose_all(&api, &input, vec![paused(true)], "Moves are paused; lost replicas are still rebuilt").await
 }
 
-async fn resume(api: Arc<ApiState>, ask: Ask<Nothing>) -> Answer {
-    make(&api, &ask, vec![paused(false)], RESUMED).await
+async fn resume(api: Arc<ApiState>, input: Input<Nothing>) -> PlanResult {
+    propose_all(&api, &input, vec![paused(false)], RESUMED).await
 }
 
-async fn cancel(api: Arc<ApiState>, ask: Ask<Nothing>) -> Answer {
+async fn cancel(api: Arc<ApiState>, input: Input<Nothing>) -> PlanResult {
     let message = "Moves are cancelled; the present layout is the plan until nodes change";
-    make(&api, &ask, vec![Command::CancelMoves], message).await
+    propose_all(&api, &input, vec![Command::CancelMoves], message).await
 }
 
 fn paused(moves_paused: bool) -> Command {
@@ -142,14 +144,14 @@ fn paused(moves_paused: bool) -> Command {
 /// Checks that all commands would be accepted, proposes them one by one, and responds with the moves that they cause.
 ///
 /// This is not atomic. If a concurrent change causes one command to be rejected, the earlier ones stay applied.
-async fn make<B>(api: &ApiState, ask: &Ask<B>, commands: Vec<Command>, message: &str) -> Answer {
+async fn propose_all<B>(api: &ApiState, input: &Input<B>, commands: Vec<Command>, message: &str) -> PlanResult {
     let kind = CallKind::Write;
-    api.catch_up(kind, ask.deadline).await?;
+    api.catch_up(kind, input.deadline).await?;
     let forecast = forecast(api, commands.clone(), Layout::Changed, kind).await?;
     for command in commands {
-        api.propose(ask.audited(command), ask.deadline).await?;
+        api.propose(input.audited(command), input.deadline).await?;
     }
-    forecast.answer(message)
+    forecast.respond(message)
 }
 
 /// Computes the moves that `commands` would cause, or fails like the first command that would be rejected.
@@ -166,7 +168,7 @@ pub(super) async fn forecast(
         let then = view.state.preview(&commands)?;
         let from = if layout == Layout::Present { &view.state } else { &then };
         let plan = report::layout_diff(from, &report::goal(&then), &reports);
-        let coverage = shown(&without_removed(coverage, &view.state, &then));
+        let coverage = coverage_counts(&without_removed(coverage, &view.state, &then));
         Ok(Forecast { plan: Plan { is_paused: then.settings.moves_paused, ..plan }, then, coverage })
     });
     let computed = computed.await.map_err(|_| ApiError::Internal("the plan could not be computed".into()))?;

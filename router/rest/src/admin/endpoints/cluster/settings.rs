@@ -11,23 +11,23 @@ use utoipa::ToSchema;
 
 use super::{example, response::SettingsChangeResponse};
 use crate::{
-    context::state::{ApiState, shown},
-    definition::{Ask, Call, Covered, Draft},
+    context::state::{ApiState, coverage_counts},
+    definition::{Covered, Endpoint, EndpointBuilder, Input},
     error::{ApiError, CallKind},
 };
 
-pub(super) fn calls() -> [Call; 1] {
+pub(super) fn definitions() -> [Endpoint; 1] {
     let about = "Changes only the settings that are given. `GET /api/cluster` shows the current ones.";
-    let call = Draft::new(Method::PATCH, "/api/cluster/settings", ADMIN, patch)
+    let endpoint = EndpointBuilder::new(Method::PATCH, "/api/cluster/settings", ADMIN, patch)
         .about("patchClusterSettings", "operations", "Change the replication settings", about)
-        .takes(json!({"replication_factor": 3, "fill_bytes_per_s": 67_108_864}))
+        .required_body(json!({"replication_factor": 3, "fill_bytes_per_s": 67_108_864}))
         .at_least_one("At least one setting must be given.", &[])
-        .answers(
+        .responds(
             "Every serving node has applied the new settings.",
             example::settings_changed(),
             &[400, 408, 4093, 413, 415, 422, 500, 503, 504],
         );
-    [call]
+    [endpoint]
 }
 
 /// The settings to change.
@@ -55,9 +55,9 @@ struct ClusterSettingsPatch {
 /// Changes the given settings, and responds once every serving node has applied them.
 async fn patch(
     api: Arc<ApiState>,
-    ask: Ask<ClusterSettingsPatch>,
+    input: Input<ClusterSettingsPatch>,
 ) -> Result<Covered<SettingsChangeResponse>, ApiError> {
-    let (deadline, given) = (ask.deadline, &ask.body);
+    let (deadline, given) = (input.deadline, &input.body);
     let patch = SettingsPatch {
         replication_factor: given.replication_factor,
         min_in_sync: given.min_in_sync,
@@ -67,11 +67,11 @@ async fn patch(
         reset_after_s: given.reset_after_s,
     };
     if patch == SettingsPatch::default() {
-        return Err(ask.invalid_body("Give at least one setting to change"));
+        return Err(input.invalid_body("Give at least one setting to change"));
     }
     api.await_view(deadline, CallKind::Write).await?;
-    let (index, _) = api.propose(ask.audited(Command::PatchSettings { patch }), deadline).await?;
-    let coverage = shown(&api.cache.barrier(index, deadline).await);
+    let (index, _) = api.propose(input.audited(Command::PatchSettings { patch }), deadline).await?;
+    let coverage = coverage_counts(&api.cache.barrier(index, deadline).await);
     let settings = &api.shared.view.load_full().state.settings;
     Ok(Covered(SettingsChangeResponse::new(settings, index), coverage))
 }

@@ -21,12 +21,12 @@ use utoipa::{PartialSchema, ToSchema};
 
 use self::response::{ConfigBody, ConfigChangeResponse, ConfigResponse, lfu_aging};
 use crate::{
-    context::state::{ApiState, namespace_name, shown},
-    definition::{Ask, Call, Covered, Draft, Nothing, OfBackend, Success, word},
+    context::state::{ApiState, coverage_counts, namespace_name},
+    definition::{BackendParam, Covered, Endpoint, EndpointBuilder, Input, Nothing, Success, word},
     error::{ApiError, CallKind, FieldFault},
     openapi::{
         example::COVERAGE,
-        schema::{self, AnySchema, Field, may},
+        schema::{self, AnySchema, Field, optional},
     },
     parse::Limits,
 };
@@ -34,7 +34,7 @@ use crate::{
 /// The maximum of `max_memory` and `max_items`: 2^53 - 1, the largest integer that every JSON parser reads exactly.
 const LIMIT_MAX: u64 = 9_007_199_254_740_991;
 
-pub(super) fn calls(limits: &Limits) -> [Call; 3] {
+pub(super) fn definitions(limits: &Limits) -> [Endpoint; 3] {
     let (path, tag) = ("/api/cache/config", "configuration");
     let ttl_max = limits.ttl_seconds.min(DEFAULT_TTL_MAX_SECONDS);
     let config = CacheConfig::default();
@@ -42,16 +42,16 @@ pub(super) fn calls(limits: &Limits) -> [Call; 3] {
     let (holds_everywhere, errors) =
         ("Every serving node has applied the new configuration.", &[400, 408, 413, 415, 422, 500, 503, 504]);
     [
-        Draft::new(Method::GET, path, Permission::Granted(Scope::Read, Reach::Namespace), read)
+        EndpointBuilder::new(Method::GET, path, Permission::Granted(Scope::Read, Reach::Namespace), read)
             .about("getConfig", tag, "Read the configuration", "")
             .in_namespace()
-            .of_backend()
-            .answers(
+            .backend_param()
+            .responds(
                 "The configuration that is in force.",
                 Success(response::config(&config, Backend::Memory, 17)),
                 &[422, 500, 503, 504],
             ),
-        Draft::new(Method::POST, path, ADMIN, replace)
+        EndpointBuilder::new(Method::POST, path, ADMIN, replace)
             .about(
                 "setConfig",
                 tag,
@@ -60,17 +60,17 @@ pub(super) fn calls(limits: &Limits) -> [Call; 3] {
                  fields take their default values.",
             )
             .in_namespace()
-            .takes(json!(ConfigBody::from(&config)))
+            .required_body(json!(ConfigBody::from(&config)))
             .at_most("default_ttl", ttl_max)
-            .answers(holds_everywhere, changed(), errors),
-        Draft::new(Method::PATCH, path, ADMIN, patch)
+            .responds(holds_everywhere, changed(), errors),
+        EndpointBuilder::new(Method::PATCH, path, ADMIN, patch)
             .about("patchConfig", tag, "Change fields of the configuration", "")
             .in_namespace()
-            .of_backend()
-            .takes(json!({"max_items": 20_000, "default_ttl": 600}))
+            .backend_param()
+            .required_body(json!({"max_items": 20_000, "default_ttl": 600}))
             .at_most("default_ttl", ttl_max)
             .at_least_one("At least one field to change must be given.", &["backend"])
-            .answers(holds_everywhere, changed(), errors),
+            .responds(holds_everywhere, changed(), errors),
     ]
 }
 
@@ -115,7 +115,7 @@ impl ToSchema for Whole {
 impl PartialSchema for Change {
     fn schema() -> AnySchema {
         let about = "The backend for requests that name none. It applies to the whole cluster.";
-        let default_backend = may("default_backend", schema::backend_word().description(Some(about)));
+        let default_backend = optional("default_backend", schema::backend_word().description(Some(about)));
         schema::object("The fields to change.", fields(false).into_iter().chain([default_backend])).into()
     }
 }
@@ -143,9 +143,9 @@ fn fields(has_defaults: bool) -> [Field; 9] {
     let compression = "Whether values above CACHE_COMPRESSION_THRESHOLD are compressed, if that makes them smaller.";
     let encryption = "Whether values are encrypted. This is refused unless every node has the encryption keys.";
     [
-        may("backend", schema::backend_word().default(default(json!(base.backend.as_str())))),
-        may("strategy", strategy.default(default(json!(base.strategy.as_str())))),
-        may(
+        optional("backend", schema::backend_word().default(default(json!(base.backend.as_str())))),
+        optional("strategy", strategy.default(default(json!(base.strategy.as_str())))),
+        optional(
             "max_memory",
             number(
                 "The memory limit of each node in bytes, including replicas; 0 means no limit.",
@@ -154,7 +154,7 @@ fn fields(has_defaults: bool) -> [Field; 9] {
                 base.max_memory,
             ),
         ),
-        may(
+        optional(
             "max_items",
             number(
                 "The maximum number of items on each node, including replicas; 0 means no limit.",
@@ -163,11 +163,11 @@ fn fields(has_defaults: bool) -> [Field; 9] {
                 base.max_items,
             ),
         ),
-        may("default_ttl", number(ttl, 0, max_ttl, base.default_ttl)),
-        may("cleanup_interval", number(cleanup, 1, CLEANUP_INTERVAL_MAX_SECONDS, base.cleanup_interval)),
-        may("compression_enabled", switch(compression)),
-        may("encryption_enabled", switch(encryption)),
-        may("lfu_aging", lfu_aging().default(default(json!(base.lfu_aging.as_str())))),
+        optional("default_ttl", number(ttl, 0, max_ttl, base.default_ttl)),
+        optional("cleanup_interval", number(cleanup, 1, CLEANUP_INTERVAL_MAX_SECONDS, base.cleanup_interval)),
+        optional("compression_enabled", switch(compression)),
+        optional("encryption_enabled", switch(encryption)),
+        optional("lfu_aging", lfu_aging().default(default(json!(base.lfu_aging.as_str())))),
     ]
 }
 
@@ -186,50 +186,53 @@ impl Fields {
     }
 }
 
-async fn read(api: Arc<ApiState>, ask: Ask<Nothing, OfBackend>) -> Result<Success<ConfigResponse>, ApiError> {
+async fn read(api: Arc<ApiState>, input: Input<Nothing, BackendParam>) -> Result<Success<ConfigResponse>, ApiError> {
     // Another router may have changed the configuration a moment ago.
-    api.catch_up(CallKind::Read, ask.deadline).await?;
-    let namespace = api.namespace(&ask.head.headers, ask.deadline, CallKind::Read).await?;
+    api.catch_up(CallKind::Read, input.deadline).await?;
+    let namespace = api.namespace(&input.head.headers, input.deadline, CallKind::Read).await?;
     let view = api.shared.view.load_full();
-    let backend = api.backend_now(ask.query.backend);
+    let backend = api.backend_now(input.query.backend);
     let namespace = namespace.or_else(|| view.namespace(DEFAULT_NAMESPACE)).unwrap_or_default();
     let (config, version) = view.state.config_of(namespace, backend);
     Ok(Success(response::config(&config, view.default_backend(), version)))
 }
 
-async fn replace(api: Arc<ApiState>, ask: Ask<Whole>) -> Result<Covered<ConfigChangeResponse>, ApiError> {
-    let (deadline, Whole(given)) = (ask.deadline, &ask.body);
+async fn replace(api: Arc<ApiState>, input: Input<Whole>) -> Result<Covered<ConfigChangeResponse>, ApiError> {
+    let (deadline, Whole(given)) = (input.deadline, &input.body);
     let backend = given.backend.unwrap_or(Backend::Memory);
     let config = given.patch().applied_to(&CacheConfig { backend, ..CacheConfig::default() });
-    let namespace = namespace_of_now(&api, &ask.head.headers, deadline).await?;
+    let namespace = current_namespace(&api, &input.head.headers, deadline).await?;
     api.check_configured(backend, &["body", "backend"], deadline).await?;
-    change(&api, ask.audited(Command::PutConfig { namespace, config }), deadline).await
+    change(&api, input.audited(Command::PutConfig { namespace, config }), deadline).await
 }
 
-async fn patch(api: Arc<ApiState>, ask: Ask<Change, OfBackend>) -> Result<Covered<ConfigChangeResponse>, ApiError> {
-    let (deadline, Change(given)) = (ask.deadline, &ask.body);
+async fn patch(
+    api: Arc<ApiState>,
+    input: Input<Change, BackendParam>,
+) -> Result<Covered<ConfigChangeResponse>, ApiError> {
+    let (deadline, Change(given)) = (input.deadline, &input.body);
     let (patch, default_backend) = (given.patch(), given.default_backend);
-    let (in_body, in_query) = (given.backend, ask.query.backend);
+    let (in_body, in_query) = (given.backend, input.query.backend);
     if patch.is_empty() && default_backend.is_none() {
-        return Err(ask.invalid_body("Give at least one field to change"));
+        return Err(input.invalid_body("Give at least one field to change"));
     }
     if let Some((in_body, _)) = in_body.zip(in_query).filter(|(in_body, in_query)| in_body != in_query) {
         let fault =
             FieldFault::new("value_error", &["body", "backend"], "The body names another backend than the query");
         return Err(ApiError::invalid(fault.with_text(in_body.as_str())));
     }
-    let namespace = namespace_of_now(&api, &ask.head.headers, deadline).await?;
+    let namespace = current_namespace(&api, &input.head.headers, deadline).await?;
     let backend = api.backend_now(in_body.or(in_query));
     api.check_configured(backend, &["body", "backend"], deadline).await?;
     if let Some(backend) = default_backend {
         api.check_configured(backend, &["body", "default_backend"], deadline).await?;
     }
     let command = Command::PatchConfig { namespace, backend, patch, default_backend };
-    change(&api, ask.audited(command), deadline).await
+    change(&api, input.audited(command), deadline).await
 }
 
 /// Looks up the request's namespace in an up-to-date view, and creates it if necessary.
-async fn namespace_of_now(api: &ApiState, headers: &HeaderMap, deadline: Deadline) -> Result<NamespaceId, ApiError> {
+async fn current_namespace(api: &ApiState, headers: &HeaderMap, deadline: Deadline) -> Result<NamespaceId, ApiError> {
     api.to_api_error(api.cache.present_namespace(namespace_name(headers)?, deadline).await, CallKind::Write)
 }
 
@@ -244,7 +247,7 @@ async fn change(
         return Err(ApiError::Internal("the cluster returned an unexpected reply".into()));
     };
     let default_backend = api.shared.view.load().default_backend();
-    Ok(Covered(response::config_changed(&config, default_backend, version), shown(&coverage)))
+    Ok(Covered(response::config_changed(&config, default_backend, version), coverage_counts(&coverage)))
 }
 
 #[cfg(test)]
@@ -252,9 +255,9 @@ mod tests {
     use super::*;
 
     fn faults(method: &Method, body: &str) -> Vec<&'static str> {
-        let calls = calls(&Limits { ttl_seconds: 1_000, ..Limits::default() });
-        let call = calls.iter().find(|call| call.method == *method).unwrap();
-        match call.read(None, body.as_bytes()) {
+        let endpoints = definitions(&Limits { ttl_seconds: 1_000, ..Limits::default() });
+        let endpoint = endpoints.iter().find(|endpoint| endpoint.method == *method).unwrap();
+        match endpoint.validate(None, body.as_bytes()) {
             Ok(()) => Vec::new(),
             Err(ApiError::Invalid(faults)) => faults.iter().map(|fault| fault.kind).collect(),
             Err(other) => panic!("{other:?}"),

@@ -23,22 +23,27 @@ use super::{
     config::response::ConfigBody,
 };
 use crate::{
-    context::state::{ApiState, contributed, shown},
+    context::state::{ApiState, coverage_counts, require_any_node},
     coverage,
-    definition::{Ask, Call, Covered, Draft, Nothing, OfBackend},
+    definition::{BackendParam, Covered, Endpoint, EndpointBuilder, Input, Nothing},
     error::{ApiError, CallKind},
     openapi::schema,
 };
 
-pub(super) fn calls() -> [Call; 1] {
+pub(super) fn definitions() -> [Endpoint; 1] {
     let about = "Returns the statistics of each node and their totals. Counters and latency histograms are summed \
         over the nodes, and rates and percentiles are computed from the sums.";
-    let call = Draft::new(Method::GET, "/api/cache/stats", Permission::Granted(Scope::Read, Reach::Namespace), stats)
-        .about("stats", "configuration", "Statistics", about)
-        .in_namespace()
-        .of_backend()
-        .answers("The statistics of the cluster and of each node.", example(), &[422, 500, 503, 504]);
-    [call]
+    let endpoint = EndpointBuilder::new(
+        Method::GET,
+        "/api/cache/stats",
+        Permission::Granted(Scope::Read, Reach::Namespace),
+        stats,
+    )
+    .about("stats", "configuration", "Statistics", about)
+    .in_namespace()
+    .backend_param()
+    .responds("The statistics of the cluster and of each node.", example(), &[422, 500, 503, 504]);
+    [endpoint]
 }
 
 #[derive(Serialize, ToSchema)]
@@ -207,10 +212,10 @@ struct Row {
     state: &'static str,
     address: String,
     /// The node's statistics, or `None` if it did not respond.
-    told: Option<Figured>,
+    report: Option<NodeFigures>,
 }
 
-struct Figured {
+struct NodeFigures {
     rss_bytes: u64,
     uptime_ms: u64,
     figures: Figures,
@@ -218,15 +223,15 @@ struct Figured {
 
 impl NodeStats {
     fn new(row: Row, config: &CacheConfig) -> Self {
-        let told = row.told.as_ref();
+        let report = row.report.as_ref();
         Self {
             node: row.node.0,
             state: row.state,
             address: row.address,
-            uptime_seconds: told.map(|told| told.uptime_ms / 1_000),
-            rss_bytes: told.map(|told| told.rss_bytes),
-            statistics: told.map(|told| Statistics::new(&told.figures, config)),
-            raw_stats: told.map(|told| (&told.figures.space).into()),
+            uptime_seconds: report.map(|report| report.uptime_ms / 1_000),
+            rss_bytes: report.map(|report| report.rss_bytes),
+            statistics: report.map(|report| Statistics::new(&report.figures, config)),
+            raw_stats: report.map(|report| (&report.figures.space).into()),
         }
     }
 }
@@ -242,8 +247,8 @@ impl Stats {
             space: SpaceStats::empty(NamespaceId::default(), config.backend),
             latency_us: HistogramParts::default(),
         };
-        let told = rows.iter().filter_map(|row| row.told.as_ref());
-        let total = Figures::sum(told.map(|told| &told.figures)).unwrap_or_else(none);
+        let report = rows.iter().filter_map(|row| row.report.as_ref());
+        let total = Figures::sum(report.map(|report| &report.figures)).unwrap_or_else(none);
         Self {
             statistics: Statistics::new(&total, config),
             capacity: capacity(&total.space),
@@ -272,34 +277,34 @@ fn example() -> Covered<Stats> {
         ..SpaceStats::empty(NamespaceId(1), Backend::Memory)
     };
     let figures = Figures { space, latency_us: HistogramParts(vec![(40, 950), (180, 49), (900, 1)]) };
-    let row = |id, state, told| Row { node: NodeId(id), state, address: format!("10.0.0.{id}:7100"), told };
-    let told = Figured { rss_bytes: 52_000_000, uptime_ms: 86_400_000, figures };
-    let rows = vec![row(1, "active", Some(told)), row(2, "down", None)];
+    let row = |id, state, report| Row { node: NodeId(id), state, address: format!("10.0.0.{id}:7100"), report };
+    let report = NodeFigures { rss_bytes: 52_000_000, uptime_ms: 86_400_000, figures };
+    let rows = vec![row(1, "active", Some(report)), row(2, "down", None)];
     let coverage = coverage::Coverage { nodes: 1, nodes_total: 2, ranges: 512, ranges_total: 1_024 };
     let capacity = Capacity { items: Some(10_000), memory: Some(104_857_600), replicas: 2 };
     Covered(Stats::new(&CacheConfig::default(), rows, Vec::new(), |_| capacity), coverage)
 }
 
-async fn stats(api: Arc<ApiState>, ask: Ask<Nothing, OfBackend>) -> Result<Covered<Stats>, ApiError> {
-    let deadline = ask.deadline;
-    let backend = api.backend(ask.query.backend, deadline, CallKind::Read).await?;
-    let namespace = api.namespace(&ask.head.headers, deadline, CallKind::Read).await?;
+async fn stats(api: Arc<ApiState>, input: Input<Nothing, BackendParam>) -> Result<Covered<Stats>, ApiError> {
+    let deadline = input.deadline;
+    let backend = api.backend(input.query.backend, deadline, CallKind::Read).await?;
+    let namespace = api.namespace(&input.head.headers, deadline, CallKind::Read).await?;
     let view = api.shared.view.load_full();
     let config_namespace = namespace.or_else(|| view.namespace(DEFAULT_NAMESPACE)).unwrap_or_default();
     let (config, _) = view.state.config_of(config_namespace, backend);
     // A namespace that does not exist yet must show zeros, not the statistics of another namespace.
     let wanted = namespace.unwrap_or(NO_NAMESPACE);
     let nodes = api.cache.node_stats(Some(wanted), deadline).await;
-    let coverage = shown(&contributed(api.cache.contributors(&nodes))?);
+    let coverage = coverage_counts(&require_any_node(api.cache.contributors(&nodes))?);
     let warnings = api.cache.warnings(&nodes, namespace);
-    let figured = |stats: wire::NodeStats| {
+    let node_figures = |stats: wire::NodeStats| {
         let mut figures = Figures::of_node(&stats, wanted, backend);
         // A node that has no entry for this space would report limits of 0, which means unlimited. Show the configured
         // limits instead.
         if !stats.spaces.iter().any(|space| space.namespace == wanted && space.backend == backend) {
             (figures.space.max_memory, figures.space.max_items) = (config.max_memory, config.max_items);
         }
-        Figured { rss_bytes: stats.rss_bytes, uptime_ms: stats.uptime_ms, figures }
+        NodeFigures { rss_bytes: stats.rss_bytes, uptime_ms: stats.uptime_ms, figures }
     };
     let rows = nodes.into_iter().map(|(id, stats)| {
         let node = view.state.nodes.get(&id);
@@ -307,7 +312,7 @@ async fn stats(api: Arc<ApiState>, ask: Ask<Nothing, OfBackend>) -> Result<Cover
             node: id,
             state: state_word(node.map_or(NodeState::Joining, |node| node.state), stats.is_none()),
             address: node.map_or_else(String::new, |node| node.addresses.rpc.clone()),
-            told: stats.map(figured),
+            report: stats.map(node_figures),
         }
     });
     let capacity = |stored: &SpaceStats| Capacity::estimate(&view.state, wanted, backend, stored);

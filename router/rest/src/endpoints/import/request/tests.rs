@@ -157,7 +157,7 @@ fn milliseconds_count_unless_the_seconds_were_changed() {
 }
 
 #[test]
-fn only_what_another_cache_held_may_exceed_the_limits_for_keys_and_ttls() {
+fn only_exported_and_raw_items_may_exceed_the_limits_for_keys_and_ttls() {
     let key = "k".repeat(4_096);
     for (marker, fits) in [(r#""raw":true"#, true), (r#""strategy_from":"config""#, true), (r#""raw":false"#, false)] {
         for fields in [format!(r#""key":"{key}""#), r#""key":"a","ttl":1000000000"#.to_owned()] {

@@ -110,7 +110,7 @@ impl NodeReports {
     }
 
     fn progress(&self, node: NodeId) -> Option<&ProgressReply> {
-        self.nodes.get(&node).and_then(|sight| sight.progress.as_ref())
+        self.nodes.get(&node).and_then(|report| report.progress.as_ref())
     }
 
     fn lease(&self, node: NodeId) -> Option<&NodeLease> {

@@ -26,12 +26,12 @@ impl Paces {
 /// The latest progress sample and rate of one node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Pace {
-    last: Option<Look>,
+    last: Option<Sample>,
     bytes_per_s: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Look {
+struct Sample {
     at_ms: u64,
     bytes: u64,
 }
@@ -40,15 +40,15 @@ impl Pace {
     /// Records a sample and returns the node's rate. Returns `None` if there is no recent sample, or if the counter was
     /// reset.
     fn note(&mut self, now_ms: u64, bytes: u64) -> Option<u64> {
-        let look = Look { at_ms: now_ms, bytes };
+        let sample = Sample { at_ms: now_ms, bytes };
         let Some(last) = self.last.filter(|last| bytes >= last.bytes && now_ms <= last.at_ms + APART_MAX_MS) else {
-            *self = Self { last: Some(look), bytes_per_s: None };
+            *self = Self { last: Some(sample), bytes_per_s: None };
             return None;
         };
         let elapsed_ms = now_ms.saturating_sub(last.at_ms);
         if elapsed_ms >= APART_MIN_MS {
             let rate = u128::from(bytes - last.bytes) * 1_000 / u128::from(elapsed_ms);
-            *self = Self { last: Some(look), bytes_per_s: Some(u64::try_from(rate).unwrap_or(u64::MAX)) };
+            *self = Self { last: Some(sample), bytes_per_s: Some(u64::try_from(rate).unwrap_or(u64::MAX)) };
         }
         self.bytes_per_s
     }
@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rate_is_told_from_two_looks_that_are_neither_too_close_nor_too_far_apart() {
+    fn a_rate_needs_two_samples_that_are_neither_too_close_nor_too_far_apart() {
         let mut pace = Pace::default();
         assert_eq!(pace.note(1_000, 500), None, "the first look");
         assert_eq!(pace.note(1_500, 900), None, "too close to tell");
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_does_not_answer_once_begins_again_and_the_others_go_on() {
+    fn a_missing_report_resets_only_that_nodes_rate() {
         let (one, two) = (NodeId(1), NodeId(2));
         let mut paces = Paces::default();
         assert_eq!(paces.note(0, &[(one, 0), (two, 5_000)]), None);

@@ -31,7 +31,7 @@ pub struct ClusterView<'a> {
 impl ClusterView<'_> {
     /// Returns the number of replicas that each range should have: the replication factor, limited by the number of
     /// eligible nodes.
-    fn copies_wanted(&self) -> usize {
+    fn replicas_wanted(&self) -> usize {
         let able = self.state.candidates().iter().filter(|node| node.weight > 0).count();
         usize::from(self.state.settings.replication_factor).min(able).max(1)
     }
@@ -72,37 +72,37 @@ impl ClusterResponse {
 }
 
 #[derive(Clone, Copy, Default)]
-struct Held {
+struct RangeCounts {
     primaries: usize,
     in_sync: usize,
     pending: usize,
     planned: usize,
 }
 
-fn held(state: &ClusterState) -> BTreeMap<NodeId, Held> {
-    let mut held: BTreeMap<NodeId, Held> = BTreeMap::new();
+fn range_counts(state: &ClusterState) -> BTreeMap<NodeId, RangeCounts> {
+    let mut range_counts: BTreeMap<NodeId, RangeCounts> = BTreeMap::new();
     for record in &state.ranges {
         if let Some(primary) = record.primary {
-            held.entry(primary).or_default().primaries += 1;
+            range_counts.entry(primary).or_default().primaries += 1;
         }
         for member in &record.in_sync {
-            held.entry(member.node).or_default().in_sync += 1;
+            range_counts.entry(member.node).or_default().in_sync += 1;
         }
         if let Some(pending) = &record.pending {
-            held.entry(pending.node).or_default().pending += 1;
+            range_counts.entry(pending.node).or_default().pending += 1;
         }
     }
     for owner in state.plan.iter().flat_map(|plan| &plan.owners).flatten() {
-        held.entry(*owner).or_default().planned += 1;
+        range_counts.entry(*owner).or_default().planned += 1;
     }
-    held
+    range_counts
 }
 
 fn rows(view: &ClusterView<'_>) -> Vec<ClusterNode> {
-    let held = held(view.state);
+    let range_counts = range_counts(view.state);
     let total = view.state.ranges.len().max(1);
     let row = |(id, node): (&NodeId, &Node)| {
-        let held = held.get(id).copied().unwrap_or_default();
+        let range_counts = range_counts.get(id).copied().unwrap_or_default();
         let report = view.reports.nodes.get(id);
         let is_alive = view.reports.has_answered(*id);
         let holdings = report.and_then(|report| report.holdings);
@@ -120,12 +120,12 @@ fn rows(view: &ClusterView<'_>) -> Vec<ClusterNode> {
             weight: node.weight(),
             is_leader: view.status.leader == Some(*id),
             is_voter: view.status.voters.contains(id),
-            primary_ranges: held.primaries,
-            copy_ranges: held.in_sync.saturating_sub(held.primaries),
-            pending_ranges: held.pending,
-            ranges: held.in_sync,
-            planned_ranges: held.planned,
-            share: held.primaries as f64 / total as f64,
+            primary_ranges: range_counts.primaries,
+            copy_ranges: range_counts.in_sync.saturating_sub(range_counts.primaries),
+            pending_ranges: range_counts.pending,
+            ranges: range_counts.in_sync,
+            planned_ranges: range_counts.planned,
+            share: range_counts.primaries as f64 / total as f64,
             single_copy_writes: report
                 .and_then(|report| report.progress.as_ref())
                 .map(|progress| progress.single_copy_writes),
@@ -141,7 +141,7 @@ fn rows(view: &ClusterView<'_>) -> Vec<ClusterNode> {
 }
 
 fn ranges(view: &ClusterView<'_>) -> ClusterRanges {
-    let wanted = view.copies_wanted();
+    let wanted = view.replicas_wanted();
     let living = view.living_nodes();
     let progress = view.reports.nodes.values().filter_map(|report| report.progress.as_ref());
     let mut ranges = ClusterRanges {
@@ -158,7 +158,7 @@ fn ranges(view: &ClusterView<'_>) -> ClusterRanges {
                 let is_served = view.reports.serves(primary);
                 ranges.serving += usize::from(is_served);
                 ranges.unavailable += usize::from(!is_served);
-                ranges.count_copies(record, wanted, &living);
+                ranges.count_replicas(record, wanted, &living);
             }
         }
     }
@@ -166,8 +166,8 @@ fn ranges(view: &ClusterView<'_>) -> ClusterRanges {
 }
 
 impl ClusterRanges {
-    fn count_copies(&mut self, record: &RangeRecord, wanted: usize, living: &BTreeSet<NodeId>) {
-        let copies = live_copies(record, living);
+    fn count_replicas(&mut self, record: &RangeRecord, wanted: usize, living: &BTreeSet<NodeId>) {
+        let copies = live_replicas(record, living);
         self.full += usize::from(copies >= wanted);
         self.under_replicated += usize::from(copies < wanted);
         self.single_copy += usize::from(copies == 1);
@@ -177,13 +177,13 @@ impl ClusterRanges {
 
 /// Counts a range's in-sync replicas on live nodes. The result is at least 1, because a range keeps its last replica
 /// even while that node is down.
-fn live_copies(record: &RangeRecord, living: &BTreeSet<NodeId>) -> usize {
+fn live_replicas(record: &RangeRecord, living: &BTreeSet<NodeId>) -> usize {
     record.in_sync.iter().filter(|member| living.contains(&member.node)).count().max(1)
 }
 
 /// Groups the ranges by their actual and planned nodes, in the order of their primaries.
 fn placement(view: &ClusterView<'_>) -> Vec<RangeGroup> {
-    let (wanted, living) = (view.copies_wanted(), view.living_nodes());
+    let (wanted, living) = (view.replicas_wanted(), view.living_nodes());
     let mut groups: BTreeMap<RangeGroup, usize> = BTreeMap::new();
     for (range, record) in view.state.ranges.iter().enumerate() {
         let others = record.in_sync.iter().map(|member| member.node).filter(|node| Some(*node) != record.primary);
@@ -200,7 +200,7 @@ fn placement(view: &ClusterView<'_>) -> Vec<RangeGroup> {
             pending: record.pending.as_ref().map(|member| member.node.0),
             planned,
             is_serving: record.primary.is_some_and(|primary| view.reports.serves(primary)),
-            is_under_replicated: record.primary.is_some() && live_copies(record, &living) < wanted,
+            is_under_replicated: record.primary.is_some() && live_replicas(record, &living) < wanted,
             ranges: 0,
         };
         *groups.entry(group).or_default() += 1;

@@ -88,9 +88,9 @@ fn shown(state: &ClusterState, reports: &NodeReports) -> Value {
 }
 
 #[test]
-fn nodes_are_shown_with_what_they_say_and_what_is_said_of_them() {
-    let answer = shown(&state(), &reports());
-    let rows = answer["nodes"].as_array().unwrap();
+fn nodes_are_shown_with_their_own_reports_and_the_leaders_leases() {
+    let response = shown(&state(), &reports());
+    let rows = response["nodes"].as_array().unwrap();
     let of = |name: &str| rows.iter().map(|row| row[name].clone()).collect::<Vec<_>>();
     assert_eq!(of("id"), [1, 2, 3]);
     assert_eq!(of("state"), ["leaving", "active", "down"]);
@@ -108,20 +108,20 @@ fn nodes_are_shown_with_what_they_say_and_what_is_said_of_them() {
     assert_eq!(of("pending_ranges"), [0, 0, 1]);
     assert_eq!(of("ranges"), [1, 3, 2]);
     assert_eq!(of("planned_ranges"), [0, 5, 5]);
-    assert_eq!(answer["gone"], json!([4]));
+    assert_eq!(response["gone"], json!([4]));
 }
 
 #[test]
 fn ranges_are_counted_by_state() {
-    let answer = shown(&state(), &reports());
+    let response = shown(&state(), &reports());
     assert_eq!(
-        answer["ranges"],
+        response["ranges"],
         json!({
             "total": 5, "serving": 2, "unavailable": 2, "unassigned": 1, "full": 1, "under_replicated": 3,
             "single_copy": 3, "without_living_member": 1, "pending": 1, "taking_over": 2, "resets": 3
         })
     );
-    let plan = &answer["plan"];
+    let plan = &response["plan"];
     assert_eq!((&plan["version"], &plan["is_current"], &plan["absent"]), (&json!(40), &json!(true), &json!([3])));
     let mut changed = state();
     changed.nodes_changed_at = 41;
@@ -147,16 +147,16 @@ fn ranges_that_are_placed_alike_are_grouped() {
 }
 
 #[test]
-fn what_a_node_without_a_lease_leads_is_not_served_whatever_the_leader_counts() {
+fn ranges_are_unavailable_if_their_primary_reports_no_lease() {
     let mut reports = reports();
     reports.nodes.get_mut(&NodeId(2)).unwrap().progress.as_mut().unwrap().has_lease = false;
-    let answer = shown(&state(), &reports);
-    assert_eq!((&answer["nodes"][1]["is_alive"], &answer["nodes"][1]["has_lease"]), (&json!(true), &json!(false)));
-    assert_eq!((&answer["ranges"]["serving"], &answer["ranges"]["unavailable"]), (&json!(1), &json!(3)));
+    let response = shown(&state(), &reports);
+    assert_eq!((&response["nodes"][1]["is_alive"], &response["nodes"][1]["has_lease"]), (&json!(true), &json!(false)));
+    assert_eq!((&response["ranges"]["serving"], &response["ranges"]["unavailable"]), (&json!(1), &json!(3)));
 }
 
 #[test]
-fn copies_are_wanted_only_as_far_as_there_are_nodes_for_them() {
+fn the_wanted_replicas_are_limited_by_the_number_of_nodes() {
     let mut state = state();
     state.nodes.get_mut(&NodeId(3)).unwrap().set_weight = Some(0);
     let ranges = shown(&state, &reports())["ranges"].clone();
@@ -164,13 +164,13 @@ fn copies_are_wanted_only_as_far_as_there_are_nodes_for_them() {
 }
 
 #[test]
-fn without_the_leaders_word_leases_are_unknown_and_answers_count() {
+fn without_the_leader_leases_are_unknown_and_responding_nodes_are_live() {
     let mut reports = reports();
     reports.has_leader_answered = false;
     reports.nodes.values_mut().for_each(|report| report.lease = None);
-    let answer = shown(&state(), &reports);
-    assert_eq!((&answer["nodes"][0]["has_lease"], &answer["nodes"][0]["since_ms"]), (&Value::Null, &Value::Null));
-    assert_eq!(answer["ranges"]["without_living_member"], 1, "only node 3 is silent");
+    let response = shown(&state(), &reports);
+    assert_eq!((&response["nodes"][0]["has_lease"], &response["nodes"][0]["since_ms"]), (&Value::Null, &Value::Null));
+    assert_eq!(response["ranges"]["without_living_member"], 1, "only node 3 is silent");
 }
 
 #[test]
@@ -197,10 +197,10 @@ fn a_plan_is_shown_with_its_flows() {
 
 #[test]
 fn settings_are_shown() {
-    let answer = serde_json::to_value(SettingsChangeResponse::new(&state().settings, 51)).unwrap();
-    assert_eq!(answer["version"], 51);
+    let response = serde_json::to_value(SettingsChangeResponse::new(&state().settings, 51)).unwrap();
+    assert_eq!(response["version"], 51);
     assert_eq!(
-        answer["settings"],
+        response["settings"],
         json!({"replication_factor": 2, "min_in_sync": 1, "moves_paused": false, "fill_bytes_per_s": 268_435_456,
             "rehome_after_s": 60, "reset_after_s": 30})
     );

@@ -63,7 +63,7 @@ fn report(reports: &mut NodeReports, node: u64) -> &mut NodeReport {
 const RANGE: Amount = Amount { keys: 10, bytes: 1_000 };
 
 #[test]
-fn an_outlook_tells_moves_handovers_and_what_is_given_up() {
+fn a_diff_lists_moves_handovers_and_dropped_replicas() {
     let state = state(&[&[1, 2], &[1, 2], &[2, 3], &[3, 1], &[4, 3, 2], &[]]);
     let goal = owners(&[&[1, 2], &[4, 2], &[3, 2], &[3, 1, 2], &[4], &[1, 2]]);
     let diff = layout_diff(&state, &goal, &reports());
@@ -96,7 +96,7 @@ fn a_layout_as_planned_needs_nothing() {
 }
 
 #[test]
-fn copies_in_one_zone_are_told_where_there_are_more() {
+fn replicas_in_one_zone_are_reported_if_other_zones_exist() {
     let mut state = state(&[&[1, 2], &[3, 4]]);
     let relaxed =
         |state: &ClusterState, lists: &[&[u64]]| layout_diff(state, &owners(lists), &reports()).zone_rule_relaxed;
@@ -115,7 +115,7 @@ fn fill(range: u16, to: u64, records: u64, elapsed_ms: u64) -> Fill {
 }
 
 #[test]
-fn what_is_under_way_counts_with_what_is_left_of_it() {
+fn a_running_fill_counts_only_its_remaining_data() {
     let state = state(&[&[1], &[1], &[2]]);
     let mut reports = reports();
     report(&mut reports, 1).progress.as_mut().unwrap().fills = vec![fill(0, 2, 4, 2_000)];
@@ -131,7 +131,7 @@ fn what_is_under_way_counts_with_what_is_left_of_it() {
 }
 
 #[test]
-fn the_time_that_a_fill_takes_is_told_from_its_rate() {
+fn the_eta_of_a_fill_follows_from_its_rate() {
     let eta = |records, elapsed_ms| Transfer { from: NodeId(1), fill: fill(0, 2, records, elapsed_ms) }.eta_seconds();
     assert_eq!((eta(0, 500), eta(4, 2_000), eta(10, 2_000), eta(11, 2_000)), (None, Some(3), Some(0), Some(0)));
     let just_begun = Transfer { from: NodeId(1), fill: fill(0, 2, 0, 0) };
@@ -163,7 +163,7 @@ fn a_node_whose_ranges_others_hold_may_be_stopped() {
 }
 
 #[test]
-fn a_node_with_a_last_copy_may_not_be_stopped() {
+fn a_node_with_a_last_replica_may_not_be_stopped() {
     let status = voters(&[1, 2, 3]);
     let state = state(&[&[1, 2], &[1], &[3, 1]]);
     let mut reports = reports();
@@ -178,7 +178,7 @@ fn a_node_with_a_last_copy_may_not_be_stopped() {
 }
 
 #[test]
-fn too_few_copies_for_writes_speak_against_stopping() {
+fn stopping_is_unsafe_if_ranges_would_fall_below_min_in_sync() {
     let mut state = state(&[&[1, 2], &[1, 2, 3]]);
     state.settings.min_in_sync = 2;
     let safety = safety(&state, &voters(&[3]), &reports(), NodeId(1));
@@ -187,7 +187,7 @@ fn too_few_copies_for_writes_speak_against_stopping() {
 }
 
 #[test]
-fn a_majority_must_be_left_and_the_leader_be_heard() {
+fn stopping_needs_a_remaining_majority_and_a_responding_leader() {
     let state = state(&[&[2, 3]]);
     let mut reports = reports();
     let reasons = |reports: &NodeReports, ids: &[u64]| safety(&state, &voters(ids), reports, NodeId(1)).reasons;

@@ -14,7 +14,7 @@ use crate::{
     context::state::ApiState,
     endpoints::set::request::SetRequest,
     error::{ApiError, CallKind},
-    respond::Reply,
+    respond::ItemResponse,
 };
 
 impl ApiState {
@@ -26,7 +26,7 @@ impl ApiState {
     }
 
     /// Drops a write's `stale_ttl` below feature level 2, where some nodes cannot keep stale items.
-    pub(crate) async fn settle_ttl(&self, set: &mut SetRequest<'_>) -> Result<(), ApiError> {
+    pub(crate) async fn downgrade_stale_ttl(&self, set: &mut SetRequest<'_>) -> Result<(), ApiError> {
         if let Ttl::ThenStale { ttl_ms, .. } = set.ttl
             && !self.has_stale_items(CallKind::Write).await?
         {
@@ -43,28 +43,28 @@ impl ApiState {
     /// without `lease`.
     pub(crate) fn loading(&self, call: Call<'_>, query: &ReadQuery) -> Result<Option<Loading<'_>>, ApiError> {
         let Some(lease_s) = query.lease_s else { return Ok(None) };
-        let need = Permission::Granted(Scope::Write, Reach::Keys);
-        self.to_api_error(call.caller.check(need, Some(call.namespace)), CallKind::Read)?;
+        let permission = Permission::Granted(Scope::Write, Reach::Keys);
+        self.to_api_error(call.caller.check(permission, Some(call.namespace)), CallKind::Read)?;
         let (lease, early) = (Duration::from_secs(lease_s), Duration::from_secs(query.early_s));
         Ok(Some(Loading { lease, early, wait: Duration::from_millis(query.wait_ms), leaving: &self.shared.leaving }))
     }
 }
 
-/// Reads one item, or claims it if it needs loading. `answer` builds the response.
+/// Reads one item, or claims it if it needs loading. `respond` builds the response.
 pub(crate) async fn get(
     api: &ApiState,
     call: Call<'_>,
     op: &One<'_>,
     loading: Loading<'_>,
-    answer: impl FnOnce(Outcome<'_>, Loader) -> Result<Reply, ApiError> + Send,
-) -> Result<Reply, ApiError> {
-    let (mut answer, mut told) = (Some(answer), None);
+    respond: impl FnOnce(Outcome<'_>, Loader) -> Result<ItemResponse, ApiError> + Send,
+) -> Result<ItemResponse, ApiError> {
+    let (mut respond, mut response) = (Some(respond), None);
     let mut on_outcome = |_: usize, outcome: Outcome<'_>, token: Option<Version>| {
-        told = answer.take().map(|answer| answer(outcome, loader(token)));
+        response = respond.take().map(|respond| respond(outcome, loader(token)));
     };
     let reads = std::slice::from_ref(op);
     api.to_api_error(api.cache.read_or_claim(call, &reads, loading, &mut on_outcome).await, CallKind::Read)?;
-    told.expect("each operation has an outcome")
+    response.expect("each operation has an outcome")
 }
 
 /// Returns the loader of a missing item: the caller if it was given a token, and otherwise another client.

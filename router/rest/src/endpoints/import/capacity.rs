@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// The capacity estimates of the backends that an import writes to.
-pub(super) struct Room<'c> {
+pub(super) struct CapacityCheck<'c> {
     api: &'c ApiState,
     namespace: NamespaceId,
     if_absent: bool,
@@ -31,7 +31,7 @@ pub(super) enum Prediction {
     Failed(ApiError),
 }
 
-impl<'c> Room<'c> {
+impl<'c> CapacityCheck<'c> {
     pub(super) const fn new(api: &'c ApiState, namespace: NamespaceId, if_absent: bool) -> Self {
         Self { api, namespace, if_absent, capacities: BTreeMap::new() }
     }
@@ -102,18 +102,18 @@ impl<'c> Room<'c> {
         if self.namespace == NO_NAMESPACE {
             return Ok(sizes);
         }
-        let looks: Vec<One<'_>> = items
+        let reads: Vec<One<'_>> = items
             .iter()
             .map(|item| One { key: &item.set.key, backend: item.set.backend, action: Action::Pick(Pick::Nothing) })
             .collect();
         let cache = &self.api.cache;
-        self.api.to_api_error(cache.await_operations(self.namespace, &&looks[..]).await, CallKind::Read)?;
+        self.api.to_api_error(cache.await_operations(self.namespace, &&reads[..]).await, CallKind::Read)?;
         let mut note = |at: usize, outcome: Outcome<'_>| {
             if let Outcome::Hit(item) = outcome {
                 sizes[at] = Some(item.value.last_chunk().copied().map_or(0, u64::from_le_bytes));
             }
         };
-        cache.run_in(self.namespace, (Reads::Fresh, self.api.deadline()), &&looks[..], &mut note).await;
+        cache.run_in(self.namespace, (Reads::Fresh, self.api.deadline()), &&reads[..], &mut note).await;
         Ok(sizes)
     }
 }

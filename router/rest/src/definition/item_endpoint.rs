@@ -2,7 +2,7 @@
 
 /// An endpoint for single items or batches. These endpoints parse their requests by hand, for speed.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum ItemCall {
+pub(crate) enum ItemEndpoint {
     /// Reads an item.
     Get,
     /// Stores an item.
@@ -23,10 +23,10 @@ pub(crate) enum ItemCall {
     Touch,
 }
 
-impl ItemCall {
+impl ItemEndpoint {
     /// Returns whether this is one of the endpoints that carry most of the traffic. Requests to them that have no
     /// `Origin` header bypass axum, and so get no CORS headers.
-    pub(crate) const fn is_frequent(self) -> bool {
+    pub(crate) const fn is_hot(self) -> bool {
         matches!(self, Self::Get | Self::Set | Self::GetBatch | Self::SetBatch)
     }
 }

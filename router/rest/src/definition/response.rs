@@ -11,13 +11,13 @@ use crate::{
 };
 
 /// A response that is serialised and documented from its `Body` type.
-pub(crate) trait Answer: IntoResponse {
+pub(crate) trait JsonResponse: IntoResponse {
     type Body: Serialize + ToSchema;
     const IS_COVERED: bool = false;
 
     /// Returns the schema of the complete response, given the schema of `Body`.
-    fn whole(told: AnySchema) -> AnySchema {
-        derived::answer(told, Self::IS_COVERED)
+    fn response_schema(body: AnySchema) -> AnySchema {
+        derived::response(body, Self::IS_COVERED)
     }
 
     fn json(&self) -> Vec<u8>;
@@ -30,7 +30,7 @@ pub(crate) struct Covered<T>(pub(crate) T, pub(crate) Coverage);
 /// A response with only the fields of `T`.
 pub(crate) struct Plain<T>(pub(crate) T);
 
-impl<T: Serialize + ToSchema> Answer for Success<T> {
+impl<T: Serialize + ToSchema> JsonResponse for Success<T> {
     type Body = T;
 
     fn json(&self) -> Vec<u8> {
@@ -38,7 +38,7 @@ impl<T: Serialize + ToSchema> Answer for Success<T> {
     }
 }
 
-impl<T: Serialize + ToSchema> Answer for Covered<T> {
+impl<T: Serialize + ToSchema> JsonResponse for Covered<T> {
     type Body = T;
     const IS_COVERED: bool = true;
 
@@ -47,11 +47,11 @@ impl<T: Serialize + ToSchema> Answer for Covered<T> {
     }
 }
 
-impl<T: Serialize + ToSchema> Answer for Plain<T> {
+impl<T: Serialize + ToSchema> JsonResponse for Plain<T> {
     type Body = T;
 
-    fn whole(told: AnySchema) -> AnySchema {
-        told
+    fn response_schema(body: AnySchema) -> AnySchema {
+        body
     }
 
     fn json(&self) -> Vec<u8> {
@@ -60,10 +60,10 @@ impl<T: Serialize + ToSchema> Answer for Plain<T> {
     }
 }
 
-fn successful(told: &impl Serialize, coverage: Option<&Coverage>) -> Vec<u8> {
+fn successful(body: &impl Serialize, coverage: Option<&Coverage>) -> Vec<u8> {
     let mut out = b"{\"success\":true".to_vec();
     let start = out.len();
-    let _ = serde_json::to_writer(&mut out, told);
+    let _ = serde_json::to_writer(&mut out, body);
     out[start] = b',';
     out.pop();
     if let Some(coverage) = coverage {

@@ -109,7 +109,7 @@ pub(super) struct AccessPatternsResponse {
 }
 
 fn causes() -> ObjectBuilder {
-    let cause = |name, about| schema::must(name, schema::count(about));
+    let cause = |name, about| schema::required(name, schema::count(about));
     schema::object(
         "The number of evicted items by cause, summed over the nodes.",
         [

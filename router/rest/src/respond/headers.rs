@@ -3,19 +3,19 @@
 use http::{HeaderMap, HeaderName, HeaderValue};
 
 /// A destination for response headers. Each header must be written at most once.
-pub(crate) trait Fields {
+pub(crate) trait HeaderSink {
     /// Writes one header. `value` must be printable ASCII.
     fn put(&mut self, name: HeaderName, value: &[u8]);
 }
 
-impl Fields for HeaderMap {
+impl HeaderSink for HeaderMap {
     fn put(&mut self, name: HeaderName, value: &[u8]) {
         self.insert(name, HeaderValue::from_bytes(value).expect("our own fields are visible text"));
     }
 }
 
 /// Writes headers as HTTP/1.1 header lines.
-impl Fields for Vec<u8> {
+impl HeaderSink for Vec<u8> {
     // Inlined, so that header names are copied as compile-time constants.
     #[inline(always)]
     fn put(&mut self, name: HeaderName, value: &[u8]) {

@@ -19,22 +19,22 @@ use crate::{
 };
 
 #[derive(Default)]
-pub(crate) struct Takes {
+pub(crate) struct Validator {
     pub(super) query: Shape,
     pub(super) body: Shape,
     /// Whether a missing body is treated as `{}`.
-    pub(super) body_may_lack: bool,
+    pub(super) is_body_optional: bool,
     /// Whether every unknown parameter or field is rejected.
     pub(super) is_strict: bool,
 }
 
 /// A request body in the form in which a handler receives it.
-pub(crate) trait Taken: Sized + Send + 'static {
+pub(crate) trait FromBody: Sized + Send + 'static {
     fn shape() -> Shape;
 
     /// Reads and validates the body. Also returns the JSON text that it was parsed from.
     fn read(
-        takes: &Takes,
+        validator: &Validator,
         api: &ApiState,
         head: &Parts,
         body: Body,
@@ -50,7 +50,7 @@ pub(crate) struct Raw(pub(crate) Body);
 
 /// A query whose only parameter is `backend`.
 #[derive(Deserialize)]
-pub(crate) struct OfBackend {
+pub(crate) struct BackendParam {
     #[serde(default, deserialize_with = "word")]
     pub(crate) backend: Option<Backend>,
 }
@@ -65,38 +65,43 @@ where
     text.map(|text| text.parse().map_err(de::Error::custom)).transpose()
 }
 
-impl<B: DeserializeOwned + ToSchema + Send + 'static> Taken for B {
+impl<B: DeserializeOwned + ToSchema + Send + 'static> FromBody for B {
     fn shape() -> Shape {
         Shape::of::<B>()
     }
 
-    async fn read(takes: &Takes, api: &ApiState, head: &Parts, mut body: Body) -> Result<(Self, Bytes), ApiError> {
+    async fn read(
+        validator: &Validator,
+        api: &ApiState,
+        head: &Parts,
+        mut body: Body,
+    ) -> Result<(Self, Bytes), ApiError> {
         let mut bytes = Bytes::new();
-        if !takes.body.is_empty() {
+        if !validator.body.is_empty() {
             bytes = api.json_body(&head.headers, &mut body).await?;
-        } else if takes.is_strict {
+        } else if validator.is_strict {
             let unwanted = api.unwanted_body(&mut body).await?;
-            takes.names(|names| names.check_no_body(unwanted.as_deref()))?;
+            validator.names(|names| names.check_no_body(unwanted.as_deref()))?;
         }
-        let may_lack = takes.body_may_lack || takes.body.is_empty();
-        if bytes.is_empty() && may_lack {
+        let is_optional = validator.is_body_optional || validator.body.is_empty();
+        if bytes.is_empty() && is_optional {
             bytes = Bytes::from_static(b"{}");
         }
-        Ok((takes.json(&bytes)?, bytes))
+        Ok((validator.json(&bytes)?, bytes))
     }
 }
 
-impl Taken for Raw {
+impl FromBody for Raw {
     fn shape() -> Shape {
         Shape::default()
     }
 
-    async fn read(_: &Takes, _: &ApiState, _: &Parts, body: Body) -> Result<(Self, Bytes), ApiError> {
+    async fn read(_: &Validator, _: &ApiState, _: &Parts, body: Body) -> Result<(Self, Bytes), ApiError> {
         Ok((Self(body), Bytes::new()))
     }
 }
 
-impl Takes {
+impl Validator {
     pub(super) fn query<Q: DeserializeOwned>(&self, text: Option<&str>) -> Result<Q, ApiError> {
         self.names(|names| self.query.query(text, names))
     }
