@@ -5,6 +5,10 @@ use std::{collections::BTreeSet, fs};
 
 use super::root;
 
+/// The folders of the REST front end's crates, and their names. Each may depend only on those before it.
+const REST: [&str; 3] = ["router/rest/core", "router/rest/admin", "router/rest"];
+const REST_CRATES: [&str; 3] = ["ringhold-rest-core", "ringhold-rest-admin", "ringhold-rest"];
+
 /// Returns the names of a workspace member's dependencies, including dev and build dependencies.
 fn dependencies(member: &str) -> BTreeSet<String> {
     let path = root().join(member).join("Cargo.toml");
@@ -95,24 +99,34 @@ fn the_engine_and_the_drivers_are_below_the_node() {
 fn the_routers_core_knows_no_client_protocol() {
     let http = ["http", "http-body-util", "httparse", "hyper", "hyper-util", "axum", "tower", "tower-http", "utoipa"];
     assert_none_of("router/core", &http, "every front end uses the core, and only one speaks HTTP");
-    assert_none_of("router/core", &["ringhold-resp", "ringhold-rest"], "the core is below the front ends");
+    assert_none_of("router/core", &[&["ringhold-resp"][..], &REST_CRATES].concat(), "the core is below the front ends");
 }
 
 #[test]
 fn the_routers_front_ends_are_independent() {
-    assert_none_of("router/resp", &["ringhold-rest"], "front ends share code through the core");
-    assert_none_of("router/rest", &["ringhold-resp"], "front ends share code through the core");
+    assert_none_of("router/resp", &REST_CRATES, "front ends share code through the core");
+    for member in REST {
+        assert_none_of(member, &["ringhold-resp"], "front ends share code through the core");
+    }
+}
+
+#[test]
+fn the_rest_crates_depend_downward_only() {
+    for (at, member) in REST.into_iter().enumerate() {
+        assert_none_of(member, &REST_CRATES[at..], "item requests must not pass through less optimised code");
+    }
 }
 
 #[test]
 fn the_routers_crates_stay_in_their_tier() {
-    for member in ["router/core", "router/resp", "router/rest"] {
+    for member in ["router/core", "router/resp"].into_iter().chain(REST) {
         let node = ["ringhold-node", "ringhold-engine", "ringhold-backends", "ringhold-raft"];
         assert_none_of(member, &node, "node and router never meet");
         assert_none_of(member, &["openraft", "sled", "redb"], "only ringhold-raft may know them");
         assert_none_of(member, &["clap", "anyhow"], "they belong to the binary; libraries have typed errors");
     }
     for member in ["model", "commands", "rpc", "raft", "node", "node/engine", "node/backends"] {
-        assert_none_of(member, &["ringhold-router-core", "ringhold-resp", "ringhold-rest"], "they are the router's");
+        assert_none_of(member, &["ringhold-router-core", "ringhold-resp"], "they are the router's");
+        assert_none_of(member, &REST_CRATES, "they are the router's");
     }
 }

@@ -3,8 +3,9 @@
 use std::sync::LazyLock;
 
 use bytes::Bytes;
+use ringhold_rest_core::{definition::Endpoint, error::ApiError, parse::Limits};
 
-use crate::{definition::Endpoint, error::ApiError, parse::Limits, routing::table};
+use crate::routing::table;
 
 static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| table::definitions(&Limits::default(), Bytes::new()));
 

@@ -2,8 +2,8 @@
 //!
 //! This module only re-exports them. Each is defined beside the endpoint or layer that uses it.
 
-pub use crate::{
-    admin::endpoints::{cluster::report as cluster, stats::figures},
+pub use ringhold_rest_admin::endpoints::{cluster::report as cluster, stats::figures};
+pub use ringhold_rest_core::{
     coverage::Coverage,
     endpoints::{
         atomic::request as atomic, batch::request as batch, import::request as item, keys::cursor, set::request as set,
@@ -19,7 +19,7 @@ pub use crate::{
 /// The parsers of the item endpoints' query strings.
 pub mod query {
     use super::ApiError;
-    pub use crate::{
+    pub use ringhold_rest_core::{
         endpoints::{
             get::query::{Consistency, ReadQuery, read},
             set::query::{Keep, keep},
@@ -36,19 +36,17 @@ pub mod query {
 
 /// The response bodies of the endpoints. Their field names and order are part of the API.
 pub mod render {
-    pub use crate::{
-        admin::endpoints::{
-            cluster::response::*,
-            config::response::{config, config_changed},
-        },
-        endpoints::{
-            atomic::response::{Counted, counted, swapped, touched},
-            batch::response::Results,
-            delete::response::deleted,
-            export::response::{Source, Tail, json_entry, json_head, json_tail, ndjson_entry, ndjson_tail},
-            get::response::{Loader, hit, is_stale, miss, read_at_ms},
-            set::response::{Stored, stored},
-        },
+    pub use ringhold_rest_admin::endpoints::{
+        cluster::response::*,
+        config::response::{config, config_changed},
+    };
+    pub use ringhold_rest_core::endpoints::{
+        atomic::response::{Counted, counted, swapped, touched},
+        batch::response::Results,
+        delete::response::deleted,
+        export::response::{Source, Tail, json_entry, json_head, json_tail, ndjson_entry, ndjson_tail},
+        get::response::{Loader, hit, is_stale, miss, read_at_ms},
+        set::response::{Stored, stored},
     };
 }
 

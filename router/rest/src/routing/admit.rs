@@ -9,17 +9,17 @@ use axum::{
     response::Response,
 };
 use ringhold_model::wire::Fault;
+use ringhold_rest_core::{
+    context::{origin::Origin, parsed_headers::ParsedHeaders, state::ApiState},
+    error::{ApiError, CallKind},
+    respond,
+};
 use ringhold_router_core::{
     cache::{ADMIN, Cache, Caller, Failure, Permission, RateLimitStatus, Reach, Reason},
     connections::Peer,
 };
 
 use super::{revocable::RevocableBody, table::permission_for};
-use crate::{
-    context::{origin::Origin, parsed_headers::ParsedHeaders, state::ApiState},
-    error::{ApiError, CallKind},
-    respond,
-};
 
 /// The axum middleware that either rejects a request, or attaches its caller and passes it to the routes.
 pub(super) async fn admit(

@@ -19,17 +19,8 @@ use axum::{body::Body, response::IntoResponse};
 use futures_util::FutureExt;
 use http::{HeaderMap, Method, Request, Response, header::ORIGIN};
 use ringhold_model::RouterId;
-use ringhold_router_core::{
-    Shared,
-    cache::{Cache, Permission},
-    connections::Peer,
-};
-use tokio::time::Instant;
-use tower::ServiceExt;
-
-use self::table::hot_endpoint;
-use crate::{
-    admin::openapi::openapi,
+use ringhold_rest_admin::openapi::openapi;
+use ringhold_rest_core::{
     context::{
         item_request::ItemRequest,
         origin::Origin,
@@ -41,6 +32,15 @@ use crate::{
     error::ApiError,
     respond::{self, CompletedRequest, RequestId, RequestIds},
 };
+use ringhold_router_core::{
+    Shared,
+    cache::{Cache, Permission},
+    connections::Peer,
+};
+use tokio::time::Instant;
+use tower::ServiceExt;
+
+use self::table::hot_endpoint;
 
 /// The REST state that all workers of a router share.
 #[derive(Debug)]

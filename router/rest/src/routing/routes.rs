@@ -4,14 +4,15 @@ use std::sync::Arc;
 
 use axum::{Router, middleware};
 use http::{HeaderName, HeaderValue, Method, header};
-use tower_http::cors::{AllowOrigin, CorsLayer};
-
-use super::admit;
-use crate::{
+use ringhold_rest_core::{
     context::state::ApiState,
+    endpoints::events::LAST_EVENT_ID,
     error::ApiError,
     respond::{self, X_REQUEST_ID},
 };
+use tower_http::cors::{AllowOrigin, CorsLayer};
+
+use super::admit;
 
 /// How long browsers may cache the response to a CORS preflight, in seconds.
 const PREFLIGHT_SECONDS: u64 = 600;
@@ -43,7 +44,7 @@ fn cors(origins: &[String]) -> CorsLayer {
             HeaderName::from_static("x-cache-namespace"),
             header::IF_MATCH,
             header::IF_NONE_MATCH,
-            crate::endpoints::events::LAST_EVENT_ID,
+            LAST_EVENT_ID,
             X_REQUEST_ID,
             // Web pages that trace their requests send these headers (W3C Trace Context and Baggage).
             HeaderName::from_static("traceparent"),

@@ -4,14 +4,13 @@ use std::sync::LazyLock;
 
 use bytes::Bytes;
 use http::Method;
-use ringhold_router_core::cache::{ADMIN, Permission};
-
-use crate::{
-    admin::{self, endpoints::pages},
+use ringhold_rest_admin::endpoints::{self as admin_endpoints, pages};
+use ringhold_rest_core::{
     definition::{Endpoint, ItemEndpoint, match_route},
     endpoints,
     parse::Limits,
 };
+use ringhold_router_core::cache::{ADMIN, Permission};
 
 /// The path prefix of the analytics endpoints, which share one metrics label.
 const ANALYTICS_PREFIX: &str = "/api/cache/analytics/";
@@ -23,7 +22,7 @@ pub(crate) fn definitions(limits: &Limits, document: Bytes) -> Vec<Endpoint> {
 
 /// Returns the definitions of all endpoints except the pages. The busiest ones come first.
 fn api_definitions(limits: &Limits) -> impl Iterator<Item = Endpoint> {
-    endpoints::definitions(limits).chain(admin::endpoints::definitions(limits))
+    endpoints::definitions(limits).chain(admin_endpoints::definitions(limits))
 }
 
 /// The facts about an endpoint that admission needs before axum has routed a request.
@@ -84,10 +83,10 @@ pub fn labels() -> Vec<&'static str> {
 
 #[cfg(test)]
 mod tests {
+    use ringhold_rest_admin::openapi::openapi;
     use ringhold_router_core::cache::Scope;
 
     use super::*;
-    use crate::admin::openapi::openapi;
 
     #[test]
     fn unknown_routes_need_the_admin_permission() {

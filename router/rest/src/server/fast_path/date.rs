@@ -3,10 +3,9 @@
 use std::{cell::RefCell, time::Duration};
 
 use http::header::DATE;
+use ringhold_rest_core::respond::HeaderSink;
 use time::OffsetDateTime;
 use tokio::time::Instant;
-
-use crate::respond::HeaderSink;
 
 thread_local! {
     /// The formatted date, and the instant at which it becomes outdated.

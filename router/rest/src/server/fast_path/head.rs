@@ -13,9 +13,10 @@ use std::ops::Range;
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, header};
 use ringhold_model::text::utf8;
+use ringhold_rest_core::{context::host::is_valid_host, definition::ItemEndpoint};
 use ringhold_router_core::cache::Permission;
 
-use crate::{context::host::is_valid_host, definition::ItemEndpoint, routing::table::hot_endpoint};
+use crate::routing::table::hot_endpoint;
 
 /// The number of buffered bytes after which an incomplete head is left to hyper.
 const BYTES_MAX: usize = 8 * 1024;

@@ -19,6 +19,10 @@ use http::{
     StatusCode,
     header::{CONNECTION, CONTENT_LENGTH},
 };
+use ringhold_rest_core::{
+    context::{item_request::ItemRequest, parsed_headers::ParsedHeaders},
+    respond::{CompletedRequest, HeaderSink},
+};
 use ringhold_router_core::connections::{BUFFER_BYTES, Peer, Phase, REFUSAL_PAUSE, TimedIo};
 use tokio::{
     io::{AsyncRead, AsyncWrite, AsyncWriteExt},
@@ -29,11 +33,7 @@ use self::{
     body::UnreadBody,
     head::{HeadParser, Parsed},
 };
-use crate::{
-    context::{item_request::ItemRequest, parsed_headers::ParsedHeaders},
-    respond::{CompletedRequest, HeaderSink},
-    routing::Api,
-};
+use crate::routing::Api;
 
 /// The largest response body, in bytes, that is copied behind its headers into one buffer. Larger bodies use a vectored
 /// write.

@@ -1,0 +1,98 @@
+//! The responses of the configuration endpoints.
+#![expect(missing_docs, reason = "a comment would be published in the OpenAPI document")]
+
+use ringhold_model::config::{Backend, CacheConfig, LfuAging};
+use serde::Serialize;
+use utoipa::{
+    ToSchema,
+    openapi::{
+        Ref,
+        schema::{ObjectBuilder, Type},
+    },
+};
+
+/// The configuration of one backend in a namespace.
+#[derive(Serialize, ToSchema)]
+#[schema(as = CacheConfig)]
+pub(crate) struct ConfigBody {
+    #[schema(schema_with = backend)]
+    backend: &'static str,
+    #[schema(schema_with = strategy)]
+    strategy: &'static str,
+    /// The memory limit of each node in bytes, including replicas; 0 means no limit.
+    max_memory: u64,
+    /// The maximum number of items on each node, including replicas; 0 means no limit.
+    max_items: u64,
+    /// The TTL in seconds of items that are stored without one; 0 means no expiry.
+    default_ttl: u64,
+    /// The longest time that an expired item may occupy memory, in seconds.
+    cleanup_interval: u64,
+    /// Whether values are compressed.
+    compression_enabled: bool,
+    /// Whether values are encrypted.
+    encryption_enabled: bool,
+    #[schema(schema_with = lfu_aging)]
+    lfu_aging: &'static str,
+}
+
+#[derive(Serialize, ToSchema)]
+pub struct ConfigResponse {
+    config: ConfigBody,
+    #[schema(schema_with = backend)]
+    default_backend: &'static str,
+    /// The version of the configuration, which changes whenever the configuration does.
+    version: u64,
+}
+
+#[derive(Serialize, ToSchema)]
+pub struct ConfigChangeResponse {
+    /// A human-readable message; its wording may change.
+    message: &'static str,
+    config: ConfigBody,
+    #[schema(schema_with = backend)]
+    default_backend: &'static str,
+    /// The version of the configuration, which changes whenever the configuration does.
+    version: u64,
+}
+
+/// Builds the response to reading the configuration. `version` is 0 if the configuration was never changed.
+pub fn config(config: &CacheConfig, default_backend: Backend, version: u64) -> ConfigResponse {
+    ConfigResponse { config: config.into(), default_backend: default_backend.as_str(), version }
+}
+
+/// Builds the response to a configuration change that every serving node has applied.
+pub fn config_changed(config: &CacheConfig, default_backend: Backend, version: u64) -> ConfigChangeResponse {
+    let message = "The configuration is in force on every serving node";
+    ConfigChangeResponse { message, config: config.into(), default_backend: default_backend.as_str(), version }
+}
+
+fn backend() -> Ref {
+    Ref::from_schema_name("Backend")
+}
+
+fn strategy() -> Ref {
+    Ref::from_schema_name("Strategy")
+}
+
+pub(crate) fn lfu_aging() -> ObjectBuilder {
+    let about = "Whether `lfu` forgets old accesses. With `none`, they count for ever. With `dynamic` (LFU-DA), an access also adds the \
+        priority of the last evicted item, so idle items age out.";
+    let words = LfuAging::ALL.iter().map(|word| word.as_str());
+    ObjectBuilder::new().schema_type(Type::String).description(Some(about)).enum_values(Some(words))
+}
+
+impl From<&CacheConfig> for ConfigBody {
+    fn from(config: &CacheConfig) -> Self {
+        Self {
+            backend: config.backend.as_str(),
+            strategy: config.strategy.as_str(),
+            max_memory: config.max_memory,
+            max_items: config.max_items,
+            default_ttl: config.default_ttl,
+            cleanup_interval: config.cleanup_interval,
+            compression_enabled: config.compression_enabled,
+            encryption_enabled: config.encryption_enabled,
+            lfu_aging: config.lfu_aging.as_str(),
+        }
+    }
+}

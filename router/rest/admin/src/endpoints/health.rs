@@ -1,0 +1,223 @@
+//! The health, readiness and metrics endpoints.
+
+use std::{sync::Arc, time::Duration};
+
+use axum::response::{IntoResponse, Response};
+use http::{HeaderValue, Method, StatusCode, header::CONTENT_TYPE};
+use ringhold_model::{NodeId, config::Backend, wire::NodeStats};
+use ringhold_rest_core::{
+    context::state::{ApiState, coverage_counts},
+    definition::{Endpoint, EndpointBuilder, Input, Nothing, Plain},
+    error::ApiError,
+    openapi::{
+        example::NOW_MS,
+        operation::{covered, json_response, text_content, text_response},
+        schema,
+    },
+    respond::{self, splice::time},
+};
+use ringhold_router_core::{
+    cache::{Permission, Reach, Scope, wall_ms},
+    metrics,
+};
+use ringhold_rpc::{Deadline, tls::certificate_warnings};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use utoipa::ToSchema;
+
+/// The timeout for the nodes' statistics. It is short, because `/health` is polled often and must respond quickly.
+const HEALTH_WAIT: Duration = Duration::from_millis(1_000);
+
+pub(super) fn definitions() -> [Endpoint; 4] {
+    let check = || vec![Check { name: "leader", ok: true, detail: "node 2 leads".into() }];
+    let healthy = || Health { checks: check(), ..Health::new(State::Healthy, NOW_MS) };
+    let cannot =
+        json_response("Requests cannot be served.", "HealthResponse", json!(Health::new(State::Unhealthy, NOW_MS)));
+    let about = "A health report for people and dashboards. The status code is always 200; `status` in the body says \
+        whether the cluster is healthy.";
+    let text = text_response(
+        "Prometheus metrics in the OpenMetrics text format.",
+        "application/openmetrics-text",
+        text_content("The metrics in the OpenMetrics text format.", None),
+    );
+    [
+        EndpointBuilder::new(Method::GET, "/health", Permission::Public, health)
+            .about("health", "service", "Health", about)
+            .responds_with(covered("The health report.", "HealthResponse", json!(healthy())), &[500]),
+        EndpointBuilder::new(Method::GET, "/livez", Permission::Public, live)
+            .about("livez", "service", "Liveness", "")
+            .responds("The router's process is running and responds to requests.", Plain(healthy()), &[500]),
+        EndpointBuilder::new(Method::GET, "/readyz", Permission::Public, ready)
+            .about("readyz", "service", "Readiness", "")
+            .query("verbose", schema::text(""), "If present, with any value, the response lists the individual checks.")
+            .responds_as("Requests can be served.", Plain(healthy()), &[500])
+            .also_responds("503", cannot),
+        EndpointBuilder::new(Method::GET, "/metrics", Permission::Granted(Scope::Read, Reach::Cluster), metrics)
+            .about(
+                "metrics",
+                "service",
+                "Metrics",
+                "The router's Prometheus metrics. The response is 404 if CACHE_METRICS_ENABLED is false.",
+            )
+            .responds_with(text, &[404, 500]),
+    ]
+}
+
+#[derive(Deserialize)]
+struct ReadyParams {
+    verbose: Option<String>,
+}
+
+#[derive(Serialize, ToSchema)]
+#[schema(as = HealthResponse)]
+struct Health {
+    #[schema(inline)]
+    status: State,
+    #[schema(format = DateTime)]
+    timestamp: String,
+    version: &'static str,
+    /// The individual health checks. `/livez` omits them, and so does `/readyz` without `verbose`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(inline)]
+    checks: Vec<Check>,
+    /// Human-readable warnings about problems that an operator should look into. Omitted if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
+}
+
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+enum State {
+    Healthy,
+    Degraded,
+    Unhealthy,
+}
+
+#[derive(Serialize, ToSchema)]
+struct Check {
+    name: &'static str,
+    ok: bool,
+    detail: String,
+}
+
+impl Health {
+    fn new(status: State, now_ms: u64) -> Self {
+        let (checks, warnings) = (Vec::new(), Vec::new());
+        Self { status, timestamp: time(now_ms), version: env!("CARGO_PKG_VERSION"), checks, warnings }
+    }
+
+    fn now(api: &ApiState, status: State) -> Self {
+        Self { version: api.options().release, ..Self::new(status, wall_ms()) }
+    }
+}
+
+/// Handles `/livez`, which succeeds whenever the process responds.
+async fn live(api: Arc<ApiState>, _: Input) -> Result<Plain<Health>, ApiError> {
+    Ok(Plain(Health::now(&api, State::Healthy)))
+}
+
+/// Handles `/readyz`. Returns 200 if the router has a view, a leader is known, all ranges have primaries, and the
+/// router is not shutting down.
+async fn ready(
+    api: Arc<ApiState>,
+    input: Input<Nothing, ReadyParams>,
+) -> Result<(StatusCode, Plain<Health>), ApiError> {
+    let checks = checks(&api);
+    let (status, state) = match checks.iter().all(|check| check.ok) {
+        true => (StatusCode::OK, State::Healthy),
+        false => (StatusCode::SERVICE_UNAVAILABLE, State::Unhealthy),
+    };
+    let checks = if input.query.verbose.is_some() { checks } else { Vec::new() };
+    Ok((status, Plain(Health { checks, ..Health::now(&api, state) })))
+}
+
+/// Handles `/health`, a report for people and dashboards. The status code is always 200, and the verdict is in the
+/// body.
+async fn health(api: Arc<ApiState>, _: Input) -> Result<Response, ApiError> {
+    let mut checks = checks(&api);
+    let nodes = api.cache.node_stats(None, Deadline::after(HEALTH_WAIT)).await;
+    checks.extend(backends(&nodes));
+    let coverage = api.cache.contributors(&nodes);
+    let state = match (checks.iter().all(|check| check.ok), coverage.is_complete()) {
+        (true, true) => State::Healthy,
+        (false, _) if coverage.nodes_done() == 0 => State::Unhealthy,
+        _ => State::Degraded,
+    };
+    let silent = nodes.iter().filter(|(_, stats)| stats.is_none());
+    let silent = silent.map(|(node, _)| format!("node {node} does not answer")).collect();
+    let (room, reservations) = (api.cache.warnings(&nodes, None), api.cache.reservation_warnings(&nodes));
+    let warnings = [api.options().warnings(), certificate_warnings(), silent, room, reservations].concat();
+    let health = Health { checks, warnings, ..Health::now(&api, state) };
+    Ok(respond::covered(Plain(health).into_response(), &coverage_counts(&coverage)))
+}
+
+fn checks(api: &ApiState) -> Vec<Check> {
+    let view = api.shared.view.load();
+    let leader = api.shared.view.status().leader;
+    let unassigned = view.state.ranges.iter().filter(|record| record.primary.is_none()).count();
+    let check = |name, ok, good: String, bad: &str| Check { name, ok, detail: if ok { good } else { bad.to_owned() } };
+    vec![
+        check(
+            "view",
+            view.index() > 0,
+            format!("version {} of the cluster's state", view.index()),
+            &without_state(api),
+        ),
+        check(
+            "leader",
+            leader.is_some(),
+            leader.map_or_else(String::new, |leader| format!("node {leader} leads")),
+            "no leader is known; is a majority of the nodes running?",
+        ),
+        check(
+            "ranges",
+            unassigned == 0 && view.ranges() > 0,
+            format!("all {} ranges have an owner", view.ranges()),
+            "ranges have no owner yet; the cluster is forming",
+        ),
+        check(
+            "staying",
+            !api.shared.is_leaving(),
+            "not shutting down".into(),
+            "shutting down, and serving until the shutdown delay has passed",
+        ),
+    ]
+}
+
+/// Explains why the router has no view of the cluster yet.
+fn without_state(api: &ApiState) -> String {
+    match api.shared.view.node_troubles() {
+        troubles if troubles.is_empty() => "no node has responded yet; are the nodes running?".to_owned(),
+        troubles => format!("the router has not reached a running cluster: {}", troubles.join("; ")),
+    }
+}
+
+/// Returns one check for each configured backend, listing the nodes that report an error for it.
+fn backends(nodes: &[(NodeId, Option<NodeStats>)]) -> Vec<Check> {
+    let states = || {
+        let reports = nodes.iter().filter_map(|(node, stats)| Some((node, stats.as_ref()?)));
+        reports.flat_map(|(node, stats)| stats.backends.iter().map(move |state| (*node, state)))
+    };
+    let check = |backend: Backend| {
+        states().any(|(_, state)| state.backend == backend).then_some(())?;
+        let troubles: Vec<String> = states()
+            .filter(|(_, state)| state.backend == backend)
+            .filter_map(|(node, state)| Some(format!("node {node}: {}", state.trouble.as_ref()?)))
+            .collect();
+        let ok = troubles.is_empty();
+        let detail = if ok { "answers".to_owned() } else { troubles.join("; ") };
+        Some(Check { name: backend.as_str(), ok, detail })
+    };
+    Backend::ALL.iter().copied().filter_map(check).collect()
+}
+
+async fn metrics(api: Arc<ApiState>, _: Input) -> Result<Response, ApiError> {
+    if !api.options().metrics {
+        return Err(ApiError::UnknownRoute);
+    }
+    let is_ready = checks(&api).iter().all(|check| check.ok);
+    let dropped = api.shared.access_lines_dropped();
+    let text = api.shared.metrics.render(api.shared.view.load().index(), dropped, is_ready);
+    let text = text.map_err(|_| ApiError::Internal("the metrics could not be written".into()))?;
+    Ok(([(CONTENT_TYPE, HeaderValue::from_static(metrics::CONTENT_TYPE))], text).into_response())
+}
