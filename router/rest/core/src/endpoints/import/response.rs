@@ -15,7 +15,7 @@ use crate::{
 /// The maximum number of failed items that a response lists. The rest are only counted.
 const ERRORS_MAX: usize = 100;
 
-/// What became of them so far.
+/// The numbers of items that were stored, were skipped or failed so far.
 #[derive(Clone, Copy, Debug, Default, Serialize, ToSchema)]
 pub(crate) struct Counts {
     /// The number of items that were stored.
@@ -55,10 +55,10 @@ pub(crate) struct Imported {
     /// The first 100 items that failed, with their errors.
     #[schema(inline)]
     errors: Vec<Failed>,
-    /// They were keys and values, without anything else.
+    /// Whether the body held bare keys and values rather than items.
     #[serde(skip)]
     pub(crate) is_plain: bool,
-    /// The first member beside `data` that no export has, as a JSON string.
+    /// The name of the first top-level member that does not belong to an export, as a raw JSON string.
     #[serde(skip)]
     pub(super) ignored: Option<String>,
 }

@@ -81,26 +81,26 @@ impl<'a> Plan<'a> {
         let mut sorted = keys.clone();
         sorted.sort_unstable();
         let repeated = sorted.chunk_by(|one, other| one == other).filter(|same| same.len() > 1);
-        let looks = repeated.map(|same| (same[0], Step::Read { pick: Some(Pick::Nothing), is_access: false }));
-        let steps = looks.chain(keys.iter().copied().zip(operations.iter().map(Operation::step))).collect();
+        let reads = repeated.map(|same| (same[0], Step::Read { pick: Some(Pick::Nothing), is_access: false }));
+        let steps = reads.chain(keys.iter().copied().zip(operations.iter().map(Operation::step))).collect();
         Self { operations, keys, steps }
     }
 
     /// Stages all steps, and returns the outcomes of the operations. The inner error rejects the request, and leaves
     /// the keys held.
     async fn stage(&self, transaction: &mut Transaction<'_>) -> Result<Result<Vec<OwnedOutcome>, ApiError>, Abort> {
-        let mut looks = transaction.stage(&self.steps).await?;
-        if looks.iter().any(|outcome| matches!(outcome, OwnedOutcome::Failed(_))) {
+        let mut reads = transaction.stage(&self.steps).await?;
+        if reads.iter().any(|outcome| matches!(outcome, OwnedOutcome::Failed(_))) {
             let detail =
                 format!("The transaction reads more than {REPLY_BYTES_MAX} bytes from one node; nothing was changed");
             return Ok(Err(ApiError::TooLarge(detail)));
         }
-        let outcomes = looks.split_off(self.steps.len() - self.operations.len());
+        let outcomes = reads.split_off(self.steps.len() - self.operations.len());
         for (index, (operation, outcome)) in self.operations.iter().zip(&outcomes).enumerate() {
             let Some(conflict) = conflict_of(operation, outcome) else { continue };
-            let look = self.steps.iter().zip(&looks).find(|((key, _), _)| *key == self.keys[index]);
-            let error = match (ApiError::from_conflict(conflict, 0), look) {
-                (ApiError::Unmet { what, .. }, Some((_, look))) => ApiError::Unmet { what, version: version_of(look) },
+            let read = self.steps.iter().zip(&reads).find(|((key, _), _)| *key == self.keys[index]);
+            let error = match (ApiError::from_conflict(conflict, 0), read) {
+                (ApiError::Unmet { what, .. }, Some((_, read))) => ApiError::Unmet { what, version: version_of(read) },
                 (error, _) => error,
             };
             return Ok(Err(error.in_operation(index)));
