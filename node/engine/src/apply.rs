@@ -7,7 +7,7 @@ use std::sync::{
 
 use ringhold_model::{NodeId, cluster::ClusterState, key::range_of};
 
-use super::table::{Engine, Now, SpaceInfo, Woken};
+use super::table::{Engine, Now, SpaceInfo, Wakeups};
 
 /// The most records that are moved between eviction lists while one state is applied. That takes a fraction of a
 /// lease's duration.
@@ -29,9 +29,9 @@ impl Engine {
         if !state.is_formed() || state.applied < old.index || u32::from(state.range_bits) != self.shared.range_bits {
             return;
         }
-        self.shared.dirty.tell(now.mono_ms);
+        self.shared.dirty.set_time(now.mono_ms);
         // From here on, outgoing messages may reflect the new state, so they must carry its index.
-        self.acting.fetch_max(state.applied, SeqCst);
+        self.applying_index.fetch_max(state.applied, SeqCst);
         let new = registry.next_view(state, me, &old, &self.shared.total);
         let is_removed = |info: &&Arc<SpaceInfo>| new.space(info.namespace, info.backend).is_none();
         let removed: Vec<_> = old.spaces.iter().filter(is_removed).cloned().collect();
@@ -43,7 +43,7 @@ impl Engine {
         }
         let mut may_move = MOVED_AT_ONCE;
         self.apply_ranges(state, me, now, &mut may_move);
-        self.shared.ranges.has_wishes.store(true, Relaxed);
+        self.shared.ranges.has_proposals.store(true, Relaxed);
         for info in &new.spaces {
             if let Some(known) = old.space(info.namespace, info.backend) {
                 self.apply_space(known, info, now, &mut may_move);
@@ -87,7 +87,7 @@ impl Engine {
             for at in 0..count {
                 // The lock is released after each range, because a change of primary moves all the range's records into
                 // or out of the eviction lists.
-                let mut woken = Woken::default();
+                let mut wakeups = Wakeups::default();
                 let mut shard = shard.lock();
                 let part = &mut shard.parts[at];
                 let id = part.range.id();
@@ -95,7 +95,7 @@ impl Engine {
                 let owners = owners.get(usize::from(id.0)).map_or(&[][..], Vec::as_slice);
                 // Surplus replicas are not retired while moves are paused.
                 let wanted = if state.settings.moves_paused { &[][..] } else { owners };
-                part.wants_copies = owners.len() > 1;
+                part.wants_replicas = owners.len() > 1;
                 let (member, resets) = (part.range.member(), part.range.resets());
                 let (epoch, is_led) = (part.range.epoch(), part.range.is_primary());
                 part.range.set_record(record, wanted, me, &mut outputs);
@@ -125,13 +125,13 @@ impl Engine {
                     part.unsure_until_ms = now.mono_ms + UNSURE_MS;
                 }
                 part.fills.retain(|node| record.pending.is_some_and(|member| member.node == node));
-                part.act(&self.shared.ranges, &mut outputs, &mut woken);
+                part.apply_outputs(&self.shared.ranges, &mut outputs, &mut wakeups);
                 if has_changed {
                     shard.lead_changed(at);
                 }
                 shard.relist_some(&self.shared, at, may_move);
                 drop(shard);
-                woken.tell();
+                wakeups.wake();
             }
         }
     }

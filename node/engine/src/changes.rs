@@ -90,6 +90,6 @@ impl Engine {
             version: Version { epoch: Epoch(index), seq: 0 },
             origin: None,
         };
-        feed.publish_reports(std::iter::once(Report { namespace, stamp_min: index, event }), false);
+        feed.publish_reports(std::iter::once(Report { namespace, feed_index_min: index, event }), false);
     }
 }

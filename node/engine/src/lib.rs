@@ -11,7 +11,7 @@
 //!
 //! execute ─► order ─► tail ─► gather ─────► peer: follow ─► plan ─► its table
 //!    ▲                           ▲                   │
-//!    └── Commit ◄── commit ◄── take_answers ◄────────┘
+//!    └── Commit ◄── commit ◄── handle_responses ◄────┘
 //! ```
 //!
 //! The engine is synchronous. It has no async runtime, IO or clock (callers pass [`Now`]), and spawns nothing.
@@ -68,7 +68,7 @@ pub use self::{
         scan::{Count, FirstKeys, Page},
         selection::Stop,
         stats::Counts,
-        survey::Found as Surveyed,
+        survey::Surveyed,
     },
 };
 #[doc(hidden)]

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::{
-    eviction::{Short, headroom},
+    eviction::{FullLimit, headroom},
     policy::Pool,
     records::Reason,
     table::{Engine, Now, Shard, Shared, SpaceInfo, Wipe},
@@ -12,9 +12,9 @@ use super::{
 
 /// The most slots that are examined per acquisition of a shard's lock. The goal is to hold it for at most 200
 /// microseconds; `docs/benchmarks.md` has measurements.
-const LOOKS_PER_HOLD: u32 = 160;
+const SLOTS_PER_LOCK: u32 = 160;
 /// The most slots that one call of [`Engine::step`] examines.
-const LOOKS_PER_STEP: u32 = 4_096;
+const SLOTS_PER_STEP: u32 = 4_096;
 /// The most evictions per pool in one call of [`Engine::step`].
 const TRIMS_PER_STEP: usize = 1_024;
 /// A router that has sent no write for this long is forgotten. It is far longer than any request timeout.
@@ -26,20 +26,20 @@ impl Engine {
     ///
     /// Otherwise it should be called about every second, and at least once per `cleanup_interval`.
     pub fn step(&self, now: Now) -> bool {
-        self.shared.dirty.tell(now.mono_ms);
+        self.shared.dirty.set_time(now.mono_ms);
         self.note_times(now);
         self.shared.ranges.feed.drop_unread_logs(now.mono_ms);
-        let mut budget = LOOKS_PER_STEP;
+        let mut budget = SLOTS_PER_STEP;
         self.expire_some(now.mono_ms, &mut budget);
         if self.relist_one() {
             return true;
         }
         for shard in &self.shards {
             while budget > 0 {
-                let mut hold = budget.min(LOOKS_PER_HOLD);
-                budget -= hold;
-                let more = shard.lock().clean(&self.shared, now.mono_ms, &mut hold);
-                budget += hold;
+                let mut slots_left = budget.min(SLOTS_PER_LOCK);
+                budget -= slots_left;
+                let more = shard.lock().clean(&self.shared, now.mono_ms, &mut slots_left);
+                budget += slots_left;
                 if !more {
                     break;
                 }
@@ -56,7 +56,7 @@ impl Engine {
         self.retire_spaces();
         let trimmed = self.trim_part(TRIMS_PER_STEP, now);
         if self.is_filled_by_large_records() {
-            self.ask_for_room(&self.view.load().pools[0], Short::Total, (0, headroom(&self.shared.total)), now);
+            self.ask_for_room(&self.view.load().pools[0], FullLimit::Total, (0, headroom(&self.shared.total)), now);
         }
         budget == 0 || trimmed >= TRIMS_PER_STEP
     }
@@ -78,7 +78,7 @@ impl Engine {
         self.over().iter().map(|(pool, short)| self.trim_one(pool, *short, max, now)).sum()
     }
 
-    fn trim_one(&self, pool: &Arc<Pool>, short: Short, max: usize, now: Now) -> usize {
+    fn trim_one(&self, pool: &Arc<Pool>, short: FullLimit, max: usize, now: Now) -> usize {
         let budget = self.budget(pool, short);
         let (led, held) = self.records_led();
         // The other primaries' share is rounded down, so that a node that leads any record evicts at least one.
@@ -154,9 +154,9 @@ impl Shard {
             let bucket = space.index.bucket_of(self.wipe.hash);
             let next = space.index.bucket_end(self.wipe.hash, bucket).filter(|next| *next <= last);
             let inside = |at: &u32| (first..=last).contains(&self.slots.get(*at).hash);
-            let doomed: Vec<u32> = space.index.chain(&self.slots, bucket).filter(inside).collect();
-            *budget = budget.saturating_sub(1 + doomed.len() as u32);
-            for at in doomed {
+            let victims: Vec<u32> = space.index.chain(&self.slots, bucket).filter(inside).collect();
+            *budget = budget.saturating_sub(1 + victims.len() as u32);
+            for at in victims {
                 self.remove(shared, at, Reason::Wiped, now_ms);
             }
             self.wipe = match next {

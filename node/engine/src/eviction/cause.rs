@@ -14,7 +14,7 @@ pub(crate) enum Cause {
     /// A limit was lowered below the current usage.
     Lowered,
     /// A replica of the range ran out of room.
-    Copies,
+    Replicas,
 }
 
 impl Cause {
@@ -24,7 +24,7 @@ impl Cause {
         let max_items = budget.max_items();
         if budget.is_over() {
             Self::Lowered
-        } else if max_items != 0 && (budget.items() >= Margin::Copies.of(max_items) || budget.is_bound_by_items()) {
+        } else if max_items != 0 && (budget.items() >= Margin::Replicas.of(max_items) || budget.is_bound_by_items()) {
             Self::Items
         } else {
             Self::Memory
@@ -37,7 +37,7 @@ impl Cause {
             Self::Items => &mut causes.max_items,
             Self::Memory => &mut causes.max_memory,
             Self::Lowered => &mut causes.lowered_limit,
-            Self::Copies => &mut causes.room_for_copies,
+            Self::Replicas => &mut causes.room_for_copies,
         }
     }
 }

@@ -66,8 +66,8 @@ impl LargeInUse {
     /// Whether a record is large and in use. A value that a backend also holds needs no protection.
     pub(crate) fn covers(self, shared: &Shared, slot: &Slot) -> bool {
         slot.accessed_at_ms() >= self.used_since_ms
-            && self.is_large((shared.charge)(slot.bytes()))
-            && !slot.bytes().has_row()
+            && self.is_large((shared.charge)(slot.block()))
+            && !slot.block().has_row()
     }
 }
 
@@ -115,5 +115,5 @@ impl Engine {
 
 /// The bytes that a node asks for beyond what it lacks, so that its next writes need not wait for another node too.
 pub(crate) fn headroom(budget: &Budget) -> u64 {
-    budget.max_bytes() - Margin::Copies.of(budget.max_bytes())
+    budget.max_bytes() - Margin::Replicas.of(budget.max_bytes())
 }

@@ -64,7 +64,7 @@ impl Shard {
     fn list(&mut self, shared: &Shared, slots: Vec<u32>) {
         for (_, at) in self.in_order(slots) {
             let slot = self.slots.get(at);
-            let (deadline, charge) = (slot.deadline_ms(), (shared.charge)(slot.bytes()));
+            let (deadline, charge) = (slot.deadline_ms(), (shared.charge)(slot.block()));
             self.expire_at(shared, at, (deadline != 0).then_some(deadline));
             self.enlist(at, shared.tick(), charge);
         }
@@ -80,10 +80,10 @@ impl Shard {
     /// Removes a record from its eviction list and returns its memory charge.
     pub(crate) fn delist(&mut self, shared: &Shared, at: u32) -> u64 {
         let slot = self.slots.get(at);
-        let bytes = (shared.charge)(slot.bytes());
+        let bytes = (shared.charge)(slot.block());
         let space = self.spaces[usize::from(slot.space)].as_ref().expect("a used slot's space is there");
         let pool = space.pool_of(slot);
-        self.lists.take(&mut self.slots, PoolCharge { pool, bytes }, at);
+        self.lists.remove(&mut self.slots, PoolCharge { pool, bytes }, at);
         bytes
     }
 

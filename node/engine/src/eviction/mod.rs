@@ -14,11 +14,11 @@
 //! cluster state is applied, or the lease would expire meanwhile. The rest move when they are used, when room is
 //! needed, or in the background.
 //!
-//! Reading order: `room` (reserving and freeing), `victim` (choosing a record), `give_way` (evicting it), then the
+//! Reading order: `room` (reserving and freeing), `victim` (choosing a record), `evict_record` (evicting it), then the
 //! exemptions `reserved`, `structures` and `large`, and finally `listing` (role changes) and `switch` (config changes).
 
 pub(super) mod cause;
-pub(super) mod give_way;
+pub(super) mod evict_record;
 pub(super) mod large;
 pub(super) mod listing;
 pub(super) mod reserved;
@@ -30,6 +30,6 @@ pub(super) mod victim;
 pub(crate) use self::{
     cause::Cause,
     large::{LargeInUse, headroom},
-    room::Short,
-    victim::{compares, in_giving_order, most_over_its_share},
+    room::FullLimit,
+    victim::{fullest_list, in_eviction_order, ranks_comparable},
 };

@@ -70,8 +70,8 @@ impl View {
 
     /// Whether the space with this number is protected now.
     pub(crate) fn protects(&self, shared: &Shared, space: u16) -> bool {
-        let is_it = |reserved: &Reserved| reserved.info.number == space;
-        self.reserved.iter().any(is_it) && self.protection(shared).protected.into_iter().any(is_it)
+        let is_that_space = |reserved: &Reserved| reserved.info.number == space;
+        self.reserved.iter().any(is_that_space) && self.protection(shared).protected.into_iter().any(is_that_space)
     }
 }
 

@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// The maximum number of slots that are examined per acquisition of a shard's lock.
-const LOOKS_PER_HOLD: u32 = 160;
+const SLOTS_PER_LOCK: u32 = 160;
 
 /// The maximum number of lock acquisitions that one write spends searching for an expired record, which covers about
 /// 250,000 slots. The bound is high because records that merely move down the expiry wheel count too, and one wheel
@@ -24,7 +24,7 @@ const EVICTIONS_MAX: u32 = 16_384;
 
 /// The limit that has no room left.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Short {
+pub(crate) enum FullLimit {
     /// The limit of the namespace's own config.
     Pool,
     /// The limit of the node.
@@ -33,17 +33,17 @@ pub(crate) enum Short {
 
 impl Engine {
     /// Reserves room for a write in its pool and in the node's total. The caller holds the shard's lock.
-    pub(crate) fn reserve(&self, pool: &Pool, items: u64, bytes: u64, margin: Margin) -> Result<(), Short> {
+    pub(crate) fn reserve(&self, pool: &Pool, items: u64, bytes: u64, margin: Margin) -> Result<(), FullLimit> {
         if let Some(own) = &pool.budget
             && !own.reserve(items, bytes, margin)
         {
-            return Err(Short::Pool);
+            return Err(FullLimit::Pool);
         }
         if pool.is_in_total && !self.shared.total.reserve(items, bytes, margin) {
             if let Some(own) = &pool.budget {
                 own.release(items, bytes);
             }
-            return Err(Short::Total);
+            return Err(FullLimit::Total);
         }
         Ok(())
     }
@@ -85,19 +85,19 @@ impl Engine {
     }
 
     /// Frees expired records or, if there are none, evicts the node's next victim. Returns false if no progress is
-    /// possible. The record with the hash `spare`, which is about to be overwritten, is never evicted. The caller must
-    /// hold no lock.
-    pub(crate) fn make_room(&self, pool: &Arc<Pool>, short: Short, spare: Option<u64>, now: Now) -> bool {
-        self.free_some(now.mono_ms) || self.evict(pool, short, spare, now) || self.relist_one()
+    /// possible. The record with the hash `protected_hash`, which is about to be overwritten, is never evicted. The
+    /// caller must hold no lock.
+    pub(crate) fn make_room(&self, pool: &Arc<Pool>, short: FullLimit, protected_hash: Option<u64>, now: Now) -> bool {
+        self.free_expired(now.mono_ms) || self.evict(pool, short, protected_hash, now) || self.relist_one()
     }
 
     /// Frees some expired records. Returns false if there are none, or if the bounded search found none.
-    pub(crate) fn free_some(&self, now_ms: u64) -> bool {
+    pub(crate) fn free_expired(&self, now_ms: u64) -> bool {
         for _ in 0..SEARCH_ROUNDS_MAX {
             if !self.shared.next_due.may_be_due(now_ms) {
                 return false;
             }
-            let mut budget = LOOKS_PER_HOLD;
+            let mut budget = SLOTS_PER_LOCK;
             let is_swept_by_another = self.shared.next_due.get() > now_ms;
             let freed = match is_swept_by_another {
                 true => self.expire_in_shards(now_ms, &mut budget),
@@ -114,7 +114,7 @@ impl Engine {
     /// should be attempted again. One last attempt, tracked in `is_last`, is allowed after nothing was found, because
     /// another thread may have freed the records first.
     pub(crate) fn free_for_quota(&self, now_ms: u64, is_last: &mut bool) -> bool {
-        self.free_some(now_ms) || self.shared.next_due.get() <= now_ms || !std::mem::replace(is_last, true)
+        self.free_expired(now_ms) || self.shared.next_due.get() <= now_ms || !std::mem::replace(is_last, true)
     }
 
     /// Frees expired records, deducting each examined slot from `budget`. Returns the number freed.
@@ -133,10 +133,10 @@ impl Engine {
         for shard in &self.shards {
             let mut shard = shard.lock();
             if shard.next_due <= now_ms {
-                let mut hold = (*budget).min(LOOKS_PER_HOLD);
-                *budget -= hold;
-                freed += shard.expire(&self.shared, now_ms, &mut hold);
-                *budget += hold;
+                let mut slots_left = (*budget).min(SLOTS_PER_LOCK);
+                *budget -= slots_left;
+                freed += shard.expire(&self.shared, now_ms, &mut slots_left);
+                *budget += slots_left;
             }
             self.shared.next_due.lower(shard.next_due);
         }
@@ -148,7 +148,7 @@ impl Engine {
     pub(crate) fn evict_for(&self, view: &View, shortage: Shortage, now: Now) -> bool {
         let pool =
             shortage.space.and_then(|(namespace, backend)| view.space(namespace, backend)).map(|info| &info.pool);
-        let (pool, short) = pool.map_or((&view.pools[0], Short::Total), |pool| (pool, Short::Pool));
+        let (pool, short) = pool.map_or((&view.pools[0], FullLimit::Total), |pool| (pool, FullLimit::Pool));
         let budget = self.budget(pool, short);
         // A shortage is the amount needed beyond the free room, so add the free room back to get the total.
         let needed =
@@ -172,15 +172,15 @@ impl Engine {
     }
 
     /// Returns the budget that `short` refers to.
-    pub(crate) fn budget<'a>(&'a self, pool: &'a Pool, short: Short) -> &'a Budget {
-        pool.budget.as_ref().filter(|_| short == Short::Pool).unwrap_or(&self.shared.total)
+    pub(crate) fn budget<'a>(&'a self, pool: &'a Pool, short: FullLimit) -> &'a Budget {
+        pool.budget.as_ref().filter(|_| short == FullLimit::Pool).unwrap_or(&self.shared.total)
     }
 
     /// Returns all exceeded limits, with the node's limit last.
-    pub(crate) fn over(&self) -> Vec<(Arc<Pool>, Short)> {
+    pub(crate) fn over(&self) -> Vec<(Arc<Pool>, FullLimit)> {
         let view = self.view.load();
         let is_over = |pool: &&Arc<Pool>| pool.budget.as_ref().is_some_and(Budget::is_over);
-        let own = view.pools.iter().chain(&view.outside).filter(is_over).map(|pool| (pool.clone(), Short::Pool));
-        own.chain(self.shared.total.is_over().then(|| (view.pools[0].clone(), Short::Total))).collect()
+        let own = view.pools.iter().chain(&view.external).filter(is_over).map(|pool| (pool.clone(), FullLimit::Pool));
+        own.chain(self.shared.total.is_over().then(|| (view.pools[0].clone(), FullLimit::Total))).collect()
     }
 }

@@ -13,12 +13,12 @@ use std::sync::Arc;
 use ringhold_model::config::Strategy;
 
 use crate::{
-    policy::{KEPT, LISTS, Pool},
+    policy::{LISTS, Pool, STRUCTURES_LIST},
     table::Shard,
 };
 
 /// The number of records at the head of a list that are searched for a substitute victim.
-const LOOKS_MAX: usize = 64;
+const EXAMINED_MAX: usize = 64;
 
 /// The facts about a record that decide whether it is evicted in place of another.
 #[derive(Clone, Copy, Debug)]
@@ -33,12 +33,12 @@ pub(crate) struct Candidate {
 impl Candidate {
     /// Whether this record is evicted in place of `victim`.
     pub(crate) fn replaces(self, victim: Self) -> bool {
-        if self.last_use >= victim.last_use || (self.list == KEPT) == (victim.list == KEPT) {
+        if self.last_use >= victim.last_use || (self.list == STRUCTURES_LIST) == (victim.list == STRUCTURES_LIST) {
             return false;
         }
         // Policies that count uses evict new items early. A scan must not push out structures that are read often.
         let counts_uses = !matches!(LISTS[victim.list].strategy, Strategy::Lru | Strategy::Fifo | Strategy::Ttl);
-        victim.list == KEPT || (self.space != victim.space && (!counts_uses || self.reads <= victim.reads))
+        victim.list == STRUCTURES_LIST || (self.space != victim.space && (!counts_uses || self.reads <= victim.reads))
     }
 }
 
@@ -50,21 +50,21 @@ impl Shard {
     }
 
     /// Finds a record of this shard, in one of `pools`, that should be evicted instead of the one in slot `at`.
-    pub(crate) fn substitute(&self, pools: &[Arc<Pool>], at: u32, may_go: impl Fn(u32) -> bool) -> Option<u32> {
+    pub(crate) fn substitute(&self, pools: &[Arc<Pool>], at: u32, is_evictable: impl Fn(u32) -> bool) -> Option<u32> {
         let victim = self.candidate(at);
         let is_alone = self.space_at(victim.space).is_some_and(|space| space.index.len() == self.slots.len());
-        if is_alone && victim.list != KEPT {
+        if is_alone && victim.list != STRUCTURES_LIST {
             return None;
         }
         pools.iter().find_map(|pool| {
-            let list = if victim.list == KEPT { pool.list() } else { KEPT };
+            let list = if victim.list == STRUCTURES_LIST { pool.list() } else { STRUCTURES_LIST };
             if !pool.is_open(list) {
                 return None;
             }
-            let heads = self.lists.walk(&self.slots, pool, list).take(LOOKS_MAX);
+            let heads = self.lists.walk(&self.slots, pool, list).take(EXAMINED_MAX);
             let mut older =
                 heads.map(|(_, at)| (at, self.candidate(at))).take_while(|(_, other)| other.last_use < victim.last_use);
-            older.find(|(at, other)| other.replaces(victim) && may_go(*at)).map(|(at, _)| at)
+            older.find(|(at, other)| other.replaces(victim) && is_evictable(*at)).map(|(at, _)| at)
         })
     }
 }

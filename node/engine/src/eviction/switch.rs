@@ -26,9 +26,9 @@ use crate::{
 };
 
 /// The maximum number of records that are moved per acquisition of a shard's lock.
-const MOVES_PER_HOLD: usize = 256;
+const MOVES_PER_LOCK: usize = 256;
 /// The number of slots that are examined per lock acquisition. The current index bucket is always finished.
-const LOOKS_PER_HOLD: usize = 240;
+const SLOTS_PER_LOCK: usize = 240;
 /// The maximum number of records that are sorted across all shards at once. Their `Move` entries take 20 MiB.
 const TOGETHER_MAX: u64 = 500_000;
 /// The sort key of a record that was in no list when it was collected.
@@ -47,7 +47,7 @@ pub(crate) struct Move {
     /// The record's rank: at first the one that it had when it was collected, and after sorting the one that it will
     /// get.
     rank: u64,
-    is_in_other: bool,
+    changes_list: bool,
 }
 
 /// The config to which a space's records are moved.
@@ -55,7 +55,7 @@ pub(crate) struct Move {
 pub(crate) struct Target<'a> {
     pub info: &'a SpaceInfo,
     /// Whether the LFU aging mode has changed, so that LFU priorities must be recomputed.
-    pub ages: bool,
+    pub aging_changed: bool,
 }
 
 impl Engine {
@@ -67,7 +67,8 @@ impl Engine {
         }
         let mut switches = self.switches.lock();
         let is_alone = switches.is_empty();
-        switches.push_back(Switch { info: info.clone(), ages: known.config.lfu_aging != info.config.lfu_aging });
+        switches
+            .push_back(Switch { info: info.clone(), aging_changed: known.config.lfu_aging != info.config.lfu_aging });
         drop(switches);
         let records = self.records_of(info);
         if is_alone
@@ -109,13 +110,13 @@ impl Engine {
 
     /// Moves all records of a space. The caller must hold no lock.
     fn move_records(&self, switch: &Switch) {
-        let target = Target { info: &switch.info, ages: switch.ages };
+        let target = Target { info: &switch.info, aging_changed: switch.aging_changed };
         let records = self.records_of(target.info);
         let together = if records <= TOGETHER_MAX { self.shards.len() } else { 1 };
         for first in (0..self.shards.len()).step_by(together) {
             let shards = first..first + together;
-            let moves = self.note_all(shards.clone(), target);
-            self.move_noted(shards, &moves, target);
+            let moves = self.collect_all(shards.clone(), target);
+            self.move_collected(shards, &moves, target);
         }
         if let Some(former) = &switch.info.former {
             former.is_left.store(true, Relaxed);
@@ -123,14 +124,14 @@ impl Engine {
     }
 
     /// Collects the records in `shards` that have to move, in the order in which they will move.
-    pub(crate) fn note_all(&self, shards: Range<usize>, target: Target<'_>) -> Vec<Move> {
-        let mut moves: Vec<Move> = shards.flat_map(|shard| self.note(shard, target)).collect();
-        deal(&mut moves);
+    pub(crate) fn collect_all(&self, shards: Range<usize>, target: Target<'_>) -> Vec<Move> {
+        let mut moves: Vec<Move> = shards.flat_map(|shard| self.collect_moves(shard, target)).collect();
+        assign_ranks(&mut moves);
         moves
     }
 
     /// Moves the records that were collected from `shards`.
-    pub(crate) fn move_noted(&self, shards: Range<usize>, moves: &[Move], target: Target<'_>) {
+    pub(crate) fn move_collected(&self, shards: Range<usize>, moves: &[Move], target: Target<'_>) {
         for shard in shards {
             let mine = moves.iter().filter(|record| record.shard == shard);
             self.move_all(shard, mine.copied().collect(), target);
@@ -138,12 +139,12 @@ impl Engine {
     }
 
     /// Collects the records of one shard that have to move.
-    fn note(&self, number: usize, target: Target<'_>) -> Vec<Move> {
+    fn collect_moves(&self, number: usize, target: Target<'_>) -> Vec<Move> {
         let (mut moves, mut from) = (Vec::new(), None);
         loop {
             let mut shard = self.shards[number].lock();
             let start = from.unwrap_or_else(|| shard.first_hash(&self.shared));
-            match shard.note(&self.shared, (number, start), target, &mut moves) {
+            match shard.collect_moves(&self.shared, (number, start), target, &mut moves) {
                 Some(next) => from = Some(next),
                 None => return moves,
             }
@@ -154,7 +155,7 @@ impl Engine {
     /// most recently used.
     fn move_all(&self, number: usize, moves: Vec<Move>, target: Target<'_>) {
         let mut late: Vec<Move> = Vec::new();
-        for chunk in moves.chunks(MOVES_PER_HOLD) {
+        for chunk in moves.chunks(MOVES_PER_LOCK) {
             let mut shard = self.shards[number].lock();
             for record in chunk {
                 if !shard.move_one(&self.shared, record, target) {
@@ -162,10 +163,10 @@ impl Engine {
                 }
             }
             #[cfg(test)]
-            shard.note_looks(chunk.len() as u32);
+            shard.note_examined(chunk.len() as u32);
         }
         late.sort_unstable_by_key(|record| record.rank);
-        for chunk in late.chunks(MOVES_PER_HOLD) {
+        for chunk in late.chunks(MOVES_PER_LOCK) {
             let mut shard = self.shards[number].lock();
             for record in chunk {
                 if let Some(list) = shard.target_of(&self.shared, record, target) {
@@ -173,16 +174,16 @@ impl Engine {
                 }
             }
             #[cfg(test)]
-            shard.note_looks(chunk.len() as u32);
+            shard.note_examined(chunk.len() as u32);
         }
     }
 }
 
 /// Sorts the moves by rank, after redistributing the ranks of the records that change lists in the order of their new
 /// list.
-fn deal(moves: &mut [Move]) {
-    moves.sort_unstable_by_key(|record| (!record.is_in_other, record.list, record.order));
-    let changed = moves.partition_point(|record| record.is_in_other);
+fn assign_ranks(moves: &mut [Move]) {
+    moves.sort_unstable_by_key(|record| (!record.changes_list, record.list, record.order));
+    let changed = moves.partition_point(|record| record.changes_list);
     let mut ranks: Vec<u64> = moves[..changed].iter().map(|record| record.rank).collect();
     ranks.sort_unstable();
     for (record, rank) in moves.iter_mut().zip(ranks) {
@@ -194,14 +195,14 @@ fn deal(moves: &mut [Move]) {
 impl Target<'_> {
     /// Returns the list in which a listed record belongs under the new config.
     fn list(self, slot: &Slot) -> usize {
-        list_for(slot.bytes(), slot.deadline_ms() != 0, self.info.strategy(slot.bytes().strategy()))
+        list_for(slot.block(), slot.deadline_ms() != 0, self.info.strategy(slot.block().strategy()))
     }
 
     /// Whether a listed record has to move.
-    fn is_wanted_by(self, space: &Space, slot: &Slot) -> bool {
+    fn must_move(self, space: &Space, slot: &Slot) -> bool {
         let list = self.list(slot);
         let is_lfu = list == list_of(Strategy::Lfu);
-        list != slot.list() || space.is_in_former_pool(slot) || (self.ages && is_lfu)
+        list != slot.list() || space.is_in_former_pool(slot) || (self.aging_changed && is_lfu)
     }
 }
 
@@ -224,7 +225,7 @@ impl Shard {
         if !space.is_in_former_pool(slot) {
             return;
         }
-        let (items, bytes) = (charge::items(slot.bytes()), (shared.charge)(slot.bytes()));
+        let (items, bytes) = (charge::items(slot.block()), (shared.charge)(slot.block()));
         if let Some(own) = &space.pool_of(slot).budget {
             own.release(items, bytes);
         }
@@ -235,7 +236,7 @@ impl Shard {
     }
 
     /// Collects a bounded number of records, starting at the hash `from`. Returns the hash at which to continue.
-    fn note(
+    fn collect_moves(
         &mut self,
         shared: &Shared,
         (number, from): (usize, u64),
@@ -247,28 +248,29 @@ impl Shard {
             return None;
         }
         let space = self.spaces[usize::from(target.info.number)].as_ref()?;
-        let (mut next, mut looks) = (Some(from), 0);
-        while let Some(hash) = next.filter(|_| looks < LOOKS_PER_HOLD) {
+        let (mut next, mut examined) = (Some(from), 0);
+        while let Some(hash) = next.filter(|_| examined < SLOTS_PER_LOCK) {
             let bucket = space.index.bucket_of(hash);
-            looks += 1;
+            examined += 1;
             for at in space.index.chain(&self.slots, bucket) {
                 let slot = self.slots.get(at);
-                looks += 1;
+                examined += 1;
                 let (list, hash) = (target.list(slot), slot.hash);
-                let of_copy = Move { shard: number, at, hash, list, order: LAST, rank: u64::MAX, is_in_other: false };
+                let pool_change =
+                    Move { shard: number, at, hash, list, order: LAST, rank: u64::MAX, changes_list: false };
                 if !self.parts[self.part_index(shared, slot.hash)].is_listed {
                     // Replicated records change pools last, so that records which this node cannot evict do not fill
                     // the new limit first.
-                    moves.extend(space.is_in_former_pool(slot).then_some(of_copy));
-                } else if target.is_wanted_by(space, slot) {
+                    moves.extend(space.is_in_former_pool(slot).then_some(pool_change));
+                } else if target.must_move(space, slot) {
                     let (order, rank) = (entry_order(list, &self.slots, at), self.slots.rank(at));
-                    moves.push(Move { order, rank, is_in_other: list != slot.list(), ..of_copy });
+                    moves.push(Move { order, rank, changes_list: list != slot.list(), ..pool_change });
                 }
             }
             next = space.index.bucket_end(hash, bucket);
         }
         #[cfg(test)]
-        self.note_looks(looks as u32);
+        self.note_examined(examined as u32);
         next
     }
 
@@ -279,8 +281,8 @@ impl Shard {
         // A record that only changes pools is ordered by its current place in the list, so an access invalidates its
         // sort key too.
         let is_ordered = LISTS[list].enters_by_use || list == self.slots.get(record.at).list();
-        let is_noted = list == record.list && record.order != LAST;
-        if !is_noted || (is_ordered && entry_order(list, &self.slots, record.at) != record.order) {
+        let is_collected = list == record.list && record.order != LAST;
+        if !is_collected || (is_ordered && entry_order(list, &self.slots, record.at) != record.order) {
             return false;
         }
         self.move_to(shared, record.at, (list, record.rank));
@@ -299,7 +301,7 @@ impl Shard {
             return None;
         }
         let space = self.spaces[usize::from(slot.space)].as_ref().expect("a used slot's space is there");
-        target.is_wanted_by(space, slot).then(|| target.list(slot))
+        target.must_move(space, slot).then(|| target.list(slot))
     }
 
     /// Moves a record into `list`. If a later config change is pending, that switch will move it again in the right

@@ -60,7 +60,7 @@ impl Engine {
         if source == WriteSource::Commit {
             return Ok(None);
         }
-        context.check_copies(&part.range)?;
+        context.check_replicas(&part.range)?;
         if !part.range.has_room() {
             part.range.want();
             return Err(Fault::Overloaded);
@@ -89,11 +89,11 @@ impl Engine {
         let (number, now_ms) = (context.info.number, context.now.mono_ms);
         let existing = shard.find_live(&self.shared, number, op.hash, op.key.as_bytes(), now_ms);
         let slot = existing.map(|at| shard.slots.get(at));
-        context.check_former(slot)?;
+        context.check_unchanged(slot)?;
         if !when.is_empty()
             && let Some(conflict) = unmet(when, slot, context.token(shard, op))
         {
-            return self.refuse(shard, op, (id, OpResult::Conflict(conflict)), waits).map(Break);
+            return self.finish_without_effect(shard, op, (id, OpResult::Conflict(conflict)), waits).map(Break);
         }
         Ok(Continue(existing))
     }
@@ -118,10 +118,10 @@ impl RequestContext<'_> {
 
     /// Checks that enough replicas are in sync for a write.
     #[inline(always)]
-    pub(crate) fn check_copies(&self, range: &Range<Effect>) -> Result<(), Fault> {
+    pub(crate) fn check_replicas(&self, range: &Range<Effect>) -> Result<(), Fault> {
         match range.answering() {
-            have if have < self.copies_min && !self.is_restored => {
-                Err(Fault::NotEnoughCopies { have, need: self.copies_min })
+            have if have < self.replicas_min && !self.is_restored => {
+                Err(Fault::NotEnoughCopies { have, need: self.replicas_min })
             }
             _ => Ok(()),
         }
@@ -135,17 +135,17 @@ impl RequestContext<'_> {
         if checked == Err(Fault::Busy) {
             range.want();
             let have = range.answering();
-            if have < self.copies_min {
-                return Err(Fault::NotEnoughCopies { have, need: self.copies_min });
+            if have < self.replicas_min {
+                return Err(Fault::NotEnoughCopies { have, need: self.replicas_min });
             }
         }
         checked
     }
 
     /// Checks that the record from which a stub write was computed is still the current one.
-    fn check_former(&self, there: Option<&Slot>) -> Result<(), Fault> {
+    fn check_unchanged(&self, current: Option<&Slot>) -> Result<(), Fault> {
         let Some(stub_write) = self.stub_write else { return Ok(()) };
         let version = stub_write.former.map(|item| item.block.version());
-        if there.map(|slot| slot.bytes().version()) == version { Ok(()) } else { Err(Fault::NotCommitted) }
+        if current.map(|slot| slot.block().version()) == version { Ok(()) } else { Err(Fault::NotCommitted) }
     }
 }

@@ -29,10 +29,10 @@ pub(crate) fn check_write(context: &RequestContext<'_>, op: &PointOp<'_>, record
 pub(crate) fn check_new_record(context: &RequestContext<'_>, key: &str, record: &NewRecord<'_>) -> Result<(), Fault> {
     check_record(key, record, context.level)?;
     if record.ttl.stale_ms() > 0 {
-        check_home(context.info, record.strategy, "stale items")?;
+        check_memory_only(context.info, record.strategy, "stale items")?;
     }
     if record.data_type.is_structure() {
-        check_home(context.info, record.strategy, STRUCTURES)?;
+        check_memory_only(context.info, record.strategy, STRUCTURES)?;
         return members(record.value).flatten().try_for_each(|member| check_member(context.info, &member));
     }
     context.info.allowance.as_ref().map_or(Ok(()), |allowance| allowance.check_value(record.size()))
@@ -41,7 +41,7 @@ pub(crate) fn check_new_record(context: &RequestContext<'_>, key: &str, record: 
 /// Validates a change to a structure's members.
 pub(crate) fn check_edit(context: &RequestContext<'_>, key: &str, edit: &Edit<'_>) -> Result<(), Fault> {
     check_kind(edit.kind, context.level)?;
-    check_home(context.info, None, STRUCTURES)?;
+    check_memory_only(context.info, None, STRUCTURES)?;
     let fits = (1..=KEY_BYTES_LIMIT).contains(&key.len())
         && edit.kind.is_structure()
         && edit.put.iter().all(|member| edit.kind.takes(member));
@@ -64,7 +64,7 @@ fn check_kind(kind: Kind, level: FeatureLevel) -> Result<(), Fault> {
 
 /// Rejects a memory-only feature, named by `what`, in a space whose items go to a backend. A backend's rows cannot be
 /// changed in part, and they expire with their items.
-fn check_home(info: &SpaceInfo, strategy: Option<Strategy>, what: &str) -> Result<(), Fault> {
+fn check_memory_only(info: &SpaceInfo, strategy: Option<Strategy>, what: &str) -> Result<(), Fault> {
     let strategy = strategy.unwrap_or(info.config.strategy);
     let setting = match info.backend {
         Backend::Memory if strategy.is_in_tiers() => format!("strategy={strategy}"),
@@ -110,11 +110,11 @@ pub(crate) fn check_conditions(when: &[Condition]) -> Result<(), Fault> {
 }
 
 /// Returns the first condition that the live record fails. A condition that names the claim's `token` counts as met.
-pub(crate) fn unmet(when: &[Condition], there: Option<&Slot>, token: Option<Version>) -> Option<Conflict> {
+pub(crate) fn unmet(when: &[Condition], current: Option<&Slot>, token: Option<Version>) -> Option<Conflict> {
     if when.is_empty() {
         return None;
     }
-    let version: Option<Version> = there.map(|slot| slot.bytes().version());
+    let version: Option<Version> = current.map(|slot| slot.block().version());
     let is_claimed = |condition: &Condition| match (condition, token) {
         (Condition::OneOf(versions), Some(token)) => versions.contains(&token),
         _ => false,

@@ -32,8 +32,8 @@ impl Engine {
         if shard.holds.blocks(&self.shared.total, number, op.hash, now_ms) {
             return Err(Fault::Held);
         }
-        let there = shard.find(number, op.hash, op.key.as_bytes()).map(|at| shard.slots.get(at));
-        let version = there.filter(|slot| shard.is_live(slot, now_ms)).map(|slot| slot.bytes().version());
+        let current = shard.find(number, op.hash, op.key.as_bytes()).map(|at| shard.slots.get(at));
+        let version = current.filter(|slot| shard.is_live(slot, now_ms)).map(|slot| slot.block().version());
         waits.on_key(&mut shard.parts[part], op.hash);
         let outcome = if version == seen {
             let by = OpId { router: context.router, n };

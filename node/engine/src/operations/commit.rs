@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// A staged record whose room is reserved, and the operation that applies it.
-pub(crate) struct Ready {
+pub(crate) struct ReadyToApply {
     pub staged: Staged,
     /// The slot of the record that it replaces.
     pub existing: Option<u32>,
@@ -36,7 +36,7 @@ impl Engine {
         op: &PointOp<'_>,
     ) -> Result<(Staged, Option<u32>), Fault> {
         let (info, key) = (context.info, op.key.as_bytes());
-        let is_in_tiers = |at| shard.slots.get(at).bytes().is_in_tiers();
+        let is_in_tiers = |at| shard.slots.get(at).block().is_in_tiers();
         if info.backend != Backend::Memory
             || info.config.strategy.is_in_tiers()
             || self.shared.has_row_to_remove(info, op.hash)
@@ -63,7 +63,7 @@ impl Engine {
         context: &RequestContext<'_>,
         shard: &mut Shard,
         op: &PointOp<'_>,
-        Ready { mut staged, existing, id, result }: Ready,
+        ReadyToApply { mut staged, existing, id, result }: ReadyToApply,
         waits: &mut Waits<'_>,
     ) -> Result<(), Fault> {
         let (shared, now_ms, place) = (&self.shared, context.now.mono_ms, (context.info.number, op.hash));
@@ -72,14 +72,14 @@ impl Engine {
         let is_whole = matches!(staged.difference, Difference::Whole);
         if existing.is_none() && is_whole {
             shard.claims.end(place, &mut Waiters::default(), None);
-            shard.free_hidden(shared, place, op.key.as_bytes(), now_ms);
+            shard.free_hidden_record(shared, place, op.key.as_bytes(), now_ms);
         }
         if staged.has_effect() {
             context.event_names.set(staged.names);
         }
         match (staged.has_effect(), &mut staged.record, existing) {
             (true, Some(record), _) => {
-                record.block.restamp(shard.parts[shard.part_index(shared, op.hash)].range.next_version());
+                record.block.set_version_or_copy(shard.parts[shard.part_index(shared, op.hash)].range.next_version());
                 let Record { block, deadline_ms, accessed_at_ms, access_count } = record.clone();
                 let incoming = Incoming {
                     hash: op.hash,

@@ -28,9 +28,9 @@ pub(crate) struct RequestContext<'a> {
     /// Whether the request comes from `Engine::restore`, which needs no lease and no replicas.
     pub(crate) is_restored: bool,
     pub(crate) retry: bool,
-    pub(crate) any_copy: bool,
+    pub(crate) any_replica: bool,
     /// The minimum number of in-sync replicas that a write needs.
-    pub(crate) copies_min: u8,
+    pub(crate) replicas_min: u8,
     /// The feature level that all nodes support.
     pub(crate) level: FeatureLevel,
     /// The request's place in the queue of a held key, if it has waited.
@@ -81,8 +81,8 @@ impl<'a> RequestContext<'a> {
             stub_write: None,
             is_restored: false,
             retry: request.retry,
-            any_copy: request.any_copy,
-            copies_min: view.min_in_sync,
+            any_replica: request.any_copy,
+            replicas_min: view.min_in_sync,
             level: view.level,
             turn: None,
             waited_ms: 0,

@@ -37,8 +37,8 @@ impl Engine {
         let result = OpResult::Deleted { found: found.is_some() };
         let Some(at) = found else {
             shard.claims.end((context.info.number, op.hash), &mut Waiters::default(), None);
-            shard.free_hidden(shared, (context.info.number, op.hash), op.key.as_bytes(), now.mono_ms);
-            let outcome = self.refuse(&mut shard, op, (id, result), waits)?;
+            shard.free_hidden_record(shared, (context.info.number, op.hash), op.key.as_bytes(), now.mono_ms);
+            let outcome = self.finish_without_effect(&mut shard, op, (id, result), waits)?;
             shard.space(shared, context.info).count_delete(op.hash, op.key.as_bytes(), false, now.mono_ms);
             return Ok(outcome);
         };

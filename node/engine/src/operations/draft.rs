@@ -19,25 +19,25 @@ pub(crate) struct Draft {
     pub(crate) accessed_at_ms: u64,
     pub(crate) access_count: u64,
     /// Extra data for the response.
-    pub(crate) made: Made,
+    pub(crate) derived: Derived,
 }
 
 /// The part of a write's result that depends on the existing record, such as the sum of an increment.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Made {
-    Nothing,
+pub(crate) enum Derived {
+    None,
     Sum(i64),
     Members(Members),
 }
 
 /// The result of evaluating a write against the existing record.
-pub(crate) enum Decided {
+pub(crate) enum Decision {
     /// The write stores this record.
-    Stored(Draft),
+    Store(Draft),
     /// The write has no effect.
-    Same(OpResult),
+    Unchanged(OpResult),
     /// The write removes a structure's last member, which deletes the key.
-    Gone(OpResult),
+    Delete(OpResult),
 }
 
 impl Engine {
@@ -48,12 +48,14 @@ impl Engine {
         context: &RequestContext<'_>,
         op: &PointOp<'_>,
         record: &NewRecord<'_>,
-        made: Made,
+        derived: Derived,
     ) -> Result<Draft, Fault> {
         let (history, now) = (record.history, context.now);
         let created_at_ms = history.map_or(now.wall_ms, |history| history.created_at_ms);
         let held = match record.data_type {
-            kind if kind.is_structure() => (record.form, self.kept_whole(context.info, op.key, (kind, record.value))?),
+            kind if kind.is_structure() => {
+                (record.form, self.seal_structure(context.info, op.key, (kind, record.value))?)
+            }
             _ => self.sealed(context.info, op.key, (record.form, record.value))?,
         };
         let block = match held {
@@ -64,17 +66,17 @@ impl Engine {
         };
         let block = block.ok_or(Fault::Malformed)?;
         Ok(Draft {
-            charge: self.fitting(context, &block)?,
+            charge: self.checked_charge(context, &block)?,
             block,
             ttl_ms: context.info.ttl_ms(record.ttl, context.now),
             accessed_at_ms: history.map_or(now.wall_ms, |history| history.accessed_at_ms),
             access_count: history.map_or(0, |history| history.access_count),
-            made,
+            derived,
         })
     }
 
     /// Returns a block's memory charge, or an error if it would not fit even on an empty node.
-    pub(crate) fn fitting(&self, context: &RequestContext<'_>, block: &Block) -> Result<u64, Fault> {
+    pub(crate) fn checked_charge(&self, context: &RequestContext<'_>, block: &Block) -> Result<u64, Fault> {
         let charge = (self.shared.charge)(block);
         self.check_fits(&context.info.pool, charge).map(|()| charge)
     }

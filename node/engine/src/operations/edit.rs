@@ -5,7 +5,7 @@ use ringhold_model::wire::{Conflict, Edit, Fault, PointOp, Ttl};
 
 use super::{
     context::RequestContext,
-    draft::{Decided, Draft, Made},
+    draft::{Decision, Derived, Draft},
 };
 use crate::{
     records::{Block, ContentsRef, Edited, STRUCTURE_BYTES_MAX, Slot},
@@ -15,38 +15,38 @@ use crate::{
 
 impl Engine {
     /// Evaluates an edit against the live record.
-    pub(crate) fn edited(
+    pub(crate) fn decide_edit(
         &self,
         context: &RequestContext<'_>,
         op: &PointOp<'_>,
         edit: &Edit<'_>,
-        there: Option<&Slot>,
-    ) -> Result<Decided, Fault> {
-        if let Some(conflict) = there.and_then(|slot| other_kind(edit, slot.bytes())) {
-            return Ok(Decided::Same(OpResult::Conflict(conflict)));
+        current: Option<&Slot>,
+    ) -> Result<Decision, Fault> {
+        if let Some(conflict) = current.and_then(|slot| kind_conflict(edit, slot.block())) {
+            return Ok(Decision::Unchanged(OpResult::Conflict(conflict)));
         }
-        let (block, edited) = apply_edit(op.key, there.map(Slot::bytes), edit, context.now.wall_ms)?;
+        let (block, edited) = apply_edit(op.key, current.map(Slot::block), edit, context.now.wall_ms)?;
         let Edited { added, changed, removed } = edited;
         let length = block.as_ref().and_then(Block::structure).map_or(0, |structure| structure.len() as u32);
         let members = Members { added, changed, removed, length };
         let is_same = edited == Edited::default() && edit.ttl.is_none();
-        let block = match (there.map(|slot| slot.bytes().version()), block) {
-            (None, None) => return Ok(Decided::Same(OpResult::Missed)),
-            (Some(version), None) => return Ok(Decided::Gone(OpResult::Edited { version, members })),
-            (Some(version), _) if is_same => return Ok(Decided::Same(OpResult::Edited { version, members })),
+        let block = match (current.map(|slot| slot.block().version()), block) {
+            (None, None) => return Ok(Decision::Unchanged(OpResult::Missed)),
+            (Some(version), None) => return Ok(Decision::Delete(OpResult::Edited { version, members })),
+            (Some(version), _) if is_same => return Ok(Decision::Unchanged(OpResult::Edited { version, members })),
             (_, Some(block)) => block,
         };
-        let ttl_ms = match (edit.ttl, there) {
+        let ttl_ms = match (edit.ttl, current) {
             (None, Some(slot)) => slot.ttl_ms(context.now.mono_ms),
             (ttl, _) => context.info.ttl_ms(ttl.unwrap_or(Ttl::Never), context.now),
         };
-        Ok(Decided::Stored(Draft {
-            charge: self.fitting(context, &block)?,
+        Ok(Decision::Store(Draft {
+            charge: self.checked_charge(context, &block)?,
             block,
             ttl_ms,
             accessed_at_ms: context.now.wall_ms,
-            access_count: there.map_or(0, |slot| u64::from(slot.access_count)),
-            made: Made::Members(members),
+            access_count: current.map_or(0, |slot| u64::from(slot.access_count)),
+            derived: Derived::Members(members),
         }))
     }
 }
@@ -55,16 +55,16 @@ impl Engine {
 #[inline]
 pub(crate) fn apply_edit(
     key: &str,
-    there: Option<&Block>,
+    current: Option<&Block>,
     edit: &Edit<'_>,
     wall_ms: u64,
 ) -> Result<(Option<Block>, Edited), Fault> {
-    let (contents, edited) = there.and_then(Block::structure).unwrap_or(ContentsRef::EMPTY).edited(edit);
+    let (contents, edited) = current.and_then(Block::structure).unwrap_or(ContentsRef::EMPTY).edited(edit);
     let structure = contents.as_ref();
     if structure.size() > STRUCTURE_BYTES_MAX {
         return Err(Fault::StructureTooLarge { bytes: structure.size(), max: STRUCTURE_BYTES_MAX });
     }
-    let block = match there {
+    let block = match current {
         _ if structure.is_empty() => None,
         Some(block) => Some(block.with_members(contents)),
         None => Some(Block::of_members(key, edit.kind, contents, wall_ms).ok_or(Fault::Malformed)?),
@@ -73,7 +73,7 @@ pub(crate) fn apply_edit(
 }
 
 /// Returns a conflict if the record is not a structure of the kind that the edit expects.
-pub(crate) fn other_kind(edit: &Edit<'_>, there: &Block) -> Option<Conflict> {
-    let is_it = there.data_type() == edit.kind && there.structure().is_some();
-    (!is_it).then(|| Conflict::OtherKind { version: there.version() })
+pub(crate) fn kind_conflict(edit: &Edit<'_>, current: &Block) -> Option<Conflict> {
+    let is_same_kind = current.data_type() == edit.kind && current.structure().is_some();
+    (!is_same_kind).then(|| Conflict::OtherKind { version: current.version() })
 }

@@ -57,7 +57,7 @@ impl Engine {
             shard.insert(shared, incoming);
             return None;
         };
-        let items = charge::items(shard.slots.get(at).bytes()).saturating_sub(charge::items(&incoming.block));
+        let items = charge::items(shard.slots.get(at).block()).saturating_sub(charge::items(&incoming.block));
         let (replaced, freed) = shard.replace(shared, at, incoming);
         if freed + items > 0 {
             let has_changed_pool = shard.slots.get(at).has_changed_pool();
@@ -68,7 +68,7 @@ impl Engine {
 
     /// Completes a write that has no effect, such as one whose condition failed, and remembers its result. Like a read,
     /// the result is valid only if the lease still holds, and only once the key's earlier effects are committed.
-    pub(crate) fn refuse(
+    pub(crate) fn finish_without_effect(
         &self,
         shard: &mut Shard,
         op: &PointOp<'_>,
@@ -78,7 +78,8 @@ impl Engine {
         self.remember_no_effect(shard, op, (id, result), waits).map(|copies| self.outcome(id, result, copies))
     }
 
-    /// Like [`Engine::refuse`], for a caller that builds the outcome itself. Returns the number of replicas.
+    /// Like [`Engine::finish_without_effect`], for a caller that builds the outcome itself. Returns the number of
+    /// replicas.
     pub(crate) fn remember_no_effect(
         &self,
         shard: &mut Shard,

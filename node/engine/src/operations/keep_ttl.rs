@@ -17,10 +17,10 @@ impl RequestContext<'_> {
         &self,
         key: &str,
         record: &NewRecord<'r>,
-        there: Option<&Slot>,
+        current: Option<&Slot>,
     ) -> Result<NewRecord<'r>, Fault> {
-        let ttl = there.map_or(record.ttl.for_new_item(), |slot| {
-            self.kept_ttl(record, slot.ttl_ms(self.now.mono_ms), slot.bytes().stale_ms())
+        let ttl = current.map_or(record.ttl.for_new_item(), |slot| {
+            self.kept_ttl(record, slot.ttl_ms(self.now.mono_ms), slot.block().stale_ms())
         });
         let record = NewRecord { ttl, ..record.clone() };
         check_new_record(self, key, &record).map(|()| record)

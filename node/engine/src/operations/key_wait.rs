@@ -19,8 +19,8 @@ impl Engine {
         let mut shard = self.shard_of(request.hash).lock();
         shard.parts[shard.part_index(&self.shared, request.hash)].range.check(request.epoch, view.index)?;
         let slot = shard.find(number, request.hash, request.key.as_bytes()).map(|at| shard.slots.get(at));
-        let is_there =
-            slot.is_some_and(|slot| shard.is_live(slot, now.mono_ms) && slot.bytes().data_type() == request.kind);
-        Ok((!is_there).then(|| shard.key_waits.add((number, request.hash))))
+        let is_ready =
+            slot.is_some_and(|slot| shard.is_live(slot, now.mono_ms) && slot.block().data_type() == request.kind);
+        Ok((!is_ready).then(|| shard.key_waits.add((number, request.hash))))
     }
 }

@@ -135,7 +135,7 @@ impl Keyspace for OneKey<'_> {
         for Member { name, value } in members.members.iter_mut().flatten() {
             let std::borrow::Cow::Borrowed(kept) = *value else { continue };
             let member = ringhold_model::members::Member { name, value: kept };
-            let opened = self.stage.engine.told(self.stage.context.info.key(), block, member);
+            let opened = self.stage.engine.open_member(self.stage.context.info.key(), block, member);
             *value = opened.map_err(|fault| interrupt(&mut self.fault, fault))?;
             // A small compressed value can expand to a large one, so the expanded size is limited too.
             opened_bytes += value.len();

@@ -19,13 +19,13 @@ use crate::{
 };
 
 /// The approximate limit on the bytes of members in one operation's response.
-const ANSWER_BYTES_MAX: usize = 4 << 20;
+const RESPONSE_BYTES_MAX: usize = 4 << 20;
 
 type SpaceKey = (NamespaceId, Backend);
 
 impl Engine {
     /// Calls `act` with a version of the edit whose values are sealed for storage.
-    pub(crate) fn with_kept<T>(
+    pub(crate) fn with_sealed_edit<T>(
         &self,
         info: &SpaceInfo,
         key: &str,
@@ -35,13 +35,14 @@ impl Engine {
         if !has_sealed_values(edit.kind) {
             return act(edit);
         }
-        let kept: Vec<_> = edit.put.iter().map(|member| self.kept(info, key, *member)).collect::<Result<_, _>>()?;
+        let kept: Vec<_> =
+            edit.put.iter().map(|member| self.seal_member(info, key, *member)).collect::<Result<_, _>>()?;
         let put = edit.put.iter().zip(&kept).map(|(member, value)| Member { value, ..*member }).collect();
         act(&Edit { kind: edit.kind, remove: edit.remove.clone(), put, ttl: edit.ttl, when: edit.when.clone() })
     }
 
     /// Seals each member value of an encoded structure for storage.
-    pub(crate) fn kept_whole<'a>(
+    pub(crate) fn seal_structure<'a>(
         &self,
         info: &SpaceInfo,
         key: &str,
@@ -53,19 +54,24 @@ impl Engine {
         let mut kept = Vec::with_capacity(value.len());
         for member in members(value) {
             let member = member.ok_or(Fault::Malformed)?;
-            append(&mut kept, Member { value: &self.kept(info, key, member)?, ..member });
+            append(&mut kept, Member { value: &self.seal_member(info, key, member)?, ..member });
         }
         Ok(kept.into())
     }
 
-    fn kept<'a>(&self, info: &SpaceInfo, key: &str, member: Member<'a>) -> Result<Cow<'a, [u8]>, Fault> {
+    fn seal_member<'a>(&self, info: &SpaceInfo, key: &str, member: Member<'a>) -> Result<Cow<'a, [u8]>, Fault> {
         let kept =
             self.shared.sealer.seal_member(member.value, info.sealing.wants, place(info.key(), key, member.name))?;
         info.sealing.note(member.value.len(), kept.len());
         Ok(kept)
     }
 
-    pub(super) fn told<'a>(&self, space: SpaceKey, block: &Block, member: Member<'a>) -> Result<Cow<'a, [u8]>, Fault> {
+    pub(super) fn open_member<'a>(
+        &self,
+        space: SpaceKey,
+        block: &Block,
+        member: Member<'a>,
+    ) -> Result<Cow<'a, [u8]>, Fault> {
         if !has_sealed_values(block.data_type()) {
             return Ok(member.value.into());
         }
@@ -76,7 +82,7 @@ impl Engine {
     pub(crate) fn whole_structure(&self, space: SpaceKey, block: &Block) -> Result<Block, Fault> {
         let mut value = Vec::new();
         for member in block.structure().into_iter().flat_map(|structure| structure.members()) {
-            append(&mut value, Member { value: &self.told(space, block, member)?, ..member });
+            append(&mut value, Member { value: &self.open_member(space, block, member)?, ..member });
         }
         Ok(block.with_value(&value))
     }
@@ -90,14 +96,15 @@ impl Engine {
             item.block = item.block.with_value(words.as_flattened());
             return;
         }
-        let Some(mut found) = item.block.structure().map(|structure| structure.pick(pick, ANSWER_BYTES_MAX)) else {
+        let Some(mut found) = item.block.structure().map(|structure| structure.pick(pick, RESPONSE_BYTES_MAX)) else {
             item.block = item.block.with_value(&[]);
             return;
         };
-        let told = found.members.iter().map(|member| member.map(|one| self.told(space, &item.block, one)).transpose());
-        match told.collect::<Result<Vec<_>, _>>() {
-            Ok(told) => {
-                for (member, value) in found.members.iter_mut().zip(&told) {
+        let opened =
+            found.members.iter().map(|member| member.map(|one| self.open_member(space, &item.block, one)).transpose());
+        match opened.collect::<Result<Vec<_>, _>>() {
+            Ok(opened) => {
+                for (member, value) in found.members.iter_mut().zip(&opened) {
                     *member = member.and_then(|member| Some(Member { value: value.as_deref()?, ..member }));
                 }
                 let value = encode(&found).expect("what was found can be written");

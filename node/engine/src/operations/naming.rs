@@ -7,7 +7,7 @@ use ringhold_model::{
     wire::{Action, Edit},
 };
 
-use crate::{replica::OpResult, table::report::Described};
+use crate::{replica::OpResult, table::report::ChangeDescription};
 
 /// Describes a write that stores a record. `given` are the names from its program, if it has one.
 pub(super) fn describe_put(
@@ -15,7 +15,7 @@ pub(super) fn describe_put(
     (id, result): (OpId, OpResult),
     edit: Option<&Edit<'_>>,
     (is_new, has_ttl): (bool, bool),
-) -> Described {
+) -> ChangeDescription {
     let and_expire = |names: EventNames, applies| if applies { names.and(EventName::Expire) } else { names };
     let names = match (result, edit) {
         _ if !given.is_empty() => given,
@@ -24,15 +24,15 @@ pub(super) fn describe_put(
         (_, Some(edit)) => and_expire(edit_names(edit), edit.ttl.is_some() && has_ttl),
         _ => and_expire(EventName::Set.into(), has_ttl),
     };
-    Described { kind: EventKind::Set, names, is_new, origin: Some(id) }
+    ChangeDescription { kind: EventKind::Set, names, is_new, origin: Some(id) }
 }
 
 /// Describes an operation that removes a record, perhaps by removing its last member.
-pub(super) fn describe_delete(given: EventNames, id: OpId, action: &Action<'_>) -> Described {
+pub(super) fn describe_delete(given: EventNames, id: OpId, action: &Action<'_>) -> ChangeDescription {
     let names = if let Action::Edit { edit, .. } = action { edit_names(edit) } else { given };
     let is_renamed = names.iter().last() == Some(EventName::RenameFrom);
     let names = if is_renamed { names } else { names.and(EventName::Del) };
-    Described { kind: EventKind::Delete, names, is_new: false, origin: Some(id) }
+    ChangeDescription { kind: EventKind::Delete, names, is_new: false, origin: Some(id) }
 }
 
 fn edit_names(edit: &Edit<'_>) -> EventNames {

@@ -13,9 +13,9 @@ use super::{
     deferred::Deferred,
     stub_write::StubWrite,
     transact::TransactionStep,
-    write::Kind,
+    write::WriteKind,
 };
-use crate::table::{Access, Engine, Executed, Now, Outcome, ROUND, Tickets, Turn, Wanted};
+use crate::table::{Access, Engine, Executed, Now, Outcome, PrefetchTarget, ROUND, Tickets, Turn};
 
 /// The special ways in which a request can be executed; [`RequestContext`] describes the fields.
 #[derive(Default)]
@@ -74,7 +74,7 @@ impl Engine {
             waited_ms,
             ..RequestContext::of(request, &view, info, now)
         };
-        self.shared.stored_replies.answered(request.router, request.lowest_open);
+        self.shared.stored_replies.drop_received(request.router, request.lowest_open);
         let mut executed = match request.ops.len() > 1 && request.ops.iter().all(|op| op.action.is_read()) {
             true => Executed { outcomes: self.read_all(&context, &request.ops), commit: None },
             false => self.run_in_order(&context, request),
@@ -100,9 +100,10 @@ impl Engine {
         let mut superseded = request.retry.then(|| self.superseded(request));
         let mut ordered = |(at, op): (usize, &PointOp<'_>)| {
             if at % ROUND == 0 && request.ops.len() > 1 {
-                let wanted =
-                    |later: usize| Wanted::key(Access::Write, context.info.number, request.ops[at + later].hash);
-                self.look_ahead(ROUND.min(request.ops.len() - at), wanted);
+                let target = |later: usize| {
+                    PrefetchTarget::key(Access::Write, context.info.number, request.ops[at + later].hash)
+                };
+                self.prefetch_round(ROUND.min(request.ops.len() - at), target);
             }
             if let Some(outcome) = superseded.as_mut().and_then(|outcomes| outcomes.remove(&at)) {
                 return outcome;
@@ -110,7 +111,7 @@ impl Engine {
             if let Some(fault) = deferred.behind(op.hash) {
                 return Outcome::Failed(fault);
             }
-            let outcome = self.one(context, op, &mut Waits { tickets: &mut tickets, at: at as u32 });
+            let outcome = self.execute_one(context, op, &mut Waits { tickets: &mut tickets, at: at as u32 });
             let outcome = outcome.unwrap_or_else(Outcome::Failed);
             deferred.note(op.hash, &outcome);
             outcome
@@ -119,17 +120,22 @@ impl Engine {
         Executed { outcomes, commit: tickets.commit() }
     }
 
-    fn one(&self, context: &RequestContext<'_>, op: &PointOp<'_>, waits: &mut Waits<'_>) -> Result<Outcome, Fault> {
+    fn execute_one(
+        &self,
+        context: &RequestContext<'_>,
+        op: &PointOp<'_>,
+        waits: &mut Waits<'_>,
+    ) -> Result<Outcome, Fault> {
         match &op.action {
             Action::Get | Action::Peek | Action::Pick(_) | Action::Latest | Action::Query(_) => self.read(context, op),
-            Action::Set { n, record } => self.store(context, op, *n, record, Kind::Set, waits),
-            Action::Swap { n, record } => self.store(context, op, *n, record, Kind::Swap, waits),
+            Action::Set { n, record } => self.store(context, op, *n, record, WriteKind::Set, waits),
+            Action::Swap { n, record } => self.store(context, op, *n, record, WriteKind::Swap, waits),
             Action::Increment { n, by, initial, record } => {
-                self.store(context, op, *n, record, Kind::Increment { by: *by, initial: *initial }, waits)
+                self.store(context, op, *n, record, WriteKind::Increment { by: *by, initial: *initial }, waits)
             }
-            Action::Edit { n, edit } => self.with_kept(context.info, op.key, edit, |edit| {
+            Action::Edit { n, edit } => self.with_sealed_edit(context.info, op.key, edit, |edit| {
                 let record = NewRecord { when: edit.when.clone(), ..NewRecord::new(&[], edit.kind) };
-                self.store(context, op, *n, &record, Kind::Edit(edit), waits)
+                self.store(context, op, *n, &record, WriteKind::Edit(edit), waits)
             }),
             Action::Delete { n, when } => self.delete(context, op, *n, when, waits),
             Action::Touch { n, ttl, when } => self.touch(context, op, *n, *ttl, when, waits),

@@ -10,8 +10,8 @@ use super::{
     admission::WriteSource,
     check::{check_edit, check_write, unmet},
     context::RequestContext,
-    draft::Made,
-    edit::other_kind,
+    draft::Derived,
+    edit::kind_conflict,
 };
 use crate::{
     records::{RecordLocation, Slot},
@@ -100,7 +100,7 @@ impl Engine {
         if let Some(record) = record {
             check_write(context, op, record)?;
             // Building the record also checks that it can fit at all.
-            draft = Some(self.draft(context, op, record, Made::Nothing)?);
+            draft = Some(self.draft(context, op, record, Derived::None)?);
         }
         let mut shard = self.shard_of(op.hash).lock();
         let id = OpId { router: context.router, n };
@@ -108,11 +108,11 @@ impl Engine {
             return Ok(Prepared::Known);
         }
         let number = context.info.number;
-        let there = shard.find_live(&self.shared, number, op.hash, op.key.as_bytes(), context.now.mono_ms);
-        let there = there.map(|at| shard.slots.get(at));
-        let conflict = unmet(when, there, context.token(&shard, op));
-        let conflict = conflict.or_else(|| match (&op.action, there.map(Slot::bytes)) {
-            (Action::Edit { edit, .. }, Some(block)) => other_kind(edit, block),
+        let current = shard.find_live(&self.shared, number, op.hash, op.key.as_bytes(), context.now.mono_ms);
+        let current = current.map(|at| shard.slots.get(at));
+        let conflict = unmet(when, current, context.token(&shard, op));
+        let conflict = conflict.or_else(|| match (&op.action, current.map(Slot::block)) {
+            (Action::Edit { edit, .. }, Some(block)) => kind_conflict(edit, block),
             _ => None,
         });
         match conflict {
@@ -121,11 +121,11 @@ impl Engine {
             Some(conflict) => Ok(Prepared::Told(Outcome::Conflict(conflict))),
             None => {
                 if let (Some(allowance), Some(draft)) = (&context.info.allowance, &draft) {
-                    let growth = self.growth(there, Some((&draft.block, draft.charge)));
+                    let growth = self.growth(current, Some((&draft.block, draft.charge)));
                     allowance.check_room(growth.keys, growth.bytes)?;
                 }
                 let ttl = match record {
-                    Some(record) if ttl.is_kept() => context.with_kept_ttl(op.key, record, there)?.ttl,
+                    Some(record) if ttl.is_kept() => context.with_kept_ttl(op.key, record, current)?.ttl,
                     _ => ttl,
                 };
                 Ok(Prepared::Go(context.info.ttl_ms(ttl, context.now)))

@@ -11,7 +11,7 @@ use ringhold_model::{
 use super::{context::RequestContext, deferred::Deferred};
 use crate::{
     records::Slot,
-    table::{Access, Engine, Item, Outcome, ROUND, Shard, Wanted},
+    table::{Access, Engine, Item, Outcome, PrefetchTarget, ROUND, Shard},
 };
 
 impl Engine {
@@ -36,16 +36,16 @@ impl Engine {
 
     fn read_round(&self, context: &RequestContext<'_>, ops: &[PointOp<'_>], outcomes: &mut [Outcome]) {
         let mut first_tick = self.shared.ticks(ops.len() as u64);
-        let wanted = |at: usize| Wanted::key(Access::Read, context.info.number, ops[at].hash);
-        for (shard, own) in self.look_ahead(ops.len(), wanted).each() {
+        let target = |at: usize| PrefetchTarget::key(Access::Read, context.info.number, ops[at].hash);
+        for (shard, indexes) in self.prefetch_round(ops.len(), target).each() {
             let mut shard = self.shards[shard].lock();
-            for at in own {
+            for at in indexes {
                 let outcome = self.read_in(context, &mut shard, &ops[at], (&mut first_tick, at as u64));
                 outcomes[at] = outcome.unwrap_or_else(Outcome::Failed);
             }
-            let may_answer = self.may_answer();
-            for at in own {
-                if !may_answer && !matches!(outcomes[at], Outcome::Failed(_)) {
+            let may_respond = self.may_respond();
+            for at in indexes {
+                if !may_respond && !matches!(outcomes[at], Outcome::Failed(_)) {
                     outcomes[at] = Outcome::Failed(Fault::NoLease);
                 }
             }
@@ -56,12 +56,12 @@ impl Engine {
     pub(crate) fn read(&self, context: &RequestContext<'_>, op: &PointOp<'_>) -> Result<Outcome, Fault> {
         let mut shard = self.shard_of(op.hash).lock();
         let outcome = self.read_in(context, &mut shard, op, (&mut self.shared.ticks(1), 0))?;
-        if self.may_answer() { Ok(outcome) } else { Err(Fault::NoLease) }
+        if self.may_respond() { Ok(outcome) } else { Err(Fault::NoLease) }
     }
 
     /// Whether a value that was just read may be returned. Call it before unlocking: if the lease holds now, it held
     /// during the read (rule L8).
-    fn may_answer(&self) -> bool {
+    fn may_respond(&self) -> bool {
         self.shared.lease.holds_now() || FailPoint::ReadWithoutLease.is_set()
     }
 
@@ -86,13 +86,13 @@ impl Engine {
                     // new ones.
                     *first_tick = self.shared.ticks(ROUND as u64);
                 }
-                Ok(self.read_here(context, shard, part, op, *first_tick + at))
+                Ok(self.read_at_primary(context, shard, part, op, *first_tick + at))
             }
             // During its takeover, a new primary serves reads like a replica. No client can have seen anything newer
             // than what it knows to be committed (rule L9).
-            Err(fault) if range.is_in_sync() && (context.any_copy || fault == Fault::Busy) => {
-                let shown = range.check_copy().and_then(|()| self.read_copy(context, shard, part, op));
-                shown.map_err(|not_yet| if context.any_copy { not_yet } else { fault })
+            Err(fault) if range.is_in_sync() && (context.any_replica || fault == Fault::Busy) => {
+                let shown = range.check_copy().and_then(|()| self.read_at_replica(context, shard, part, op));
+                shown.map_err(|not_yet| if context.any_replica { not_yet } else { fault })
             }
             Err(fault) => Err(fault),
         }
@@ -119,7 +119,7 @@ impl Engine {
     }
 
     /// Reads at the primary. If the key has uncommitted writes, this returns the record from before them (rule S5).
-    fn read_here(
+    fn read_at_primary(
         &self,
         context: &RequestContext<'_>,
         shard: &mut Shard,
@@ -161,7 +161,7 @@ impl Engine {
 
     /// Reads at a replica, which responds only if it knows that the key's last write is committed. Only statistics are
     /// updated.
-    fn read_copy(
+    fn read_at_replica(
         &self,
         context: &RequestContext<'_>,
         shard: &mut Shard,
@@ -170,7 +170,7 @@ impl Engine {
     ) -> Result<Outcome, Fault> {
         let (now, info) = (context.now, context.info);
         let is_committed = shard.parts[part].uncommitted(info.key(), op.hash, op.key.as_bytes()).is_none();
-        if info.is_silent || (!is_committed && !FailPoint::CopyShowsUncommitted.is_set()) {
+        if info.is_primary_only || (!is_committed && !FailPoint::CopyShowsUncommitted.is_set()) {
             return Err(Fault::NotCommitted);
         }
         let slot = shard.find(info.number, op.hash, op.key.as_bytes()).map(|at| shard.slots.get(at));
@@ -180,7 +180,7 @@ impl Engine {
         };
         let item = slot.filter(is_shown).map(|slot| Item::of(slot, info, now));
         if op.action.is_access() {
-            shard.space(&self.shared, info).count_copy_read(op.key.as_bytes(), item.is_some(), now.mono_ms);
+            shard.space(&self.shared, info).count_replica_read(op.key.as_bytes(), item.is_some(), now.mono_ms);
         }
         Ok(item.map_or(Outcome::Miss, Outcome::Hit))
     }

@@ -10,7 +10,7 @@ use ringhold_model::{
 
 use super::context::RequestContext;
 use crate::{
-    eviction::{Short, headroom},
+    eviction::{FullLimit, headroom},
     policy::Pool,
     records::{Block, Margin, Slot, charge},
     table::{Engine, Outcome, Reservation, Shard, Space},
@@ -20,7 +20,7 @@ use crate::{
 const EVICTIONS_MAX: u32 = 16_384;
 
 /// The number of attempts that a write makes while nothing can be evicted.
-const PATIENCE: u32 = 64;
+const FRUITLESS_ATTEMPTS_MAX: u32 = 64;
 
 /// The room that a write needs in addition to the record that it replaces.
 pub(crate) struct Growth {
@@ -54,7 +54,7 @@ impl Growth {
 /// The limit that an attempt ran into.
 pub(crate) struct Shortfall {
     pub pool: Arc<Pool>,
-    pub short: Short,
+    pub short: FullLimit,
     /// The bytes that the write needs in addition to the record that it replaces.
     pub charge: u64,
     /// Set for a write that is expensive to repeat: the items and bytes that it needs, which are all freed before its
@@ -67,7 +67,7 @@ impl Engine {
     #[inline(always)]
     pub(crate) fn growth(&self, old: Option<&Slot>, new: Option<(&Block, u64)>) -> Growth {
         let (old_items, old_bytes) =
-            old.map_or((0, 0), |slot| (charge::items(slot.bytes()), (self.shared.charge)(slot.bytes())));
+            old.map_or((0, 0), |slot| (charge::items(slot.block()), (self.shared.charge)(slot.block())));
         let (items, bytes) = new.map_or((0, 0), |(block, bytes)| (charge::items(block), bytes));
         Growth {
             keys: u64::from(old.is_none() && new.is_some()),
@@ -118,7 +118,8 @@ impl Engine {
         let now_ms = context.now.mono_ms;
         // A router retries a `Busy` write until its deadline, but soon gives up on an `Overloaded` node.
         let room_is_coming = || if is_in_backend(context, op) { Fault::Overloaded } else { Fault::Busy };
-        let (mut margin, mut patience, mut is_last, mut left) = (Margin::Copies, PATIENCE, false, EVICTIONS_MAX);
+        let (mut margin, mut attempts_left, mut is_last, mut left) =
+            (Margin::Replicas, FRUITLESS_ATTEMPTS_MAX, false, EVICTIONS_MAX);
         while left > 0 {
             left -= 1;
             let attempted = attempt(margin);
@@ -144,8 +145,8 @@ impl Engine {
             if !is_freed {
                 // Nothing is evictable: the records are led by other nodes, or their writes have reserved room but are
                 // not in the table yet.
-                patience -= if needs.is_some() { PATIENCE / 4 } else { 1 };
-                if patience == 0 {
+                attempts_left -= if needs.is_some() { FRUITLESS_ATTEMPTS_MAX / 4 } else { 1 };
+                if attempts_left == 0 {
                     // Ask only for the resource that is short, so that other nodes evict nothing that would not help.
                     let budget = self.budget(&pool, short);
                     let lacking = match budget.short(1, charge) {

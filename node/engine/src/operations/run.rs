@@ -11,7 +11,7 @@ use ringhold_model::{
 use super::{
     admission::WriteSource,
     check::{check_conditions, unmet},
-    commit::Ready,
+    commit::ReadyToApply,
     context::{RequestContext, Waits},
     room::Shortfall,
     stage::Stage,
@@ -92,10 +92,12 @@ impl Engine {
         });
         let (staged, existing, replies) = match ran {
             Ok(Ok(ran)) => ran,
-            Ok(Err(conflict)) => return self.refuse(shard, op, (id, OpResult::Conflict(conflict)), waits).map(Ok),
+            Ok(Err(conflict)) => {
+                return self.finish_without_effect(shard, op, (id, OpResult::Conflict(conflict)), waits).map(Ok);
+            }
             // The router will run the program itself, so a delayed first attempt must not run here after all.
             Err(fault) if fault.is_declined() => {
-                return self.refuse(shard, op, (id, OpResult::Declined), waits).and(Err(fault));
+                return self.finish_without_effect(shard, op, (id, OpResult::Declined), waits).and(Err(fault));
             }
             Err(fault) => return Err(fault),
         };
@@ -107,7 +109,7 @@ impl Engine {
             }
         }
         let result = OpResult::Ran { reply: self.keep_reply(context, id, &replies), has_written };
-        self.apply_staged(context, shard, op, Ready { staged, existing, id, result }, waits)?;
+        self.apply_staged(context, shard, op, ReadyToApply { staged, existing, id, result }, waits)?;
         Ok(Ok(Outcome::Ran { replies: Bytes::from(replies), has_written }))
     }
 

@@ -10,8 +10,8 @@ use ringhold_model::{
 use super::{
     check::{check_edit, check_new_record},
     context::RequestContext,
-    draft::Made,
-    edit::{apply_edit, other_kind},
+    draft::Derived,
+    edit::{apply_edit, kind_conflict},
 };
 use crate::{
     records::clamped,
@@ -42,7 +42,7 @@ impl Stage<'_> {
             return self.set_keeping_ttl(record);
         }
         check_new_record(self.context, self.op.key, record)?;
-        let draft = self.engine.draft(self.context, self.op, record, Made::Nothing)?;
+        let draft = self.engine.draft(self.context, self.op, record, Derived::None)?;
         let access_count = u32::try_from(draft.access_count).unwrap_or(u32::MAX);
         let new = Record { block: draft.block, deadline_ms: 0, accessed_at_ms: draft.accessed_at_ms, access_count };
         self.staged.replace(Some(new));
@@ -69,7 +69,7 @@ impl Stage<'_> {
         };
         let new = NewRecord { value, data_type: kind, form: Form::default(), ..record.block.record() };
         check_new_record(self.context, self.op.key, &new)?;
-        let block = self.engine.draft(self.context, self.op, &new, Made::Nothing)?.block;
+        let block = self.engine.draft(self.context, self.op, &new, Derived::None)?.block;
         (record.block, record.accessed_at_ms) = (block, self.context.now.wall_ms);
         self.staged.note_value();
         Ok(())
@@ -78,18 +78,18 @@ impl Stage<'_> {
     /// Changes members. The caller handles the edit's TTL and conditions.
     pub(crate) fn edit(&mut self, edit: &Edit<'_>) -> Result<Result<Edited, Conflict>, Fault> {
         check_edit(self.context, self.op.key, edit)?;
-        let there = self.staged.record.as_ref().map(|record| &record.block);
-        if let Some(conflict) = there.and_then(|block| other_kind(edit, block)) {
+        let current = self.staged.record.as_ref().map(|record| &record.block);
+        if let Some(conflict) = current.and_then(|block| kind_conflict(edit, block)) {
             return Ok(Err(conflict));
         }
         let wall_ms = self.context.now.wall_ms;
-        let apply = |edit: &Edit<'_>| apply_edit(self.op.key, there, edit, wall_ms);
-        let (block, edited) = self.engine.with_kept(self.context.info, self.op.key, edit, apply)?;
+        let apply = |edit: &Edit<'_>| apply_edit(self.op.key, current, edit, wall_ms);
+        let (block, edited) = self.engine.with_sealed_edit(self.context.info, self.op.key, edit, apply)?;
         let Some(block) = block else {
             self.staged.replace(None);
             return Ok(Ok(edited));
         };
-        self.engine.fitting(self.context, &block)?;
+        self.engine.checked_charge(self.context, &block)?;
         match &mut self.staged.record {
             None => {
                 self.staged.replace(Some(Record { block, deadline_ms: 0, accessed_at_ms: wall_ms, access_count: 0 }))

@@ -19,15 +19,15 @@ pub struct StubWrite<'a> {
     pub value: &'a [u8],
 }
 
-/// Returns the sum of an increment of the record `there`.
+/// Returns the sum of an increment of the record `current`.
 ///
 /// # Errors
 /// The value is not an integer, or the sum overflows.
-pub fn incremented(there: Option<&Block>, by: i64, initial: i64) -> Result<i64, Conflict> {
-    incremented_value(there, by, initial, Kind::Number).map(|(sum, _)| sum)
+pub fn incremented(current: Option<&Block>, by: i64, initial: i64) -> Result<i64, Conflict> {
+    incremented_value(current, by, initial, Kind::Number).map(|(sum, _)| sum)
 }
 
-/// Returns the sum of an increment of the record `there`, and the value that stores it.
+/// Returns the sum of an increment of the record `current`, and the value that stores it.
 ///
 /// `requested` is the kind in the increment's own record. With [`Kind::String`], a JSON string of digits is counted too, and stays a
 /// string: Redis clients read it without its quotes, and cannot tell it from a number.
@@ -35,17 +35,17 @@ pub fn incremented(there: Option<&Block>, by: i64, initial: i64) -> Result<i64, 
 /// # Errors
 /// The value is not an integer, or the sum overflows.
 pub fn incremented_value(
-    there: Option<&Block>,
+    current: Option<&Block>,
     by: i64,
     initial: i64,
     requested: Kind,
 ) -> Result<(i64, String), Conflict> {
-    let quoted = there.filter(|_| requested == Kind::String).and_then(quoted_integer);
-    let from = match there {
+    let quoted = current.filter(|_| requested == Kind::String).and_then(quoted_integer);
+    let from = match current {
         None => initial,
         Some(block) => quoted.or_else(|| integer(block)).ok_or(Conflict::NotInteger { version: block.version() })?,
     };
-    let sum = from.checked_add(by).ok_or(Conflict::Overflow { version: there.map(Block::version) })?;
+    let sum = from.checked_add(by).ok_or(Conflict::Overflow { version: current.map(Block::version) })?;
     Ok((sum, if quoted.is_some() { format!("\"{sum}\"") } else { sum.to_string() }))
 }
 

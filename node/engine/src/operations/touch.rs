@@ -36,22 +36,22 @@ impl Engine {
             Break(outcome) => return Ok(outcome),
             Continue(found) => found,
         };
-        let Some(at) = found else { return self.refuse(&mut shard, op, (id, OpResult::Missed), waits) };
+        let Some(at) = found else { return self.finish_without_effect(&mut shard, op, (id, OpResult::Missed), waits) };
         let slot = shard.slots.get(at);
-        if context.stub_write.is_none() && (shard.lacks_value(shared, slot) || slot.bytes().is_in_tiers()) {
+        if context.stub_write.is_none() && (shard.lacks_value(shared, slot) || slot.block().is_in_tiers()) {
             // The tiering code must handle this write: it has to load the value, which replicas cannot read from this
             // node's disk, or update the backend.
             return Err(Fault::Busy);
         }
         let mut block = match context.stub_write {
-            Some(write) if slot.bytes().structure().is_none() => {
-                self.holding(context.info, slot.bytes(), (write.form, write.value))?
+            Some(write) if slot.block().structure().is_none() => {
+                self.with_sealed_value(context.info, slot.block(), (write.form, write.value))?
             }
-            _ => slot.bytes().copied(),
+            _ => slot.block().copied(),
         };
         let (accessed_at_ms, access_count) = (slot.accessed_at_ms(), u64::from(slot.access_count));
         let version = shard.parts[shard.part_index(shared, op.hash)].range.next_version();
-        block.stamp(version);
+        block.set_version(version);
         let ttl_ms = context.info.ttl_ms(ttl, context.now);
         let result = OpResult::Touched { version, ttl_ms };
         let tick = shared.tick();

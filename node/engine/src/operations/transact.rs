@@ -14,7 +14,7 @@ use ringhold_model::{
 use super::{
     admission::WriteSource,
     check::check_conditions,
-    commit::Ready,
+    commit::ReadyToApply,
     context::{RequestContext, Waits},
     room::Shortfall,
     stage::Stage,
@@ -118,12 +118,12 @@ impl Engine {
         let shard = &mut *self.shard_of(op.hash).lock();
         let part = context.check_serves(self, shard, op)?;
         let mut staged = self.staged_for(context, shard, op, step)?;
-        let outcome = Stage { engine: self, context, op, staged: &mut staged }.take(step.step)?;
+        let outcome = Stage { engine: self, context, op, staged: &mut staged }.apply_step(step.step)?;
         let existing =
             shard.find_current(context.info.number, op.hash, op.key.as_bytes()).filter(|_| staged.base.is_some());
         let mut more = None;
         if staged.has_effect() {
-            context.check_copies(&shard.parts[part].range)?;
+            context.check_replicas(&shard.parts[part].range)?;
             let mut growth = self.staged_growth(shard, &staged, existing);
             if let Some(reserved) = shard.holds.get(op.hash).and_then(|hold| hold.reserved.as_ref()) {
                 growth.deduct(reserved);
@@ -218,7 +218,7 @@ impl Engine {
         let part = shard.part_index(shared, op.hash);
         let hold = shard.holds.get(op.hash).filter(|hold| step.continues(hold, op)).ok_or(Fault::HoldLost)?;
         if hold.staged.has_effect() {
-            context.check_copies(&shard.parts[part].range)?;
+            context.check_replicas(&shard.parts[part].range)?;
         }
         let Hold { mut staged, reserved, is_invalidated, .. } = shard.holds.take(op.hash).ok_or(Fault::HoldLost)?;
         let found = shard.find_current(context.info.number, op.hash, op.key.as_bytes());
@@ -234,7 +234,7 @@ impl Engine {
             let survives = matches!(staged.difference, Difference::Whole);
             staged = if survives { Staged { base: None, ..staged } } else { Staged::of(None) };
         }
-        let is_unchanged = existing.map(|at| shard.slots.get(at).bytes().version()) == staged.base;
+        let is_unchanged = existing.map(|at| shard.slots.get(at).block().version()) == staged.base;
         let growth = self.staged_growth(shard, &staged, existing);
         let pool = growth.pool(shard.space(shared, context.info));
         let covers = |reserved: &Reservation| {
@@ -254,11 +254,11 @@ impl Engine {
         let has_written = staged.has_effect();
         if existing.is_none() && has_written {
             // Removing an expired record uses up a version, so do it before reading the version for the result.
-            shard.free_hidden(shared, (context.info.number, op.hash), op.key.as_bytes(), context.now.mono_ms);
+            shard.free_hidden_record(shared, (context.info.number, op.hash), op.key.as_bytes(), context.now.mono_ms);
         }
         let next = shard.parts[part].range.next_version();
         let version = if has_written { staged.record.as_ref().map(|_| next) } else { staged.base };
-        let ready = Ready { staged, existing, id, result: OpResult::Committed { version, has_written } };
+        let ready = ReadyToApply { staged, existing, id, result: OpResult::Committed { version, has_written } };
         self.apply_staged(context, shard, op, ready, waits).map_err(|_| Fault::HoldLost)?;
         Ok(Outcome::Committed { version, has_written })
     }
@@ -274,7 +274,7 @@ const fn is_access(step: &Step<'_>) -> bool {
 
 impl Stage<'_> {
     /// Applies a step to the staged record.
-    fn take(mut self, step: &Step<'_>) -> Result<Outcome, Fault> {
+    fn apply_step(mut self, step: &Step<'_>) -> Result<Outcome, Fault> {
         let when = match step {
             Step::Set(record) | Step::Increment { record, .. } => &record.when[..],
             Step::Edit(edit) => &edit.when[..],
@@ -329,16 +329,16 @@ impl Stage<'_> {
     }
 
     fn increment(mut self, by: i64, initial: i64, record: &NewRecord<'_>) -> Result<Outcome, Fault> {
-        let there = self.item().map(|item| item.block);
-        if let Some(block) = there.as_ref().filter(|block| block.structure().is_some()) {
+        let current = self.item().map(|item| item.block);
+        if let Some(block) = current.as_ref().filter(|block| block.structure().is_some()) {
             return Ok(Outcome::Conflict(Conflict::OtherKind { version: block.version() }));
         }
-        let there = there.map(|block| self.engine.opened(self.context.info.key(), &block)).transpose()?;
-        let (value, digits) = match incremented_value(there.as_ref(), by, initial, record.data_type) {
+        let current = current.map(|block| self.engine.opened(self.context.info.key(), &block)).transpose()?;
+        let (value, digits) = match incremented_value(current.as_ref(), by, initial, record.data_type) {
             Ok(sum) => sum,
             Err(conflict) => return Ok(Outcome::Conflict(conflict)),
         };
-        match there {
+        match current {
             Some(block) => self.update(block.data_type(), digits.as_bytes())?,
             None => self.set(&NewRecord {
                 value: digits.as_bytes(),

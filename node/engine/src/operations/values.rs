@@ -61,7 +61,12 @@ impl Engine {
     }
 
     /// Returns a copy of `block` with a new value, sealed as the space requires.
-    pub(crate) fn holding(&self, info: &SpaceInfo, block: &Block, kept: (Form, &[u8])) -> Result<Block, Fault> {
+    pub(crate) fn with_sealed_value(
+        &self,
+        info: &SpaceInfo,
+        block: &Block,
+        kept: (Form, &[u8]),
+    ) -> Result<Block, Fault> {
         let (form, value) = self.sealed(info, block.key(), kept)?;
         Ok(block.with(form, &value))
     }

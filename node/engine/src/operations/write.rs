@@ -15,7 +15,7 @@ use ringhold_model::{
 use super::{
     check::check_write,
     context::{RequestContext, Waits},
-    draft::{Decided, Draft, Made},
+    draft::{Decision, Derived, Draft},
     room::Shortfall,
     stub_write::incremented_value,
 };
@@ -27,7 +27,7 @@ use crate::{
 
 /// The kind of write, which decides where the new value comes from and what the response contains.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Kind<'a> {
+pub(crate) enum WriteKind<'a> {
     /// Stores the value from the request.
     Set,
     /// Like `Set`, but the response contains the previous item.
@@ -47,7 +47,7 @@ pub(crate) enum Kind<'a> {
 struct Write<'a> {
     id: OpId,
     record: &'a NewRecord<'a>,
-    kind: Kind<'a>,
+    kind: WriteKind<'a>,
     /// The record to store. If it depends on the existing record, it is rebuilt in every attempt.
     draft: Option<Draft>,
     /// The part of the limits that this attempt must leave free for replicas.
@@ -64,16 +64,16 @@ impl Engine {
         op: &PointOp<'_>,
         n: u64,
         record: &NewRecord<'_>,
-        kind: Kind<'_>,
+        kind: WriteKind<'_>,
         waits: &mut Waits<'_>,
     ) -> Result<Outcome, Fault> {
         check_write(context, op, record)?;
         let stub = context.stub_write.map(|write| NewRecord { value: write.value, form: write.form, ..record.clone() });
         let record = stub.as_ref().unwrap_or(record);
         let id = OpId { router: context.router, n };
-        let mut write = Write { id, record, kind, draft: None, margin: Margin::Copies, is_counted: false };
-        if matches!(kind, Kind::Set | Kind::Swap) && !record.ttl.is_kept() {
-            write.draft = Some(self.draft(context, op, record, Made::Nothing)?);
+        let mut write = Write { id, record, kind, draft: None, margin: Margin::Replicas, is_counted: false };
+        if matches!(kind, WriteKind::Set | WriteKind::Swap) && !record.ttl.is_kept() {
+            write.draft = Some(self.draft(context, op, record, Derived::None)?);
         }
         self.with_room(context, op, |margin| {
             write.margin = margin;
@@ -96,18 +96,18 @@ impl Engine {
             Continue(existing) => existing,
         };
         let tick = shared.tick();
-        let there = existing.map(|at| shard.slots.get(at));
-        match self.decide(context, op, write, there)? {
+        let current = existing.map(|at| shard.slots.get(at));
+        match self.decide(context, op, write, current)? {
             None => {}
-            Some(Decided::Stored(draft)) => write.draft = Some(draft),
-            Some(Decided::Same(result)) => {
+            Some(Decision::Store(draft)) => write.draft = Some(draft),
+            Some(Decision::Unchanged(result)) => {
                 // The edit removes members from a missing key. Like any deletion, that ends the key's claim.
                 if matches!(result, OpResult::Missed) {
                     shard.claims.end((context.info.number, op.hash), &mut Default::default(), None);
                 }
-                return self.refuse(&mut shard, op, (id, result), waits).map(Ok);
+                return self.finish_without_effect(&mut shard, op, (id, result), waits).map(Ok);
             }
-            Some(Decided::Gone(result)) => {
+            Some(Decision::Delete(result)) => {
                 let at = existing.expect("its last member went");
                 let (outcome, removed) = self.apply_delete(context, &mut shard, op, at, (id, result), waits);
                 drop(shard);
@@ -116,15 +116,15 @@ impl Engine {
             }
         }
         let draft = write.draft.as_ref().expect("a write that stores a record has a draft");
-        let growth = self.growth(there, Some((&draft.block, draft.charge)));
-        if let (Kind::Swap, Some(slot)) = (write.kind, there) {
+        let growth = self.growth(current, Some((&draft.block, draft.charge)));
+        if let (WriteKind::Swap, Some(slot)) = (write.kind, current) {
             if context.stub_write.is_none() && shard.lacks_value(shared, slot) {
                 // The response needs the previous value, which the tiering code must load first.
                 return Err(Fault::Busy);
             }
             let former = context.stub_write.and_then(|stub_write| stub_write.former);
             let item = former.map_or_else(|| Item::of(slot, context.info, now), Item::clone);
-            let charge = (shared.charge)(slot.bytes());
+            let charge = (shared.charge)(slot.block());
             shared.stored_replies.keep(id, context.lowest_open, context.info.namespace, item, charge, now.mono_ms)?;
         }
         // A write counts as one access, however many attempts it takes.
@@ -132,11 +132,11 @@ impl Engine {
             shard.touch(at, tick);
         }
         if let Err(shortfall) = self.reserve_room(context, &mut shard, op.hash, &growth, write.margin)? {
-            let needs = shortfall.needs.filter(|_| matches!(write.kind, Kind::Edit(_)));
+            let needs = shortfall.needs.filter(|_| matches!(write.kind, WriteKind::Edit(_)));
             return Ok(Err(Shortfall { needs, ..shortfall }));
         }
         if existing.is_none() {
-            shard.free_hidden(shared, (context.info.number, op.hash), op.key.as_bytes(), now.mono_ms);
+            shard.free_hidden_record(shared, (context.info.number, op.hash), op.key.as_bytes(), now.mono_ms);
         }
         let draft = write.draft.take().expect("a write that has room is done once");
         let (outcome, replaced) = self.put(context, &mut shard, op, (write, draft), (existing, tick), waits);
@@ -151,16 +151,18 @@ impl Engine {
         context: &RequestContext<'_>,
         op: &PointOp<'_>,
         write: &Write<'_>,
-        there: Option<&Slot>,
-    ) -> Result<Option<Decided>, Fault> {
+        current: Option<&Slot>,
+    ) -> Result<Option<Decision>, Fault> {
         match write.kind {
-            Kind::Set | Kind::Swap if write.record.ttl.is_kept() => {
-                let record = context.with_kept_ttl(op.key, write.record, there)?;
-                Ok(Some(Decided::Stored(self.draft(context, op, &record, Made::Nothing)?)))
+            WriteKind::Set | WriteKind::Swap if write.record.ttl.is_kept() => {
+                let record = context.with_kept_ttl(op.key, write.record, current)?;
+                Ok(Some(Decision::Store(self.draft(context, op, &record, Derived::None)?)))
             }
-            Kind::Set | Kind::Swap => Ok(None),
-            Kind::Increment { by, initial } => self.count_up(context, op, write.record, there, (by, initial)).map(Some),
-            Kind::Edit(edit) => self.edited(context, op, edit, there).map(Some),
+            WriteKind::Set | WriteKind::Swap => Ok(None),
+            WriteKind::Increment { by, initial } => {
+                self.draft_increment(context, op, write.record, current, (by, initial)).map(Some)
+            }
+            WriteKind::Edit(edit) => self.decide_edit(context, op, edit, current).map(Some),
         }
     }
 
@@ -175,19 +177,19 @@ impl Engine {
         waits: &mut Waits<'_>,
     ) -> (Outcome, Option<Block>) {
         let (shared, id) = (&self.shared, write.id);
-        let Draft { mut block, ttl_ms, accessed_at_ms, access_count, made, .. } = draft;
+        let Draft { mut block, ttl_ms, accessed_at_ms, access_count, derived, .. } = draft;
         let part = shard.part_index(shared, op.hash);
         let strategy = context.info.strategy(block.strategy());
         let version = shard.parts[part].range.next_version();
-        block.stamp(version);
-        let result = match (write.kind, made) {
-            (Kind::Swap, _) => OpResult::Swapped { version, ttl_ms, strategy, found: existing.is_some() },
-            (_, Made::Sum(value)) => OpResult::Counted { value, version, ttl_ms },
-            (_, Made::Members(members)) => OpResult::Edited { version, members },
-            (_, Made::Nothing) => OpResult::Stored { version, ttl_ms, strategy },
+        block.set_version(version);
+        let result = match (write.kind, derived) {
+            (WriteKind::Swap, _) => OpResult::Swapped { version, ttl_ms, strategy, found: existing.is_some() },
+            (_, Derived::Sum(value)) => OpResult::Counted { value, version, ttl_ms },
+            (_, Derived::Members(members)) => OpResult::Edited { version, members },
+            (_, Derived::None) => OpResult::Stored { version, ttl_ms, strategy },
         };
-        let is_new = matches!(write.kind, Kind::Set | Kind::Swap);
-        let edit = if let Kind::Edit(edit) = write.kind { Some(edit) } else { None };
+        let is_new = matches!(write.kind, WriteKind::Set | WriteKind::Swap);
+        let edit = if let WriteKind::Edit(edit) = write.kind { Some(edit) } else { None };
         let (hash, info, deadline_ms) = (op.hash, &**context.info, context.deadline_ms(ttl_ms));
         let incoming =
             Incoming { hash, info, block, deadline_ms, accessed_at_ms, access_count, tick, is_new, has_row: true };
@@ -197,47 +199,47 @@ impl Engine {
     }
 
     /// Evaluates an increment against the existing record.
-    fn count_up(
+    fn draft_increment(
         &self,
         context: &RequestContext<'_>,
         op: &PointOp<'_>,
         record: &NewRecord<'_>,
-        there: Option<&Slot>,
+        current: Option<&Slot>,
         (by, initial): (i64, i64),
-    ) -> Result<Decided, Fault> {
-        if let Some(block) = there.map(Slot::bytes).filter(|block| block.structure().is_some()) {
+    ) -> Result<Decision, Fault> {
+        if let Some(block) = current.map(Slot::block).filter(|block| block.structure().is_some()) {
             let conflict = Conflict::OtherKind { version: block.version() };
-            return Ok(Decided::Same(OpResult::Conflict(conflict)));
+            return Ok(Decision::Unchanged(OpResult::Conflict(conflict)));
         }
-        if context.stub_write.is_none() && there.is_some_and(|slot| slot.bytes().is_in_tiers()) {
+        if context.stub_write.is_none() && current.is_some_and(|slot| slot.block().is_in_tiers()) {
             // The tiering code must write the new value to the backend first.
             return Err(Fault::Busy);
         }
-        let former = match (context.stub_write.and_then(|stub_write| stub_write.former), there) {
+        let former = match (context.stub_write.and_then(|stub_write| stub_write.former), current) {
             (Some(item), _) => Some(item.block.clone()),
-            (None, Some(slot)) => Some(self.opened(context.info.key(), slot.bytes())?),
+            (None, Some(slot)) => Some(self.opened(context.info.key(), slot.block())?),
             (None, None) => None,
         };
         let (sum, digits) = match incremented_value(former.as_ref(), by, initial, record.data_type) {
             Ok(sum) => sum,
-            Err(conflict) => return Ok(Decided::Same(OpResult::Conflict(conflict))),
+            Err(conflict) => return Ok(Decision::Unchanged(OpResult::Conflict(conflict))),
         };
         let kept = context.stub_write.map_or((Form::default(), digits.as_bytes()), |write| (write.form, write.value));
-        Ok(Decided::Stored(match there {
+        Ok(Decision::Store(match current {
             None => {
                 let ((form, value), data_type) = (kept, value::Kind::Number);
                 let record = NewRecord { value, form, data_type, history: None, ..record.clone() };
-                self.draft(context, op, &record, Made::Sum(sum))?
+                self.draft(context, op, &record, Derived::Sum(sum))?
             }
             Some(slot) => {
-                let block = self.holding(context.info, slot.bytes(), kept)?;
+                let block = self.with_sealed_value(context.info, slot.block(), kept)?;
                 Draft {
-                    charge: self.fitting(context, &block)?,
+                    charge: self.checked_charge(context, &block)?,
                     block,
                     ttl_ms: slot.ttl_ms(context.now.mono_ms),
                     accessed_at_ms: context.now.wall_ms,
                     access_count: u64::from(slot.access_count),
-                    made: Made::Sum(sum),
+                    derived: Derived::Sum(sum),
                 }
             }
         }))

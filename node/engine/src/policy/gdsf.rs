@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use super::{
     column::Column,
     common::Common,
-    order::{Look, Policy},
+    order::{Policy, Verdict},
     rank::Rank,
     treap::{Major, Treap},
 };
@@ -38,7 +38,7 @@ impl Gdsf {
     /// Computes an item's priority from its access count and size, and inserts it into the treap.
     fn place(&mut self, slots: &mut Slab, common: &Common, at: u32, uses: u8, tick: u64) {
         slots.get_mut(at).set_mark(uses);
-        let priority = u64::from(uses) * ONE / charge::full(slots.get(at).bytes());
+        let priority = u64::from(uses) * ONE / charge::full(slots.get(at).block());
         self.0.major.set(at, common.gdsf_age.load(Relaxed).saturating_add(priority));
         slots.set_rank(at, tick);
         self.0.insert(slots, at);
@@ -91,15 +91,15 @@ impl Policy for Gdsf {
         self.0.after(slots, at)
     }
 
-    fn look(&mut self, slots: &mut Slab, common: &Common, _: usize, ticks: &AtomicU64) -> Look {
-        let Some(at) = self.0.first() else { return Look::Empty };
+    fn examine(&mut self, slots: &mut Slab, common: &Common, _: usize, ticks: &AtomicU64) -> Verdict {
+        let Some(at) = self.0.first() else { return Verdict::Empty };
         common.gdsf_age.fetch_max(self.0.rank().major, Relaxed);
         let mark = slots.get(at).mark();
         if mark & USED == 0 {
-            return Look::Victim(at);
+            return Verdict::Victim(at);
         }
         self.0.remove(slots, at);
         self.place(slots, common, at, mark & USES, ticks.fetch_add(1, Relaxed));
-        Look::Spared
+        Verdict::Spared
     }
 }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use super::{
     LISTS, POOL_LISTS,
-    order::{Look, Policy},
+    order::{Policy, Verdict},
     pool::{Pool, PoolCharge},
     queue_of, queues_of,
     rank::Rank,
@@ -13,7 +13,7 @@ use super::{
 use crate::records::Slab;
 
 /// One pool's lists in this shard, each created on first use.
-type Own = [Option<Box<dyn Policy>>; POOL_LISTS];
+type PoolLists = [Option<Box<dyn Policy>>; POOL_LISTS];
 
 /// One shard's eviction lists, for every pool and strategy.
 #[derive(Debug)]
@@ -21,7 +21,7 @@ pub(crate) struct Lists {
     /// The index of the shard.
     shard: usize,
     /// Indexed by pool number.
-    pools: Vec<Option<Box<Own>>>,
+    pools: Vec<Option<Box<PoolLists>>>,
 }
 
 impl Lists {
@@ -63,7 +63,7 @@ impl Lists {
         if list == next {
             self.policy_mut(pool_charge.pool, list).prepare(slots, at);
         } else {
-            self.take(slots, pool_charge, at);
+            self.remove(slots, pool_charge, at);
         }
     }
 
@@ -91,7 +91,7 @@ impl Lists {
     }
 
     /// Removes an item from its list.
-    pub(crate) fn take(&mut self, slots: &mut Slab, pool_charge: PoolCharge<'_>, at: u32) {
+    pub(crate) fn remove(&mut self, slots: &mut Slab, pool_charge: PoolCharge<'_>, at: u32) {
         let PoolCharge { pool, bytes } = pool_charge;
         let (shard, list) = (self.shard, slots.get(at).list());
         let policy = self.policy_mut(pool, list);
@@ -111,23 +111,23 @@ impl Lists {
     }
 
     /// Asks the policy whether to evict the first item of a queue.
-    pub(crate) fn look(
+    pub(crate) fn examine(
         &mut self,
         slots: &mut Slab,
         pool: &Pool,
         (list, queue): (usize, usize),
         ticks: &AtomicU64,
-    ) -> Look {
+    ) -> Verdict {
         if self.policy(pool, list).is_none() {
-            return Look::Empty;
+            return Verdict::Empty;
         }
         let shard = self.shard;
         let policy = self.policy_mut(pool, list);
-        let look = policy.look(slots, &pool.common, queue - queues_of(list).start, ticks);
-        if look == Look::Spared {
+        let examine = policy.examine(slots, &pool.common, queue - queues_of(list).start, ticks);
+        if examine == Verdict::Spared {
             pool.publish_ranks(shard, list, policy);
         }
-        look
+        examine
     }
 
     pub(crate) fn first(&self, pool: &Pool, (list, queue): (usize, usize)) -> Option<u32> {
@@ -184,7 +184,7 @@ impl Lists {
         pool.publish_ranks(shard, list, policy);
     }
 
-    /// Notifies the policy that an item is being evicted. [`Lists::take`] follows.
+    /// Notifies the policy that an item is being evicted. [`Lists::remove`] follows.
     pub(crate) fn evict(&mut self, slots: &Slab, pool: &Pool, at: u32) {
         self.policy_mut(pool, slots.get(at).list()).evict(slots, &pool.common, at);
     }

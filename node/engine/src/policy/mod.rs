@@ -35,7 +35,7 @@ mod w_tinylfu;
 
 pub(crate) use self::{
     lists::Lists,
-    order::Look,
+    order::Verdict,
     pool::{Pool, PoolCharge},
     rank::Rank,
 };
@@ -59,7 +59,7 @@ pub(crate) struct List {
     /// Chooses the queue to evict from, given the length of each.
     next_queue: fn([u64; 3]) -> usize,
     /// Whether ranks are comparable with those of the same list in other pools.
-    pub compares: bool,
+    pub ranks_comparable: bool,
     /// Whether items that are added in bulk are ordered by last access. Otherwise they are ordered by creation time.
     pub enters_by_use: bool,
     /// Whether the victim is chosen by a clock hand that sweeps all shards in rounds, as in SIEVE.
@@ -71,10 +71,10 @@ pub(crate) struct List {
 /// All lists of a pool, indexed by the list number in a slot. The last two belong to no strategy and use LRU: one for
 /// records whose value is only in a backend, and one for structures without a TTL.
 pub(crate) static LISTS: [List; POOL_LISTS] = [
-    List { compares: true, enters_by_use: true, ..list::<lru::Lru>(Strategy::Lru) },
-    List { compares: true, enters_by_use: true, ..list::<lfu::Lfu>(Strategy::Lfu) },
-    List { compares: true, ..list::<fifo::Fifo>(Strategy::Fifo) },
-    List { compares: true, is_tree: true, ..list::<ttl::Soonest>(Strategy::Ttl) },
+    List { ranks_comparable: true, enters_by_use: true, ..list::<lru::Lru>(Strategy::Lru) },
+    List { ranks_comparable: true, enters_by_use: true, ..list::<lfu::Lfu>(Strategy::Lfu) },
+    List { ranks_comparable: true, ..list::<fifo::Fifo>(Strategy::Fifo) },
+    List { ranks_comparable: true, is_tree: true, ..list::<ttl::Soonest>(Strategy::Ttl) },
     List { has_hand: true, ..list::<sieve::Sieve>(Strategy::Sieve) },
     List { queues: 2, next_queue: s3fifo::next_queue, ..list::<s3fifo::S3Fifo>(Strategy::S3Fifo) },
     List {
@@ -84,8 +84,8 @@ pub(crate) static LISTS: [List; POOL_LISTS] = [
         ..list::<w_tinylfu::WTinyLfu>(Strategy::WTinyLfu)
     },
     List { is_tree: true, enters_by_use: true, ..list::<gdsf::Gdsf>(Strategy::Gdsf) },
-    List { compares: true, enters_by_use: true, ..list::<lru::Lru>(Strategy::Lru) },
-    List { compares: true, enters_by_use: true, ..list::<lru::Lru>(Strategy::Lru) },
+    List { ranks_comparable: true, enters_by_use: true, ..list::<lru::Lru>(Strategy::Lru) },
+    List { ranks_comparable: true, enters_by_use: true, ..list::<lru::Lru>(Strategy::Lru) },
 ];
 
 const _: () = assert!(LISTS.len() <= LISTS_MAX, "a slot has no room for the number of one more list");
@@ -97,7 +97,7 @@ pub(crate) const POOL_LISTS: usize = 10;
 pub(crate) const UNCACHED: usize = POOL_LISTS - 2;
 /// The list of structures without a TTL. They often index other items, such as those of a tag; see
 /// `eviction/structures.rs`.
-pub(crate) const KEPT: usize = POOL_LISTS - 1;
+pub(crate) const STRUCTURES_LIST: usize = POOL_LISTS - 1;
 /// The total number of queues in a pool's lists.
 pub(crate) const QUEUES: usize = 13;
 
@@ -131,7 +131,7 @@ const fn list<P: Policy + Default + 'static>(strategy: Strategy) -> List {
         open: || Box::new(P::default()),
         queues: 1,
         next_queue: |_| 0,
-        compares: false,
+        ranks_comparable: false,
         enters_by_use: false,
         has_hand: false,
         is_tree: false,
@@ -146,7 +146,7 @@ pub(crate) fn list_of(strategy: Strategy) -> usize {
 pub(crate) fn list_for(block: &Block, expires: bool, strategy: Strategy) -> usize {
     match items(block) {
         0 => UNCACHED,
-        _ if !expires && block.structure().is_some() => KEPT,
+        _ if !expires && block.structure().is_some() => STRUCTURES_LIST,
         _ => list_of(strategy),
     }
 }
@@ -166,7 +166,7 @@ pub(crate) fn queue_of(list: usize, items: impl Fn(usize) -> u64) -> usize {
     queues.start + (LISTS[list].next_queue)([0, 1, 2].map(held))
 }
 
-/// Returns the queue whose first item a [contending](order::Look::Contends) item is compared with.
+/// Returns the queue whose first item a [contending](order::Verdict::Contends) item is compared with.
 pub(crate) fn rival_of(list: usize, items: impl Fn(usize) -> u64) -> usize {
     let first = queues_of(list).start;
     first + w_tinylfu::rival_queue(items(first + 1))
@@ -176,6 +176,6 @@ pub(crate) fn rival_of(list: usize, items: impl Fn(usize) -> u64) -> usize {
 /// order by access count or deadline read those from the slot themselves.
 pub(crate) fn entry_order(list: usize, slots: &Slab, at: u32) -> (u64, u64) {
     let slot = slots.get(at);
-    let time = if LISTS[list].enters_by_use { slot.accessed_at_ms() } else { slot.bytes().created_at_ms() };
+    let time = if LISTS[list].enters_by_use { slot.accessed_at_ms() } else { slot.block().created_at_ms() };
     (time, slots.rank(at))
 }

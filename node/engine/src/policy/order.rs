@@ -7,7 +7,7 @@ use crate::records::Slab;
 
 /// A policy's decision about the first item of a queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Look {
+pub(crate) enum Verdict {
     /// Evict the item in this slot.
     Victim(u32),
     /// The item was spared, and another one is first now.
@@ -75,8 +75,8 @@ pub(crate) trait Policy: Send + std::fmt::Debug {
     }
 
     /// Decides whether to evict the first item of a queue. A spared item may get a new rank from the node's `ticks`.
-    fn look(&mut self, _slots: &mut Slab, _common: &Common, queue: usize, _ticks: &AtomicU64) -> Look {
-        self.first(queue).map_or(Look::Empty, Look::Victim)
+    fn examine(&mut self, _slots: &mut Slab, _common: &Common, queue: usize, _ticks: &AtomicU64) -> Verdict {
+        self.first(queue).map_or(Verdict::Empty, Verdict::Victim)
     }
 
     /// Returns an item's estimated recent access count, for policies with an admission test.
@@ -84,7 +84,7 @@ pub(crate) trait Policy: Send + std::fmt::Debug {
         0
     }
 
-    /// Called when the first item has won the admission test (see [`Look::Contends`]).
+    /// Called when the first item has won the admission test (see [`Verdict::Contends`]).
     fn admit(&mut self, _slots: &mut Slab, _common: &Common, _ticks: &AtomicU64) {}
 
     /// Called when an item is evicted, just before [`Policy::remove`].

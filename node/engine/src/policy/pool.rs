@@ -206,13 +206,13 @@ impl Pool {
 
     /// Returns the shard with the lowest rank in a queue, and that rank.
     pub(crate) fn lowest(&self, queue: usize) -> Option<(usize, Rank)> {
-        self.lowest_but(queue, None)
+        self.lowest_except(queue, None)
     }
 
-    /// Like [`Pool::lowest`], but skips the shard `but`.
-    pub(crate) fn lowest_but(&self, queue: usize, but: Option<usize>) -> Option<(usize, Rank)> {
+    /// Like [`Pool::lowest`], but skips the shard `except`.
+    pub(crate) fn lowest_except(&self, queue: usize, except: Option<usize>) -> Option<(usize, Rank)> {
         let mut lowest = (0, Rank::NONE);
-        for (shard, first) in self.firsts[queue].iter().enumerate().filter(|(shard, _)| Some(*shard) != but) {
+        for (shard, first) in self.firsts[queue].iter().enumerate().filter(|(shard, _)| Some(*shard) != except) {
             let rank = first.rank();
             if rank < lowest.1 {
                 lowest = (shard, rank);

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use super::{
     chain::Chain,
     common::Common,
-    order::{Look, Policy},
+    order::{Policy, Verdict},
 };
 use crate::records::Slab;
 
@@ -69,8 +69,8 @@ impl Policy for S3Fifo {
         }
     }
 
-    fn look(&mut self, slots: &mut Slab, common: &Common, queue: usize, ticks: &AtomicU64) -> Look {
-        let Some(at) = self.first(queue) else { return Look::Empty };
+    fn examine(&mut self, slots: &mut Slab, common: &Common, queue: usize, ticks: &AtomicU64) -> Verdict {
+        let Some(at) = self.first(queue) else { return Verdict::Empty };
         let mark = slots.get(at).mark();
         let uses = mark & USES;
         if queue == 0 && uses >= USES_MOVE {
@@ -79,14 +79,14 @@ impl Policy for S3Fifo {
             self.main.push(slots, at, ticks.fetch_add(1, Relaxed));
             common.small_items.fetch_sub(1, Relaxed);
             common.main_items.fetch_add(1, Relaxed);
-            return Look::Spared;
+            return Verdict::Spared;
         }
         if queue == 1 && uses >= 1 {
             slots.get_mut(at).set_mark(MAIN | (uses - 1));
             self.main.move_back(slots, at, ticks.fetch_add(1, Relaxed));
-            return Look::Spared;
+            return Verdict::Spared;
         }
-        Look::Victim(at)
+        Verdict::Victim(at)
     }
 
     fn evict(&mut self, slots: &Slab, common: &Common, at: u32) {

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use super::{
     chain::Chain,
     common::Common,
-    order::{Look, Policy},
+    order::{Policy, Verdict},
     rank::Rank,
 };
 use crate::records::{NIL, Slab};
@@ -94,16 +94,16 @@ impl Policy for Sieve {
         Chain::after(slots, at).or_else(|| self.items.first()).filter(|next| *next != self.hand)
     }
 
-    fn look(&mut self, slots: &mut Slab, common: &Common, _: usize, _: &AtomicU64) -> Look {
+    fn examine(&mut self, slots: &mut Slab, common: &Common, _: usize, _: &AtomicU64) -> Verdict {
         if self.hand == NIL {
-            return Look::Empty;
+            return Verdict::Empty;
         }
         common.round.fetch_max(self.round, Relaxed);
         if slots.get(self.hand).mark() & VISITED == 0 {
-            return Look::Victim(self.hand);
+            return Verdict::Victim(self.hand);
         }
         slots.get_mut(self.hand).set_mark(0);
         self.advance(slots);
-        Look::Spared
+        Verdict::Spared
     }
 }

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use super::{
     chain::Chain,
     common::Common,
-    order::{Look, Policy},
+    order::{Policy, Verdict},
     sketch::Sketch,
 };
 use crate::records::Slab;
@@ -109,13 +109,13 @@ impl Policy for WTinyLfu {
         self.pop(slots, common, at);
     }
 
-    fn look(&mut self, slots: &mut Slab, common: &Common, queue: usize, _: &AtomicU64) -> Look {
-        let Some(at) = self.first(queue) else { return Look::Empty };
+    fn examine(&mut self, slots: &mut Slab, common: &Common, queue: usize, _: &AtomicU64) -> Verdict {
+        let Some(at) = self.first(queue) else { return Verdict::Empty };
         let [_, probation, protected] = common.segment_items();
         if queue == usize::from(IN_WINDOW) && probation + protected > 0 {
-            return Look::Contends { uses: self.uses(slots, at) };
+            return Verdict::Contends { uses: self.uses(slots, at) };
         }
-        Look::Victim(at)
+        Verdict::Victim(at)
     }
 
     fn uses(&self, slots: &Slab, at: u32) -> u64 {

@@ -19,40 +19,40 @@ use std::{
 
 use ringhold_model::structure::size_class;
 
-use super::head::Kept;
+use super::head::StoredHead;
 
 /// The size of a block's fixed overhead: everything except the key, metadata, tags and value.
-pub(crate) const BLOCK_HEAD_BYTES: usize = size_of::<Start>();
+pub(crate) const BLOCK_HEAD_BYTES: usize = size_of::<Prefix>();
 /// The largest allocation that is rounded up to its size class and can therefore be reused.
-pub(super) const ROOMY_BYTES_MAX: usize = 4 << 10;
+pub(super) const REUSABLE_BYTES_MAX: usize = 4 << 10;
 
 /// The fixed-size prefix of an allocation, which the bytes follow.
 #[repr(C)]
-struct Start {
+struct Prefix {
     owners: AtomicUsize,
     length: usize,
-    head: Kept,
+    head: StoredHead,
 }
 
 /// A reference-counted allocation behind a thin pointer.
 ///
-/// Invariant: it points to a `Start` followed by `length` initialised bytes, allocated with `layout(length)`. They are
+/// Invariant: it points to a `Prefix` followed by `length` initialised bytes, allocated with `layout(length)`. They are
 /// modified only while there is a single owner.
-pub(super) struct Allocation(NonNull<Start>);
+pub(super) struct Allocation(NonNull<Prefix>);
 
 // SAFETY: this is equivalent to an `Arc` of a header and bytes, which may be sent between threads.
-unsafe impl Send for Allocation where Kept: Send + Sync {}
+unsafe impl Send for Allocation where StoredHead: Send + Sync {}
 // SAFETY: shared access is read-only apart from the atomic reference count, as with an `Arc`.
-unsafe impl Sync for Allocation where Kept: Send + Sync {}
+unsafe impl Sync for Allocation where StoredHead: Send + Sync {}
 
 /// Returns the allocation size for a block with `length` bytes after its header.
 pub(super) fn room_for(length: usize) -> usize {
     let bytes = BLOCK_HEAD_BYTES.saturating_add(length);
-    if bytes <= ROOMY_BYTES_MAX { size_class(bytes as u64) as usize } else { bytes }
+    if bytes <= REUSABLE_BYTES_MAX { size_class(bytes as u64) as usize } else { bytes }
 }
 
 fn layout(length: usize) -> Layout {
-    Layout::from_size_align(room_for(length), align_of::<Start>()).expect("the bytes are those of a slice")
+    Layout::from_size_align(room_for(length), align_of::<Prefix>()).expect("the bytes are those of a slice")
 }
 
 /// Returns the total length of the parts.
@@ -70,7 +70,7 @@ pub(super) fn length_of<const N: usize>(parts: [&[u8]; N]) -> usize {
 /// # Safety
 /// The allocation must have room for all parts, and the caller must have exclusive access to it.
 #[inline(always)]
-unsafe fn put<const N: usize>(start: NonNull<Start>, parts: [&[u8]; N]) {
+unsafe fn put<const N: usize>(start: NonNull<Prefix>, parts: [&[u8]; N]) {
     // SAFETY: the caller guarantees enough room and exclusive access.
     unsafe {
         let mut to = start.add(1).cast::<u8>().as_ptr();
@@ -84,14 +84,14 @@ unsafe fn put<const N: usize>(start: NonNull<Start>, parts: [&[u8]; N]) {
 impl Allocation {
     /// Allocates a block whose bytes are the concatenated parts.
     #[inline]
-    pub(super) fn new<const N: usize>(head: Kept, parts: [&[u8]; N]) -> Self {
+    pub(super) fn new<const N: usize>(head: StoredHead, parts: [&[u8]; N]) -> Self {
         let length = length_of(parts);
         let layout = layout(length);
         // SAFETY: the layout is not empty and has room for the prefix and the parts, and the new memory is not shared
         // yet.
         unsafe {
-            let Some(start) = NonNull::new(alloc(layout).cast::<Start>()) else { handle_alloc_error(layout) };
-            start.write(Start { owners: AtomicUsize::new(1), length, head });
+            let Some(start) = NonNull::new(alloc(layout).cast::<Prefix>()) else { handle_alloc_error(layout) };
+            start.write(Prefix { owners: AtomicUsize::new(1), length, head });
             put(start, parts);
             Self(start)
         }
@@ -102,7 +102,7 @@ impl Allocation {
     /// # Panics
     /// If the allocation is shared, or the record needs a different size class.
     #[inline]
-    pub(super) fn refill<const N: usize>(&mut self, head: Kept, parts: [&[u8]; N]) {
+    pub(super) fn refill<const N: usize>(&mut self, head: StoredHead, parts: [&[u8]; N]) {
         let length = length_of(parts);
         assert!(room_for(length) == self.room(), "its layout stays");
         *self.head_mut().expect("it has one owner") = head;
@@ -115,12 +115,12 @@ impl Allocation {
     }
 
     #[inline]
-    pub(super) fn head(&self) -> &Kept {
+    pub(super) fn head(&self) -> &StoredHead {
         &self.start().head
     }
 
     /// Returns the header for modification, or `None` if the allocation is shared.
-    pub(super) fn head_mut(&mut self) -> Option<&mut Kept> {
+    pub(super) fn head_mut(&mut self) -> Option<&mut StoredHead> {
         // SAFETY: the only owner is mutably borrowed, and the acquire load synchronises with the drops of all former
         // owners.
         (self.start().owners.load(Acquire) == 1).then(|| unsafe { &mut (*self.0.as_ptr()).head })
@@ -143,8 +143,8 @@ impl Allocation {
     }
 
     #[inline]
-    fn start(&self) -> &Start {
-        // SAFETY: by the type's invariant, the pointer refers to a valid `Start`.
+    fn start(&self) -> &Prefix {
+        // SAFETY: by the type's invariant, the pointer refers to a valid `Prefix`.
         unsafe { self.0.as_ref() }
     }
 
@@ -190,13 +190,13 @@ impl fmt::Debug for Allocation {
 mod tests {
     use super::{super::head::Head, *};
 
-    fn head(word: u64) -> Kept {
+    fn head(word: u64) -> StoredHead {
         Head([0, word, 0]).into()
     }
 
     #[test]
     fn it_has_room_for_its_bytes_and_costs_no_more_than_they_would() {
-        for length in 0..3 * ROOMY_BYTES_MAX {
+        for length in 0..3 * REUSABLE_BYTES_MAX {
             let (needed, room) = ((BLOCK_HEAD_BYTES + length) as u64, room_for(length) as u64);
             assert!(room >= needed && size_class(room) == size_class(needed), "{length}");
         }
@@ -204,7 +204,7 @@ mod tests {
 
     #[test]
     fn it_takes_every_record_of_its_class() {
-        let bytes: Vec<u8> = (0..=u8::MAX).cycle().take(ROOMY_BYTES_MAX + 100).collect();
+        let bytes: Vec<u8> = (0..=u8::MAX).cycle().take(REUSABLE_BYTES_MAX + 100).collect();
         let mut memory = Allocation::new(head(0), []);
         for length in 0..bytes.len() {
             let record = &bytes[bytes.len() - length..];

@@ -26,7 +26,7 @@ use smallvec::SmallVec;
 use super::{
     Contents, ContentsRef, Structure,
     allocation::Allocation,
-    head::{FREE, GETS_STALE, HAS_ROW, Head, IS_PACKED, IS_SEALED, Kept, LOW_48, STALE_BYTES, Shape},
+    head::{FREE, HAS_ROW, HAS_STALE_WINDOW, Head, IS_PACKED, IS_SEALED, LOW_48, STALE_BYTES, Shape, StoredHead},
     spare, stub,
 };
 use crate::seal;
@@ -57,7 +57,7 @@ impl Block {
             more.extend_from_slice(tag.as_bytes());
         }
         if stale_ms > 0 {
-            head.0[0] |= GETS_STALE;
+            head.0[0] |= HAS_STALE_WINDOW;
             more.extend_from_slice(&stale_ms.min(STALE_MS_MAX).to_le_bytes()[..STALE_BYTES]);
         }
         let before = [key.as_bytes(), metadata, &more];
@@ -73,7 +73,7 @@ impl Block {
         head.0[0] = head.0[0] & !IS_PACKED | if matches!(contents, Contents::Packed(_)) { IS_PACKED } else { 0 };
         Self(match contents {
             Contents::Packed(members) => spare::filled(head.into(), [before, &members]),
-            Contents::Tree(structure) => Allocation::new(Kept::Structure(Box::new((head, structure))), [before]),
+            Contents::Tree(structure) => Allocation::new(StoredHead::Structure(Box::new((head, structure))), [before]),
         })
     }
 
@@ -100,7 +100,7 @@ impl Block {
     /// Returns the members, if they are stored in a tree outside the block.
     #[inline]
     pub(super) fn tree(&self) -> Option<&Structure> {
-        if let Kept::Structure(held) = self.0.head() { Some(&held.1) } else { None }
+        if let StoredHead::Structure(held) = self.0.head() { Some(&held.1) } else { None }
     }
 
     /// Whether the value must be opened (decrypted, decompressed or assembled from members) before it is sent to a
@@ -197,8 +197,8 @@ impl Block {
     #[inline]
     pub(crate) fn head_words(&self) -> [u64; 3] {
         let Head([first, second, third]) = self.head();
-        let told = if self.data_type().is_json() { !(HAS_ROW | IS_SEALED) } else { !IS_PACKED };
-        [first & told, second, third]
+        let sent_bits = if self.data_type().is_json() { !(HAS_ROW | IS_SEALED) } else { !IS_PACKED };
+        [first & sent_bits, second, third]
     }
 
     /// Returns the block's address, for prefetching.
@@ -218,16 +218,16 @@ impl Block {
 
     /// Sets the version of a block that is not shared yet.
     #[inline]
-    pub(crate) fn stamp(&mut self, version: Version) {
-        self.0.head_mut().expect("a new block has one owner").stamp(version);
+    pub(crate) fn set_version(&mut self, version: Version) {
+        self.0.head_mut().expect("a new block has one owner").set_version(version);
     }
 
     /// Sets the version, on a copy of the block if it is shared.
-    pub(crate) fn restamp(&mut self, version: Version) {
+    pub(crate) fn set_version_or_copy(&mut self, version: Version) {
         if self.0.head_mut().is_none() {
             *self = self.copied();
         }
-        self.stamp(version);
+        self.set_version(version);
     }
 
     /// The version of the record.
@@ -324,7 +324,7 @@ impl Block {
 
     /// The stale window: how many milliseconds after its expiry the item is still kept.
     pub fn stale_ms(&self) -> u64 {
-        if !self.0.head().has(GETS_STALE) {
+        if !self.0.head().has(HAS_STALE_WINDOW) {
             return 0;
         }
         let (mut bytes, end) = ([0; 8], self.value_at());

@@ -21,7 +21,7 @@ pub(crate) enum Margin {
     /// The write may use the whole limit.
     None,
     /// The write leaves 2 % of the limit free.
-    Copies,
+    Replicas,
 }
 
 impl Margin {
@@ -29,7 +29,7 @@ impl Margin {
     pub(crate) const fn of(self, max: u64) -> u64 {
         match self {
             Self::None => max,
-            Self::Copies => max - max / 50,
+            Self::Replicas => max - max / 50,
         }
     }
 }

@@ -12,7 +12,7 @@ pub(super) const IS_SEALED: u64 = 1 << 41;
 /// The position of the kind's two high bits in the first word.
 const KIND_AT: u32 = 42;
 /// The item has a stale window, whose length is stored after the tags.
-pub(super) const GETS_STALE: u64 = 1 << 44;
+pub(super) const HAS_STALE_WINDOW: u64 = 1 << 44;
 /// The members of a small structure are packed in place of the value. This bit is never sent to other nodes.
 pub(super) const IS_PACKED: u64 = 1 << 45;
 /// The bits that are clear in every head that nodes exchange.
@@ -74,7 +74,7 @@ impl Head {
     }
 
     #[inline]
-    pub(super) fn stamped(self, version: Version) -> Self {
+    pub(super) fn with_version(self, version: Version) -> Self {
         let [first, second, third] = self.0;
         Self([(first & !LOW_40) | (version.epoch.0 & LOW_40), (second & !LOW_48) | (version.seq & LOW_48), third])
     }
@@ -83,7 +83,7 @@ impl Head {
     #[inline]
     pub(super) fn value_at(self) -> usize {
         let Shape { key, metadata, tags } = self.shape();
-        key + metadata + tags + if self.0[0] & GETS_STALE == 0 { 0 } else { STALE_BYTES }
+        key + metadata + tags + if self.0[0] & HAS_STALE_WINDOW == 0 { 0 } else { STALE_BYTES }
     }
 
     /// Returns the value's kind, or `None` if a header from another node has an invalid one.
@@ -118,19 +118,19 @@ impl Shape {
 
 /// The header as a block stores it. The enum needs no separate tag, because the `form` byte is never zero.
 #[derive(Clone, Debug)]
-pub(super) enum Kept {
+pub(super) enum StoredHead {
     /// The value, or the packed members, are in the block's bytes.
     Value { epoch: u32, epoch_high: u8, form: NonZeroU8, lengths: u16, rest: [u64; 2] },
     /// The members are in a tree outside the block.
     Structure(Box<(Head, Structure)>),
 }
 
-const _: () = assert!(size_of::<Kept>() == size_of::<Head>(), "every item would pay for it");
+const _: () = assert!(size_of::<StoredHead>() == size_of::<Head>(), "every item would pay for it");
 
 /// An otherwise unused bit that is always set in the `form` byte, to keep it non-zero.
 const FORM: NonZeroU8 = NonZeroU8::new(0x80).expect("it is not zero");
 
-impl From<Head> for Kept {
+impl From<Head> for StoredHead {
     fn from(Head([first, second, third]): Head) -> Self {
         Self::Value {
             epoch: first as u32,
@@ -142,7 +142,7 @@ impl From<Head> for Kept {
     }
 }
 
-impl Kept {
+impl StoredHead {
     /// Extracts a field with `part`. The closure is inlined into each branch, so that the compiler assembles only the
     /// words that it reads.
     #[inline(always)]
@@ -166,10 +166,10 @@ impl Kept {
     }
 
     #[inline]
-    pub(super) fn stamp(&mut self, version: Version) {
+    pub(super) fn set_version(&mut self, version: Version) {
         match self {
-            Self::Value { .. } => *self = self.read(|head| head.stamped(version)).into(),
-            Self::Structure(held) => held.0 = held.0.stamped(version),
+            Self::Value { .. } => *self = self.read(|head| head.with_version(version)).into(),
+            Self::Structure(held) => held.0 = held.0.with_version(version),
         }
     }
 }

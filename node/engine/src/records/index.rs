@@ -11,7 +11,7 @@
 //! ```
 
 use super::{
-    prefetch::fetch_line,
+    prefetch::prefetch_line,
     slab::{NIL, SLOTS_MAX, Slab, Slot},
 };
 
@@ -68,7 +68,7 @@ pub(crate) enum Probe {
 
 impl Probe {
     fn at(slots: &Slab, at: u32) -> Self {
-        slots.fetch(at);
+        slots.prefetch(at);
         if at == NIL { Self::Over } else { Self::At(at) }
     }
 
@@ -103,12 +103,12 @@ impl Index {
     pub(crate) fn find(&self, slots: &Slab, hash: u64, key: &[u8]) -> Option<u32> {
         let mut at = self.first(slots, hash);
         while at != NIL {
-            slots.fetch_links(at);
+            slots.prefetch_links(at);
             let slot = slots.get(at);
             if slot.hash == hash {
                 // Prefetch the list neighbours while the block loads, because an access will relink them.
-                slots.fetch_neighbours(at);
-                if slot.bytes().key_bytes() == key {
+                slots.prefetch_neighbours(at);
+                if slot.block().key_bytes() == key {
                     return Some(at);
                 }
             }
@@ -118,18 +118,18 @@ impl Index {
     }
 
     /// Prefetches the bucket of a hash.
-    pub(crate) fn fetch(&self, hash: u64) {
-        fetch_line(self.head(self.bucket_of(hash)));
+    pub(crate) fn prefetch(&self, hash: u64) {
+        prefetch_line(self.head(self.bucket_of(hash)));
     }
 
-    /// The step after [`Index::fetch`]: prefetches the bucket's first slot, or only its links if the hash must be
+    /// The step after [`Index::prefetch`]: prefetches the bucket's first slot, or only its links if the hash must be
     /// further down the chain.
     pub(crate) fn probe(&self, slots: &Slab, hash: u64) -> Probe {
         let head = *self.head(self.bucket_of(hash));
         if may_be(head, hash) {
             Probe::at(slots, slot_of(head))
         } else if head & ALONE == 0 {
-            slots.fetch_links(slot_of(head));
+            slots.prefetch_links(slot_of(head));
             Probe::After(slot_of(head))
         } else {
             Probe::Over

@@ -6,26 +6,26 @@ use std::collections::VecDeque;
 
 /// Prefetches the memory after a queue's last element, where the next push usually writes. A store that misses the
 /// cache would stall the next atomic operation.
-pub(crate) fn fetch_end<T>(queue: &VecDeque<T>) {
+pub(crate) fn prefetch_end<T>(queue: &VecDeque<T>) {
     let (first, second) = queue.as_slices();
     let end = if second.is_empty() { first } else { second }.as_ptr_range().end;
-    fetch_lines(end.cast(), size_of::<T>().div_ceil(64) + 1);
+    prefetch_lines(end.cast(), size_of::<T>().div_ceil(64) + 1);
 }
 
 /// Prefetches all cache lines of a value.
-pub(crate) fn fetch<T>(value: &T) {
+pub(crate) fn prefetch<T>(value: &T) {
     let first = std::ptr::from_ref(value).cast::<u8>();
-    fetch_lines(first, size_of::<T>().div_ceil(64));
-    fetch_line(first.wrapping_add(size_of::<T>() - 1));
+    prefetch_lines(first, size_of::<T>().div_ceil(64));
+    prefetch_line(first.wrapping_add(size_of::<T>() - 1));
 }
 
 /// Prefetches `count` cache lines, starting at `first`.
-pub(crate) fn fetch_lines(first: *const u8, count: usize) {
-    (0..count).for_each(|line| fetch_line(first.wrapping_add(64 * line)));
+pub(crate) fn prefetch_lines(first: *const u8, count: usize) {
+    (0..count).for_each(|line| prefetch_line(first.wrapping_add(64 * line)));
 }
 
 #[inline(always)]
-pub(crate) fn fetch_line<T>(at: *const T) {
+pub(crate) fn prefetch_line<T>(at: *const T) {
     #[cfg(target_arch = "x86_64")]
     // SAFETY: a prefetch has no visible effect and never faults, whatever the address.
     unsafe {

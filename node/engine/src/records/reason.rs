@@ -20,12 +20,12 @@ pub enum Reason {
 impl Reason {
     /// Whether the record's row must be deleted to keep the item from coming back after a restart of all nodes. Expired
     /// and wiped records are safe, because a row stores its deadline and a disk records which ranges its node has lost.
-    pub(crate) fn needs_row_gone(self) -> bool {
+    pub(crate) fn needs_row_deleted(self) -> bool {
         !matches!(self, Self::Expired | Self::Wiped)
     }
 
     /// Whether a client was told that the item is gone.
-    pub(crate) fn is_told(self) -> bool {
+    pub(crate) fn is_acknowledged(self) -> bool {
         matches!(self, Self::Deleted | Self::Invalidated)
     }
 }

@@ -6,7 +6,7 @@
 
 use super::{
     block::Block,
-    prefetch::{fetch, fetch_line},
+    prefetch::{prefetch, prefetch_line},
 };
 
 /// The null link: the largest 24-bit value.
@@ -32,7 +32,7 @@ pub(crate) struct Slot {
     pub space: u16,
     /// The ordinal of the generation in which the item was written (low 12 bits), and the number of its eviction list
     /// (high 4 bits).
-    stamp: u16,
+    generation_and_list: u16,
     /// The time of the last access in milliseconds since 1970 (low 42 bits, enough until 2109), then the changed-pool
     /// flag (1 bit) and the policy's mark (5 bits).
     accessed_at: [u8; 6],
@@ -139,20 +139,20 @@ impl Slot {
     /// Returns the number of the item's eviction list (see `policy::LISTS`). It is meaningful only if the item is
     /// listed.
     pub(crate) fn list(&self) -> usize {
-        usize::from(self.stamp >> 12)
+        usize::from(self.generation_and_list >> 12)
     }
 
     pub(crate) fn set_list(&mut self, list: usize) {
-        self.stamp = (self.stamp & ORDINAL_MAX) | (list as u16) << 12;
+        self.generation_and_list = (self.generation_and_list & ORDINAL_MAX) | (list as u16) << 12;
     }
 
     /// Returns the ordinal of the space's generation in which the item was written.
     pub(crate) fn generation(&self) -> u16 {
-        self.stamp & ORDINAL_MAX
+        self.generation_and_list & ORDINAL_MAX
     }
 
     pub(crate) fn set_generation(&mut self, ordinal: u16) {
-        self.stamp = (self.stamp & !ORDINAL_MAX) | (ordinal & ORDINAL_MAX);
+        self.generation_and_list = (self.generation_and_list & !ORDINAL_MAX) | (ordinal & ORDINAL_MAX);
     }
 
     /// Returns the five bits that the eviction policy keeps for the item.
@@ -190,7 +190,7 @@ impl Slot {
 
     /// Returns the time at which an item with a TTL is removed: its deadline plus its stale window.
     pub(crate) fn end_ms(&self) -> u64 {
-        self.deadline_ms() + self.bytes().stale_ms()
+        self.deadline_ms() + self.block().stale_ms()
     }
 
     /// Returns the remaining TTL in milliseconds, or `None` if the item never expires.
@@ -200,7 +200,7 @@ impl Slot {
     }
 
     /// Returns the record's block. Panics if the slot is free.
-    pub(crate) fn bytes(&self) -> &Block {
+    pub(crate) fn block(&self) -> &Block {
         self.block.as_ref().expect("a linked slot holds a block")
     }
 
@@ -209,7 +209,7 @@ impl Slot {
         block: None,
         access_count: 0,
         space: 0,
-        stamp: 0,
+        generation_and_list: 0,
         accessed_at: [0; 6],
         deadline: [0; 5],
         rank: [0; 5],
@@ -309,30 +309,30 @@ impl Slab {
     }
 
     /// Prefetches a slot and its links. An invalid number is ignored.
-    pub(crate) fn fetch(&self, at: u32) {
+    pub(crate) fn prefetch(&self, at: u32) {
         if let Some(chunk) = self.chunks.get(at as usize / CHUNK_SLOTS) {
-            fetch(&chunk.slots[at as usize % CHUNK_SLOTS]);
-            fetch_line(&raw const chunk.links[at as usize % CHUNK_SLOTS]);
+            prefetch(&chunk.slots[at as usize % CHUNK_SLOTS]);
+            prefetch_line(&raw const chunk.links[at as usize % CHUNK_SLOTS]);
         }
     }
 
     /// Prefetches the links of an item's neighbours in its eviction list.
-    pub(crate) fn fetch_neighbours(&self, at: u32) {
-        self.fetch_links(self.list_prev(at));
-        self.fetch_links(self.list_next(at));
+    pub(crate) fn prefetch_neighbours(&self, at: u32) {
+        self.prefetch_links(self.list_prev(at));
+        self.prefetch_links(self.list_next(at));
     }
 
     /// Prefetches a slot's links. An invalid number is ignored.
-    pub(crate) fn fetch_links(&self, at: u32) {
+    pub(crate) fn prefetch_links(&self, at: u32) {
         if let Some(chunk) = self.chunks.get(at as usize / CHUNK_SLOTS) {
-            fetch_line(&raw const chunk.links[at as usize % CHUNK_SLOTS]);
+            prefetch_line(&raw const chunk.links[at as usize % CHUNK_SLOTS]);
         }
     }
 
     /// Prefetches the links of an item's neighbours in the expiry wheel.
-    pub(crate) fn fetch_wheel_neighbours(&self, at: u32) {
-        self.fetch_links(self.wheel_prev(at));
-        self.fetch_links(self.wheel_next(at));
+    pub(crate) fn prefetch_wheel_neighbours(&self, at: u32) {
+        self.prefetch_links(self.wheel_prev(at));
+        self.prefetch_links(self.wheel_next(at));
     }
 
     /// Whether a slot with this number is allocated, in use or not.

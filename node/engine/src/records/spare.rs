@@ -7,9 +7,9 @@
 use std::cell::RefCell;
 
 use super::{
-    allocation::{Allocation, ROOMY_BYTES_MAX, length_of, room_for},
-    head::Kept,
-    prefetch::fetch_lines,
+    allocation::{Allocation, REUSABLE_BYTES_MAX, length_of, room_for},
+    head::StoredHead,
+    prefetch::prefetch_lines,
 };
 
 /// The maximum number of bytes that one thread caches.
@@ -38,7 +38,7 @@ pub fn free_spare_blocks() {
 
 /// Returns an allocation with this content, reusing a cached one if possible.
 #[inline]
-pub(super) fn filled<const N: usize>(head: Kept, parts: [&[u8]; N]) -> Allocation {
+pub(super) fn filled<const N: usize>(head: StoredHead, parts: [&[u8]; N]) -> Allocation {
     let Some(mut memory) = take(room_for(length_of(parts))) else { return Allocation::new(head, parts) };
     memory.refill(head, parts);
     memory
@@ -50,7 +50,7 @@ fn take(room: usize) -> Option<Allocation> {
 
 /// Caches an allocation, unless it is still shared, or so large that a cache miss is a small part of writing it.
 pub(super) fn keep(mut memory: Allocation) {
-    if matches!(memory.head_mut(), Some(Kept::Value { .. })) && memory.room() <= ROOMY_BYTES_MAX {
+    if matches!(memory.head_mut(), Some(StoredHead::Value { .. })) && memory.room() <= REUSABLE_BYTES_MAX {
         SPARES.with_borrow_mut(|spares| spares.put(memory));
     }
 }
@@ -60,7 +60,7 @@ impl Spares {
         let stack = self.stacks.get_mut(room.div_ceil(STEP))?;
         let memory = stack.pop()?;
         self.bytes -= room;
-        stack.last().into_iter().for_each(|next| fetch(next, room));
+        stack.last().into_iter().for_each(|next| prefetch(next, room));
         Some(memory)
     }
 
@@ -81,15 +81,15 @@ impl Spares {
         }
         let stack = &mut self.stacks[room / STEP];
         if stack.is_empty() {
-            fetch(&memory, room);
+            prefetch(&memory, room);
         }
         stack.push(memory);
         self.bytes += room;
     }
 }
 
-fn fetch(memory: &Allocation, room: usize) {
-    fetch_lines(memory.address(), LINES_MAX.min(room.div_ceil(64)));
+fn prefetch(memory: &Allocation, room: usize) {
+    prefetch_lines(memory.address(), LINES_MAX.min(room.div_ceil(64)));
 }
 
 /// Returns the bytes that this thread caches. For tests.
@@ -132,7 +132,7 @@ mod tests {
 
     #[test]
     fn records_of_any_length_follow_each_other() {
-        for length in (1..ROOMY_BYTES_MAX + 100).chain((1..ROOMY_BYTES_MAX + 100).rev()) {
+        for length in (1..REUSABLE_BYTES_MAX + 100).chain((1..REUSABLE_BYTES_MAX + 100).rev()) {
             let value = vec![length as u8; length];
             let new = block("a", &value);
             assert_eq!(new.value(), value);
@@ -151,7 +151,7 @@ mod tests {
 
     #[test]
     fn what_is_kept_is_bounded_and_given_back() {
-        block("a", &[b'1'; ROOMY_BYTES_MAX]).recycle();
+        block("a", &[b'1'; REUSABLE_BYTES_MAX]).recycle();
         assert_eq!(kept_bytes(), 0);
         let blocks: Vec<_> = (1..2_000).map(|length| block("a", &vec![b'1'; length])).collect();
         for block in blocks {

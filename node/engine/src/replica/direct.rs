@@ -15,12 +15,12 @@ use ringhold_model::{
 };
 
 use super::{
-    message::{Answer, Body, ChangeRef, EffectRef, Message, OpRecord, RecordRef, Reply, Request},
+    message::{Body, ChangeRef, EffectRef, Message, MessageResponse, OpRecord, RecordRef, Reply, Request},
     operations::OpResult,
 };
 
 /// The most messages to preallocate for, because the count in a frame is untrusted.
-const FORESEEN_MAX: usize = 1_024;
+const PREALLOCATED_MAX: usize = 1_024;
 /// The variant indexes that serde uses for the enum variants that are encoded here.
 const APPEND: u8 = 2;
 const COMMITTED: u8 = 3;
@@ -39,10 +39,10 @@ impl<'a> Request<'a> {
     pub fn read(bytes: &'a [u8]) -> Result<Self, WireError> {
         let ((view, count), mut rest) = decode_next::<(u64, usize)>(bytes)?;
         let mut messages = emptied(SPARE.take());
-        messages.reserve(count.min(FORESEEN_MAX));
+        messages.reserve(count.min(PREALLOCATED_MAX));
         for _ in 0..count {
             let mut parts = Parts(rest);
-            let (message, after) = match usual(&mut parts) {
+            let (message, after) = match read_common(&mut parts) {
                 Some(message) => (message, parts.0),
                 None => decode_next(rest)?,
             };
@@ -55,7 +55,7 @@ impl<'a> Request<'a> {
 
     /// Consumes the request and keeps its buffer for the next request that this thread decodes.
     pub fn recycle(self) {
-        if self.messages.capacity() <= FORESEEN_MAX {
+        if self.messages.capacity() <= PREALLOCATED_MAX {
             SPARE.set(emptied(self.messages));
         }
     }
@@ -107,14 +107,14 @@ impl<'a> Reply<'a> {
     /// Decodes a response. Trailing bytes are an error.
     pub fn read(bytes: &'a [u8]) -> Result<Self, WireError> {
         let ((view, count), mut rest) = decode_next::<(u64, usize)>(bytes)?;
-        let mut answers = Vec::with_capacity(count.min(FORESEEN_MAX));
+        let mut answers = Vec::with_capacity(count.min(PREALLOCATED_MAX));
         for _ in 0..count {
             let mut parts = Parts(rest);
-            let (answer, after) = match parts.is_next(ACKED).and_then(|()| parts.number()) {
-                Some(applied) => (Answer::Acked { applied }, parts.0),
+            let (response, after) = match parts.is_next(ACKED).and_then(|()| parts.number()) {
+                Some(applied) => (MessageResponse::Acked { applied }, parts.0),
                 None => decode_next(rest)?,
             };
-            answers.push(answer);
+            answers.push(response);
             rest = after;
         }
         decode::<()>(rest)?;
@@ -125,8 +125,8 @@ impl<'a> Reply<'a> {
     pub fn write(&self, out: &mut Vec<u8>) -> Result<(), WireError> {
         number(out, self.view);
         number(out, self.answers.len() as u64);
-        self.answers.iter().try_for_each(|answer| {
-            let Answer::Acked { applied } = answer else { return encode_onto(answer, out) };
+        self.answers.iter().try_for_each(|response| {
+            let MessageResponse::Acked { applied } = response else { return encode_onto(response, out) };
             out.push(ACKED);
             number(out, *applied);
             Ok(())
@@ -140,7 +140,7 @@ fn emptied<'b>(messages: Vec<Message<'_>>) -> Vec<Message<'b>> {
 }
 
 /// Decodes a `Committed` message, or an `Append` of a write that stored a record. Returns `None` for any other message.
-fn usual<'a>(parts: &mut Parts<'a>) -> Option<Message<'a>> {
+fn read_common<'a>(parts: &mut Parts<'a>) -> Option<Message<'a>> {
     let range = RangeId(parts.number()?.try_into().ok()?);
     let (epoch, membership) = (Epoch(parts.number()?), MembershipId(parts.number()?));
     match *parts.0.split_off_first()? {
@@ -245,11 +245,11 @@ mod tests {
             (view, applied) in (numbers(), prop::collection::vec(numbers(), 0..200)),
             (place, byte, cut) in any::<(prop::sample::Index, u8, prop::sample::Index)>(),
         ) {
-            let answer = |applied| match applied % 4 {
-                0 => Answer::Refused(Refusal::Gap { applied }),
-                _ => Answer::Acked { applied },
+            let response = |applied| match applied % 4 {
+                0 => MessageResponse::Refused(Refusal::Gap { applied }),
+                _ => MessageResponse::Acked { applied },
             };
-            let (reply, mut whole) = (Reply { view, answers: applied.into_iter().map(answer).collect() }, Vec::new());
+            let (reply, mut whole) = (Reply { view, answers: applied.into_iter().map(response).collect() }, Vec::new());
             reply.write(&mut whole).unwrap();
             prop_assert_eq!(&whole, &encode(&reply).unwrap());
             prop_assert_eq!(Reply::read(&whole), Ok(reply));

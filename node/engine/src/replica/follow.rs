@@ -133,7 +133,7 @@ impl<E: Keyed> Range<E> {
     pub fn push(&mut self, entry: Entry<E>) {
         debug_assert_eq!(entry.version.seq, self.applied + 1, "effects are applied in order");
         self.applied = entry.version.seq;
-        self.keep(entry);
+        self.append_to_tail(entry);
     }
 
     /// Records the primary's notice that all effects up to `committed` are committed.
@@ -174,7 +174,7 @@ impl<E: Keyed> Range<E> {
     pub fn promise(&self, applied: u64) -> Result<impl Iterator<Item = &Entry<E>>, Refusal> {
         let is_in_sync = self.role == Role::Copy;
         let is_kept = applied >= self.applied || self.entry(applied + 1).is_some();
-        if is_in_sync && is_kept { Ok(self.tail.range(self.place_after(applied)..)) } else { Err(Refusal::NotMine) }
+        if is_in_sync && is_kept { Ok(self.tail.range(self.index_after(applied)..)) } else { Err(Refusal::NotMine) }
     }
 
     /// Stops serving reads for the rest of this epoch (rule C3). The replica keeps acknowledging effects.

@@ -291,12 +291,13 @@ pub struct Reply<'a> {
     pub view: u64,
     /// One response for each message, in the order of the request.
     #[serde(borrow)]
-    pub answers: Vec<Answer<'a>>,
+    pub answers: Vec<MessageResponse<'a>>,
 }
 
 /// A member's response to one message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Answer<'a> {
+#[serde(rename = "Answer")]
+pub enum MessageResponse<'a> {
     /// The member acknowledges all effects up to `applied`.
     Acked {
         /// The sequence number of the last effect that the member has applied.
@@ -335,3 +336,6 @@ pub enum Answer<'a> {
     /// The primary has evicted as much as it could of what the member asked for.
     Evicted,
 }
+
+/// An alias of [`MessageResponse`].
+pub use MessageResponse as Answer;

@@ -160,7 +160,7 @@ struct Router {
     /// The router has responses to all operations below this number. Their results are dropped, and late duplicates are
     /// refused.
     lowest_open: u64,
-    heard_at_ms: u64,
+    seen_at_ms: u64,
     /// The results, sorted by operation number.
     results: VecDeque<(u64, OpResult)>,
 }
@@ -211,11 +211,11 @@ impl Operations {
     #[inline]
     pub fn admit(&mut self, op: OpId, lowest_open: u64, now_ms: u64) -> Admission {
         let router = self.router(op.router);
-        router.heard_at_ms = router.heard_at_ms.max(now_ms);
+        router.seen_at_ms = router.seen_at_ms.max(now_ms);
         let forgotten = router.close_below(lowest_open);
-        let (is_answered, known) = (op.n < router.lowest_open, router.result(op.n));
+        let (has_response, known) = (op.n < router.lowest_open, router.result(op.n));
         self.results -= forgotten;
-        if is_answered {
+        if has_response {
             return Admission::Refused(Fault::Unknown);
         }
         // Even a first attempt can be a duplicate: it may arrive on its old connection after its retry arrived on a new
@@ -240,7 +240,7 @@ impl Operations {
     /// Stores a result that was replicated from another node.
     pub fn absorb(&mut self, record: OpRecord, now_ms: u64) {
         let router = self.router(record.id.router);
-        router.heard_at_ms = router.heard_at_ms.max(now_ms);
+        router.seen_at_ms = router.seen_at_ms.max(now_ms);
         let forgotten = router.close_below(record.lowest_open);
         let is_new = router.remember(record.id.n, record.result);
         self.results = self.results + usize::from(is_new) - forgotten;
@@ -265,14 +265,14 @@ impl Operations {
 
     #[inline(always)]
     fn router(&mut self, id: RouterId) -> &mut Router {
-        let at = self.routers.iter().position(|router| router.id == id).unwrap_or_else(|| self.meet(id));
+        let at = self.routers.iter().position(|router| router.id == id).unwrap_or_else(|| self.add_router(id));
         &mut self.routers[at]
     }
 
     /// Adds an entry for a new router and returns its index.
     #[cold]
-    fn meet(&mut self, id: RouterId) -> usize {
-        self.routers.push(Router { id, lowest_open: 0, heard_at_ms: 0, results: VecDeque::new() });
+    fn add_router(&mut self, id: RouterId) -> usize {
+        self.routers.push(Router { id, lowest_open: 0, seen_at_ms: 0, results: VecDeque::new() });
         self.routers.len() - 1
     }
 
@@ -280,7 +280,7 @@ impl Operations {
     /// timeout, so that none of their writes can still arrive.
     pub fn forget_silent(&mut self, since_ms: u64) {
         self.routers.retain(|router| {
-            let stays = router.heard_at_ms >= since_ms;
+            let stays = router.seen_at_ms >= since_ms;
             if !stays {
                 self.results -= router.results.len();
             }

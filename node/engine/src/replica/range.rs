@@ -241,14 +241,14 @@ impl<E: Keyed> Range<E> {
     /// Returns the oldest effect on a key that is not known to be committed. Readers may see only the record from
     /// before that effect (rule S5).
     pub fn uncommitted(&self, hash: u64, is_about: impl Fn(&E) -> bool) -> Option<&E> {
-        let is_it = |entry: &&Entry<E>| entry.effect.hash() == hash && is_about(&entry.effect);
-        self.uncommitted_entries().find(is_it).map(|entry| &entry.effect)
+        let matches = |entry: &&Entry<E>| entry.effect.hash() == hash && is_about(&entry.effect);
+        self.uncommitted_entries().find(matches).map(|entry| &entry.effect)
     }
 
     /// Returns the sequence number of the newest matching effect that is not known to be committed. A response that
     /// depends on such effects must wait for it.
-    pub fn last_uncommitted(&self, is_it: impl Fn(&E) -> bool) -> Option<u64> {
-        let newest = self.uncommitted_entries().rev().find(|entry| is_it(&entry.effect));
+    pub fn last_uncommitted(&self, matches: impl Fn(&E) -> bool) -> Option<u64> {
+        let newest = self.uncommitted_entries().rev().find(|entry| matches(&entry.effect));
         newest.map(|entry| entry.version.seq)
     }
 
@@ -259,7 +259,7 @@ impl<E: Keyed> Range<E> {
     }
 
     fn uncommitted_entries(&self) -> impl DoubleEndedIterator<Item = &Entry<E>> {
-        self.tail.range(self.place_after(self.committed)..)
+        self.tail.range(self.index_after(self.committed)..)
     }
 
     /// Returns whether any applied effect is not committed yet.
@@ -267,34 +267,34 @@ impl<E: Keyed> Range<E> {
         self.committed < self.applied
     }
 
-    pub(super) fn keep(&mut self, entry: Entry<E>) {
+    pub(super) fn append_to_tail(&mut self, entry: Entry<E>) {
         self.tail_bytes += entry.effect.bytes();
         self.tail.push_back(entry);
     }
 
     /// Returns the effect with this sequence number if it is still in the tail.
     pub fn entry(&self, seq: u64) -> Option<&Entry<E>> {
-        let at = seq.checked_sub(self.first_kept())?;
+        let at = seq.checked_sub(self.first_in_tail())?;
         self.tail.get(usize::try_from(at).ok()?)
     }
 
     /// Returns the tail, oldest effect first.
-    pub(crate) const fn kept(&self) -> &VecDeque<Entry<E>> {
+    pub(crate) const fn tail(&self) -> &VecDeque<Entry<E>> {
         &self.tail
     }
 
     /// Returns the effects in the tail up to and including `seq`.
-    pub(crate) fn kept_until(&self, seq: u64) -> impl Iterator<Item = &Entry<E>> {
-        self.tail.range(..self.place_after(seq))
+    pub(crate) fn tail_until(&self, seq: u64) -> impl Iterator<Item = &Entry<E>> {
+        self.tail.range(..self.index_after(seq))
     }
 
-    pub(super) fn first_kept(&self) -> u64 {
+    pub(super) fn first_in_tail(&self) -> u64 {
         self.applied + 1 - self.tail.len() as u64
     }
 
     /// Returns the index in the tail of the first effect after `seq`.
-    pub(super) fn place_after(&self, seq: u64) -> usize {
-        let skipped = seq.saturating_add(1).saturating_sub(self.first_kept());
+    pub(super) fn index_after(&self, seq: u64) -> usize {
+        let skipped = seq.saturating_add(1).saturating_sub(self.first_in_tail());
         usize::try_from(skipped).unwrap_or(usize::MAX).min(self.tail.len())
     }
 
@@ -375,7 +375,7 @@ impl<E: Keyed> Range<E> {
         self.me = member;
         self.in_sync = record.in_sync.len() as u8;
         if role == Role::Primary {
-            self.lead_by(record, wanted, me, outputs);
+            self.update_lead(record, wanted, me, outputs);
         } else {
             self.lead = None;
         }

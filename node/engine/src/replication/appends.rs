@@ -9,14 +9,14 @@ use std::ops::Range;
 use ringhold_model::{fail_point::FailPoint, key::range_of};
 use smallvec::SmallVec;
 
-use super::follow::{Said, Scratch, Visit, keep};
+use super::follow::{OwnedResponse, RequestScope, Scratch, append_to_history};
 use crate::{
     records::{Block, Margin},
     replica::{
         Disposition, Entry, Refusal,
-        message::{Answer, Body, ChangeRef, EffectRef, Message},
+        message::{Body, ChangeRef, EffectRef, Message, MessageResponse},
     },
-    table::{Access, Change, Effect, Effects, Engine, Incoming, Now, ROUND, Shard, View, Wanted},
+    table::{Access, Change, Effect, Effects, Engine, Incoming, Now, PrefetchTarget, ROUND, Shard, View},
 };
 
 /// The largest record for the fast path, in bytes. The fast path copies records while it holds the shard's lock.
@@ -24,31 +24,33 @@ const RECORD_BYTES_MAX: usize = 16 << 10;
 
 impl Engine {
     /// Handles one round of messages, grouped by shard. The messages of each range stay in order.
-    pub(super) fn take_round(
+    pub(super) fn handle_round(
         &self,
-        (visit, view): (&Visit<'_>, &View),
+        (scope, view): (&RequestScope<'_>, &View),
         round: Range<usize>,
         scratch: &mut Scratch<'_>,
-        said: &mut [Result<Said, Refusal>],
+        responses: &mut [Result<OwnedResponse, Refusal>],
     ) {
-        let messages = &visit.messages[round.clone()];
-        let wanted: SmallVec<[_; ROUND]> = (0..messages.len()).map(|at| self.wanted(view, messages, at)).collect();
-        for (shard, mut own) in self.look_ahead(messages.len(), |at| wanted[at]).each() {
-            let mut next = own.next();
+        let messages = &scope.messages[round.clone()];
+        let target: SmallVec<[_; ROUND]> =
+            (0..messages.len()).map(|at| self.prefetch_target(view, messages, at)).collect();
+        for (shard, mut indexes) in self.prefetch_round(messages.len(), |at| target[at]).each() {
+            let mut next = indexes.next();
             while next.is_some() {
                 let mut shard = self.shards[shard].lock();
                 while let Some(at) = next
-                    && let Some(applied) = self.take_plain(&mut shard, (view, visit.now), &messages[at], scratch)
+                    && let Some(applied) =
+                        self.apply_on_fast_path(&mut shard, (view, scope.now), &messages[at], scratch)
                 {
-                    said[round.start + at] = Ok(Said::Plain(Answer::Acked { applied }));
-                    next = own.next();
+                    responses[round.start + at] = Ok(OwnedResponse::Plain(MessageResponse::Acked { applied }));
+                    next = indexes.next();
                 }
                 drop(shard);
-                scratch.gone.drain(..).for_each(Block::recycle);
-                scratch.woken.tell();
+                scratch.to_drop.drain(..).for_each(Block::recycle);
+                scratch.wakeups.wake();
                 if let Some(at) = next {
-                    said[round.start + at] = self.handle_message(visit, round.start + at, scratch);
-                    next = own.next();
+                    responses[round.start + at] = self.handle_message(scope, round.start + at, scratch);
+                    next = indexes.next();
                 }
             }
         }
@@ -56,7 +58,7 @@ impl Engine {
 
     /// Returns the data to prefetch for the message at index `at`. It always belongs to the range that the message
     /// names.
-    fn wanted(&self, view: &View, messages: &[Message<'_>], at: usize) -> Wanted {
+    fn prefetch_target(&self, view: &View, messages: &[Message<'_>], at: usize) -> PrefetchTarget {
         let Message { range, ref body, .. } = messages[at];
         let (effect, committed) = match *body {
             Body::Append { ref effect, committed } => (Some(effect), committed),
@@ -69,14 +71,16 @@ impl Engine {
         let effects = if is_first { Effects::Until(committed) } else { Effects::None };
         let inside = effect.filter(|effect| range_of(effect.hash, self.shared.range_bits as u8) == range);
         match inside.and_then(|effect| Some((view.space(effect.namespace, effect.backend)?, effect.hash))) {
-            Some((info, hash)) => Wanted { effects, ..Wanted::key(Access::Copy, info.number, hash) },
-            None => Wanted::effects(self.start_of(range), effects),
+            Some((info, hash)) => {
+                PrefetchTarget { effects, ..PrefetchTarget::key(Access::Replicate, info.number, hash) }
+            }
+            None => PrefetchTarget::effects(self.start_of(range), effects),
         }
     }
 
     /// Applies an effect or a commit notice on the fast path, and returns the range's last applied sequence number.
     /// Returns `None`, having changed nothing, if the message needs the general path.
-    fn take_plain(
+    fn apply_on_fast_path(
         &self,
         shard: &mut Shard,
         (view, now): (&View, Now),
@@ -91,14 +95,14 @@ impl Engine {
         let committed = match &message.body {
             Body::Committed { seq } if *seq <= range.applied() => *seq,
             Body::Append { effect, committed } => {
-                scratch.gone.extend(self.append(shard, part, (view, now), effect)?);
+                scratch.to_drop.extend(self.append(shard, part, (view, now), effect)?);
                 *committed
             }
             _ => return None,
         };
         let part = &mut shard.parts[part];
         part.range.learn_committed(committed, &mut scratch.outputs);
-        part.act(&self.shared.ranges, &mut scratch.outputs, &mut scratch.woken);
+        part.apply_outputs(&self.shared.ranges, &mut scratch.outputs, &mut scratch.wakeups);
         Some(part.range.applied())
     }
 
@@ -121,19 +125,19 @@ impl Engine {
         if !(is_next && is_small && is_usual) || shard.slots.is_full() {
             return None;
         }
-        let arrived = Effect::from_ref(effect, now.mono_ms)?;
-        let Change::Store(record) = &arrived.change else { return None };
+        let received = Effect::from_ref(effect, now.mono_ms)?;
+        let Change::Store(record) = &received.change else { return None };
         let existing = shard.find(info.number, hash, record.block.key_bytes());
-        let there = existing.map(|at| shard.slots.get(at));
-        let is_kept_elsewhere = there.is_some_and(|slot| shard.is_stale(slot) || slot.bytes().is_in_tiers());
-        let charges = [there.map_or(0, |slot| (shared.charge)(slot.bytes())), (shared.charge)(&record.block)];
+        let current = existing.map(|at| shard.slots.get(at));
+        let is_kept_elsewhere = current.is_some_and(|slot| shard.is_cleared(slot) || slot.block().is_in_tiers());
+        let charges = [current.map_or(0, |slot| (shared.charge)(slot.block())), (shared.charge)(&record.block)];
         let space = shard.space(shared, info);
         if is_kept_elsewhere || record.block.is_in_tiers() || space.former_pool.is_some() {
             return None;
         }
         let more = charges[1].saturating_sub(charges[0]);
         self.reserve(&space.pool, u64::from(existing.is_none()), more, Margin::None).ok()?;
-        let incoming = Incoming::at_copy(record.clone(), (info, hash), shared.tick());
+        let incoming = Incoming::replicated(record.clone(), (info, hash), shared.tick());
         let replaced = match existing {
             None => {
                 shard.insert(shared, incoming);
@@ -147,7 +151,7 @@ impl Engine {
                 replaced
             }
         };
-        keep(shared, shard, part, Entry { version: effect.version, effect: arrived }, now);
+        append_to_history(shared, shard, part, Entry { version: effect.version, effect: received }, now);
         Some(replaced)
     }
 }

@@ -17,13 +17,13 @@ pub(crate) struct Chunk {
     from: u64,
     at: u64,
     next: Option<u64>,
-    records: Vec<Piece>,
+    records: Vec<ChunkEntry>,
     operations: Vec<OpRecord>,
     pub bytes: usize,
 }
 
 #[derive(Debug)]
-struct Piece {
+struct ChunkEntry {
     namespace: NamespaceId,
     backend: Backend,
     generation: Generation,
@@ -31,8 +31,13 @@ struct Piece {
     record: Record,
 }
 
-/// A record that was selected for a chunk: its hash, its slot and its size in bytes.
-type Found = (u64, u32, usize);
+/// A record that was selected for a chunk.
+struct Selected {
+    hash: u64,
+    slot: u32,
+    /// The record's estimated size in the chunk.
+    bytes: usize,
+}
 
 impl Chunk {
     /// Returns the number of records.
@@ -42,12 +47,12 @@ impl Chunk {
 
     /// Returns the chunk's wire form, with TTLs relative to `now_ms`.
     pub(crate) fn to_ref(&self, now_ms: u64) -> ChunkRef<'_> {
-        let records = self.records.iter().map(|piece| ChunkRecord {
-            namespace: piece.namespace,
-            backend: piece.backend,
-            generation: piece.generation,
-            hash: piece.hash,
-            record: piece.record.to_ref(now_ms),
+        let records = self.records.iter().map(|entry| ChunkRecord {
+            namespace: entry.namespace,
+            backend: entry.backend,
+            generation: entry.generation,
+            hash: entry.hash,
+            record: entry.record.to_ref(now_ms),
         });
         let mut chunk = ChunkRef {
             from: self.from,
@@ -76,29 +81,35 @@ impl Shard {
         } else {
             Values::new()
         };
-        let mut piece = |&(hash, at, _): &Found| {
-            let slot = self.slots.get(at);
+        let mut entry = |&Selected { hash, slot, .. }: &Selected| {
+            let slot = self.slots.get(slot);
             let space = self.spaces[usize::from(slot.space)].as_ref().expect("a used slot's space is there");
             let mut record = Record::of(slot);
             if let Some(whole) = self.local_stub(shared, slot).and_then(|stub| values.remove(&stub.stamp)) {
                 record.block = whole;
             }
-            Piece { namespace: space.namespace, backend: space.backend, generation: space.generation, hash, record }
+            ChunkEntry {
+                namespace: space.namespace,
+                backend: space.backend,
+                generation: space.generation,
+                hash,
+                record,
+            }
         };
         Chunk {
             from,
             at,
             next,
-            records: found.iter().map(&mut piece).collect(),
+            records: found.iter().map(&mut entry).collect(),
             operations: if from == first { range.operations.records().collect() } else { Vec::new() },
-            bytes: found.iter().map(|(_, _, bytes)| bytes).sum(),
+            bytes: found.iter().map(|record| record.bytes).sum(),
         }
     }
 
     /// Returns the slots of the records in the chunk that starts at `from`.
     pub(crate) fn chunk_slots(&self, shared: &Shared, part: usize, from: u64) -> impl Iterator<Item = &Slot> {
         let (found, _) = self.find_chunk(shared, (from, self.hashes_of(shared, part).1));
-        found.into_iter().map(|(_, at, _)| self.slots.get(at))
+        found.into_iter().map(|record| self.slots.get(record.slot))
     }
 
     /// Selects the records of a chunk, and returns them with the first hash of the next chunk. A chunk never splits a
@@ -106,14 +117,14 @@ impl Shard {
     ///
     /// The largest space is searched first, because the hash at which it fills the chunk bounds the search in the other
     /// spaces.
-    fn find_chunk(&self, shared: &Shared, (from, last): (u64, u64)) -> (Vec<Found>, Option<u64>) {
+    fn find_chunk(&self, shared: &Shared, (from, last): (u64, u64)) -> (Vec<Selected>, Option<u64>) {
         let bytes_max = shared.chunk_bytes;
         let mut spaces: Vec<usize> = (0..self.spaces.len()).filter(|at| self.spaces[*at].is_some()).collect();
         spaces.sort_by_key(|at| std::cmp::Reverse(self.spaces[*at].as_ref().map_or(0, |space| space.index.len())));
         let (mut found, mut end) = (Vec::new(), last.checked_add(1));
         for space in spaces {
-            end = self.find_in_space(shared, space, (from, last, end), &mut found);
-            found.sort_by_key(|(hash, _, _)| *hash);
+            end = self.find_in_space(shared, space, (from, last), end, &mut found);
+            found.sort_by_key(|record| record.hash);
             end = cut(&mut found, end, bytes_max);
         }
         (found, end.filter(|end| *end <= last))
@@ -125,8 +136,9 @@ impl Shard {
         &self,
         shared: &Shared,
         space: usize,
-        (from, last, end): (u64, u64, Option<u64>),
-        found: &mut Vec<Found>,
+        (from, last): (u64, u64),
+        end: Option<u64>,
+        found: &mut Vec<Selected>,
     ) -> Option<u64> {
         let Some(space) = &self.spaces[space] else { return end };
         let is_before_end = |hash: u64| hash <= last && end.is_none_or(|end| hash < end);
@@ -140,9 +152,9 @@ impl Shard {
                 let slot = self.slots.get(at);
                 if slot.hash >= from && is_before_end(slot.hash) && slot.generation() == space.ordinal {
                     let outside = self.local_stub(shared, slot).map_or(0, |stub| stub.size as usize);
-                    let takes = slot.bytes().payload_bytes() + RECORD_BYTES + outside;
-                    bytes += takes;
-                    found.push((slot.hash, at, takes));
+                    let size = slot.block().payload_bytes() + RECORD_BYTES + outside;
+                    bytes += size;
+                    found.push(Selected { hash: slot.hash, slot: at, bytes: size });
                 }
             }
             next = space.index.bucket_end(hash, bucket);
@@ -152,18 +164,18 @@ impl Shard {
 }
 
 /// Truncates `found`, which is sorted by hash, to one chunk. Returns the first hash of the next chunk.
-fn cut(found: &mut Vec<Found>, end: Option<u64>, bytes_max: usize) -> Option<u64> {
+fn cut(found: &mut Vec<Selected>, end: Option<u64>, bytes_max: usize) -> Option<u64> {
     let mut bytes = 0;
     for at in 0..found.len() {
-        let is_new_hash = at > 0 && found[at - 1].0 != found[at].0;
+        let is_new_hash = at > 0 && found[at - 1].hash != found[at].hash;
         if is_new_hash && bytes >= bytes_max {
-            let next = found[at].0;
+            let next = found[at].hash;
             found.truncate(at);
             return Some(next);
         }
-        bytes += found[at].2;
+        bytes += found[at].bytes;
     }
     // Records that other spaces contributed at or beyond `end` belong to the next chunk.
-    found.retain(|(hash, _, _)| end.is_none_or(|end| *hash < end));
+    found.retain(|record| end.is_none_or(|end| record.hash < end));
     end
 }

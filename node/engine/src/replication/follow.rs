@@ -10,9 +10,9 @@ use crate::{
     records::Block,
     replica::{
         Disposition, Entry, Output, Refusal,
-        message::{Answer, Body, ChunkRef, Digest, Message},
+        message::{Body, ChunkRef, Digest, Message, MessageResponse},
     },
-    table::{Effect, Engine, Now, Record, Shard, Shared, Shortage, Woken},
+    table::{Effect, Engine, Now, Record, Shard, Shared, Shortage, Wakeups},
 };
 
 /// The approximate limit on the effects in one promise, in bytes. A single effect may be larger.
@@ -22,21 +22,21 @@ const PROMISE_BYTES: usize = 1 << 20;
 const PROMISES_BYTES: usize = 16 << 20;
 
 /// The context of one replication request while it is being handled.
-pub(super) struct Visit<'a> {
+pub(super) struct RequestScope<'a> {
     pub(super) messages: &'a [Message<'a>],
     pub(super) now: Now,
     /// The remaining byte budget for the effects in promises.
     promises: Cell<usize>,
 }
 
-impl<'a> Visit<'a> {
+impl<'a> RequestScope<'a> {
     pub(super) const fn new(messages: &'a [Message<'a>], now: Now) -> Self {
         Self { messages, now, promises: Cell::new(PROMISES_BYTES) }
     }
 }
 
 /// A decoded `Append` message: the effect, and the commit position that came with it.
-struct Arrived {
+struct ReceivedEffect {
     entry: Entry<Effect>,
     committed: u64,
 }
@@ -44,21 +44,21 @@ struct Arrived {
 /// Scratch buffers, reused between replication messages to avoid allocation. They are empty in between.
 pub(super) struct Scratch<'a> {
     plan: Plan<'a>,
-    run: Vec<Arrived>,
-    pub(super) gone: Vec<Block>,
+    run: Vec<ReceivedEffect>,
+    pub(super) to_drop: Vec<Block>,
     pub(super) outputs: Vec<Output>,
-    pub(super) woken: Woken,
+    pub(super) wakeups: Wakeups,
 }
 
 impl<'a> Scratch<'a> {
     pub(super) fn new(plan: Plan<'a>) -> Self {
-        Self { plan, run: Vec::new(), gone: Vec::new(), outputs: Vec::new(), woken: Woken::default() }
+        Self { plan, run: Vec::new(), to_drop: Vec::new(), outputs: Vec::new(), wakeups: Wakeups::default() }
     }
 }
 
 /// A response that owns its data, so that it can outlive the shard's lock.
-pub(super) enum Said {
-    Plain(Answer<'static>),
+pub(super) enum OwnedResponse {
+    Plain(MessageResponse<'static>),
     Promise { applied: u64, committed: u64, entries: Vec<Entry<Effect>> },
 }
 
@@ -66,20 +66,20 @@ impl Engine {
     /// Handles the message at index `at` of the request.
     pub(super) fn handle_message(
         &self,
-        visit: &Visit<'_>,
+        scope: &RequestScope<'_>,
         at: usize,
         scratch: &mut Scratch<'_>,
-    ) -> Result<Said, Refusal> {
-        let message = &visit.messages[at];
+    ) -> Result<OwnedResponse, Refusal> {
+        let message = &scope.messages[at];
         if u32::from(message.range.0) >> self.shared.range_bits != 0 {
             return Err(Refusal::NotMine);
         }
         let first = self.start_of(message.range);
         match &message.body {
-            Body::Append { .. } => return self.take_effect(visit, at, scratch),
-            Body::Chunk(chunk) => return self.take_chunk(visit, (message, chunk), scratch),
+            Body::Append { .. } => return self.handle_effect(scope, at, scratch),
+            Body::Chunk(chunk) => return self.handle_chunk(scope, (message, chunk), scratch),
             &Body::Evict { space, items, bytes } => {
-                return self.evict_for_member(visit, message, Shortage { space, items, bytes });
+                return self.evict_for_member(scope, message, Shortage { space, items, bytes });
             }
             _ => {}
         }
@@ -88,26 +88,26 @@ impl Engine {
         let part = &mut shard.parts[part];
         part.range.check_sender(message.epoch, message.membership)?;
         let range = &mut part.range;
-        Ok(Said::Plain(match &message.body {
-            &Body::Take { applied } => return promise(range, applied, &visit.promises),
-            &Body::Begin { start } => Answer::Begun { start: range.begin(start, first)? },
+        Ok(OwnedResponse::Plain(match &message.body {
+            &Body::Take { applied } => return promise(range, applied, &scope.promises),
+            &Body::Begin { start } => MessageResponse::Begun { start: range.begin(start, first)? },
             // The commit notice overtook its effect. It is refused so that the primary resends it; otherwise this
             // replica would miss the commit until the next write.
             &Body::Committed { seq } if seq > range.applied() => return Err(Refusal::Gap { applied: range.applied() }),
             &Body::Committed { seq } => {
                 range.learn_committed(seq, &mut scratch.outputs);
                 let applied = range.applied();
-                part.act(&self.shared.ranges, &mut scratch.outputs, &mut scratch.woken);
+                part.apply_outputs(&self.shared.ranges, &mut scratch.outputs, &mut scratch.wakeups);
                 drop(shard);
-                scratch.woken.tell();
-                Answer::Acked { applied }
+                scratch.wakeups.wake();
+                MessageResponse::Acked { applied }
             }
             Body::Compare { at, digest } => {
-                Answer::Compared { is_equal: compare(part.sums.digest(), range, *at, *digest)? }
+                MessageResponse::Compared { is_equal: compare(part.sums.digest(), range, *at, *digest)? }
             }
             Body::Retire => {
                 range.retire();
-                Answer::Retired
+                MessageResponse::Retired
             }
             Body::Append { .. } | Body::Chunk(_) | Body::Evict { .. } => return Err(Refusal::Damaged),
         }))
@@ -115,24 +115,29 @@ impl Engine {
 
     /// Applies an effect. If it does not fit, it is retried together with the range's later effects in the request,
     /// which may make room for it.
-    fn take_effect(&self, visit: &Visit<'_>, at: usize, scratch: &mut Scratch<'_>) -> Result<Said, Refusal> {
-        let message = &visit.messages[at];
+    fn handle_effect(
+        &self,
+        scope: &RequestScope<'_>,
+        at: usize,
+        scratch: &mut Scratch<'_>,
+    ) -> Result<OwnedResponse, Refusal> {
+        let message = &scope.messages[at];
         scratch.run.clear();
-        scratch.run.push(self.arrived(message, visit.now)?);
-        let refusal = match self.take_run(visit, message, scratch) {
+        scratch.run.push(self.decode_append(message, scope.now)?);
+        let refusal = match self.apply_run(scope, message, scratch) {
             Err(refusal @ Refusal::NoRoom { .. }) => refusal,
             taken => return taken,
         };
         let of_range = |other: &&Message<'_>| {
             other.range == message.range && other.epoch == message.epoch && other.membership == message.membership
         };
-        let later = visit.messages[at + 1..].iter().filter(of_range);
-        scratch.run.extend(later.map_while(|message| self.arrived(message, visit.now).ok()));
-        if scratch.run.len() > 1 { self.take_run(visit, message, scratch) } else { Err(refusal) }
+        let later = scope.messages[at + 1..].iter().filter(of_range);
+        scratch.run.extend(later.map_while(|message| self.decode_append(message, scope.now).ok()));
+        if scratch.run.len() > 1 { self.apply_run(scope, message, scratch) } else { Err(refusal) }
     }
 
     /// Validates an `Append` message and copies its effect, without holding the lock.
-    fn arrived(&self, message: &Message<'_>, now: Now) -> Result<Arrived, Refusal> {
+    fn decode_append(&self, message: &Message<'_>, now: Now) -> Result<ReceivedEffect, Refusal> {
         let Body::Append { effect, committed } = &message.body else { return Err(Refusal::Damaged) };
         if range_of(effect.hash, self.shared.range_bits as u8) != message.range {
             return Err(Refusal::Damaged);
@@ -141,48 +146,53 @@ impl Engine {
         let mut effect = Effect::from_ref(effect, now.mono_ms).ok_or(Refusal::Damaged)?;
         if FailPoint::RestampVersions.is_set() {
             version.epoch = message.epoch;
-            effect.stamp(version);
+            effect.set_version(version);
         }
-        Ok(Arrived { entry: Entry { version, effect }, committed: *committed })
+        Ok(ReceivedEffect { entry: Entry { version, effect }, committed: *committed })
     }
 
     /// Applies the first effect of `scratch.run`, and as many following ones as are needed for all of them to fit. If
     /// they do not fit, `scratch.run` is left unchanged.
-    fn take_run(&self, visit: &Visit<'_>, message: &Message<'_>, scratch: &mut Scratch<'_>) -> Result<Said, Refusal> {
-        let Scratch { plan, run, gone, outputs, woken } = scratch;
+    fn apply_run(
+        &self,
+        scope: &RequestScope<'_>,
+        message: &Message<'_>,
+        scratch: &mut Scratch<'_>,
+    ) -> Result<OwnedResponse, Refusal> {
+        let Scratch { plan, run, to_drop, outputs, wakeups } = scratch;
         let mut shard = self.shard_of(self.start_of(message.range)).lock();
         let part = shard.part_of(message.range);
         shard.parts[part].range.check_sender(message.epoch, message.membership)?;
         let count = fit_run(plan, &shard, part, run)?;
-        plan.execute(&mut shard, gone);
+        plan.execute(&mut shard, to_drop);
         let mut learned = run[0].committed;
-        for arrived in run.drain(..).take(count) {
-            learned = learned.max(arrived.committed);
-            keep(&self.shared, &mut shard, part, arrived.entry, visit.now);
+        for received in run.drain(..).take(count) {
+            learned = learned.max(received.committed);
+            append_to_history(&self.shared, &mut shard, part, received.entry, scope.now);
         }
         let part = &mut shard.parts[part];
         part.range.learn_committed(learned, outputs);
-        part.act(&self.shared.ranges, outputs, woken);
+        part.apply_outputs(&self.shared.ranges, outputs, wakeups);
         let applied = part.range.applied();
         drop(shard);
-        gone.clear();
-        woken.tell();
-        Ok(Said::Plain(Answer::Acked { applied }))
+        to_drop.clear();
+        wakeups.wake();
+        Ok(OwnedResponse::Plain(MessageResponse::Acked { applied }))
     }
 
-    fn take_chunk(
+    fn handle_chunk(
         &self,
-        visit: &Visit<'_>,
+        scope: &RequestScope<'_>,
         (message, chunk): (&Message<'_>, &ChunkRef<'_>),
-        Scratch { plan, gone, .. }: &mut Scratch<'_>,
-    ) -> Result<Said, Refusal> {
-        let records = self.check_chunk(message, chunk, visit.now).ok_or(Refusal::Damaged)?;
+        Scratch { plan, to_drop, .. }: &mut Scratch<'_>,
+    ) -> Result<OwnedResponse, Refusal> {
+        let records = self.check_chunk(message, chunk, scope.now).ok_or(Refusal::Damaged)?;
         let mut shard = self.shard_of(self.start_of(message.range)).lock();
         let part = shard.part_of(message.range);
         let range = &mut shard.parts[part].range;
         range.check_sender(message.epoch, message.membership)?;
         if !range.expects_chunk(chunk.from, chunk.at)? {
-            return Ok(Said::Plain(Answer::ChunkTaken { cursor: range.fill_cursor() }));
+            return Ok(OwnedResponse::Plain(MessageResponse::ChunkTaken { cursor: range.fill_cursor() }));
         }
         let applied = range.applied();
         plan.clear();
@@ -190,20 +200,25 @@ impl Engine {
             plan.add_record(&shard, (from.namespace, from.backend), from.generation, from.hash, record);
         }
         plan.reserve(&shard).map_err(|shortage| no_room(applied, shortage))?;
-        plan.execute(&mut shard, gone);
+        plan.execute(&mut shard, to_drop);
         let range = &mut shard.parts[part].range;
         for operation in &chunk.operations {
-            range.operations.absorb(*operation, visit.now.mono_ms);
+            range.operations.absorb(*operation, scope.now.mono_ms);
         }
         range.chunk_applied(chunk.next);
         let cursor = range.fill_cursor();
         drop(shard);
-        gone.clear();
-        Ok(Said::Plain(Answer::ChunkTaken { cursor }))
+        to_drop.clear();
+        Ok(OwnedResponse::Plain(MessageResponse::ChunkTaken { cursor }))
     }
 
     /// Evicts records at the request of a full member, which may not evict them itself (rule E2).
-    fn evict_for_member(&self, visit: &Visit<'_>, message: &Message<'_>, shortage: Shortage) -> Result<Said, Refusal> {
+    fn evict_for_member(
+        &self,
+        scope: &RequestScope<'_>,
+        message: &Message<'_>,
+        shortage: Shortage,
+    ) -> Result<OwnedResponse, Refusal> {
         let first = self.start_of(message.range);
         let member = {
             let shard = self.shard_of(first).lock();
@@ -211,16 +226,16 @@ impl Engine {
             shard.parts[part].range.check_member(message.epoch, message.membership)?
         };
         // Expired records are freed first, because their pending removals count towards the requested room.
-        self.free_some(visit.now.mono_ms);
-        let evict_in_range = |large| self.evict_in_range(message.range, shortage, (u64::MAX, large), visit.now);
-        let is_made = self.make_room_at(member, None, shortage, visit.now)
-            || evict_in_range(self.large_in_use(shortage, visit.now));
-        if !is_made && self.given_back_at(member, None, shortage.space) == (0, 0) {
+        self.free_expired(scope.now.mono_ms);
+        let evict_in_range = |large| self.evict_in_range(message.range, shortage, (u64::MAX, large), scope.now);
+        let has_made_room = self.make_room_at(member, None, shortage, scope.now)
+            || evict_in_range(self.large_in_use(shortage, scope.now));
+        if !has_made_room && self.freed_in_flight(member, None, shortage.space) == (0, 0) {
             // The member asks the primary that has the most evictable records on it. If even this one has none, only
             // large records in use are left.
             evict_in_range(LargeInUse::NONE);
         }
-        Ok(Said::Plain(Answer::Evicted))
+        Ok(OwnedResponse::Plain(MessageResponse::Evicted))
     }
 
     /// Validates a chunk and copies its records. Returns `None` if its checksum or its hashes are wrong.
@@ -231,8 +246,9 @@ impl Engine {
                 && hash >= chunk.from
                 && chunk.next.is_none_or(|next| hash < next)
         };
-        let goes_on = chunk.next.is_none_or(|next| next > chunk.from && range_of(next, range_bits) == message.range);
-        if chunk.sum() != chunk.checksum || !goes_on {
+        let is_next_valid =
+            chunk.next.is_none_or(|next| next > chunk.from && range_of(next, range_bits) == message.range);
+        if chunk.sum() != chunk.checksum || !is_next_valid {
             return None;
         }
         let record = |from: &crate::replica::message::ChunkRecord<'_>| {
@@ -242,11 +258,11 @@ impl Engine {
     }
 }
 
-impl Said {
-    pub(super) fn to_answer(&self, now: Now) -> Answer<'_> {
+impl OwnedResponse {
+    pub(super) fn to_wire(&self, now: Now) -> MessageResponse<'_> {
         match self {
-            Self::Plain(answer) => answer.clone(),
-            Self::Promise { applied, committed, entries } => Answer::Promise {
+            Self::Plain(response) => response.clone(),
+            Self::Promise { applied, committed, entries } => MessageResponse::Promise {
                 applied: *applied,
                 committed: *committed,
                 effects: entries.iter().map(|entry| entry.effect.to_ref(entry.version, false, now.mono_ms)).collect(),
@@ -257,13 +273,13 @@ impl Said {
 
 /// Plans the shortest prefix of `run` that fits, reserves its room, and returns its length. Returns 0 if the first
 /// effect is a duplicate.
-fn fit_run(plan: &mut Plan<'_>, shard: &Shard, part: usize, run: &mut [Arrived]) -> Result<usize, Refusal> {
+fn fit_run(plan: &mut Plan<'_>, shard: &Shard, part: usize, run: &mut [ReceivedEffect]) -> Result<usize, Refusal> {
     plan.clear();
     let range = &shard.parts[part].range;
     let applied = range.applied();
     let (mut count, all) = (0, run.len());
-    for (at, arrived) in run.iter_mut().enumerate() {
-        let Entry { version, effect } = &mut arrived.entry;
+    for (at, received) in run.iter_mut().enumerate() {
+        let Entry { version, effect } = &mut received.entry;
         if at > 0 && version.seq != applied + 1 + at as u64 {
             break;
         }
@@ -273,7 +289,7 @@ fn fit_run(plan: &mut Plan<'_>, shard: &Shard, part: usize, run: &mut [Arrived])
         let makes_room = match range.disposition(seq, effect.hash)? {
             Disposition::Known => return Ok(0),
             Disposition::Keep => false,
-            Disposition::Apply if plan.complete(shard, *version, effect) => plan.add(shard, effect),
+            Disposition::Apply if plan.resolve_edit(shard, *version, effect) => plan.add(shard, effect),
             Disposition::Apply if at == 0 => return Err(Refusal::Unfounded { applied }),
             Disposition::Apply => break,
         };
@@ -288,7 +304,7 @@ fn fit_run(plan: &mut Plan<'_>, shard: &Shard, part: usize, run: &mut [Arrived])
 
 /// Appends an effect that has been applied to the range's tail, and stores its operation's result and reply for retries
 /// (rule S4).
-pub(crate) fn keep(shared: &Shared, shard: &mut Shard, part: usize, entry: Entry<Effect>, now: Now) {
+pub(crate) fn append_to_history(shared: &Shared, shard: &mut Shard, part: usize, entry: Entry<Effect>, now: Now) {
     let range = &mut shard.parts[part].range;
     if let Some(op) = entry.effect.op.filter(|_| !FailPoint::KeepOperationsLocal.is_set()) {
         range.operations.absorb(op, now.mono_ms);
@@ -306,7 +322,7 @@ pub(crate) fn keep(shared: &Shared, shard: &mut Shard, part: usize, entry: Entry
 }
 
 /// Builds a promise with the effects after `asked`, within the `left` bytes that remain for the response.
-fn promise(range: &crate::replica::Range<Effect>, asked: u64, left: &Cell<usize>) -> Result<Said, Refusal> {
+fn promise(range: &crate::replica::Range<Effect>, asked: u64, left: &Cell<usize>) -> Result<OwnedResponse, Refusal> {
     let mut room = left.get().min(PROMISE_BYTES);
     let is_in_bounds = |entry: &&Entry<Effect>| {
         let (bytes, fits) = (crate::replica::Keyed::bytes(&entry.effect), room > 0);
@@ -317,7 +333,7 @@ fn promise(range: &crate::replica::Range<Effect>, asked: u64, left: &Cell<usize>
         fits
     };
     let entries = range.promise(asked)?.take_while(is_in_bounds).cloned().collect();
-    Ok(Said::Promise { applied: range.applied(), committed: range.committed(), entries })
+    Ok(OwnedResponse::Promise { applied: range.applied(), committed: range.committed(), entries })
 }
 
 /// Returns whether this replica's digest equals the primary's. Both must be at sequence number `at`, with all chunks

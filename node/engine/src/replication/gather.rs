@@ -14,7 +14,7 @@ use crate::{
         Addressee, Entry, Next,
         message::{Body, Message},
     },
-    table::{Demand, Effects, Engine, Now, ROUND, Shard, Shared, Shortage, Wake, Wanted},
+    table::{Effects, Engine, Now, PrefetchTarget, ROUND, RoomRequest, Shard, Shared, Shortage, Wake},
 };
 
 /// The largest size of a request's header in bytes: two varints, for the applied index and the number of messages.
@@ -88,12 +88,12 @@ pub(crate) struct Sent {
     /// The numbers of records and bytes, if the message is a chunk.
     pub(crate) chunk: (u64, u64),
     /// Whether the message is only a commit notice.
-    pub(crate) is_tell: bool,
+    pub(crate) is_commit_notice: bool,
 }
 
 /// A batch under construction. Each message is encoded at once, while its data is in the CPU cache, so a record is
 /// copied only once, under its shard's lock.
-struct Draft {
+struct BatchBuilder {
     limits: GatherLimits,
     now: Now,
     /// The space reserved for the header, followed by the encoded messages.
@@ -118,43 +118,43 @@ impl Engine {
     /// are available at the next call, without another wake-up.
     pub fn gather(&self, to: NodeId, now: Now, limits: GatherLimits) -> Option<Batch> {
         let outbox = &self.shared.ranges.outbox;
-        let mut waiting = outbox.look(to);
-        let mut draft = Draft::new(limits, now, waiting);
-        while waiting > 0 && !draft.is_full() {
+        let mut waiting = outbox.begin_drain(to);
+        let mut builder = BatchBuilder::new(limits, now, waiting);
+        while waiting > 0 && !builder.is_full() {
             let ranges = outbox.pop(to, waiting.min(ROUND));
             waiting = if ranges.is_empty() { 0 } else { waiting - ranges.len() };
-            self.gather_round(to, &ranges, &mut draft);
+            self.gather_round(to, &ranges, &mut builder);
         }
-        while limits.tells && !draft.is_full() {
-            let ranges = outbox.pop_tells(to, ROUND);
+        while limits.tells && !builder.is_full() {
+            let ranges = outbox.pop_notices(to, ROUND);
             if ranges.is_empty() {
                 break;
             }
-            self.gather_round(to, &ranges, &mut draft);
-            draft.tells = true;
+            self.gather_round(to, &ranges, &mut builder);
+            builder.tells = true;
         }
-        if let Some(demand) = outbox.take_demand(to) {
-            draft.add_demand(&demand);
+        if let Some(room_request) = outbox.take_room_request(to) {
+            builder.add_room_request(&room_request);
         }
         // The index is read after the ranges, because their messages may already reflect a cluster state that is being
         // applied.
-        draft.finish(self.acting.load(SeqCst))
+        builder.finish(self.applying_index.load(SeqCst))
     }
 
     /// Adds the messages of `ranges` to the batch, grouped by shard. A range whose messages do not all fit is queued
     /// again.
-    fn gather_round(&self, to: NodeId, ranges: &[RangeId], draft: &mut Draft) {
-        let wanted = |at| Wanted::effects(self.start_of(ranges[at]), Effects::Unsent(to));
-        for (shard, own) in self.look_ahead(ranges.len(), wanted).each() {
+    fn gather_round(&self, to: NodeId, ranges: &[RangeId], builder: &mut BatchBuilder) {
+        let target = |at| PrefetchTarget::effects(self.start_of(ranges[at]), Effects::Unsent(to));
+        for (shard, indexes) in self.prefetch_round(ranges.len(), target).each() {
             let mut shard = self.shards[shard].lock();
-            for range in own.map(|at| ranges[at]) {
+            for range in indexes.map(|at| ranges[at]) {
                 let part = shard.part_of(range);
                 shard.parts[part].unqueue(to);
-                shard.parts[part].told(to);
+                shard.parts[part].unqueue_notice(to);
                 let Some(addressee) = shard.parts[part].range.addressee(to) else { continue };
-                let flow = match draft.is_full() {
+                let flow = match builder.is_full() {
                     true => ControlFlow::Break(()),
-                    false => draft.fill(&self.shared, &mut shard, part, addressee),
+                    false => builder.add_range(&self.shared, &mut shard, part, addressee),
                 };
                 let part = &mut shard.parts[part];
                 if flow.is_break() || part.range.wants_to_fill(to) {
@@ -165,7 +165,7 @@ impl Engine {
     }
 }
 
-impl Draft {
+impl BatchBuilder {
     fn new(limits: GatherLimits, now: Now, ranges: usize) -> Self {
         let mut bytes = SPARE.take();
         bytes.clear();
@@ -179,29 +179,34 @@ impl Draft {
     }
 
     /// Adds a range's pending messages to the batch. Returns `Break` if the batch is full first.
-    fn fill(&mut self, shared: &Shared, shard: &mut Shard, part: usize, to: Addressee) -> ControlFlow<()> {
+    fn add_range(&mut self, shared: &Shared, shard: &mut Shard, part: usize, to: Addressee) -> ControlFlow<()> {
         // A full replica must receive the refused effect and the evictions that make room for it in the same batch.
-        let is_whole = shard.parts[part].range.refusals(to.member.node) > 0;
+        let sends_all = shard.parts[part].range.refusals(to.member.node) > 0;
         loop {
-            if self.is_full() && !is_whole {
+            if self.is_full() && !sends_all {
                 return ControlFlow::Break(());
             }
             let (node, may_fill) = (to.member.node, !self.is_full() && self.fill_bytes < self.limits.fill_bytes_max);
             let next = match shard.parts[part].range.next(node, false) {
-                None if may_fill && shard.is_chunk_here(shared, part, node, self.now) => {
+                None if may_fill && shard.is_chunk_loaded(shared, part, node, self.now) => {
                     shard.parts[part].range.next(node, true)
                 }
                 next => next,
             };
             let Some(next) = next else { return ControlFlow::Continue(()) };
-            self.say(shared, shard, part, to, next);
+            self.add_message(shared, shard, part, to, next);
         }
     }
 
-    fn say(&mut self, shared: &Shared, shard: &mut Shard, at: usize, to: Addressee, next: Next) {
+    fn add_message(&mut self, shared: &Shared, shard: &mut Shard, at: usize, to: Addressee, next: Next) {
         let now_ms = self.now.mono_ms;
         let part = &mut shard.parts[at];
-        let sent = Sent { range: part.range.id(), to, chunk: (0, 0), is_tell: matches!(next, Next::Committed { .. }) };
+        let sent = Sent {
+            range: part.range.id(),
+            to,
+            chunk: (0, 0),
+            is_commit_notice: matches!(next, Next::Committed { .. }),
+        };
         let body = match next {
             Next::Take { applied } => Body::Take { applied },
             Next::Begin { start } => {
@@ -230,11 +235,14 @@ impl Draft {
 
     /// Adds an eviction request for the primary of a range. Unlike other messages, it names this node's membership, not
     /// the receiver's.
-    fn add_demand(&mut self, demand: &Demand) {
-        let member = Member { node: NodeId(0), membership: demand.membership };
-        let to = Addressee { member, epoch: demand.epoch };
-        let Shortage { space, items, bytes } = demand.shortage;
-        self.add(Sent { range: demand.range, to, chunk: (0, 0), is_tell: false }, Body::Evict { space, items, bytes });
+    fn add_room_request(&mut self, room_request: &RoomRequest) {
+        let member = Member { node: NodeId(0), membership: room_request.membership };
+        let to = Addressee { member, epoch: room_request.epoch };
+        let Shortage { space, items, bytes } = room_request.shortage;
+        self.add(
+            Sent { range: room_request.range, to, chunk: (0, 0), is_commit_notice: false },
+            Body::Evict { space, items, bytes },
+        );
     }
 
     fn add(&mut self, sent: Sent, body: Body<'_>) {
@@ -271,19 +279,19 @@ mod tests {
         drop(mem::take(&mut in_batch));
         drop(in_batch);
         let limits = GatherLimits { bytes_max: 100, fill_bytes_max: 0, tells: false };
-        assert_eq!(Draft::new(limits, Now::default(), 1).bytes.capacity(), 100_000);
+        assert_eq!(BatchBuilder::new(limits, Now::default(), 1).bytes.capacity(), 100_000);
     }
 
     #[test]
     fn a_batch_is_the_request_that_nodes_have_always_read() {
         let to = Addressee { member: Member { node: NodeId(2), membership: MembershipId(300) }, epoch: Epoch(7) };
-        let sent = |range| Sent { range: RangeId(range), to, chunk: (0, 0), is_tell: true };
+        let sent = |range| Sent { range: RangeId(range), to, chunk: (0, 0), is_commit_notice: true };
         for count in [1, 127, 128, 1_000] {
             for view in [0, 200, u64::MAX] {
                 let limits = GatherLimits { bytes_max: 100, fill_bytes_max: 0, tells: false };
-                let mut draft = Draft::new(limits, Now::default(), count);
-                (0..count).for_each(|range| draft.add(sent(range as u16), Body::Committed { seq: 9 }));
-                let body = draft.finish(view).expect("it has messages").body;
+                let mut builder = BatchBuilder::new(limits, Now::default(), count);
+                (0..count).for_each(|range| builder.add(sent(range as u16), Body::Committed { seq: 9 }));
+                let body = builder.finish(view).expect("it has messages").body;
                 let message = |range| Message {
                     range: RangeId(range as u16),
                     epoch: Epoch(7),

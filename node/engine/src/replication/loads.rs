@@ -19,7 +19,7 @@ use crate::{
 impl Shard {
     /// Returns whether all values of the next chunk for `to` are in memory. If not, it requests them, and the sender
     /// for `to` is woken when they are loaded.
-    pub(crate) fn is_chunk_here(&self, shared: &Shared, at: usize, to: NodeId, now: Now) -> bool {
+    pub(crate) fn is_chunk_loaded(&self, shared: &Shared, at: usize, to: NodeId, now: Now) -> bool {
         let range = &self.parts[at].range;
         let Some(from) = range.fills_from(to).filter(|_| shared.local.is_any()) else { return true };
         if shared.loads.is_reading(range.id()) {
@@ -29,10 +29,10 @@ impl Shard {
             .chunk_slots(shared, at, from)
             .filter_map(|slot| {
                 let (stub, location) = (self.local_stub(shared, slot)?, self.location_of(slot)?);
-                Some((stub.stamp, WantedRow { location, block: slot.bytes().clone() }))
+                Some((stub.stamp, WantedRow { location, block: slot.block().clone() }))
             })
             .collect();
-        rows.is_empty() || shared.loads.are_here(range.id(), to, rows, now.mono_ms)
+        rows.is_empty() || shared.loads.request_or_ready(range.id(), to, rows, now.mono_ms)
     }
 }
 

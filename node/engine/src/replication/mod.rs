@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! primary   gather ──── request ───▶ request ▶ appends, follow ▶ plan   replica
-//!           answers ◀── response ────────┘
+//!         responses ◀── response ────────┘
 //! ```
 //!
 //! Invariants, by their numbers in `docs/correctness.md`:
@@ -12,13 +12,11 @@
 //! - C1: a chunk is read and applied at the same position of the range's history.
 //! - E1, E2: a replica never drops a record on its own. If it is full, it refuses the effect and the primary evicts.
 //!
-//! Reading order: `gather` → `request` → `appends` → `follow` → `plan`, `needs` → `answers` → `chunk`, `loads` →
-//! `replica_eviction` → `copies`, `range_status`.
+//! Reading order: `gather` → `request` → `appends` → `follow` → `plan`, `needs` → `responses` → `chunk`, `loads` →
+//! `replica_eviction` → `replicas`, `range_status`.
 
-pub(super) mod answers;
 mod appends;
 pub(super) mod chunk;
-pub(super) mod copies;
 pub(super) mod follow;
 pub(super) mod gather;
 pub(super) mod loads;
@@ -26,4 +24,6 @@ pub(super) mod needs;
 pub(super) mod plan;
 pub mod range_status;
 mod replica_eviction;
+pub(super) mod replicas;
 mod request;
+pub(super) mod responses;

@@ -20,7 +20,7 @@ pub(crate) struct Needs(Vec<(Arc<Pool>, Need)>);
 
 /// A failed reservation: the pool whose limit is reached, or `None` for the node's limit, and the missing items and
 /// bytes.
-pub(crate) type Lacking = (Option<Arc<Pool>>, (u64, u64));
+pub(crate) type FailedReservation = (Option<Arc<Pool>>, (u64, u64));
 
 impl Needs {
     pub(crate) fn add(&mut self, pool: &Arc<Pool>, more: Need) {
@@ -36,7 +36,7 @@ impl Needs {
     }
 
     /// Reserves the room in all pools and in the node's budget, or in none of them.
-    pub(crate) fn reserve(&self, node: &Budget) -> Result<(), Lacking> {
+    pub(crate) fn reserve(&self, node: &Budget) -> Result<(), FailedReservation> {
         let give_back = |count: usize| {
             self.budgets().take(count).for_each(|(_, own, need)| own.release(need.taken().0, need.taken().1));
         };

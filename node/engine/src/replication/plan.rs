@@ -14,7 +14,7 @@ use ringhold_model::{Generation, NamespaceId, Version, config::Backend, value::T
 use super::needs::{Need, Needs};
 use crate::{
     records::{Block, Reason, RecordLocation, charge},
-    table::{Change, Effect, Incoming, Name, Record, Shard, Shared, Shortage, SpaceInfo, View},
+    table::{Change, Effect, EffectKey, Incoming, Record, Shard, Shared, Shortage, SpaceInfo, View},
 };
 
 /// The most keys that are searched linearly. Larger plans use a hash map.
@@ -38,7 +38,7 @@ pub(crate) struct Plan<'a> {
 struct Planned<'a> {
     info: &'a SpaceInfo,
     hash: u64,
-    key: Name,
+    key: EffectKey,
     existing: Option<Existing>,
     record: Option<Record>,
     /// The record's charge after the changes so far, or `None` if the key has no record.
@@ -53,7 +53,7 @@ struct Planned<'a> {
 struct Existing {
     at: u32,
     version: Version,
-    is_stale: bool,
+    is_cleared: bool,
     /// Whether the record has already moved to its space's new pool.
     has_changed_pool: bool,
 }
@@ -80,23 +80,23 @@ impl<'a> Plan<'a> {
 
     /// Resolves an edit into the whole record that it produces. Returns `false` if the edit's base version is missing.
     /// Other effects are left as they are.
-    pub(crate) fn complete(&mut self, shard: &Shard, version: Version, effect: &mut Effect) -> bool {
+    pub(crate) fn resolve_edit(&mut self, shard: &Shard, version: Version, effect: &mut Effect) -> bool {
         let Change::Edit(edit) = &effect.change else { return true };
         let Some(info) = self.space(shard, (effect.namespace, effect.backend), effect.generation) else {
             // The space was cleared or removed, so the edit is replaced by a removal that is a no-op here and on any
             // replica that receives it later.
-            let (key, version) = (Name::Key(edit.key.clone()), edit.delta.base);
+            let (key, version) = (EffectKey::Key(edit.key.clone()), edit.delta.base);
             effect.change = Change::Remove { key, version, reason: Reason::Deleted };
             return true;
         };
-        let at = self.key(shard, info, effect.hash, Name::Key(edit.key.clone()));
+        let at = self.key(shard, info, effect.hash, EffectKey::Key(edit.key.clone()));
         let planned = &self.keys[at];
-        let existing = planned.existing.filter(|existing| planned.charge.is_some() && !existing.is_stale);
-        let there = match (&planned.record, existing) {
+        let existing = planned.existing.filter(|existing| planned.charge.is_some() && !existing.is_cleared);
+        let current = match (&planned.record, existing) {
             (Some(record), _) => Some(&record.block),
-            (None, existing) => existing.map(|existing| shard.slots.get(existing.at).bytes()),
+            (None, existing) => existing.map(|existing| shard.slots.get(existing.at).block()),
         };
-        let Some(record) = there.and_then(|there| edit.apply(there, version)) else { return false };
+        let Some(record) = current.and_then(|current| edit.apply(current, version)) else { return false };
         effect.delta = Some(edit.delta.clone());
         effect.change = Change::Store(record);
         true
@@ -131,20 +131,20 @@ impl<'a> Plan<'a> {
             record.block = record.block.in_tier(Tier::Passing);
         }
         let charge = self.need_of(&record.block);
-        let at = self.key(shard, info, hash, Name::Record(record.block.clone()));
+        let at = self.key(shard, info, hash, EffectKey::Record(record.block.clone()));
         self.keys[at].record = Some(record);
         self.charge(shard, at, Some(charge))
     }
 
-    fn remove(&mut self, shard: &Shard, info: &'a SpaceInfo, (hash, key): (u64, &Name), version: Version) -> bool {
+    fn remove(&mut self, shard: &Shard, info: &'a SpaceInfo, (hash, key): (u64, &EffectKey), version: Version) -> bool {
         let at = self.key(shard, info, hash, key.clone());
         let planned = &mut self.keys[at];
-        let is_there = planned.charge.is_some();
-        let there = match &planned.record {
+        let exists = planned.charge.is_some();
+        let current = match &planned.record {
             Some(record) => Some(record.block.version()),
-            None => planned.existing.filter(|existing| is_there && !existing.is_stale).map(|existing| existing.version),
+            None => planned.existing.filter(|existing| exists && !existing.is_cleared).map(|existing| existing.version),
         };
-        if there != Some(version) {
+        if current != Some(version) {
             return false;
         }
         planned.record = None;
@@ -162,11 +162,11 @@ impl<'a> Plan<'a> {
     ) -> bool {
         let location = RecordLocation { namespace: info.namespace, backend: info.backend, hash };
         let is_local = self.shared.local.has_tiers(info.backend);
-        let at = self.key(shard, info, hash, Name::Key(key.into()));
+        let at = self.key(shard, info, hash, EffectKey::Key(key.into()));
         let planned = &mut self.keys[at];
         let record = match (&planned.record, planned.existing) {
             (Some(record), _) if !is_local => record.clone(),
-            (None, Some(existing)) if planned.charge.is_some() && !existing.is_stale => {
+            (None, Some(existing)) if planned.charge.is_some() && !existing.is_cleared => {
                 if self.shared.local.is_unwritten(location) {
                     return false;
                 }
@@ -184,11 +184,11 @@ impl<'a> Plan<'a> {
     }
 
     fn clean(&mut self, shard: &Shard, info: &'a SpaceInfo, (hash, key): (u64, &str), version: Version) -> bool {
-        let at = self.key(shard, info, hash, Name::Key(key.into()));
+        let at = self.key(shard, info, hash, EffectKey::Key(key.into()));
         let planned = &self.keys[at];
         let record = match (&planned.record, planned.existing) {
             (Some(record), _) => record.clone(),
-            (None, Some(existing)) if planned.charge.is_some() && !existing.is_stale => {
+            (None, Some(existing)) if planned.charge.is_some() && !existing.is_cleared => {
                 Record::of(shard.slots.get(existing.at))
             }
             _ => return false,
@@ -212,7 +212,7 @@ impl<'a> Plan<'a> {
         let planned = &mut self.keys[at];
         // A replaced record stays in its pool. A record of a cleared generation is removed, and its successor goes into
         // the space's current pool.
-        let has_changed = planned.existing.is_none_or(|existing| existing.is_stale || existing.has_changed_pool);
+        let has_changed = planned.existing.is_none_or(|existing| existing.is_cleared || existing.has_changed_pool);
         let had_changed = match planned.existing {
             Some(existing) if planned.last == 0 => existing.has_changed_pool,
             _ => has_changed,
@@ -233,20 +233,20 @@ impl<'a> Plan<'a> {
     }
 
     /// Returns a key's index in the plan, adding the key if it is new.
-    fn key(&mut self, shard: &Shard, info: &'a SpaceInfo, hash: u64, key: Name) -> usize {
-        let is_it = |planned: &Planned<'_>| {
+    fn key(&mut self, shard: &Shard, info: &'a SpaceInfo, hash: u64, key: EffectKey) -> usize {
+        let is_same_key = |planned: &Planned<'_>| {
             planned.hash == hash && planned.info.number == info.number && planned.key.bytes() == key.bytes()
         };
         let mut before = None;
         if self.keys.len() <= SEARCHED_MAX {
-            if let Some(at) = self.keys.iter().position(is_it) {
+            if let Some(at) = self.keys.iter().position(is_same_key) {
                 return at;
             }
         } else {
             before = self.positions.get(&hash).copied();
             let mut next = before;
             while let Some(at) = next {
-                if is_it(&self.keys[at]) {
+                if is_same_key(&self.keys[at]) {
                     return at;
                 }
                 next = self.keys[at].before;
@@ -254,10 +254,10 @@ impl<'a> Plan<'a> {
         }
         let existing = shard.find(info.number, hash, key.bytes()).map(|at| {
             let slot = shard.slots.get(at);
-            let (version, has_changed_pool) = (slot.bytes().version(), slot.has_changed_pool());
-            (Existing { at, version, is_stale: shard.is_stale(slot), has_changed_pool }, slot)
+            let (version, has_changed_pool) = (slot.block().version(), slot.has_changed_pool());
+            (Existing { at, version, is_cleared: shard.is_cleared(slot), has_changed_pool }, slot)
         });
-        let charge = existing.map(|(_, slot)| self.need_of(slot.bytes()));
+        let charge = existing.map(|(_, slot)| self.need_of(slot.block()));
         let existing = existing.map(|(existing, _)| existing);
         self.keys.push(Planned { info, hash, key, existing, record: None, charge, last: 0, before });
         self.index();
@@ -294,14 +294,14 @@ impl<'a> Plan<'a> {
         self.shared.overdrawn_bytes.fetch_add(bytes, Relaxed);
     }
 
-    /// Applies the plan, whose room must be reserved. Removed and replaced blocks are added to `gone`, to be dropped
+    /// Applies the plan, whose room must be reserved. Removed and replaced blocks are added to `to_drop`, to be dropped
     /// after unlocking.
-    pub(crate) fn execute(&mut self, shard: &mut Shard, gone: &mut Vec<Block>) {
+    pub(crate) fn execute(&mut self, shard: &mut Shard, to_drop: &mut Vec<Block>) {
         if self.keys.len() > 1 {
             self.keys.sort_by_key(|planned| planned.last);
         }
         for planned in self.keys.drain(..).filter(|planned| planned.last > 0) {
-            gone.extend(planned.execute(self.shared, shard));
+            to_drop.extend(planned.execute(self.shared, shard));
         }
         self.needs.release(&self.shared.total);
         self.clear();
@@ -320,24 +320,24 @@ impl Planned<'_> {
     /// Applies the key's final state, and returns the block that it displaced. The plan does the accounting of room.
     fn execute(self, shared: &Shared, shard: &mut Shard) -> Option<Block> {
         let mut existing = self.existing;
-        let mut gone = None;
-        if let Some(Existing { at, is_stale, .. }) = existing
-            && (is_stale || self.record.is_none())
+        let mut to_drop = None;
+        if let Some(Existing { at, is_cleared, .. }) = existing
+            && (is_cleared || self.record.is_none())
         {
             let unlinked = shard.unlink(shared, at);
             shard.drop_row(shared, (unlinked.space, self.hash), &unlinked.record.block, (Reason::Deleted, 0));
-            if is_stale && let Some(space) = shard.spaces[usize::from(unlinked.space)].as_mut() {
+            if is_cleared && let Some(space) = shard.spaces[usize::from(unlinked.space)].as_mut() {
                 space.purged(unlinked.generation, unlinked.record.deadline_ms, unlinked.part);
             }
-            gone = Some(unlinked.record.block);
+            to_drop = Some(unlinked.record.block);
             existing = None;
         }
-        let Some(record) = self.record else { return gone };
+        let Some(record) = self.record else { return to_drop };
         let tick = shared.tick();
-        let incoming = Incoming::at_copy(record, (self.info, self.hash), tick);
+        let incoming = Incoming::replicated(record, (self.info, self.hash), tick);
         let Some(Existing { at, .. }) = existing else {
             shard.insert(shared, incoming);
-            return gone;
+            return to_drop;
         };
         if shard.parts[shard.part_index(shared, self.hash)].is_listed {
             shard.touch(at, tick);

@@ -23,12 +23,12 @@ pub(crate) struct ByShard {
 
 /// An iterator over the indexes of one shard's keys, in ascending order.
 #[derive(Clone, Copy)]
-pub(crate) struct Places<'r> {
+pub(crate) struct KeyIndexes<'r> {
     nexts: &'r [u8; ROUND],
     next: u8,
 }
 
-impl Iterator for Places<'_> {
+impl Iterator for KeyIndexes<'_> {
     type Item = usize;
 
     fn next(&mut self) -> Option<usize> {
@@ -53,7 +53,7 @@ impl ByShard {
     }
 
     /// Returns each shard that has keys, with the indexes of those keys.
-    pub(crate) fn each(&self) -> impl Iterator<Item = (usize, Places<'_>)> {
-        self.firsts.iter().map(|&(shard, next)| (usize::from(shard), Places { nexts: &self.nexts, next }))
+    pub(crate) fn each(&self) -> impl Iterator<Item = (usize, KeyIndexes<'_>)> {
+        self.firsts.iter().map(|&(shard, next)| (usize::from(shard), KeyIndexes { nexts: &self.nexts, next }))
     }
 }

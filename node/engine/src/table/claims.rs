@@ -11,7 +11,7 @@ use std::{
 
 use ringhold_model::{OpId, Version, wire::Fault};
 
-use super::range::{Commit, Tickets, Waiters, Woken};
+use super::range::{Commit, Tickets, Waiters, Wakeups};
 
 /// The most claims of one space in one shard.
 const SPACE_CLAIMS_MAX: usize = 1_024;
@@ -58,9 +58,9 @@ impl Claim {
 
 impl Drop for Claim {
     fn drop(&mut self) {
-        let mut woken = Woken::default();
-        self.waiters.lost(&mut woken);
-        woken.tell();
+        let mut wakeups = Wakeups::default();
+        self.waiters.lost(&mut wakeups);
+        wakeups.wake();
     }
 }
 
@@ -71,8 +71,8 @@ impl Claims {
     /// # Errors
     /// `TooManyLeases` if the space has used up its share of the table.
     pub(crate) fn enter(&mut self, place: Place, claim: Claim, now_ms: u64) -> Result<(Version, bool), Fault> {
-        if let Some(there) = self.holding(place, now_ms).filter(|there| there.key == claim.key) {
-            return Ok((there.token, there.by == claim.by));
+        if let Some(existing) = self.find_valid(place, now_ms).filter(|existing| existing.key == claim.key) {
+            return Ok((existing.token, existing.by == claim.by));
         }
         let (space, hash) = place;
         if !self.has_room(space) {
@@ -99,7 +99,7 @@ impl Claims {
     /// Returns the token that a write with these tags must present, or `None` if there is no valid claim or one of the
     /// tags was invalidated.
     pub(crate) fn token(&self, place: Place, tags: &[&str], now_ms: u64) -> Option<Version> {
-        let claim = self.holding(place, now_ms)?;
+        let claim = self.find_valid(place, now_ms)?;
         let is_invalidated = |tag: &&str| claim.invalidated.iter().any(|invalidated| **invalidated == **tag);
         (!tags.iter().any(is_invalidated)).then_some(claim.token)
     }
@@ -149,7 +149,7 @@ impl Claims {
         }
     }
 
-    fn holding(&self, (space, hash): Place, now_ms: u64) -> Option<&Claim> {
+    fn find_valid(&self, (space, hash): Place, now_ms: u64) -> Option<&Claim> {
         self.spaces.get(&space)?.get(&hash).filter(|claim| claim.ends_at_ms > now_ms)
     }
 

@@ -90,7 +90,7 @@ pub struct Engine {
     pub(crate) registry: Mutex<Registry>,
     /// The applied index of the newest cluster state that any range may reflect. It is ahead of `applied` while a state
     /// is being applied.
-    pub(crate) acting: AtomicU64,
+    pub(crate) applying_index: AtomicU64,
     /// The spaces whose records still have to move to the lists of a new policy or pool. This lock is taken before any
     /// shard's lock, never after.
     pub(crate) switches: Mutex<VecDeque<Switch>>,
@@ -108,7 +108,7 @@ pub struct Engine {
 pub(crate) struct Switch {
     pub info: Arc<SpaceInfo>,
     /// Whether the LFU priorities must be recomputed.
-    pub ages: bool,
+    pub aging_changed: bool,
 }
 
 impl Engine {
@@ -150,7 +150,7 @@ impl Engine {
             view,
             applied: AtomicU64::new(0),
             registry: Mutex::new(registry),
-            acting: AtomicU64::new(0),
+            applying_index: AtomicU64::new(0),
             switches: Mutex::default(),
             moving: Mutex::default(),
             has_early_promise: AtomicBool::new(false),

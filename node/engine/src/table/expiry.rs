@@ -6,7 +6,7 @@
 use ringhold_model::Generation;
 
 use super::{
-    report::Described,
+    report::ChangeDescription,
     shard::{Shard, Shared},
 };
 use crate::records::{ORDINAL_MAX, Reason};
@@ -31,14 +31,14 @@ impl Shard {
             return Some(at);
         }
         // An expired record stays, hidden from reads, while it is in its stale window or its removal cannot be ordered.
-        if self.is_stale(slot) || (slot.end_ms() <= now_ms && self.may_remove(shared, hash)) {
+        if self.is_cleared(slot) || (slot.end_ms() <= now_ms && self.may_remove(shared, hash)) {
             self.remove(shared, at, Reason::Expired, now_ms);
         }
         None
     }
 
     /// Removes the expired or cleared record of a key that has no live one, before the key is written or deleted.
-    pub(crate) fn free_hidden(&mut self, shared: &Shared, (number, hash): (u16, u64), key: &[u8], now_ms: u64) {
+    pub(crate) fn free_hidden_record(&mut self, shared: &Shared, (number, hash): (u16, u64), key: &[u8], now_ms: u64) {
         if let Some(at) = self.find(number, hash, key) {
             self.remove(shared, at, Reason::Expired, now_ms);
         }
@@ -55,11 +55,11 @@ impl Shard {
             if end_ms > now_ms {
                 // The record enters its stale window. It is not removed yet, but ordinary reads miss from now on.
                 if shared.ranges.feed.is_recording()
-                    && !self.is_stale(slot)
+                    && !self.is_cleared(slot)
                     && self.parts[self.part_index(shared, hash)].range.may_order()
                 {
-                    let (space, block) = (slot.space, slot.bytes().clone());
-                    self.report_change(shared, (space, hash), block.key(), Described::removal(Reason::Expired));
+                    let (space, block) = (slot.space, slot.block().clone());
+                    self.report_change(shared, (space, hash), block.key(), ChangeDescription::removal(Reason::Expired));
                 }
                 self.keep_expired(at, end_ms);
             } else if self.may_remove(shared, hash) {
@@ -71,7 +71,7 @@ impl Shard {
         }
         self.next_due = self.wheel.next_due_ms().unwrap_or(u64::MAX);
         #[cfg(test)]
-        self.note_looks(before - *budget);
+        self.note_examined(before - *budget);
         freed
     }
 
@@ -86,7 +86,7 @@ impl Shard {
     /// Clears a space by starting a new generation. The old records are freed later by [`Shard::purge`].
     pub(crate) fn clear(&mut self, shared: &Shared, number: u16, generation: Generation, now_ms: u64) {
         let Some(Some(space)) = self.spaces.get_mut(usize::from(number)) else { return };
-        if space.ordinal == ORDINAL_MAX && space.stale > 0 {
+        if space.ordinal == ORDINAL_MAX && space.cleared_records > 0 {
             // The ordinal is about to wrap around, so all older generations must be freed now, however long that takes.
             self.purge(shared, number, now_ms, &mut u32::MAX.clone());
         }
@@ -111,16 +111,16 @@ impl Shard {
     pub(crate) fn purge(&mut self, shared: &Shared, number: u16, now_ms: u64, budget: &mut u32) {
         while *budget > 0 {
             let Some(space) = self.space_at(number) else { return };
-            if space.stale == 0 {
+            if space.cleared_records == 0 {
                 return;
             }
             let from = space.purge_from.max(self.first_hash(shared));
             let bucket = space.index.bucket_of(from);
-            let stale = |at: &u32| self.slots.get(*at).generation() != space.ordinal;
-            let doomed: Vec<u32> = space.index.chain(&self.slots, bucket).filter(stale).collect();
+            let is_old = |at: &u32| self.slots.get(*at).generation() != space.ordinal;
+            let victims: Vec<u32> = space.index.chain(&self.slots, bucket).filter(is_old).collect();
             let next = space.index.bucket_end(from, bucket).unwrap_or(0);
-            *budget = budget.saturating_sub(1 + doomed.len() as u32);
-            for at in doomed {
+            *budget = budget.saturating_sub(1 + victims.len() as u32);
+            for at in victims {
                 self.remove(shared, at, Reason::Invalidated, now_ms);
             }
             if let Some(Some(space)) = self.spaces.get_mut(usize::from(number)) {

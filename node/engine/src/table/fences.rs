@@ -98,7 +98,7 @@ impl Shard {
         let covered: Vec<u64> = open
             .filter(|(hash, hold)| {
                 let item = self.find(hold.space, *hash, hold.key.as_bytes()).filter(|_| hold.staged.base.is_some());
-                item.is_some_and(|at| fence.covers(self.slots.get(at).bytes()))
+                item.is_some_and(|at| fence.covers(self.slots.get(at).block()))
             })
             .map(|(hash, _)| hash)
             .collect();

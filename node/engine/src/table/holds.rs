@@ -14,7 +14,7 @@ use ringhold_model::{RouterId, fail_point::FailPoint, wire::Fault};
 
 use super::{
     quota::Allowance,
-    range::{Commit, Tickets, Waiters, Woken},
+    range::{Commit, Tickets, Waiters, Wakeups},
     staged::Staged,
 };
 use crate::{policy::Pool, records::Budget};
@@ -113,9 +113,9 @@ struct Waiter {
 
 impl Drop for Waiter {
     fn drop(&mut self) {
-        let mut woken = Woken::default();
-        self.wake.lost(&mut woken);
-        woken.tell();
+        let mut wakeups = Wakeups::default();
+        self.wake.lost(&mut wakeups);
+        wakeups.wake();
     }
 }
 
@@ -124,10 +124,10 @@ impl Entry {
     /// the queue.
     fn wake(&mut self) {
         if self.hold.is_none() {
-            let mut woken = Woken::default();
-            let may_go = self.queue.iter_mut().enumerate().filter(|(at, waiter)| *at == 0 || !waiter.wants_hold);
-            may_go.for_each(|(_, waiter)| waiter.wake.lost(&mut woken));
-            woken.tell();
+            let mut wakeups = Wakeups::default();
+            let runnable = self.queue.iter_mut().enumerate().filter(|(at, waiter)| *at == 0 || !waiter.wants_hold);
+            runnable.for_each(|(_, waiter)| waiter.wake.lost(&mut wakeups));
+            wakeups.wake();
         }
     }
 }

@@ -5,7 +5,7 @@
 
 use std::collections::HashMap;
 
-use super::range::{Commit, Tickets, Waiters, Woken};
+use super::range::{Commit, Tickets, Waiters, Wakeups};
 
 /// The number of a space, and the hash of a key in it.
 type Place = (u16, u64);
@@ -47,7 +47,7 @@ impl KeyWaits {
 }
 
 fn wake(waiters: &mut Waiters) {
-    let mut woken = Woken::default();
-    waiters.lost(&mut woken);
-    woken.tell();
+    let mut wakeups = Wakeups::default();
+    waiters.lost(&mut wakeups);
+    wakeups.wake();
 }

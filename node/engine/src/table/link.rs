@@ -31,7 +31,7 @@ pub(crate) struct Incoming<'a> {
 
 impl<'a> Incoming<'a> {
     /// Wraps a record that was received from another node.
-    pub(crate) fn at_copy(record: Record, (info, hash): (&'a SpaceInfo, u64), tick: u64) -> Self {
+    pub(crate) fn replicated(record: Record, (info, hash): (&'a SpaceInfo, u64), tick: u64) -> Self {
         let Record { block, deadline_ms, accessed_at_ms, access_count } = record;
         Self {
             hash,
@@ -56,7 +56,7 @@ pub(crate) struct Unlinked {
     pub generation: u16,
     /// Whether the record had moved to its space's new pool; see [`Slot::has_changed_pool`].
     pub has_changed_pool: bool,
-    pub is_stale: bool,
+    pub is_cleared: bool,
     pub hash: u64,
     /// The record's charge in bytes, which is still reserved.
     pub charge: u64,
@@ -69,7 +69,7 @@ impl Shard {
         let Incoming { hash, info, block, deadline_ms, accessed_at_ms, access_count, tick, has_row, .. } = incoming;
         let counted = Counted { hash, version: block.version(), charge: (shared.charge)(&block) };
         let part = self.part_index(shared, hash);
-        shared.entered(info, hash, &block, has_row);
+        shared.register_row(info, hash, &block, has_row);
         let at = self.slots.insert(hash, block);
         let space = self.space(shared, info);
         let (ordinal, has_changed_pool) = (space.ordinal, space.former_pool.is_some());
@@ -83,7 +83,7 @@ impl Shard {
         slot.access_count = u32::try_from(access_count).unwrap_or(u32::MAX);
         let space = self.spaces[usize::from(info.number)].as_mut().expect("made above");
         space.index.insert(&mut self.slots, at);
-        space.tags.insert(at, self.slots.get(at).bytes());
+        space.tags.insert(at, self.slots.get(at).block());
         space.tally.items += 1;
         space.tally.bytes += counted.charge;
         let part = &mut self.parts[part];
@@ -108,23 +108,23 @@ impl Shard {
     pub(crate) fn replace(&mut self, shared: &Shared, at: u32, incoming: Incoming<'_>) -> (Option<Block>, u64) {
         let Incoming { hash, info, block, deadline_ms, accessed_at_ms, access_count, tick, is_new, has_row } = incoming;
         let part = self.part_index(shared, hash);
-        shared.entered(info, hash, &block, has_row);
-        let old = self.slots.get(at).bytes();
+        shared.register_row(info, hash, &block, has_row);
+        let old = self.slots.get(at).block();
         self.drop_other_row(shared, (info.number, hash), old, &block);
         if old.is_dirty() && !block.is_dirty() {
             self.drop_journal_row(shared, (info.number, hash), old);
         }
-        let gone = Counted { hash, version: old.version(), charge: (shared.charge)(old) };
+        let before = Counted { hash, version: old.version(), charge: (shared.charge)(old) };
         let new = Counted { hash, version: block.version(), charge: (shared.charge)(&block) };
         self.count_led(part, info.number, |led| {
             led.admit(0, new.charge);
-            led.release(0, gone.charge);
+            led.release(0, before.charge);
         });
         let space = self.spaces[usize::from(info.number)].as_mut().expect("a used slot's space is there");
         space.tags.replace(at, old, &block);
-        space.tally.bytes = space.tally.bytes + new.charge - gone.charge;
+        space.tally.bytes = space.tally.bytes + new.charge - before.charge;
         let part = &mut self.parts[part];
-        part.sums.replace(info.number, gone, new);
+        part.sums.replace(info.number, before, new);
         let is_listed = part.is_listed;
         let slot = self.slots.get_mut(at);
         slot.set_accessed_at_ms(accessed_at_ms);
@@ -132,18 +132,18 @@ impl Shard {
         let old = slot.block.replace(block);
         if is_listed {
             let slot = self.slots.get(at);
-            let (list, pool) = (space.list_for(slot.bytes(), deadline_ms.is_some()), space.pool_of(slot));
-            self.lists.prepare(&mut self.slots, PoolCharge { pool, bytes: gone.charge }, at, list);
+            let (list, pool) = (space.list_for(slot.block(), deadline_ms.is_some()), space.pool_of(slot));
+            self.lists.prepare(&mut self.slots, PoolCharge { pool, bytes: before.charge }, at, list);
             self.wheel.remove(&mut self.slots, at);
             self.expire_at(shared, at, deadline_ms);
             let space = self.spaces[usize::from(info.number)].as_ref().expect("a used slot's space is there");
             let pool_charge = PoolCharge { pool: space.pool_of(self.slots.get(at)), bytes: new.charge };
-            self.lists.renew(&mut self.slots, pool_charge, gone.charge, at, list, (tick, is_new));
+            self.lists.renew(&mut self.slots, pool_charge, before.charge, at, list, (tick, is_new));
         } else {
             self.slots.set_rank(at, tick);
             self.slots.get_mut(at).set_deadline_ms(deadline_ms.map_or(0, wheel::clamped));
         }
-        (old, gone.charge.saturating_sub(new.charge))
+        (old, before.charge.saturating_sub(new.charge))
     }
 
     /// Replaces a record's block with another form of the same version, such as one with or without its cached value.
@@ -152,29 +152,29 @@ impl Shard {
     /// Any additional room must be reserved already. Room that is no longer needed is released.
     pub(crate) fn exchange(&mut self, shared: &Shared, at: u32, block: Block) -> Block {
         let slot = self.slots.get(at);
-        let (hash, number, rank, old) = (slot.hash, slot.space, self.slots.rank(at), slot.bytes());
+        let (hash, number, rank, old) = (slot.hash, slot.space, self.slots.rank(at), slot.block());
         let items = charge::items(old).saturating_sub(charge::items(&block));
-        let gone = Counted { hash, version: old.version(), charge: (shared.charge)(old) };
+        let before = Counted { hash, version: old.version(), charge: (shared.charge)(old) };
         let new = Counted { hash, version: block.version(), charge: (shared.charge)(&block) };
         let part_index = self.part_index(shared, hash);
         self.count_led(part_index, number, |led| {
             led.admit(0, new.charge);
-            led.release(0, gone.charge);
+            led.release(0, before.charge);
         });
         let space = self.spaces[usize::from(number)].as_mut().expect("a used slot's space is there");
-        space.tally.bytes = space.tally.bytes + new.charge - gone.charge;
+        space.tally.bytes = space.tally.bytes + new.charge - before.charge;
         let pool = space.pool_of(self.slots.get(at)).clone();
         let part = &mut self.parts[part_index];
-        part.sums.replace(number, gone, new);
+        part.sums.replace(number, before, new);
         let is_listed = part.is_listed;
         if is_listed {
-            self.lists.take(&mut self.slots, PoolCharge { pool: &pool, bytes: gone.charge }, at);
+            self.lists.remove(&mut self.slots, PoolCharge { pool: &pool, bytes: before.charge }, at);
         }
         let old = self.slots.get_mut(at).block.replace(block).expect("a linked slot holds a block");
         if is_listed {
             self.enlist(at, rank, new.charge);
         }
-        pool.release(&shared.total, items, gone.charge.saturating_sub(new.charge));
+        pool.release(&shared.total, items, before.charge.saturating_sub(new.charge));
         old
     }
 
@@ -184,24 +184,24 @@ impl Shard {
         let Slot { hash, space: number, access_count, .. } = *slot;
         let (generation, has_changed_pool) = (slot.generation(), slot.has_changed_pool());
         let (deadline_ms, accessed_at_ms) = (slot.deadline_ms(), slot.accessed_at_ms());
-        let counted = Counted { hash, version: slot.bytes().version(), charge: (shared.charge)(slot.bytes()) };
+        let counted = Counted { hash, version: slot.block().version(), charge: (shared.charge)(slot.block()) };
         let part_index = self.part_index(shared, hash);
         let part = &mut self.parts[part_index];
         let space = self.spaces[usize::from(number)].as_mut().expect("a used slot's space is there");
         space.index.remove(&mut self.slots, at);
-        space.tags.remove(at, self.slots.get(at).bytes());
-        let is_stale = generation != space.ordinal;
-        if !is_stale {
+        space.tags.remove(at, self.slots.get(at).block());
+        let is_cleared = generation != space.ordinal;
+        if !is_cleared {
             space.tally.items -= 1;
             space.tally.bytes -= counted.charge;
             part.sums.subtract(number, counted);
         }
         if part.is_listed {
             let pool = space.pool_by(has_changed_pool);
-            self.lists.take(&mut self.slots, PoolCharge { pool, bytes: counted.charge }, at);
+            self.lists.remove(&mut self.slots, PoolCharge { pool, bytes: counted.charge }, at);
             self.wheel.remove(&mut self.slots, at);
         }
-        if !is_stale {
+        if !is_cleared {
             self.count_led(part_index, number, |led| led.release(1, counted.charge));
         }
         let part = &mut self.parts[part_index];
@@ -214,7 +214,7 @@ impl Shard {
         let block = self.slots.remove(at).expect("a linked slot holds a block");
         let record = Record { block, deadline_ms, accessed_at_ms, access_count };
         let charge = counted.charge;
-        Unlinked { part: part_index, space: number, generation, has_changed_pool, is_stale, hash, charge, record }
+        Unlinked { part: part_index, space: number, generation, has_changed_pool, is_cleared, hash, charge, record }
     }
 
     /// Adds a record to the eviction list of its policy.

@@ -8,10 +8,10 @@ use ringhold_model::{fail_point::FailPoint, wire::Edit};
 use super::{
     range::{
         delta::Delta,
-        effect::{Change, Effect, Name},
+        effect::{Change, Effect, EffectKey},
         record::Record,
     },
-    report::Described,
+    report::ChangeDescription,
     shard::{Shard, Shared},
     space::{Space, SpaceInfo},
 };
@@ -31,7 +31,7 @@ pub(crate) struct Removed {
 impl Record {
     pub(crate) fn of(slot: &Slot) -> Self {
         Self {
-            block: slot.bytes().clone(),
+            block: slot.block().clone(),
             deadline_ms: slot.deadline_ms(),
             accessed_at_ms: slot.accessed_at_ms(),
             access_count: slot.access_count,
@@ -74,7 +74,7 @@ impl Shard {
                 generation: generation(),
                 hash,
                 change: Change::Store(record()),
-                delta: edit.zip(existing).and_then(|(edit, at)| Delta::new(slots.get(at).bytes(), edit)),
+                delta: edit.zip(existing).and_then(|(edit, at)| Delta::new(slots.get(at).block(), edit)),
                 op: Some(op()),
                 reply: None,
                 before: existing.map(|at| Record::of(slots.get(at))),
@@ -84,7 +84,7 @@ impl Shard {
         let seq = (!submitted.is_committed).then_some(submitted.version.seq);
         self.claims.end((info.number, hash), &mut part.waiters, seq);
         self.key_waits.wake((info.number, hash));
-        if submitted.is_committed && part.wants_copies && part.range.copies() == 1 {
+        if submitted.is_committed && part.wants_replicas && part.range.copies() == 1 {
             shared.ranges.single_copy_writes.fetch_add(1, Relaxed);
         }
         submitted
@@ -108,29 +108,33 @@ impl Shard {
         let slot = self.slots.get(at);
         let range = &self.parts[self.part_index(shared, slot.hash)].range;
         let is_ordered = reason != Reason::Wiped && range.may_order();
-        let gone = self.unlink(shared, at);
-        let part = &mut self.parts[gone.part];
-        let space = self.spaces[usize::from(gone.space)].as_mut().expect("a used slot's space is there");
-        space.pool_by(gone.has_changed_pool).release(&shared.total, charge::items(&gone.record.block), gone.charge);
-        let record = gone.record;
-        if gone.is_stale {
+        let unlinked = self.unlink(shared, at);
+        let part = &mut self.parts[unlinked.part];
+        let space = self.spaces[usize::from(unlinked.space)].as_mut().expect("a used slot's space is there");
+        space.pool_by(unlinked.has_changed_pool).release(
+            &shared.total,
+            charge::items(&unlinked.record.block),
+            unlinked.charge,
+        );
+        let record = unlinked.record;
+        if unlinked.is_cleared {
             // Every node learns of a clear through Raft and frees the cleared records itself, so no effect is needed.
-            space.purged(gone.generation, record.deadline_ms, gone.part);
+            space.purged(unlinked.generation, record.deadline_ms, unlinked.part);
         }
-        if gone.is_stale || !is_ordered {
+        if unlinked.is_cleared || !is_ordered {
             // A row stores its generation, so a cleared row is as harmless as an expired one until it is deleted.
-            let reason = if gone.is_stale { Reason::Expired } else { reason };
-            self.drop_row(shared, (gone.space, gone.hash), &record.block, (reason, 0));
+            let reason = if unlinked.is_cleared { Reason::Expired } else { reason };
+            self.drop_row(shared, (unlinked.space, unlinked.hash), &record.block, (reason, 0));
             return Removed { block: record.block, waits_for: None };
         }
         count(space, reason, now_ms);
-        let travels = match reason {
+        let is_replicated = match reason {
             Reason::Evicted => !FailPoint::KeepEvictionsLocal.is_set(),
             Reason::Invalidated => !FailPoint::KeepRemovalsLocal.is_set(),
             Reason::Deleted | Reason::Expired | Reason::Wiped => true,
         };
-        if !travels {
-            self.drop_row(shared, (gone.space, gone.hash), &record.block, (reason, 0));
+        if !is_replicated {
+            self.drop_row(shared, (unlinked.space, unlinked.hash), &record.block, (reason, 0));
             return Removed { block: record.block, waits_for: None };
         }
         let submitted = part.submit(&shared.ranges, |_| {
@@ -138,12 +142,12 @@ impl Shard {
                 namespace: space.namespace,
                 backend: space.backend,
                 generation: space.generation,
-                hash: gone.hash,
+                hash: unlinked.hash,
                 op,
                 delta: None,
                 reply: None,
                 change: Change::Remove {
-                    key: Name::Record(record.block.clone()),
+                    key: EffectKey::Record(record.block.clone()),
                     version: record.block.version(),
                     reason,
                 },
@@ -154,9 +158,14 @@ impl Shard {
         let waits_for = (!submitted.is_committed).then_some(submitted.version.seq);
         // An operation reports its own removal to the change feed, because only it knows the event names.
         if op.is_none() && shared.ranges.feed.is_recording() {
-            self.report_change(shared, (gone.space, gone.hash), record.block.key(), Described::removal(reason));
+            self.report_change(
+                shared,
+                (unlinked.space, unlinked.hash),
+                record.block.key(),
+                ChangeDescription::removal(reason),
+            );
         }
-        self.drop_row(shared, (gone.space, gone.hash), &record.block, (reason, waits_for.unwrap_or(0)));
+        self.drop_row(shared, (unlinked.space, unlinked.hash), &record.block, (reason, waits_for.unwrap_or(0)));
         Removed { block: record.block, waits_for }
     }
 }

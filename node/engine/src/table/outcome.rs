@@ -52,7 +52,7 @@ pub struct Item {
 impl Item {
     #[inline]
     pub(crate) fn of(slot: &Slot, info: &SpaceInfo, now: Now) -> Self {
-        let block = slot.bytes().clone();
+        let block = slot.block().clone();
         Self {
             hash: slot.hash,
             strategy: info.strategy(block.strategy()),
@@ -142,10 +142,10 @@ impl Item {
     fn with_json_kind(&self, value: &[u8]) -> Block {
         let block = &self.block;
         let record = NewRecord { value, data_type: block.data_type().data_type().into(), ..block.record() };
-        let mut told =
+        let mut relabelled =
             Block::build(block.key(), &record, block.created_at_ms()).expect("its other parts are as they were");
-        told.stamp(block.version());
-        told
+        relabelled.set_version(block.version());
+        relabelled
     }
 
     /// Returns the value's data type.

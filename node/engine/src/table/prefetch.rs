@@ -17,7 +17,7 @@ use super::{
     shard::Shard,
 };
 use crate::{
-    records::{Probe, fetch, fetch_end, fetch_lines},
+    records::{Probe, prefetch, prefetch_end, prefetch_lines},
     replica::Entry,
 };
 
@@ -34,7 +34,7 @@ const EFFECTS_MAX: usize = 16;
 
 /// The data that one operation or message will touch.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Wanted {
+pub(crate) struct PrefetchTarget {
     /// The key's hash or, if there is no key, any hash in the range.
     pub hash: u64,
     /// The kind of access to the key, and the number of its space.
@@ -49,7 +49,7 @@ pub(crate) enum Access {
     /// A write at the primary.
     Write,
     /// A replicated write at a replica.
-    Copy,
+    Replicate,
 }
 
 /// The effects in a range's tail that should be prefetched.
@@ -62,7 +62,7 @@ pub(crate) enum Effects {
     Until(u64),
 }
 
-impl Wanted {
+impl PrefetchTarget {
     /// Describes an access to a key that touches no effects.
     pub(crate) const fn key(access: Access, space: u16, hash: u64) -> Self {
         Self { hash, key: Some((access, space)), effects: Effects::None }
@@ -80,47 +80,47 @@ impl Engine {
         let view = self.view.load();
         let key = |Glimpse { space, hash, is_get }| {
             let access = if is_get { Access::Read } else { Access::Write };
-            Some(Wanted::key(access, view.space(space.0, space.1)?.number, hash))
+            Some(PrefetchTarget::key(access, view.space(space.0, space.1)?.number, hash))
         };
         let keys: SmallVec<[_; ROUND]> = frames.take(ROUND).filter_map(key).collect();
-        self.look_ahead(keys.len(), |at| keys[at]);
+        self.prefetch_round(keys.len(), |at| keys[at]);
     }
 
     /// Prefetches the data for the `count` entries of a round, and returns their indexes grouped by shard.
-    pub(crate) fn look_ahead(&self, count: usize, wanted: impl Fn(usize) -> Wanted) -> ByShard {
-        let by_shard = ByShard::new((0..count).map(|at| self.shard_number(wanted(at).hash)));
+    pub(crate) fn prefetch_round(&self, count: usize, target: impl Fn(usize) -> PrefetchTarget) -> ByShard {
+        let by_shard = ByShard::new((0..count).map(|at| self.shard_number(target(at).hash)));
         if count < KEYS_MIN {
             return by_shard;
         }
         let mut probes = [Probe::Over; ROUND];
-        self.take_step(&by_shard, &wanted, |shard, part, wanted, _| fetch_first(shard, part, wanted));
-        self.take_step(&by_shard, &wanted, |shard, part, wanted, at| probes[at] = fetch_second(shard, part, wanted));
-        self.take_step(&by_shard, &wanted, |shard, part, wanted, at| {
-            part.fetch_blocks(wanted.effects);
-            probes[at] = fetch_record(shard, wanted, probes[at]);
+        self.run_stage(&by_shard, &target, |shard, part, target, _| prefetch_bucket(shard, part, target));
+        self.run_stage(&by_shard, &target, |shard, part, target, at| probes[at] = prefetch_slot(shard, part, target));
+        self.run_stage(&by_shard, &target, |shard, part, target, at| {
+            part.prefetch_blocks(target.effects);
+            probes[at] = prefetch_record(shard, target, probes[at]);
         });
         // Few keys need further probes, so grouping them by shard would not pay off.
         for _ in 1..PROBES_MAX {
             for (at, probe) in probes[..count].iter_mut().enumerate().filter(|(_, probe)| **probe != Probe::Over) {
-                let wanted = wanted(at);
-                *probe = fetch_record(&self.shard_of(wanted.hash).lock(), wanted, *probe);
+                let target = target(at);
+                *probe = prefetch_record(&self.shard_of(target.hash).lock(), target, *probe);
             }
         }
         by_shard
     }
 
     /// Runs one prefetch stage for all entries, taking each shard's lock once.
-    fn take_step(
+    fn run_stage(
         &self,
         by_shard: &ByShard,
-        wanted: impl Fn(usize) -> Wanted,
-        mut step: impl FnMut(&Shard, &RangeState, Wanted, usize),
+        target: impl Fn(usize) -> PrefetchTarget,
+        mut step: impl FnMut(&Shard, &RangeState, PrefetchTarget, usize),
     ) {
         for (shard, places) in by_shard.each() {
             let shard = self.shards[shard].lock();
             for at in places {
-                let wanted = wanted(at);
-                step(&shard, &shard.parts[shard.part_index(&self.shared, wanted.hash)], wanted, at);
+                let target = target(at);
+                step(&shard, &shard.parts[shard.part_index(&self.shared, target.hash)], target, at);
             }
         }
     }
@@ -128,28 +128,28 @@ impl Engine {
 
 /// Stage 1: prefetches the range's state and the key's bucket.
 #[inline(always)]
-fn fetch_first(shard: &Shard, part: &RangeState, Wanted { hash, key, .. }: Wanted) {
+fn prefetch_bucket(shard: &Shard, part: &RangeState, PrefetchTarget { hash, key, .. }: PrefetchTarget) {
     match key {
-        Some((Access::Read, _)) => fetch_lines(std::ptr::from_ref(part).cast(), 2),
-        _ => fetch_lines(std::ptr::from_ref(part).cast(), size_of::<RangeState>() / 64),
+        Some((Access::Read, _)) => prefetch_lines(std::ptr::from_ref(part).cast(), 2),
+        _ => prefetch_lines(std::ptr::from_ref(part).cast(), size_of::<RangeState>() / 64),
     }
     if let Some(space) = key.and_then(|(_, space)| shard.space_at(space)) {
-        space.index.fetch(hash);
+        space.index.prefetch(hash);
     }
 }
 
 /// Stage 2: prefetches the range's queues, the key's first slot and its hot-key counter.
 #[inline(always)]
-fn fetch_second(shard: &Shard, part: &RangeState, Wanted { hash, key, effects }: Wanted) -> Probe {
-    part.fetch_effects(effects);
+fn prefetch_slot(shard: &Shard, part: &RangeState, PrefetchTarget { hash, key, effects }: PrefetchTarget) -> Probe {
+    part.prefetch_effects(effects);
     let Some((access, Some(space))) = key.map(|(access, space)| (access, shard.space_at(space))) else {
         return Probe::Over;
     };
     if access != Access::Read {
-        part.fetch_ends();
+        part.prefetch_queue_ends();
     }
-    if access != Access::Copy {
-        space.key_stats.fetch(hash);
+    if access != Access::Replicate {
+        space.key_stats.prefetch(hash);
     }
     space.index.probe(&shard.slots, hash)
 }
@@ -157,16 +157,16 @@ fn fetch_second(shard: &Shard, part: &RangeState, Wanted { hash, key, effects }:
 /// Stage 3: if the slot holds the key, prefetches its block and the list neighbours that the access will relink.
 /// Otherwise it prefetches the next slot in the chain.
 #[inline(always)]
-fn fetch_record(shard: &Shard, Wanted { hash, key, .. }: Wanted, probe: Probe) -> Probe {
+fn prefetch_record(shard: &Shard, PrefetchTarget { hash, key, .. }: PrefetchTarget, probe: Probe) -> Probe {
     let Some((access, _)) = key else { return Probe::Over };
     let Some((at, slot)) = probe.found(&shard.slots, hash) else { return probe.next(&shard.slots) };
     // A write reads only the header and key of the record that it replaces.
-    fetch_lines(slot.bytes().address(), if access == Access::Read { READ_LINES } else { HEAD_LINES });
-    if access != Access::Copy {
-        shard.slots.fetch_neighbours(at);
+    prefetch_lines(slot.block().address(), if access == Access::Read { READ_LINES } else { HEAD_LINES });
+    if access != Access::Replicate {
+        shard.slots.prefetch_neighbours(at);
     }
     if access == Access::Write {
-        shard.slots.fetch_wheel_neighbours(at);
+        shard.slots.prefetch_wheel_neighbours(at);
     }
     Probe::Over
 }
@@ -174,49 +174,49 @@ fn fetch_record(shard: &Shard, Wanted { hash, key, .. }: Wanted, probe: Probe) -
 impl RangeState {
     /// Prefetches the ends of the queues that a write appends to: the stored results and, with replicas, the tail and
     /// the waiters.
-    fn fetch_ends(&self) {
+    fn prefetch_queue_ends(&self) {
         if let Some(results) = self.range.operations.first_results() {
-            results.front().into_iter().chain(results.back()).for_each(fetch);
-            fetch_end(results);
+            results.front().into_iter().chain(results.back()).for_each(prefetch);
+            prefetch_end(results);
         }
         if self.range.copies() > 1 {
-            self.range.first_peer().into_iter().for_each(fetch);
-            fetch_end(self.range.kept());
-            fetch_end(self.waiters.queue());
+            self.range.first_peer().into_iter().for_each(prefetch);
+            prefetch_end(self.range.tail());
+            prefetch_end(self.waiters.queue());
         }
     }
 
     /// Prefetches the selected tail entries, the first peer, and the first waiter if a commit will wake it.
     #[inline(always)]
-    fn fetch_effects(&self, effects: Effects) {
+    fn prefetch_effects(&self, effects: Effects) {
         match effects {
             Effects::None => return,
             // The unsent effects are the newest ones. Their exact number is in the peer's state, which is not in the
             // cache yet.
-            Effects::Unsent(_) => self.range.kept().iter().rev().take(EFFECTS_MAX).for_each(fetch),
+            Effects::Unsent(_) => self.range.tail().iter().rev().take(EFFECTS_MAX).for_each(prefetch),
             Effects::Until(seq) => {
-                self.range.kept_until(seq).take(EFFECTS_MAX).for_each(fetch);
-                self.waiters.queue().front().into_iter().for_each(fetch);
+                self.range.tail_until(seq).take(EFFECTS_MAX).for_each(prefetch);
+                self.waiters.queue().front().into_iter().for_each(prefetch);
             }
         }
-        self.range.first_peer().into_iter().for_each(fetch);
+        self.range.first_peer().into_iter().for_each(prefetch);
     }
 
     /// Prefetches the blocks of the selected effects: the bytes to send, or the reference counts to decrement.
     #[inline(always)]
-    fn fetch_blocks(&self, effects: Effects) {
+    fn prefetch_blocks(&self, effects: Effects) {
         match effects {
             Effects::None => {}
             Effects::Unsent(to) => {
                 let sent = self.range.unsent(to).take(EFFECTS_MAX).filter_map(|entry| entry.effect.stored());
-                sent.for_each(|block| fetch_lines(block.address(), READ_LINES));
+                sent.for_each(|block| prefetch_lines(block.address(), READ_LINES));
             }
-            Effects::Until(seq) => self.range.kept_until(seq).take(EFFECTS_MAX).for_each(fetch_heads),
+            Effects::Until(seq) => self.range.tail_until(seq).take(EFFECTS_MAX).for_each(prefetch_heads),
         }
     }
 }
 
-fn fetch_heads(Entry { effect, .. }: &Entry<Effect>) {
+fn prefetch_heads(Entry { effect, .. }: &Entry<Effect>) {
     let before = effect.before.as_ref().map(|record| &record.block);
-    effect.stored().into_iter().chain(before).for_each(|block| fetch_lines(block.address(), HEAD_LINES));
+    effect.stored().into_iter().chain(before).for_each(|block| prefetch_lines(block.address(), HEAD_LINES));
 }

@@ -15,14 +15,14 @@ use crate::records::Reason;
 
 /// The description of a change, apart from its key.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Described {
+pub(crate) struct ChangeDescription {
     pub kind: EventKind,
     pub names: EventNames,
     pub is_new: bool,
     pub origin: Option<OpId>,
 }
 
-impl Described {
+impl ChangeDescription {
     /// Describes a removal that no operation on the key has requested, such as an expiry.
     pub(crate) fn removal(reason: Reason) -> Self {
         let (kind, name) = match reason {
@@ -38,17 +38,23 @@ impl Shard {
     /// Queues a change of a key for the change feed, to be published once the range's last effect is committed (rule
     /// F1). The caller has checked that the feed is recording.
     #[inline(never)]
-    pub(crate) fn report_change(&mut self, shared: &Shared, (number, hash): (u16, u64), key: &str, change: Described) {
+    pub(crate) fn report_change(
+        &mut self,
+        shared: &Shared,
+        (number, hash): (u16, u64),
+        key: &str,
+        change: ChangeDescription,
+    ) {
         let (feed, at) = (&shared.ranges.feed, self.part_index(shared, hash));
         let Some(space) = &self.spaces[usize::from(number)] else { return };
         let Some(namespace) = feed.logged_name(space.namespace) else { return };
         let part = &mut self.parts[at];
         let version = Version { epoch: part.range.epoch(), seq: part.range.applied() };
-        let Described { kind, names, is_new, origin } = change;
+        let ChangeDescription { kind, names, is_new, origin } = change;
         let event = ChangeEvent { kind, names, is_new, backend: space.backend, key: key.into(), version, origin };
-        let stamp_min = version.epoch.0.max(space.generation.0).max(space.namespace.0);
+        let feed_index_min = version.epoch.0.max(space.generation.0).max(space.namespace.0);
         let unreported = part.unreported.get_or_insert_default();
-        unreported.add_change(version.seq, number, Report { namespace, stamp_min, event });
+        unreported.add_change(version.seq, number, Report { namespace, feed_index_min, event });
         // A replica that is down must not delay the event of an expiry, for which no client waits.
         part.range.await_commit(version.seq);
         let committed = if FailPoint::ReportBeforeCommit.is_set() { version.seq } else { part.range.committed() };

@@ -13,14 +13,14 @@ use crate::records::{Block, DroppedRow, Reason, RecordLocation, Rows, STUB_BYTES
 impl Shared {
     /// Registers the row of a record that is being inserted into the table, if it needs one.
     #[inline(always)]
-    pub(crate) fn entered(&self, info: &SpaceInfo, hash: u64, block: &Block, has_row: bool) {
+    pub(crate) fn register_row(&self, info: &SpaceInfo, hash: u64, block: &Block, has_row: bool) {
         if block.has_row() || self.local.has(info.backend) {
-            self.entered_with_row(info, hash, block, has_row);
+            self.register_backed_record(info, hash, block, has_row);
         }
     }
 
     /// Registers a record that has a row in a backend, or needs one on this node's disk.
-    fn entered_with_row(&self, info: &SpaceInfo, hash: u64, block: &Block, has_row: bool) {
+    fn register_backed_record(&self, info: &SpaceInfo, hash: u64, block: &Block, has_row: bool) {
         let in_tiers = block.is_in_tiers();
         if in_tiers {
             self.has_tiers.store(true, Relaxed);
@@ -38,7 +38,7 @@ impl Shared {
 
     /// Queues an orphaned row for deletion. `after` is the sequence number that must be committed first; see
     /// [`DroppedRow`].
-    pub(crate) fn drop_one(
+    pub(crate) fn queue_orphan(
         &self,
         rows: Rows,
         location: RecordLocation,
@@ -78,7 +78,12 @@ impl Shard {
             None if is_local => shared.local.last_row(),
             _ => return,
         };
-        shared.drop_one(backend.into(), RecordLocation { namespace, backend, hash }, (block, stamp), (reason, after));
+        shared.queue_orphan(
+            backend.into(),
+            RecordLocation { namespace, backend, hash },
+            (block, stamp),
+            (reason, after),
+        );
     }
 
     /// Queues an overwritten record's row for deletion if the new record will not overwrite that row. This happens when
@@ -97,7 +102,7 @@ impl Shard {
         let (Some(stub), Some(own)) = (block.stub(), &self.spaces[usize::from(space)]) else { return };
         let location = RecordLocation { namespace: own.namespace, backend: own.backend, hash };
         let is_other = |at: u32| {
-            let other = self.slots.get(at).bytes();
+            let other = self.slots.get(at).block();
             other.is_dirty() && other.key_bytes() != block.key_bytes()
         };
         // The location stays dirty if another dirty key has the same hash.
@@ -105,7 +110,7 @@ impl Shard {
             shared.dirty.locations.lock().remove(&location);
             shared.local.needs_no_row(location);
         }
-        shared.drop_one(Rows::Journal, location, (block, stub.stamp), (Reason::Deleted, 0));
+        shared.queue_orphan(Rows::Journal, location, (block, stub.stamp), (Reason::Deleted, 0));
     }
 
     /// Returns the slots of a space that have this hash.
@@ -117,12 +122,12 @@ impl Shard {
     /// Returns whether a record's value must be loaded before use, from this node's disk or from the backend of a
     /// two-tier record.
     pub(crate) fn lacks_value(&self, shared: &Shared, slot: &Slot) -> bool {
-        self.local_stub(shared, slot).is_some() || slot.bytes().is_uncached()
+        self.local_stub(shared, slot).is_some() || slot.block().is_uncached()
     }
 
     /// Returns a record's stub if its value is on this node's disk and not in memory.
     pub(crate) fn local_stub(&self, shared: &Shared, slot: &Slot) -> Option<Stub> {
-        let (space, block) = (self.spaces[usize::from(slot.space)].as_ref()?, slot.bytes());
+        let (space, block) = (self.spaces[usize::from(slot.space)].as_ref()?, slot.block());
         block.absent().filter(|_| shared.local.has_row_of(space.backend, block))
     }
 

@@ -112,7 +112,7 @@ pub(crate) struct Shard {
     /// The most slots that an expiry or a walk has examined in one lock acquisition, and the number of such
     /// acquisitions.
     #[cfg(test)]
-    pub looks: (u32, u32),
+    pub examined: (u32, u32),
 }
 
 /// The position of a wipe, which frees one range's records in all spaces.
@@ -144,14 +144,14 @@ impl Shard {
             wipe: Wipe::default(),
             next_due: u64::MAX,
             #[cfg(test)]
-            looks: (0, 0),
+            examined: (0, 0),
         }
     }
 
     /// Records how many slots one lock acquisition has examined, so that tests can check the bound.
     #[cfg(test)]
-    pub(crate) fn note_looks(&mut self, slots: u32) {
-        self.looks = (self.looks.0.max(slots), self.looks.1 + 1);
+    pub(crate) fn note_examined(&mut self, slots: u32) {
+        self.examined = (self.examined.0.max(slots), self.examined.1 + 1);
     }
 
     /// Returns the index in `parts` of the range that contains `hash`, which must belong to this shard.
@@ -206,21 +206,21 @@ impl Shard {
 
     /// Returns a key's slot if its record belongs to the current generation, even if it has expired.
     pub(crate) fn find_current(&self, number: u16, hash: u64, key: &[u8]) -> Option<u32> {
-        self.find(number, hash, key).filter(|at| !self.is_stale(self.slots.get(*at)))
+        self.find(number, hash, key).filter(|at| !self.is_cleared(self.slots.get(*at)))
     }
 
     /// Returns whether a slot's record is neither cleared nor expired.
     pub(crate) fn is_live(&self, slot: &Slot, now_ms: u64) -> bool {
-        !self.is_stale(slot) && !slot.is_due(now_ms)
+        !self.is_cleared(slot) && !slot.is_due(now_ms)
     }
 
     /// Returns whether a slot's record is live or within its stale window.
     pub(crate) fn is_kept(&self, slot: &Slot, now_ms: u64) -> bool {
-        !self.is_stale(slot) && (!slot.is_due(now_ms) || slot.end_ms() > now_ms)
+        !self.is_cleared(slot) && (!slot.is_due(now_ms) || slot.end_ms() > now_ms)
     }
 
     /// Returns whether a slot's record belongs to a cleared generation of its space.
-    pub(crate) fn is_stale(&self, slot: &Slot) -> bool {
+    pub(crate) fn is_cleared(&self, slot: &Slot) -> bool {
         let space = self.spaces[usize::from(slot.space)].as_ref();
         space.is_none_or(|space| space.ordinal != slot.generation())
     }

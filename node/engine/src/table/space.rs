@@ -47,7 +47,7 @@ pub(crate) struct SpaceInfo {
     /// This node's share of the namespace's quota, if it has one.
     pub allowance: Option<Arc<Allowance>>,
     /// Whether replica reads are suspended, because a clear of the space is in progress.
-    pub is_silent: bool,
+    pub is_primary_only: bool,
     /// Whether the namespace has been removed. It is set before the shards are cleared and read under their locks, so a
     /// write that uses an old view cannot slip in afterwards. All views of the space share it.
     pub is_removed: Arc<AtomicBool>,
@@ -127,7 +127,7 @@ pub(crate) struct Space {
     pub tally: Tally,
     pub key_stats: KeyStats,
     /// The number of cleared records that have not been freed yet.
-    pub stale: u64,
+    pub cleared_records: u64,
     /// The monotonic time until which the space may contain expired records, because of their stale windows or deferred
     /// removals.
     pub keeps_expired_until_ms: u64,
@@ -196,7 +196,7 @@ impl Space {
             generation: info.generation,
             tally: Tally::default(),
             key_stats: KeyStats::default(),
-            stale: 0,
+            cleared_records: 0,
             keeps_expired_until_ms: 0,
             purge_from: 0,
             clears: VecDeque::new(),
@@ -205,7 +205,7 @@ impl Space {
 
     /// Returns the eviction list for the record in a slot.
     pub(crate) fn list_of(&self, slot: &Slot) -> usize {
-        self.list_for(slot.bytes(), slot.deadline_ms() != 0)
+        self.list_for(slot.block(), slot.deadline_ms() != 0)
     }
 
     /// Returns the eviction list for a record that is not in a slot yet.
@@ -237,7 +237,7 @@ impl Space {
         }
         self.ordinal = (self.ordinal + 1) & ORDINAL_MAX;
         self.generation = generation;
-        self.stale += self.tally.items;
+        self.cleared_records += self.tally.items;
         self.tally.items = 0;
         self.tally.bytes = 0;
         self.purge_from = 0;
@@ -252,9 +252,9 @@ impl Space {
     }
 
     /// Counts a read at a replica other than the primary.
-    pub(crate) fn count_copy_read(&mut self, key: &[u8], is_hit: bool, now_ms: u64) {
+    pub(crate) fn count_replica_read(&mut self, key: &[u8], is_hit: bool, now_ms: u64) {
         self.tally.read(is_hit, now_ms);
-        self.key_stats.read_at_copy(key, is_hit);
+        self.key_stats.read_at_replica(key, is_hit);
     }
 
     /// Counts a write that stored a record.
@@ -275,7 +275,7 @@ impl Space {
     /// Only the node that led the range at the time of the clear counts the record as removed or expired. Records of
     /// clears that are no longer tracked are not counted.
     pub(crate) fn purged(&mut self, ordinal: u16, deadline_ms: u64, part: usize) {
-        self.stale -= 1;
+        self.cleared_records -= 1;
         let clear = self.clears.iter_mut().rev().find(|clear| clear.ended == ordinal);
         match clear.filter(|clear| clear.led[part / 64] >> (part % 64) & 1 == 1) {
             Some(clear) if deadline_ms != 0 && deadline_ms <= clear.at_ms => self.tally.expired += 1,
@@ -337,12 +337,12 @@ impl Window {
     #[inline]
     fn count(&mut self, now_ms: u64) {
         if now_ms >= self.ends_ms {
-            self.turn(now_ms);
+            self.start_window(now_ms);
         }
         self.total += 1;
     }
 
-    fn turn(&mut self, now_ms: u64) {
+    fn start_window(&mut self, now_ms: u64) {
         let start_ms = now_ms - now_ms % WINDOW_MS;
         self.last = if start_ms == self.ends_ms { self.total - self.before } else { 0 };
         self.before = self.total;

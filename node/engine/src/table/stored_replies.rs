@@ -24,9 +24,9 @@ pub(crate) const KEPT_BYTES_MAX: u64 = 16 * 1024 * 1024;
 const SHARE_BYTES: u64 = 256 * 1024;
 
 /// The shortest interval between scans for abandoned entries, because each scan visits the whole table.
-const LOOK_EVERY_MS: u64 = 1_000;
+const SCAN_INTERVAL_MS: u64 = 1_000;
 /// The age at which an entry counts as abandoned. No request takes this long, so its router is gone or idle.
-const OPEN_MAX_MS: u64 = 10_000;
+const ABANDONED_AFTER_MS: u64 = 10_000;
 
 /// The records and replies that are stored for retries. The lock may be taken under a shard's lock, and is held only
 /// briefly.
@@ -40,16 +40,16 @@ pub(crate) struct StoredReplies {
 
 #[derive(Debug, Default)]
 struct Table {
-    items: BTreeMap<OpId, Kept>,
+    items: BTreeMap<OpId, Entry>,
     bytes: u64,
     /// The bytes of each namespace that has any.
     shares: BTreeMap<NamespaceId, u64>,
     /// The time of the last scan for abandoned entries.
-    looked_at_ms: u64,
+    scanned_at_ms: u64,
 }
 
 #[derive(Debug)]
-struct Kept {
+struct Entry {
     namespace: NamespaceId,
     content: Content,
     bytes: u64,
@@ -76,24 +76,24 @@ impl StoredReplies {
         bytes: u64,
         now_ms: u64,
     ) -> Result<(), Fault> {
-        let kept = Kept { namespace, content: Content::Replaced(item), bytes, at_ms: now_ms };
+        let kept = Entry { namespace, content: Content::Replaced(item), bytes, at_ms: now_ms };
         if self.insert(id, lowest_open, kept) { Ok(()) } else { Err(Fault::Overloaded) }
     }
 
     /// Keeps the sealed reply of a program if there is room. Without it, a retry learns only that the program was applied.
     pub(crate) fn keep_reply(&self, id: OpId, lowest_open: u64, namespace: NamespaceId, reply: Bytes, now_ms: u64) {
-        let bytes = (reply.len() + size_of::<(OpId, Kept)>()) as u64;
-        self.insert(id, lowest_open, Kept { namespace, content: Content::Reply(reply), bytes, at_ms: now_ms });
+        let bytes = (reply.len() + size_of::<(OpId, Entry)>()) as u64;
+        self.insert(id, lowest_open, Entry { namespace, content: Content::Reply(reply), bytes, at_ms: now_ms });
     }
 
-    fn insert(&self, id: OpId, lowest_open: u64, kept: Kept) -> bool {
-        let Kept { namespace, bytes, at_ms: now_ms, .. } = kept;
+    fn insert(&self, id: OpId, lowest_open: u64, kept: Entry) -> bool {
+        let Entry { namespace, bytes, at_ms: now_ms, .. } = kept;
         let mut table = self.table.lock();
-        table.answered(id.router, lowest_open);
+        table.drop_received(id.router, lowest_open);
         table.remove(id);
-        if !table.has_room(namespace, bytes) && now_ms >= table.looked_at_ms + LOOK_EVERY_MS {
-            table.looked_at_ms = now_ms;
-            table.forget_old(now_ms.saturating_sub(OPEN_MAX_MS));
+        if !table.has_room(namespace, bytes) && now_ms >= table.scanned_at_ms + SCAN_INTERVAL_MS {
+            table.scanned_at_ms = now_ms;
+            table.forget_old(now_ms.saturating_sub(ABANDONED_AFTER_MS));
         }
         let fits = table.has_room(namespace, bytes);
         if fits {
@@ -116,16 +116,16 @@ impl StoredReplies {
     /// Returns the sealed reply of the program `id`, with its namespace.
     pub(crate) fn reply_of(&self, id: OpId) -> Option<(NamespaceId, Bytes)> {
         match self.table.lock().items.get(&id)? {
-            Kept { namespace, content: Content::Reply(reply), .. } => Some((*namespace, reply.clone())),
-            Kept { content: Content::Replaced(_), .. } => None,
+            Entry { namespace, content: Content::Reply(reply), .. } => Some((*namespace, reply.clone())),
+            Entry { content: Content::Replaced(_), .. } => None,
         }
     }
 
     /// Drops the entries of a router's operations below `lowest_open`, for which it has received responses.
-    pub(crate) fn answered(&self, router: RouterId, lowest_open: u64) {
+    pub(crate) fn drop_received(&self, router: RouterId, lowest_open: u64) {
         if self.kept.load(Relaxed) > 0 {
             let mut table = self.table.lock();
-            table.answered(router, lowest_open);
+            table.drop_received(router, lowest_open);
             self.kept.store(table.items.len(), Relaxed);
         }
     }
@@ -148,7 +148,7 @@ impl Table {
         old.into_iter().for_each(|id| self.remove(id));
     }
 
-    fn answered(&mut self, router: RouterId, lowest_open: u64) {
+    fn drop_received(&mut self, router: RouterId, lowest_open: u64) {
         let of = |n| OpId { router, n };
         while let Some((&id, _)) = self.items.range(of(0)..of(lowest_open)).next() {
             self.remove(id);

@@ -31,7 +31,7 @@ pub(crate) struct View {
     /// The pools that count towards the node's limits, with the default pool first.
     pub pools: Vec<Arc<Pool>>,
     /// The pools that do not count towards the node's limits: those of external backends and of the internal namespace.
-    pub outside: Vec<Arc<Pool>>,
+    pub external: Vec<Arc<Pool>>,
     /// The namespaces with a reservation, sorted by pool number.
     pub reserved: Vec<Reserved>,
     /// The number of ranges of which this node is a member.
@@ -60,7 +60,7 @@ pub(crate) struct Registry {
     default_pool: Arc<Pool>,
     /// The shared pool of each external backend, which the namespace `default` configures. It is indexed by
     /// [`Backend`].
-    outside: Vec<Arc<Pool>>,
+    external: Vec<Arc<Pool>>,
     /// The spaces of removed namespaces whose records are still being freed.
     pub retiring: Vec<Arc<SpaceInfo>>,
     spaces: Numbers,
@@ -96,18 +96,18 @@ impl Registry {
     pub(crate) fn new(shards: usize) -> Self {
         let mut pools = Numbers::default();
         let default_pool = Arc::new(Pool::new(pools.take(), shards, None, true));
-        let outside = |_: &Backend| Arc::new(Pool::new(pools.take(), shards, Some(Budget::default()), false));
-        let outside = Backend::ALL.iter().map(outside).collect();
-        Self { shards, default_pool, outside, retiring: Vec::new(), spaces: Numbers::default(), pools }
+        let external = |_: &Backend| Arc::new(Pool::new(pools.take(), shards, Some(Budget::default()), false));
+        let external = Backend::ALL.iter().map(external).collect();
+        Self { shards, default_pool, external, retiring: Vec::new(), spaces: Numbers::default(), pools }
     }
 
     pub(crate) fn empty_view(&self) -> View {
-        let (pools, outside) = (vec![self.default_pool.clone()], self.outside.clone());
+        let (pools, external) = (vec![self.default_pool.clone()], self.external.clone());
         View {
             index: 0,
             spaces: Vec::new(),
             pools,
-            outside,
+            external,
             reserved: Vec::new(),
             held_ranges: 0,
             min_in_sync: 1,
@@ -145,25 +145,29 @@ impl Registry {
                 let config = own.or(inherited).map_or_else(CacheConfig::default, |record| record.config.clone());
                 let known = old.space(namespace, backend);
                 // Values in an external backend use no memory, so each backend has its own limits.
-                let is_outside = backend != Backend::Memory;
-                let shared = if is_outside { &self.outside[backend as usize] } else { &self.default_pool }.clone();
+                let is_external = backend != Backend::Memory;
+                let shared = if is_external { &self.external[backend as usize] } else { &self.default_pool }.clone();
                 let is_default = Some(namespace) == default;
                 if is_default {
                     shared.configure(&config);
-                    if is_outside { shared.limit_by(&config) } else { total.limit(config.max_items, config.max_memory) }
+                    if is_external {
+                        shared.limit_by(&config)
+                    } else {
+                        total.limit(config.max_items, config.max_memory)
+                    }
                 }
                 let has_limits = own.is_some() && !is_default;
-                let reservation = state.reservations.get(&namespace).copied().filter(|_| !is_outside);
+                let reservation = state.reservations.get(&namespace).copied().filter(|_| !is_external);
                 // Records can change pools only once, so a space keeps its own pool even after its reservation has
                 // ended.
                 let pool = if has_limits || reservation.is_some() || known.is_some_and(|known| self.is_own(&known.pool))
                 {
-                    let pool = self.own_pool(known, !is_outside);
+                    let pool = self.own_pool(known, !is_external);
                     if has_limits {
                         pool.limit_by(&config);
                     }
                     pool.configure(&config);
-                    if is_outside { &mut view.outside } else { &mut view.pools }.push(pool.clone());
+                    if is_external { &mut view.external } else { &mut view.pools }.push(pool.clone());
                     pool
                 } else {
                     shared
@@ -182,7 +186,7 @@ impl Registry {
                     pool,
                     former,
                     allowance: allowance.clone(),
-                    is_silent: record.silent.contains_key(&backend),
+                    is_primary_only: record.silent.contains_key(&backend),
                     is_removed: known
                         .map_or_else(|| Arc::new(AtomicBool::new(false)), |known| known.is_removed.clone()),
                 };
@@ -191,7 +195,7 @@ impl Registry {
                 view.spaces.push(info);
             }
         }
-        view.spaces.push(Arc::new(self.own_space(old, &mut view.outside)));
+        view.spaces.push(Arc::new(self.own_space(old, &mut view.external)));
         view.spaces.sort_unstable_by_key(|info| info.key());
         view.reserved.sort_unstable_by_key(|reserved| reserved.info.pool.number);
         let is_usual = |info: &Arc<SpaceInfo>| Some(info.namespace) == default && info.backend == Backend::Memory;
@@ -219,14 +223,14 @@ impl Registry {
             pool,
             former: None,
             allowance: None,
-            is_silent: false,
+            is_primary_only: false,
             is_removed: Arc::default(),
         }
     }
 
     /// Returns whether a pool belongs to a single space.
     fn is_own(&self, pool: &Arc<Pool>) -> bool {
-        pool.budget.is_some() && !self.outside.iter().any(|shared| Arc::ptr_eq(shared, pool))
+        pool.budget.is_some() && !self.external.iter().any(|shared| Arc::ptr_eq(shared, pool))
     }
 
     fn own_pool(&mut self, known: Option<&Arc<SpaceInfo>>, is_in_total: bool) -> Arc<Pool> {

@@ -6,7 +6,7 @@ use super::rig::{New, Rig, unlimited};
 use crate::{Options, records::charge};
 
 /// The most slots that may be examined per acquisition of a shard's lock.
-const LOOKS_PER_HOLD: u32 = 256;
+const SLOTS_PER_LOCK: u32 = 256;
 /// The most records that one call of `step` may free.
 const FREED_PER_STEP: u64 = 4_096;
 
@@ -15,9 +15,9 @@ fn expiring<'a>(value: &'a [u8], ttl_ms: u64) -> New<'a> {
 }
 
 /// Returns the most slots examined in one lock acquisition, and the number of acquisitions, since the last call.
-fn looks(rig: &Rig) -> (u32, u32) {
-    let looks = rig.engine.shards.iter().map(|shard| std::mem::take(&mut shard.lock().looks));
-    looks.fold((0, 0), |all, one| (all.0.max(one.0), all.1 + one.1))
+fn examined(rig: &Rig) -> (u32, u32) {
+    let examined = rig.engine.shards.iter().map(|shard| std::mem::take(&mut shard.lock().examined));
+    examined.fold((0, 0), |all, one| (all.0.max(one.0), all.1 + one.1))
 }
 
 #[test]
@@ -30,7 +30,7 @@ fn items_that_expire_together_are_hidden_at_once_and_freed_in_bounded_steps() {
     rig.put("stays", b"1");
     rig.advance(60_000);
     assert_eq!(rig.keys(None, 100), ["stays"], "hidden before anything is freed");
-    looks(&rig);
+    examined(&rig);
     let (mut left, mut steps) = (ITEMS + 1, 0);
     loop {
         let is_more = rig.engine.step(rig.now);
@@ -42,9 +42,9 @@ fn items_that_expire_together_are_hidden_at_once_and_freed_in_bounded_steps() {
             break;
         }
     }
-    let (most, holds) = looks(&rig);
-    assert!(most <= LOOKS_PER_HOLD, "{most} slots in one hold");
-    assert!(u64::from(holds) >= ITEMS / u64::from(LOOKS_PER_HOLD), "{holds} holds");
+    let (most, holds) = examined(&rig);
+    assert!(most <= SLOTS_PER_LOCK, "{most} slots in one hold");
+    assert!(u64::from(holds) >= ITEMS / u64::from(SLOTS_PER_LOCK), "{holds} holds");
     assert!(steps >= ITEMS / FREED_PER_STEP, "{steps} steps");
     assert_eq!((left, rig.stats().expired), (1, ITEMS));
     assert_eq!(rig.stats().bytes, charge::size_class(40 + 5 + 1) + charge::SLOT_BYTES + charge::INDEX_BYTES);
@@ -57,10 +57,10 @@ fn a_walk_over_many_keys_looks_at_few_in_one_hold() {
     for n in 0..ITEMS {
         rig.put(&format!("k{n}"), b"1");
     }
-    looks(&rig);
+    examined(&rig);
     assert_eq!(rig.keys(None, 1_000).len(), ITEMS);
-    let (most, _) = looks(&rig);
-    assert!((1..=LOOKS_PER_HOLD).contains(&most), "{most} slots in one hold");
+    let (most, _) = examined(&rig);
+    assert!((1..=SLOTS_PER_LOCK).contains(&most), "{most} slots in one hold");
 }
 
 #[test]

@@ -9,7 +9,7 @@ use ringhold_model::{
 };
 
 use super::rig::{DEFAULT, LISTS, ME, New, OTHER, Rig, unlimited, value_only};
-use crate::{Options, Outcome, policy::queues_of, table::range::demand::Shortage};
+use crate::{Options, Outcome, policy::queues_of, table::range::shortage::Shortage};
 
 const KEYS: u64 = 40;
 
@@ -171,10 +171,10 @@ fn a_switch_holds_no_lock_for_more_than_a_few_records() {
     let mut rig = rig(2, Strategy::Lru, 0, 0);
     (0..1_800).for_each(|n| rig.put(&format!("k{n}"), b"1"));
     for to in [Strategy::Fifo, Strategy::Lfu, Strategy::Ttl, Strategy::Lru] {
-        rig.engine.shards.iter().for_each(|shard| shard.lock().looks = (0, 0));
+        rig.engine.shards.iter().for_each(|shard| shard.lock().examined = (0, 0));
         configure(&mut rig, to, 0);
         for shard in &rig.engine.shards {
-            let (most, holds) = shard.lock().looks;
+            let (most, holds) = shard.lock().examined;
             assert!((1..=256).contains(&most) && holds >= 6, "{to}: {most} looks, {holds} holds");
         }
         check_lists(&rig);

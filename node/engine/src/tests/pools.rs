@@ -44,14 +44,14 @@ fn records_follow_in_bounded_steps_and_go_in_their_order() {
     for strategy in [Strategy::Lru, Strategy::Fifo] {
         let mut rig = filled(Strategy::Lru);
         limit(&mut rig, strategy, RECORDS);
-        rig.engine.shards.iter().for_each(|shard| shard.lock().looks = (0, 0));
+        rig.engine.shards.iter().for_each(|shard| shard.lock().examined = (0, 0));
         rig.begin();
         assert_eq!(own_items(&rig), 0, "nobody waits for them: a lease would end meanwhile");
         check_lists(&rig);
         rig.engine.finish_switches();
         assert_eq!(own_items(&rig), RECORDS);
         for shard in &rig.engine.shards {
-            let (most, holds) = shard.lock().looks;
+            let (most, holds) = shard.lock().examined;
             assert!((1..=256).contains(&most) && holds >= 6, "{most} looks, {holds} holds");
         }
         check_lists(&rig);
@@ -98,12 +98,12 @@ fn what_is_used_or_changed_while_records_follow_is_not_left_behind_and_goes_last
             rig.begin();
             let view = rig.engine.view.load_full();
             let info = view.space(OTHER, Backend::Memory).expect("the namespace is there");
-            let (target, shards) = (Target { info, ages: false }, 0..rig.engine.shards.len());
-            let moves = rig.engine.note_all(shards.clone(), target);
+            let (target, shards) = (Target { info, aging_changed: false }, 0..rig.engine.shards.len());
+            let moves = rig.engine.collect_all(shards.clone(), target);
             rig.put("k0", b"2");
             rig.put("k1", b"2");
             rig.set("k2", &New { strategy: Some(Strategy::Lfu), ..New::value(b"2") });
-            rig.engine.move_noted(shards, &moves, target);
+            rig.engine.move_collected(shards, &moves, target);
             assert_eq!(own_items(&rig), RECORDS, "{before} to {after}");
             check_lists(&rig);
             (0..2).for_each(|n| rig.put(&format!("new{n}"), b"1"));

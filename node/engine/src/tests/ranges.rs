@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     Engine, Now, Options, Outcome,
-    replica::message::{Answer, Body, Message, Reply, Request},
+    replica::message::{Body, Message, MessageResponse, Reply, Request},
     table::shard::Shard,
 };
 
@@ -159,9 +159,9 @@ fn what_many_ranges_tell_a_new_primary_fits_one_reply() {
     state.ranges.iter_mut().for_each(|record| record.in_sync.push(copy));
     engine.apply_view(&state, ME, now);
     let batch = engine.gather(copy.node, now, WIDE).expect("it asks its copies what they have");
-    let nothing = Answer::Promise { applied: 0, committed: 0, effects: Vec::new() };
+    let nothing = MessageResponse::Promise { applied: 0, committed: 0, effects: Vec::new() };
     let answers = vec![nothing; state.ranges.len()];
-    engine.take_answers(copy.node, &batch, &Reply { view: state.applied, answers }, now);
+    engine.handle_responses(copy.node, &batch, &Reply { view: state.applied, answers }, now);
 
     let value = vec![b'1'; 900_000];
     for range in 0..state.ranges.len() as u16 {
@@ -192,14 +192,14 @@ fn what_many_ranges_tell_a_new_primary_fits_one_reply() {
         body: Body::Take { applied: 0 },
     };
     let messages = (0..state.ranges.len() as u16).map(take).collect();
-    let mut told = (0, 0);
+    let mut sizes = (0, 0);
     let count = |reply: &Reply<'_>| {
-        let brings = |answer: &&Answer<'_>| matches!(answer, Answer::Promise { effects, .. } if !effects.is_empty());
-        told = (encode(reply)?.len(), reply.answers.iter().filter(brings).count());
+        let brings = |response: &&MessageResponse<'_>| matches!(response, MessageResponse::Promise { effects, .. } if !effects.is_empty());
+        sizes = (encode(reply)?.len(), reply.answers.iter().filter(brings).count());
         Ok::<(), WireError>(())
     };
     engine.follow(&Request { view: state.applied, messages }, now, count).expect("it can be written");
-    assert!(told.0 < 17 << 20 && told.1 > 15, "{told:?}");
+    assert!(sizes.0 < 17 << 20 && sizes.1 > 15, "{sizes:?}");
 }
 
 /// Moving millions of records into the eviction lists before serving would take longer than a lease lasts.

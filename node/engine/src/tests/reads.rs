@@ -11,7 +11,7 @@ use crate::Outcome;
 const ITEMS: u64 = 300;
 
 /// Returns a hit's value and access count, or `None` for a miss.
-fn told(outcome: Outcome) -> Option<(Vec<u8>, u64)> {
+fn hit(outcome: Outcome) -> Option<(Vec<u8>, u64)> {
     match outcome {
         Outcome::Hit(item) => Some((item.full().value.to_vec(), item.access_count)),
         Outcome::Miss => None,
@@ -29,13 +29,13 @@ fn a_frame_of_reads_is_the_same_reads_one_by_one_and_what_goes_next_is_the_same(
         let read = |at_once: bool| {
             let mut rig = Rig::new(CacheConfig { strategy, max_items: ITEMS, ..unlimited() });
             (0..ITEMS).for_each(|n| rig.put(&format!("k{n}"), n.to_string().as_bytes()));
-            let told: Vec<_> = if at_once {
-                rig.get_all(&keys).into_iter().map(told).collect()
+            let hits: Vec<_> = if at_once {
+                rig.get_all(&keys).into_iter().map(hit).collect()
             } else {
-                keys.iter().map(|key| told(rig.run(key, Action::Get))).collect()
+                keys.iter().map(|key| hit(rig.run(key, Action::Get))).collect()
             };
             (0..ITEMS / 2).for_each(|n| rig.put(&format!("new{n}"), b"1"));
-            (told, rig.keys(None, 1_000), rig.stats().hits, rig.stats().misses)
+            (hits, rig.keys(None, 1_000), rig.stats().hits, rig.stats().misses)
         };
         assert_eq!(read(true), read(false), "{strategy}");
     }

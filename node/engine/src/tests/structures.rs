@@ -29,10 +29,10 @@ fn change(rig: &mut Rig, key: &str, edit: Edit<'_>) -> Outcome {
     rig.run(key, Action::Edit { n, edit })
 }
 
-/// Reads from a structure and passes the result to `look`. Returns `None` if the key is missing.
-fn pick<T>(rig: &Rig, key: &str, pick: Pick<'_>, look: impl FnOnce(Found<'_>) -> T) -> Option<T> {
+/// Reads from a structure and passes the result to `inspect`. Returns `None` if the key is missing.
+fn pick<T>(rig: &Rig, key: &str, pick: Pick<'_>, inspect: impl FnOnce(Found<'_>) -> T) -> Option<T> {
     match rig.run(key, Action::Pick(pick)) {
-        Outcome::Hit(item) => Some(look(Found::read(item.full().value).expect("it is a structure"))),
+        Outcome::Hit(item) => Some(inspect(Found::read(item.full().value).expect("it is a structure"))),
         Outcome::Miss => None,
         other => panic!("{other:?}"),
     }
@@ -124,8 +124,8 @@ fn compare_order(rig: &Rig, key: &str, model: &Members) {
             (Bound::Open, Bound::Excluded(edge), 0, below),
         ] {
             let before = if is_reverse { length - to } else { from };
-            let (told, matches, names) = part(Span::Scores(min, max), is_reverse, 0, u64::MAX);
-            assert_eq!((told, matches), (before as u64, (to - from) as u64));
+            let (position, matches, names) = part(Span::Scores(min, max), is_reverse, 0, u64::MAX);
+            assert_eq!((position, matches), (before as u64, (to - from) as u64));
             assert_eq!(names, expected(is_reverse, before, before + to - from));
         }
         let rank = if is_reverse { length - 1 - length / 2 } else { length / 2 };
@@ -205,9 +205,9 @@ fn an_edit_that_is_sent_again_is_done_once() {
     let mut rig = Rig::new(unlimited());
     let (first, second) = (set_of([1]), set_of([1, 2]));
     let op = |rig: &Rig, n, put| rig.send(rig.op("tag", Action::Edit { n, edit: edit(Kind::Set, &[], put) }), true, 1);
-    let told = format!("{:?}", op(&rig, 1, &first));
+    let first_outcome = format!("{:?}", op(&rig, 1, &first));
     assert!(matches!(op(&rig, 2, &second), Outcome::Edited { added: 1, length: 2, .. }));
-    assert_eq!(format!("{:?}", op(&rig, 1, &first)), told);
+    assert_eq!(format!("{:?}", op(&rig, 1, &first)), first_outcome);
     rig.n = 5;
     compare(&rig, "tag", Kind::Set, &second);
 }

@@ -198,15 +198,15 @@ fn rows_that_are_too_many_to_be_kept_in_mind_are_gone_when_a_sweep_has_looked_fo
     rig.put("k", written(1).as_bytes());
     let (block, of) = (item(&rig, "k").expect("it is there").block, Rows::Of(Backend::Memory));
     let location = RecordLocation { namespace: DEFAULT, backend: Backend::Memory, hash: rig.hash("k") };
-    let drop_one = |reason| rig.engine.shared.drop_one(of, location, (&block, block.version()), (reason, 0));
-    (0..300_000).for_each(|_| drop_one(Reason::Wiped));
+    let queue_orphan = |reason| rig.engine.shared.queue_orphan(of, location, (&block, block.version()), (reason, 0));
+    (0..300_000).for_each(|_| queue_orphan(Reason::Wiped));
     assert!(rig.engine.are_rows_gone(of, u64::MAX), "nobody waits for these");
-    (0..300_000).for_each(|_| drop_one(Reason::Deleted));
+    (0..300_000).for_each(|_| queue_orphan(Reason::Deleted));
     let lost = rig.engine.lost_rows(of).expect("more than there is room for");
     let kept = rig.engine.take_dropped(of, usize::MAX);
     rig.engine.rows_gone(of, &kept);
     assert!(!rig.engine.are_rows_gone(of, 0));
-    drop_one(Reason::Deleted);
+    queue_orphan(Reason::Deleted);
     rig.engine.rows_swept(of, lost);
     assert!(rig.engine.are_rows_gone(of, kept.len() as u64) && !rig.engine.are_rows_gone(of, u64::MAX));
 }

@@ -274,8 +274,8 @@ fn a_purge_answers_the_same_again_whoever_freed_the_records() {
 
 /// Runs `walk` and returns its result with the number of index buckets and expiry sweeps that it took.
 fn with_cost<T>(rig: &Rig, walk: impl FnOnce() -> T) -> (T, u32) {
-    rig.engine.shards.iter().for_each(|shard| shard.lock().looks = (0, 0));
-    (walk(), rig.engine.shards.iter().map(|shard| shard.lock().looks.1).sum())
+    rig.engine.shards.iter().for_each(|shard| shard.lock().examined = (0, 0));
+    (walk(), rig.engine.shards.iter().map(|shard| shard.lock().examined.1).sum())
 }
 
 #[test]

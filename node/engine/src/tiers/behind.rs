@@ -96,12 +96,12 @@ impl Engine {
         let part = &shard.parts[shard.part_index(&self.shared, location.hash)];
         let generation = shard.generation(info);
         let slots = shard.at_hash(info.number, location.hash).map(|at| shard.slots.get(at));
-        let slots = slots.filter(|slot| slot.bytes().is_dirty() && shard.is_live(slot, now.mono_ms));
+        let slots = slots.filter(|slot| slot.block().is_dirty() && shard.is_live(slot, now.mono_ms));
         let slots =
-            slots.filter(|slot| part.uncommitted(info.key(), location.hash, slot.bytes().key_bytes()).is_none());
+            slots.filter(|slot| part.uncommitted(info.key(), location.hash, slot.block().key_bytes()).is_none());
         let record = |slot: &crate::records::slab::Slot| {
-            let row = slot.bytes().stub()?.stamp;
-            let block = self.opened(info.key(), slot.bytes()).ok()?;
+            let row = slot.block().stub()?.stamp;
+            let block = self.opened(info.key(), slot.block()).ok()?;
             let ttl_ms = slot.ttl_ms(now.mono_ms);
             Some(Unwritten {
                 location,
@@ -126,8 +126,8 @@ impl Engine {
         let mut shard = self.shard_of(location.hash).lock();
         let Some(at) = shard.find(info.number, location.hash, block.key_bytes()) else { return true };
         let slot = shard.slots.get(at);
-        let there = slot.bytes().clone();
-        if there.version() != block.version() || !there.is_dirty() || shard.is_stale(slot) {
+        let current = slot.block().clone();
+        if current.version() != block.version() || !current.is_dirty() || shard.is_cleared(slot) {
             return true;
         }
         let part = shard.part_index(shared, location.hash);
@@ -142,14 +142,14 @@ impl Engine {
             backend: location.backend,
             generation,
             hash: location.hash,
-            change: Change::Clean { key: there.key().into(), version: there.version() },
+            change: Change::Clean { key: current.key().into(), version: current.version() },
             delta: None,
             reply: None,
             op: None,
             before: None,
         });
-        let former = shard.slots.get_mut(at).block.replace(there.in_tier(Tier::Both));
-        shard.drop_journal_row(shared, (info.number, location.hash), &there);
+        let former = shard.slots.get_mut(at).block.replace(current.in_tier(Tier::Both));
+        shard.drop_journal_row(shared, (info.number, location.hash), &current);
         drop(shard);
         drop(former);
         true
@@ -179,7 +179,7 @@ impl Engine {
     /// Returns whether a dirty record refers to the journal row with this stamp.
     pub fn names_journal_row(&self, location: RecordLocation, key: &str, row: Version) -> bool {
         self.find(location, key.as_bytes()).is_some_and(|(shard, at)| {
-            let block = shard.slots.get(at).bytes();
+            let block = shard.slots.get(at).block();
             block.is_dirty() && block.stub().is_some_and(|stub| stub.stamp == row)
         })
     }

@@ -17,7 +17,7 @@ use ringhold_model::{
 };
 
 use crate::{
-    eviction::Short,
+    eviction::FullLimit,
     policy::Pool,
     records::{Block, Margin, RecordLocation, charge},
     table::{Engine, Now, SpaceInfo},
@@ -57,7 +57,7 @@ impl Engine {
     pub fn in_tiers(&self, location: RecordLocation, key: &str, now: Now) -> Option<Option<Strategy>> {
         let (shard, at) = self.find(location, key.as_bytes())?;
         let slot = shard.slots.get(at);
-        let block = slot.bytes();
+        let block = slot.block();
         let strategy = block.strategy().unwrap_or(Strategy::WriteThrough);
         shard.is_live(slot, now.mono_ms).then(|| block.is_in_tiers().then_some(strategy))
     }
@@ -71,7 +71,7 @@ impl Engine {
         let Some(stub) = stub else { return Ok(block.with_value(text)) };
         let view = self.view.load();
         let info = view.space(location.namespace, location.backend).ok_or(Fault::UnknownNamespace)?;
-        self.holding(info, block, (stub.into(), text))
+        self.with_sealed_value(info, block, (stub.into(), text))
     }
 
     /// Caches a two-tier record's value in memory again, if this node leads its range and can make room. `whole` is the
@@ -91,21 +91,21 @@ impl Engine {
     }
 
     /// Caches the value if it fits. The error names the pool and the limit that lacks room.
-    fn try_cache_value(&self, info: &SpaceInfo, hash: u64, block: &Block) -> Result<(), (Arc<Pool>, Short)> {
+    fn try_cache_value(&self, info: &SpaceInfo, hash: u64, block: &Block) -> Result<(), (Arc<Pool>, FullLimit)> {
         let shared = &self.shared;
         let mut shard = self.shard_of(hash).lock();
         let Some(at) = shard.find(info.number, hash, block.key_bytes()) else { return Ok(()) };
         let slot = shard.slots.get(at);
-        let (there, part) = (slot.bytes(), shard.part_index(shared, hash));
-        let is_it = there.version() == block.version() && there.is_uncached() && !shard.is_stale(slot);
-        if !is_it || !shard.parts[part].range.is_primary() {
+        let (current, part) = (slot.block(), shard.part_index(shared, hash));
+        let is_same_version = current.version() == block.version() && current.is_uncached() && !shard.is_cleared(slot);
+        if !is_same_version || !shard.parts[part].range.is_primary() {
             return Ok(());
         }
         let has_changed_pool = slot.has_changed_pool();
-        let items = charge::items(block).saturating_sub(charge::items(there));
-        let bytes = (shared.charge)(block).saturating_sub((shared.charge)(there));
+        let items = charge::items(block).saturating_sub(charge::items(current));
+        let bytes = (shared.charge)(block).saturating_sub((shared.charge)(current));
         let pool = shard.space(shared, info).pool_by(has_changed_pool).clone();
-        if let Err(short) = self.reserve(&pool, items, bytes, Margin::Copies) {
+        if let Err(short) = self.reserve(&pool, items, bytes, Margin::Replicas) {
             return Err((pool, short));
         }
         let former = shard.exchange(shared, at, block.clone());

@@ -17,7 +17,7 @@ impl Engine {
             let count = queue.rows.len().min(max);
             queue.rows.drain(..count).collect()
         };
-        let (gone, shown): (Vec<_>, Vec<_>) = rows.into_iter().partition(|row| {
+        let (deletable, still_visible): (Vec<_>, Vec<_>) = rows.into_iter().partition(|row| {
             let is_committed = || {
                 let shard = self.shard_of(row.location.hash).lock();
                 let range = &shard.parts[shard.part_index(&self.shared, row.location.hash)].range;
@@ -25,8 +25,8 @@ impl Engine {
             };
             row.after == 0 || is_committed()
         });
-        self.shared.dropped.of(of).rows.extend(shown);
-        gone
+        self.shared.dropped.of(of).rows.extend(still_visible);
+        deletable
     }
 
     /// Records that these rows have been deleted from the backend.

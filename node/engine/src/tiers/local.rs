@@ -77,7 +77,7 @@ impl Engine {
         let generation = shard.generation(info);
         let mut found = Vec::new();
         for slot in shard.at_hash(info.number, location.hash).map(|at| shard.slots.get(at)) {
-            let block = slot.bytes();
+            let block = slot.block();
             let named = block.stub();
             let has_row = local.has_row_of(location.backend, block);
             if !has_row || block.absent().is_some() || !shard.is_live(slot, now.mono_ms) {
@@ -85,7 +85,7 @@ impl Engine {
             }
             let shows_row = |effect: &Effect| {
                 let has_row = |record: &Record| record.block.absent().is_some();
-                effect.is_about(location.namespace, location.backend, block.key_bytes())
+                effect.changes_key(location.namespace, location.backend, block.key_bytes())
                     && effect.before.as_ref().is_some_and(has_row)
             };
             if !block.is_dirty() && part.range.uncommitted(location.hash, shows_row).is_some() {
@@ -103,7 +103,7 @@ impl Engine {
                 // row exists.
                 local.add_unwritten(location);
             }
-            let (ttl_ms, in_tiers, is_dirty) = (slot.ttl_ms(now.mono_ms), named.is_some(), slot.bytes().is_dirty());
+            let (ttl_ms, in_tiers, is_dirty) = (slot.ttl_ms(now.mono_ms), named.is_some(), slot.block().is_dirty());
             found.push(Unwritten { location, block, ttl_ms, row, generation, since, in_tiers, is_dirty });
         }
         found
@@ -118,13 +118,13 @@ impl Engine {
     /// removed or overwritten, so that the row is an orphan.
     pub fn settle(&self, written: &Unwritten) -> bool {
         let Unwritten { location, block, row, .. } = written;
-        if let Some(is_there) = self.settle_in_tiers(written) {
-            return is_there;
+        if let Some(is_current) = self.settle_in_tiers(written) {
+            return is_current;
         }
         let size = block.value().len();
         let stub = Stub { stamp: *row, size: size as u64, tier: Tier::Backend };
-        self.reform(*location, block, |there| match there.absent() {
-            None if size > STUB_BYTES => Some(there.with(stub.into(), &[])),
+        self.reform(*location, block, |current| match current.absent() {
+            None if size > STUB_BYTES => Some(current.with(stub.into(), &[])),
             _ => None,
         })
     }
@@ -138,30 +138,30 @@ impl Engine {
         }
         let Some((mut shard, at)) = self.find(location, block.key_bytes()) else { return Some(false) };
         let slot = shard.slots.get(at);
-        if written.is_dirty && !slot.bytes().is_dirty() {
+        if written.is_dirty && !slot.block().is_dirty() {
             return Some(false);
         }
-        if !slot.bytes().is_in_tiers() {
+        if !slot.block().is_in_tiers() {
             return (!self.shared.local.has(location.backend)).then_some(false);
         }
-        let is_it = slot.bytes().version() == block.version();
-        if is_it {
+        let is_same_version = slot.block().version() == block.version();
+        if is_same_version {
             self.shared.local.unwritten.lock().remove(&location);
         }
-        if is_it && slot.bytes().is_passing() && !shard.is_stale(slot) {
-            let uncached = slot.bytes().without_value();
+        if is_same_version && slot.block().is_passing() && !shard.is_cleared(slot) {
+            let uncached = slot.block().without_value();
             let former = shard.exchange(&self.shared, at, uncached);
             drop(shard);
             drop(former);
         }
-        Some(is_it)
+        Some(is_same_version)
     }
 
     /// Returns a key's record if its value is only on this node's disk. The record may be uncommitted.
     pub fn settled(&self, location: RecordLocation, key: &str) -> Option<Block> {
         let (shard, at) = self.find(location, key.as_bytes())?;
         let slot = shard.slots.get(at);
-        shard.local_stub(&self.shared, slot).map(|_| slot.bytes().clone())
+        shard.local_stub(&self.shared, slot).map(|_| slot.block().clone())
     }
 
     /// Restores a record's value in memory because an operation needs it. A purely local record becomes unwritten
@@ -170,7 +170,7 @@ impl Engine {
         if whole.is_in_tiers() {
             return self.cache_value(location, whole, now);
         }
-        if self.reform(location, whole, |there| there.absent().map(|_| whole.clone())) {
+        if self.reform(location, whole, |current| current.absent().map(|_| whole.clone())) {
             self.postpone(location);
         }
     }
@@ -180,10 +180,10 @@ impl Engine {
     fn reform(&self, location: RecordLocation, block: &Block, form: impl FnOnce(&Block) -> Option<Block>) -> bool {
         let Some((mut shard, at)) = self.find(location, block.key_bytes()) else { return false };
         let slot = shard.slots.get_mut(at);
-        if slot.bytes().version() != block.version() {
+        if slot.block().version() != block.version() {
             return false;
         }
-        let former = form(slot.bytes()).and_then(|new| slot.block.replace(new));
+        let former = form(slot.block()).and_then(|new| slot.block.replace(new));
         drop(shard);
         drop(former);
         true
@@ -192,7 +192,7 @@ impl Engine {
     /// Returns whether a record refers, or may soon refer, to the local row with this stamp.
     pub fn names_row(&self, location: RecordLocation, key: &str, row: Version) -> bool {
         self.find(location, key.as_bytes()).is_some_and(|(shard, at)| {
-            match shard.slots.get(at).bytes().stub() {
+            match shard.slots.get(at).block().stub() {
                 Some(stub) => stub.stamp == row,
                 // The record's row may have been written but not settled yet.
                 None => self.shared.local.has(location.backend),

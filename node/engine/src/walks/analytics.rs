@@ -25,7 +25,7 @@ impl Engine {
         let view = self.view.load();
         let info = view.space(namespace, backend)?;
         let mut times = self.timelines.lock();
-        self.look(&mut times, now);
+        self.update_timelines(&mut times, now);
         let mut usage = Usage {
             minutes: times.lines.minutes(info.key(), now),
             recent: times.lines.recent(info.key(), now),
@@ -71,7 +71,7 @@ impl Engine {
             let bucket = space.index.bucket_of(hash);
             let mut slots = space.index.chain(&shard.slots, bucket).map(|at| shard.slots.get(at));
             let slot = slots.find(|slot| slot.hash == hash && shard.is_live(slot, now.mono_ms))?;
-            part.range.is_primary().then(|| slot.bytes().key().to_owned())
+            part.range.is_primary().then(|| slot.block().key().to_owned())
         };
         let listed = space.key_stats.hot().into_iter().filter_map(|(hash, least, most)| {
             (least > 0).then_some(())?;
@@ -85,12 +85,12 @@ impl Engine {
         // A thread that holds the lock is updating the timelines already.
         let Some(mut times) = self.timelines.try_lock() else { return };
         if times.lines.is_over(now) {
-            self.look(&mut times, now);
+            self.update_timelines(&mut times, now);
         }
     }
 
-    fn look(&self, times: &mut Times, now: Now) {
-        let turns = times.turn(now);
+    fn update_timelines(&self, times: &mut Times, now: Now) {
+        let is_new_window = times.start_window(now);
         let view = self.view.load();
         let mut totals = vec![Totals::default(); view.spaces.len()];
         for shard in &self.shards {
@@ -98,12 +98,12 @@ impl Engine {
             for (totals, info) in totals.iter_mut().zip(&view.spaces) {
                 let Some(Some(space)) = shard.spaces.get_mut(usize::from(info.number)) else { continue };
                 totals.add(space.tally.totals());
-                if turns {
-                    space.key_stats.turn();
+                if is_new_window {
+                    space.key_stats.start_window();
                 }
             }
         }
         let keys = view.spaces.iter().map(|info: &std::sync::Arc<SpaceInfo>| info.key());
-        times.lines.look(now, keys.zip(totals));
+        times.lines.sample(now, keys.zip(totals));
     }
 }

@@ -9,7 +9,7 @@ use ringhold_model::{
     wire::{Fault, RemoveRequest, Selection},
 };
 
-use super::selection::{LOOKS_PER_HOLD, Selected, Stop};
+use super::selection::{SLOTS_PER_LOCK, Selected, Stop};
 use crate::{
     records::{Reason, Rows},
     table::{Commit, CommitOutcome, Engine, Now, Shard, Shared},
@@ -64,7 +64,7 @@ struct Sweep {
     /// The ranges that were skipped because too many effects wait for replicas, or too many rows wait for a backend.
     full: BTreeSet<RangeId>,
     /// The ranges that were skipped because the node had no lease.
-    idle: BTreeSet<RangeId>,
+    without_lease: BTreeSet<RangeId>,
 }
 
 impl Engine {
@@ -74,20 +74,20 @@ impl Engine {
     /// A record is removed even if it has changed since the removal began, because a change such as `INCR` keeps older data.
     pub fn remove(&self, request: &RemoveRequest<'_>, now: Now, stop: Stop<'_>) -> Result<Removal, Fault> {
         let mut selected = self.select(&request.selection, stop)?;
-        selected.copies_min = self.view.load().min_in_sync;
+        selected.replicas_min = self.view.load().min_in_sync;
         let mut sweep = Sweep::default();
         for number in self.shards_of(&selected) {
-            let is_cut = selected.go_on().is_break()
+            let is_cut = selected.check_stop().is_break()
                 || self.remove_in(number, request, &mut selected, &mut sweep, now).is_break();
             if is_cut {
                 selected.lose_all(&self.shards[number].lock());
             }
         }
-        let Sweep { removed, mut full, idle } = sweep;
-        full.extend(idle.iter().copied());
+        let Sweep { removed, mut full, without_lease } = sweep;
+        full.extend(without_lease.iter().copied());
         full.iter().for_each(|range| selected.lose(*range));
         let (done, commit) = self.done(&mut selected);
-        full.retain(|range| !idle.contains(range));
+        full.retain(|range| !without_lease.contains(range));
         Ok(Removal { removed, done, unfinished: full.into_iter().collect(), commit })
     }
 
@@ -101,8 +101,8 @@ impl Engine {
         now: Now,
     ) -> ControlFlow<()> {
         let tagged = self.begin_removal(number, selected, request);
-        for slots in tagged.chunks(LOOKS_PER_HOLD) {
-            selected.go_on()?;
+        for slots in tagged.chunks(SLOTS_PER_LOCK) {
+            selected.check_stop()?;
             let mut shard = self.shards[number].lock();
             let served = selected.serve(&mut shard);
             for at in slots {
@@ -134,7 +134,7 @@ impl Engine {
         let mut removed = 0;
         for shard in &self.shards {
             loop {
-                let mut budget = LOOKS_PER_HOLD as u32;
+                let mut budget = SLOTS_PER_LOCK as u32;
                 let mut shard = shard.lock();
                 shard.purge(&self.shared, number, now.mono_ms, &mut budget);
                 let is_through = budget > 0;
@@ -173,13 +173,13 @@ impl Sweep {
         let slot = shard.slots.get(at);
         let part = shard.part_index(shared, slot.hash);
         let backend = shard.spaces[usize::from(slot.space)].as_ref().map_or(Backend::Memory, |space| space.backend);
-        let block = slot.bytes();
+        let block = slot.block();
         let has_row = backend != Backend::Memory || block.is_in_tiers();
         let has_room = (!has_row || shared.dropped.has_room(backend))
             && (!block.is_dirty() || shared.dropped.has_room(Rows::Journal));
         let range = &mut shard.parts[part].range;
         if !shared.lease.holds_now() {
-            self.idle.insert(range.id());
+            self.without_lease.insert(range.id());
         } else if !range.has_room() || !has_room {
             self.full.insert(range.id());
         } else {

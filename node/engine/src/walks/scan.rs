@@ -144,7 +144,7 @@ impl Engine {
         let mut selected = self.select(&Selection { pattern: None, ..selection.clone() }, stop)?;
         self.first_of(&mut selected, *keys_max, |selected, add| {
             self.walk_each(selected, now, &mut |slot| {
-                if is_meant(slot.bytes()) {
+                if is_meant(slot.block()) {
                     add(slot);
                 }
             });
@@ -166,11 +166,11 @@ impl Engine {
         walk: impl Fn(&mut Selected<'_>, &mut dyn FnMut(&Slot)),
     ) -> Result<FirstKeys, Fault> {
         let keys_max = keys_max as usize;
-        let ((first, total), done, commit) = self.settle_on(selected, |selected| {
+        let ((first, total), done, commit) = self.repeat_until_stable(selected, |selected| {
             let (mut first, mut total) = (BinaryHeap::<Box<str>>::new(), 0);
             walk(selected, &mut |slot| {
                 total += 1;
-                let key = slot.bytes().key();
+                let key = slot.block().key();
                 if first.len() < keys_max {
                     first.push(key.into());
                 } else if let Some(mut last) = first.peek_mut()
@@ -181,13 +181,13 @@ impl Engine {
             });
             (first, total)
         });
-        selected.whole(FirstKeys { keys: first.into_sorted_vec(), total, done, commit })
+        selected.require_complete(FirstKeys { keys: first.into_sorted_vec(), total, done, commit })
     }
 
     /// Counts the live records that match. Without a pattern, this usually reads only per-range counters.
     pub fn count(&self, selection: &Selection<'_>, now: Now, stop: Stop<'_>) -> Result<Count, Fault> {
         let mut selected = self.select(selection, stop)?;
-        let (total, done, commit) = self.settle_on(&mut selected, |selected| {
+        let (total, done, commit) = self.repeat_until_stable(&mut selected, |selected| {
             let mut total = 0;
             for number in self.shards_of(selected) {
                 if let Some(count) = self.count_by_sums(number, selected, now) {
@@ -204,6 +204,6 @@ impl Engine {
             }
             total
         });
-        selected.whole(Count { total, done, commit })
+        selected.require_complete(Count { total, done, commit })
     }
 }

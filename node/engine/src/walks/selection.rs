@@ -16,10 +16,10 @@ use crate::{
 };
 
 /// The number of slots and buckets that are examined per acquisition of a shard's lock.
-pub(crate) const LOOKS_PER_HOLD: usize = 256;
+pub(crate) const SLOTS_PER_LOCK: usize = 256;
 /// A walk yields its CPU after this many lock acquisitions, which is a fraction of a time slice. Otherwise it would be
 /// preempted while holding a lock, and block the shard until it runs again.
-const HOLDS_IN_A_ROW: u32 = 32;
+const LOCKS_IN_A_ROW: u32 = 32;
 
 /// Returns true if a walk should stop, because it was cancelled or its deadline has passed. It is called before every
 /// lock acquisition except the first.
@@ -35,7 +35,7 @@ pub(crate) struct Selected<'a> {
     /// The hash at which to resume, if the walk was stopped.
     pub stopped_at: Option<u64>,
     /// The number of lock acquisitions so far.
-    holds: u32,
+    locks: u32,
     pub info: Arc<SpaceInfo>,
     pattern: Option<Pattern>,
     /// The requested ranges, sorted and without duplicates.
@@ -43,7 +43,7 @@ pub(crate) struct Selected<'a> {
     /// The ranges that were not served in the requested epoch at some point during the walk, sorted.
     lost: Vec<RangeId>,
     /// The minimum number of in-sync replicas that a removal needs. It is 0 for reads.
-    pub copies_min: u8,
+    pub replicas_min: u8,
 }
 
 /// The requested ranges that one shard currently serves.
@@ -72,12 +72,12 @@ impl Engine {
         Ok(Selected {
             stop,
             stopped_at: None,
-            holds: 0,
+            locks: 0,
             info: info.clone(),
             pattern: pattern.filter(|pattern| !pattern.matches_all()),
             ranges,
             lost: Vec::new(),
-            copies_min: 0,
+            replicas_min: 0,
         })
     }
 
@@ -94,7 +94,7 @@ impl Engine {
                 continue;
             }
             for (part, _) in shard.parts.iter_mut().zip(&served.epochs).filter(|(_, epoch)| epoch.is_some()) {
-                if let Some(seq) = part.range.last_uncommitted(changes_what_is_shown) {
+                if let Some(seq) = part.range.last_uncommitted(is_visible_change) {
                     let id = part.range.id();
                     tickets.wait(&mut part.waiters, seq, u32::from(id.0));
                     part.range.await_commit(seq);
@@ -108,7 +108,7 @@ impl Engine {
 
     /// Runs a walk whose result must cover exactly the `done` ranges. If a range is lost on the way, the walk is
     /// repeated without it.
-    pub(crate) fn settle_on<T>(
+    pub(crate) fn repeat_until_stable<T>(
         &self,
         selected: &mut Selected<'_>,
         mut walk: impl FnMut(&mut Selected<'_>) -> T,
@@ -160,12 +160,12 @@ impl Engine {
                 break;
             }
             let from = from.max(shard.first_hash(&self.shared));
-            selected.begin_hold(from)?;
-            let held = self.walk_hold(selected, &mut shard, from, now, visit);
+            selected.begin_lock(from)?;
+            let held = self.walk_under_lock(selected, &mut shard, from, now, visit);
             // Hand the lock to a waiting thread. Relocking at once would starve waiters for half a millisecond, and
             // applying a cluster state takes the lock a thousand times.
             MutexGuard::unlock_fair(shard);
-            if selected.holds.is_multiple_of(HOLDS_IN_A_ROW) {
+            if selected.locks.is_multiple_of(LOCKS_IN_A_ROW) {
                 thread::yield_now();
             }
             next = held?;
@@ -184,9 +184,9 @@ impl Engine {
     ) {
         for number in self.shards_of(selected) {
             let tagged = self.shards[number].lock().tagged_slots(selected.info.number, tags);
-            for slots in tagged.chunks(LOOKS_PER_HOLD) {
+            for slots in tagged.chunks(SLOTS_PER_LOCK) {
                 let mut shard = self.shards[number].lock();
-                if selected.begin_hold(shard.first_hash(&self.shared)).is_break() {
+                if selected.begin_lock(shard.first_hash(&self.shared)).is_break() {
                     return;
                 }
                 let served = selected.serve(&mut shard);
@@ -206,14 +206,14 @@ impl Engine {
         }
         let mut shard = self.shards[number].lock();
         if shard.next_due <= now.mono_ms {
-            shard.expire(&self.shared, now.mono_ms, &mut (LOOKS_PER_HOLD as u32));
+            shard.expire(&self.shared, now.mono_ms, &mut (SLOTS_PER_LOCK as u32));
         }
         let space = selected.info.number;
         let keeps_expired = shard.space_at(space).is_some_and(|space| space.keeps_expired_until_ms > now.mono_ms);
         if shard.next_due <= now.mono_ms || keeps_expired {
             return None;
         }
-        selected.begin_hold(shard.first_hash(&self.shared)).continue_value()?;
+        selected.begin_lock(shard.first_hash(&self.shared)).continue_value()?;
         let served = selected.serve(&mut shard);
         let parts = shard.parts.iter().zip(&served.epochs).filter(|(_, epoch)| epoch.is_some());
         // An unlisted range's records are not in the expiry wheel, so its counter may include expired ones.
@@ -222,7 +222,7 @@ impl Engine {
 
     /// Visits as many buckets as one lock acquisition allows. Returns the hash at which to continue, or `None` at the
     /// end of the shard.
-    fn walk_hold(
+    fn walk_under_lock(
         &self,
         selected: &mut Selected<'_>,
         shard: &mut Shard,
@@ -232,22 +232,22 @@ impl Engine {
     ) -> ControlFlow<(), Option<u64>> {
         let served = selected.serve(shard);
         let number = selected.info.number;
-        let (mut looks, mut from) = (0, from_hash);
+        let (mut examined, mut from) = (0, from_hash);
         let mut found = Vec::new();
         #[cfg(test)]
         let mut buckets = 0;
-        while looks < LOOKS_PER_HOLD {
+        while examined < SLOTS_PER_LOCK {
             let Some(space) = shard.space_at(number) else { return ControlFlow::Continue(None) };
             let bucket = space.index.bucket_of(from);
             let after = space.index.bucket_end(from, bucket);
-            looks += 1;
+            examined += 1;
             found.clear();
             for at in space.index.chain(&shard.slots, bucket) {
-                looks += 1;
+                examined += 1;
                 let slot = shard.slots.get(at);
                 let is_wanted = slot.hash >= from && served.holds(&self.shared, slot.hash);
                 // A removal also selects expired records that are still in their stale window.
-                let is_there = match selected.copies_min {
+                let is_there = match selected.replicas_min {
                     0 => shard.is_live(slot, now.mono_ms),
                     _ => shard.is_kept(slot, now.mono_ms),
                 };
@@ -258,7 +258,7 @@ impl Engine {
             #[cfg(test)]
             {
                 buckets += 1;
-                shard.note_looks((looks - buckets) as u32);
+                shard.note_examined((examined - buckets) as u32);
             }
             if found.len() > 1 {
                 found.sort_unstable_by_key(|at| shard.slots.get(*at).hash);
@@ -289,13 +289,13 @@ impl Shard {
     /// Returns the slot if it still holds a record of the space with any of the tags. It may have been freed and reused
     /// while the shard was unlocked.
     pub(crate) fn still_tagged(&self, at: u32, space: u16, tags: &[&str]) -> Option<&Slot> {
-        self.slots.live(at).filter(|slot| slot.space == space && slot.bytes().tags().any(|tag| tags.contains(&tag)))
+        self.slots.live(at).filter(|slot| slot.space == space && slot.block().tags().any(|tag| tags.contains(&tag)))
     }
 }
 
 /// Whether an effect changes what a walk returns. An expired record was already hidden by its deadline, and a move
 /// between tiers is invisible to clients.
-fn changes_what_is_shown(effect: &Effect) -> bool {
+fn is_visible_change(effect: &Effect) -> bool {
     !matches!(
         effect.change,
         Change::Remove { reason: Reason::Expired, .. } | Change::DropCachedValue { .. } | Change::Clean { .. }
@@ -304,27 +304,27 @@ fn changes_what_is_shown(effect: &Effect) -> bool {
 
 impl Selected<'_> {
     /// Returns `Break` if the walk should stop.
-    pub(crate) fn go_on(&self) -> ControlFlow<()> {
+    pub(crate) fn check_stop(&self) -> ControlFlow<()> {
         if (self.stop)() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     }
 
     /// Counts a lock acquisition, or returns `Break` if the walk should stop. The first is always allowed, so that a
     /// walk makes progress however little time it has.
-    fn begin_hold(&mut self, from_hash: u64) -> ControlFlow<()> {
-        let goes_on = if self.holds > 0 { self.go_on() } else { ControlFlow::Continue(()) };
-        self.stopped_at = goes_on.is_break().then_some(from_hash);
-        self.holds = self.holds.wrapping_add(u32::from(goes_on.is_continue()));
-        goes_on
+    fn begin_lock(&mut self, from_hash: u64) -> ControlFlow<()> {
+        let flow = if self.locks > 0 { self.check_stop() } else { ControlFlow::Continue(()) };
+        self.stopped_at = flow.is_break().then_some(from_hash);
+        self.locks = self.locks.wrapping_add(u32::from(flow.is_continue()));
+        flow
     }
 
     /// Returns the result of a walk that had to be complete, or `DeadlinePassed` if it was stopped.
-    pub(crate) fn whole<T>(&self, result: T) -> Result<T, Fault> {
+    pub(crate) fn require_complete<T>(&self, result: T) -> Result<T, Fault> {
         if self.stopped_at.is_some() { Err(Fault::DeadlinePassed) } else { Ok(result) }
     }
 
     /// Whether the pattern matches the record's key. Without a pattern, the key is not read.
     fn matches(&self, slot: &Slot) -> bool {
-        self.pattern.is_none() || self.matches_key(slot.bytes().key())
+        self.pattern.is_none() || self.matches_key(slot.block().key())
     }
 
     /// Whether the pattern, if there is one, matches `key`.
@@ -341,13 +341,13 @@ impl Selected<'_> {
             let wanted = self.ranges[at];
             let Some(part) = shard.parts.get_mut(usize::from(wanted.range.0) - first) else { break };
             let range = &mut part.range;
-            let is_served = match self.copies_min {
+            let is_served = match self.replicas_min {
                 // While a clear is in progress, a primary that is still taking over serves only the purge, which reads
                 // no records.
-                0 if !self.info.is_silent || self.holds == 0 => range.shows_all(wanted.epoch),
-                copies_min => range.serves(wanted.epoch) && range.answering() >= copies_min,
+                0 if !self.info.is_primary_only || self.locks == 0 => range.shows_all(wanted.epoch),
+                replicas_min => range.serves(wanted.epoch) && range.answering() >= replicas_min,
             };
-            if !is_served && self.copies_min > 0 {
+            if !is_served && self.replicas_min > 0 {
                 range.want();
             }
             if is_served && !self.info.is_removed() {

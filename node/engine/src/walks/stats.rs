@@ -7,7 +7,7 @@ use ringhold_model::{NamespaceId, key::OWN_NAMESPACE, wire::SpaceStats};
 use crate::table::{Engine, Now, Shard, SpaceInfo};
 
 /// The number of slots that are examined per round when expired records are freed.
-const LOOKS: u32 = 4_096;
+const EXAMINED_MAX: u32 = 4_096;
 
 /// Statistics of the whole engine and of its spaces.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -53,7 +53,7 @@ impl Engine {
     /// Frees all expired records.
     pub fn free_due(&self, now: Now) {
         loop {
-            let mut budget = LOOKS;
+            let mut budget = EXAMINED_MAX;
             self.expire_some(now.mono_ms, &mut budget);
             if budget > 0 {
                 return;

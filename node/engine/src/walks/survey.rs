@@ -17,7 +17,7 @@ const ROWS_MAX: usize = PREFIXES_MAX * 4;
 
 /// The result of a survey.
 #[derive(Debug)]
-pub struct Found {
+pub struct Surveyed {
     /// The figures for the `done` ranges.
     pub survey: Survey,
     /// The ranges that were served in the requested epoch.
@@ -29,7 +29,7 @@ pub struct Found {
 
 /// The running totals of a survey, before they are scaled.
 #[derive(Default)]
-struct Look {
+struct Totals {
     seen: Amount,
     types: HashMap<DataType, Amount>,
     prefixes: HashMap<Box<str>, Amount>,
@@ -42,19 +42,19 @@ struct Look {
 impl Engine {
     /// Surveys records until `records_max` have been seen or the walk is stopped. The result is then extrapolated to
     /// the total, which the per-range counters provide.
-    pub fn survey(&self, request: &SurveyRequest<'_>, now: Now, stop: Stop<'_>) -> Result<Found, Fault> {
+    pub fn survey(&self, request: &SurveyRequest<'_>, now: Now, stop: Stop<'_>) -> Result<Surveyed, Fault> {
         let mut selected = self.select(&request.selection, stop)?;
-        let (survey, done, commit) = self.settle_on(&mut selected, |selected| {
-            let (mut look, mut is_full) = (Look::default(), false);
+        let (survey, done, commit) = self.repeat_until_stable(&mut selected, |selected| {
+            let (mut totals, mut is_full) = (Totals::default(), false);
             self.walk(selected, 0, now, &mut |shard, _, found, _| {
-                found.iter().for_each(|at| look.note(&self.shared, shard, *at, now));
-                is_full = look.seen.items >= request.records_max;
+                found.iter().for_each(|at| totals.note(&self.shared, shard, *at, now));
+                is_full = totals.seen.items >= request.records_max;
                 if is_full { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
             });
-            let total = if is_full || selected.stopped_at.is_some() { self.led(selected) } else { look.seen };
-            look.written(total)
+            let total = if is_full || selected.stopped_at.is_some() { self.led(selected) } else { totals.seen };
+            totals.scaled_to(total)
         });
-        Ok(Found { survey, done, commit })
+        Ok(Surveyed { survey, done, commit })
     }
 
     /// Returns the space's totals in the requested ranges, from the per-range counters. They include expired records
@@ -72,10 +72,10 @@ impl Engine {
     }
 }
 
-impl Look {
+impl Totals {
     fn note(&mut self, shared: &Shared, shard: &Shard, at: u32, now: Now) {
         let slot = shard.slots.get(at);
-        let block = slot.bytes();
+        let block = slot.block();
         let amount = Amount { items: 1, bytes: (shared.charge)(block) };
         self.seen.add(amount);
         self.types.entry(block.data_type().data_type()).or_default().add(amount);
@@ -92,7 +92,7 @@ impl Look {
     }
 
     /// Scales the figures from the records that were seen to `total`.
-    fn written(self, total: Amount) -> Survey {
+    fn scaled_to(self, total: Amount) -> Survey {
         // Records may have been removed since they were seen.
         let total = Amount { items: total.items.max(self.seen.items), bytes: total.bytes.max(self.seen.bytes) };
         let seen = self.seen;

@@ -18,7 +18,7 @@ fn a_block_gives_back_every_part() {
                 let key = "k".repeat(4096);
                 let mut block = Block::build(&key, &record, 1_700_000_000_123).unwrap();
                 let version = Version { epoch: Epoch(7), seq: 9 };
-                block.stamp(version);
+                block.set_version(version);
                 assert_eq!((block.key(), block.value()), (key.as_str(), record.value));
                 assert_eq!(block.metadata(), metadata);
                 assert_eq!(block.tags().collect::<Vec<_>>(), record.tags);
@@ -83,7 +83,7 @@ fn a_value_may_begin_with_any_byte_in_every_form() {
 fn a_record_of_json_text_has_the_head_that_1168c6a_gives_it() {
     let record = NewRecord { tags: vec!["t"], strategy: Some(Strategy::Fifo), ..NewRecord::new(b"[1]", Kind::List) };
     let mut block = Block::build("key", &record, 1_700_000_000_123).unwrap();
-    block.stamp(Version { epoch: Epoch(7), seq: 9 });
+    block.set_version(Version { epoch: Epoch(7), seq: 9 });
     let head = [0x011d_0000_0000_0007, 0x0000_0000_0000_0009, 0x0018_018b_cfe5_687b];
     assert_eq!(block.head_words(), head);
     let stub = Stub { stamp: Version::default(), size: 3, tier: Tier::Both };

@@ -24,7 +24,7 @@ pub(crate) struct Dirty {
 
 impl Dirty {
     /// Updates the coarse clock.
-    pub(crate) fn tell(&self, now_ms: u64) {
+    pub(crate) fn set_time(&self, now_ms: u64) {
         self.now_ms.store(now_ms, Relaxed);
     }
 

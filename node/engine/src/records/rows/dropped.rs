@@ -87,16 +87,16 @@ impl Dropped {
 
     pub(crate) fn add(&self, rows: Rows, mut row: DroppedRow, reason: Reason) {
         let mut queue = self.of(rows);
-        if queue.rows.len() >= if reason.needs_row_gone() { KEPT_MAX } else { WAITING_MAX } {
-            queue.lost += u64::from(reason.is_told());
+        if queue.rows.len() >= if reason.needs_row_deleted() { KEPT_MAX } else { WAITING_MAX } {
+            queue.lost += u64::from(reason.is_acknowledged());
             return;
         }
         row.number = queue.next;
         queue.next += 1;
-        if reason.is_told() {
+        if reason.is_acknowledged() {
             queue.open.insert(row.number);
         }
-        if reason.needs_row_gone() {
+        if reason.needs_row_deleted() {
             queue.locations.insert((row.location, row.number));
         }
         queue.rows.push_back(row);

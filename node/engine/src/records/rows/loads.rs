@@ -24,10 +24,10 @@ pub struct WantedRow {
 
 /// The disk reads in progress for fills. The lock may be taken while a shard is locked.
 #[derive(Debug, Default)]
-pub(crate) struct Loads(Mutex<Open>);
+pub(crate) struct Loads(Mutex<InProgress>);
 
 #[derive(Debug, Default)]
-struct Open {
+struct InProgress {
     ranges: BTreeMap<RangeId, Load>,
     /// The nodes whose fills were turned away because `RANGES_MAX` was reached.
     waiting: BTreeSet<NodeId>,
@@ -48,7 +48,13 @@ pub(crate) type Values = HashMap<Version, Block>;
 
 impl Loads {
     /// Returns whether all values for a chunk have been loaded, and otherwise requests the missing ones.
-    pub(crate) fn are_here(&self, range: RangeId, to: NodeId, rows: Vec<(Version, WantedRow)>, now_ms: u64) -> bool {
+    pub(crate) fn request_or_ready(
+        &self,
+        range: RangeId,
+        to: NodeId,
+        rows: Vec<(Version, WantedRow)>,
+        now_ms: u64,
+    ) -> bool {
         let mut open = self.0.lock();
         open.ranges.retain(|_, load| now_ms < load.since_ms + KEPT_MS);
         if !open.ranges.contains_key(&range) && open.ranges.len() >= RANGES_MAX {

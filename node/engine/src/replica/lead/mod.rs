@@ -1,11 +1,11 @@
 //! The primary's side of the protocol: takes over the range (rule C2), orders and commits effects (S5), fills pending
 //! members (C1) and retires surplus replicas (C3).
 //!
-//! Reading order: this file → `peer` (the progress of one member) → `send` (the next message) → `hear` (responses) →
-//! `silence` (missing responses, rule L9).
+//! Reading order: this file → `peer` (the progress of one member) → `send` (the next message) → `responses` → `silence`
+//! (missing responses, rule L9).
 
-mod hear;
 mod peer;
+mod responses;
 mod send;
 mod silence;
 
@@ -23,7 +23,7 @@ use super::range::{Entry, Keyed, Output, Range, Submitted, TAIL_BYTES_MAX, TAIL_
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Phase {
     /// The primary waits for the promises of all in-sync members.
-    Asking,
+    CollectingPromises,
     /// The primary has adopted the longest tail, and waits until all in-sync members have it.
     Resending,
     /// The takeover is complete, and the primary serves clients.
@@ -37,7 +37,7 @@ pub(super) struct Lead {
     peers: Vec<Peer>,
     /// Whether a client request is blocked until members respond: anything but a read during the takeover, or a write
     /// that found the tail full afterwards.
-    is_wanted: bool,
+    has_blocked_request: bool,
 }
 
 /// A change to a range's members that its primary proposes to the Raft leader.
@@ -68,8 +68,8 @@ impl Lead {
         self.peers.iter_mut().find(|peer| peer.member.node == node)
     }
 
-    fn is_all_known(&self) -> bool {
-        self.peers.iter().filter(|peer| peer.is_in_sync).all(|peer| peer.is_known)
+    fn have_all_promised(&self) -> bool {
+        self.peers.iter().filter(|peer| peer.is_in_sync).all(|peer| peer.has_responded)
     }
 
     /// Returns the highest sequence number that all members that must acknowledge have acknowledged.
@@ -86,8 +86,18 @@ impl Lead {
 impl<E: Keyed> Range<E> {
     /// Updates the primary's peers from the range's record, and starts a takeover if this node has just become the
     /// primary.
-    pub(super) fn lead_by(&mut self, record: &RangeRecord, wanted: &[NodeId], me: NodeId, outputs: &mut Vec<Output>) {
-        let mut lead = self.lead.take().unwrap_or(Lead { phase: Phase::Asking, peers: Vec::new(), is_wanted: false });
+    pub(super) fn update_lead(
+        &mut self,
+        record: &RangeRecord,
+        wanted: &[NodeId],
+        me: NodeId,
+        outputs: &mut Vec<Output>,
+    ) {
+        let mut lead = self.lead.take().unwrap_or(Lead {
+            phase: Phase::CollectingPromises,
+            peers: Vec::new(),
+            has_blocked_request: false,
+        });
         let mut old = std::mem::take(&mut lead.peers);
         let in_sync = record.in_sync.iter().filter(|member| member.node != me).map(|member| (*member, true));
         let all = in_sync.chain(record.pending.map(|member| (member, false)));
@@ -97,10 +107,10 @@ impl<E: Keyed> Range<E> {
                 let mut peer = known.map_or_else(|| Peer::new(member, is_in_sync), |peer| Peer { member, ..peer });
                 if is_in_sync && !peer.is_in_sync {
                     peer.is_in_sync = true;
-                    peer.feeding = None;
+                    peer.fill = None;
                 }
-                if is_in_sync && !peer.is_known && FailPoint::TakeOverUnasked.is_set() {
-                    peer.is_known = true;
+                if is_in_sync && !peer.has_responded && FailPoint::TakeOverUnasked.is_set() {
+                    peer.has_responded = true;
                     peer.rewind(self.applied);
                 }
                 peer
@@ -109,19 +119,19 @@ impl<E: Keyed> Range<E> {
         // A member that has been asked to retire will be removed, even if the plan has since assigned the range to it
         // again.
         let stays = |peer: &Peer| peer.is_in_sync && matches!(peer.retiring, Retiring::No | Retiring::Wanted);
-        let is_there =
+        let is_member =
             |node: &NodeId| *node == me || lead.peers.iter().any(|peer| peer.member.node == *node && stays(peer));
-        let may_retire = wanted.contains(&me) && wanted.iter().all(is_there);
+        let may_retire = wanted.contains(&me) && wanted.iter().all(is_member);
         for peer in lead.peers.iter_mut().filter(|peer| peer.is_in_sync) {
-            let is_too_much = may_retire && !wanted.contains(&peer.member.node);
+            let is_surplus = may_retire && !wanted.contains(&peer.member.node);
             peer.retiring = match peer.retiring {
-                Retiring::No | Retiring::Wanted if is_too_much => Retiring::Wanted,
+                Retiring::No | Retiring::Wanted if is_surplus => Retiring::Wanted,
                 Retiring::No | Retiring::Wanted => Retiring::No,
                 asked => asked,
             };
         }
-        let has_news = |peer: &&Peer| !peer.is_known || peer.retiring == Retiring::Wanted;
-        outputs.extend(lead.peers.iter().filter(has_news).map(|peer| Output::Send(peer.member.node)));
+        let has_message = |peer: &&Peer| !peer.has_responded || peer.retiring == Retiring::Wanted;
+        outputs.extend(lead.peers.iter().filter(has_message).map(|peer| Output::Send(peer.member.node)));
         self.lead = Some(lead);
         self.advance(outputs);
     }
@@ -139,11 +149,11 @@ impl<E: Keyed> Range<E> {
             self.committed = self.applied;
             return Submitted { version, is_committed: true };
         };
-        debug_assert!(lead.phase != Phase::Asking, "a longer history may be on its way");
+        debug_assert!(lead.phase != Phase::CollectingPromises, "a longer history may be on its way");
         outputs.extend(lead.sends());
         // During a takeover, earlier effects are still uncommitted, so this one cannot be committed ahead of them.
         let is_committed = lead.phase == Phase::Open && !lead.peers.iter().any(Peer::must_acknowledge);
-        self.keep(Entry { version, effect: effect(version) });
+        self.append_to_tail(Entry { version, effect: effect(version) });
         if is_committed {
             // The only peer is a pending member, whose acknowledgement is not required yet.
             self.committed = self.applied;
@@ -154,7 +164,7 @@ impl<E: Keyed> Range<E> {
     /// Returns whether this node, as the primary, may order internal effects such as expiries and evictions. Client
     /// writes also need the range to be [open](Range::is_open).
     pub fn may_order(&self) -> bool {
-        self.lead.as_ref().is_some_and(|lead| lead.phase != Phase::Asking) && !self.is_wiping()
+        self.lead.as_ref().is_some_and(|lead| lead.phase != Phase::CollectingPromises) && !self.is_wiping()
     }
 
     /// Returns whether the tail has room for a client's write. A lagging pending member does not block writes: its fill
@@ -197,21 +207,26 @@ impl<E: Keyed> Range<E> {
             return;
         }
         let Some(lead) = &mut self.lead else { return };
-        for peer in lead.peers.iter_mut().filter(|peer| peer.feeding.is_some() && !peer.must_acknowledge()) {
+        for peer in lead.peers.iter_mut().filter(|peer| peer.fill.is_some() && !peer.must_acknowledge()) {
             *peer = Peer::new(peer.member, false);
         }
         let mut nothing = Vec::new();
         self.commit(self.committed, &mut nothing);
     }
 
-    /// Returns whether a member is being filled or retired, so that [`Range::wishes`] may soon return a proposal.
-    pub fn may_wish(&self) -> bool {
+    /// Returns whether a member is being filled or retired, so that [`Range::proposals`] may soon return a proposal.
+    pub fn may_propose(&self) -> bool {
         let is_moving = |peer: &Peer| !peer.is_in_sync || peer.retiring != Retiring::No;
         self.lead.as_ref().is_some_and(|lead| lead.peers.iter().any(is_moving))
     }
 
+    /// An alias of [`Range::may_propose`].
+    pub fn may_wish(&self) -> bool {
+        self.may_propose()
+    }
+
     /// Returns the membership proposals that are due now.
-    pub fn wishes(&self) -> impl Iterator<Item = MembershipProposal> + '_ {
+    pub fn proposals(&self) -> impl Iterator<Item = MembershipProposal> + '_ {
         let (range, epoch, committed) = (self.id(), self.epoch, self.committed);
         self.lead.iter().filter(|lead| lead.phase == Phase::Open).flat_map(|lead| &lead.peers).filter_map(move |peer| {
             let change = Change { range, epoch, member: peer.member };
@@ -222,11 +237,16 @@ impl<E: Keyed> Range<E> {
         })
     }
 
+    /// An alias of [`Range::proposals`].
+    pub fn wishes(&self) -> impl Iterator<Item = MembershipProposal> + '_ {
+        self.proposals()
+    }
+
     /// Advances the takeover and the commit position as far as the members' responses allow.
     fn advance(&mut self, outputs: &mut Vec<Output>) {
         let Some(lead) = &mut self.lead else { return };
-        if lead.phase == Phase::Asking {
-            if !lead.is_all_known() {
+        if lead.phase == Phase::CollectingPromises {
+            if !lead.have_all_promised() {
                 return;
             }
             lead.phase = Phase::Resending;
@@ -239,19 +259,20 @@ impl<E: Keyed> Range<E> {
             outputs.extend(lead.sends());
         }
         if lead.phase == Phase::Open && acknowledged >= self.applied {
-            lead.is_wanted = false;
+            lead.has_blocked_request = false;
         }
         // Replicas refuse reads of these keys until they learn of the commit, so they are notified.
         self.commit(acknowledged, outputs);
-        self.tell(outputs);
+        self.announce_commit(outputs);
     }
 
     /// Schedules a commit notice for each member that has no unsent effect to carry it.
-    fn tell(&self, outputs: &mut Vec<Output>) {
+    fn announce_commit(&self, outputs: &mut Vec<Output>) {
         let (applied, committed) = (self.applied, self.committed);
         let peers = self.lead.iter().flat_map(|lead| &lead.peers);
-        let untold = peers.filter(|peer| peer.is_known && peer.sent == applied && peer.told < committed);
-        outputs.extend(untold.map(|peer| Output::Tell(peer.member.node)));
+        let unnotified =
+            peers.filter(|peer| peer.has_responded && peer.sent == applied && peer.commit_sent < committed);
+        outputs.extend(unnotified.map(|peer| Output::Tell(peer.member.node)));
     }
 }
 

@@ -8,16 +8,16 @@ pub(super) struct Peer {
     pub(super) member: Member,
     pub(super) is_in_sync: bool,
     /// Whether the member has responded to `Take` or `Begin` in this epoch. Only then is `acked` valid.
-    pub(super) is_known: bool,
+    pub(super) has_responded: bool,
     /// Whether `Take` or `Begin` has been sent.
-    pub(super) is_asked: bool,
+    pub(super) is_handshake_sent: bool,
     /// The sequence number of the last effect that the member has acknowledged.
     pub(super) acked: u64,
     /// The sequence number of the last effect that was sent to the member.
     pub(super) sent: u64,
     /// The highest commit position that was sent to the member.
-    pub(super) told: u64,
-    pub(super) feeding: Option<Feeding>,
+    pub(super) commit_sent: u64,
+    pub(super) fill: Option<FillProgress>,
     pub(super) retiring: Retiring,
     /// Whether sending is paused after a refusal. It resumes at the next nudge, or when room has been made at the
     /// member.
@@ -25,34 +25,34 @@ pub(super) struct Peer {
     /// The number of consecutive `NoRoom` refusals.
     pub(super) refusals: u8,
     /// The sequence number of an edit whose base the member lacks. That effect is resent as a whole record.
-    pub(super) whole: u64,
+    pub(super) resend_whole: u64,
     /// The number of nudges for which the member has owed a response in this range.
-    pub(super) nudged: u8,
+    pub(super) missed_nudges: u8,
     /// The highest such count for the member's node in any range.
-    pub(super) nudged_elsewhere: u8,
+    pub(super) missed_nudges_elsewhere: u8,
 }
 
 /// The progress of a fill, as the primary tracks it.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Feeding {
+pub(super) struct FillProgress {
     pub(super) start: u64,
     /// The hash at which the next chunk starts, or `None` when all chunks are acknowledged.
     pub(super) cursor: Option<u64>,
     /// Whether a chunk or the digest comparison is in flight.
-    pub(super) is_waiting: bool,
+    pub(super) is_in_flight: bool,
     /// Whether the digests were equal. From then on, the member must acknowledge every effect.
     pub(super) is_complete: bool,
     /// The number of consecutive digest mismatches. They can be temporary, while only one of the two nodes has applied
     /// a clear.
-    pub(super) doubts: u8,
+    pub(super) mismatches: u8,
 }
 
 /// The most digest mismatches that are tolerated before a fill is restarted.
-pub(super) const DOUBTS_MAX: u8 = 2;
+pub(super) const MISMATCHES_MAX: u8 = 2;
 
-impl Feeding {
+impl FillProgress {
     pub(super) const fn new(start: u64) -> Self {
-        Self { start, cursor: None, is_waiting: false, is_complete: false, doubts: 0 }
+        Self { start, cursor: None, is_in_flight: false, is_complete: false, mismatches: 0 }
     }
 }
 
@@ -69,30 +69,30 @@ impl Peer {
         Self {
             member,
             is_in_sync,
-            is_known: false,
-            is_asked: false,
+            has_responded: false,
+            is_handshake_sent: false,
             acked: 0,
             sent: 0,
-            told: 0,
-            feeding: None,
+            commit_sent: 0,
+            fill: None,
             retiring: Retiring::No,
             is_paused: false,
             refusals: 0,
-            whole: 0,
-            nudged: 0,
-            nudged_elsewhere: 0,
+            resend_whole: 0,
+            missed_nudges: 0,
+            missed_nudges_elsewhere: 0,
         }
     }
 
     pub(super) fn must_acknowledge(&self) -> bool {
-        let is_complete = self.feeding.is_some_and(|feeding| feeding.is_complete);
+        let is_complete = self.fill.is_some_and(|fill| fill.is_complete);
         self.is_in_sync || (is_complete && !FailPoint::CommitWithoutFilledCopy.is_set())
     }
 
     /// Returns the sequence number after which effects must be kept for this member. Returns `None` if its position is
     /// still unknown; it will then need no committed effect.
     pub(super) fn needs_after(&self) -> Option<u64> {
-        if self.is_known { Some(self.acked) } else { self.feeding.map(|feeding| feeding.start) }
+        if self.has_responded { Some(self.acked) } else { self.fill.map(|fill| fill.start) }
     }
 
     /// Returns whether this pending member may be promoted to in-sync (rule C1).
@@ -101,10 +101,10 @@ impl Peer {
     /// to `start` must be committed, because the member never had them and could not supply them in a takeover.
     pub(super) fn is_complete(&self, committed: u64) -> bool {
         if FailPoint::PromoteUnfilledCopy.is_set() {
-            return self.feeding.is_some() && self.is_known;
+            return self.fill.is_some() && self.has_responded;
         }
-        let is_whole = |feeding: Feeding| feeding.is_complete && committed >= feeding.start;
-        self.feeding.is_some_and(is_whole) && self.acked >= committed
+        let is_verified = |fill: FillProgress| fill.is_complete && committed >= fill.start;
+        self.fill.is_some_and(is_verified) && self.acked >= committed
     }
 
     /// Resumes sending after the sequence number `acked`.
@@ -116,13 +116,13 @@ impl Peer {
     /// Treats all in-flight messages as lost, so that they are sent again.
     pub(super) fn forget_sent(&mut self) {
         self.sent = self.acked;
-        self.told = 0;
-        self.is_asked = self.is_known;
+        self.commit_sent = 0;
+        self.is_handshake_sent = self.has_responded;
         if self.retiring == Retiring::Asked {
             self.retiring = Retiring::Wanted;
         }
-        if let Some(feeding) = &mut self.feeding {
-            feeding.is_waiting = false;
+        if let Some(fill) = &mut self.fill {
+            fill.is_in_flight = false;
         }
     }
 }

@@ -4,7 +4,7 @@ use ringhold_model::{Epoch, MembershipId, NodeId};
 
 use super::{
     Addressee, Phase,
-    peer::{Feeding, Peer, Retiring},
+    peer::{FillProgress, Peer, Retiring},
 };
 use crate::replica::{
     follow::Refusal,
@@ -74,7 +74,7 @@ impl<E: Keyed> Range<E> {
     /// be sent to it at once.
     pub fn has_taken(&self, node: NodeId, seq: u64) -> bool {
         let has = |peer: &Peer| {
-            peer.member.node == node && peer.is_in_sync && peer.is_known && !peer.is_paused && peer.acked >= seq
+            peer.member.node == node && peer.is_in_sync && peer.has_responded && !peer.is_paused && peer.acked >= seq
         };
         self.lead.as_ref().is_some_and(|lead| lead.peers.iter().any(has))
     }
@@ -87,16 +87,16 @@ impl<E: Keyed> Range<E> {
 
     /// Returns the effects that the in-sync member `node` has not acknowledged yet.
     pub fn untaken(&self, node: NodeId) -> impl Iterator<Item = &E> {
-        let is_it = |peer: &&Peer| peer.member.node == node && peer.is_in_sync && peer.is_known;
-        let peer = self.lead.iter().flat_map(|lead| &lead.peers).find(is_it);
-        let from = peer.map_or(self.tail.len(), |peer| self.place_after(peer.acked));
+        let is_that_peer = |peer: &&Peer| peer.member.node == node && peer.is_in_sync && peer.has_responded;
+        let peer = self.lead.iter().flat_map(|lead| &lead.peers).find(is_that_peer);
+        let from = peer.map_or(self.tail.len(), |peer| self.index_after(peer.acked));
         self.tail.range(from..).map(|entry| &entry.effect)
     }
 
     /// Returns the effects that have not been sent to `node` yet, for prefetching.
     pub(crate) fn unsent(&self, node: NodeId) -> impl Iterator<Item = &Entry<E>> {
         let peer = self.lead.iter().flat_map(|lead| &lead.peers).find(|peer| peer.member.node == node);
-        self.tail.range(peer.map_or(self.tail.len(), |peer| self.place_after(peer.sent))..)
+        self.tail.range(peer.map_or(self.tail.len(), |peer| self.index_after(peer.sent))..)
     }
 
     /// Returns the next message for `node` and marks it as sent, or `None` if nothing is due. A chunk is returned only
@@ -112,18 +112,18 @@ impl<E: Keyed> Range<E> {
         if peer.is_paused {
             return None;
         }
-        if !peer.is_known {
-            if peer.is_asked || (!peer.is_in_sync && phase != Phase::Open) {
+        if !peer.has_responded {
+            if peer.is_handshake_sent || (!peer.is_in_sync && phase != Phase::Open) {
                 return None;
             }
-            peer.is_asked = true;
+            peer.is_handshake_sent = true;
             if peer.is_in_sync {
                 return Some(Next::Take { applied });
             }
-            peer.feeding = Some(Feeding::new(applied));
+            peer.fill = Some(FillProgress::new(applied));
             return Some(Next::Begin { start: applied });
         }
-        if phase == Phase::Asking {
+        if phase == Phase::CollectingPromises {
             return None;
         }
         if peer.retiring == Retiring::Wanted {
@@ -132,19 +132,19 @@ impl<E: Keyed> Range<E> {
         }
         if peer.sent < applied {
             peer.sent += 1;
-            peer.told = peer.told.max(committed.min(peer.sent));
-            return Some(Next::Append { seq: peer.sent, committed, is_whole: peer.sent == peer.whole });
+            peer.commit_sent = peer.commit_sent.max(committed.min(peer.sent));
+            return Some(Next::Append { seq: peer.sent, committed, is_whole: peer.sent == peer.resend_whole });
         }
-        if peer.told < committed {
-            peer.told = committed;
+        if peer.commit_sent < committed {
+            peer.commit_sent = committed;
             return Some(Next::Committed { seq: committed });
         }
-        let feeding = peer.feeding.as_mut().filter(|feeding| !feeding.is_waiting && !feeding.is_complete)?;
-        if feeding.cursor.is_some() && !may_fill {
+        let fill = peer.fill.as_mut().filter(|fill| !fill.is_in_flight && !fill.is_complete)?;
+        if fill.cursor.is_some() && !may_fill {
             return None;
         }
-        feeding.is_waiting = true;
-        Some(match feeding.cursor {
+        fill.is_in_flight = true;
+        Some(match fill.cursor {
             Some(from) => Next::Chunk { from, at: applied },
             None => Next::Compare { at: applied },
         })
@@ -158,8 +158,8 @@ impl<E: Keyed> Range<E> {
     /// Returns the first hash of the next chunk for `node`, if a chunk is ready to be sent.
     pub fn fills_from(&self, node: NodeId) -> Option<u64> {
         let peer = self.lead.as_ref()?.peers.iter().find(|peer| peer.member.node == node)?;
-        let feeding = peer.feeding.filter(|feeding| !feeding.is_waiting && peer.is_known && !peer.is_paused)?;
-        feeding.cursor
+        let fill = peer.fill.filter(|fill| !fill.is_in_flight && peer.has_responded && !peer.is_paused)?;
+        fill.cursor
     }
 
     /// Returns the number of consecutive `NoRoom` refusals from `node`. If there are any, all unsent effects must go
@@ -177,9 +177,9 @@ impl<E: Keyed> Range<E> {
         lead.note_nudge(applied);
         for peer in &mut lead.peers {
             let was_paused = std::mem::take(&mut peer.is_paused);
-            let is_unasked = !peer.is_known && !peer.is_asked;
-            let is_untold = peer.is_known && peer.told < committed;
-            if was_paused || is_unasked || is_untold {
+            let needs_handshake = !peer.has_responded && !peer.is_handshake_sent;
+            let needs_notice = peer.has_responded && peer.commit_sent < committed;
+            if was_paused || needs_handshake || needs_notice {
                 outputs.push(Output::Send(peer.member.node));
             }
         }

@@ -15,21 +15,21 @@ use crate::replica::range::{Keyed, Range};
 const LATE_AFTER: u8 = 3;
 /// After this many nudges without a response, a member no longer counts towards the minimum of in-sync members for
 /// writes. This is longer than any round trip, and longer than a lease.
-const SILENT_AFTER: u8 = 36;
+const UNRESPONSIVE_AFTER: u8 = 36;
 
 /// The number of consecutive nudges without a response, for each late node.
 pub type Silences = BTreeMap<NodeId, u8>;
 
 impl Peer {
     /// Returns whether the range is waiting for this member's promise or acknowledgement.
-    fn owes(&self, phase: Phase, applied: u64) -> bool {
-        self.is_in_sync && (!self.is_known || (phase != Phase::Asking && self.acked < applied))
+    fn owes_response(&self, phase: Phase, applied: u64) -> bool {
+        self.is_in_sync && (!self.has_responded || (phase != Phase::CollectingPromises && self.acked < applied))
     }
 
     /// Returns the number of nudges without a response from the member's node, in this range or any other, whichever is
     /// higher.
-    fn unanswered(&self) -> u8 {
-        self.nudged.max(self.nudged_elsewhere)
+    fn most_missed_nudges(&self) -> u8 {
+        self.missed_nudges.max(self.missed_nudges_elsewhere)
     }
 }
 
@@ -38,12 +38,13 @@ impl Lead {
     pub(super) fn note_nudge(&mut self, applied: u64) {
         let phase = self.phase;
         for peer in &mut self.peers {
-            peer.nudged = if peer.owes(phase, applied) { peer.nudged.saturating_add(1) } else { 0 };
+            peer.missed_nudges =
+                if peer.owes_response(phase, applied) { peer.missed_nudges.saturating_add(1) } else { 0 };
         }
     }
 
-    fn count_unanswered(&self, least: u8) -> u8 {
-        self.peers.iter().filter(|peer| peer.is_in_sync && peer.unanswered() >= least).count() as u8
+    fn count_unresponsive(&self, least: u8) -> u8 {
+        self.peers.iter().filter(|peer| peer.is_in_sync && peer.most_missed_nudges() >= least).count() as u8
     }
 }
 
@@ -52,47 +53,50 @@ impl<E: Keyed> Range<E> {
     /// previous pass. An idle range cannot detect an unresponsive member by itself.
     pub fn compare_silences(&mut self, known: &Silences, found: &mut Silences) {
         for peer in self.lead.iter_mut().flat_map(|lead| &mut lead.peers).filter(|peer| peer.is_in_sync) {
-            if peer.nudged >= LATE_AFTER {
+            if peer.missed_nudges >= LATE_AFTER {
                 let most = found.entry(peer.member.node).or_default();
-                *most = peer.nudged.max(*most);
+                *most = peer.missed_nudges.max(*most);
             }
-            peer.nudged_elsewhere = known.get(&peer.member.node).copied().unwrap_or_default();
+            peer.missed_nudges_elsewhere = known.get(&peer.member.node).copied().unwrap_or_default();
         }
     }
 
     /// Returns whether any member is late in this range.
     pub fn has_late_members(&self) -> bool {
-        self.lead.iter().flat_map(|lead| &lead.peers).any(|peer| peer.nudged >= LATE_AFTER)
+        self.lead.iter().flat_map(|lead| &lead.peers).any(|peer| peer.missed_nudges >= LATE_AFTER)
     }
 
     /// Returns the number of in-sync members, including this node, that are responsive enough to accept a write.
     pub fn answering(&self) -> u8 {
-        self.copies() - self.lead.as_ref().map_or(0, |lead| lead.count_unanswered(SILENT_AFTER))
+        self.copies() - self.lead.as_ref().map_or(0, |lead| lead.count_unresponsive(UNRESPONSIVE_AFTER))
     }
 
     /// Records that a request is blocked until the members respond, which allows late members to be excluded.
     pub fn want(&mut self) {
         if let Some(lead) = &mut self.lead {
-            lead.is_wanted = true;
+            lead.has_blocked_request = true;
         }
     }
 
     /// Returns the late members that should be excluded from the range (rule L9).
     ///
     /// That is the case if a client is waiting for them, or if uncommitted effects keep keys unreadable during a
-    /// takeover. A waiting client is ignored if fewer than `copies_min` members would remain, because it could not
+    /// takeover. A waiting client is ignored if fewer than `replicas_min` members would remain, because it could not
     /// write then anyway.
-    pub fn exclusions(&self, copies_min: u8) -> impl Iterator<Item = Change> + '_ {
+    pub fn exclusions(&self, replicas_min: u8) -> impl Iterator<Item = Change> + '_ {
         let (range, epoch, applied) = (self.id(), self.epoch, self.applied);
         let is_held_up = move |lead: &&Lead| {
-            let (somebody_waits, is_hiding) = match lead.phase {
-                Phase::Open => (self.awaited > self.committed || (lead.is_wanted && self.is_uncommitted()), false),
-                Phase::Asking | Phase::Resending => (lead.is_wanted, self.is_uncommitted()),
+            let (client_waits, is_hiding) = match lead.phase {
+                Phase::Open => {
+                    (self.awaited > self.committed || (lead.has_blocked_request && self.is_uncommitted()), false)
+                }
+                Phase::CollectingPromises | Phase::Resending => (lead.has_blocked_request, self.is_uncommitted()),
             };
-            is_hiding || (somebody_waits && self.copies() - lead.count_unanswered(LATE_AFTER) >= copies_min)
+            is_hiding || (client_waits && self.copies() - lead.count_unresponsive(LATE_AFTER) >= replicas_min)
         };
         self.lead.iter().filter(is_held_up).flat_map(move |lead| {
-            let is_late = move |peer: &&Peer| peer.unanswered() >= LATE_AFTER && peer.owes(lead.phase, applied);
+            let is_late =
+                move |peer: &&Peer| peer.most_missed_nudges() >= LATE_AFTER && peer.owes_response(lead.phase, applied);
             lead.peers.iter().filter(is_late).map(move |peer| Change { range, epoch, member: peer.member })
         })
     }

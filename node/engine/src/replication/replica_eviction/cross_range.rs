@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use ringhold_model::{NamespaceId, NodeId, RangeId, config::Backend};
 
-use super::in_range::pools_of;
+use super::in_range::group_pools;
 use crate::{
-    eviction::{Cause, LargeInUse, compares, most_over_its_share},
+    eviction::{Cause, LargeInUse, fullest_list, ranks_comparable},
     policy::{POOL_LISTS, Pool},
     records::{Block, charge},
     table::{Engine, Now, Shard, Shared, Shortage},
@@ -23,11 +23,11 @@ const RANGE_PARTS: u64 = 4;
 /// After this many consecutive refusals of the same record, victims come only from its own range.
 pub(crate) const REFUSALS_MAX: u8 = 4;
 /// The most records of one shard's list that are examined to find a victim that the replica holds.
-const LOOKS_MAX: usize = 64;
+const EXAMINED_MAX: usize = 64;
 /// The evictions for one refusal that follow the exact order of the policy. Any further ones are spread evenly over the shards.
 const EVICTIONS_MAX: usize = 64;
 /// The records of a list that one hold of a shard's lock examines for those further evictions.
-const BULK_LOOKS_MAX: usize = 1_024;
+const BULK_EXAMINED_MAX: usize = 1_024;
 
 /// Returns whether a range with these evictable items and bytes is too small to cover a shortage with old records
 /// alone.
@@ -36,7 +36,7 @@ pub(crate) const fn is_sparse((items, bytes): (u64, u64), shortage: Shortage) ->
 }
 
 /// The conditions that a victim must meet.
-struct Wanted {
+struct VictimFilter {
     member: NodeId,
     /// The number of the space to evict from, or `None` for any space.
     only: Option<u16>,
@@ -53,7 +53,7 @@ impl Engine {
     /// `range` is the range whose effect was refused. Its in-flight effects are already included in `shortage`.
     pub(crate) fn make_room_at(&self, member: NodeId, range: Option<RangeId>, shortage: Shortage, now: Now) -> bool {
         let view = self.view.load_full();
-        let given = self.given_back_at(member, range, shortage.space);
+        let given = self.freed_in_flight(member, range, shortage.space);
         let (mut items, mut bytes) = (shortage.items.saturating_sub(given.0), shortage.bytes.saturating_sub(given.1));
         if (items, bytes) == (0, 0) {
             return true;
@@ -63,10 +63,10 @@ impl Engine {
         while (items, bytes) != (0, 0) && evicted < EVICTIONS_MAX {
             // The pools are looked up for each victim, because a namespace may have shrunk to its reservation in the
             // meantime.
-            let Some((only, pools)) = self.pools_short(&view, shortage.space) else { break };
-            let Some(list) = most_over_its_share(&pools, items > 0, without) else { break };
-            let wanted = Wanted { member, only, counts_items: bytes == 0, large };
-            match self.evict_first_at(&wanted, &pools, list, now) {
+            let Some((only, pools)) = self.pools_for_shortage(&view, shortage.space) else { break };
+            let Some(list) = fullest_list(&pools, items > 0, without) else { break };
+            let filter = VictimFilter { member, only, counts_items: bytes == 0, large };
+            match self.evict_first_for(&filter, &pools, list, now) {
                 Some(freed) => {
                     items = items.saturating_sub(freed.0);
                     bytes = bytes.saturating_sub(freed.1);
@@ -77,11 +77,13 @@ impl Engine {
         }
         if evicted == EVICTIONS_MAX {
             for (number, shard) in self.shards.iter().enumerate() {
-                let Some((only, pools)) = self.pools_short(&view, shortage.space).filter(|_| bytes > 0) else { break };
-                let wanted = Wanted { member, only, counts_items: false, large };
+                let Some((only, pools)) = self.pools_for_shortage(&view, shortage.space).filter(|_| bytes > 0) else {
+                    break;
+                };
+                let filter = VictimFilter { member, only, counts_items: false, large };
                 let share = bytes.div_ceil((self.shards.len() - number) as u64);
-                let gone = shard.lock().evict_bytes_at(&self.shared, &wanted, &pools, share, now);
-                bytes = bytes.saturating_sub(gone.iter().map(self.shared.charge).sum());
+                let to_drop = shard.lock().evict_bytes_for(&self.shared, &filter, &pools, share, now);
+                bytes = bytes.saturating_sub(to_drop.iter().map(self.shared.charge).sum());
             }
         }
         evicted > 0
@@ -89,7 +91,7 @@ impl Engine {
 
     /// Returns the net items and bytes that the member will free when it applies its unacknowledged effects, in all
     /// ranges but `except`.
-    pub(crate) fn given_back_at(
+    pub(crate) fn freed_in_flight(
         &self,
         member: NodeId,
         except: Option<RangeId>,
@@ -111,21 +113,22 @@ impl Engine {
 
     /// Evicts the first eligible record of a list, across all shards. Returns the freed items and bytes, or `None` if
     /// no record is eligible.
-    fn evict_first_at(&self, wanted: &Wanted, pools: &[Arc<Pool>], list: usize, now: Now) -> Option<(u64, u64)> {
-        for together in pools_of(&self.shared, pools, list) {
+    fn evict_first_for(&self, filter: &VictimFilter, pools: &[Arc<Pool>], list: usize, now: Now) -> Option<(u64, u64)> {
+        for together in group_pools(&self.shared, pools, list) {
             let first = |shard| together.iter().map(|pool| pool.first_rank(shard, list)).min();
             let mut shards: Vec<_> = (0..self.shards.len()).filter_map(|shard| Some((first(shard)?, shard))).collect();
             shards.sort_unstable();
             for (_, number) in shards {
                 let mut shard = self.shards[number].lock();
-                let Some(at) = shard.first_at(&self.shared, wanted, &together, list) else { continue };
-                let at =
-                    shard.substitute(pools, at, |other| shard.may_go_at(&self.shared, wanted, other)).unwrap_or(at);
-                let block = shard.slots.get(at).bytes();
+                let Some(at) = shard.first_victim_for(&self.shared, filter, &together, list) else { continue };
+                let at = shard
+                    .substitute(pools, at, |other| shard.is_evictable_for(&self.shared, filter, other))
+                    .unwrap_or(at);
+                let block = shard.slots.get(at).block();
                 let freed = (charge::items(block), (self.shared.charge)(block));
-                let gone = shard.evict_listed(&self.shared, at, Cause::Copies, now.mono_ms);
+                let to_drop = shard.evict_listed(&self.shared, at, Cause::Replicas, now.mono_ms);
                 drop(shard);
-                drop(gone);
+                drop(to_drop);
                 return Some(freed);
             }
         }
@@ -136,56 +139,63 @@ impl Engine {
 impl Shard {
     /// Evicts about `bytes` of this shard's first victims that the member holds. Returns their blocks, to be dropped
     /// after unlocking.
-    fn evict_bytes_at(
+    fn evict_bytes_for(
         &mut self,
         shared: &Shared,
-        wanted: &Wanted,
+        filter: &VictimFilter,
         pools: &[Arc<Pool>],
         mut bytes: u64,
         now: Now,
     ) -> Vec<Block> {
-        let (mut gone, mut without) = (Vec::new(), [false; POOL_LISTS]);
+        let (mut to_drop, mut without) = (Vec::new(), [false; POOL_LISTS]);
         while bytes > 0
-            && let Some(list) = most_over_its_share(pools, false, without)
+            && let Some(list) = fullest_list(pools, false, without)
         {
             without[list] = true;
-            let first = pools.iter().flat_map(|pool| self.lists.walk(&self.slots, pool, list).take(BULK_LOOKS_MAX));
+            let first = pools.iter().flat_map(|pool| self.lists.walk(&self.slots, pool, list).take(BULK_EXAMINED_MAX));
             let mut first: Vec<_> = first.collect();
-            if pools.len() > 1 && compares(pools, list) {
+            if pools.len() > 1 && ranks_comparable(pools, list) {
                 first.sort_unstable();
             }
             for (_, at) in first {
                 // A record may have been evicted already, as the substitute for an earlier one.
-                if bytes == 0 || self.slots.live(at).is_none() || !self.may_go_at(shared, wanted, at) {
+                if bytes == 0 || self.slots.live(at).is_none() || !self.is_evictable_for(shared, filter, at) {
                     continue;
                 }
-                let at = self.substitute(pools, at, |other| self.may_go_at(shared, wanted, other)).unwrap_or(at);
-                let block = self.evict_listed(shared, at, Cause::Copies, now.mono_ms);
+                let at = self.substitute(pools, at, |other| self.is_evictable_for(shared, filter, other)).unwrap_or(at);
+                let block = self.evict_listed(shared, at, Cause::Replicas, now.mono_ms);
                 bytes = bytes.saturating_sub((shared.charge)(&block));
-                gone.push(block);
+                to_drop.push(block);
             }
         }
-        gone
+        to_drop
     }
 
     /// Returns the slot of the first victim in a list that the member holds.
-    fn first_at(&self, shared: &Shared, wanted: &Wanted, pools: &[Arc<Pool>], list: usize) -> Option<u32> {
-        let may_go = |at: u32| self.may_go_at(shared, wanted, at);
-        let first =
-            |pool: &Arc<Pool>| self.lists.walk(&self.slots, pool, list).take(LOOKS_MAX).find(|(_, at)| may_go(*at));
+    fn first_victim_for(
+        &self,
+        shared: &Shared,
+        filter: &VictimFilter,
+        pools: &[Arc<Pool>],
+        list: usize,
+    ) -> Option<u32> {
+        let is_evictable = |at: u32| self.is_evictable_for(shared, filter, at);
+        let first = |pool: &Arc<Pool>| {
+            self.lists.walk(&self.slots, pool, list).take(EXAMINED_MAX).find(|(_, at)| is_evictable(*at))
+        };
         pools.iter().filter_map(first).min().map(|(_, at)| at)
     }
 
     /// Returns whether a record may be evicted now, and whether doing so would make room at the member.
-    fn may_go_at(&self, shared: &Shared, wanted: &Wanted, at: u32) -> bool {
+    fn is_evictable_for(&self, shared: &Shared, filter: &VictimFilter, at: u32) -> bool {
         let slot = self.slots.get(at);
         let range = &self.parts[self.part_index(shared, slot.hash)].range;
-        range.has_taken(wanted.member, slot.bytes().version().seq)
+        range.has_taken(filter.member, slot.block().version().seq)
             && self.may_remove(shared, slot.hash)
-            && wanted.only.is_none_or(|only| only == slot.space)
-            && !(wanted.counts_items && charge::items(slot.bytes()) == 0)
-            && !self.is_stale(slot)
+            && filter.only.is_none_or(|only| only == slot.space)
+            && !(filter.counts_items && charge::items(slot.block()) == 0)
+            && !self.is_cleared(slot)
             && !self.is_pinned(shared, slot)
-            && !wanted.large.covers(shared, slot)
+            && !filter.large.covers(shared, slot)
     }
 }

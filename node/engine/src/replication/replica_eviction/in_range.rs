@@ -8,7 +8,7 @@ use std::sync::Arc;
 use ringhold_model::{NamespaceId, RangeId, config::Backend};
 
 use crate::{
-    eviction::{Cause, LargeInUse, compares, in_giving_order, most_over_its_share},
+    eviction::{Cause, LargeInUse, fullest_list, in_eviction_order, ranks_comparable},
     policy::{POOL_LISTS, Pool},
     records::{Block, Slot, charge},
     table::{Engine, Now, Shard, Shared, Shortage, View},
@@ -18,7 +18,7 @@ use crate::{
 const EVICTIONS_MAX: usize = 1_024;
 /// The most list entries that are examined per lock acquisition. A list mixes all ranges of the shard, so only a
 /// fraction of them qualify.
-const LOOKS_MAX: usize = 4_096;
+const EXAMINED_MAX: usize = 4_096;
 
 /// The number of records that are sampled if the lists yield no victim.
 const SAMPLE: usize = 16;
@@ -34,7 +34,7 @@ struct Search<'a> {
     only: Option<u16>,
     items: u64,
     bytes: u64,
-    looks: usize,
+    steps_left: usize,
     /// Records with a higher sequence number than this are spared.
     newest: u64,
     /// The large records in use, which are spared.
@@ -55,7 +55,7 @@ impl Engine {
     ) -> bool {
         let view = self.view.load();
         let Shortage { space, items, bytes } = shortage;
-        let Some((only, pools)) = self.pools_short(&view, space) else { return false };
+        let Some((only, pools)) = self.pools_for_shortage(&view, space) else { return false };
         let mut shard = self.shard_of(self.start_of(range)).lock();
         let mut search = Search {
             view: &view,
@@ -64,27 +64,27 @@ impl Engine {
             only,
             items,
             bytes,
-            looks: LOOKS_MAX,
+            steps_left: EXAMINED_MAX,
             newest,
             large,
         };
-        let (mut gone, mut without) = (Vec::new(), [false; POOL_LISTS]);
-        while !search.is_over(&gone) {
-            let Some(list) = most_over_its_share(&pools, search.items > 0, without) else { break };
+        let (mut to_drop, mut without) = (Vec::new(), [false; POOL_LISTS]);
+        while !search.is_over(&to_drop) {
+            let Some(list) = fullest_list(&pools, search.items > 0, without) else { break };
             without[list] = true;
-            let pools = pools_of(&self.shared, &pools, list);
-            let victims = shard.first_in(&self.shared, &pools, list, &mut search);
-            shard.evict_all(&self.shared, victims, &mut search, &mut gone, now.mono_ms);
+            let pools = group_pools(&self.shared, &pools, list);
+            let victims = shard.first_victims_in(&self.shared, &pools, list, &mut search);
+            shard.evict_all(&self.shared, victims, &mut search, &mut to_drop, now.mono_ms);
         }
-        if gone.is_empty() && !search.is_covered() {
+        if to_drop.is_empty() && !search.is_covered() {
             // The first victims in the lists all belong to other ranges, so sample this range's records through the
             // index.
             let victims = shard.sample(&self.shared, &search);
-            search.looks = SAMPLE;
-            shard.evict_all(&self.shared, victims, &mut search, &mut gone, now.mono_ms);
+            search.steps_left = SAMPLE;
+            shard.evict_all(&self.shared, victims, &mut search, &mut to_drop, now.mono_ms);
         }
         drop(shard);
-        !gone.is_empty()
+        !to_drop.is_empty()
     }
 
     /// Returns the filter for records that are in use and large relative to the limit that a member has reached. All
@@ -97,7 +97,7 @@ impl Engine {
 
     /// Returns the number of the space that a [`Shortage`] names, if any, and the pools to evict from. Returns `None`
     /// if that space does not exist.
-    pub(crate) fn pools_short(
+    pub(crate) fn pools_for_shortage(
         &self,
         view: &View,
         space: Option<(NamespaceId, Backend)>,
@@ -111,17 +111,17 @@ impl Engine {
 
 /// Groups the pools for eviction from `list`. They form one group if their ranks are comparable, and otherwise one
 /// group each, in eviction order.
-pub(crate) fn pools_of(shared: &Shared, pools: &[Arc<Pool>], list: usize) -> Vec<Vec<Arc<Pool>>> {
-    if compares(pools, list) {
+pub(crate) fn group_pools(shared: &Shared, pools: &[Arc<Pool>], list: usize) -> Vec<Vec<Arc<Pool>>> {
+    if ranks_comparable(pools, list) {
         return vec![pools.to_vec()];
     }
-    in_giving_order(shared, pools, list).into_iter().map(|pool| vec![pool.clone()]).collect()
+    in_eviction_order(shared, pools, list).into_iter().map(|pool| vec![pool.clone()]).collect()
 }
 
 impl Search<'_> {
     /// Returns whether a space may be evicted from. It is checked for each victim, because a namespace may shrink to
     /// its reservation during the search.
-    fn takes_from(&self, shared: &Shared, space: u16) -> bool {
+    fn may_evict_from(&self, shared: &Shared, space: u16) -> bool {
         self.only.map_or_else(|| !self.view.protects(shared, space), |only| only == space)
     }
 
@@ -129,34 +129,40 @@ impl Search<'_> {
         self.items == 0 && self.bytes == 0
     }
 
-    fn is_over(&self, gone: &[Block]) -> bool {
-        self.is_covered() || self.looks == 0 || gone.len() >= EVICTIONS_MAX
+    fn is_over(&self, to_drop: &[Block]) -> bool {
+        self.is_covered() || self.steps_left == 0 || to_drop.len() >= EVICTIONS_MAX
     }
 }
 
 impl Shard {
     /// Returns the range's first victims in a list, in eviction order, and enough of them to cover the shortage if
     /// possible.
-    fn first_in(&self, shared: &Shared, pools: &[Vec<Arc<Pool>>], list: usize, search: &mut Search<'_>) -> Vec<u32> {
+    fn first_victims_in(
+        &self,
+        shared: &Shared,
+        pools: &[Vec<Arc<Pool>>],
+        list: usize,
+        search: &mut Search<'_>,
+    ) -> Vec<u32> {
         let mut found = Vec::new();
         for together in pools {
             let mut ranked = Vec::new();
             for pool in together {
                 let (mut items, mut bytes) = (search.items, search.bytes);
                 for (rank, at) in self.lists.walk(&self.slots, pool, list) {
-                    if (items == 0 && bytes == 0) || search.looks == 0 || ranked.len() >= EVICTIONS_MAX {
+                    if (items == 0 && bytes == 0) || search.steps_left == 0 || ranked.len() >= EVICTIONS_MAX {
                         break;
                     }
-                    search.looks -= 1;
+                    search.steps_left -= 1;
                     let slot = self.slots.get(at);
                     let is_here = self.part_index(shared, slot.hash) == search.part;
                     if is_here
                         && search.only.is_none_or(|only| only == slot.space)
-                        && !self.is_stale(slot)
+                        && !self.is_cleared(slot)
                         && !search.large.covers(shared, slot)
                     {
-                        items = items.saturating_sub(charge::items(slot.bytes()));
-                        bytes = bytes.saturating_sub((shared.charge)(slot.bytes()));
+                        items = items.saturating_sub(charge::items(slot.block()));
+                        bytes = bytes.saturating_sub((shared.charge)(slot.block()));
                         ranked.push((rank, at));
                     }
                 }
@@ -175,38 +181,38 @@ impl Shard {
         shared: &Shared,
         victims: Vec<u32>,
         search: &mut Search<'_>,
-        gone: &mut Vec<Block>,
+        to_drop: &mut Vec<Block>,
         now_ms: u64,
     ) {
         for at in victims {
             let range = &self.parts[search.part].range;
             if !range.may_order() || !range.has_last_room() {
-                search.looks = 0;
+                search.steps_left = 0;
                 return;
             }
-            if search.is_covered() || gone.len() >= EVICTIONS_MAX {
+            if search.is_covered() || to_drop.len() >= EVICTIONS_MAX {
                 return;
             }
-            let may_go = |slot: &Slot| {
+            let is_evictable = |slot: &Slot| {
                 self.part_index(shared, slot.hash) == search.part
-                    && slot.bytes().version().seq <= search.newest
+                    && slot.block().version().seq <= search.newest
                     // A record that is not charged as an item cannot relieve a shortage of items.
-                    && (charge::items(slot.bytes()) > 0 || search.bytes > 0)
-                    && !self.is_stale(slot)
+                    && (charge::items(slot.block()) > 0 || search.bytes > 0)
+                    && !self.is_cleared(slot)
                     && !self.is_pinned(shared, slot)
                     && !search.large.covers(shared, slot)
-                    && search.takes_from(shared, slot.space)
+                    && search.may_evict_from(shared, slot.space)
             };
             // The record may have been evicted already, as the substitute for an earlier victim.
-            if !self.slots.live(at).is_some_and(may_go) {
+            if !self.slots.live(at).is_some_and(is_evictable) {
                 continue;
             }
-            let at = self.substitute(search.pools, at, |other| may_go(self.slots.get(other))).unwrap_or(at);
-            let held = charge::items(self.slots.get(at).bytes());
-            let block = self.evict_listed(shared, at, Cause::Copies, now_ms);
+            let at = self.substitute(search.pools, at, |other| is_evictable(self.slots.get(other))).unwrap_or(at);
+            let held = charge::items(self.slots.get(at).block());
+            let block = self.evict_listed(shared, at, Cause::Replicas, now_ms);
             search.items = search.items.saturating_sub(held);
             search.bytes = search.bytes.saturating_sub((shared.charge)(&block));
-            gone.push(block);
+            to_drop.push(block);
         }
     }
 
@@ -219,7 +225,8 @@ impl Shard {
         let mut found = Vec::new();
         for place in 0..count {
             let number = ((anywhere >> 48) as usize + place) % count;
-            let Some(space) = self.spaces[number].as_ref().filter(|_| search.takes_from(shared, number as u16)) else {
+            let Some(space) = self.spaces[number].as_ref().filter(|_| search.may_evict_from(shared, number as u16))
+            else {
                 continue;
             };
             // Scan from the starting hash to the end of the range, then wrap around.

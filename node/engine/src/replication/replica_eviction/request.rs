@@ -12,23 +12,23 @@ use std::{
 use ringhold_model::{Epoch, MembershipId, NodeId, RangeId, config::Strategy};
 
 use crate::{
-    eviction::{Cause, LargeInUse, Short, headroom},
+    eviction::{Cause, FullLimit, LargeInUse, headroom},
     policy::{Pool, list_of},
     records::Block,
     replica::Role,
-    table::{Demand, Engine, Now, Shard, Shared, Shortage},
+    table::{Engine, Now, RoomRequest, Shard, Shared, Shortage},
 };
 
-/// The most cached values that are dropped from one pool per lock acquisition. `LOOKS_MAX` limits the records that are
-/// examined to find them.
+/// The most cached values that are dropped from one pool per lock acquisition. `EXAMINED_MAX` limits the records that
+/// are examined to find them.
 const DROPPED_MAX: usize = 4;
-const LOOKS_MAX: usize = 64;
+const EXAMINED_MAX: usize = 64;
 /// The records of a range are examined one by one only if it has at most this many.
 const FEW_RECORDS: u64 = 8;
 
 /// The evictable items that this node holds for one primary: their total, and the range with the most.
 #[derive(Clone, Copy, Debug, Default)]
-struct Held {
+struct PrimaryHoldings {
     items: u64,
     largest: Option<(u64, RangeId, Epoch, MembershipId)>,
 }
@@ -36,14 +36,14 @@ struct Held {
 impl Engine {
     /// Drops cached values in the ranges that this node leads, to make room for replicated records, which unlike those
     /// values have no backend. Returns `false` if there are none or their tails are full.
-    pub(crate) fn drop_cached_values_for_copies(&self, shortage: Shortage, now: Now) -> bool {
+    pub(crate) fn drop_cached_values_for_replicas(&self, shortage: Shortage, now: Now) -> bool {
         if !self.shared.has_tiers.load(Relaxed) {
             return false;
         }
         let view = self.view.load();
         let own = shortage.space.map(|(namespace, backend)| view.space(namespace, backend));
         let own: Option<Vec<_>> = own.map(|info| info.map(|info| info.pool.clone()).into_iter().collect());
-        let (mut items, mut bytes, mut gone) = (shortage.items, shortage.bytes, Vec::new());
+        let (mut items, mut bytes, mut to_drop) = (shortage.items, shortage.bytes, Vec::new());
         let first = self.shared.tick() as usize;
         for at in 0..self.shards.len() {
             let pools = own.as_deref().map_or_else(|| view.evictable(&self.shared), Cow::Borrowed);
@@ -51,13 +51,13 @@ impl Engine {
             for block in pools.iter().flat_map(|pool| shard.drop_some_cached_values(&self.shared, pool, now.mono_ms)) {
                 items = items.saturating_sub(1);
                 bytes = bytes.saturating_sub((self.shared.charge)(&block));
-                gone.push(block);
+                to_drop.push(block);
             }
             if items == 0 && bytes == 0 {
                 break;
             }
         }
-        !gone.is_empty()
+        !to_drop.is_empty()
     }
 
     /// Evicts from the ranges that this node leads, to make room for a replicated record of `range`. Returns whether
@@ -74,7 +74,7 @@ impl Engine {
             return false;
         }
         let first = self.start_of(range);
-        let (primary, copies, is_again) = {
+        let (primary, replicas, is_again) = {
             let mut shard = self.shard_of(first).lock();
             let part = shard.part_of(range);
             let part = &mut shard.parts[part];
@@ -91,16 +91,16 @@ impl Engine {
                 of_primary += if part.range.primary() == primary { items } else { 0 };
             }
         }
-        if led * copies <= held && of_primary > 0 && !is_again {
+        if led * replicas <= held && of_primary > 0 && !is_again {
             return false;
         }
-        let is_made = self.evict_for(&view, shortage, now);
-        if !is_made {
-            let (pool, short) = only.map_or((&view.pools[0], Short::Total), |info| (&info.pool, Short::Pool));
+        let has_made_room = self.evict_for(&view, shortage, now);
+        if !has_made_room {
+            let (pool, short) = only.map_or((&view.pools[0], FullLimit::Total), |info| (&info.pool, FullLimit::Pool));
             let bytes = if shortage.bytes == 0 { 0 } else { shortage.bytes + headroom(self.budget(pool, short)) };
             self.ask_for_room(pool, short, (shortage.items, bytes), now);
         }
-        is_made
+        has_made_room
     }
 
     /// Asks a primary to free this many items and bytes on this node. Returns `false` if there is no primary to ask.
@@ -110,17 +110,17 @@ impl Engine {
     pub(crate) fn ask_for_room(
         &self,
         pool: &Arc<Pool>,
-        short: Short,
+        short: FullLimit,
         (items_short, bytes_short): (u64, u64),
         now: Now,
     ) -> bool {
         let view = self.view.load();
-        let only = view.spaces.iter().find(|info| short == Short::Pool && Arc::ptr_eq(&info.pool, pool));
+        let only = view.spaces.iter().find(|info| short == FullLimit::Pool && Arc::ptr_eq(&info.pool, pool));
         // A primary evicts from a protected namespace only when the demand names it.
         let protection = view.protection(&self.shared);
-        let only = only.or(protection.crowded_out.filter(|_| short == Short::Total).map(|reserved| &reserved.info));
+        let only = only.or(protection.crowded_out.filter(|_| short == FullLimit::Total).map(|reserved| &reserved.info));
         let large = LargeInUse::of(self.budget(pool, short), now);
-        let mut primaries: BTreeMap<NodeId, Held> = BTreeMap::new();
+        let mut primaries: BTreeMap<NodeId, PrimaryHoldings> = BTreeMap::new();
         for shard in &self.shards {
             let shard = shard.lock();
             for (at, part) in shard.parts.iter().enumerate().filter(|(_, part)| part.range.role() == Role::Copy) {
@@ -143,9 +143,15 @@ impl Engine {
             }
         }
         let most = primaries.into_iter().max_by_key(|(_, held)| held.items);
-        let Some((primary, Held { largest: Some((_, range, epoch, membership)), .. })) = most else { return false };
+        let Some((primary, PrimaryHoldings { largest: Some((_, range, epoch, membership)), .. })) = most else {
+            return false;
+        };
         let shortage = Shortage { space: only.map(|info| info.key()), items: items_short, bytes: bytes_short };
-        self.shared.ranges.outbox.demand(primary, Demand { range, epoch, membership, shortage }, now.mono_ms);
+        self.shared.ranges.outbox.request_room(
+            primary,
+            RoomRequest { range, epoch, membership, shortage },
+            now.mono_ms,
+        );
         true
     }
 }
@@ -154,18 +160,18 @@ impl Shard {
     /// Drops a few of a pool's least recently used cached values. Returns the old blocks, to be dropped after
     /// unlocking.
     fn drop_some_cached_values(&mut self, shared: &Shared, pool: &Pool, now_ms: u64) -> Vec<Block> {
-        let listed = self.lists.walk(&self.slots, pool, list_of(Strategy::Lru)).take(LOOKS_MAX);
+        let listed = self.lists.walk(&self.slots, pool, list_of(Strategy::Lru)).take(EXAMINED_MAX);
         let is_cached = |at: &u32| {
-            let block = self.slots.get(*at).bytes();
+            let block = self.slots.get(*at).block();
             block.is_cached() && !block.is_dirty()
         };
         let cached: Vec<u32> = listed.map(|(_, at)| at).filter(is_cached).take(DROPPED_MAX).collect();
-        let mut gone = Vec::new();
+        let mut to_drop = Vec::new();
         for at in cached {
             if self.may_remove(shared, self.slots.get(at).hash) {
-                gone.push(self.give_way(shared, at, Cause::Copies, now_ms));
+                to_drop.push(self.evict_record(shared, at, Cause::Replicas, now_ms));
             }
         }
-        gone
+        to_drop
     }
 }

@@ -39,8 +39,8 @@ pub(super) struct Log {
 
 #[derive(Debug)]
 struct Reader {
-    asked_at_ms: u64,
-    stamp: u64,
+    polled_at_ms: u64,
+    feed_index: u64,
     waker: Option<Waker>,
 }
 
@@ -64,11 +64,11 @@ impl Log {
     /// Drops the oldest entries until at most `bytes_max` are left.
     pub(super) fn trim_to(&mut self, bytes_max: usize) {
         while self.bytes > bytes_max
-            && let Some((stamp, event)) = self.entries.pop_front()
+            && let Some((feed_index, event)) = self.entries.pop_front()
         {
             self.bytes -= entry_bytes(&event);
             self.first += 1;
-            self.complete_from = self.complete_from.max(stamp + 1);
+            self.complete_from = self.complete_from.max(feed_index + 1);
         }
         if self.entries.capacity() > 4 * self.entries.len().max(16) {
             self.entries.shrink_to(2 * self.entries.len());
@@ -77,10 +77,10 @@ impl Log {
 
     /// Returns the offset at which a reader continues: its own if that is still in the log, or else that of the first
     /// entry at its feed index. Returns `None` if entries are missing.
-    pub(super) fn resume_offset(&self, offset: Option<u64>, stamp: u64) -> Option<u64> {
-        let by_stamp = || self.first + self.entries.partition_point(|(own, _)| *own < stamp) as u64;
+    pub(super) fn resume_offset(&self, offset: Option<u64>, feed_index: u64) -> Option<u64> {
+        let by_feed_index = || self.first + self.entries.partition_point(|(own, _)| *own < feed_index) as u64;
         let kept = offset.filter(|offset| (self.first..=self.next_offset()).contains(offset));
-        kept.or_else(|| (self.complete_from <= stamp).then(by_stamp))
+        kept.or_else(|| (self.complete_from <= feed_index).then(by_feed_index))
     }
 
     /// Returns one page of entries, starting at `offset`.
@@ -94,22 +94,28 @@ impl Log {
     }
 
     /// Records a reader's position, and registers `waker` to be woken by the next entry or feed index.
-    pub(super) fn note_reader(&mut self, id: u64, stamp: u64, waker: Option<&Waker>, now_ms: u64) -> Result<(), Fault> {
+    pub(super) fn note_reader(
+        &mut self,
+        id: u64,
+        feed_index: u64,
+        waker: Option<&Waker>,
+        now_ms: u64,
+    ) -> Result<(), Fault> {
         if self.readers.len() >= READERS_MAX && !self.readers.contains_key(&id) {
             return Err(Fault::Overloaded);
         }
         self.has_waiting |= waker.is_some();
-        self.readers.insert(id, Reader { asked_at_ms: now_ms, stamp, waker: waker.cloned() });
+        self.readers.insert(id, Reader { polled_at_ms: now_ms, feed_index, waker: waker.cloned() });
         Ok(())
     }
 
     pub(super) fn forget_silent_readers(&mut self, now_ms: u64) {
-        self.readers.retain(|_, reader| now_ms < reader.asked_at_ms + READER_SILENCE_MS);
+        self.readers.retain(|_, reader| now_ms < reader.polled_at_ms + READER_SILENCE_MS);
     }
 
     /// Returns whether every reader has received all entries below this feed index.
-    pub(super) fn is_read_until(&self, stamp: u64) -> bool {
-        self.readers.values().all(|reader| reader.stamp >= stamp)
+    pub(super) fn is_read_until(&self, feed_index: u64) -> bool {
+        self.readers.values().all(|reader| reader.feed_index >= feed_index)
     }
 
     pub(super) fn wake_readers(&mut self) {

@@ -48,7 +48,7 @@ pub(crate) struct Report {
     pub namespace: Arc<str>,
     /// The lowest feed index that the change may get: the highest of the Raft log indexes that started its epoch, its
     /// generation and its namespace.
-    pub stamp_min: u64,
+    pub feed_index_min: u64,
     pub event: ChangeEvent,
 }
 
@@ -67,14 +67,14 @@ struct Logs {
     /// An offset above all that this incarnation has used in any log.
     unused_offset: u64,
     bytes: usize,
-    stamp: u64,
+    feed_index: u64,
     /// The feed index of the newest cluster state, which may still be in the process of being applied.
-    next_stamp: u64,
+    next_feed_index: u64,
     is_applying: bool,
     /// The number of ranges that have changed their primary and still have uncommitted changes of this node.
     unsettled_ranges: usize,
-    held: Vec<Report>,
-    held_bytes: usize,
+    held_back: Vec<Report>,
+    held_back_bytes: usize,
     /// Whether the node is the primary of any range.
     leads: bool,
     deposed_at: u64,
@@ -103,7 +103,7 @@ impl Feed {
         reports.for_each(|report| logs.hold_or_append(report));
         if has_settled {
             logs.unsettled_ranges -= 1;
-            logs.raise_stamp();
+            logs.raise_feed_index();
         }
     }
 
@@ -123,7 +123,7 @@ impl Feed {
     pub(crate) fn begin_state(&self, state: &ClusterState, me: NodeId, now_ms: u64) -> bool {
         let mut logs = self.logs.lock();
         logs.deposed_at = state.deposed_at.get(&me).copied().unwrap_or(0);
-        if logs.next_stamp == 0 {
+        if logs.next_feed_index == 0 {
             logs.run = state.nodes.get(&me).and_then(|node| node.incarnation).unwrap_or_default();
             if state.ranges.iter().any(|range| (1..logs.run.0).contains(&range.epoch.0)) {
                 logs.joining = Some((now_ms + JOIN_MS, logs.deposed_at));
@@ -133,7 +133,7 @@ impl Feed {
         for (id, namespace) in &state.namespaces {
             logs.names.entry(*id).or_insert_with(|| namespace.name.as_str().into());
         }
-        (logs.next_stamp, logs.is_applying) = (state.feed_index().max(logs.next_stamp), true);
+        (logs.next_feed_index, logs.is_applying) = (state.feed_index().max(logs.next_feed_index), true);
         logs.leads |= state.primaries_of(me).next().is_some();
         logs.leads
     }
@@ -143,7 +143,7 @@ impl Feed {
         let mut logs = self.logs.lock();
         logs.names.retain(|id, _| state.namespaces.contains_key(id));
         (logs.is_applying, logs.leads) = (false, state.primaries_of(me).next().is_some());
-        logs.raise_stamp();
+        logs.raise_feed_index();
     }
 
     /// Starts a namespace's log if it has none, and registers the request's reader.
@@ -165,7 +165,7 @@ impl Feed {
     pub(crate) fn log_end(&self, namespace: &str) -> Option<ChangesPage> {
         let logs = self.logs.lock();
         let first = LogCursor { run: logs.run, offset: logs.by_name.get(namespace)?.next_offset() };
-        Some(ChangesPage { first, entries: Vec::new(), stamp: logs.stamp })
+        Some(ChangesPage { first, entries: Vec::new(), stamp: logs.feed_index })
     }
 
     /// Returns the entries from the reader's position on, or `None` if some are missing. With a `waker`, it returns
@@ -183,12 +183,12 @@ impl Feed {
         let Some(offset) = log.resume_offset(offset, request.stamp) else { return Poll::Ready(None) };
         let (first, entries) = (LogCursor { run: logs.run, offset }, log.page_from(offset));
         let is_cut = offset + (entries.len() as u64) < log.next_offset();
-        let stamp = entries.last().filter(|_| is_cut).map_or(logs.stamp, |(stamp, _)| *stamp);
-        let has_news = !entries.is_empty() || stamp > request.stamp || cursor != Some(first);
+        let feed_index = entries.last().filter(|_| is_cut).map_or(logs.feed_index, |(feed_index, _)| *feed_index);
+        let has_news = !entries.is_empty() || feed_index > request.stamp || cursor != Some(first);
         if !has_news && waker.is_some() && log.note_reader(request.reader, request.stamp, waker, now_ms).is_ok() {
             return Poll::Pending;
         }
-        Poll::Ready(Some(ChangesPage { first, entries, stamp }))
+        Poll::Ready(Some(ChangesPage { first, entries, stamp: feed_index }))
     }
 
     /// Returns whether the node is the primary of any range.
@@ -226,7 +226,7 @@ impl Logs {
     fn start_log(&mut self, name: Arc<str>) {
         let (kept_until_ms, complete_from) = match self.joining {
             Some(joining) => joining,
-            None if self.leads => (0, self.next_stamp + 1),
+            None if self.leads => (0, self.next_feed_index + 1),
             None => (0, self.deposed_at),
         };
         self.unused_offset += 1;
@@ -234,29 +234,29 @@ impl Logs {
     }
 
     fn drop_all(&mut self) {
-        (self.by_name, self.held, self.joining) = Default::default();
-        (self.bytes, self.held_bytes) = (0, 0);
+        (self.by_name, self.held_back, self.joining) = Default::default();
+        (self.bytes, self.held_back_bytes) = (0, 0);
     }
 
     fn hold_or_append(&mut self, report: Report) {
-        if report.stamp_min <= self.stamp {
+        if report.feed_index_min <= self.feed_index {
             return self.append_report(report);
         }
-        self.held_bytes += entry_bytes(&report.event);
-        self.held.push(report);
-        if self.held_bytes > LOG_BYTES_MAX {
+        self.held_back_bytes += entry_bytes(&report.event);
+        self.held_back.push(report);
+        if self.held_back_bytes > LOG_BYTES_MAX {
             self.drop_all();
         }
     }
 
-    fn append_report(&mut self, Report { namespace, stamp_min, event }: Report) {
+    fn append_report(&mut self, Report { namespace, feed_index_min, event }: Report) {
         if self.joining.is_some() && !self.by_name.contains_key(&namespace) {
             self.start_log(namespace.clone());
         }
         let Some(log) = self.by_name.get_mut(&namespace) else { return };
         self.unused_offset += 1;
         self.bytes -= log.bytes;
-        log.add_entry((self.stamp.max(stamp_min), event));
+        log.add_entry((self.feed_index.max(feed_index_min), event));
         log.trim_to(LOG_BYTES_MAX);
         self.bytes += log.bytes;
         if self.bytes > TOTAL_BYTES_MAX
@@ -268,16 +268,16 @@ impl Logs {
         }
     }
 
-    fn raise_stamp(&mut self) {
-        if self.is_applying || self.unsettled_ranges > 0 || self.stamp == self.next_stamp {
+    fn raise_feed_index(&mut self) {
+        if self.is_applying || self.unsettled_ranges > 0 || self.feed_index == self.next_feed_index {
             return;
         }
-        let mut held = std::mem::take(&mut self.held);
+        let mut held_back = std::mem::take(&mut self.held_back);
         // This keeps each key's changes in order, because the sort is stable and a key's minimum feed index never
         // falls.
-        held.sort_by_key(|report| report.stamp_min);
-        held.into_iter().for_each(|report| self.append_report(report));
-        (self.stamp, self.held_bytes) = (self.next_stamp, 0);
+        held_back.sort_by_key(|report| report.feed_index_min);
+        held_back.into_iter().for_each(|report| self.append_report(report));
+        (self.feed_index, self.held_back_bytes) = (self.next_feed_index, 0);
         self.by_name.values_mut().for_each(Log::wake_readers);
     }
 }

@@ -31,12 +31,12 @@ impl KeyStats {
     #[inline(always)]
     pub(crate) fn read(&mut self, hash: u64, key: &[u8], is_hit: bool) {
         self.now.note(hash);
-        self.read_at_copy(key, is_hit);
+        self.read_at_replica(key, is_hit);
     }
 
     /// Counts a read at a replica. It updates only the prefix counters, because hot keys are tracked by the primary.
     #[inline(always)]
-    pub(crate) fn read_at_copy(&mut self, key: &[u8], is_hit: bool) {
+    pub(crate) fn read_at_replica(&mut self, key: &[u8], is_hit: bool) {
         let keys = self.prefixes.of(key);
         keys.hits += u64::from(is_hit);
         keys.misses += u64::from(!is_hit);
@@ -50,15 +50,15 @@ impl KeyStats {
     }
 
     /// Prefetches the hot-key counter for this hash.
-    pub(crate) fn fetch(&self, hash: u64) {
-        self.now.fetch(hash);
+    pub(crate) fn prefetch(&self, hash: u64) {
+        self.now.prefetch(hash);
     }
 
     /// Starts a new window.
-    pub(crate) fn turn(&mut self) {
+    pub(crate) fn start_window(&mut self) {
         let next = self.now.successor();
         self.before = std::mem::replace(&mut self.now, next);
-        self.prefixes.turn();
+        self.prefixes.start_window();
     }
 
     /// Resets the hot keys after a clear.

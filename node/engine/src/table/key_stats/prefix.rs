@@ -9,7 +9,7 @@ use ringhold_model::wire::KeyUse;
 /// The most prefixes that one shard tracks separately for a space.
 pub(crate) const PREFIXES_MAX: usize = 64;
 /// The number of prefixes on the fast path, where each is matched with a single comparison.
-const QUICK: usize = 4;
+const FAST_PREFIXES: usize = 4;
 /// A key has a prefix only if its first `:` is within this many bytes.
 const PREFIX_BYTES_MAX: usize = 32;
 /// The initial number of rows. The size is always a power of two, and at least half of the rows are free.
@@ -32,9 +32,9 @@ pub(crate) struct PrefixTable {
     used: usize,
     other: KeyUse,
     /// The fast path's prefixes: initially the first ones seen, and later the busiest of the last window.
-    quick: [Quick; QUICK],
-    /// The number of used entries in `quick`.
-    quick_len: usize,
+    fast: [FastPrefix; FAST_PREFIXES],
+    /// The number of used entries in `fast`.
+    fast_len: usize,
     /// The uses of keys without a prefix that have not been added to their row yet.
     plain: KeyUse,
     /// Whether keys without a prefix have a row.
@@ -43,24 +43,24 @@ pub(crate) struct PrefixTable {
 
 /// A fast-path entry for a prefix of fewer than eight bytes.
 #[derive(Clone, Copy, Debug)]
-struct Quick {
+struct FastPrefix {
     /// The mask that selects the prefix and its `:` from the first eight bytes of a key.
     mask: u64,
     word: u64,
     /// The fingerprint of the prefix's row.
-    print: u64,
+    fingerprint: u64,
     /// The uses that have not been added to the row yet.
     keys: KeyUse,
 }
 
-impl Default for Quick {
+impl Default for FastPrefix {
     /// Returns an entry that matches no key.
     fn default() -> Self {
-        Self { mask: 0, word: 1, print: FREE, keys: KeyUse { hits: 0, misses: 0, writes: 0 } }
+        Self { mask: 0, word: 1, fingerprint: FREE, keys: KeyUse { hits: 0, misses: 0, writes: 0 } }
     }
 }
 
-impl Quick {
+impl FastPrefix {
     /// Creates the entry for a row. Returns `None` if the row has no prefix or its prefix is too long.
     fn of(row: &Row) -> Option<Self> {
         let name = row.name.as_deref().filter(|name| name.len() < 8)?;
@@ -68,14 +68,14 @@ impl Quick {
         word[..name.len()].copy_from_slice(name.as_bytes());
         word[name.len()] = b':';
         let mask = u64::MAX >> (56 - 8 * name.len());
-        Some(Self { mask, word: u64::from_le_bytes(word), print: row.print, ..Self::default() })
+        Some(Self { mask, word: u64::from_le_bytes(word), fingerprint: row.fingerprint, ..Self::default() })
     }
 }
 
 #[derive(Debug)]
 #[repr(align(64))]
 struct Row {
-    print: u64,
+    fingerprint: u64,
     keys: KeyUse,
     name: Option<Box<str>>,
     /// The row's number of operations at the start of the current window.
@@ -84,7 +84,7 @@ struct Row {
 
 impl Row {
     const fn free() -> Self {
-        Self { print: FREE, keys: KeyUse { hits: 0, misses: 0, writes: 0 }, name: None, operations_before: 0 }
+        Self { fingerprint: FREE, keys: KeyUse { hits: 0, misses: 0, writes: 0 }, name: None, operations_before: 0 }
     }
 }
 
@@ -94,9 +94,9 @@ impl PrefixTable {
     pub(crate) fn of(&mut self, key: &[u8]) -> &mut KeyUse {
         if let Some(first) = key.first_chunk() {
             let word = u64::from_le_bytes(*first);
-            for at in 0..self.quick_len.min(QUICK) {
-                if word & self.quick[at].mask == self.quick[at].word {
-                    return &mut self.quick[at].keys;
+            for at in 0..self.fast_len.min(FAST_PREFIXES) {
+                if word & self.fast[at].mask == self.fast[at].word {
+                    return &mut self.fast[at].keys;
                 }
             }
             if self.has_plain && key.len() <= PREFIX_BYTES_MAX && !has_colon(key) {
@@ -108,25 +108,25 @@ impl PrefixTable {
 
     #[inline(never)]
     fn find(&mut self, key: &[u8]) -> &mut KeyUse {
-        let (print, length) = print(key);
+        let (fingerprint, length) = fingerprint(key);
         let mask = self.rows.len().wrapping_sub(1);
-        let mut at = place(print) & mask;
+        let mut at = place(fingerprint) & mask;
         while let Some(row) = self.rows.get(at) {
-            if row.print == print {
+            if row.fingerprint == fingerprint {
                 return &mut self.rows[at].keys;
             }
-            if row.print == FREE {
+            if row.fingerprint == FREE {
                 break;
             }
             at = (at + 1) & mask;
         }
-        self.open(print, &key[..length])
+        self.open(fingerprint, &key[..length])
     }
 
     /// Adds a row for a new prefix and returns its counters, or the shared counters if the table is full. The prefix
     /// also joins the fast path if that has a free entry.
     #[cold]
-    fn open(&mut self, print: u64, prefix: &[u8]) -> &mut KeyUse {
+    fn open(&mut self, fingerprint: u64, prefix: &[u8]) -> &mut KeyUse {
         if self.used >= PREFIXES_MAX {
             return &mut self.other;
         }
@@ -134,14 +134,14 @@ impl PrefixTable {
             let size = (self.rows.len() * 2).max(ROWS_MIN);
             self.rebuild(size);
         }
-        let name = (print != NONE).then(|| String::from_utf8_lossy(prefix).into());
+        let name = (fingerprint != NONE).then(|| String::from_utf8_lossy(prefix).into());
         self.used += 1;
-        let row = Row { print, name, ..Row::free() };
-        if let (Some(free), Some(quick)) = (self.quick.get_mut(self.quick_len), Quick::of(&row)) {
-            *free = quick;
-            self.quick_len += 1;
+        let row = Row { fingerprint, name, ..Row::free() };
+        if let (Some(free), Some(fast)) = (self.fast.get_mut(self.fast_len), FastPrefix::of(&row)) {
+            *free = fast;
+            self.fast_len += 1;
         }
-        self.has_plain |= print == NONE;
+        self.has_plain |= fingerprint == NONE;
         let at = self.put(row);
         &mut self.rows[at].keys
     }
@@ -149,15 +149,15 @@ impl PrefixTable {
     fn rebuild(&mut self, size: usize) {
         let rows = std::mem::take(&mut self.rows);
         self.rows.resize_with(size, Row::free);
-        for row in rows.into_iter().filter(|row| row.print != FREE) {
+        for row in rows.into_iter().filter(|row| row.fingerprint != FREE) {
             self.put(row);
         }
     }
 
     fn put(&mut self, row: Row) -> usize {
         let mask = self.rows.len() - 1;
-        let mut at = place(row.print) & mask;
-        while self.rows[at].print != FREE {
+        let mut at = place(row.fingerprint) & mask;
+        while self.rows[at].fingerprint != FREE {
             at = (at + 1) & mask;
         }
         self.rows[at] = row;
@@ -166,10 +166,10 @@ impl PrefixTable {
 
     /// Starts a new window, and moves the busiest prefixes to the fast path. If the table is full, rows that were idle
     /// in the last window are freed, so that one-off prefixes cannot keep others out forever.
-    pub(crate) fn turn(&mut self) {
+    pub(crate) fn start_window(&mut self) {
         self.flush();
         if self.used >= PREFIXES_MAX {
-            for row in self.rows.iter_mut().filter(|row| row.print != FREE) {
+            for row in self.rows.iter_mut().filter(|row| row.fingerprint != FREE) {
                 if row.keys.operations() == row.operations_before {
                     self.other.add(row.keys);
                     self.used -= 1;
@@ -178,15 +178,15 @@ impl PrefixTable {
             }
             self.rebuild(self.rows.len());
         }
-        let late = |row: &Row| row.keys.operations() - row.operations_before;
-        let mut known: Vec<(u64, Quick)> =
-            self.rows.iter().filter_map(|row| Some((late(row), Quick::of(row)?))).collect();
-        known.sort_by_key(|(late, _)| std::cmp::Reverse(*late));
-        self.quick_len = known.len().min(QUICK);
-        for (quick, (_, most)) in self.quick.iter_mut().zip(known) {
-            *quick = most;
+        let recent_uses = |row: &Row| row.keys.operations() - row.operations_before;
+        let mut known: Vec<(u64, FastPrefix)> =
+            self.rows.iter().filter_map(|row| Some((recent_uses(row), FastPrefix::of(row)?))).collect();
+        known.sort_by_key(|(recent_uses, _)| std::cmp::Reverse(*recent_uses));
+        self.fast_len = known.len().min(FAST_PREFIXES);
+        for (fast, (_, most)) in self.fast.iter_mut().zip(known) {
+            *fast = most;
         }
-        self.has_plain = self.rows.iter().any(|row| row.print == NONE);
+        self.has_plain = self.rows.iter().any(|row| row.fingerprint == NONE);
         for row in &mut self.rows {
             row.operations_before = row.keys.operations();
         }
@@ -194,24 +194,24 @@ impl PrefixTable {
 
     /// Adds the fast path's counts to their rows.
     fn flush(&mut self) {
-        for quick in std::mem::take(&mut self.quick) {
-            if let Some(row) = self.rows.iter_mut().find(|row| row.print == quick.print) {
-                row.keys.add(quick.keys);
+        for fast in std::mem::take(&mut self.fast) {
+            if let Some(row) = self.rows.iter_mut().find(|row| row.fingerprint == fast.fingerprint) {
+                row.keys.add(fast.keys);
             }
         }
         let plain = std::mem::take(&mut self.plain);
-        if let Some(row) = self.rows.iter_mut().find(|row| row.print == NONE) {
+        if let Some(row) = self.rows.iter_mut().find(|row| row.fingerprint == NONE) {
             row.keys.add(plain);
         }
     }
 
     pub(crate) fn rows(&self) -> impl Iterator<Item = (Option<&str>, KeyUse)> {
-        self.rows.iter().filter(|row| row.print != FREE).map(|row| {
+        self.rows.iter().filter(|row| row.fingerprint != FREE).map(|row| {
             let mut keys = row.keys;
-            if row.print == NONE {
+            if row.fingerprint == NONE {
                 keys.add(self.plain);
             }
-            self.quick.iter().filter(|quick| quick.print == row.print).for_each(|quick| keys.add(quick.keys));
+            self.fast.iter().filter(|fast| fast.fingerprint == row.fingerprint).for_each(|fast| keys.add(fast.keys));
             (row.name.as_deref(), keys)
         })
     }
@@ -223,18 +223,18 @@ impl PrefixTable {
 
 /// Returns a key's prefix, if it has one.
 pub(crate) fn prefix_of(key: &str) -> Option<&str> {
-    match print(key.as_bytes()) {
+    match fingerprint(key.as_bytes()) {
         (NONE, _) => None,
         (_, length) => key.get(..length),
     }
 }
 
 /// Returns the fingerprint and the length of a key's prefix. It scans eight bytes at a time.
-fn print(key: &[u8]) -> (u64, usize) {
+fn fingerprint(key: &[u8]) -> (u64, usize) {
     let (mut mix, mut at) = (0u64, 0);
     while at < key.len().min(PREFIX_BYTES_MAX) {
         let word = word_at(key, at);
-        if let Some((rest, length)) = first_print(word) {
+        if let Some((rest, length)) = before_colon(word) {
             return (mix ^ rest, at + length);
         }
         mix = (mix ^ word).wrapping_mul(SPREAD).rotate_left(29);
@@ -245,7 +245,7 @@ fn print(key: &[u8]) -> (u64, usize) {
 
 /// Returns the bytes of a word before its first `:`, and their number.
 #[inline(always)]
-fn first_print(word: u64) -> Option<(u64, usize)> {
+fn before_colon(word: u64) -> Option<(u64, usize)> {
     let found = colons(word);
     if found == 0 {
         return None;
@@ -285,8 +285,8 @@ fn word_at(key: &[u8], at: usize) -> u64 {
 }
 
 #[inline]
-fn place(print: u64) -> usize {
-    (print.wrapping_mul(SPREAD) >> 48) as usize
+fn place(fingerprint: u64) -> usize {
+    (fingerprint.wrapping_mul(SPREAD) >> 48) as usize
 }
 
 #[cfg(test)]
@@ -322,7 +322,7 @@ mod tests {
             if expected.len() <= PREFIXES_MAX {
                 prop_assert_eq!((rows, other), (expected.clone(), 0));
                 // A new window changes the fast path's prefixes, which must not change the counts.
-                table.turn();
+                table.start_window();
                 keys.iter().for_each(|key| table.of(key.as_bytes()).misses += 1);
                 expected.values_mut().for_each(|uses| *uses *= 2);
                 prop_assert_eq!(counted(&table), expected);
@@ -341,9 +341,9 @@ mod tests {
         (0..PREFIXES_MAX).for_each(|at| note(&mut table, &format!("junk{at}")));
         note(&mut table, "user");
         assert_eq!((counted(&table).len(), table.other().operations()), (PREFIXES_MAX, 1));
-        table.turn();
+        table.start_window();
         note(&mut table, "junk7");
-        table.turn();
+        table.start_window();
         note(&mut table, "user");
         let rows = counted(&table);
         let expected = [(Some("junk7".to_owned()), 2), (Some("user".to_owned()), 1)];

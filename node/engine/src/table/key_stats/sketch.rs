@@ -7,7 +7,7 @@
 //!
 //! A bucket fills one cache line. A busy table grows by splitting every bucket, which preserves the bounds.
 
-use crate::records::fetch;
+use crate::records::prefetch;
 
 /// The number of keys that one bucket tracks.
 const WAYS: usize = 4;
@@ -58,8 +58,8 @@ impl Sketch {
     }
 
     /// Prefetches the bucket of a hash.
-    pub(crate) fn fetch(&self, hash: u64) {
-        self.buckets.get(hash as usize & self.buckets.len().wrapping_sub(1)).into_iter().for_each(fetch);
+    pub(crate) fn prefetch(&self, hash: u64) {
+        self.buckets.get(hash as usize & self.buckets.len().wrapping_sub(1)).into_iter().for_each(prefetch);
     }
 
     /// Splits a table in which too many keys compete.

@@ -72,7 +72,7 @@ impl Timelines {
 
     /// Takes a sample of the counters. Their growth is attributed to the previous sample's slot, because samples are
     /// taken soon after a slot starts. Spaces that are missing from `totals` are forgotten.
-    pub(crate) fn look(&mut self, now: Now, totals: impl IntoIterator<Item = (Key, Totals)>) {
+    pub(crate) fn sample(&mut self, now: Now, totals: impl IntoIterator<Item = (Key, Totals)>) {
         let present = now.wall_ms / SLOT_MS;
         let slot = self.slot.replace(present).unwrap_or(present);
         let mut before = std::mem::take(&mut self.spaces);
@@ -168,11 +168,11 @@ mod tests {
     fn what_was_counted_since_the_last_look_belongs_to_its_time() {
         let mut lines = Timelines::default();
         assert!(lines.is_over(at(6_000)));
-        lines.look(at(6_000), operations(0));
-        lines.look(at(6_005), operations(3));
+        lines.sample(at(6_000), operations(0));
+        lines.sample(at(6_005), operations(3));
         assert!(!lines.is_over(at(6_009)) && lines.is_over(at(6_010)));
-        lines.look(at(6_060), operations(10));
-        lines.look(at(6_061), operations(12));
+        lines.sample(at(6_060), operations(10));
+        lines.sample(at(6_061), operations(12));
         assert_eq!(by_minute(&lines, at(6_061)), [(100, 10), (101, 2)]);
         assert_eq!(lines.recent(KEY, at(6_061)), Recent { minute: 10, minutes_5: 10, minutes_15: 10 });
         assert_eq!(lines.recent(KEY, at(6_070)), Recent { minute: 2, minutes_5: 12, minutes_15: 12 });
@@ -182,12 +182,12 @@ mod tests {
     fn an_hour_is_kept_and_clock_steps_show_no_time_twice() {
         let mut lines = Timelines::default();
         for minute in 0..200 {
-            lines.look(at(minute * 60), operations(minute * (minute + 1) / 2));
+            lines.sample(at(minute * 60), operations(minute * (minute + 1) / 2));
         }
         let shown = by_minute(&lines, at(199 * 60));
         assert_eq!((shown.len(), shown[0], shown[58]), (59, (140, 141), (198, 199)), "none in the present minute yet");
-        lines.look(at(150 * 60), operations(20_000));
-        lines.look(at(151 * 60), operations(20_007));
+        lines.sample(at(150 * 60), operations(20_000));
+        lines.sample(at(151 * 60), operations(20_007));
         let shown = by_minute(&lines, at(151 * 60));
         assert!(shown.is_sorted() && shown.iter().all(|(minute, _)| *minute <= 151), "{shown:?}");
         assert_eq!(shown.iter().find(|(minute, _)| *minute == 150), Some(&(150, 151 + 7)));
@@ -196,10 +196,10 @@ mod tests {
     #[test]
     fn a_removed_space_is_forgotten_and_its_successor_counts_from_zero() {
         let mut lines = Timelines::default();
-        lines.look(at(0), operations(7));
-        lines.look(at(10), operations(2));
+        lines.sample(at(0), operations(7));
+        lines.sample(at(10), operations(2));
         assert_eq!(by_minute(&lines, at(10)), [(0, 9)]);
-        lines.look(at(20), []);
+        lines.sample(at(20), []);
         assert!(lines.spaces.is_empty());
     }
 }

@@ -14,7 +14,7 @@ pub(crate) struct Times {
 
 impl Times {
     /// Starts a new window if the current one has ended. Returns `true` if so; the shards must then start theirs.
-    pub(crate) fn turn(&mut self, now: Now) -> bool {
+    pub(crate) fn start_window(&mut self, now: Now) -> bool {
         let began = *self.window.get_or_insert(now.mono_ms);
         let is_over = now.mono_ms.saturating_sub(began) >= WINDOW_MS;
         if is_over {

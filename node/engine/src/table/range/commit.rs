@@ -62,7 +62,7 @@ struct Ticket {
 /// Resolved tickets whose waiters are to be woken after unlocking, each with its replica count, or `None` if it was
 /// lost.
 #[derive(Debug, Default)]
-pub(crate) struct Woken(Vec<(Ticket, Option<u8>)>);
+pub(crate) struct Wakeups(Vec<(Ticket, Option<u8>)>);
 
 impl Commit {
     /// Waits until all effects are committed or lost.
@@ -134,33 +134,33 @@ impl Waiters {
     }
 
     /// Resolves all tickets up to `seq` as committed on `copies` replicas. Returns their number.
-    pub(crate) fn committed(&mut self, seq: u64, copies: u8, woken: &mut Woken) -> usize {
+    pub(crate) fn committed(&mut self, seq: u64, copies: u8, wakeups: &mut Wakeups) -> usize {
         let before = self.0.len();
         while let Some(ticket) = self.0.pop_front_if(|ticket| ticket.seq <= seq) {
-            woken.0.push((ticket, Some(copies)));
+            wakeups.0.push((ticket, Some(copies)));
         }
         before - self.0.len()
     }
 
     /// Resolves all tickets as lost.
-    pub(crate) fn lost(&mut self, woken: &mut Woken) {
-        woken.0.extend(self.0.drain(..).map(|ticket| (ticket, None)));
+    pub(crate) fn lost(&mut self, wakeups: &mut Wakeups) {
+        wakeups.0.extend(self.0.drain(..).map(|ticket| (ticket, None)));
     }
 }
 
-impl Woken {
+impl Wakeups {
     /// Stores the tickets' results, and wakes each future whose tickets are all resolved. The caller should have
     /// released the shard's lock.
-    pub(crate) fn tell(&mut self) {
-        for of_one in self.0.chunk_by(|(one, _), (other, _)| Arc::ptr_eq(&one.pending, &other.pending)) {
-            let mut state = of_one[0].0.pending.lock();
-            for (Ticket { tag, .. }, copies) in of_one {
+    pub(crate) fn wake(&mut self) {
+        for of_one_response in self.0.chunk_by(|(one, _), (other, _)| Arc::ptr_eq(&one.pending, &other.pending)) {
+            let mut state = of_one_response[0].0.pending.lock();
+            for (Ticket { tag, .. }, copies) in of_one_response {
                 match copies {
                     Some(copies) => state.outcome.held.push((*tag, *copies)),
                     None => state.outcome.lost.push(*tag),
                 }
             }
-            state.open -= of_one.len() as isize;
+            state.open -= of_one_response.len() as isize;
             let waker = if state.open == 0 { state.waker.take() } else { None };
             drop(state);
             if let Some(waker) = waker {
@@ -186,10 +186,10 @@ mod tests {
         }
     }
 
-    fn punch(waiters: &mut Waiters, seq: u64) {
-        let mut woken = Woken::default();
-        waiters.committed(seq, 2, &mut woken);
-        woken.tell();
+    fn resolve(waiters: &mut Waiters, seq: u64) {
+        let mut wakeups = Wakeups::default();
+        waiters.committed(seq, 2, &mut wakeups);
+        wakeups.wake();
     }
 
     #[test]
@@ -199,20 +199,20 @@ mod tests {
         tickets.wait(&mut first, 5, 1);
         tickets.wait(&mut second, 3, 2);
         tickets.wait(&mut second, 4, 3);
-        punch(&mut first, 4);
-        punch(&mut first, 6);
+        resolve(&mut first, 4);
+        resolve(&mut first, 6);
         let mut commit = tickets.commit().unwrap();
         let count = Arc::new(Count::default());
         let waker = Waker::from(count.clone());
         let mut context = Context::from_waker(&waker);
         assert!(Pin::new(&mut commit).poll(&mut context).is_pending());
-        punch(&mut first, 9);
-        punch(&mut second, 3);
+        resolve(&mut first, 9);
+        resolve(&mut second, 3);
         assert!(Pin::new(&mut commit).poll(&mut context).is_pending());
         assert_eq!(count.0.load(SeqCst), 0);
-        let mut woken = Woken::default();
-        second.lost(&mut woken);
-        woken.tell();
+        let mut wakeups = Wakeups::default();
+        second.lost(&mut wakeups);
+        wakeups.wake();
         assert_eq!(count.0.load(SeqCst), 1);
         let outcome = CommitOutcome { lost: vec![3], held: vec![(1, 2), (0, 2), (2, 2)] };
         assert_eq!(Pin::new(&mut commit).poll(&mut context), Poll::Ready(outcome));

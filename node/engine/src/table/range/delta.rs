@@ -14,7 +14,7 @@ use super::record::Record;
 use crate::{records::Block, replica::message::DeltaRef};
 
 /// The estimated bytes that an edited structure does not share with its previous version: the tree path to one member.
-const WAY_BYTES: usize = 4 * 1_024;
+const PATH_BYTES: usize = 4 * 1_024;
 
 /// An encoded edit, with the version to which it applies.
 #[derive(Clone, Debug)]
@@ -37,17 +37,17 @@ pub(crate) struct Unapplied {
 }
 
 impl Delta {
-    /// Encodes an edit of the record `there`. Returns `None` if the edit is not smaller than the record, which is then
-    /// sent whole.
-    pub(crate) fn new(there: &Block, edit: &Edit<'_>) -> Option<Box<Self>> {
-        let told = Edit { ttl: None, when: Vec::new(), ..edit.clone() };
-        let edit = encode(&told).ok().filter(|bytes| bytes.len() < there.payload_bytes())?;
-        Some(Box::new(Self { base: there.version(), edit: edit.into() }))
+    /// Encodes an edit of the record `current`. Returns `None` if the edit is not smaller than the record, which is
+    /// then sent whole.
+    pub(crate) fn new(current: &Block, edit: &Edit<'_>) -> Option<Box<Self>> {
+        let replicated = Edit { ttl: None, when: Vec::new(), ..edit.clone() };
+        let edit = encode(&replicated).ok().filter(|bytes| bytes.len() < current.payload_bytes())?;
+        Some(Box::new(Self { base: current.version(), edit: edit.into() }))
     }
 
     /// Returns the approximate memory that an effect with this delta retains, in bytes.
     pub(crate) fn bytes(&self) -> usize {
-        WAY_BYTES + self.edit.len()
+        PATH_BYTES + self.edit.len()
     }
 
     /// Returns the delta's wire form at `now_ms`. `record` is the result of the edit.
@@ -75,19 +75,19 @@ impl Unapplied {
         DeltaRef { key: &self.key, base: self.delta.base, edit: &self.delta.edit, ttl_ms, accessed_at_ms, access_count }
     }
 
-    /// Applies the edit to the record `there`. Returns `None` if that record is not the edit's base, or the edit is
+    /// Applies the edit to the record `current`. Returns `None` if that record is not the edit's base, or the edit is
     /// invalid.
-    pub(crate) fn apply(&self, there: &Block, version: Version) -> Option<Record> {
+    pub(crate) fn apply(&self, current: &Block, version: Version) -> Option<Record> {
         let edit = decode::<Edit<'_>>(&self.delta.edit).ok()?;
-        let fits = there.version() == self.delta.base
-            && there.data_type() == edit.kind
+        let fits = current.version() == self.delta.base
+            && current.data_type() == edit.kind
             && edit.put.iter().all(|member| edit.kind.takes(member));
-        let structure = there.structure().filter(|_| fits)?;
+        let structure = current.structure().filter(|_| fits)?;
         let mut block = match FailPoint::KeepEditsLocal.is_set() {
-            true => there.copied(),
-            false => there.with_members(structure.edited(&edit).0),
+            true => current.copied(),
+            false => current.with_members(structure.edited(&edit).0),
         };
-        block.stamp(version);
+        block.set_version(version);
         let Self { deadline_ms, accessed_at_ms, access_count, .. } = *self;
         Some(Record { block, deadline_ms, accessed_at_ms, access_count })
     }

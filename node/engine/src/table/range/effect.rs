@@ -51,7 +51,7 @@ pub(crate) enum Change {
     /// Removes a record.
     Remove {
         /// The record's key.
-        key: Name,
+        key: EffectKey,
         /// The version to remove.
         version: Version,
         /// The reason for the removal.
@@ -65,7 +65,7 @@ pub(crate) enum Change {
 
 /// A key, held either in a record's shared block, which avoids a copy, or as a string.
 #[derive(Clone, Debug)]
-pub(crate) enum Name {
+pub(crate) enum EffectKey {
     Record(Block),
     Key(Box<str>),
 }
@@ -98,13 +98,13 @@ impl Effect {
     /// Returns the block of the record that the effect stores or removes, if the effect holds it.
     pub(crate) fn stored(&self) -> Option<&Block> {
         match &self.change {
-            Change::Store(Record { block, .. }) | Change::Remove { key: Name::Record(block), .. } => Some(block),
+            Change::Store(Record { block, .. }) | Change::Remove { key: EffectKey::Record(block), .. } => Some(block),
             _ => None,
         }
     }
 
     /// Returns whether the effect changes what readers see for this key.
-    pub(crate) fn is_about(&self, namespace: NamespaceId, backend: Backend, key: &[u8]) -> bool {
+    pub(crate) fn changes_key(&self, namespace: NamespaceId, backend: Backend, key: &[u8]) -> bool {
         !matches!(self.change, Change::DropCachedValue { .. } | Change::Clean { .. })
             && self.namespace == namespace
             && self.backend == backend
@@ -117,7 +117,7 @@ impl Effect {
         let room = |block: &Block| (charge::items(block) as i64, charge(block) as i64);
         let (new, former) = match &self.change {
             Change::Store(record) => (room(&record.block), self.before.as_ref().map(|record| room(&record.block))),
-            Change::Remove { key: Name::Record(block), .. } => ((0, 0), Some(room(block))),
+            Change::Remove { key: EffectKey::Record(block), .. } => ((0, 0), Some(room(block))),
             Change::Edit(_) | Change::Remove { .. } | Change::DropCachedValue { .. } | Change::Clean { .. } => {
                 ((0, 0), None)
             }
@@ -127,9 +127,9 @@ impl Effect {
     }
 
     /// Overwrites the stored record's version. Its block must not be shared yet.
-    pub(crate) fn stamp(&mut self, version: Version) {
+    pub(crate) fn set_version(&mut self, version: Version) {
         if let Change::Store(record) = &mut self.change {
-            record.block.stamp(version);
+            record.block.set_version(version);
         }
     }
 
@@ -175,7 +175,7 @@ impl Effect {
             }
             ChangeRef::Edit(delta) => Change::Edit(Unapplied::from_ref(delta, now_ms)),
             &ChangeRef::Remove { key, version, reason } => {
-                Change::Remove { key: Name::Key(key.into()), version, reason }
+                Change::Remove { key: EffectKey::Key(key.into()), version, reason }
             }
             &ChangeRef::DropCachedValue { key, version } => Change::DropCachedValue { key: key.into(), version },
             &ChangeRef::Clean { key, version } => Change::Clean { key: key.into(), version },
@@ -227,7 +227,7 @@ impl Keyed for Effect {
     }
 }
 
-impl Name {
+impl EffectKey {
     pub(crate) fn bytes(&self) -> &[u8] {
         match self {
             Self::Record(block) => block.key_bytes(),

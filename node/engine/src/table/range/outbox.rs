@@ -13,13 +13,13 @@ use std::{
 use parking_lot::{Mutex, RwLock};
 use ringhold_model::{NodeId, RangeId};
 
-use super::demand::Demand;
+use super::shortage::RoomRequest;
 
 /// The shortest interval between eviction requests to one primary. The evictions for the first request may still be in
 /// flight, and a second one would evict too much.
-const ASKED_MS: u64 = 100;
+const ROOM_REQUEST_INTERVAL_MS: u64 = 100;
 /// After a primary has responded, its removals are about to arrive, and it may be asked again after this many milliseconds.
-const ANSWERED_MS: u64 = 10;
+const ROOM_RETRY_MS: u64 = 10;
 
 /// The callback that wakes the sender for a node.
 pub(crate) type Wake = Arc<dyn Fn(NodeId) + Send + Sync>;
@@ -32,17 +32,17 @@ pub(crate) struct Outbox {
     wake: OnceLock<Wake>,
 }
 
-type Queue = Mutex<Said>;
+type Queue = Mutex<PeerQueues>;
 
 #[derive(Debug, Default)]
-struct Said {
+struct PeerQueues {
     ranges: VecDeque<RangeId>,
-    tells: VecDeque<RangeId>,
+    commit_notices: VecDeque<RangeId>,
     /// The unsent eviction request for this peer. Only the newest is kept, because a write that still lacks room makes
     /// a new one.
-    demand: Option<Demand>,
+    room_request: Option<RoomRequest>,
     /// The earliest time for the next eviction request.
-    ask_after_ms: u64,
+    next_request_ms: u64,
     /// Whether the sender has been woken and has not checked the queue since.
     is_woken: bool,
 }
@@ -61,18 +61,18 @@ impl Outbox {
 
     /// Queues a range that is not queued yet, and wakes the sender unless a wake-up is already pending.
     pub(crate) fn push(&self, to: NodeId, range: RangeId) {
-        self.add(to, |said| said.ranges.push_back(range));
+        self.add(to, |queue| queue.ranges.push_back(range));
     }
 
     /// Queues a range that has only a commit notice to send.
-    pub(crate) fn tell(&self, to: NodeId, range: RangeId) {
-        self.add(to, |said| said.tells.push_back(range));
+    pub(crate) fn push_notice(&self, to: NodeId, range: RangeId) {
+        self.add(to, |queue| queue.commit_notices.push_back(range));
     }
 
-    fn add(&self, to: NodeId, add: impl FnOnce(&mut Said)) {
-        let was_woken = self.with_queue(to, |said| {
-            add(said);
-            std::mem::replace(&mut said.is_woken, true)
+    fn add(&self, to: NodeId, add: impl FnOnce(&mut PeerQueues)) {
+        let was_woken = self.with_queue(to, |queue| {
+            add(queue);
+            std::mem::replace(&mut queue.is_woken, true)
         });
         if !was_woken {
             self.wake(to);
@@ -88,52 +88,52 @@ impl Outbox {
 
     /// Queues a range again that has more messages. The sender is running already, so it is not woken.
     pub(crate) fn push_again(&self, to: NodeId, range: RangeId) {
-        self.with_queue(to, |said| said.ranges.push_back(range));
+        self.with_queue(to, |queue| queue.ranges.push_back(range));
     }
 
     /// Returns the number of queued ranges, and re-arms the wake-up for ranges that are queued from now on.
-    pub(crate) fn look(&self, to: NodeId) -> usize {
-        self.with_queue(to, |said| {
-            said.is_woken = false;
-            said.ranges.len()
+    pub(crate) fn begin_drain(&self, to: NodeId) -> usize {
+        self.with_queue(to, |queue| {
+            queue.is_woken = false;
+            queue.ranges.len()
         })
     }
 
     /// Removes and returns at most `max` ranges from the queue.
     pub(crate) fn pop(&self, to: NodeId, max: usize) -> Vec<RangeId> {
-        self.with_queue(to, |said| said.ranges.drain(..max.min(said.ranges.len())).collect())
+        self.with_queue(to, |queue| queue.ranges.drain(..max.min(queue.ranges.len())).collect())
     }
 
     /// Removes and returns at most `max` ranges from the queue of commit notices.
-    pub(crate) fn pop_tells(&self, to: NodeId, max: usize) -> Vec<RangeId> {
-        self.with_queue(to, |said| said.tells.drain(..max.min(said.tells.len())).collect())
+    pub(crate) fn pop_notices(&self, to: NodeId, max: usize) -> Vec<RangeId> {
+        self.with_queue(to, |queue| queue.commit_notices.drain(..max.min(queue.commit_notices.len())).collect())
     }
 
     /// Queues an eviction request for the primary `of`, unless one was sent very recently.
-    pub(crate) fn demand(&self, of: NodeId, demand: Demand, now_ms: u64) {
-        let is_asked = self.with_queue(of, |said| {
-            let is_due = said.demand.is_some() || now_ms >= said.ask_after_ms;
+    pub(crate) fn request_room(&self, of: NodeId, room_request: RoomRequest, now_ms: u64) {
+        let is_queued = self.with_queue(of, |queue| {
+            let is_due = queue.room_request.is_some() || now_ms >= queue.next_request_ms;
             if is_due {
-                (said.demand, said.ask_after_ms) = (Some(demand), now_ms + ASKED_MS);
+                (queue.room_request, queue.next_request_ms) = (Some(room_request), now_ms + ROOM_REQUEST_INTERVAL_MS);
             }
             is_due
         });
-        if is_asked {
+        if is_queued {
             self.wake(of);
         }
     }
 
     /// Notes that a node has made the room that it was asked for, as far as it could.
-    pub(crate) fn demand_answered(&self, by: NodeId, now_ms: u64) {
-        self.with_queue(by, |said| said.ask_after_ms = said.ask_after_ms.min(now_ms + ANSWERED_MS));
+    pub(crate) fn note_room_response(&self, by: NodeId, now_ms: u64) {
+        self.with_queue(by, |queue| queue.next_request_ms = queue.next_request_ms.min(now_ms + ROOM_RETRY_MS));
     }
 
     /// Removes and returns the unsent eviction request for a node.
-    pub(crate) fn take_demand(&self, of: NodeId) -> Option<Demand> {
-        self.with_queue(of, |said| said.demand.take())
+    pub(crate) fn take_room_request(&self, of: NodeId) -> Option<RoomRequest> {
+        self.with_queue(of, |queue| queue.room_request.take())
     }
 
-    fn with_queue<T>(&self, to: NodeId, f: impl FnOnce(&mut Said) -> T) -> T {
+    fn with_queue<T>(&self, to: NodeId, f: impl FnOnce(&mut PeerQueues) -> T) -> T {
         let find = |queues: &[(NodeId, Queue)]| queues.binary_search_by_key(&to, |(node, _)| *node);
         let queues = self.queues.read();
         if let Ok(at) = find(&queues) {

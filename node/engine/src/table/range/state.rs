@@ -9,7 +9,7 @@ use ringhold_model::{NamespaceId, NodeId, Version, config::Backend};
 use smallvec::SmallVec;
 
 use super::{
-    commit::{Waiters, Woken},
+    commit::{Waiters, Wakeups},
     effect::Effect,
     fills::{FilledSums, Fills},
     outbox::Outbox,
@@ -35,10 +35,10 @@ pub(crate) struct Ranges {
     /// statistic.
     pub single_copy_writes: AtomicU64,
     /// Whether a range may need a membership change. While this is unset, no scan for proposals is needed.
-    pub has_wishes: AtomicBool,
+    pub has_proposals: AtomicBool,
     /// Whether a member may be late, or a range may still record it as late. While this is unset, no scan for
     /// exclusions is needed.
-    pub has_silences: AtomicBool,
+    pub has_late_members: AtomicBool,
     pub feed: Feed,
 }
 
@@ -53,7 +53,7 @@ pub(crate) struct RangeState {
     /// Whether this node was the primary in the previous epoch that it has seen.
     pub led_before: bool,
     /// Whether the plan wants more than one replica of the range.
-    pub wants_copies: bool,
+    pub wants_replicas: bool,
     pub range: Range<Effect>,
     pub sums: Sums,
     /// The monotonic time until which an unknown retry may already have been applied, because a reset has discarded the
@@ -69,7 +69,7 @@ pub(crate) struct RangeState {
     /// The peers in whose send queue the range is.
     queued: SmallVec<[NodeId; 2]>,
     /// The peers in whose queue of commit notices the range is.
-    telling: SmallVec<[NodeId; 2]>,
+    notice_queued: SmallVec<[NodeId; 2]>,
 }
 
 impl RangeState {
@@ -79,14 +79,14 @@ impl RangeState {
             sums: Sums::default(),
             is_listed: false,
             led_before: false,
-            wants_copies: false,
+            wants_replicas: false,
             unsure_until_ms: 0,
             short_after: None,
             waiters: Waiters::default(),
             unreported: None,
             fills: Fills::default(),
             queued: SmallVec::new(),
-            telling: SmallVec::new(),
+            notice_queued: SmallVec::new(),
         }
     }
 
@@ -106,17 +106,17 @@ impl RangeState {
         only.map_or_else(|| self.sums.bytes(), |number| self.sums.of(number).bytes)
     }
 
-    /// Carries out the state machine's `outputs` and clears them. Resolved tickets are added to `woken`.
+    /// Carries out the state machine's `outputs` and clears them. Resolved tickets are added to `wakeups`.
     #[inline]
-    pub(crate) fn act(&mut self, all: &Ranges, outputs: &mut Vec<Output>, woken: &mut Woken) {
+    pub(crate) fn apply_outputs(&mut self, all: &Ranges, outputs: &mut Vec<Output>, wakeups: &mut Wakeups) {
         for &output in &*outputs {
             match output {
                 Output::Send(node) => self.queue(&all.outbox, node),
-                Output::Tell(node) => self.tell(&all.outbox, node),
+                Output::Tell(node) => self.queue_notice(&all.outbox, node),
                 Output::Committed(seq) => {
                     let copies = self.range.copies();
-                    let count = self.waiters.committed(seq, copies, woken);
-                    if copies == 1 && self.wants_copies {
+                    let count = self.waiters.committed(seq, copies, wakeups);
+                    if copies == 1 && self.wants_replicas {
                         all.single_copy_writes.fetch_add(count as u64, Relaxed);
                     }
                     if let Some(unreported) = &mut self.unreported {
@@ -124,7 +124,7 @@ impl RangeState {
                     }
                 }
                 Output::Lost => {
-                    self.waiters.lost(woken);
+                    self.waiters.lost(wakeups);
                     if let Some(unreported) = self.unreported.take() {
                         unreported.abandon_changes(&all.feed);
                     }
@@ -157,7 +157,7 @@ impl RangeState {
         if !self.range.is_uncommitted() {
             return None;
         }
-        self.range.uncommitted(hash, |effect| effect.is_about(space.0, space.1, key))
+        self.range.uncommitted(hash, |effect| effect.changes_key(space.0, space.1, key))
     }
 
     /// Returns the sequence number of the newest transaction commit on a key that the replicas have not acknowledged
@@ -176,8 +176,8 @@ impl RangeState {
     }
 
     /// Records that the range has been removed from the commit-notice queue of `node`.
-    pub(crate) fn told(&mut self, node: NodeId) {
-        self.telling.retain(|telling| *telling != node);
+    pub(crate) fn unqueue_notice(&mut self, node: NodeId) {
+        self.notice_queued.retain(|notice_queued| *notice_queued != node);
     }
 
     /// Puts the range back into the send queue of `node`, without waking the sender.
@@ -188,10 +188,10 @@ impl RangeState {
         }
     }
 
-    fn tell(&mut self, outbox: &Outbox, node: NodeId) {
-        if !self.telling.contains(&node) {
-            self.telling.push(node);
-            outbox.tell(node, self.range.id());
+    fn queue_notice(&mut self, outbox: &Outbox, node: NodeId) {
+        if !self.notice_queued.contains(&node) {
+            self.notice_queued.push(node);
+            outbox.push_notice(node, self.range.id());
         }
     }
 

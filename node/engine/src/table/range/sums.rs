@@ -46,10 +46,10 @@ impl Sums {
     }
 
     /// Updates the totals for a record that replaces another.
-    pub(crate) fn replace(&mut self, space: u16, gone: Counted, new: Counted) {
+    pub(crate) fn replace(&mut self, space: u16, old: Counted, new: Counted) {
         let sum = self.open(space);
-        sum.bytes = sum.bytes + new.charge - gone.charge;
-        sum.digest = sum.digest.wrapping_add(new.mix()).wrapping_sub(gone.mix());
+        sum.bytes = sum.bytes + new.charge - old.charge;
+        sum.digest = sum.digest.wrapping_add(new.mix()).wrapping_sub(old.mix());
     }
 
     /// Resets the totals of a space that has been cleared.

@@ -77,8 +77,8 @@ fn check_shard(engine: &Engine, shard: &Shard) -> (u64, u64) {
             let slot = shard.slots.get(at);
             let part = shard.part_index(&engine.shared, slot.hash);
             records[part] += 1;
-            items += charge::items(slot.bytes());
-            bytes += (engine.shared.charge)(slot.bytes());
+            items += charge::items(slot.block());
+            bytes += (engine.shared.charge)(slot.block());
             let is_listed = shard.parts[part].is_listed;
             assert_eq!(listed.remove(&at), is_listed, "{:?} is {is_listed} listed", shard.parts[part].range.role());
             assert_eq!(shard.slots.wheel_prev(at) != NIL, is_listed && slot.deadline_ms() != 0, "in the wheel");
@@ -114,7 +114,7 @@ fn contents(engine: &Engine, shard: &Shard, range: usize) -> (Digest, Contents) 
             if usize::from(part.range.id().0) != range || slot.generation() != space.ordinal {
                 continue;
             }
-            let block = slot.bytes();
+            let block = slot.block();
             let counted = crate::table::range::sums::Counted { hash: slot.hash, version: block.version(), charge: 0 };
             sums.add(slot.space, counted);
             let held = block.structure().map_or_else(|| block.stored().to_vec(), |structure| structure.value());

@@ -11,9 +11,9 @@ use ringhold_model::{
 };
 
 use super::{
-    asking::poll,
     calm::WIDE,
     log::{Log, id},
+    requests::poll,
     rng::Rng,
     world::World,
 };
@@ -21,7 +21,7 @@ use crate::{
     Engine, Outcome,
     replica::{
         Refusal,
-        message::{Answer, Reply},
+        message::{MessageResponse, Reply},
     },
     tests::rig::unlimited,
 };
@@ -33,19 +33,19 @@ const LOADS: [(u64, usize); 5] = [(30, 0), (300, 0), (3_000, 0), (4 << 20, 1 << 
 impl World {
     /// Exchanges all messages, but drops eviction requests and turns `NoRoom` into `Busy`, so that primaries retry
     /// without evicting.
-    fn flow_alone(&mut self) {
+    fn deliver_without_evicting(&mut self) {
         for pair in Self::pairs().collect::<Vec<_>>() {
-            self.nodes[pair.0].engine.shared.ranges.outbox.take_demand(id(pair.1));
+            self.nodes[pair.0].engine.shared.ranges.outbox.take_room_request(id(pair.1));
             while self.send(pair, WIDE) {
                 self.deliver(pair, true);
                 let bytes = self.first_reply(pair);
                 let mut reply: Reply<'_> = decode(&bytes).expect("it was encoded here");
-                for answer in &mut reply.answers {
-                    if matches!(answer, Answer::Refused(Refusal::NoRoom { .. })) {
-                        *answer = Answer::Refused(Refusal::Busy);
+                for response in &mut reply.answers {
+                    if matches!(response, MessageResponse::Refused(Refusal::NoRoom { .. })) {
+                        *response = MessageResponse::Refused(Refusal::Busy);
                     }
                 }
-                self.answer_with(pair, &encode(&reply).expect("it was read"));
+                self.deliver_response_bytes(pair, &encode(&reply).expect("it was read"));
             }
         }
     }
@@ -77,7 +77,7 @@ impl World {
             led[at].1 += cost;
             let mut is_held = false;
             for _ in 0..8 {
-                self.flow_alone();
+                self.deliver_without_evicting();
                 is_held |= poll(&mut set.commit, &mut |_| {});
                 self.nodes.iter().for_each(|node| Engine::nudge(&node.engine));
             }
@@ -98,7 +98,7 @@ fn copies_without_room_when_nobody_makes_any_for_them() {
                 let config = CacheConfig { max_items, max_memory, ..unlimited() };
                 let mut world = World::of(Log::new(config.clone(), 2, false, 8), config, 300);
                 world.rng = Rng(seed);
-                world.flow();
+                world.deliver_all();
                 let found = world.fill_alone((limit, largest), headroom);
                 (writes, stuck) = (writes + found.0, stuck + found.1);
             }

@@ -10,8 +10,8 @@ use ringhold_model::{
 };
 
 use super::{
-    asking::poll,
     log::{NODES, id},
+    requests::poll,
     world::World,
 };
 use crate::{
@@ -33,12 +33,12 @@ impl World {
     /// Returns the cluster of [`World::calm`] with the given configuration.
     pub(super) fn calm_with(config: CacheConfig) -> Self {
         let mut world = Self::with(config, 2, false, 300);
-        world.flow();
+        world.deliver_all();
         world
     }
 
     /// Delivers all messages and responses in order, until no node has anything left to send.
-    pub(super) fn flow(&mut self) {
+    pub(super) fn deliver_all(&mut self) {
         for _ in 0..100 {
             let pairs: Vec<_> = Self::pairs().collect();
             let moved = pairs.into_iter().filter(|pair| self.exchange(*pair)).count();
@@ -53,7 +53,7 @@ impl World {
     pub(super) fn exchange(&mut self, pair: (usize, usize)) -> bool {
         let mut moved = self.send(pair, WIDE);
         while self.deliver(pair, true) {}
-        while self.answer(pair) {
+        while self.deliver_response(pair) {
             moved = true;
         }
         moved
@@ -61,13 +61,13 @@ impl World {
 
     pub(super) fn nudge_all(&mut self) {
         self.nodes.iter().for_each(|node| node.engine.nudge());
-        self.flow();
+        self.deliver_all();
     }
 
     /// Applies the newest cluster state on all nodes.
-    pub(super) fn act_all(&mut self) {
+    pub(super) fn apply_state_on_all(&mut self) {
         let newest = self.log.now().applied;
-        (0..NODES).for_each(|at| self.act(at, newest));
+        (0..NODES).for_each(|at| self.apply_state(at, newest));
     }
 
     /// Returns the `n`th key of the default namespace that hashes into `range`.
@@ -158,7 +158,7 @@ impl World {
     /// Sets a key and replicates the write until it is committed.
     pub(super) fn put(&mut self, node: usize, key: &str, value: &str) {
         let executed = self.set(node, key, value);
-        self.flow();
+        self.deliver_all();
         let outcome = settled(executed);
         assert!(matches!(outcome, Outcome::Stored { .. }), "{key}: {outcome:?}");
     }
@@ -169,7 +169,7 @@ impl World {
     }
 
     /// Reads a key, allowing a replica to respond.
-    pub(super) fn get_copy(&mut self, node: usize, key: &str) -> Result<Option<String>, Fault> {
+    pub(super) fn get_at_replica(&mut self, node: usize, key: &str) -> Result<Option<String>, Fault> {
         shown(self.execute(node, key, Action::Get, true))
     }
 
@@ -197,7 +197,7 @@ impl World {
     }
 
     /// Resets a range that has lost its members, so that it restarts empty on the node `to` (rule C6).
-    pub(super) fn begin_again(&mut self, range: usize, to: usize) -> ringhold_model::cluster::Outcome {
+    pub(super) fn reset_range(&mut self, range: usize, to: usize) -> ringhold_model::cluster::Outcome {
         let record = &self.log.now().ranges[range];
         let (range, epoch, members) = (RangeId(range as u16), record.epoch, record.in_sync.clone());
         self.log.propose(Command::Reset { restarts: vec![Restart { range, epoch, members, to: id(to) }] })
@@ -213,9 +213,9 @@ impl World {
     }
 
     pub(super) fn promotions(&self, node: usize) -> Vec<Change> {
-        let wishes = self.nodes[node].engine.wishes(100).into_iter();
-        wishes
-            .filter_map(|wish| if let MembershipProposal::Promote(change) = wish { Some(change) } else { None })
+        let proposals = self.nodes[node].engine.proposals(100).into_iter();
+        proposals
+            .filter_map(|proposal| if let MembershipProposal::Promote(change) = proposal { Some(change) } else { None })
             .collect()
     }
 
@@ -235,7 +235,7 @@ impl World {
         self.config = config.clone();
         let namespace = self.log.namespaces()[0];
         self.log.propose(Command::PutConfig { namespace, config }).expect("it is a config");
-        self.act_all();
+        self.apply_state_on_all();
     }
 
     /// Sets a plan that assigns every range to these nodes.
@@ -255,11 +255,11 @@ pub(super) fn settled(executed: Executed) -> Outcome {
 }
 
 /// Returns the outcome of a commit, or `None` if it is still pending.
-pub(super) fn came_of(executed: &mut Executed) -> Option<CommitOutcome> {
-    let mut came = None;
+pub(super) fn commit_outcome(executed: &mut Executed) -> Option<CommitOutcome> {
+    let mut result = None;
     assert!(executed.commit.is_some(), "it waits for nothing");
-    poll(&mut executed.commit, &mut |outcome| came = Some(outcome));
-    came
+    poll(&mut executed.commit, &mut |outcome| result = Some(outcome));
+    result
 }
 
 fn shown(executed: Executed) -> Result<Option<String>, Fault> {

@@ -9,9 +9,9 @@ use ringhold_model::{
 };
 
 use super::{
-    asking::{is_structure, number_in, point, poll},
-    history::{Ask, Event, Told},
+    history::{Event, Operation, Response},
     log::NODES,
+    requests::{is_structure, number_in, point, poll},
     world::{Kind, World},
 };
 use crate::{Executed, Outcome};
@@ -48,7 +48,7 @@ struct Open {
     id: OpId,
     key: usize,
     event: usize,
-    ask: Ask,
+    operation: Operation,
     /// Whether an attempt is in flight.
     is_waiting: bool,
     /// Whether an earlier attempt was abandoned, and so may have been applied.
@@ -65,7 +65,7 @@ struct Frame {
 /// A clear in progress (rule O1).
 pub(super) struct Clearing {
     pub(super) namespace: usize,
-    pub(super) asked_at: u64,
+    pub(super) invoked_at: u64,
     /// The log index that every node with a lease must have applied before the clear's next step.
     pub(super) barrier: u64,
     pub(super) is_cleared: bool,
@@ -86,16 +86,22 @@ impl Clients {
     }
 
     /// Adds an event to a key's history and returns its index.
-    pub(super) fn note(&mut self, key: usize, ask: Ask, asked_at: u64, told: Option<(Told, u64)>) -> usize {
+    pub(super) fn note(
+        &mut self,
+        key: usize,
+        operation: Operation,
+        invoked_at: u64,
+        response: Option<(Response, u64)>,
+    ) -> usize {
         let events = &mut self.keys[key].events;
-        events.push(Some(Event { ask, asked_at, told }));
+        events.push(Some(Event { operation, invoked_at, response }));
         events.len() - 1
     }
 
     pub(super) fn wipe_range(&mut self, range: usize, step: u64, _: &ClusterState) {
         for key in 0..self.keys.len() {
             if self.keys[key].range == range {
-                self.note(key, Ask::Wipe, step, None);
+                self.note(key, Operation::Wipe, step, None);
             }
         }
     }
@@ -134,7 +140,7 @@ impl Clients {
 
 impl World {
     /// Starts new operations, or retries or abandons an earlier one.
-    pub(super) fn ask(&mut self) {
+    pub(super) fn start_operation(&mut self) {
         let idle: Vec<usize> =
             self.clients.open.iter().enumerate().filter(|(_, open)| !open.is_waiting).map(|(at, _)| at).collect();
         if !idle.is_empty() && self.rng.one_in(2) {
@@ -165,26 +171,28 @@ impl World {
         let (n, value) = (self.clients.next_n, 1_000 * (1 + self.clients.next_value));
         self.clients.next_n += 1;
         self.clients.next_value += 1;
-        let ask = match self.rng.below(20) {
-            0..=6 => Ask::Get,
-            7..=10 => Ask::Set(value),
-            11 => Ask::SetAbsent(value),
-            12..=13 => Ask::Delete,
+        let operation = match self.rng.below(20) {
+            0..=6 => Operation::Get,
+            7..=10 => Operation::Set(value),
+            11 => Operation::SetAbsent(value),
+            12..=13 => Operation::Delete,
             // With disks, values are padded to be longer than a stub, so they cannot be incremented.
-            14..=16 if self.has_disks => Ask::Swap(value),
-            14..=16 => Ask::Increment(1 + self.rng.below(9) as i64),
-            17..=18 => Ask::Swap(value),
-            _ => Ask::Touch,
+            14..=16 if self.has_disks => Operation::Swap(value),
+            14..=16 => Operation::Increment(1 + self.rng.below(9) as i64),
+            17..=18 => Operation::Swap(value),
+            _ => Operation::Touch,
         };
-        let ask = match ask {
-            Ask::Increment(_) | Ask::Swap(_) if !self.has_disks && is_structure(&self.clients.keys[key].name) => {
-                Ask::Set(value)
+        let operation = match operation {
+            Operation::Increment(_) | Operation::Swap(_)
+                if !self.has_disks && is_structure(&self.clients.keys[key].name) =>
+            {
+                Operation::Set(value)
             }
-            ask => ask,
+            operation => operation,
         };
-        let event = self.clients.note(key, ask.clone(), self.step, None);
+        let event = self.clients.note(key, operation.clone(), self.step, None);
         let id = OpId { router, n };
-        self.clients.open.push(Open { id, key, event, ask, is_waiting: false, may_be_done: false });
+        self.clients.open.push(Open { id, key, event, operation, is_waiting: false, may_be_done: false });
         self.clients.open.len() - 1
     }
 
@@ -202,12 +210,12 @@ impl World {
         let any_copy = self.rng.one_in(3);
         let node = if any_copy || self.rng.one_in(16) { self.rng.below(NODES) } else { primary.0 as usize - 1 };
         if self.nodes[node].applied_index() < view {
-            self.act(node, view);
+            self.apply_state(node, view);
         }
         if self.nodes[node].applied_index() < view {
             return;
         }
-        let values: Vec<String> = ops.iter().map(|op| self.value(&self.clients.open[*op].ask)).collect();
+        let values: Vec<String> = ops.iter().map(|op| self.value(&self.clients.open[*op].operation)).collect();
         let ttl = self.ttl();
         let mut asked = Vec::new();
         let mut request = PointRequest {
@@ -224,13 +232,13 @@ impl World {
             let open = &self.clients.open[*op];
             let key = &self.clients.keys[open.key];
             let epoch = state.ranges[key.range].epoch;
-            request.ops.push(point((&open.ask, open.id.n), (&key.name, key.hash, epoch), value, ttl));
+            request.ops.push(point((&open.operation, open.id.n), &key.name, key.hash, epoch, value, ttl));
             asked.push(open.id);
         }
         self.bring_values(node, &request);
         let mut executed = self.nodes[node].engine.execute(&request, self.now());
         executed.outcomes = executed.outcomes.into_iter().map(|outcome| self.whole(node, outcome)).collect();
-        self.say(|| {
+        self.trace(|| {
             let ops = request.ops.iter().map(|op| format!("{} {:?}", op.key, op.action));
             let ops: Vec<_> = ops.map(|op| op.chars().take(60).collect::<String>()).collect();
             let outcomes: Vec<_> = executed
@@ -252,14 +260,16 @@ impl World {
         }
         self.clients.frames.push(Frame { node, ops: asked, executed });
         if self.rng.one_in(2) {
-            self.hear();
+            self.receive_responses();
         }
     }
 
-    fn value(&self, ask: &Ask) -> String {
-        match ask {
-            Ask::Set(value) | Ask::SetAbsent(value) | Ask::Swap(value) if self.has_disks => format!("{value:<40}"),
-            Ask::Set(value) | Ask::SetAbsent(value) | Ask::Swap(value) => value.to_string(),
+    fn value(&self, operation: &Operation) -> String {
+        match operation {
+            Operation::Set(value) | Operation::SetAbsent(value) | Operation::Swap(value) if self.has_disks => {
+                format!("{value:<40}")
+            }
+            Operation::Set(value) | Operation::SetAbsent(value) | Operation::Swap(value) => value.to_string(),
             _ => "0".into(),
         }
     }
@@ -272,7 +282,7 @@ impl World {
     }
 
     /// Receives the responses of all frames whose commits have completed.
-    pub(super) fn hear(&mut self) {
+    pub(super) fn receive_responses(&mut self) {
         let mut at = 0;
         while at < self.clients.frames.len() {
             let frame = &mut self.clients.frames[at];
@@ -282,13 +292,13 @@ impl World {
             }
             let Frame { ops, executed, .. } = self.clients.frames.remove(at);
             for (id, outcome) in ops.into_iter().zip(executed.outcomes) {
-                self.told(id, outcome);
+                self.on_outcome(id, outcome);
             }
         }
     }
 
     /// Times out one random frame.
-    pub(super) fn lose_patience(&mut self) {
+    pub(super) fn time_out(&mut self) {
         if !self.clients.frames.is_empty() {
             let at = self.rng.below(self.clients.frames.len());
             let frame = self.clients.frames.remove(at);
@@ -296,28 +306,28 @@ impl World {
         }
     }
 
-    fn told(&mut self, id: OpId, outcome: Outcome) {
+    fn on_outcome(&mut self, id: OpId, outcome: Outcome) {
         let Some(at) = self.clients.open.iter().position(|open| open.id == id) else { return };
         self.clients.open[at].is_waiting = false;
-        let told = match &outcome {
-            Outcome::Hit(item) => Told::Value(Some(number_in(item))),
-            Outcome::Miss if self.clients.open[at].ask == Ask::Touch => Told::Found(false),
-            Outcome::Miss => Told::Value(None),
-            Outcome::Stored { .. } | Outcome::Edited { .. } => Told::Done,
-            Outcome::Conflict(_) => Told::Refused,
-            Outcome::Deleted { found } => Told::Found(*found),
-            Outcome::Counted { value, .. } => Told::Sum(*value),
-            Outcome::Swapped { previous, .. } => Told::Value(previous.as_deref().map(number_in)),
-            Outcome::Touched { .. } => Told::Found(true),
+        let response = match &outcome {
+            Outcome::Hit(item) => Response::Value(Some(number_in(item))),
+            Outcome::Miss if self.clients.open[at].operation == Operation::Touch => Response::Found(false),
+            Outcome::Miss => Response::Value(None),
+            Outcome::Stored { .. } | Outcome::Edited { .. } => Response::Done,
+            Outcome::Conflict(_) => Response::Refused,
+            Outcome::Deleted { found } => Response::Found(*found),
+            Outcome::Counted { value, .. } => Response::Sum(*value),
+            Outcome::Swapped { previous, .. } => Response::Value(previous.as_deref().map(number_in)),
+            Outcome::Touched { .. } => Response::Found(true),
             Outcome::Claimed { .. } | Outcome::Ran { .. } | Outcome::Committed { .. } => {
                 unreachable!("nobody asks for these")
             }
             Outcome::Failed(fault) => return self.failed(at, fault),
         };
-        let Open { key, event, ask, .. } = self.clients.open.remove(at);
-        self.clients.written += u64::from(ask != Ask::Get);
+        let Open { key, event, operation, .. } = self.clients.open.remove(at);
+        self.clients.written += u64::from(operation != Operation::Get);
         if let Some(event) = &mut self.clients.keys[key].events[event] {
-            event.told = Some((told, self.step));
+            event.response = Some((response, self.step));
         }
     }
 
@@ -328,7 +338,7 @@ impl World {
                 self.give_up(at);
             }
             fault if fault.is_retryable() => {
-                if self.clients.open[at].ask == Ask::Get {
+                if self.clients.open[at].operation == Operation::Get {
                     self.give_up(at);
                 }
             }
@@ -339,14 +349,14 @@ impl World {
 
     /// Abandons an operation. It stays in the history with an unknown outcome, unless it certainly had no effect.
     fn give_up(&mut self, at: usize) {
-        let Open { key, event, may_be_done, ask, .. } = self.clients.open.remove(at);
-        if !may_be_done || ask == Ask::Get {
+        let Open { key, event, may_be_done, operation, .. } = self.clients.open.remove(at);
+        if !may_be_done || operation == Operation::Get {
             self.clients.keys[key].events[event] = None;
         }
     }
 
     /// Retries all operations that have no response, while the cluster heals.
-    pub(super) fn ask_again(&mut self) {
+    pub(super) fn retry_all(&mut self) {
         let mut ids: Vec<OpId> = self.clients.open.iter().filter(|open| !open.is_waiting).map(|open| open.id).collect();
         while let Some(id) = ids.pop() {
             if let Some(at) = self.clients.open.iter().position(|open| open.id == id) {

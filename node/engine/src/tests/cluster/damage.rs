@@ -8,7 +8,7 @@ use ringhold_model::{
 use super::{calm::WIDE, log::id, rng::Rng, world::World};
 use crate::replica::{
     Refusal,
-    message::{Answer, Body, Digest, Message, Reply, Request},
+    message::{Body, Digest, Message, MessageResponse, Reply, Request},
 };
 
 /// Runs a scenario and returns its encoded requests of all kinds, each with its receiver.
@@ -18,7 +18,7 @@ fn bodies() -> (World, Vec<(usize, Vec<u8>)>) {
     let keys: Vec<String> = (0..8).map(|n| world.key_in(0, n)).collect();
     keys.iter().for_each(|key| world.put(0, key, "12345"));
     world.add_pending(0, 2);
-    world.act_all();
+    world.apply_state_on_all();
     for round in 0..12 {
         let n = world.n();
         drop(world.set(0, &keys[round % 8], "1"));
@@ -26,21 +26,21 @@ fn bodies() -> (World, Vec<(usize, Vec<u8>)>) {
         for to in [1, 2] {
             if let Some(batch) = world.nodes[0].engine.gather(id(to), world.now(), WIDE) {
                 let request: Request<'_> = decode(&batch.body).unwrap();
-                let mut said = None;
+                let mut response = None;
                 let write = |reply: &Reply<'_>| {
-                    said = encode(reply).ok();
+                    response = encode(reply).ok();
                     Ok::<(), ()>(())
                 };
                 world.nodes[to].engine.follow(&request, world.now(), write).unwrap();
-                let said = said.unwrap();
-                let reply: Reply<'_> = decode(&said).unwrap();
-                world.nodes[0].engine.take_answers(id(to), &batch, &reply, world.now());
+                let response = response.unwrap();
+                let reply: Reply<'_> = decode(&response).unwrap();
+                world.nodes[0].engine.handle_responses(id(to), &batch, &reply, world.now());
                 bodies.push((to, batch.body.to_vec()));
             }
         }
     }
     world.hand_over(0, 1);
-    world.act_all();
+    world.apply_state_on_all();
     if let Some(batch) = world.nodes[1].engine.gather(id(0), world.now(), WIDE) {
         bodies.push((0, batch.body.to_vec()));
     }
@@ -77,7 +77,7 @@ fn a_chunk_whose_checksum_is_wrong_is_not_taken() {
     let key = world.key_in(0, 0);
     world.put(0, &key, "1");
     world.add_pending(0, 2);
-    world.act_all();
+    world.apply_state_on_all();
     world.exchange((0, 2));
     let batch = world.nodes[0].engine.gather(id(2), world.now(), WIDE).expect("a chunk");
     let mut request: Request<'_> = decode(&batch.body).unwrap();
@@ -87,7 +87,7 @@ fn a_chunk_whose_checksum_is_wrong_is_not_taken() {
         }
     }
     let is_refused = |reply: &Reply<'_>| {
-        let damaged = Answer::Refused(Refusal::Damaged);
+        let damaged = MessageResponse::Refused(Refusal::Damaged);
         if reply.answers.contains(&damaged) { Ok(()) } else { Err(format!("{reply:?}")) }
     };
     world.nodes[2].engine.follow(&request, world.now(), is_refused).unwrap();
@@ -100,7 +100,7 @@ fn numbers_at_the_ends_are_refused_or_change_nothing() {
     let keys: Vec<String> = (0..4).map(|n| world.key_in(0, n)).collect();
     keys.iter().for_each(|key| world.put(0, key, "1"));
     world.add_pending(0, 2);
-    world.act_all();
+    world.apply_state_on_all();
     let record = world.log.now().ranges[0].clone();
     let pending = record.pending.expect("just added");
     let copy = record.in_sync.into_iter().find(|member| member.node == id(1)).expect("it is one");
@@ -120,7 +120,7 @@ fn numbers_at_the_ends_are_refused_or_change_nothing() {
         }
     }
     world.check_accounts();
-    assert_eq!(world.get_copy(1, &keys[0]), Ok(Some("1".into())));
+    assert_eq!(world.get_at_replica(1, &keys[0]), Ok(Some("1".into())));
 }
 
 #[test]
@@ -130,12 +130,12 @@ fn broken_replies_are_survived() {
         let mut world = World::calm();
         let keys: Vec<String> = (0..6).map(|n| world.key_in(0, n)).collect();
         world.add_pending(0, 2);
-        world.act_all();
+        world.apply_state_on_all();
         for round in 0..12 {
             drop(world.set(0, &keys[round % 6], "1"));
             if round == 8 {
                 world.hand_over(0, 1);
-                world.act_all();
+                world.apply_state_on_all();
             }
             for pair in World::pairs().collect::<Vec<_>>() {
                 world.send(pair, WIDE);
@@ -144,7 +144,7 @@ fn broken_replies_are_survived() {
                 if !broken.is_empty() {
                     let at = rng.below(broken.len());
                     broken[at] ^= 1 << rng.below(8);
-                    world.answer_with(pair, &broken);
+                    world.deliver_response_bytes(pair, &broken);
                 }
             }
         }

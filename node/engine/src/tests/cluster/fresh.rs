@@ -3,8 +3,8 @@
 use ringhold_model::{cluster::Command, config::CacheConfig, wire::Action};
 
 use super::{
-    asking::poll,
     log::{Log, NODES},
+    requests::poll,
     world::World,
 };
 use crate::{
@@ -32,7 +32,7 @@ impl World {
                 self.deliver(pair, true);
             }
             _ => {
-                self.answer(pair);
+                self.deliver_response(pair);
             }
         }
     }
@@ -40,14 +40,14 @@ impl World {
     /// Adds a pending member to a random range, or hands the range over.
     fn rebalance(&mut self) {
         for at in 0..NODES {
-            self.fulfil_wishes(at);
+            self.apply_proposals(at);
         }
         let range = self.rng.below(1 << self.log.range_bits);
         let to = self.rng.below(NODES);
         let moves = self.move_of(range, to);
         let command = if self.rng.one_in(2) { Command::Handover { moves } } else { Command::AddPending { moves } };
         drop(self.log.propose(command));
-        self.act_all();
+        self.apply_state_on_all();
     }
 
     fn leader(&self, key: &str) -> usize {
@@ -85,7 +85,7 @@ fn what_was_just_written_is_there_however_little_fits() {
         let config = CacheConfig { max_items: 10, ..unlimited() };
         let mut world = World::of(Log::new(config.clone(), 2, false, 5), config, 300);
         world.rng = super::rng::Rng(seed + 1);
-        world.flow();
+        world.deliver_all();
         for at in 0..60 {
             let key = format!("key{at}");
             world.write_until_done(&key);

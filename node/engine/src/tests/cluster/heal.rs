@@ -3,9 +3,9 @@
 use ringhold_model::cluster::{Command, SettingsPatch};
 
 use super::{
-    asking::number_in,
-    history::{Ask, Event, Fate, Told, is_explained},
+    history::{Event, Fate, Operation, Response, is_linearizable},
     log::NODES,
+    requests::number_in,
     world::{Kind, World},
 };
 use crate::{GatherLimits, Outcome};
@@ -43,7 +43,7 @@ impl World {
         for at in 0..NODES {
             let newest = self.log.now().applied;
             moved |= self.nodes[at].applied_index() < newest;
-            self.act(at, newest);
+            self.apply_state(at, newest);
             self.grant(at);
             while self.nodes[at].engine.step(self.now()) {}
             self.nodes[at].engine.nudge();
@@ -53,18 +53,18 @@ impl World {
             let limits = GatherLimits { bytes_max: 4_096, fill_bytes_max: 1 << 20, tells: true };
             moved |= self.send(pair, limits);
             while self.deliver(pair, true) {}
-            while self.answer(pair) {}
+            while self.deliver_response(pair) {}
         }
         let before = self.log.now().applied;
         for at in 0..NODES {
-            self.fulfil_wishes(at);
+            self.apply_proposals(at);
         }
         if self.clearing.is_some() {
             self.clear();
         }
-        self.hear();
-        self.ask_again();
-        self.hear();
+        self.receive_responses();
+        self.retry_all();
+        self.receive_responses();
         moved || self.log.now().applied > before
     }
 
@@ -84,7 +84,14 @@ impl World {
         for key in &self.clients.keys {
             let events: Vec<Event> = key.events.iter().flatten().cloned().collect();
             let list = || events.iter().map(|event| format!("\n  {event}")).collect::<String>();
-            assert!(is_explained(&events, fate), "{} of {}, range {}:{}", key.name, key.namespace, key.range, list());
+            assert!(
+                is_linearizable(&events, fate),
+                "{} of {}, range {}:{}",
+                key.name,
+                key.namespace,
+                key.range,
+                list()
+            );
         }
     }
 
@@ -122,7 +129,7 @@ impl World {
                         continue;
                     }
                 };
-                self.clients.note(key, Ask::Get, self.step, Some((Told::Value(value), self.step)));
+                self.clients.note(key, Operation::Get, self.step, Some((Response::Value(value), self.step)));
             }
         }
     }

@@ -4,7 +4,7 @@ use std::{collections::HashSet, fmt};
 
 /// An operation that a client has requested on a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Ask {
+pub(super) enum Operation {
     Get,
     Set(i64),
     SetAbsent(i64),
@@ -18,7 +18,7 @@ pub(super) enum Ask {
 
 /// The response that a client has received.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Told {
+pub(super) enum Response {
     Value(Option<i64>),
     Done,
     Refused,
@@ -29,18 +29,18 @@ pub(super) enum Told {
 /// One operation in a key's history. Times are simulation steps.
 #[derive(Clone, Debug)]
 pub(super) struct Event {
-    pub(super) ask: Ask,
-    pub(super) asked_at: u64,
+    pub(super) operation: Operation,
+    pub(super) invoked_at: u64,
     /// The response and its time, or `None` if it is unknown whether or when the operation was applied.
-    pub(super) told: Option<(Told, u64)>,
+    pub(super) response: Option<(Response, u64)>,
 }
 
 impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:4}", self.asked_at)?;
-        match &self.told {
-            Some((told, at)) => write!(f, "..{at:<4} {:?} -> {told:?}", self.ask),
-            None => write!(f, "..?    {:?}", self.ask),
+        write!(f, "{:4}", self.invoked_at)?;
+        match &self.response {
+            Some((response, at)) => write!(f, "..{at:<4} {:?} -> {response:?}", self.operation),
+            None => write!(f, "..?    {:?}", self.operation),
         }
     }
 }
@@ -64,24 +64,25 @@ pub(super) enum Fate {
 type SearchState = (u128, Option<i64>, Option<i64>);
 
 /// Returns whether the history is linearizable, that is, whether some order of its operations explains every response.
-pub(super) fn is_explained(events: &[Event], fate: Fate) -> bool {
+pub(super) fn is_linearizable(events: &[Event], fate: Fate) -> bool {
     assert!(events.len() <= 128, "{} events of one key", events.len());
     let mut open: Vec<SearchState> = vec![(0, None, None)];
     let mut seen: HashSet<SearchState> = HashSet::from([(0, None, None)]);
     while let Some(state) = open.pop() {
         let (done, value, ghost) = state;
         let left = || events.iter().enumerate().filter(move |(at, _)| done & (1 << at) == 0);
-        let Some(first_told) = left().filter_map(|(_, event)| event.told.as_ref().map(|(_, at)| *at)).min() else {
+        let Some(first_response) = left().filter_map(|(_, event)| event.response.as_ref().map(|(_, at)| *at)).min()
+        else {
             return true;
         };
-        let candidates: Vec<_> = left().filter(|(_, event)| event.asked_at <= first_told).collect();
+        let candidates: Vec<_> = left().filter(|(_, event)| event.invoked_at <= first_response).collect();
         let next = |(at, event): &(usize, &Event), value| event.follow(value).map(|value| (done | (1 << at), value));
         // A completed operation that matches the current value and leaves it unchanged can be linearized at once, which
         // prunes the search. The exceptions are a wipe, which matches anywhere, and operations on a value that may
         // expire and reappear.
         let idle = |candidate: &(usize, &Event)| {
-            let may_wait = candidate.1.ask == Ask::Wipe || (fate == Fate::Expires && value.is_some());
-            let is_pinned = candidate.1.told.is_some() && !may_wait;
+            let may_wait = candidate.1.operation == Operation::Wipe || (fate == Fate::Expires && value.is_some());
+            let is_pinned = candidate.1.response.is_some() && !may_wait;
             next(candidate, value).filter(|(_, after)| is_pinned && *after == value)
         };
         let mut nexts: Vec<SearchState> = match candidates.iter().find_map(idle) {
@@ -106,25 +107,25 @@ pub(super) fn is_explained(events: &[Event], fate: Fate) -> bool {
 impl Event {
     /// Applies the operation to `value` and returns the new value, or `None` if that contradicts the recorded response.
     fn follow(&self, value: Option<i64>) -> Option<Option<i64>> {
-        let (told, after) = self.ask.done_to(value);
-        self.told.as_ref().is_none_or(|(was_told, _)| *was_told == told).then_some(after)
+        let (response, after) = self.operation.apply_to(value);
+        self.response.as_ref().is_none_or(|(recorded, _)| *recorded == response).then_some(after)
     }
 }
 
-impl Ask {
-    fn done_to(&self, value: Option<i64>) -> (Told, Option<i64>) {
+impl Operation {
+    fn apply_to(&self, value: Option<i64>) -> (Response, Option<i64>) {
         match (self, value) {
-            (Self::Get, value) => (Told::Value(value), value),
-            (Self::SetAbsent(_), Some(_)) => (Told::Refused, value),
-            (Self::Set(new) | Self::SetAbsent(new), _) => (Told::Done, Some(*new)),
-            (Self::Delete, value) => (Told::Found(value.is_some()), None),
+            (Self::Get, value) => (Response::Value(value), value),
+            (Self::SetAbsent(_), Some(_)) => (Response::Refused, value),
+            (Self::Set(new) | Self::SetAbsent(new), _) => (Response::Done, Some(*new)),
+            (Self::Delete, value) => (Response::Found(value.is_some()), None),
             (Self::Increment(by), value) => {
                 let sum = value.unwrap_or(0) + by;
-                (Told::Sum(sum), Some(sum))
+                (Response::Sum(sum), Some(sum))
             }
-            (Self::Swap(new), value) => (Told::Value(value), Some(*new)),
-            (Self::Touch, value) => (Told::Found(value.is_some()), value),
-            (Self::Wipe, _) => (Told::Done, None),
+            (Self::Swap(new), value) => (Response::Value(value), Some(*new)),
+            (Self::Touch, value) => (Response::Found(value.is_some()), value),
+            (Self::Wipe, _) => (Response::Done, None),
         }
     }
 }
@@ -133,28 +134,29 @@ impl Ask {
 mod tests {
     use super::*;
 
-    fn event(ask: Ask, asked_at: u64, told: Option<(Told, u64)>) -> Event {
-        Event { ask, asked_at, told }
+    fn event(operation: Operation, invoked_at: u64, response: Option<(Response, u64)>) -> Event {
+        Event { operation, invoked_at, response }
     }
 
-    fn get(asked_at: u64, value: Option<i64>, told_at: u64) -> Event {
-        event(Ask::Get, asked_at, Some((Told::Value(value), told_at)))
+    fn get(invoked_at: u64, value: Option<i64>, responded_at: u64) -> Event {
+        event(Operation::Get, invoked_at, Some((Response::Value(value), responded_at)))
     }
 
     #[test]
     fn a_lost_write_a_read_that_goes_back_and_a_write_done_twice_are_found() {
-        let set = event(Ask::Set(1), 1, Some((Told::Done, 2)));
-        assert!(is_explained(&[set.clone(), get(3, Some(1), 4)], Fate::Stays));
-        assert!(!is_explained(&[set.clone(), get(3, None, 4)], Fate::Stays));
-        assert!(is_explained(&[set.clone(), get(3, None, 4)], Fate::Evicted));
-        assert!(!is_explained(&[set.clone(), get(3, None, 4), get(5, Some(1), 6)], Fate::Evicted));
-        let unknown = event(Ask::Set(2), 3, None);
-        assert!(is_explained(&[set.clone(), unknown.clone(), get(5, Some(1), 6), get(7, Some(2), 8)], Fate::Stays));
-        assert!(!is_explained(&[set, unknown, get(5, Some(2), 6), get(7, Some(1), 8)], Fate::Stays));
-        let swap = event(Ask::Swap(2), 3, Some((Told::Value(Some(1)), 9)));
-        let expired = [event(Ask::Set(1), 1, Some((Told::Done, 2))), swap, get(4, None, 5), get(10, Some(2), 11)];
-        assert!(is_explained(&expired, Fate::Expires) && !is_explained(&expired, Fate::Evicted));
-        let increment = event(Ask::Increment(1), 1, Some((Told::Sum(1), 9)));
-        assert!(!is_explained(&[increment, get(10, Some(2), 11)], Fate::Stays));
+        let set = event(Operation::Set(1), 1, Some((Response::Done, 2)));
+        assert!(is_linearizable(&[set.clone(), get(3, Some(1), 4)], Fate::Stays));
+        assert!(!is_linearizable(&[set.clone(), get(3, None, 4)], Fate::Stays));
+        assert!(is_linearizable(&[set.clone(), get(3, None, 4)], Fate::Evicted));
+        assert!(!is_linearizable(&[set.clone(), get(3, None, 4), get(5, Some(1), 6)], Fate::Evicted));
+        let unknown = event(Operation::Set(2), 3, None);
+        assert!(is_linearizable(&[set.clone(), unknown.clone(), get(5, Some(1), 6), get(7, Some(2), 8)], Fate::Stays));
+        assert!(!is_linearizable(&[set, unknown, get(5, Some(2), 6), get(7, Some(1), 8)], Fate::Stays));
+        let swap = event(Operation::Swap(2), 3, Some((Response::Value(Some(1)), 9)));
+        let expired =
+            [event(Operation::Set(1), 1, Some((Response::Done, 2))), swap, get(4, None, 5), get(10, Some(2), 11)];
+        assert!(is_linearizable(&expired, Fate::Expires) && !is_linearizable(&expired, Fate::Evicted));
+        let increment = event(Operation::Increment(1), 1, Some((Response::Sum(1), 9)));
+        assert!(!is_linearizable(&[increment, get(10, Some(2), 11)], Fate::Stays));
     }
 }

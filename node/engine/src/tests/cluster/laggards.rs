@@ -20,7 +20,7 @@ fn a_copy_that_keeps_up_does_not_begin_anew_for_a_large_write() {
     let key = world.key_in(0, 40);
     world.put(0, &key, &large);
     world.add_pending(0, 2);
-    world.act_all();
+    world.apply_state_on_all();
     for _ in 0..60 {
         // The two exchanges deliver the write and at least one chunk.
         world.exchange((0, 2));
@@ -40,7 +40,7 @@ fn a_copy_that_is_silent_while_it_is_filled_holds_up_no_large_writes() {
     let (key, large) = (world.key_in(0, 0), "1".repeat(4_500_000));
     world.put(0, &key, &large);
     world.add_pending(0, 2);
-    world.act_all();
+    world.apply_state_on_all();
     assert!(world.send((0, 2), WIDE), "the beginning");
     for _ in 0..4 {
         let set = settled(world.set(0, &key, &large));
@@ -54,7 +54,7 @@ fn a_copy_that_is_silent_while_it_is_filled_holds_up_no_removal() {
     let (one, other) = (world.key_in(0, 0), world.key_in(0, 1));
     world.put(0, &one, "1");
     world.add_pending(0, 2);
-    world.act_all();
+    world.apply_state_on_all();
     assert!(world.send((0, 2), WIDE), "the beginning");
     // The second write takes the tail over its byte limit.
     drop(world.set(0, &one, &"1".repeat(4_100_000)));

@@ -8,9 +8,9 @@ use ringhold_model::{
 };
 
 use super::{
-    asking::poll,
     calm::settled,
     log::{Log, NODES},
+    requests::poll,
     world::World,
 };
 use crate::{
@@ -35,8 +35,8 @@ enum Large {
 fn full_world(strategy: Strategy, range_bits: u8) -> World {
     let config = CacheConfig { strategy, max_memory: MAX_MEMORY as u64, ..unlimited() };
     let mut world = World::of(Log::new(config.clone(), 2, false, range_bits), config, 300);
-    world.act_all();
-    world.flow();
+    world.apply_state_on_all();
+    world.deliver_all();
     (0..600).for_each(|n| set(&mut world, &format!("idle{n}"), 200));
     world.mono_ms += 1_000;
     world
@@ -51,7 +51,7 @@ fn write<'a>(world: &mut World, key: &str, action: impl Fn(u64) -> Action<'a>) {
     for _ in 0..10 {
         let n = world.n();
         let mut executed = world.execute(primary_of(world, key), key, action(n), false);
-        world.flow();
+        world.deliver_all();
         let mut nudges = 0;
         while !poll(&mut executed.commit, &mut |outcome| outcome.settle(&mut executed.outcomes)) {
             nudges += 1;
@@ -145,7 +145,7 @@ fn the_primary_of_a_large_record_keeps_room_for_its_other_keys() {
     for key in &keys {
         world.mono_ms += 100;
         (0..NODES).for_each(|at| while world.nodes[at].engine.step(world.now()) {});
-        world.flow();
+        world.deliver_all();
         set(&mut world, key, 200);
     }
     assert_eq!(keys.iter().filter(|key| size(&mut world, key) > 0).count(), keys.len());

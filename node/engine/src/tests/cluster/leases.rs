@@ -17,8 +17,8 @@ fn is_written_without_a_lease() -> bool {
     let mut world = single();
     let (key, before, n) = (world.key_in(0, 0), world.log.now().clone(), world.n());
     world.nodes[0].set_lease(false);
-    assert_eq!(world.begin_again(0, 1), Ok(Reply::Moved(1)));
-    world.act(1, world.log.now().applied);
+    assert_eq!(world.reset_range(0, 1), Ok(Reply::Moved(1)));
+    world.apply_state(1, world.log.now().applied);
     let set = Action::Set { n, record: New::value(b"1").record() };
     let outcome = settled(world.execute_by(&before, 0, &key, set, (false, false)));
     assert_eq!(world.get(1, &key), Ok(None));

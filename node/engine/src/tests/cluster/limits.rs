@@ -44,7 +44,7 @@ fn a_full_copy_makes_way_until_it_leads_its_share_and_then_refuses() {
     for n in 0..8 {
         let key = world.key_in(0, n);
         let set = world.set(0, &key, "1");
-        world.flow();
+        world.deliver_all();
         stored += u32::from(matches!(settled(set), Outcome::Stored { copies: 2, .. }));
         world.check_limits();
     }
@@ -58,10 +58,10 @@ fn a_full_copy_makes_way_until_it_leads_its_share_and_then_refuses() {
 /// are sent first, and its eviction victim is in range 1.
 fn full_and_about_to_store() -> (World, Executed) {
     let mut world = World::with(CacheConfig { max_items: 10, ..unlimited() }, 3, false, 300);
-    world.flow();
+    world.deliver_all();
     world.hand_over(1, 0);
-    world.act_all();
-    world.flow();
+    world.apply_state_on_all();
+    world.deliver_all();
     for (range, n) in (0..5).map(|n| (1, n)).chain((0..5).map(|n| (0, n))) {
         world.mono_ms += 1;
         let key = world.key_in(range, n);
@@ -79,10 +79,10 @@ fn what_comes_later_in_a_message_makes_room_for_what_came_first() {
     let (mut world, set) = full_and_about_to_store();
     assert!(world.send((0, 1), super::calm::WIDE));
     world.deliver((0, 1), true);
-    world.answer((0, 1));
+    world.deliver_response((0, 1));
     assert_eq!(super::account::held(&world.nodes[1].engine, 0), super::account::held(&world.nodes[0].engine, 0));
     assert_eq!(items(&world, 1), 10);
-    world.flow();
+    world.deliver_all();
     assert!(matches!(settled(set), Outcome::Stored { copies: 3, .. }));
     assert_eq!(items(&world, 0), 10);
 }
@@ -93,9 +93,9 @@ fn nothing_is_evicted_for_a_copy_that_is_about_to_hear_of_a_removal() {
     let one = GatherLimits { bytes_max: 1, ..super::calm::WIDE };
     while world.send((0, 1), one) {}
     world.deliver((0, 1), true);
-    world.answer((0, 1));
+    world.deliver_response((0, 1));
     assert_eq!(items(&world, 0), 10);
-    world.flow();
+    world.deliver_all();
     assert!(matches!(settled(set), Outcome::Stored { copies: 3, .. }));
     assert_eq!((items(&world, 0), items(&world, 1), items(&world, 2)), (10, 10, 10));
 }
@@ -113,8 +113,8 @@ fn removals_that_follow_make_room_in_one_step() {
     assert!(world.send((0, 1), super::calm::WIDE));
     world.deliver((0, 1), true);
     world.check_limits();
-    world.answer((0, 1));
-    world.flow();
+    world.deliver_response((0, 1));
+    world.deliver_all();
     for executed in waiting {
         let outcome = settled(executed);
         assert!(matches!(outcome, Outcome::Stored { .. } | Outcome::Failed(Fault::Overloaded)), "{outcome:?}");
@@ -139,7 +139,7 @@ fn a_node_full_of_copies_asks_for_room() {
     assert!(matches!(uncached, Outcome::Failed(Fault::Overloaded)), "{uncached:?}");
     let refused = settled(world.set(1, &key, "1"));
     assert!(matches!(refused, Outcome::Failed(Fault::Busy)), "{refused:?}");
-    world.flow();
+    world.deliver_all();
     world.put(1, &key, "1");
     world.check_limits();
     world.assert_equal(0);
@@ -155,8 +155,8 @@ fn what_was_promoted_goes_in_the_order_of_its_last_use() {
         world.put(0, &key, "1");
     }
     world.down(0);
-    world.act_all();
-    world.flow();
+    world.apply_state_on_all();
+    world.deliver_all();
     let first = world.key_in(0, 0);
     assert_eq!(world.get(1, &first), Ok(Some("1".into())), "used now");
     for n in 0..15 {
@@ -174,22 +174,22 @@ fn what_was_promoted_goes_in_the_order_of_its_last_use() {
 fn a_large_record_finds_room_among_thousands_of_small_ones() {
     let mut world = limited(0, 700_000);
     world.hand_over(1, 2);
-    world.act_all();
-    world.flow();
+    world.apply_state_on_all();
+    world.deliver_all();
     // The node at index 1 replicates both ranges and leads neither, so it is full before the primaries are.
     for n in 0..4_800 {
         let name = format!("key{n}");
         let primary = if world.key_range(&name) == 0 { 0 } else { 2 };
         drop(world.set(primary, &name, "1"));
         if n % 200 == 0 {
-            world.flow();
+            world.deliver_all();
         }
     }
-    world.flow();
+    world.deliver_all();
     let key = world.key_in(0, 3_000);
     let set = world.set(0, &key, &"1".repeat(300_000));
     for _ in 0..20 {
-        world.flow();
+        world.deliver_all();
         world.nudge_all();
     }
     assert!(matches!(settled(set), Outcome::Stored { copies: 2, .. }));
@@ -212,7 +212,7 @@ fn a_lowered_limit_takes_from_all_copies_alike() {
         for at in 0..2 {
             while world.nodes[at].engine.step(world.now()) {}
         }
-        world.flow();
+        world.deliver_all();
     }
     assert!(items(&world, 1) <= 40 && items(&world, 1) > 30, "{}", items(&world, 1));
     assert_eq!(items(&world, 0) + items(&world, 2), items(&world, 1));
@@ -224,8 +224,8 @@ fn a_lowered_limit_takes_from_all_copies_alike() {
 fn a_node_over_a_lowered_limit_that_holds_copies_alone_has_their_primaries_evict() {
     let mut world = World::calm();
     world.hand_over(1, 2);
-    world.act_all();
-    world.flow();
+    world.apply_state_on_all();
+    world.deliver_all();
     for n in 0..15 {
         for (primary, range) in [(0, 0), (2, 1)] {
             let key = world.key_in(range, n);
@@ -239,7 +239,7 @@ fn a_node_over_a_lowered_limit_that_holds_copies_alone_has_their_primaries_evict
         for at in 0..3 {
             while world.nodes[at].engine.step(world.now()) {}
         }
-        world.flow();
+        world.deliver_all();
     }
     assert!((15..=20).contains(&items(&world, 1)), "{}", items(&world, 1));
     world.assert_equal(0);

@@ -8,7 +8,7 @@ use ringhold_model::wire::{decode, encode};
 use super::{log::NODES, world::World};
 use crate::{
     Batch, EncodedBatch, GatherLimits,
-    replica::message::{Answer, Body, ChangeRef, Message, Reply, Request},
+    replica::message::{Body, ChangeRef, Message, MessageResponse, Reply, Request},
 };
 
 /// The most requests in flight on one connection.
@@ -48,7 +48,7 @@ impl World {
         }
         let now = self.now();
         let Some(batch) = self.nodes[from].engine.gather(super::log::id(to), now, limits) else { return false };
-        self.say(|| format!("{from}>{to} sends {}", shown(&batch.body)));
+        self.trace(|| format!("{from}>{to} sends {}", shown(&batch.body)));
         let applied_index = self.nodes[from].applied_index();
         self.link(pair).flights.push(Flight { applied_index, batch, reply: None });
         true
@@ -74,7 +74,7 @@ impl World {
     }
 
     /// Delivers the response to the oldest request. Returns whether there was one.
-    pub(super) fn answer(&mut self, pair: (usize, usize)) -> bool {
+    pub(super) fn deliver_response(&mut self, pair: (usize, usize)) -> bool {
         let now = self.now();
         let flights = &mut self.link(pair).flights;
         if flights.first().is_none_or(|flight| flight.reply.is_none()) {
@@ -83,8 +83,8 @@ impl World {
         let Flight { batch, reply, .. } = flights.remove(0);
         let reply = reply.expect("looked at above");
         let reply: Reply<'_> = decode(&reply).expect("it was encoded here");
-        self.say(|| format!("{}>{} hears {:?}", pair.0, pair.1, reply.answers));
-        self.nodes[pair.0].engine.take_answers(super::log::id(pair.1), &batch, &reply, now);
+        self.trace(|| format!("{}>{} hears {:?}", pair.0, pair.1, reply.answers));
+        self.nodes[pair.0].engine.handle_responses(super::log::id(pair.1), &batch, &reply, now);
         true
     }
 
@@ -113,37 +113,37 @@ impl World {
 
     /// Delivers `reply` in place of the response to the oldest request. If it cannot be decoded, the connection is
     /// dropped.
-    pub(super) fn answer_with(&mut self, pair: (usize, usize), reply: &[u8]) {
+    pub(super) fn deliver_response_bytes(&mut self, pair: (usize, usize), reply: &[u8]) {
         let now = self.now();
         let Flight { batch, .. } = self.link(pair).flights.remove(0);
         match decode::<Reply<'_>>(reply) {
-            Ok(reply) => self.nodes[pair.0].engine.take_answers(super::log::id(pair.1), &batch, &reply, now),
+            Ok(reply) => self.nodes[pair.0].engine.handle_responses(super::log::id(pair.1), &batch, &reply, now),
             Err(_) => self.lose(pair),
         }
     }
 
     /// Returns whether a response in flight reports equal digests.
     pub(super) fn has_compared(&mut self, pair: (usize, usize)) -> bool {
-        let says_so = |reply: &Vec<u8>| {
+        let reports_equal = |reply: &Vec<u8>| {
             let reply: Reply<'_> = decode(reply).expect("it was encoded here");
-            reply.answers.contains(&Answer::Compared { is_equal: true })
+            reply.answers.contains(&MessageResponse::Compared { is_equal: true })
         };
-        self.link(pair).flights.iter().filter_map(|flight| flight.reply.as_ref()).any(says_so)
+        self.link(pair).flights.iter().filter_map(|flight| flight.reply.as_ref()).any(reports_equal)
     }
 
     /// Returns whether a digest comparison is in flight.
     pub(super) fn is_compare_under_way(&mut self, pair: (usize, usize)) -> bool {
-        let compares = |flight: &Flight| {
+        let ranks_comparable = |flight: &Flight| {
             let request: Request<'_> = decode(&flight.batch.body).expect("it was encoded here");
             request.messages.iter().any(|message| matches!(message.body, Body::Compare { .. }))
         };
-        self.link(pair).flights.iter().any(compares)
+        self.link(pair).flights.iter().any(ranks_comparable)
     }
 
     /// Completes all requests in flight, then sends one more message.
     pub(super) fn exchange_slowly(&mut self, pair: (usize, usize)) {
         while self.deliver(pair, true) {}
-        while self.answer(pair) {}
+        while self.deliver_response(pair) {}
         self.send(pair, GatherLimits { bytes_max: 1, fill_bytes_max: 1 << 20, tells: true });
     }
 
@@ -178,7 +178,7 @@ impl World {
     /// Asserts that digests differ only if the two nodes have applied different clears.
     fn check_compared(&self, applied_index: u64, to: usize, reply: &[u8]) {
         let reply: Reply<'_> = decode(reply).expect("it was encoded here");
-        if reply.answers.contains(&Answer::Compared { is_equal: false }) {
+        if reply.answers.contains(&MessageResponse::Compared { is_equal: false }) {
             let generations = |index: u64| {
                 self.log
                     .at(index)
@@ -219,7 +219,7 @@ impl World {
             if !at_once && self.rng.one_in(3) {
                 return None;
             }
-            self.act(to, request.view);
+            self.apply_state(to, request.view);
         }
         let now = self.now();
         let mut reply = Vec::new();
@@ -228,7 +228,7 @@ impl World {
             Ok::<(), ringhold_model::wire::WireError>(())
         };
         self.nodes[to].engine.follow(&request, now, write).expect("replies can be written");
-        self.say(|| format!("{to} takes {} and says {:?}", shown(body), decode::<Reply<'_>>(&reply)));
+        self.trace(|| format!("{to} takes {} and says {:?}", shown(body), decode::<Reply<'_>>(&reply)));
         Some(reply)
     }
 }

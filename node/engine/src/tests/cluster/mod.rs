@@ -16,10 +16,8 @@
 
 mod account;
 mod alone;
-mod asking;
 mod calm;
 mod client;
-mod copies;
 mod damage;
 mod disks;
 mod fresh;
@@ -34,6 +32,8 @@ mod log;
 mod overlap;
 mod pinned;
 mod programs;
+mod replicas;
+mod requests;
 mod reservations;
 mod rng;
 mod silence;

@@ -22,20 +22,20 @@ use crate::{
     replica::message::{Reply, Request},
 };
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Sends one pending message from one engine to another, and delivers the response.
 fn exchange_one((from, to): (&Engine, &Engine), (from_at, to_at): (usize, usize), now: Now) {
     assert_ne!(from_at, to_at);
     let batch = from.gather(id(to_at), now, GatherLimits { bytes_max: 1, ..WIDE }).expect("there is something");
     let request: Request<'_> = decode(&batch.body).expect("it was encoded here");
-    let mut said = Vec::new();
+    let mut response = Vec::new();
     let write = |reply: &Reply<'_>| {
-        said = encode(reply)?;
+        response = encode(reply)?;
         Ok::<(), WireError>(())
     };
     to.follow(&request, now, write).expect("replies can be written");
-    from.take_answers(id(to_at), &batch, &decode(&said).expect("it was encoded here"), now);
+    from.handle_responses(id(to_at), &batch, &decode(&response).expect("it was encoded here"), now);
 }
 
 /// A new primary receives a promise while it is still applying the state that contains a clear.
@@ -44,7 +44,7 @@ fn what_a_former_primary_tells_meanwhile_is_not_lost_to_a_clear_of_the_same_stat
     let mut world = World::calm();
     let (key, namespace) = (world.key_in(0, 0), world.log.namespaces()[0]);
     world.log.propose(Command::Clear { namespace, backend: World::backend() }).expect("it is there");
-    world.act(0, world.log.now().applied);
+    world.apply_state(0, world.log.now().applied);
     // This write follows the clear. The replica has learned of neither.
     drop(world.set(0, &key, "1"));
     world.hand_over(0, 1);
@@ -52,7 +52,7 @@ fn what_a_former_primary_tells_meanwhile_is_not_lost_to_a_clear_of_the_same_stat
     // at which the test pauses it.
     world.hand_over(1, 2);
     world.hand_over(1, 1);
-    world.act(0, world.log.now().applied);
+    world.apply_state(0, world.log.now().applied);
 
     let (state, now) = (world.log.now().clone(), world.now());
     let (old, new) = (&world.nodes[0].engine, &world.nodes[1].engine);
@@ -61,16 +61,16 @@ fn what_a_former_primary_tells_meanwhile_is_not_lost_to_a_clear_of_the_same_stat
     new.set_wake(Arc::new(move |_| {
         if wakes.fetch_add(1, SeqCst) == 1 {
             let _ = reached.send(());
-            let _ = is_resumed.lock().expect("nobody failed with it").recv_timeout(PATIENCE);
+            let _ = is_resumed.lock().expect("nobody failed with it").recv_timeout(TIMEOUT);
         }
     }));
     thread::scope(|scope| {
         scope.spawn(|| new.apply_view(&state, id(1), now));
-        is_reached.recv_timeout(PATIENCE).expect("both ranges have something to say");
+        is_reached.recv_timeout(TIMEOUT).expect("both ranges have something to say");
         exchange_one((new, old), (1, 0), now);
         let _ = resume.send(());
     });
-    world.flow();
+    world.deliver_all();
     assert_eq!(world.get(1, &key), Ok(Some("1".into())));
     world.assert_equal(0);
 }

@@ -25,15 +25,15 @@ fn a_new_primary_answers_a_retry_with_the_reply_of_the_former_one() {
             let code = packed(&commands.replace("KEY", &key));
             let executed =
                 world.execute_as(node, &key, Action::Run { n, program: program(&code), when: vec![] }, false, retry);
-            world.flow();
+            world.deliver_all();
             replies(settled(executed))
         };
         let (fill, n, later) = (world.n(), world.n(), world.n());
         assert!(run(&mut world, 0, fill, &format!("hset KEY filler {long}"), false).is_ok());
         let first = run(&mut world, 0, n, &commands, false);
         world.hand_over(0, 1);
-        world.act_all();
-        world.flow();
+        world.apply_state_on_all();
+        world.deliver_all();
         assert!(first.is_ok());
         assert_eq!(run(&mut world, 1, n, &commands, true), first);
         assert_eq!(run(&mut world, 1, later, "hincrby KEY n 1", false).as_deref(), Ok(then), "it was applied once");
@@ -54,7 +54,7 @@ fn the_commands_of_a_program_reach_a_replica_as_one_edit() {
         let executed = world.execute(0, &key, Action::Run { n, program: program(&code), when: vec![] }, false);
         assert!(world.send((0, 1), WIDE));
         assert!(world.bodies((0, 1)).iter().map(|body| body.len()).sum::<usize>() < bytes_max);
-        world.flow();
+        world.deliver_all();
         assert!(replies(settled(executed)).is_ok());
     }
     world.nudge_all();
@@ -78,7 +78,7 @@ fn a_read_waits_until_the_replicas_have_a_commit() {
     assert!(replies(settled(step(&mut world, true, Step::Run(program(&code))))).is_ok());
     let committed = step(&mut world, false, Step::Commit);
     assert_eq!(world.get(0, &key), Err(Fault::Held), "other keys of the transaction may be visible already");
-    world.flow();
+    world.deliver_all();
     assert!(matches!(settled(committed), Outcome::Committed { has_written: true, .. }));
     assert_eq!(world.get(0, &key), Ok(Some("2".into())));
 }

@@ -25,8 +25,8 @@ fn world(config: CacheConfig, range_bits: u8, reserved_items: u64) -> (World, Na
     let (quota, reserved_items) = (Quota::default(), Some(reserved_items));
     let command = Command::SetQuotaAndReservation { namespace: sessions, quota, reserved_memory: None, reserved_items };
     world.log.propose(command).unwrap();
-    world.act_all();
-    world.flow();
+    world.apply_state_on_all();
+    world.deliver_all();
     (world, sessions, pages)
 }
 
@@ -43,7 +43,7 @@ fn store(world: &mut World, namespace: NamespaceId, key: &str, new: &New<'_>) {
         let request =
             PointRequest { view: 0, namespace, backend, router, lowest_open: n, retry: false, any_copy: false, ops };
         let executed = world.nodes[primary as usize - 1].engine.execute(&request, world.now());
-        world.flow();
+        world.deliver_all();
         (0..2).for_each(|_| world.nudge_all());
         match settled(executed) {
             Outcome::Stored { .. } => return,
@@ -96,8 +96,8 @@ fn a_reservation_survives_the_loss_of_a_node() {
     fill(&mut world, sessions, 100, 1);
     fill(&mut world, pages, 200, 1);
     world.down(0);
-    world.act_all();
-    world.flow();
+    world.apply_state_on_all();
+    world.deliver_all();
     fill(&mut world, pages, 500, 1);
     let led = |at: usize| world.nodes[at].engine.counts(Some(sessions), world.now()).spaces[0].items;
     assert_eq!(led(1) + led(2), 100);
@@ -110,8 +110,8 @@ fn a_node_that_is_full_of_reserved_replicas_gets_room_from_their_primaries() {
     let config = CacheConfig { max_memory: 20_000, ..unlimited() };
     let (mut world, sessions, pages) = world(config, 1, 1_000);
     world.hand_over(1, 2);
-    world.act_all();
-    world.flow();
+    world.apply_state_on_all();
+    world.deliver_all();
     fill(&mut world, sessions, 100, 50);
     fill(&mut world, pages, 4, 2_000);
     assert_eq!(held(&world, pages), (4, 4));
@@ -122,8 +122,8 @@ fn expired_items_go_first_when_a_replica_asks_for_room() {
     let config = CacheConfig { strategy: Strategy::Fifo, max_items: 20, ..unlimited() };
     let (mut world, _, pages) = world(config, 1, 0);
     world.hand_over(1, 2);
-    world.act_all();
-    world.flow();
+    world.apply_state_on_all();
+    world.deliver_all();
     // Only the node at index 1, which replicates both ranges, becomes full.
     for (n, range) in (0..10).flat_map(|n| [(n, 0), (n, 1)]) {
         let ttl = if n == 9 { Ttl::Millis(50) } else { Ttl::Never };

@@ -7,7 +7,7 @@ use ringhold_model::{
 };
 
 use super::{
-    calm::{WIDE, came_of, settled},
+    calm::{WIDE, commit_outcome, settled},
     log::{NODES, id},
     world::World,
 };
@@ -60,7 +60,7 @@ impl World {
     fn take_over(&mut self, from: usize, to: usize) {
         self.nodes[from].set_lease(false);
         self.hand_over(0, to);
-        self.act(to, self.log.now().applied);
+        self.apply_state(to, self.log.now().applied);
         self.send((to, from), WIDE);
     }
 }
@@ -84,13 +84,13 @@ fn a_new_primary_shows_all_and_goes_on_without_the_former_one_when_somebody_writ
         [(RangeId(0), id(0))]
     );
     world.log.propose(Command::Exclude { changes }).unwrap();
-    world.act(1, world.log.now().applied);
+    world.apply_state(1, world.log.now().applied);
     let stored = settled(world.set(1, &key, "2"));
     assert!(matches!(stored, Outcome::Stored { copies: 1, .. }), "{stored:?}");
 
-    world.act_all();
+    world.apply_state_on_all();
     world.grant(0);
-    assert!(matches!(world.get_copy(0, &key), Err(Fault::NotPrimary { .. })), "it is no member any more");
+    assert!(matches!(world.get_at_replica(0, &key), Err(Fault::NotPrimary { .. })), "it is no member any more");
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn a_member_that_was_away_has_all_that_nobody_changed_when_the_other_one_is_gone
     drop(world.set(0, &key, "2"));
     let changes = world.exclusions(0);
     world.log.propose(Command::Exclude { changes }).unwrap();
-    world.act(0, world.log.now().applied);
+    world.apply_state(0, world.log.now().applied);
     assert!(matches!(settled(world.set(0, &key, "2")), Outcome::Stored { copies: 1, .. }));
 }
 
@@ -126,7 +126,7 @@ fn what_may_not_be_committed_hides_its_key_until_the_range_has_gone_on() {
     let changes = world.exclusions(1);
     assert_eq!(changes.len(), 1, "whether or not anybody waits");
     world.log.propose(Command::Exclude { changes }).unwrap();
-    world.act(1, world.log.now().applied);
+    world.apply_state(1, world.log.now().applied);
     assert_eq!(world.get(1, &key), Ok(Some("2".into())));
 }
 
@@ -138,7 +138,7 @@ fn a_copy_is_waited_for_until_a_client_waits_and_expiry_is_none() {
     let n = world.n();
     let record = New { ttl: Ttl::Millis(100), ..New::value(b"1") };
     let set = world.execute(0, &brief, Action::Set { n, record: record.record() }, false);
-    world.flow();
+    world.deliver_all();
     settled(set);
     world.nudge_all();
     world.nodes[1].set_lease(false);
@@ -151,10 +151,10 @@ fn a_copy_is_waited_for_until_a_client_waits_and_expiry_is_none() {
     let mut written = world.set(0, &key, "2");
     let changes = world.exclusions(0);
     assert_eq!(changes.iter().map(|change| change.member.node).collect::<Vec<_>>(), [id(1)]);
-    assert_eq!(came_of(&mut written), None);
+    assert_eq!(commit_outcome(&mut written), None);
     world.log.propose(Command::Exclude { changes }).unwrap();
-    world.act(0, world.log.now().applied);
-    assert_eq!(came_of(&mut written).expect("it is committed").held, [(0, 1)]);
+    world.apply_state(0, world.log.now().applied);
+    assert_eq!(commit_outcome(&mut written).expect("it is committed").held, [(0, 1)]);
 }
 
 #[test]
@@ -164,7 +164,7 @@ fn nobody_is_excluded_for_a_write_that_too_few_copies_would_take() {
     world.put(0, &key, "1");
     let patch = SettingsPatch { min_in_sync: Some(2), ..SettingsPatch::default() };
     world.log.propose(Command::PatchSettings { patch }).unwrap();
-    world.act_all();
+    world.apply_state_on_all();
     world.nudge_all();
     world.nodes[1].set_lease(false);
     drop(world.set(0, &key, "2"));

@@ -7,10 +7,10 @@ use ringhold_model::{
 };
 
 use super::{
-    asking::{number_in, poll},
     client::Clearing,
-    history::{Ask, Told},
+    history::{Operation, Response},
     log::{NODES, id},
+    requests::{number_in, poll},
     world::{Focus, Kind, World},
 };
 use crate::{GatherLimits, MembershipProposal, Page};
@@ -28,7 +28,7 @@ impl World {
                 self.use_disk(at, true);
             }
             if self.rng.one_in(3) {
-                self.hear();
+                self.receive_responses();
             }
             self.check_limits();
         }
@@ -36,15 +36,15 @@ impl World {
 
     fn one_step(&mut self) {
         match self.rng.below(100) {
-            0..=21 => self.ask(),
+            0..=21 => self.start_operation(),
             22..=66 => self.network(),
-            67..=72 => self.act_on_news(),
+            67..=72 => self.apply_newer_state(),
             73..=75 => self.nodes[self.rng.below(NODES)].engine.nudge(),
             76..=79 => self.lease(),
             80..=87 => self.change(),
             88..=89 => self.focus(),
             90..=92 => self.time(),
-            93 => self.lose_patience(),
+            93 => self.time_out(),
             94 => self.scan(),
             95 if self.rng.one_in(2) => self.remove(),
             _ => self.clear(),
@@ -78,7 +78,7 @@ impl World {
                 drop(self.log.propose(Command::AddPending { moves }));
             }
             2 => {
-                self.fulfil_wishes(from);
+                self.apply_proposals(from);
                 if self.rng.one_in(2) {
                     self.fail_over(from);
                 }
@@ -89,7 +89,7 @@ impl World {
         let newest = self.log.now().applied;
         for at in 0..NODES {
             if !self.rng.one_in(4) {
-                self.act(at, newest);
+                self.apply_state(at, newest);
                 self.grant(at);
             }
         }
@@ -117,17 +117,17 @@ impl World {
                 self.deliver(pair, false);
             }
             _ => {
-                self.answer(pair);
+                self.deliver_response(pair);
             }
         }
     }
 
-    fn act_on_news(&mut self) {
+    fn apply_newer_state(&mut self) {
         let at = self.rng.below(NODES);
         let (applied_index, newest) = (self.nodes[at].applied_index(), self.log.now().applied);
         if newest > applied_index {
             let ahead = self.rng.below((newest - applied_index) as usize) as u64 + 1;
-            self.act(at, applied_index + ahead);
+            self.apply_state(at, applied_index + ahead);
         }
     }
 
@@ -138,7 +138,7 @@ impl World {
         } else {
             self.grant(at)
         }
-        self.say(|| format!("node {} has a lease: {}", id(at), self.nodes[at].has_lease()));
+        self.trace(|| format!("node {} has a lease: {}", id(at), self.nodes[at].has_lease()));
     }
 
     fn time(&mut self) {
@@ -162,7 +162,7 @@ impl World {
             7 => self.cancel(place, &record),
             8..=13 => {
                 let at = self.rng.below(NODES);
-                self.fulfil_wishes(at);
+                self.apply_proposals(at);
             }
             14..=15 => self.node_down(),
             16 => self.reset(place, &record, to),
@@ -190,9 +190,9 @@ impl World {
         }
     }
 
-    pub(super) fn fulfil_wishes(&mut self, at: usize) {
-        for wish in self.nodes[at].engine.wishes(8) {
-            let command = match wish {
+    pub(super) fn apply_proposals(&mut self, at: usize) {
+        for proposal in self.nodes[at].engine.proposals(8) {
+            let command = match proposal {
                 MembershipProposal::Promote(change) => Command::Promote { changes: vec![change] },
                 MembershipProposal::Removed(change) => Command::Removed { changes: vec![change] },
             };
@@ -251,7 +251,7 @@ impl World {
             let silence = Command::Silence { namespace: namespaces[namespace], backend: Self::backend() };
             let Ok(Reply::Silenced(since)) = self.log.propose(silence) else { return };
             let barrier = self.log.now().applied;
-            self.clearing = Some(Clearing { namespace, asked_at: self.step, barrier, is_cleared: false, since });
+            self.clearing = Some(Clearing { namespace, invoked_at: self.step, barrier, is_cleared: false, since });
             return;
         };
         let is_applied = |node: &super::world::Node| !node.has_lease() || node.applied_index() >= clearing.barrier;
@@ -267,10 +267,10 @@ impl World {
             return;
         }
         let since = clearing.since;
-        let Some(Clearing { namespace: which, asked_at, .. }) = self.clearing.take() else { return };
+        let Some(Clearing { namespace: which, invoked_at, .. }) = self.clearing.take() else { return };
         for key in 0..self.clients.keys.len() {
             if self.clients.keys[key].namespace == which {
-                self.clients.note(key, Ask::Wipe, asked_at, Some((Told::Done, self.step)));
+                self.clients.note(key, Operation::Wipe, invoked_at, Some((Response::Done, self.step)));
             }
         }
         drop(self.log.propose(Command::EndSilence { namespace, backend, since }));
@@ -291,7 +291,7 @@ impl World {
     /// commit takes too long.
     fn scan(&mut self) {
         let (node, namespace) = (self.rng.below(NODES), self.rng.below(2));
-        let asked_at = self.step;
+        let invoked_at = self.step;
         let request = ScanRequest {
             selection: self.selection(node, namespace),
             from_hash: 0,
@@ -307,20 +307,20 @@ impl World {
             let is_ready = poll(&mut commit, &mut |outcome| page.settle(&outcome, self.log.range_bits));
             page.commit = commit;
             if is_ready {
-                return self.note_page(namespace, asked_at, &page);
+                return self.note_page(namespace, invoked_at, &page);
             }
             self.step += 1;
             self.network();
         }
     }
 
-    fn note_page(&mut self, namespace: usize, asked_at: u64, page: &Page) {
+    fn note_page(&mut self, namespace: usize, invoked_at: u64, page: &Page) {
         for key in 0..self.clients.keys.len() {
             let asked = &self.clients.keys[key];
             if asked.namespace == namespace && page.done.contains(&RangeId(asked.range as u16)) {
                 let item = page.items.iter().find(|item| item.block.key() == asked.name);
                 let value = item.map(number_in);
-                self.clients.note(key, Ask::Get, asked_at, Some((Told::Value(value), self.step)));
+                self.clients.note(key, Operation::Get, invoked_at, Some((Response::Value(value), self.step)));
             }
         }
     }
@@ -328,7 +328,7 @@ impl World {
     /// Removes a namespace's keys, either all or those with a tag, from the ranges that one node serves.
     fn remove(&mut self) {
         let (node, namespace) = (self.rng.below(NODES), self.rng.below(2));
-        let asked_at = self.step;
+        let invoked_at = self.step;
         let by_tag = self.rng.one_in(3);
         let mut selection = self.selection(node, namespace);
         if by_tag {
@@ -341,7 +341,8 @@ impl World {
             .filter(|key| self.clients.keys[*key].namespace == namespace)
             .filter(|key| served.contains(&self.clients.keys[*key].range))
             .collect();
-        let events: Vec<usize> = keys.iter().map(|key| self.clients.note(*key, Ask::Wipe, asked_at, None)).collect();
+        let events: Vec<usize> =
+            keys.iter().map(|key| self.clients.note(*key, Operation::Wipe, invoked_at, None)).collect();
         for _ in 0..30 {
             let mut commit = removal.commit.take();
             let is_ready = poll(&mut commit, &mut |outcome| removal.settle(&outcome));
@@ -362,7 +363,7 @@ impl World {
             if removal.done.contains(&RangeId(key.range as u16))
                 && let Some(event) = &mut key.events[event]
             {
-                event.told = Some((Told::Done, self.step));
+                event.response = Some((Response::Done, self.step));
             }
         }
     }

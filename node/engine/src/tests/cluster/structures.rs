@@ -15,7 +15,7 @@ use crate::{
     Executed, Outcome,
     replica::{
         Refusal,
-        message::{Answer, Body, ChangeRef, Reply, Request},
+        message::{Body, ChangeRef, MessageResponse, Reply, Request},
     },
 };
 
@@ -27,7 +27,7 @@ fn large(world: &mut World, key: &str) {
     (0..MEMBERS).for_each(|at| append(&mut value, Member { name: format!("member {at}").as_bytes(), value: &[] }));
     let n = world.n();
     let set = world.execute(0, key, Action::Set { n, record: NewRecord::new(&value, Kind::Set) }, false);
-    world.flow();
+    world.deliver_all();
     assert!(matches!(settled(set), Outcome::Stored { copies: 2, .. }));
 }
 
@@ -58,14 +58,14 @@ fn an_edit_brings_a_copy_its_members_and_not_the_structure() {
     assert!(world.send((0, 1), WIDE));
     let sent = world.bodies((0, 1)).iter().map(|body| body.len()).sum::<usize>();
     assert!(sent < 200, "{sent} bytes");
-    world.flow();
+    world.deliver_all();
     assert!(matches!(settled(edited), Outcome::Edited { added: 1, length: 100_001, copies: 2, .. }));
     let n = world.n();
     let touched = world.execute(0, &key, Action::Touch { n, ttl: Ttl::Millis(90_000), when: vec![] }, false);
     assert!(world.send((0, 1), WIDE));
     let sent = world.bodies((0, 1)).iter().map(|body| body.len()).sum::<usize>();
     assert!(sent < 200, "{sent} bytes for a new time to live");
-    world.flow();
+    world.deliver_all();
     assert!(matches!(settled(touched), Outcome::Touched { ttl_ms: Some(90_000), .. }));
     world.nudge_all();
     assert_eq!(count(&mut world, 1, &key, &["new", "member 7"], true), (u64::from(MEMBERS) + 1, true));
@@ -79,7 +79,7 @@ fn a_copy_that_is_filled_during_edits_holds_them_and_can_take_over() {
     large(&mut world, &key);
     world.plan_for(&[0, 1, 2]);
     world.add_pending(0, 2);
-    world.act_all();
+    world.apply_state_on_all();
     for at in 0..6 {
         drop(add(&mut world, 0, &key, &format!("new {at}")));
         if at % 2 == 0 {
@@ -88,10 +88,10 @@ fn a_copy_that_is_filled_during_edits_holds_them_and_can_take_over() {
             }
         }
     }
-    world.flow();
+    world.deliver_all();
     let changes = world.promotions(0);
     world.log.propose(ringhold_model::cluster::Command::Promote { changes }).unwrap();
-    world.act_all();
+    world.apply_state_on_all();
     world.nudge_all();
     world.assert_equal(0);
     // The last edit reaches only one replica before the primary fails.
@@ -99,7 +99,7 @@ fn a_copy_that_is_filled_during_edits_holds_them_and_can_take_over() {
     world.exchange((0, 2));
     drop(lost);
     world.down(0);
-    world.act_all();
+    world.apply_state_on_all();
     world.nudge_all();
     let primary = world.log.now().ranges[0].primary.unwrap().0 as usize - 1;
     assert_eq!(count(&mut world, primary, &key, &["new 5", "last"], false), (u64::from(MEMBERS) + 7, true));
@@ -112,7 +112,7 @@ fn a_copy_that_cannot_build_on_what_it_has_is_sent_the_whole() {
     let key = world.key_in(0, 0);
     for name in ["a member that is long", "another one that is long"] {
         drop(add(&mut world, 0, &key, name));
-        world.flow();
+        world.deliver_all();
     }
     let edited = add(&mut world, 0, &key, "new");
     assert!(world.send((0, 1), WIDE));
@@ -124,19 +124,19 @@ fn a_copy_that_cannot_build_on_what_it_has_is_sent_the_whole() {
         delta.base.seq += 1;
     }
     let (now, mut reply) = (world.now(), Vec::new());
-    let write = |told: &Reply<'_>| {
-        assert!(matches!(told.answers[..], [Answer::Refused(Refusal::Unfounded { .. })]), "{told:?}");
-        reply = encode(told)?;
+    let write = |response: &Reply<'_>| {
+        assert!(matches!(response.answers[..], [MessageResponse::Refused(Refusal::Unfounded { .. })]), "{response:?}");
+        reply = encode(response)?;
         Ok::<(), ringhold_model::wire::WireError>(())
     };
     world.nodes[1].engine.follow(&request, now, write).unwrap();
-    world.answer_with((0, 1), &reply);
+    world.deliver_response_bytes((0, 1), &reply);
     assert!(world.send((0, 1), WIDE));
     let body = world.bodies((0, 1)).remove(0);
     let request: Request<'_> = decode(&body).unwrap();
     let Body::Append { effect, .. } = &request.messages[0].body else { panic!("{request:?}") };
     assert!(matches!(effect.change, ChangeRef::Store(_)), "{effect:?}");
-    world.flow();
+    world.deliver_all();
     assert!(matches!(settled(edited), Outcome::Edited { length: 3, copies: 2, .. }));
     world.assert_equal(0);
 }

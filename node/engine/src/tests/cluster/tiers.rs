@@ -25,8 +25,8 @@ fn copies_let_go_of_the_same_values_and_have_them_after_a_takeover() {
     let before = shown(&mut world, 0);
     assert_eq!(before.iter().filter(|is_cached| **is_cached).count(), 10, "as many as there is room for");
     world.hand_over(0, 1);
-    world.act_all();
-    world.flow();
+    world.apply_state_on_all();
+    world.deliver_all();
     assert_eq!(shown(&mut world, 1), before);
     world.check_accounts();
 }
@@ -38,7 +38,7 @@ fn copies_learn_what_the_backend_has_and_know_what_it_lacks_after_a_takeover() {
     for (n, key) in keys.iter().enumerate() {
         world.put(0, key, &unwritten(n as u64));
     }
-    world.flow();
+    world.deliver_all();
     let count = |world: &World, at: usize| world.nodes[at].engine.dirty_count();
     assert_eq!((count(&world, 0), count(&world, 1)), (6, 6));
     let clean = |world: &World, at: usize, max: usize| {
@@ -50,14 +50,14 @@ fn copies_learn_what_the_backend_has_and_know_what_it_lacks_after_a_takeover() {
         }
     };
     clean(&world, 0, 2);
-    world.flow();
+    world.deliver_all();
     assert_eq!((count(&world, 0), count(&world, 1)), (4, 4));
     world.assert_equal(0);
     world.hand_over(0, 1);
-    world.act_all();
-    world.flow();
+    world.apply_state_on_all();
+    world.deliver_all();
     clean(&world, 1, 10);
-    world.flow();
+    world.deliver_all();
     assert_eq!((count(&world, 0), count(&world, 1)), (0, 0));
     world.check_accounts();
 }

@@ -154,7 +154,7 @@ impl World {
         let namespaces = world.log.namespaces();
         world.clients.open_keys(namespaces, world.log.now().hash_seed, world.log.range_bits);
         for at in 0..NODES {
-            world.act(at, world.log.now().applied);
+            world.apply_state(at, world.log.now().applied);
             world.grant(at);
         }
         world
@@ -165,13 +165,13 @@ impl World {
         self.has_disks = true;
         for at in 0..NODES {
             self.nodes[at] = Node::new(at, 1, &self.log, self.chunk_bytes, Some(Disk::default()));
-            self.act(at, self.log.now().applied);
+            self.apply_state(at, self.log.now().applied);
             self.grant(at);
         }
     }
 
     /// Prints a debugging message if `RINGHOLD_TRACE` is set.
-    pub(super) fn say(&self, what: impl FnOnce() -> String) {
+    pub(super) fn trace(&self, what: impl FnOnce() -> String) {
         if self.is_traced {
             eprintln!("{:4} {}", self.step, what());
         }
@@ -183,14 +183,14 @@ impl World {
 
     /// Applies the cluster state at `index` on a node, skipping the states in between. It does nothing if the node is
     /// already further ahead.
-    pub(super) fn act(&mut self, at: usize, index: u64) {
+    pub(super) fn apply_state(&mut self, at: usize, index: u64) {
         let node = &self.nodes[at];
         let state = self.log.at(index);
         let is_known =
             state.nodes.get(&id(at)).is_some_and(|node| node.incarnation == Some(self.nodes[at].incarnation));
         if index > node.applied_index() && is_known {
             node.engine.apply_view(state, id(at), self.now());
-            self.say(|| format!("node {} acts by {index}", id(at)));
+            self.trace(|| format!("node {} acts by {index}", id(at)));
         }
     }
 
@@ -205,7 +205,7 @@ impl World {
 
     /// Restarts a node, which loses its memory.
     pub(super) fn restart(&mut self, at: usize) {
-        self.say(|| format!("node {} restarts", id(at)));
+        self.trace(|| format!("node {} restarts", id(at)));
         let boot = self.nodes[at].boot + 1;
         let before = self.log.now().clone();
         self.clients.forget_node(at);

@@ -362,8 +362,8 @@ impl Model {
     }
 
     pub(super) fn remove(&mut self, namespace: NamespaceId, matches: impl Fn(&Record) -> bool) -> u64 {
-        let doomed = self.records.extract_if(.., |record| record.namespace == namespace && matches(record));
-        let removed = doomed.count() as u64;
+        let victims = self.records.extract_if(.., |record| record.namespace == namespace && matches(record));
+        let removed = victims.count() as u64;
         self.invalidated[of(namespace)] += removed;
         removed
     }

@@ -47,7 +47,7 @@ pub(super) fn run(rig: &mut Rig, model: &mut Model, step: Step) {
             let when = guard.conditions(model.version(namespace, &key));
             let record = NewRecord { when, ..new.record() };
             let n = rig.next();
-            let (outcome, version) = told(&rig.run(&key, Action::Set { n, record }), ttl);
+            let (outcome, version) = summarise(&rig.run(&key, Action::Set { n, record }), ttl);
             let deadline = ttl.map(|ttl| rig.now.mono_ms + ttl);
             let order = now_of(rig);
             let record = Record { namespace, key, value, tags, deadline, version, own, order };
@@ -64,13 +64,13 @@ pub(super) fn run(rig: &mut Rig, model: &mut Model, step: Step) {
                 let previous = previous.as_ref().map(|item| item.full().value.to_vec());
                 assert_eq!(previous, model.find(namespace, &key).map(|at| model.records[at].value.clone()));
             }
-            let (outcome, version) = told(&outcome, None);
+            let (outcome, version) = summarise(&outcome, None);
             let order = now_of(rig);
             let (tags, deadline, own) = (Vec::new(), None, None);
             let record = Record { namespace, key, value, tags, deadline, version, own, order };
             assert_eq!(outcome, model.set(record, guard, Change::Replace));
         }
-        Step::Increment { key, by, ttl, guard } => increment(rig, model, (key, by, ttl, guard)),
+        Step::Increment { key, by, ttl, guard } => increment(rig, model, key, by, ttl, guard),
         Step::Touch { key, ttl, guard } => {
             let when = guard.conditions(model.version(namespace, &key));
             let n = rig.next();
@@ -105,7 +105,7 @@ pub(super) fn run(rig: &mut Rig, model: &mut Model, step: Step) {
 }
 
 /// Returns a write's outcome in the model's notation, and the version that it stored.
-fn told(outcome: &Outcome, ttl: Option<u64>) -> (&'static str, Version) {
+fn summarise(outcome: &Outcome, ttl: Option<u64>) -> (&'static str, Version) {
     match *outcome {
         Outcome::Stored { version, ttl_ms, copies: 1, .. } | Outcome::Swapped { version, ttl_ms, copies: 1, .. }
             if ttl_ms == ttl =>
@@ -120,7 +120,7 @@ fn told(outcome: &Outcome, ttl: Option<u64>) -> (&'static str, Version) {
 
 /// Runs an increment step. The generated values are strings of digits, so they cover valid integers, overflows and the
 /// empty string.
-fn increment(rig: &mut Rig, model: &mut Model, (key, by, ttl, guard): (String, i64, Option<u64>, Guard)) {
+fn increment(rig: &mut Rig, model: &mut Model, key: String, by: i64, ttl: Option<u64>, guard: Guard) {
     let (namespace, initial) = (rig.namespace, 5);
     let when = guard.conditions(model.version(namespace, &key));
     let new = New { ttl: ttl.map_or(Ttl::Default, Ttl::Millis), ..New::value(b"") };

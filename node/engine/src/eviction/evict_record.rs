@@ -11,7 +11,7 @@ impl Shard {
     /// Whether a record's value must stay in memory because it has not been written to its backend or to this node's
     /// disk yet.
     pub(crate) fn is_pinned(&self, shared: &Shared, slot: &Slot) -> bool {
-        let block = slot.bytes();
+        let block = slot.block();
         block.is_dirty()
             || (block.is_cached() && self.location_of(slot).is_some_and(|location| shared.local.is_unwritten(location)))
     }
@@ -21,15 +21,15 @@ impl Shard {
         let slot = self.slots.get(at);
         let space = self.spaces[usize::from(slot.space)].as_ref().expect("a used slot's space is there");
         self.lists.evict(&self.slots, space.pool_of(slot), at);
-        self.give_way(shared, at, cause, now_ms)
+        self.evict_record(shared, at, cause, now_ms)
     }
 
     /// Drops the record's cached value if a backend also holds it, and removes the record otherwise. Drop the returned
     /// block after unlocking.
-    pub(crate) fn give_way(&mut self, shared: &Shared, at: u32, cause: Cause, now_ms: u64) -> Block {
+    pub(crate) fn evict_record(&mut self, shared: &Shared, at: u32, cause: Cause, now_ms: u64) -> Block {
         let slot = self.slots.get(at);
         let range = &self.parts[self.part_index(shared, slot.hash)].range;
-        if slot.bytes().is_cached() && range.may_order() && self.is_live(slot, now_ms) {
+        if slot.block().is_cached() && range.may_order() && self.is_live(slot, now_ms) {
             self.drop_cached_value(shared, at, cause, now_ms)
         } else {
             self.evict(shared, at, cause, now_ms)
@@ -53,7 +53,7 @@ impl Shard {
         let slot = self.slots.get(at);
         let (hash, number) = (slot.hash, usize::from(slot.space));
         let (key, version, uncached) =
-            (slot.bytes().key().into(), slot.bytes().version(), slot.bytes().without_value());
+            (slot.block().key().into(), slot.block().version(), slot.block().without_value());
         let part = self.part_index(shared, hash);
         let space = self.spaces[number].as_mut().expect("a used slot's space is there");
         space.tally.evict(now_ms);

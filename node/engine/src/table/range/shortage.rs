@@ -13,7 +13,7 @@ pub(crate) struct Shortage {
 
 /// A full replica's request that the primary of a range evict records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Demand {
+pub(crate) struct RoomRequest {
     pub range: RangeId,
     pub epoch: Epoch,
     /// This node's membership in the range.

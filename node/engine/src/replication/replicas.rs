@@ -74,22 +74,22 @@ impl Engine {
     /// Returns the late members that should be excluded from the ranges that this node leads (rule L9). It must be
     /// called frequently, with the same `silences`, which carries state between calls.
     pub fn exclusions(&self, silences: &mut Silences) -> Vec<Change> {
-        let has_silences = &self.shared.ranges.has_silences;
-        if silences.is_empty() && !has_silences.swap(false, Relaxed) {
+        let has_late_members = &self.shared.ranges.has_late_members;
+        if silences.is_empty() && !has_late_members.swap(false, Relaxed) {
             return Vec::new();
         }
-        let copies_min = self.view.load().min_in_sync;
+        let replicas_min = self.view.load().min_in_sync;
         let (mut found, mut changes) = (Silences::new(), Vec::new());
         for shard in &self.shards {
             for part in shard.lock().parts.iter_mut().filter(|part| part.range.has_peers()) {
                 part.range.compare_silences(silences, &mut found);
-                changes.extend(part.range.exclusions(copies_min));
+                changes.extend(part.range.exclusions(replicas_min));
             }
         }
         if !silences.is_empty() || !found.is_empty() {
             // Another pass is needed even if all members have recovered, to reset the counts that the ranges have
             // copied.
-            has_silences.store(true, Relaxed);
+            has_late_members.store(true, Relaxed);
         }
         *silences = found;
         changes

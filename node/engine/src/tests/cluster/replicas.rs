@@ -12,7 +12,7 @@ use ringhold_model::{
 };
 
 use super::{
-    calm::{WIDE, came_of, settled},
+    calm::{WIDE, commit_outcome, settled},
     log::id,
     world::World,
 };
@@ -30,15 +30,15 @@ fn what_a_frame_has_written_goes_to_a_copy_as_one_message_and_wakes_once() {
     let mut executed = world.set_all(0, &keys);
     assert_eq!(wakes.load(SeqCst), 1);
     assert!(world.send((0, 1), WIDE) && !world.send((0, 1), WIDE), "all of it is in one");
-    assert_eq!(came_of(&mut executed), None);
-    assert!(world.deliver((0, 1), true) && world.answer((0, 1)));
+    assert_eq!(commit_outcome(&mut executed), None);
+    assert!(world.deliver((0, 1), true) && world.deliver_response((0, 1)));
     let held = (0..20).map(|at| (at, 2)).collect();
-    assert_eq!(came_of(&mut executed), Some(CommitOutcome { lost: vec![], held }));
-    world.flow();
+    assert_eq!(commit_outcome(&mut executed), Some(CommitOutcome { lost: vec![], held }));
+    world.deliver_all();
     wakes.store(0, SeqCst);
     drop(world.set(0, &keys[0], "2"));
     assert_eq!(wakes.load(SeqCst), 1, "who has looked is woken again");
-    world.flow();
+    world.deliver_all();
     world.assert_equal(0);
 }
 
@@ -51,18 +51,18 @@ fn a_write_is_told_and_shown_when_every_copy_holds_it() {
     world.put(0, &key, "1");
     let mut second = world.set(0, &key, "2");
     let mut third = world.set(0, &key, "3");
-    assert_eq!(came_of(&mut second), None);
+    assert_eq!(commit_outcome(&mut second), None);
     assert_eq!(world.get(0, &key), Ok(Some("1".into())), "as it was before");
     assert!(world.send((0, 1), WIDE) && world.deliver((0, 1), true));
-    assert_eq!(world.get_copy(1, &key), Err(Fault::NotCommitted));
-    assert!(world.answer((0, 1)));
-    assert_eq!(came_of(&mut second), Some(CommitOutcome { lost: vec![], held: vec![(0, 2)] }));
-    assert_eq!(came_of(&mut third), Some(CommitOutcome { lost: vec![], held: vec![(0, 2)] }));
+    assert_eq!(world.get_at_replica(1, &key), Err(Fault::NotCommitted));
+    assert!(world.deliver_response((0, 1)));
+    assert_eq!(commit_outcome(&mut second), Some(CommitOutcome { lost: vec![], held: vec![(0, 2)] }));
+    assert_eq!(commit_outcome(&mut third), Some(CommitOutcome { lost: vec![], held: vec![(0, 2)] }));
     assert_eq!(world.get(0, &key), Ok(Some("3".into())));
-    assert_eq!(world.get_copy(1, &key), Err(Fault::NotCommitted), "it was not told yet");
+    assert_eq!(world.get_at_replica(1, &key), Err(Fault::NotCommitted), "it was not told yet");
     world.nudge_all();
-    assert_eq!(world.get_copy(1, &key), Ok(Some("3".into())));
-    assert!(matches!(world.get_copy(2, &key), Err(Fault::NotPrimary { .. })), "it is no member");
+    assert_eq!(world.get_at_replica(1, &key), Ok(Some("3".into())));
+    assert!(matches!(world.get_at_replica(2, &key), Err(Fault::NotPrimary { .. })), "it is no member");
     world.assert_equal(0);
 }
 
@@ -82,14 +82,14 @@ fn removals_and_new_times_are_shown_when_they_are_committed() {
     for key in [&a, &b] {
         assert_eq!(world.get(0, key), Ok(Some("1".into())), "{key}");
     }
-    world.flow();
+    world.deliver_all();
     assert!(matches!(settled(deleted), Outcome::Deleted { found: true }));
     assert!(matches!(settled(again), Outcome::Deleted { found: false }));
     assert!(matches!(settled(touched), Outcome::Touched { .. }));
     assert_eq!((world.get(0, &a), world.get(0, &b)), (Ok(None), Ok(None)));
-    world.flow();
+    world.deliver_all();
     world.nudge_all();
-    assert_eq!((world.get_copy(1, &a), world.get_copy(1, &b)), (Ok(None), Ok(None)));
+    assert_eq!((world.get_at_replica(1, &a), world.get_at_replica(1, &b)), (Ok(None), Ok(None)));
     world.assert_equal(0);
 }
 
@@ -100,16 +100,16 @@ fn a_copy_hides_what_is_due_and_frees_it_when_its_primary_says_so() {
     let n = world.n();
     let record = New { ttl: Ttl::Millis(100), ..New::value(b"1") };
     let set = world.execute(0, &key, Action::Set { n, record: record.record() }, false);
-    world.flow();
+    world.deliver_all();
     world.nudge_all();
     settled(set);
-    assert_eq!(world.get_copy(1, &key), Ok(Some("1".into())));
+    assert_eq!(world.get_at_replica(1, &key), Ok(Some("1".into())));
     world.mono_ms += 100;
-    assert_eq!(world.get_copy(1, &key), Ok(None));
+    assert_eq!(world.get_at_replica(1, &key), Ok(None));
     while world.nodes[1].engine.step(world.now()) {}
     assert_eq!(world.nodes[1].engine.stats(None, world.now()).total_records, 1);
     while world.nodes[0].engine.step(world.now()) {}
-    world.flow();
+    world.deliver_all();
     assert_eq!(world.nodes[1].engine.stats(None, world.now()).total_records, 0);
     world.assert_equal(0);
 }
@@ -129,7 +129,7 @@ fn refusals_and_known_results_wait_for_what_they_rest_on() {
     let (elsewhere, n) = (world.key_in(0, 1), world.n());
     let free = world.execute(0, &elsewhere, Action::Delete { n, when: vec![] }, false);
     assert!(free.commit.is_none(), "another key has nothing to wait for");
-    world.flow();
+    world.deliver_all();
     let (Outcome::Stored { version: one, copies: 2, .. }, Outcome::Stored { version: two, .. }) =
         (settled(first), settled(again))
     else {
@@ -152,11 +152,11 @@ fn a_handover_fails_nobody_and_the_next_primary_knows_what_was_done() {
     };
     let mut first = world.execute(0, &key, add(), false);
     world.hand_over(0, 1);
-    world.act_all();
-    assert_eq!(came_of(&mut first), None, "its client waits on");
+    world.apply_state_on_all();
+    assert_eq!(commit_outcome(&mut first), None, "its client waits on");
     assert_eq!(world.get(1, &key), Ok(None), "what nobody was told is not there");
-    world.flow();
-    assert_eq!(came_of(&mut first), Some(CommitOutcome { lost: vec![], held: vec![(0, 2)] }));
+    world.deliver_all();
+    assert_eq!(commit_outcome(&mut first), Some(CommitOutcome { lost: vec![], held: vec![(0, 2)] }));
     let again = settled(world.execute_as(1, &key, add(), false, true));
     assert!(matches!(again, Outcome::Counted { value: 5, .. }), "{again:?}");
     assert_eq!(world.get(1, &key), Ok(Some("5".into())));
@@ -171,9 +171,9 @@ fn what_only_a_lost_primary_had_is_unknown_to_its_clients() {
     world.put(0, &key, "1");
     let mut lost = world.set(0, &key, "2");
     world.down(0);
-    world.act_all();
-    assert_eq!(came_of(&mut lost), Some(CommitOutcome { lost: vec![0], held: vec![] }));
-    world.flow();
+    world.apply_state_on_all();
+    assert_eq!(commit_outcome(&mut lost), Some(CommitOutcome { lost: vec![0], held: vec![] }));
+    world.deliver_all();
     assert_eq!(world.get(1, &key), Ok(Some("1".into())));
     world.put(1, &key, "3");
     let stored = world.set(1, &key, "4");
@@ -187,7 +187,7 @@ fn a_copy_is_filled_while_writes_go_on_and_serves_when_it_is_promoted() {
     keys.iter().for_each(|key| world.put(0, key, "1"));
     world.plan_for(&[0, 1, 2]);
     world.add_pending(0, 2);
-    world.act_all();
+    world.apply_state_on_all();
     let mut rounds = 0;
     while world.promotions(0).is_empty() {
         let key = &keys[rounds % keys.len()];
@@ -204,14 +204,14 @@ fn a_copy_is_filled_while_writes_go_on_and_serves_when_it_is_promoted() {
     assert!(rounds > 20, "chunks are small here: {rounds} rounds");
     let progress = world.nodes[0].engine.progress(world.now());
     assert_eq!((progress.filled.ranges, progress.fills.len()), (1, 0));
-    assert!(matches!(world.get_copy(2, &keys[0]), Err(Fault::NotPrimary { .. })));
+    assert!(matches!(world.get_at_replica(2, &keys[0]), Err(Fault::NotPrimary { .. })));
     let changes = world.promotions(0);
     world.log.propose(Command::Promote { changes }).unwrap();
-    world.act_all();
-    world.flow();
+    world.apply_state_on_all();
+    world.deliver_all();
     world.nudge_all();
     for key in &keys {
-        assert_eq!(world.get_copy(2, key), world.get(0, key), "{key}");
+        assert_eq!(world.get_at_replica(2, key), world.get(0, key), "{key}");
     }
     world.assert_equal(0);
 }
@@ -224,20 +224,20 @@ fn a_commit_that_overtakes_its_effect_is_told_again() {
     let key = world.key_in(0, 0);
     world.plan_for(&[0, 1, 2]);
     world.add_pending(0, 2);
-    world.act_all();
+    world.apply_state_on_all();
     world.exchange((0, 2));
     drop(world.set(0, &key, "1"));
     assert!(world.send((0, 2), WIDE), "the effect");
     world.exchange((0, 1));
     assert!(world.send((0, 2), WIDE), "that it is committed");
     world.deliver_last((0, 2));
-    world.flow();
+    world.deliver_all();
     let changes = world.promotions(0);
     assert_eq!(changes.len(), 1);
     world.log.propose(Command::Promote { changes }).unwrap();
-    world.act_all();
+    world.apply_state_on_all();
     world.nudge_all();
-    assert_eq!(world.get_copy(2, &key), Ok(Some("1".into())));
+    assert_eq!(world.get_at_replica(2, &key), Ok(Some("1".into())));
 }
 
 #[test]
@@ -249,19 +249,19 @@ fn members_that_the_plan_does_not_want_are_retired_unless_moves_are_paused() {
     let pause = |world: &mut World, moves_paused| {
         let patch = SettingsPatch { moves_paused: Some(moves_paused), ..SettingsPatch::default() };
         world.log.propose(Command::PatchSettings { patch }).unwrap();
-        world.act_all();
-        world.flow();
+        world.apply_state_on_all();
+        world.deliver_all();
     };
     pause(&mut world, true);
     world.plan_for(&[0]);
-    world.act_all();
-    world.flow();
-    assert_eq!(world.get_copy(1, &key), Ok(Some("1".into())));
-    assert_eq!(world.nodes[0].engine.wishes(100), []);
+    world.apply_state_on_all();
+    world.deliver_all();
+    assert_eq!(world.get_at_replica(1, &key), Ok(Some("1".into())));
+    assert_eq!(world.nodes[0].engine.proposals(100), []);
     pause(&mut world, false);
-    assert_eq!(world.get_copy(1, &key), Err(Fault::NotCommitted), "it serves no longer");
-    let wishes = world.nodes[0].engine.wishes(100);
-    let [MembershipProposal::Removed(change)] = wishes[..] else { panic!("{wishes:?}") };
+    assert_eq!(world.get_at_replica(1, &key), Err(Fault::NotCommitted), "it serves no longer");
+    let proposals = world.nodes[0].engine.proposals(100);
+    let [MembershipProposal::Removed(change)] = proposals[..] else { panic!("{proposals:?}") };
     assert_eq!((change.range, change.member.node), (RangeId(0), id(1)));
 }
 
@@ -270,15 +270,15 @@ fn a_plan_that_wants_a_retired_replica_back_does_not_retire_the_other_one_too() 
     let mut world = World::calm();
     world.plan_for(&[0, 1, 2]);
     world.add_pending(0, 2);
-    world.act_all();
-    world.flow();
+    world.apply_state_on_all();
+    world.deliver_all();
     world.log.propose(Command::Promote { changes: world.promotions(0) }).unwrap();
     for wanted in [[0, 2], [0, 1]] {
         world.plan_for(&wanted);
-        world.act_all();
-        world.flow();
-        let wishes = world.nodes[0].engine.wishes(100);
-        let [MembershipProposal::Removed(change)] = wishes[..] else { panic!("{wishes:?}") };
+        world.apply_state_on_all();
+        world.deliver_all();
+        let proposals = world.nodes[0].engine.proposals(100);
+        let [MembershipProposal::Removed(change)] = proposals[..] else { panic!("{proposals:?}") };
         assert_eq!((change.range, change.member.node), (RangeId(0), id(1)));
     }
 }
@@ -297,9 +297,9 @@ fn a_node_that_stops_retires_its_copies_and_knows_what_only_it_has() {
         changes.iter().map(|change| (change.range, change.member.node)).collect::<Vec<_>>(),
         [(RangeId(1), id(2))]
     );
-    assert_eq!(world.get_copy(2, &one), Err(Fault::NotCommitted));
+    assert_eq!(world.get_at_replica(2, &one), Err(Fault::NotCommitted));
     world.log.propose(Command::Removed { changes }).unwrap();
-    world.act_all();
+    world.apply_state_on_all();
     assert_eq!(world.nodes[1].engine.sole_copies(), [RangeId(1)]);
     assert_eq!(world.nodes[1].engine.retire_copies().len(), 1, "of range 0");
     let progress = world.nodes[1].engine.progress(world.now());
@@ -315,10 +315,10 @@ fn fewer_copies_than_asked_for_refuse_writes_and_nothing_else() {
     world.put(0, &key, "1");
     let patch = SettingsPatch { min_in_sync: Some(2), ..SettingsPatch::default() };
     world.log.propose(Command::PatchSettings { patch }).unwrap();
-    world.act_all();
+    world.apply_state_on_all();
     world.put(0, &key, "2");
     world.down(1);
-    world.act_all();
+    world.apply_state_on_all();
     let refused = settled(world.set(0, &key, "3"));
     assert!(matches!(refused, Outcome::Failed(Fault::NotEnoughCopies { have: 1, need: 2 })), "{refused:?}");
     assert_eq!(world.get(0, &key), Ok(Some("2".into())));
@@ -334,7 +334,7 @@ fn without_a_lease_nothing_is_answered() {
         world.nodes[node].set_lease(false);
     }
     assert_eq!(world.get(0, &key), Err(Fault::NoLease));
-    assert_eq!(world.get_copy(1, &key), Err(Fault::NoLease));
+    assert_eq!(world.get_at_replica(1, &key), Err(Fault::NoLease));
     let refused = settled(world.set(0, &key, "2"));
     assert!(matches!(refused, Outcome::Failed(Fault::NoLease)), "{refused:?}");
     world.nodes[0].set_lease(true);
@@ -348,20 +348,20 @@ fn a_removal_of_more_than_may_wait_for_copies_goes_on_when_they_have_caught_up()
     for (n, key) in keys.iter().enumerate() {
         drop(world.set(0, key, "1"));
         if n % 200 == 0 {
-            world.flow();
+            world.deliver_all();
         }
     }
-    world.flow();
+    world.deliver_all();
     let mut all = world.remove_all(0, &[RangeId(0)]);
     assert!(all.removed == TAIL_MAX as u64 && all.unfinished == [RangeId(0)] && all.done.is_empty());
     while !all.unfinished.is_empty() {
-        world.flow();
+        world.deliver_all();
         let more = world.remove_all(0, &all.unfinished.clone());
         assert!(more.removed > 0);
         all.add(more);
     }
     assert_eq!((all.removed, &all.done[..]), (keys.len() as u64, &[RangeId(0)][..]));
-    world.flow();
+    world.deliver_all();
     world.assert_equal(0);
     assert_eq!(world.nodes[1].engine.shared.total.items(), 0);
 }
@@ -382,7 +382,7 @@ fn figures_are_those_of_the_primaries() {
     assert_eq!([0, 1, 2].map(|at| items(&world, at)), [5, 5, 0]);
     assert_eq!([0, 1, 2].map(|at| world.nodes[at].engine.stats(None, world.now()).total_records), [5, 10, 5]);
     world.down(0);
-    world.act_all();
-    world.flow();
+    world.apply_state_on_all();
+    world.deliver_all();
     assert_eq!([0, 1, 2].map(|at| items(&world, at)), [0, 10, 0]);
 }

@@ -4,7 +4,7 @@ use ringhold_model::key::range_start;
 
 use super::{
     Addressee,
-    peer::{DOUBTS_MAX, Peer, Retiring},
+    peer::{MISMATCHES_MAX, Peer, Retiring},
 };
 use crate::replica::{
     follow::Refusal,
@@ -27,20 +27,20 @@ impl<E: Keyed> Range<E> {
     /// determines the hash of the first chunk.
     pub fn on_begun(&mut self, from: Addressee, start: u64, range_bits: u8, outputs: &mut Vec<Output>) {
         let first = range_start(self.id(), range_bits);
-        let Some(peer) = self.peer_of(from).filter(|peer| !peer.is_known) else { return };
-        let Some(feeding) = peer.feeding.as_mut().filter(|feeding| feeding.start == start) else { return };
-        feeding.cursor = Some(first);
-        peer.is_known = true;
+        let Some(peer) = self.peer_of(from).filter(|peer| !peer.has_responded) else { return };
+        let Some(fill) = peer.fill.as_mut().filter(|fill| fill.start == start) else { return };
+        fill.cursor = Some(first);
+        peer.has_responded = true;
         peer.rewind(start);
-        peer.told = 0;
+        peer.commit_sent = 0;
         outputs.push(Output::Send(from.member.node));
     }
 
     /// Handles the acknowledgement of a chunk. The next chunk starts at `cursor`.
     pub fn on_chunk(&mut self, from: Addressee, cursor: Option<u64>, outputs: &mut Vec<Output>) {
-        let Some(feeding) = self.known_peer(from).and_then(|peer| peer.feeding.as_mut()) else { return };
-        feeding.cursor = cursor;
-        feeding.is_waiting = false;
+        let Some(fill) = self.known_peer(from).and_then(|peer| peer.fill.as_mut()) else { return };
+        fill.cursor = cursor;
+        fill.is_in_flight = false;
         outputs.push(Output::Send(from.member.node));
     }
 
@@ -51,11 +51,11 @@ impl<E: Keyed> Range<E> {
     /// the fill.
     pub fn on_compared(&mut self, from: Addressee, is_equal: bool, outputs: &mut Vec<Output>) -> bool {
         let Some(peer) = self.known_peer(from) else { return false };
-        let Some(feeding) = &mut peer.feeding else { return false };
-        feeding.is_waiting = false;
-        feeding.is_complete = is_equal;
-        feeding.doubts += u8::from(!is_equal);
-        if feeding.doubts > DOUBTS_MAX {
+        let Some(fill) = &mut peer.fill else { return false };
+        fill.is_in_flight = false;
+        fill.is_complete = is_equal;
+        fill.mismatches += u8::from(!is_equal);
+        if fill.mismatches > MISMATCHES_MAX {
             *peer = Peer::new(peer.member, false);
             outputs.push(Output::Send(from.member.node));
         } else {
@@ -70,25 +70,25 @@ impl<E: Keyed> Range<E> {
     ///
     /// The caller has already [pushed](Range::push) the effects that this primary lacked.
     pub fn on_promise(&mut self, from: Addressee, applied: u64, committed: u64, outputs: &mut Vec<Output>) {
-        if applied.saturating_add(1) < self.first_kept() {
+        if applied.saturating_add(1) < self.first_in_tail() {
             // Effects before the tail are committed, so every in-sync member has them. This response cannot be valid.
             return self.on_refusal(from, Refusal::Damaged, outputs);
         }
         let all = self.applied;
-        let Some(peer) = self.peer_of(from).filter(|peer| !peer.is_known && peer.is_in_sync) else { return };
-        peer.is_known = true;
+        let Some(peer) = self.peer_of(from).filter(|peer| !peer.has_responded && peer.is_in_sync) else { return };
+        peer.has_responded = true;
         peer.rewind(applied.min(all));
-        peer.told = committed;
+        peer.commit_sent = committed;
         self.commit(committed, outputs);
         self.advance(outputs);
     }
 
     /// Requests a member's promise again, because its response did not contain all missing effects. The retry is
     /// immediate if the response brought any, and otherwise waits for the next [nudge](Range::nudge).
-    pub fn ask_again(&mut self, from: Addressee, has_brought: bool, outputs: &mut Vec<Output>) {
-        if let Some(peer) = self.peer_of(from).filter(|peer| !peer.is_known) {
-            peer.is_asked = false;
-            peer.is_paused = !has_brought;
+    pub fn ask_again(&mut self, from: Addressee, has_effects: bool, outputs: &mut Vec<Output>) {
+        if let Some(peer) = self.peer_of(from).filter(|peer| !peer.has_responded) {
+            peer.is_handshake_sent = false;
+            peer.is_paused = !has_effects;
             outputs.push(Output::Send(from.member.node));
         }
     }
@@ -96,8 +96,9 @@ impl<E: Keyed> Range<E> {
     /// Returns whether the primary still waits for this member's promise. Only then may the effects in the promise be
     /// applied.
     pub fn awaits_promise(&self, from: Addressee) -> bool {
-        let is_it = |peer: &&Peer| peer.member.is(from.member) && peer.is_in_sync && !peer.is_known;
-        self.epoch == from.epoch && self.lead.as_ref().is_some_and(|lead| lead.peers.iter().any(|peer| is_it(&peer)))
+        let is_that_peer = |peer: &&Peer| peer.member.is(from.member) && peer.is_in_sync && !peer.has_responded;
+        self.epoch == from.epoch
+            && self.lead.as_ref().is_some_and(|lead| lead.peers.iter().any(|peer| is_that_peer(&peer)))
     }
 
     /// Handles a replica's confirmation that it no longer serves reads (rule C3).
@@ -123,20 +124,20 @@ impl<E: Keyed> Range<E> {
                 peer.rewind(acked);
                 // The member ignored commit notices beyond `applied`, so they must be sent again, whatever it has
                 // acknowledged since.
-                peer.told = peer.told.min(applied);
+                peer.commit_sent = peer.commit_sent.min(applied);
                 // The later effects of the same batch are refused as gaps. Those refusals must not end the pause,
                 // because there is still no room.
                 let has_no_room = matches!(refusal, Refusal::NoRoom { .. });
                 peer.is_paused |= has_no_room;
                 peer.refusals = peer.refusals.saturating_add(has_no_room.into());
                 if matches!(refusal, Refusal::Unfounded { .. }) {
-                    peer.whole = applied.saturating_add(1);
+                    peer.resend_whole = applied.saturating_add(1);
                 }
             }
             Refusal::Misplaced => {}
         }
-        if let Some(feeding) = &mut peer.feeding {
-            feeding.is_waiting = false;
+        if let Some(fill) = &mut peer.fill {
+            fill.is_in_flight = false;
         }
         outputs.push(Output::Send(from.member.node));
         self.advance(outputs);
@@ -149,11 +150,11 @@ impl<E: Keyed> Range<E> {
             return None;
         }
         let peer = self.lead.as_mut()?.peers.iter_mut().find(|peer| peer.member.is(from.member))?;
-        (peer.nudged, peer.nudged_elsewhere) = (0, 0);
+        (peer.missed_nudges, peer.missed_nudges_elsewhere) = (0, 0);
         Some(peer)
     }
 
     fn known_peer(&mut self, from: Addressee) -> Option<&mut Peer> {
-        self.peer_of(from).filter(|peer| peer.is_known)
+        self.peer_of(from).filter(|peer| peer.has_responded)
     }
 }

@@ -12,7 +12,7 @@ use ringhold_model::{
     wire::{Action, Condition, Edit, NewRecord, PointOp, Ttl},
 };
 
-use super::history::Ask;
+use super::history::Operation;
 use crate::{Commit, Item, tests::rig::record};
 
 const NUMBER: &[u8] = b"number";
@@ -48,13 +48,15 @@ pub(super) fn is_structure(key: &str) -> bool {
 
 /// Builds the request for a client's operation with the number `n`.
 pub(super) fn point<'a>(
-    (ask, n): (&Ask, u64),
-    (key, hash, epoch): (&'a str, u64, Epoch),
+    (operation, n): (&Operation, u64),
+    key: &'a str,
+    hash: u64,
+    epoch: Epoch,
     value: &'a str,
     ttl: Ttl,
 ) -> PointOp<'a> {
-    let when = if matches!(*ask, Ask::SetAbsent(_)) { vec![Condition::Absent] } else { vec![] };
-    if is_structure(key) && matches!(ask, Ask::Set(_) | Ask::SetAbsent(_)) && !value.ends_with(' ') {
+    let when = if matches!(*operation, Operation::SetAbsent(_)) { vec![Condition::Absent] } else { vec![] };
+    if is_structure(key) && matches!(operation, Operation::Set(_) | Operation::SetAbsent(_)) && !value.ends_with(' ') {
         let other = Member { name: OTHERS[n as usize % OTHERS.len()], value: b"so that there is more" };
         let put = vec![Member { name: NUMBER, value: value.as_bytes() }, other];
         let edit = Edit { put, ttl: Some(ttl), when, ..Edit::new(Kind::Hash) };
@@ -68,13 +70,13 @@ pub(super) fn point<'a>(
         data_type: if n.is_multiple_of(2) { Kind::Text } else { Kind::Number },
         ..record(value.as_bytes())
     };
-    let action = match ask {
-        Ask::Get | Ask::Wipe => Action::Get,
-        Ask::Set(_) | Ask::SetAbsent(_) => Action::Set { n, record },
-        Ask::Delete => Action::Delete { n, when: vec![] },
-        Ask::Increment(by) => Action::Increment { n, by: *by, initial: 0, record },
-        Ask::Swap(_) => Action::Swap { n, record },
-        Ask::Touch => Action::Touch { n, ttl, when: vec![] },
+    let action = match operation {
+        Operation::Get | Operation::Wipe => Action::Get,
+        Operation::Set(_) | Operation::SetAbsent(_) => Action::Set { n, record },
+        Operation::Delete => Action::Delete { n, when: vec![] },
+        Operation::Increment(by) => Action::Increment { n, by: *by, initial: 0, record },
+        Operation::Swap(_) => Action::Swap { n, record },
+        Operation::Touch => Action::Touch { n, ttl, when: vec![] },
     };
     PointOp { hash, epoch, key, action }
 }
