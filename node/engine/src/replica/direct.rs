@@ -241,7 +241,7 @@ mod tests {
         }
 
         #[test]
-        fn replies_are_written_and_read_as_serde_does(
+        fn responses_are_written_and_read_as_serde_does(
             (view, applied) in (numbers(), prop::collection::vec(numbers(), 0..200)),
             (place, byte, cut) in any::<(prop::sample::Index, u8, prop::sample::Index)>(),
         ) {

@@ -56,7 +56,7 @@ proptest! {
     }
 
     #[test]
-    fn bytes_of_anybody_are_an_error_and_take_no_room(bytes in vec(any::<u8>(), 0..200), how in 0..5u8) {
+    fn arbitrary_bytes_are_an_error_and_take_no_room(bytes in vec(any::<u8>(), 0..200), how in 0..5u8) {
         let hostile = [&[0x0e, how, 0xff, 0xff, 0xff, 3][..], &bytes].concat();
         prop_assert!(sealer(&key("a", 1)).open(&hostile, DATA).is_err());
         prop_assert!(sealer("").open(&bytes, DATA).is_err());

@@ -177,7 +177,7 @@ fn evictions_are_counted_by_what_made_them_necessary() {
 }
 
 #[test]
-fn a_look_adds_up_to_the_statistics() {
+fn a_survey_adds_up_to_the_statistics() {
     let mut rig = Rig::new(unlimited());
     let times = [None, Some(30_000), Some(500_000), Some(3_000_000), Some(86_400_000), Some(604_800_001)];
     for at in 0..600u64 {
@@ -201,7 +201,7 @@ fn a_look_adds_up_to_the_statistics() {
 }
 
 #[test]
-fn a_look_that_stops_early_answers_for_all() {
+fn a_survey_that_stops_early_extrapolates_to_all_records() {
     let mut rig = Rig::new(unlimited());
     for at in 0..2_000 {
         rig.put(&format!("{}:{at}", ["a", "b"][at % 2]), b"123");

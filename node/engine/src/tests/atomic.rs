@@ -79,7 +79,7 @@ fn a_refusal_is_remembered_so_that_a_late_first_attempt_does_nothing() {
 }
 
 #[test]
-fn an_increment_keeps_what_the_record_is() {
+fn an_increment_keeps_the_ttl_and_statistics_of_its_record() {
     let mut rig = Rig::new(CacheConfig { default_ttl: 9, ..unlimited() });
     let counted = |rig: &Rig, n, by| match rig.run("n", increment(n, by, 40, Ttl::Millis(500))) {
         Outcome::Counted { value, version, ttl_ms, copies: 1 } => (value, version, ttl_ms),
@@ -154,7 +154,7 @@ fn only_whole_numbers_of_64_bits_are_counted() {
 }
 
 #[test]
-fn an_increment_that_is_sent_again_counts_once() {
+fn an_increment_that_is_retried_counts_once() {
     let rig = Rig::new(unlimited());
     let send = |n, retry| match rig.send(rig.op("n", increment(n, 1, 0, Ttl::Default)), retry, 1) {
         Outcome::Counted { value, version, .. } => (value, version),
@@ -169,7 +169,7 @@ fn an_increment_that_is_sent_again_counts_once() {
 }
 
 #[test]
-fn a_swap_that_is_sent_again_is_answered_with_what_it_replaced() {
+fn a_retried_swap_returns_the_record_that_it_replaced() {
     let mut rig = Rig::new(unlimited());
     let send = |rig: &Rig, n, value, retry, open| match rig.send(rig.op("a", swap(n, value)), retry, open) {
         Outcome::Swapped { previous, version, .. } => (previous.map(|item| item.full().value.to_vec()), version),
@@ -198,7 +198,7 @@ fn a_swap_that_is_sent_again_is_answered_with_what_it_replaced() {
 }
 
 #[test]
-fn what_swaps_replaced_is_bounded_and_a_swap_beyond_is_refused_before_it_is_done() {
+fn replaced_records_are_bounded_and_a_further_swap_is_refused_unapplied() {
     let rig = Rig::new(unlimited());
     let large = vec![b'1'; KEPT_BYTES_MAX as usize * 3 / 8];
     let send = |n, open| rig.send(rig.op("a", swap(n, &large)), false, open);
@@ -262,7 +262,7 @@ fn a_touch_counts_as_a_use() {
 }
 
 #[test]
-fn a_value_that_is_kept_elsewhere_is_changed_only_from_the_record_that_is_there() {
+fn a_stub_write_applies_only_to_the_record_that_it_was_computed_from() {
     let mut rig = Rig::new(unlimited());
     let stub = |seq| Stub { stamp: Version { epoch: Epoch(1), seq }, size: 1, tier: Tier::Backend };
     rig.put("a", &to_bytes(stub(1)));

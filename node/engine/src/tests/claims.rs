@@ -72,7 +72,7 @@ fn one_caller_loads_and_stores_once() {
 }
 
 #[test]
-fn what_is_there_is_claimed_only_by_who_has_seen_it() {
+fn an_existing_item_can_be_claimed_only_with_its_version() {
     let mut rig = Rig::new(unlimited());
     rig.put("a", b"1");
     let Outcome::Hit(item) = rig.run("a", Action::Peek) else { panic!() };
@@ -87,7 +87,7 @@ fn what_is_there_is_claimed_only_by_who_has_seen_it() {
 }
 
 #[test]
-fn a_lease_ends_by_itself() {
+fn a_claim_expires() {
     let mut rig = Rig::new(unlimited());
     let first = own(&mut rig, "a");
     rig.advance(LEASE_MS - 1);
@@ -158,7 +158,7 @@ fn a_token_is_refused_after_any_change_that_concerns_it() {
 }
 
 #[test]
-fn what_concerns_others_leaves_a_token_alone() {
+fn unrelated_changes_leave_a_token_valid() {
     let mut rig = Rig::new(unlimited());
     let (a, b) = (own(&mut rig, "a"), own(&mut rig, "b"));
     rig.put("c", b"1");

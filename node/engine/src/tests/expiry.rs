@@ -51,7 +51,7 @@ fn items_that_expire_together_are_hidden_at_once_and_freed_in_bounded_steps() {
 }
 
 #[test]
-fn a_walk_over_many_keys_looks_at_few_in_one_hold() {
+fn a_walk_over_many_keys_examines_few_per_lock_acquisition() {
     const ITEMS: usize = 100_000;
     let mut rig = Rig::with(Options { shards: 4, ..Options::new(5) }, unlimited());
     for n in 0..ITEMS {

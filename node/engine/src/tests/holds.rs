@@ -91,7 +91,7 @@ fn a_program_that_passes_a_limit_leaves_nothing_behind() {
 }
 
 #[test]
-fn a_retry_gets_the_first_reply_or_hears_that_it_was_applied() {
+fn a_retry_gets_the_first_reply_or_learns_that_it_was_applied() {
     let mut rig = Rig::new(unlimited());
     for (bytes, is_kept) in [(1, true), (1_000, true), (300_000, false)] {
         rig.put("k", format!("\"{}\"", "v".repeat(bytes)).as_bytes());

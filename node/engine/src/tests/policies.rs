@@ -59,7 +59,7 @@ pub(super) fn check_lists(rig: &Rig) {
 }
 
 #[test]
-fn a_shard_tells_what_goes_first_after_an_overwrite_of_the_same_size() {
+fn a_shard_publishes_its_next_victim_after_an_overwrite_of_the_same_size() {
     for strategy in LISTS {
         let mut rig = rig(8, strategy, 100, 0);
         for n in 0..3 * KEYS {
@@ -143,7 +143,7 @@ fn a_switch_between_any_two_strategies_loses_nothing_and_evicts_nothing() {
 }
 
 #[test]
-fn after_a_switch_items_go_by_what_is_known_of_them() {
+fn after_a_switch_items_are_evicted_by_their_known_usage() {
     for shards in [1, 8] {
         for (to, first) in [(Strategy::Lru, 3), (Strategy::Lfu, 5), (Strategy::Ttl, 1), (Strategy::Fifo, 0)] {
             for from in LISTS.into_iter().filter(|from| *from != to) {
@@ -228,7 +228,7 @@ fn in_order_of_going(rig: &Rig, strategy: Strategy, range: RangeId, keys: &[(u64
 }
 
 #[test]
-fn room_for_a_copy_is_made_in_the_order_of_the_policy() {
+fn room_for_a_replica_is_made_in_the_order_of_the_policy() {
     for strategy in [Strategy::Lru, Strategy::Lfu, Strategy::Fifo, Strategy::Ttl] {
         let mut rig = rig(2, strategy, 0, 0);
         let mut keys = Vec::new();
@@ -280,7 +280,7 @@ fn s3fifo_sieve_and_w_tinylfu_keep_what_is_hot_through_a_scan() {
 }
 
 #[test]
-fn a_namespace_over_its_own_limit_does_not_keep_the_nodes_from_being_kept() {
+fn the_node_limit_holds_while_a_namespace_is_over_its_own() {
     let mut rig = rig(1, Strategy::Lru, 20, 0);
     rig.namespace = OTHER;
     (0..3).for_each(|n| rig.put(&format!("k{n}"), b"1"));

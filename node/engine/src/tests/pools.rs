@@ -40,7 +40,7 @@ fn own_items(rig: &Rig) -> u64 {
 }
 
 #[test]
-fn records_follow_in_bounded_steps_and_go_in_their_order() {
+fn records_change_pools_in_bounded_steps_and_keep_their_eviction_order() {
     for strategy in [Strategy::Lru, Strategy::Fifo] {
         let mut rig = filled(Strategy::Lru);
         limit(&mut rig, strategy, RECORDS);
@@ -63,7 +63,7 @@ fn records_follow_in_bounded_steps_and_go_in_their_order() {
 }
 
 #[test]
-fn until_they_follow_records_are_read_written_and_cleared_as_ever() {
+fn records_can_be_read_written_and_cleared_before_they_change_pools() {
     let mut rig = filled(Strategy::Lru);
     limit(&mut rig, Strategy::Lru, 10);
     rig.begin();
@@ -90,7 +90,7 @@ fn until_they_follow_records_are_read_written_and_cleared_as_ever() {
 }
 
 #[test]
-fn what_is_used_or_changed_while_records_follow_is_not_left_behind_and_goes_last() {
+fn records_used_during_a_pool_change_move_too_and_are_evicted_last() {
     for before in [Strategy::Lru, Strategy::Fifo] {
         for after in [Strategy::Lru, Strategy::Fifo] {
             let mut rig = filled(before);
@@ -114,7 +114,7 @@ fn what_is_used_or_changed_while_records_follow_is_not_left_behind_and_goes_last
 }
 
 #[test]
-fn a_second_config_while_records_follow_has_them_go_in_its_own_order() {
+fn a_second_config_during_a_pool_change_sets_the_eviction_order() {
     let mut rig = filled(Strategy::Lru);
     (1..RECORDS / 2).rev().for_each(|n| drop(rig.get(&format!("k{n}"))));
     limit(&mut rig, Strategy::Lru, RECORDS);
@@ -128,7 +128,7 @@ fn a_second_config_while_records_follow_has_them_go_in_its_own_order() {
 }
 
 #[test]
-fn what_comes_before_older_records_follow_does_not_go_before_them() {
+fn a_record_written_during_a_pool_change_outlives_older_ones() {
     for strategy in LISTS {
         let mut rig = filled(strategy);
         limit(&mut rig, strategy, RECORDS + 1);

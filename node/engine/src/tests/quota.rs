@@ -43,7 +43,7 @@ fn fill(rig: &mut Rig, value: &[u8], expected: &Outcome) -> u64 {
 }
 
 #[test]
-fn what_passes_a_quota_is_refused_and_nothing_goes_for_it() {
+fn a_write_over_the_quota_is_refused_and_evicts_nothing() {
     let mut rig = limited(Quota { max_items: 10, ..Quota::default() });
     assert_eq!(fill(&mut rig, b"1", &ITEMS), 10);
     assert_eq!(rig.stats().evictions, 0);
@@ -56,7 +56,7 @@ fn what_passes_a_quota_is_refused_and_nothing_goes_for_it() {
 }
 
 #[test]
-fn memory_is_bounded_and_what_shrinks_is_always_taken() {
+fn the_memory_quota_holds_and_a_shrinking_write_is_always_accepted() {
     let mut rig = limited(Quota { max_memory: 50_000, ..Quota::default() });
     let value = vec![b'1'; 1_000];
     let items = fill(&mut rig, &value, &MEMORY);
@@ -68,7 +68,7 @@ fn memory_is_bounded_and_what_shrinks_is_always_taken() {
 }
 
 #[test]
-fn what_is_due_does_not_fill_a_quota() {
+fn expired_items_do_not_fill_a_quota() {
     let mut rig = limited(Quota { max_items: 3, ..Quota::default() });
     for n in 0..3 {
         rig.set(&format!("short-{n}"), &New { ttl: Ttl::Millis(50), ..New::value(b"1") });
@@ -79,7 +79,7 @@ fn what_is_due_does_not_fill_a_quota() {
 }
 
 #[test]
-fn what_is_due_does_not_fill_the_quota_of_a_write_to_a_backend() {
+fn expired_items_do_not_fill_the_quota_of_a_write_to_a_backend() {
     let mut rig = limited(Quota { max_items: 1, ..Quota::default() });
     rig.set("short", &New { ttl: Ttl::Millis(50), ..New::value(b"1") });
     let prepare = |rig: &Rig| {
@@ -121,7 +121,7 @@ fn an_expired_item_goes_first_while_many_move_down_the_wheel_or_another_thread_s
 }
 
 #[test]
-fn a_value_is_measured_by_itself() {
+fn the_value_size_quota_counts_only_the_value() {
     let mut rig = limited(Quota { max_value_size: 10, ..Quota::default() });
     rig.put("k", b"0123456789");
     let outcome = rig.set("k", &New::value(b"01234567890"));
@@ -178,7 +178,7 @@ fn a_node_has_the_part_of_the_ranges_that_it_leads() {
 }
 
 #[test]
-fn the_cluster_counts_for_itself_where_no_user_sees_it() {
+fn the_internal_namespace_is_hidden_from_users() {
     let mut rig = Rig::new(unlimited());
     rig.namespace = OWN_NAMESPACE;
     let record = || New { ttl: Ttl::Millis(60_000), ..New::value(b"0") };

@@ -26,7 +26,7 @@ fn fault(outcome: Outcome) -> Fault {
 }
 
 #[test]
-fn a_range_that_went_elsewhere_answers_not_primary_and_comes_back_empty() {
+fn a_range_that_moved_away_responds_not_primary_and_comes_back_empty() {
     let mut rig = Rig::new(unlimited());
     let keys: Vec<String> = (0..200).map(|at| format!("key{at}")).collect();
     keys.iter().for_each(|key| rig.put(key, b"1"));
@@ -153,7 +153,7 @@ fn a_read_from_before_a_clear_does_not_bring_the_former_generation_to_a_shard_th
 
 /// A response above the frame limit of 64 MiB would never arrive, so the takeovers would never finish.
 #[test]
-fn what_many_ranges_tell_a_new_primary_fits_one_reply() {
+fn the_promises_of_many_ranges_fit_into_one_response() {
     let (engine, mut state, now) = (Engine::new(Options::new(5)), state(5, unlimited()), Now::default());
     let copy = Member { node: NodeId(2), membership: MembershipId(EPOCH.0) };
     state.ranges.iter_mut().for_each(|record| record.in_sync.push(copy));
@@ -204,7 +204,7 @@ fn what_many_ranges_tell_a_new_primary_fits_one_reply() {
 
 /// Moving millions of records into the eviction lists before serving would take longer than a lease lasts.
 #[test]
-fn a_role_holds_before_all_records_have_changed_lists_and_what_is_used_meanwhile_has() {
+fn a_new_primary_serves_before_all_its_records_are_in_the_eviction_lists() {
     let mut rig = Rig::new(unlimited());
     let keys: Vec<String> = (0..300).map(|at| format!("key{at}")).collect();
     keys.iter().for_each(|key| rig.put(key, b"1"));

@@ -20,7 +20,7 @@ fn hit(outcome: Outcome) -> Option<(Vec<u8>, u64)> {
 }
 
 #[test]
-fn a_frame_of_reads_is_the_same_reads_one_by_one_and_what_goes_next_is_the_same() {
+fn batched_reads_match_single_reads_in_results_and_eviction_order() {
     // The keys span more than one round. Some occur twice, and some do not exist.
     let keys: Vec<String> = (0..2 * ITEMS).map(|n| format!("k{}", n * n % (ITEMS + 50))).collect();
     // W-TinyLFU is excluded: it rebalances its segments across shards on every access, so the order of the shards

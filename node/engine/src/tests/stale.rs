@@ -54,7 +54,7 @@ fn a_kept_ttl_keeps_the_deadline_and_the_stale_window() {
 type End = (&'static str, fn(&mut Rig));
 
 #[test]
-fn who_does_not_take_stale_records_sees_none() {
+fn ordinary_reads_do_not_see_stale_records() {
     let mut rig = rig();
     assert_eq!((rig.get("old"), rig.peek("old"), rig.keys(None, 10).len()), (None, None, 0));
     for when in [Condition::Present, Condition::OneOf(Vec::new())] {
@@ -72,7 +72,7 @@ fn who_does_not_take_stale_records_sees_none() {
 }
 
 #[test]
-fn a_record_is_stale_for_as_long_as_it_was_told() {
+fn a_record_is_stale_for_exactly_its_stale_window() {
     let mut rig = rig();
     rig.advance(299);
     rig.settle();
@@ -84,7 +84,7 @@ fn a_record_is_stale_for_as_long_as_it_was_told() {
 }
 
 #[test]
-fn every_other_end_is_one_for_all() {
+fn every_removal_also_ends_the_stale_window() {
     let ends: [End; 6] = [
         ("set", |rig| rig.put("old", b"2")),
         ("absent", |rig| {
@@ -129,7 +129,7 @@ fn the_default_time_can_be_followed_by_a_stale_one() {
 }
 
 #[test]
-fn what_a_backend_has_too_is_never_stale() {
+fn an_item_in_a_backend_cannot_have_a_stale_window() {
     let mut rig = Rig::new(unlimited());
     let strategy = Some(Strategy::WriteThrough);
     let refused = rig.set("a", &New { ttl: STALE, strategy, ..New::value(b"1") });

@@ -201,7 +201,7 @@ fn names_say_which_members_of_a_sorted_set_are_meant() {
 }
 
 #[test]
-fn an_edit_that_is_sent_again_is_done_once() {
+fn an_edit_that_is_retried_is_done_once() {
     let mut rig = Rig::new(unlimited());
     let (first, second) = (set_of([1]), set_of([1, 2]));
     let op = |rig: &Rig, n, put| rig.send(rig.op("tag", Action::Edit { n, edit: edit(Kind::Set, &[], put) }), true, 1);

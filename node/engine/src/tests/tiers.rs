@@ -41,7 +41,7 @@ fn cached(rig: &Rig, keys: &[String]) -> Vec<usize> {
 }
 
 #[test]
-fn memory_lets_go_of_what_was_not_used_for_longest_and_takes_it_back() {
+fn the_least_recently_used_values_are_dropped_and_cached_again_on_a_read() {
     let mut rig = Rig::new(CacheConfig { max_items: 3, ..unlimited() });
     let keys: Vec<String> = (0..8).map(|n| format!("k{n}")).collect();
     for (n, key) in keys.iter().enumerate() {
@@ -70,7 +70,7 @@ fn memory_lets_go_of_what_was_not_used_for_longest_and_takes_it_back() {
 }
 
 #[test]
-fn what_only_says_where_values_are_gets_half_of_the_memory() {
+fn stubs_get_half_of_the_memory() {
     let max_memory = 20_000;
     let mut rig = Rig::new(CacheConfig { max_memory, ..unlimited() });
     for n in 0..1_000 {
@@ -87,7 +87,7 @@ fn what_only_says_where_values_are_gets_half_of_the_memory() {
 }
 
 #[test]
-fn it_is_known_where_rows_are_left_until_they_are_gone() {
+fn orphaned_rows_are_tracked_until_they_are_deleted() {
     let mut rig = Rig::new(unlimited());
     rig.put("k", written(1).as_bytes());
     let location = RecordLocation { namespace: DEFAULT, backend: Backend::Memory, hash: rig.hash("k") };
@@ -134,7 +134,7 @@ fn the_first_record_that_a_backend_lacks_waits_since_it_was_written() {
 }
 
 #[test]
-fn what_a_backend_lacks_stays_in_memory_until_it_has_it() {
+fn a_dirty_record_stays_in_memory_until_it_is_flushed() {
     let mut rig = Rig::new(CacheConfig { max_items: 3, ..unlimited() });
     let keys: Vec<String> = (0..4).map(|n| format!("k{n}")).collect();
     for (n, key) in keys[..3].iter().enumerate() {
@@ -193,7 +193,7 @@ fn a_removal_stops_where_too_many_rows_wait_to_be_removed_and_forgets_none() {
 }
 
 #[test]
-fn rows_that_are_too_many_to_be_kept_in_mind_are_gone_when_a_sweep_has_looked_for_them() {
+fn a_sweep_covers_the_orphans_that_overflowed_the_queue() {
     let mut rig = Rig::new(unlimited());
     rig.put("k", written(1).as_bytes());
     let (block, of) = (item(&rig, "k").expect("it is there").block, Rows::Of(Backend::Memory));

@@ -86,7 +86,7 @@ fn stop_at(n: u32, asked: &Cell<u32>) -> impl Fn() -> bool {
 }
 
 #[test]
-fn a_look_that_is_told_to_stop_ends_with_the_hold_of_the_lock_that_it_is_in() {
+fn a_stopped_walk_ends_with_its_current_lock_acquisition() {
     let mut rig = Rig::new(unlimited());
     for at in 0..5_000 {
         rig.put(&format!("key{at}"), b"1");
@@ -130,7 +130,7 @@ fn keys_are_found_by_tag_and_those_of_a_removal_before_it() {
 }
 
 #[test]
-fn a_page_that_is_stopped_says_where_to_go_on() {
+fn a_stopped_page_returns_the_hash_to_resume_at() {
     let mut rig = Rig::new(unlimited());
     for at in 0..5_000 {
         rig.put(&format!("key{at}"), b"1");
@@ -152,7 +152,7 @@ fn a_page_that_is_stopped_says_where_to_go_on() {
 }
 
 #[test]
-fn a_removal_that_is_stopped_tells_in_which_ranges_nothing_is_left() {
+fn a_stopped_removal_reports_the_ranges_that_it_has_finished() {
     let mut rig = Rig::new(unlimited());
     let tagged = New { tags: vec!["red"], ..New::value(b"1") };
     for at in 0..5_000 {
@@ -175,7 +175,7 @@ fn a_removal_that_is_stopped_tells_in_which_ranges_nothing_is_left() {
 
 /// Otherwise applying a cluster state, which takes the lock once per range, could take longer than a lease lasts.
 #[test]
-fn who_waits_for_a_shard_gets_it_before_a_walk_takes_it_again() {
+fn a_waiting_thread_gets_a_shard_before_a_walk_locks_it_again() {
     let mut rig = Rig::with(Options { shards: 1, ..Options::new(5) }, unlimited());
     for at in 0..20_000 {
         rig.put(&format!("key{at}"), b"1");
@@ -250,7 +250,7 @@ fn a_removal_takes_records_that_are_changed_while_it_runs() {
 }
 
 #[test]
-fn a_purge_answers_the_same_again_whoever_freed_the_records() {
+fn a_repeated_purge_returns_the_same_count() {
     let mut rig = Rig::new(unlimited());
     for at in 0..1_000 {
         rig.put(&format!("key{at}"), b"1");

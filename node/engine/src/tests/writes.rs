@@ -17,7 +17,7 @@ fn item(rig: &Rig, key: &str, action: Action<'_>) -> Item {
 }
 
 #[test]
-fn a_write_that_is_sent_again_is_applied_once() {
+fn a_write_that_is_retried_is_applied_once() {
     let mut rig = Rig::new(unlimited());
     let set = |value| Action::Set { n: 5, record: New::value(value).record() };
     let Outcome::Stored { version, .. } = rig.send(rig.op("a", set(b"1")), false, 5) else { panic!("not stored") };
@@ -41,7 +41,7 @@ fn a_write_that_is_sent_again_is_applied_once() {
 }
 
 #[test]
-fn a_retry_over_a_change_of_epoch_is_answered_by_the_table_or_done() {
+fn a_retry_across_epochs_gets_its_stored_result_or_is_applied() {
     let mut rig = Rig::new(unlimited());
     let set = |n| Action::Set { n, record: New::value(b"1").record() };
     assert!(matches!(rig.send(rig.op("a", set(1)), false, 1), Outcome::Stored { .. }));

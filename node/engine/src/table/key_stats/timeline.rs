@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_counted_since_the_last_look_belongs_to_its_time() {
+    fn growth_is_attributed_to_the_slot_of_the_previous_sample() {
         let mut lines = Timelines::default();
         assert!(lines.is_over(at(6_000)));
         lines.sample(at(6_000), operations(0));

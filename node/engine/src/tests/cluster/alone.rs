@@ -89,7 +89,7 @@ impl World {
 
 #[test]
 #[ignore = "prints figures; nothing can fail"]
-fn copies_without_room_when_nobody_makes_any_for_them() {
+fn stuck_writes_when_primaries_never_evict_for_replicas() {
     for (limit, largest) in LOADS {
         for headroom in [2, 10, 30] {
             let (mut writes, mut stuck) = (0, 0);

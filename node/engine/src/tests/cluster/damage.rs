@@ -95,7 +95,7 @@ fn a_chunk_whose_checksum_is_wrong_is_not_taken() {
 }
 
 #[test]
-fn numbers_at_the_ends_are_refused_or_change_nothing() {
+fn extreme_numbers_are_refused_or_change_nothing() {
     let mut world = World::calm();
     let keys: Vec<String> = (0..4).map(|n| world.key_in(0, n)).collect();
     keys.iter().for_each(|key| world.put(0, key, "1"));
@@ -124,7 +124,7 @@ fn numbers_at_the_ends_are_refused_or_change_nothing() {
 }
 
 #[test]
-fn broken_replies_are_survived() {
+fn corrupted_responses_cause_no_panic() {
     let mut rng = Rng(11);
     for _ in 0..60 {
         let mut world = World::calm();

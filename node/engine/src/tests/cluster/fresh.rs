@@ -80,7 +80,7 @@ impl World {
 
 /// A full replica makes its primary evict, and the easiest victim would often be the record that was just written.
 #[test]
-fn what_was_just_written_is_there_however_little_fits() {
+fn a_write_can_be_read_back_however_small_the_limit() {
     for seed in super::seeds() {
         let config = CacheConfig { max_items: 10, ..unlimited() };
         let mut world = World::of(Log::new(config.clone(), 2, false, 5), config, 300);

@@ -10,7 +10,7 @@ use crate::Outcome;
 
 /// Otherwise a frequently written item of several megabytes would keep its range at one replica.
 #[test]
-fn a_copy_that_keeps_up_does_not_begin_anew_for_a_large_write() {
+fn a_replica_that_keeps_up_does_not_begin_anew_for_a_large_write() {
     let mut world = single();
     let (small, large) = ("1".repeat(100_000), "1".repeat(3 << 20));
     for n in 0..40 {
@@ -35,7 +35,7 @@ fn a_copy_that_keeps_up_does_not_begin_anew_for_a_large_write() {
 
 /// The primary keeps only a bounded tail for an unresponsive pending member.
 #[test]
-fn a_copy_that_is_silent_while_it_is_filled_holds_up_no_large_writes() {
+fn a_replica_that_is_silent_while_it_is_filled_holds_up_no_large_writes() {
     let mut world = single();
     let (key, large) = (world.key_in(0, 0), "1".repeat(4_500_000));
     world.put(0, &key, &large);
@@ -49,7 +49,7 @@ fn a_copy_that_is_silent_while_it_is_filled_holds_up_no_large_writes() {
 }
 
 #[test]
-fn a_copy_that_is_silent_while_it_is_filled_holds_up_no_removal() {
+fn a_replica_that_is_silent_while_it_is_filled_holds_up_no_removal() {
     let mut world = single();
     let (one, other) = (world.key_in(0, 0), world.key_in(0, 1));
     world.put(0, &one, "1");

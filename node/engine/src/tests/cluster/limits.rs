@@ -19,7 +19,7 @@ fn items(world: &World, at: usize) -> u64 {
 }
 
 #[test]
-fn a_primary_leaves_a_fiftieth_to_copies() {
+fn a_primary_leaves_a_fiftieth_to_replicas() {
     let mut world = limited(100, 0);
     for n in 0..150 {
         let key = world.key_in(0, n);
@@ -33,7 +33,7 @@ fn a_primary_leaves_a_fiftieth_to_copies() {
 }
 
 #[test]
-fn a_full_copy_makes_way_until_it_leads_its_share_and_then_refuses() {
+fn a_full_replica_makes_way_until_it_leads_its_share_and_then_refuses() {
     let mut world = limited(10, 0);
     // The node at index 1 leads range 1 and replicates range 0, so both ranges use its memory.
     for n in 0..8 {
@@ -75,7 +75,7 @@ fn full_and_about_to_store() -> (World, Executed) {
 }
 
 #[test]
-fn what_comes_later_in_a_message_makes_room_for_what_came_first() {
+fn later_effects_in_a_batch_make_room_for_earlier_ones() {
     let (mut world, set) = full_and_about_to_store();
     assert!(world.send((0, 1), super::calm::WIDE));
     world.deliver((0, 1), true);
@@ -88,7 +88,7 @@ fn what_comes_later_in_a_message_makes_room_for_what_came_first() {
 }
 
 #[test]
-fn nothing_is_evicted_for_a_copy_that_is_about_to_hear_of_a_removal() {
+fn nothing_is_evicted_for_a_replica_while_a_removal_is_in_flight() {
     let (mut world, set) = full_and_about_to_store();
     let one = GatherLimits { bytes_max: 1, ..super::calm::WIDE };
     while world.send((0, 1), one) {}
@@ -124,7 +124,7 @@ fn removals_that_follow_make_room_in_one_step() {
 }
 
 #[test]
-fn a_node_full_of_copies_asks_for_room() {
+fn a_node_full_of_replicas_asks_for_room() {
     let mut world = limited(10, 0);
     for n in 0..12 {
         let key = world.key_in(0, n);
@@ -147,7 +147,7 @@ fn a_node_full_of_copies_asks_for_room() {
 }
 
 #[test]
-fn what_was_promoted_goes_in_the_order_of_its_last_use() {
+fn after_a_takeover_records_are_evicted_by_their_last_use() {
     let mut world = limited(20, 0);
     for n in 0..10 {
         let key = world.key_in(0, n);
@@ -199,7 +199,7 @@ fn a_large_record_finds_room_among_thousands_of_small_ones() {
 }
 
 #[test]
-fn a_lowered_limit_takes_from_all_copies_alike() {
+fn a_lowered_limit_takes_from_all_replicas_alike() {
     let mut world = World::calm();
     for n in 0..40 {
         let key = world.key_in(0, n);
@@ -221,7 +221,7 @@ fn a_lowered_limit_takes_from_all_copies_alike() {
 }
 
 #[test]
-fn a_node_over_a_lowered_limit_that_holds_copies_alone_has_their_primaries_evict() {
+fn a_node_over_a_lowered_limit_that_holds_replicas_alone_has_their_primaries_evict() {
     let mut world = World::calm();
     world.hand_over(1, 2);
     world.apply_state_on_all();

@@ -84,7 +84,7 @@ fn no_order_of_events_loses_a_write_or_shows_an_older_one() {
 }
 
 #[test]
-fn with_limits_and_expiry_copies_stay_equal_and_limits_hold() {
+fn with_limits_and_expiry_replicas_stay_equal_and_limits_hold() {
     explore(Kind::Limited);
 }
 

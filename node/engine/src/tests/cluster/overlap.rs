@@ -40,7 +40,7 @@ fn exchange_one((from, to): (&Engine, &Engine), (from_at, to_at): (usize, usize)
 
 /// A new primary receives a promise while it is still applying the state that contains a clear.
 #[test]
-fn what_a_former_primary_tells_meanwhile_is_not_lost_to_a_clear_of_the_same_state() {
+fn an_early_promise_is_not_lost_to_a_clear_in_the_same_state() {
     let mut world = World::calm();
     let (key, namespace) = (world.key_in(0, 0), world.log.namespaces()[0]);
     world.log.propose(Command::Clear { namespace, backend: World::backend() }).expect("it is there");

@@ -23,7 +23,7 @@ pub(super) fn single() -> World {
 }
 
 #[test]
-fn effects_that_come_while_a_copy_begins_are_kept_for_it() {
+fn effects_are_kept_for_a_pending_member_while_its_fill_starts() {
     let mut world = World::calm();
     let keys: Vec<String> = (0..3).map(|n| world.key_in(0, n)).collect();
     world.plan_for(&[0, 1, 2]);
@@ -45,7 +45,7 @@ fn effects_that_come_while_a_copy_begins_are_kept_for_it() {
 }
 
 #[test]
-fn a_copy_is_not_promoted_before_it_holds_what_was_committed_without_it() {
+fn a_replica_is_not_promoted_before_it_holds_what_was_committed_without_it() {
     let mut world = single();
     let key = world.key_in(0, 0);
     world.put(0, &key, "1");
@@ -69,7 +69,7 @@ fn a_copy_is_not_promoted_before_it_holds_what_was_committed_without_it() {
 }
 
 #[test]
-fn what_was_told_on_a_lost_connection_is_told_again() {
+fn a_commit_notice_on_a_lost_connection_is_resent() {
     let mut world = World::calm();
     let key = world.key_in(0, 0);
     drop(world.set(0, &key, "1"));
@@ -83,7 +83,7 @@ fn what_was_told_on_a_lost_connection_is_told_again() {
 }
 
 #[test]
-fn a_range_opens_though_its_new_primary_holds_nothing_but_copies() {
+fn a_range_opens_though_its_new_primary_holds_nothing_but_replicas() {
     let mut world = World::calm_with(CacheConfig { max_items: 10, ..unlimited() });
     world.hand_over(1, 2);
     world.apply_state_on_all();
@@ -108,7 +108,7 @@ fn a_range_opens_though_its_new_primary_holds_nothing_but_copies() {
 }
 
 #[test]
-fn a_retry_over_a_loss_of_all_copies_is_unknown() {
+fn a_retry_over_a_loss_of_all_replicas_is_unknown() {
     let mut world = single();
     let key = world.key_in(0, 0);
     let n = world.n();
@@ -183,7 +183,7 @@ fn an_eviction_is_shown_only_when_it_is_committed() {
 }
 
 #[test]
-fn a_clear_in_between_does_not_fill_a_copy_anew() {
+fn a_clear_in_between_does_not_fill_a_replica_anew() {
     let mut world = single();
     for n in 0..4 {
         let key = world.key_in(0, n);
@@ -227,7 +227,7 @@ fn a_range_opens_only_when_all_its_members_hold_its_history() {
 }
 
 #[test]
-fn copies_are_silent_while_their_space_is_cleared() {
+fn replicas_serve_no_reads_while_their_space_is_cleared() {
     let mut world = World::calm();
     let key = world.key_in(0, 0);
     world.put(0, &key, "1");
@@ -285,7 +285,7 @@ fn what_was_there_before_a_clear_is_not_shown_after_it() {
 }
 
 #[test]
-fn a_copy_is_not_promoted_while_what_it_never_had_is_uncommitted() {
+fn a_replica_is_not_promoted_while_what_it_never_had_is_uncommitted() {
     let mut world = World::calm();
     let key = world.key_in(0, 0);
     // The other in-sync member does not acknowledge this write. The new member's history starts after it, so that
@@ -302,7 +302,7 @@ fn a_copy_is_not_promoted_while_what_it_never_had_is_uncommitted() {
 }
 
 #[test]
-fn a_copy_that_is_complete_acknowledges_before_a_write_is_told() {
+fn a_write_waits_for_a_pending_member_whose_fill_is_complete() {
     let mut world = single();
     let key = world.key_in(0, 0);
     world.add_pending(0, 2);
@@ -321,7 +321,7 @@ fn a_copy_that_is_complete_acknowledges_before_a_write_is_told() {
 }
 
 #[test]
-fn a_copy_that_was_filled_knows_what_was_done_before() {
+fn a_filled_replica_knows_the_results_of_earlier_operations() {
     let mut world = single();
     let key = world.key_in(0, 0);
     let n = world.n();

@@ -12,7 +12,7 @@ use crate::{
 };
 
 #[test]
-fn a_new_primary_answers_a_retry_with_the_reply_of_the_former_one() {
+fn a_new_primary_gives_a_retry_the_reply_of_the_former_one() {
     let long = "v".repeat(100);
     for (commands, then) in [
         ("hincrby KEY n 1".to_owned(), ":2"),

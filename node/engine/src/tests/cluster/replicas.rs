@@ -19,7 +19,7 @@ use super::{
 use crate::{CommitOutcome, MembershipProposal, Outcome, replica::TAIL_MAX, tests::rig::New};
 
 #[test]
-fn what_a_frame_has_written_goes_to_a_copy_as_one_message_and_wakes_once() {
+fn the_writes_of_a_frame_are_replicated_in_one_batch_with_one_wake_up() {
     let mut world = World::calm();
     let wakes = Arc::new(AtomicUsize::new(0));
     let count = wakes.clone();
@@ -45,7 +45,7 @@ fn what_a_frame_has_written_goes_to_a_copy_as_one_message_and_wakes_once() {
 /// A replica must learn of a commit without waiting for the next write. Otherwise it would refuse reads of that key if
 /// the primary died first.
 #[test]
-fn a_write_is_told_and_shown_when_every_copy_holds_it() {
+fn a_write_is_acknowledged_and_visible_when_every_replica_holds_it() {
     let mut world = World::calm();
     let key = world.key_in(0, 0);
     world.put(0, &key, "1");
@@ -94,7 +94,7 @@ fn removals_and_new_times_are_shown_when_they_are_committed() {
 }
 
 #[test]
-fn a_copy_hides_what_is_due_and_frees_it_when_its_primary_says_so() {
+fn a_replica_hides_expired_records_and_frees_them_on_its_primarys_order() {
     let mut world = World::calm();
     let key = world.key_in(0, 0);
     let n = world.n();
@@ -181,7 +181,7 @@ fn what_only_a_lost_primary_had_is_unknown_to_its_clients() {
 }
 
 #[test]
-fn a_copy_is_filled_while_writes_go_on_and_serves_when_it_is_promoted() {
+fn a_replica_is_filled_while_writes_go_on_and_serves_when_it_is_promoted() {
     let mut world = World::calm();
     let keys: Vec<String> = (0..60).map(|n| world.key_in(0, n)).collect();
     keys.iter().for_each(|key| world.put(0, key, "1"));
@@ -219,7 +219,7 @@ fn a_copy_is_filled_while_writes_go_on_and_serves_when_it_is_promoted() {
 /// A commit notice can reach a replica before its effect. Unless it is resent, the replica refuses reads of the key
 /// until the range's next write.
 #[test]
-fn a_commit_that_overtakes_its_effect_is_told_again() {
+fn a_commit_notice_that_overtakes_its_effect_is_resent() {
     let mut world = World::calm();
     let key = world.key_in(0, 0);
     world.plan_for(&[0, 1, 2]);
@@ -284,7 +284,7 @@ fn a_plan_that_wants_a_retired_replica_back_does_not_retire_the_other_one_too() 
 }
 
 #[test]
-fn a_node_that_stops_retires_its_copies_and_knows_what_only_it_has() {
+fn a_node_that_stops_retires_its_replicas_and_knows_what_only_it_has() {
     let mut world = World::calm();
     let (zero, one) = (world.key_in(0, 0), world.key_in(1, 0));
     world.put(0, &zero, "1");
@@ -309,7 +309,7 @@ fn a_node_that_stops_retires_its_copies_and_knows_what_only_it_has() {
 }
 
 #[test]
-fn fewer_copies_than_asked_for_refuse_writes_and_nothing_else() {
+fn fewer_replicas_than_asked_for_refuse_writes_and_nothing_else() {
     let mut world = World::calm();
     let key = world.key_in(0, 0);
     world.put(0, &key, "1");
@@ -325,7 +325,7 @@ fn fewer_copies_than_asked_for_refuse_writes_and_nothing_else() {
 }
 
 #[test]
-fn without_a_lease_nothing_is_answered() {
+fn without_a_lease_nothing_is_served() {
     let mut world = World::calm();
     let key = world.key_in(0, 0);
     world.put(0, &key, "1");
@@ -342,7 +342,7 @@ fn without_a_lease_nothing_is_answered() {
 }
 
 #[test]
-fn a_removal_of_more_than_may_wait_for_copies_goes_on_when_they_have_caught_up() {
+fn a_removal_of_more_than_may_wait_for_replicas_goes_on_when_they_have_caught_up() {
     let mut world = World::calm();
     let keys: Vec<String> = (0..3_000).map(|n| format!("key{n}")).filter(|key| world.key_range(key) == 0).collect();
     for (n, key) in keys.iter().enumerate() {
@@ -367,7 +367,7 @@ fn a_removal_of_more_than_may_wait_for_copies_goes_on_when_they_have_caught_up()
 }
 
 #[test]
-fn figures_are_those_of_the_primaries() {
+fn statistics_count_items_at_their_primaries() {
     let mut world = World::calm();
     for range in [0, 1] {
         for n in 0..5 {

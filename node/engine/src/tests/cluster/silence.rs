@@ -66,7 +66,7 @@ impl World {
 }
 
 #[test]
-fn a_new_primary_shows_all_and_goes_on_without_the_former_one_when_somebody_writes() {
+fn a_new_primary_serves_reads_and_excludes_the_former_one_for_a_write() {
     let mut world = World::calm();
     let key = world.key_in(0, 0);
     world.put(0, &key, "1");
@@ -94,7 +94,7 @@ fn a_new_primary_shows_all_and_goes_on_without_the_former_one_when_somebody_writ
 }
 
 #[test]
-fn a_member_that_was_away_has_all_that_nobody_changed_when_the_other_one_is_gone() {
+fn an_unreachable_member_keeps_its_data_and_can_take_over_later() {
     let mut world = World::calm();
     let key = world.key_in(0, 0);
     world.put(0, &key, "1");
@@ -111,7 +111,7 @@ fn a_member_that_was_away_has_all_that_nobody_changed_when_the_other_one_is_gone
 }
 
 #[test]
-fn what_may_not_be_committed_hides_its_key_until_the_range_has_gone_on() {
+fn an_uncommitted_effect_hides_its_key_until_the_takeover_ends() {
     let mut world = World::calm();
     let (key, other) = (world.key_in(0, 0), world.key_in(0, 1));
     world.put(0, &key, "1");
@@ -131,7 +131,7 @@ fn what_may_not_be_committed_hides_its_key_until_the_range_has_gone_on() {
 }
 
 #[test]
-fn a_copy_is_waited_for_until_a_client_waits_and_expiry_is_none() {
+fn a_replica_is_excluded_for_a_waiting_client_but_not_for_an_expiry() {
     let mut world = World::calm();
     let (key, brief) = (world.key_in(0, 0), world.key_in(0, 1));
     world.put(0, &key, "1");
@@ -158,7 +158,7 @@ fn a_copy_is_waited_for_until_a_client_waits_and_expiry_is_none() {
 }
 
 #[test]
-fn nobody_is_excluded_for_a_write_that_too_few_copies_would_take() {
+fn nobody_is_excluded_for_a_write_that_too_few_replicas_would_take() {
     let mut world = World::calm();
     let key = world.key_in(0, 0);
     world.put(0, &key, "1");

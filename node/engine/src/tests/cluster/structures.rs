@@ -49,7 +49,7 @@ fn count(world: &mut World, node: usize, key: &str, names: &[&str], any_copy: bo
 }
 
 #[test]
-fn an_edit_brings_a_copy_its_members_and_not_the_structure() {
+fn an_edit_replicates_its_members_and_not_the_structure() {
     let mut world = World::calm();
     let key = world.key_in(0, 0);
     large(&mut world, &key);
@@ -73,7 +73,7 @@ fn an_edit_brings_a_copy_its_members_and_not_the_structure() {
 }
 
 #[test]
-fn a_copy_that_is_filled_during_edits_holds_them_and_can_take_over() {
+fn a_replica_that_is_filled_during_edits_holds_them_and_can_take_over() {
     let mut world = World::calm();
     let key = world.key_in(0, 0);
     large(&mut world, &key);
@@ -107,7 +107,7 @@ fn a_copy_that_is_filled_during_edits_holds_them_and_can_take_over() {
 }
 
 #[test]
-fn a_copy_that_cannot_build_on_what_it_has_is_sent_the_whole() {
+fn a_replica_without_the_base_of_an_edit_is_sent_the_whole_record() {
     let mut world = World::calm();
     let key = world.key_in(0, 0);
     for name in ["a member that is long", "another one that is long"] {

@@ -9,7 +9,7 @@ use crate::tests::{
 };
 
 #[test]
-fn copies_let_go_of_the_same_values_and_have_them_after_a_takeover() {
+fn replicas_drop_the_same_cached_values_and_keep_the_rest_after_a_takeover() {
     let mut world = World::calm_with(CacheConfig { max_items: 10, ..unlimited() });
     let keys: Vec<String> = (0..30).map(|n| world.key_in(0, n)).collect();
     for (n, key) in keys.iter().enumerate() {
@@ -32,7 +32,7 @@ fn copies_let_go_of_the_same_values_and_have_them_after_a_takeover() {
 }
 
 #[test]
-fn copies_learn_what_the_backend_has_and_know_what_it_lacks_after_a_takeover() {
+fn replicas_learn_what_the_backend_has_and_know_what_it_lacks_after_a_takeover() {
     let mut world = World::calm_with(unlimited());
     let keys: Vec<String> = (0..6).map(|n| world.key_in(0, n)).collect();
     for (n, key) in keys.iter().enumerate() {
