@@ -1,4 +1,5 @@
-//! A pending timer is reset only when it must fire earlier, because a reset costs more than a spurious wake-up.
+//! A timer that is cheap to poll with a changing deadline. While it is pending, it is reset only if it must fire
+//! earlier, because a reset costs more than a spurious wake-up.
 
 use std::{
     pin::Pin,

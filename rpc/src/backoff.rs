@@ -13,8 +13,8 @@ pub struct Backoff {
 }
 
 impl Backoff {
-    /// Creates a backoff whose step doubles from `min` up to `max`. Each pause is drawn from the upper half of its
-    /// step, but is at least `min`.
+    /// Creates a backoff whose longest possible pause doubles with each retry, from `min` up to `max`. The actual pause
+    /// is a random 50 to 100% of that, and at least `min`.
     pub fn new(min: Duration, max: Duration) -> Self {
         let max = max.max(min);
         Self { min, max, next: min }
@@ -25,7 +25,7 @@ impl Backoff {
         self.next = self.min;
     }
 
-    /// Returns the next pause, and doubles the step.
+    /// Returns the next pause, and doubles the upper bound for the pause after it.
     pub fn pause(&mut self) -> Duration {
         let step = self.next;
         self.next = step.saturating_mul(2).min(self.max);

@@ -28,8 +28,8 @@ pub struct CallerOptions {
     pub queue_calls_max: usize,
     /// The most bytes of requests that may be queued for the connection. Further calls fail with `Overloaded`.
     pub queue_bytes_max: usize,
-    /// The number of waiting calls from which load is shed. A new call then fails with `Overloaded` if it would miss
-    /// its deadline at the peer's current response rate.
+    /// The number of waiting calls at which load shedding begins: a new call then fails with `Overloaded` if it would
+    /// miss its deadline at the peer's current response rate.
     pub shed_calls_min: usize,
     /// The time after which the connection is closed if a response is due and nothing at all has arrived.
     pub silence_max: Duration,
@@ -103,7 +103,7 @@ impl Caller {
     /// Starts a call and returns at once. `write` must append the request's body to the given buffer.
     ///
     /// If there is no response by `slow_at`, [`PendingCall::poll_progress`] reports the call as slow. That needs no
-    /// extra timer, because the connection's task checks it along with the deadlines.
+    /// extra timer, because the connection's task checks `slow_at` along with the deadlines.
     pub fn start(
         &self,
         method: Method,

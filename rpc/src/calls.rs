@@ -1,7 +1,7 @@
-//! The table of a link's pending calls. It is a slab whose slots are reused, so that a call needs no allocation.
+//! The table of a connection's pending calls. It is a slab whose slots are reused, so that a call needs no allocation.
 //!
-//! A call's id combines its slot with the slot's generation. A late response to a cancelled call has an old generation,
-//! and is dropped.
+//! A call's id combines its slot's index with a generation counter, which is incremented whenever the slot is freed. A
+//! late response to a cancelled call has an old generation, and is dropped.
 
 use std::{
     mem,
@@ -127,8 +127,8 @@ impl Calls {
         waiting.waker
     }
 
-    /// Polls whether the call has finished or become slow. Otherwise it registers the waker of `cx`, and moves a
-    /// replaced waker to `old`, to be dropped outside the lock.
+    /// Polls whether the call has finished or become slow. If not, it registers the waker of `cx`. The waker that this
+    /// replaces is moved to `old`, to be dropped outside the lock.
     pub(crate) fn poll(&mut self, id: u64, cx: &Context<'_>, old: &mut Option<Waker>) -> Poll<CallEvent> {
         match self.entry_mut(id).map(|entry| &mut entry.slot) {
             Some(Slot::Waiting(waiting)) => {

@@ -24,12 +24,12 @@ use crate::{
     transport::{BoxedStream, Stream},
 };
 
-/// The size of the send buffer, in bytes, from which further requests stay in the link's queue. There they still count
-/// as not sent.
+/// The limit on unsent bytes in the send buffer. Further requests stay queued in the [`Link`], so they are known to be
+/// unsent if the connection breaks.
 const UNSENT_BYTES_MAX: usize = 1 << 20;
-/// The size of the queued requests, in bytes, from which they are sent without waiting for more.
+/// The batch size, in bytes, at which queued requests are sent without waiting for more.
 const GATHER_BYTES: usize = 16 << 10;
-/// The call id of a probe, which no real call has.
+/// The call id of a liveness probe. No real call has this id.
 const PROBE_ID: u64 = u64::MAX;
 
 /// Runs one connection of `link`, from connecting until it ends.
@@ -106,7 +106,7 @@ struct Connection<'a, S> {
     alarm: Alarm,
     is_draining: bool,
     was_heard: bool,
-    /// Whether the previous poll yielded to let more requests gather.
+    /// Whether the previous poll yielded, so that more requests could join the next write.
     has_yielded: bool,
     /// A scratch list of the callers to wake, kept to reuse its allocation.
     wakers: Vec<Waker>,
@@ -147,9 +147,9 @@ impl<'a, S: Stream> Connection<'a, S> {
         }
     }
 
-    /// Returns whether to yield once before writing, because more calls are likely to follow. A write costs both sides
-    /// as much as many small calls, so a small batch first lets the worker handle the client requests that have
-    /// arrived. A single call is sent at once.
+    /// Returns whether to yield once before writing, so that more calls can join the batch. One socket write costs as
+    /// much as many small calls, and the other tasks on this thread are likely to add some. A single call is sent at
+    /// once.
     fn is_gathering(&self) -> bool {
         let (calls, bytes) = self.link.queued();
         calls > 1 && bytes < GATHER_BYTES

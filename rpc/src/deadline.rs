@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The timeout that replaces one that is too large to be added to the clock.
+/// The timeout that is used if the requested one would overflow an `Instant`.
 const FAR: Duration = Duration::from_secs(365 * 24 * 3600);
 
 /// The instant at which a caller stops waiting. It is passed down to all work that is done for the call.

@@ -1,4 +1,4 @@
-//! The errors of a call, and whether each leaves open that the call was executed.
+//! The errors of a call, and whether the call may have been executed despite each error.
 
 use ringhold_model::wire::{Fault, WireError};
 use thiserror::Error;
@@ -18,7 +18,7 @@ pub enum CallError {
     /// The request may have been sent, but no response arrived before the deadline.
     #[error("no answer within the deadline; it is unknown whether the call was executed")]
     TimedOut,
-    /// The peer responded with an error. After a few of these the call may still have been executed; see
+    /// The peer responded with an error. Some `Fault`s do not rule out that the call was executed; see
     /// [`Self::is_surely_not_executed`].
     #[error(transparent)]
     Fault(#[from] Fault),

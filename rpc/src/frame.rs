@@ -38,8 +38,8 @@ const TIMEOUT_AT: usize = METHOD_AT + 1;
 /// The smallest step, in bytes, by which the buffer of a long frame grows. The buffer grows with the data that has
 /// arrived, so a peer cannot force an allocation just by announcing a length.
 const GROWTH_BYTES_MIN: usize = 64 << 10;
-/// The buffer of a long frame grows by this multiple of the bytes that have arrived. Each step copies the buffer, so
-/// there should be few.
+/// The buffer of a long frame grows by this multiple of the bytes that have arrived. The factor is large, because each
+/// reallocation copies the buffer.
 const GROWTH_FACTOR: usize = 16;
 
 /// A violation of the framing. If the peer caused it, the connection cannot be used any more.

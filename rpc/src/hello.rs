@@ -30,8 +30,8 @@ const WELCOME_BYTES: usize = 28;
 const ACCEPTED: u8 = 0;
 const FIRST_ID: u8 = 1;
 const SECOND_ID: u8 = 2;
-/// The position of the caller's feature level in the flags byte. Releases without feature levels leave those bits zero,
-/// and ignore them.
+/// The bit position of the caller's feature level in the flags byte. Releases without feature levels send zeros in
+/// those bits, and do not read them.
 const LEVEL_SHIFT: u32 = 2;
 
 /// The caller's handshake message.
@@ -84,7 +84,7 @@ pub enum Refusal {
 }
 
 impl Welcome {
-    /// Checks that this server is in the cluster, and is the node, that `hello` asks for. Both sides make this check.
+    /// Checks that this server's cluster and node id match those that `hello` asks for. Both sides make this check.
     pub fn check(&self, hello: &Hello) -> Result<(), Refusal> {
         let unknown = ClusterId::default();
         if hello.cluster != unknown && self.cluster != unknown && hello.cluster != self.cluster {

@@ -1,5 +1,5 @@
-//! The deferred responses of a served connection. They have no timer each: the connection's task checks all their
-//! deadlines.
+//! The responses that a server produces asynchronously, for one connection. Instead of one timer per response, the
+//! connection's task checks all their deadlines.
 
 use std::{
     collections::HashMap,
@@ -25,8 +25,8 @@ type FinishedCall = (u64, Result<Vec<u8>, Fault>);
 #[derive(Default)]
 pub(crate) struct DeferredResponses {
     all: FuturesUnordered<DeferredResponse>,
-    /// The abort handles of the calls that may take long, by call id. A caller sends a cancellation when it drops such
-    /// a call.
+    /// The abort handles of the long-running calls, by call id. A caller that drops such a call sends a cancellation,
+    /// which aborts the call here.
     cancellable: HashMap<u64, AbortHandle>,
     /// A lower bound on the deadlines of all pending calls.
     earliest: Option<Instant>,
@@ -87,8 +87,8 @@ impl DeferredResponses {
     /// Expires the calls whose deadline is at or before `passed`. Each is polled once more, and fails with
     /// `DeadlinePassed` if it is still pending.
     ///
-    /// All timers up to `passed` must have fired. A wait inside the call that has the same deadline then sees its own
-    /// timeout, which a backend needs in order to count the failure.
+    /// All timers up to `passed` must already have fired. That way a timeout inside the call, such as that of a backend
+    /// request with the same deadline, fires first, and the backend can count the failure.
     pub(crate) fn expire(&mut self, passed: Instant) {
         if self.earliest.is_none_or(|earliest| passed < earliest) {
             return;

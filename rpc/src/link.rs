@@ -36,8 +36,8 @@ pub(crate) struct Link {
     pub(crate) options: CallerOptions,
     pub(crate) connector: Arc<dyn Connector>,
     tracker: TaskTracker,
-    /// Written by callers, which add and cancel calls, and by the connection's task, which delivers responses and
-    /// changes the phase. On the data channel both run on one thread, so the lock is never contended there.
+    /// The mutable state. Callers add and cancel calls, and the connection's task delivers responses and changes the
+    /// phase. On the data channel, the callers and the task share one thread, so the lock is never contended there.
     state: Mutex<State>,
 }
 
@@ -51,7 +51,7 @@ pub(crate) enum End {
     PeerShutDown,
 }
 
-/// The state of the link that the connection's task acts on.
+/// A snapshot of the shared [`Link`] state, from which the connection's task decides what to do next.
 pub(crate) struct LinkStatus {
     pub(crate) is_closed: bool,
     /// The earliest instant at which a call times out or becomes slow.
@@ -268,8 +268,8 @@ impl PendingCall {
     pub fn poll_progress(&mut self, cx: &mut Context<'_>) -> Poll<Progress> {
         let mut old = None;
         let event = self.link.state.lock().calls.poll(self.id, cx, &mut old);
-        // The old waker is dropped outside the lock. Dropping a task's last waker may drop the task, and with it other
-        // calls of this link.
+        // The old waker is dropped outside the lock, to avoid a deadlock. Dropping a task's last waker may drop the
+        // task and its other pending calls, which take the same lock to cancel themselves.
         drop(old);
         event.map(|event| match event {
             CallEvent::Finished(outcome) => {

@@ -17,7 +17,7 @@ use crate::{
 /// spinning.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// The most connections beyond the limit that are being refused with `Refusal::Full` at once. Further ones are closed
+/// The most excess connections that may be open at once just to be told `Refusal::Full`. Further ones are closed
 /// without a handshake.
 const REFUSING_MAX: usize = 64;
 

@@ -46,9 +46,9 @@ struct Wire(Mutex<WireState>);
 #[derive(Debug, Default)]
 struct WireState {
     is_cut: bool,
-    /// The number of resets so far. Connections from an earlier generation are broken.
+    /// The number of resets so far. A connection that was opened before the latest reset is broken.
     generation: u64,
-    /// The tasks to wake at the next cut, heal or reset.
+    /// The tasks to wake when the link is next cut, healed or reset.
     wakers: Vec<Waker>,
 }
 
@@ -107,7 +107,7 @@ impl Wire {
         wakers.into_iter().for_each(Waker::wake);
     }
 
-    /// Waits until the link is not cut, and returns its generation.
+    /// Waits until the link is not cut, and returns the number of its resets so far.
     async fn passable(&self) -> u64 {
         std::future::poll_fn(|cx| {
             let mut state = self.0.lock();

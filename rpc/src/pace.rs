@@ -1,5 +1,5 @@
-//! Timers for background loops. They slow down while there is no activity, because waking a thread 40 times per second
-//! costs more than everything else that an idle process does.
+//! Timers for periodic background tasks. The timers slow down while the process is idle, because waking a thread 40
+//! times per second costs more than everything else that an idle process does.
 
 use std::{
     sync::atomic::{AtomicU32, Ordering::Relaxed},
@@ -10,25 +10,26 @@ use tokio::{sync::Notify, time::Instant};
 
 use crate::ticks::Ticks;
 
-/// The period of [`Pace::watch`].
+/// The interval at which [`Pace::watch`] checks whether the process has become idle.
 const WATCH_PERIOD: Duration = Duration::from_millis(100);
 
-/// The timer that a group of loops shares. Activity restores their usual periods at once.
+/// A timer that periodic background tasks share. It slows them down while the process is idle, and restores their usual
+/// periods as soon as there is activity.
 #[derive(Debug)]
 pub struct Pace {
     ticks: Ticks,
     idle_period: Duration,
-    /// The number of [`WATCH_PERIOD`]s without activity after which the loops are idle.
+    /// The number of [`WATCH_PERIOD`]s without activity after which the process counts as idle.
     idle_after: u32,
-    /// The number of periods since the last activity, up to `idle_after`. Relaxed ordering suffices, because a loop
-    /// that misses a change is only late by one period.
+    /// The number of [`WATCH_PERIOD`]s since the last activity, up to `idle_after`. Relaxed ordering suffices, because
+    /// a background task that misses a change is only late by one period.
     quiet_periods: AtomicU32,
     resumed: Notify,
 }
 
 impl Pace {
-    /// Creates the timer. After `idle_after` without activity, all loops run once per `idle_period`, which should be a
-    /// multiple of their usual periods.
+    /// Creates the timer. After `idle_after` without activity, the tasks that use it run only once per `idle_period`.
+    /// `idle_period` should be a multiple of their usual periods.
     pub fn new(idle_after: Duration, idle_period: Duration) -> Self {
         let idle_after = idle_after.div_duration_f64(WATCH_PERIOD).ceil() as u32;
         Self {
@@ -40,12 +41,12 @@ impl Pace {
         }
     }
 
-    /// Returns whether the loops have slowed down.
+    /// Returns whether the process is idle, which slows down the background tasks that use this timer.
     pub fn is_idle(&self) -> bool {
         self.quiet_periods.load(Relaxed) >= self.idle_after
     }
 
-    /// Records activity that may give the loops work, and restores their usual periods.
+    /// Records activity, such as a request. Background tasks that had slowed down return to their usual periods.
     #[inline]
     pub fn note_activity(&self) {
         if self.quiet_periods.load(Relaxed) != 0 && self.quiet_periods.swap(0, Relaxed) >= self.idle_after {
@@ -53,8 +54,8 @@ impl Pace {
         }
     }
 
-    /// Completes at the next multiple of `period`. While the loops are idle it completes later, or when activity
-    /// resumes.
+    /// Completes at the next multiple of `period`. While the process is idle, it waits for the next multiple of the
+    /// longer idle period instead, or until activity resumes.
     pub fn next(&self, period: Duration) -> impl Future<Output = ()> {
         let resumed = self.resumed.notified();
         let is_idle = self.is_idle();
@@ -68,13 +69,14 @@ impl Pace {
         }
     }
 
-    /// Returns the next multiple of `period`, for a timer that must not slow down but can share a wake-up with the
-    /// loops.
+    /// Returns the next multiple of `period`, even while the process is idle. A timer that is set to this instant
+    /// shares its wake-up with the other background tasks.
     pub fn next_multiple(&self, period: Duration) -> Instant {
         self.ticks.next(period).deadline()
     }
 
-    /// Counts the periods without activity, and never returns. The loops slow down only while this future is polled.
+    /// Detects idleness by counting the periods without activity, and never returns. Unless this future is polled,
+    /// [`Pace::next`] never slows down.
     pub async fn watch(&self) {
         loop {
             self.next(WATCH_PERIOD).await;

@@ -23,8 +23,8 @@ const READ_BYTES: usize = 64 << 10;
 const READ_BYTES_MIN: usize = 8 << 10;
 /// The capacity, in bytes, up to which an empty buffer is always kept for reuse.
 pub(crate) const KEEP_BYTES_MAX: usize = 1 << 20;
-/// The capacity, in bytes, up to which an empty buffer is kept for [`LARGE_KEPT`] after the last large frame. Growing
-/// it anew for each such frame would copy it several times, and cause page faults.
+/// The largest empty buffer, in bytes, that is kept for [`LARGE_KEPT`] after a large frame. Growing a new buffer for
+/// each large frame would cause several copies and page faults.
 const LARGE_BYTES_MAX: usize = 16 << 20;
 const LARGE_KEPT: Duration = Duration::from_secs(1);
 const LARGE_FRAME_BYTES: usize = 256 << 10;
@@ -127,8 +127,8 @@ impl<S: Stream> Pipe<S> {
         }
     }
 
-    /// Returns whether an empty buffer of this capacity is kept. Both ends poll their connection about once per second,
-    /// so a large buffer is freed in time.
+    /// Returns whether to keep an empty buffer of this capacity for reuse. Even an idle connection is polled about once
+    /// per second, which repeats this check and frees a large buffer.
     fn should_keep(&self, capacity: usize) -> bool {
         capacity <= KEEP_BYTES_MAX
             || (capacity <= LARGE_BYTES_MAX && self.large_at.is_some_and(|at| at.elapsed() < LARGE_KEPT))
@@ -144,9 +144,9 @@ impl<S: Stream> Pipe<S> {
         }
         let wanted = frame::capacity_wanted(&self.inbox);
         let spare = self.inbox.capacity() - self.inbox.len();
-        // Avoid allocating while any capacity is left. The last frames are usually dropped before more data arrives,
-        // and their space can then be reclaimed without page faults. Until then, a small remainder suffices to find
-        // that there is nothing to read.
+        // Allocate only if the next read needs it. The frames that still borrow from the buffer are usually dropped
+        // before more data arrives, and reusing their space avoids page faults. Until then, even one spare byte is
+        // enough for a read that finds no data.
         if spare < wanted.max(READ_BYTES_MIN)
             && !self.inbox.try_reclaim(wanted.max(READ_BYTES_MIN))
             && spare < wanted.max(1)

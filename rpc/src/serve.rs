@@ -151,8 +151,8 @@ impl Extend<u8> for ReplyBuffer {
 /// The limits and timeouts of one served connection.
 #[derive(Clone, Copy, Debug)]
 pub struct ServeLimits {
-    /// The most deferred responses that may be pending. Further deferred calls fail with `Overloaded`, or with
-    /// `Unknown` if they [may have written](Method::writes_at_once).
+    /// The most deferred responses that may be pending. Further deferred calls fail with `Overloaded`. If such a call
+    /// [may already have changed data](Method::writes_at_once), it fails with `Unknown` instead.
     pub in_flight_max: usize,
     /// The most bytes of responses that may wait to be sent. Above that, no more requests are read, which applies
     /// backpressure.

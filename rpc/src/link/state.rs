@@ -116,7 +116,7 @@ impl State {
     /// 0, so the peer does not execute it. Returns the current instant, or `None` if the queue was empty.
     pub(super) fn take_queued(&mut self, outbox: &mut Vec<u8>) -> Option<Instant> {
         if self.queue.is_empty() {
-            // The queue and the outbox swap buffers, but only the outbox frees an oversized one, so hand it over.
+            // Only the outbox frees an oversized buffer. If the queue has one, swap it into the outbox to get it freed.
             if outbox.is_empty() && self.queue.capacity() > outbox.capacity().max(crate::pipe::KEEP_BYTES_MAX) {
                 mem::swap(outbox, &mut self.queue);
             }
@@ -135,9 +135,10 @@ impl State {
         Some(now)
     }
 
-    /// Cancels a call. If its request was sent and may take long, a cancellation is queued for the peer.
+    /// Cancels a call. If it is a long-running call that was already sent, a cancellation is queued for the peer.
     ///
-    /// Returns the call's waker, to be dropped, and the task's waker, to be woken. Both must happen outside the lock.
+    /// Returns the call's waker, to be dropped, and the waker of the connection's task, to be woken. Both must happen
+    /// outside the lock.
     pub(super) fn cancel(&mut self, id: u64, method: Method) -> (Option<Waker>, Option<Waker>) {
         let mut task = None;
         if method.may_take_long() && matches!(self.phase, Phase::Open) && self.calls.is_in_flight(id) {

@@ -24,8 +24,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval between log warnings about a certificate that expires soon.
 const REMINDER_INTERVAL: Duration = Duration::from_secs(24 * 3_600);
 
-/// The number of days before a certificate's expiry from which [`certificate_warnings`] reports it. It matches the
-/// Prometheus alert.
+/// [`certificate_warnings`] reports a certificate that expires within this many days. The Prometheus alert has the same
+/// threshold.
 const EXPIRY_WARNING_DAYS: i64 = 14;
 
 /// The expiry time of each loaded certificate, by the name of its owner. It is global to the process, like the metrics

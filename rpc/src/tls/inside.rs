@@ -88,8 +88,8 @@ impl Tls {
         self.followed.current().me.clone()
     }
 
-    /// Returns a server configuration that presents the same certificate but requests no client certificate, for ports
-    /// such as that of health and metrics.
+    /// Returns a server configuration that presents this process's certificate but requests no client certificate. It
+    /// is meant for ports such as the health and metrics port.
     pub fn without_clients_certificate(&self) -> Arc<ServerConfig> {
         Arc::clone(&self.followed.current().health)
     }

@@ -136,7 +136,8 @@ impl Sections {
         if sections.labels.is_empty() { Err(Unfit::NotPem) } else { Ok(sections) }
     }
 
-    /// Parses the section whose label `text` begins with, and returns the text after that section.
+    /// Parses one PEM section, and returns the text after it. `text` must start at the section's label, just after
+    /// `-----BEGIN `.
     fn take<'a>(&mut self, text: &'a str) -> Result<&'a str, Unfit> {
         let is_label = |label: &str| {
             let is_plain =

@@ -251,8 +251,8 @@ async fn small_calls_wait_one_turn_for_others_and_one_that_is_alone_does_not() {
         caller.call(ECHO, b"connects", soon()).await.unwrap();
         let start = |caller: &ringhold_rpc::Caller| caller.start(ECHO, (soon(), None), |_| Ok(())).unwrap();
         let calls: Vec<_> = (0..first).map(|_| start(&caller)).collect();
-        // The nested task starts its call after the connection's task has run once, and after the server's task if that
-        // was woken.
+        // Spawning twice delays this call until the connection's task has run once. If that task wrote to the server,
+        // the server's task has run by then too.
         let other = caller.clone();
         let mut tasks = tokio::task::JoinSet::new();
         tasks.spawn(async move {

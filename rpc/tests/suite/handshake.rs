@@ -92,7 +92,8 @@ async fn the_caller_learns_who_answered(net: Net) {
     assert_eq!(caller.welcome(), Some(Welcome { cluster: CLUSTER, node: Some(NODE) }));
 }
 
-/// The caller checks the handshake too, so it rejects a server of another cluster that accepts every caller.
+/// The caller checks the handshake too. It rejects a server from another cluster, even if that server accepts the
+/// caller.
 async fn a_server_that_is_a_stranger_is_refused(net: Net) {
     let (mut listener, address) = net.listen(None).await;
     let serve = async {

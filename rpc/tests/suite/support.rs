@@ -36,11 +36,11 @@ pub(crate) const NODE: NodeId = NodeId(3);
 pub(crate) const ECHO: Method = Method::Point;
 /// The method that echoes its body, a little-endian u64, once [`TestService::gate`] is at or below that number.
 pub(crate) const GATED: Method = Method::Watch;
-/// Like `GATED`, but a method that counts as possibly having written before it waits.
+/// Like `GATED`, but the server assumes that this method may have changed data before it starts to wait.
 pub(crate) const GATED_WRITE: Method = Method::PointWait;
 /// The method that always fails with `Fault::NotPrimary`.
 pub(crate) const FAILS: Method = Method::Stats;
-/// The method that responds with as many zero bytes as its body, a little-endian u64, specifies.
+/// The method that responds with N zero bytes, where N is its body as a little-endian u64.
 pub(crate) const ZEROS: Method = Method::Scan;
 /// The method that never responds. [`TestService::dropped`] counts how often its future is dropped.
 pub(crate) const NEVER: Method = Method::Purge;
