@@ -8,7 +8,7 @@ use std::{
 };
 
 use futures_util::future::join_all;
-use ringhold_harness::{client::Api, cluster::Cluster, wait};
+use ringhold_harness::{client::Api, cluster::Cluster, server::Server, wait};
 use ringhold_model::config::Backend;
 use ringhold_node::backend::{RowKey, Settings};
 use serde_json::{Value, json};
@@ -18,7 +18,6 @@ use crate::{
     cluster::{all_there, batches, conditions, item, listings, removals, set, start, survives},
     outages::{ANSWER_MAX, degraded, healthy},
     restarts::{kill_all, killed_under_load, outlive, restart_all},
-    servers::Server,
     tiers::through,
 };
 

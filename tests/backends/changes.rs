@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use ringhold_harness::{client::Api, direct::Direct, wait};
+use ringhold_harness::{client::Api, direct::Direct, server::Server, wait};
 use ringhold_model::{
     RouterId, Version,
     config::Backend,
@@ -13,10 +13,7 @@ use ringhold_model::{
 use ringhold_node::backend::{Driver, Envelope, Maker, Put, Row, RowKey, Stamp, WriteKind};
 use serde_json::{Value, json};
 
-use crate::{
-    cluster::{item, set, start_patient},
-    servers::Server,
-};
+use crate::cluster::{item, set, start_patient};
 
 /// Checks that these operations behave on `backend` as they do in memory.
 pub async fn change_items(api: &Api, backend: &str) {

@@ -5,12 +5,13 @@ use std::{collections::BTreeMap, time::Duration};
 use ringhold_harness::{
     client::Api,
     cluster::{Cluster, Options},
+    server::Server,
     wait,
 };
 use ringhold_node::backend::{DatabaseSettings, Settings};
 use serde_json::{Value, json};
 
-use crate::{changes::change_items, servers::Server};
+use crate::changes::change_items;
 
 /// Starts a cluster with the given backend settings.
 pub async fn start(nodes: usize, backends: Settings) -> Cluster {

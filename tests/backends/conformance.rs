@@ -1,15 +1,13 @@
 //! The conformance suite that every backend driver must pass.
 
 use bytes::Bytes;
-use ringhold_harness::wait;
+use ringhold_harness::{server::Server, wait};
 use ringhold_model::{ClusterId, Epoch, Version, value::Kind};
 use ringhold_node::backend::{
     DatabaseSettings, Driver, Envelope, Error, Put, Row, RowKey, Stamp, database::Database, file::Files,
     memcached::Memcached,
 };
 use serde_json::value::RawValue;
-
-use crate::servers::Server;
 
 /// Whether a driver can list its rows.
 #[derive(Clone, Copy, PartialEq, Eq)]

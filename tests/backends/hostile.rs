@@ -1,14 +1,13 @@
 //! Keys and TTLs that would break a backend's protocol, path handling or time arithmetic if a driver did not escape or
 //! convert them.
 
-use ringhold_harness::client::Api;
+use ringhold_harness::{client::Api, server::Server};
 use ringhold_node::backend::{DatabaseSettings, Driver, Settings, file::Files};
 use serde_json::{Value, json};
 
 use crate::{
     cluster::start_patient,
     conformance::{key, row, stamp},
-    servers::Server,
 };
 
 const KEYS: &[&str] = &[

@@ -7,13 +7,12 @@ use std::{
 };
 
 use futures_util::future::join_all;
-use ringhold_harness::{client::Api, wait};
+use ringhold_harness::{client::Api, server::Server, wait};
 use serde_json::json;
 
 use crate::{
     cluster::{item, set, start},
     outages::{ANSWER_MAX, degraded, healthy},
-    servers::Server,
 };
 
 /// The number of concurrent writers, each with its own key.

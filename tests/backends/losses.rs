@@ -3,13 +3,13 @@
 use std::{collections::BTreeSet, fs, process::Command};
 
 use futures_util::future::join_all;
-use ringhold_harness::wait;
+use ringhold_harness::{
+    server::{Server, database_at, redis_at},
+    wait,
+};
 use ringhold_node::backend::{Driver, Error, Put, Row, redis::Redis};
 
-use crate::{
-    conformance::{Lists, conforms, key, row, stamp},
-    servers::{Server, database_at, redis_at},
-};
+use crate::conformance::{Lists, conforms, key, row, stamp};
 
 /// Returns the rows with the given numbers in a namespace, each with a value of `bytes` bytes.
 fn rows(namespace: &str, numbers: std::ops::Range<u64>, bytes: usize) -> Vec<Row> {

@@ -1,7 +1,7 @@
 //! Tests several memcached servers, one of which fails.
 
 use futures_util::future::join_all;
-use ringhold_harness::{client::Api, wait};
+use ringhold_harness::{client::Api, server::Server, wait};
 use ringhold_model::config::Backend;
 use ringhold_node::backend::Settings;
 use serde_json::json;
@@ -9,7 +9,6 @@ use serde_json::json;
 use crate::{
     cluster::{set, start},
     outages::degraded,
-    servers::Server,
     tiers::through,
 };
 

@@ -2,14 +2,15 @@
 
 use std::time::{Duration, Instant};
 
-use ringhold_harness::{client::Api, wait};
+use ringhold_harness::{
+    client::Api,
+    server::{Server, redis_at},
+    wait,
+};
 use ringhold_node::backend::{DatabaseSettings, Settings};
 use serde_json::{Value, json};
 
-use crate::{
-    cluster::{item, set, start},
-    servers::{Server, redis_at},
-};
+use crate::cluster::{item, set, start};
 
 /// The longest time that a request may take in these tests: its timeout, plus a margin for busy machines.
 pub const ANSWER_MAX: Duration = Duration::from_secs(10);

@@ -4,6 +4,7 @@ use futures_util::future::join_all;
 use ringhold_harness::{
     cluster::Cluster,
     direct::{self, Direct, Read},
+    server::Server,
     wait,
 };
 use ringhold_model::{
@@ -17,7 +18,6 @@ use crate::{
     cluster::{item, set, start},
     outages::healthy,
     restarts::{in_tiers, kill_all},
-    servers::Server,
     tiers::through,
 };
 

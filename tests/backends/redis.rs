@@ -4,7 +4,11 @@ use std::{fs, time::Duration};
 
 use futures_util::future::join_all;
 use rcgen::{CertifiedKey, generate_simple_self_signed};
-use ringhold_harness::{process::free_address, wait};
+use ringhold_harness::{
+    process::free_address,
+    server::{Server, redis_at},
+    wait,
+};
 use ringhold_node::backend::{Driver, Error, Put, RedisSettings, redis::Redis};
 use serde_json::json;
 
@@ -13,7 +17,6 @@ use crate::{
     conformance::{Lists, conforms, key, row, stamp},
     losses::walks_on_after_a_restart,
     outages::degraded,
-    servers::{Server, redis_at},
 };
 
 /// The timeout of a node's calls to the backend.

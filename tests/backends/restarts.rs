@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use futures_util::future::join_all;
-use ringhold_harness::{client::Api, cluster::Cluster, wait};
+use ringhold_harness::{client::Api, cluster::Cluster, server::Server, wait};
 use ringhold_model::config::Backend;
 use ringhold_node::backend::{DatabaseSettings, Settings};
 use serde_json::{Value, json};
@@ -11,7 +11,6 @@ use serde_json::{Value, json};
 use crate::{
     cluster::{all_there, item, set, start},
     outages::healthy,
-    servers::Server,
     tiers::{configure, through},
 };
 

@@ -5,6 +5,7 @@ use std::{fs, path::Path};
 use ringhold_harness::{
     client::Api,
     cluster::{Cluster, Options},
+    server::Server,
 };
 use ringhold_node::{
     backend::{Format, Settings},
@@ -12,10 +13,7 @@ use ringhold_node::{
 };
 use serde_json::json;
 
-use crate::{
-    cluster::{item, set},
-    servers::Server,
-};
+use crate::cluster::{item, set};
 
 const CANARY: &str = "canary-in-a-mine";
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ringhold_harness::{client::Api, wait};
+use ringhold_harness::{client::Api, server::Server, wait};
 use ringhold_model::config::Backend;
 use ringhold_node::backend::{DatabaseSettings, Settings};
 use serde_json::{Value, json};
@@ -11,7 +11,6 @@ use crate::{
     changes::change_items,
     cluster::{all_there, batches, conditions, item, listings, removals, set, start, start_patient, survives},
     outages::{ANSWER_MAX, degraded_at, healthy},
-    servers::Server,
 };
 
 fn sqlite() -> Settings {

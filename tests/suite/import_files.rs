@@ -6,7 +6,8 @@ use ringhold_harness::{
     client::Api,
     cluster::{Cluster, Options},
     process::command,
-    redis_server::{RedisServer, call, connect},
+    redis_library::{call, connect},
+    server::Server,
 };
 use serde_json::json;
 use tempfile::TempDir;
@@ -117,7 +118,7 @@ async fn a_cut_or_empty_export_fails() {
 #[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
 async fn the_files_of_redis_are_recognised() {
     let (importer, redis) =
-        (Importer::start().await, RedisServer::start("--appendonly yes --appendfsync always").await);
+        (Importer::start().await, Server::start_redis("--appendonly yes --appendfsync always").await);
     let mut source = connect(redis.address);
     call::<()>(&mut source, "SET a 1; SAVE");
     let read = |name: &str| fs::read(redis.folder.path().join(name)).expect("Redis has written it");

@@ -8,7 +8,7 @@
 //! - [`proxy`] injects network faults, and [`disk`] injects disk faults.
 //! - [`oracle`] generates load and checks every response against the acknowledged writes. [`linear`] checks
 //!   linearizability.
-//! - [`redis_server`] starts a real Redis server, and [`migration`] copies test data from one.
+//! - [`server`] starts real Redis, memcached and database servers, and [`migration`] copies test data from Redis.
 
 pub mod client;
 pub mod cluster;
@@ -22,7 +22,8 @@ pub mod migration;
 pub mod oracle;
 pub mod process;
 pub mod proxy;
-pub mod redis_server;
+pub mod redis_library;
 mod running;
+pub mod server;
 pub mod status;
 pub mod wait;

@@ -9,7 +9,8 @@ use ringhold_model::config::CacheConfig;
 use super::{
     cluster::{Cluster, Options},
     process::command,
-    redis_server::{RedisServer, call, connect},
+    redis_library::{call, connect},
+    server::Server,
 };
 
 /// The number of keys per pipeline.
@@ -22,7 +23,7 @@ const LARGE: usize = 2_500;
 /// Stores `keys` keys of all types in Redis, a tenth of them in database 3 and the rest in database 0. Then migrates,
 /// backs up and restores them, and compares each cluster with the source.
 pub async fn migrate_back_up_and_restore(keys: usize) {
-    let redis = RedisServer::start("").await;
+    let redis = Server::start_redis("").await;
     let mut source = connect(redis.address);
     let databases = [(0, keys - keys / 10), (3, keys / 10)];
     for (database, count) in databases {

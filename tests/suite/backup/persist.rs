@@ -5,7 +5,7 @@ use std::{fs, net::TcpStream, path::Path};
 use ringhold_harness::{
     client::Api,
     process::{Process, binary, free_address},
-    redis_server::RedisServer,
+    server::Server,
     wait,
 };
 use rustix::process::Signal;
@@ -116,7 +116,7 @@ async fn a_wrong_or_missing_encryption_key_stops_the_start_and_keeps_the_snapsho
 #[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
 async fn a_snapshot_with_items_of_a_missing_backend_is_set_aside() {
     let shell = Shell { api_key: KEY.into(), ..Shell::new() };
-    let redis = RedisServer::start("").await;
+    let redis = Server::start_redis("").await;
     let (mut dev, api) = start(&shell, &format!("--persist --redis-url redis://{}", redis.address)).await;
     api.set("k", json!(1)).await;
     api.post("/api/cache/set", &json!({"key": "stored", "value": 2, "backend": "redis"})).await.ok();

@@ -2,13 +2,15 @@
 
 use std::fs;
 
-use ringhold_harness::cluster::{Cluster, Options};
+use ringhold_harness::{
+    cluster::{Cluster, Options},
+    server::Server,
+};
 use ringhold_model::config::CacheConfig;
 use ringhold_node::backend::{RedisSettings, Settings};
 use serde_json::json;
 
 use super::{Shell, assert_filled, assert_says, fill, one_node, set_quota, with_files};
-use crate::redis::differential::servers::Redis;
 
 /// Runs a restore that must exit with `code` and leave the cluster unchanged. Returns its output.
 async fn changes_nothing(shell: &Shell, target: &Cluster, line: &str, code: i32) -> String {
@@ -98,7 +100,7 @@ async fn a_rejected_item_fails_the_restore_and_is_named() {
 #[tokio::test]
 #[cfg_attr(not(has_redis_7_0), ignore = "redis-server 7.0 is not installed")]
 async fn a_backend_that_holds_another_clusters_items_is_refused() {
-    let (redis, shell) = (Redis::start("redis-server").await, Shell::new());
+    let (redis, shell) = (Server::start_redis("").await, Shell::new());
     let sharing = async || {
         let redis = RedisSettings { url: format!("redis://{}", redis.address), db: 0, password: None, ca_file: None };
         Cluster::start_with(Options { backends: Settings { redis: Some(redis), ..Settings::default() }, ..one_node() })

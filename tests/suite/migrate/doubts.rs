@@ -5,7 +5,8 @@ use std::future::ready;
 use redis::Connection;
 use ringhold_harness::{
     process::free_address,
-    redis_server::{RedisServer, call, connect},
+    redis_library::{call, connect},
+    server::Server,
     wait,
 };
 use serde_json::{Value, json};
@@ -33,9 +34,9 @@ async fn until_reply_has(server: &mut Connection, command: &str, part: &str) {
 #[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
 async fn a_replica_is_trusted_only_while_it_follows_its_primary() {
     let options = "--repl-diskless-sync-delay 0 --repl-backlog-size 16384";
-    let (primary, cluster) = (RedisServer::start(options).await, one_node().await);
+    let (primary, cluster) = (Server::start_redis(options).await, one_node().await);
     fill(&mut connect(primary.address), 1_200);
-    let replica = RedisServer::start(&format!("{options} --replicaof 127.0.0.1 {}", primary.address.port())).await;
+    let replica = Server::start_redis(&format!("{options} --replicaof 127.0.0.1 {}", primary.address.port())).await;
     let (at, mut source) = (replica.address, connect(replica.address));
     until_reply_has(&mut source, "INFO replication", "link_status:up").await;
     call::<()>(&mut source, documented_user());
@@ -70,7 +71,7 @@ async fn a_replica_is_trusted_only_while_it_follows_its_primary() {
 #[tokio::test]
 #[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
 async fn databases_are_found_without_info_and_doubted_if_they_cannot_be_seen() {
-    let (redis, cluster) = (RedisServer::start("").await, one_node().await);
+    let (redis, cluster) = (Server::start_redis("").await, one_node().await);
     let (at, mut source) = (redis.address, connect(redis.address));
     call::<()>(&mut source, "MSET a 0 b 0; SELECT 3; SET a 3; SELECT 5; SET a 5");
     call::<()>(&mut source, "ACL SETUSER bare on >p ~* +@read; ACL SETUSER some on >p ~* +@read +info +select|5");
@@ -112,7 +113,7 @@ async fn databases_are_found_without_info_and_doubted_if_they_cannot_be_seen() {
 #[tokio::test]
 #[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
 async fn field_ttls_are_found_although_info_does_not_count_them() {
-    let (redis, cluster) = (RedisServer::start("").await, one_node().await);
+    let (redis, cluster) = (Server::start_redis("").await, one_node().await);
     call::<()>(&mut connect(redis.address), "HSET lasting f v; HSET fading f v");
     // The relay fakes the replies, because Redis has TTLs on hash fields only from version 7.4 on.
     let url = relay::start(redis.address, |command, reply| match command {
@@ -128,7 +129,7 @@ async fn field_ttls_are_found_although_info_does_not_count_them() {
 async fn a_slot_that_is_moving_to_a_new_node_is_noticed() {
     let (cluster, buses) = (one_node().await, [free_address().port(), free_address().port()]);
     let options = buses.map(|bus| format!("--cluster-enabled yes --cluster-port {bus}"));
-    let (old, new) = (RedisServer::start(&options[0]).await, RedisServer::start(&options[1]).await);
+    let (old, new) = (Server::start_redis(&options[0]).await, Server::start_redis(&options[1]).await);
     let (mut from, mut to, new_port) = (connect(old.address), connect(new.address), new.address.port());
     call::<()>(&mut from, &format!("CLUSTER ADDSLOTSRANGE 0 16383; CLUSTER MEET 127.0.0.1 {new_port} {}", buses[1]));
     let [from_id, to_id] = [&mut from, &mut to].map(|node| call::<String>(node, "CLUSTER MYID"));

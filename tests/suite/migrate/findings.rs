@@ -2,7 +2,8 @@
 
 use ringhold_harness::{
     cluster::{Cluster, Options},
-    redis_server::{RedisServer, call, connect},
+    redis_library::{call, connect},
+    server::Server,
 };
 use ringhold_model::config::CacheConfig;
 use serde_json::{Value, json};
@@ -13,7 +14,7 @@ use crate::backup::Shell;
 #[tokio::test]
 #[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
 async fn a_dry_run_names_all_that_the_copy_then_leaves_out() {
-    let (redis, cluster) = (RedisServer::start("--databases 32").await, one_node().await);
+    let (redis, cluster) = (Server::start_redis("--databases 32").await, one_node().await);
     let (url, mut source) = (format!("redis://{}", redis.address), connect(redis.address));
     let (large, long) = ("v".repeat((1 << 20) + 1), "k".repeat(4_097));
     call::<()>(
@@ -46,7 +47,7 @@ async fn a_dry_run_names_all_that_the_copy_then_leaves_out() {
 #[tokio::test]
 #[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
 async fn keys_that_ringhold_rejects_are_counted_and_named() {
-    let (redis, cluster) = (RedisServer::start("").await, one_node().await);
+    let (redis, cluster) = (Server::start_redis("").await, one_node().await);
     fill(&mut connect(redis.address), 300);
     let quota = cluster.api().request(reqwest::Method::PUT, "/api/namespaces/default/quota");
     cluster.api().send(quota.json(&json!({"max_value_size": 2}))).await.ok();
@@ -60,7 +61,7 @@ async fn keys_that_ringhold_rejects_are_counted_and_named() {
 async fn the_copy_stops_before_it_evicts_and_fits_after_the_advice_of_the_dry_run() {
     let config = CacheConfig { max_items: 1_800, ..CacheConfig::default() };
     let cluster = Cluster::start_with(Options { nodes: 1, config, ..Options::default() }).await;
-    let redis = RedisServer::start("").await;
+    let redis = Server::start_redis("").await;
     let (url, mut source, mut target) = (format!("redis://{}", redis.address), connect(redis.address), port(&cluster));
     // Each database fits on its own, but both together do not.
     fill(&mut source, 1_200);
@@ -86,7 +87,7 @@ async fn the_copy_stops_before_it_evicts_and_fits_after_the_advice_of_the_dry_ru
 async fn eviction_can_be_allowed() {
     let config = CacheConfig { max_memory: 100_000, ..CacheConfig::default() };
     let cluster = Cluster::start_with(Options { nodes: 1, config, ..Options::default() }).await;
-    let redis = RedisServer::start("").await;
+    let redis = Server::start_redis("").await;
     fill(&mut connect(redis.address), 2_000);
     let url = format!("redis://{}", redis.address);
     migrate(&cluster, &format!("{url} --dry-run"), 1, &["do not fit", "config set max_memory=1MiB"]);

@@ -16,7 +16,8 @@ use ringhold_harness::{
     cluster::{Cluster, Options},
     migration::{assert_same, migrate_back_up_and_restore},
     process::{Process, command},
-    redis_server::{RedisServer, call, connect},
+    redis_library::{call, connect},
+    server::Server,
     wait,
 };
 use serde_json::json;
@@ -63,7 +64,7 @@ async fn mixed_keys_survive_migrate_backup_and_restore() {
 #[tokio::test]
 #[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
 async fn existing_keys_are_kept_unless_they_are_to_be_replaced() {
-    let (redis, cluster) = (RedisServer::start("").await, one_node().await);
+    let (redis, cluster) = (Server::start_redis("").await, one_node().await);
     let (url, mut target) = (format!("redis://{}", redis.address), port(&cluster));
     migrate(&cluster, &url, 0, &["Copied 0 keys."]);
     call::<()>(&mut connect(redis.address), "MSET a old b old; HSET h old 1");
@@ -78,7 +79,7 @@ async fn existing_keys_are_kept_unless_they_are_to_be_replaced() {
 #[tokio::test]
 #[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
 async fn a_pattern_a_database_and_a_namespace_choose_what_goes_where() {
-    let (redis, cluster) = (RedisServer::start("--databases 32").await, one_node().await);
+    let (redis, cluster) = (Server::start_redis("--databases 32").await, one_node().await);
     let (url, mut target) = (format!("redis://{}", redis.address), port(&cluster));
     call::<()>(
         &mut connect(redis.address),
@@ -97,7 +98,7 @@ async fn a_pattern_a_database_and_a_namespace_choose_what_goes_where() {
 #[tokio::test]
 #[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
 async fn an_api_key_with_namespaces_gets_the_databases_that_it_sees_on_the_redis_port() {
-    let (redis, cluster) = (RedisServer::start("").await, guarded().await);
+    let (redis, cluster) = (Server::start_redis("").await, guarded().await);
     call::<()>(&mut connect(redis.address), "SET a 0; SELECT 1; SET a 1; SELECT 2; SET a 2");
     let (_, key) = made(&admin(&cluster), json!({"scopes": ["read", "write"], "namespaces": ["shop", "blog"]})).await;
     let url = format!("redis://{}", redis.address);
@@ -111,7 +112,7 @@ async fn an_api_key_with_namespaces_gets_the_databases_that_it_sees_on_the_redis
 #[tokio::test]
 #[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
 async fn the_rate_slows_the_copy_down() {
-    let (redis, cluster) = (RedisServer::start("").await, one_node().await);
+    let (redis, cluster) = (Server::start_redis("").await, one_node().await);
     fill(&mut connect(redis.address), 100);
     let start = Instant::now();
     migrate(&cluster, &format!("redis://{} --rate 40", redis.address), 0, &["Copied 100 keys."]);
@@ -121,7 +122,7 @@ async fn the_rate_slows_the_copy_down() {
 #[tokio::test]
 #[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
 async fn the_copy_outlasts_the_loss_of_a_node() {
-    let (redis, mut cluster) = (RedisServer::start("").await, Cluster::start().await);
+    let (redis, mut cluster) = (Server::start_redis("").await, Cluster::start().await);
     fill(&mut connect(redis.address), 1_000);
     let arguments = ["migrate", &format!("redis://{}", redis.address), "--rate", "250", "--url", cluster.api().base()]
         .map(String::from);

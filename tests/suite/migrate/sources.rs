@@ -6,7 +6,8 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, 
 use ringhold_harness::{
     migration::assert_same,
     process::free_address,
-    redis_server::{RedisServer, call, connect},
+    redis_library::{call, connect},
+    server::Server,
     wait,
 };
 
@@ -15,7 +16,7 @@ use super::{fill, migrate, migrate_with, one_node, port};
 #[tokio::test]
 #[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
 async fn the_password_comes_from_the_url_or_the_environment_and_is_never_shown() {
-    let (redis, cluster) = (RedisServer::start("--requirepass hunter2/#").await, one_node().await);
+    let (redis, cluster) = (Server::start_redis("--requirepass hunter2/#").await, one_node().await);
     call::<()>(&mut connect(redis.address), "AUTH hunter2/#; SET a 1");
     let (at, closed) = (redis.address, free_address());
     for (password, line, code, part) in [
@@ -38,12 +39,12 @@ async fn the_password_comes_from_the_url_or_the_environment_and_is_never_shown()
 #[tokio::test]
 #[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
 async fn a_replica_is_copied_by_users_who_may_only_read() {
-    let (primary, cluster) = (RedisServer::start("--repl-diskless-sync-delay 0").await, one_node().await);
+    let (primary, cluster) = (Server::start_redis("--repl-diskless-sync-delay 0").await, one_node().await);
     call::<()>(
         &mut connect(primary.address),
         "SET s v EX 900; HSET h f v; SADD m a; ZADD z 1 a; RPUSH l b a; SELECT 2; SET s w",
     );
-    let replica = RedisServer::start(&format!("--replicaof 127.0.0.1 {}", primary.address.port())).await;
+    let replica = Server::start_redis(&format!("--replicaof 127.0.0.1 {}", primary.address.port())).await;
     let (at, mut source) = (replica.address, connect(replica.address));
     wait::until("the replica", || {
         ready(call::<String>(&mut source, "INFO replication").contains("link_status:up").then_some(()))
@@ -76,7 +77,7 @@ async fn tls_works_with_a_private_ca_and_a_client_certificate() {
     let (folder, number) = (cluster.folder().display(), secure.port());
     let files =
         format!("--tls-ca-cert-file {folder}/ca.pem --tls-cert-file {folder}/own.pem --tls-key-file {folder}/own.pem");
-    let redis = RedisServer::start(&format!("--tls-port {number} {files}")).await;
+    let redis = Server::start_redis(&format!("--tls-port {number} {files}")).await;
     call::<()>(&mut connect(redis.address), "SET a 1");
 
     let both = "--source-ca-file ca.pem --source-cert-file own.pem";
@@ -96,7 +97,7 @@ async fn every_shard_of_a_cluster_is_copied() {
     for (epoch, slots) in [(1, "0 4999"), (2, "5000 10999"), (3, "11000 16382")] {
         let bus = free_address().port();
         let options = format!("--cluster-enabled yes --cluster-port {bus} --cluster-require-full-coverage no");
-        let server = RedisServer::start(&options).await;
+        let server = Server::start_redis(&options).await;
         call::<()>(
             &mut connect(server.address),
             &format!("CLUSTER SET-CONFIG-EPOCH {epoch}; CLUSTER ADDSLOTSRANGE {slots}"),
@@ -130,7 +131,7 @@ async fn every_shard_of_a_cluster_is_copied() {
 #[tokio::test]
 #[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
 async fn a_source_that_fails_midway_fails_the_copy_and_a_second_run_completes_it() {
-    let (redis, cluster) = (RedisServer::start("").await, one_node().await);
+    let (redis, cluster) = (Server::start_redis("").await, one_node().await);
     let (url, mut source, mut target) = (format!("redis://{}", redis.address), connect(redis.address), port(&cluster));
     fill(&mut source, 2_000);
     let cut = async move {

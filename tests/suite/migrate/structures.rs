@@ -6,7 +6,10 @@ use std::sync::{
 };
 
 use redis::{Connection, cmd};
-use ringhold_harness::redis_server::{RedisServer, call, connect};
+use ringhold_harness::{
+    redis_library::{call, connect},
+    server::Server,
+};
 
 use super::{migrate, one_node, port, relay};
 
@@ -17,7 +20,7 @@ fn push(redis: &mut Connection, key: &str, elements: impl Iterator<Item = String
 #[tokio::test]
 #[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
 async fn a_list_in_use_arrives_as_it_was_at_one_moment_or_is_named() {
-    let (redis, cluster) = (RedisServer::start("").await, one_node().await);
+    let (redis, cluster) = (Server::start_redis("").await, one_node().await);
     let (mut source, mut target) = (connect(redis.address), port(&cluster));
     let numbers = || (0..2_500).map(|number| number.to_string());
     for key in ["history", "capped", "log"] {
@@ -50,7 +53,7 @@ async fn a_list_in_use_arrives_as_it_was_at_one_moment_or_is_named() {
 #[tokio::test]
 #[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
 async fn a_key_that_changes_its_type_is_read_again() {
-    let (redis, cluster) = (RedisServer::start("").await, one_node().await);
+    let (redis, cluster) = (Server::start_redis("").await, one_node().await);
     let mut source = connect(redis.address);
     call::<()>(&mut source, "SET k text");
     let url = relay::start(redis.address, move |command, _| {
@@ -65,7 +68,7 @@ async fn a_key_that_changes_its_type_is_read_again() {
 #[tokio::test]
 #[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
 async fn large_members_behind_small_ones_are_read_in_small_replies() {
-    let (redis, cluster) = (RedisServer::start("").await, one_node().await);
+    let (redis, cluster) = (Server::start_redis("").await, one_node().await);
     let mut source = connect(redis.address);
     let members = || (0..560).map(|number| format!("{number}{}", "x".repeat(if number < 500 { 100 } else { 100_000 })));
     push(&mut source, "list", members());

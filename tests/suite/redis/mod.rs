@@ -5,7 +5,7 @@ pub mod client;
 mod command_table;
 mod connections;
 mod data;
-pub mod differential;
+mod differential;
 mod isolation;
 mod large_keys;
 mod loads;

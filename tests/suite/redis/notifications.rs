@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use ringhold_harness::{
     cluster::{Cluster, Options},
-    redis_server::RedisServer,
+    server::Server,
     wait,
 };
 use serde_json::json;
@@ -59,7 +59,7 @@ async fn notifications_of_writes(address: SocketAddr) -> Vec<String> {
 #[cfg_attr(not(has_redis_7_0), ignore = "redis-server 7.0 is not installed")]
 #[tokio::test]
 async fn every_write_has_the_event_names_that_redis_gives_it() {
-    let (redis, cluster) = (RedisServer::start("").await, Cluster::start().await);
+    let (redis, cluster) = (Server::start_redis("").await, Cluster::start().await);
     let (theirs, ours) =
         tokio::join!(notifications_of_writes(redis.address), notifications_of_writes(cluster.redis_addresses()[0]));
     let different: Vec<_> = theirs.iter().zip(&ours).filter(|(theirs, ours)| theirs != ours).collect();

@@ -6,7 +6,7 @@ use super::{
     notation::Step,
     play::{Exchange, Pair, Slack, rewritten_type},
     rules::{are_equivalent, is_shaped_alike},
-    servers::{Redis, Runner, Subject},
+    servers::{Runner, Subject, start_reference},
     value::Value,
 };
 
@@ -174,7 +174,7 @@ fn without_negative_zero(reply: &Value) -> Value {
 #[tokio::test]
 #[cfg_attr(not(has_redis_7_0), ignore = "redis-server 7.0 is not installed")]
 async fn every_listed_difference_still_exists() {
-    let (redis, subject) = (Redis::start("redis-server").await, Subject::start(Runner::Owner).await);
+    let (redis, subject) = (start_reference("redis-server").await, Subject::start(Runner::Owner).await);
     let mut gone = Vec::new();
     for difference in DIFFERENCES {
         let transcript =

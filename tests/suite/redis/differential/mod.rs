@@ -19,7 +19,7 @@ mod notation;
 mod play;
 mod recorded;
 mod rules;
-pub mod servers;
+mod servers;
 mod table;
 mod value;
 mod verdict;
@@ -29,7 +29,7 @@ use std::{collections::BTreeMap, env, ops::Range};
 use self::{
     notation::{Step, sections},
     play::Pair,
-    servers::{Redis, Runner, Subject},
+    servers::{Runner, Subject, start_reference},
     verdict::{Verdict, judge, report, shorten},
 };
 
@@ -73,7 +73,7 @@ fn cases(file: &str) -> impl Iterator<Item = (&str, Vec<Step>)> {
 
 /// Plays the fixed cases, and then the sequences of the seeds.
 async fn compare(runner: Runner, seeds: Range<u64>) {
-    let (redis, subject) = (Redis::start("redis-server").await, Subject::start(runner).await);
+    let (redis, subject) = (start_reference("redis-server").await, Subject::start(runner).await);
     let pair = Pair { redis: redis.address, cluster: subject.address, runner };
     let mut failures = BTreeMap::new();
     for (title, steps) in cases(CASES).filter(|(_, steps)| subject.can_play(steps)) {

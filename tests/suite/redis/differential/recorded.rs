@@ -8,7 +8,7 @@ use std::{env, fs, net::SocketAddr, path::Path};
 use super::{
     notation::{Step, sections},
     play::play,
-    servers::{Redis, Runner, Subject},
+    servers::{Runner, Subject, start_reference},
 };
 
 pub struct Recording {
@@ -31,7 +31,7 @@ async fn newer_commands_match_the_recorded_replies() {
             texts.push(text.to_owned());
             continue;
         };
-        let recorded = replay(text, Redis::start(program).await.address, &|_| true);
+        let recorded = replay(text, start_reference(program).await.address, &|_| true);
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/suite/redis/differential/recorded");
         fs::write(folder.join(file), &recorded).expect("the recording can be written");
         texts.push(recorded);

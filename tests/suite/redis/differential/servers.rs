@@ -1,22 +1,16 @@
 //! The servers that are compared: a Redis server of the test's own, and a cluster for each way in which commands can run.
 
-use std::{
-    collections::BTreeSet,
-    ffi::OsStr,
-    net::{SocketAddr, TcpStream},
-    process::{Child, Command as Process, Stdio},
-};
+use std::{collections::BTreeSet, net::SocketAddr, path::PathBuf};
 
 use ringhold_harness::{
     cluster::{Cluster, Options},
-    process::free_address,
+    server::Server,
     wait,
 };
 use ringhold_model::{
     FeatureLevel,
     config::{Backend, Strategy},
 };
-use tempfile::TempDir;
 
 use super::{
     grammar::GRAMMAR,
@@ -24,37 +18,13 @@ use super::{
     value::Connection,
 };
 
-/// A Redis server on loopback, which ends when this is dropped.
-pub struct Redis {
-    pub address: SocketAddr,
-    child: Child,
-    _folder: TempDir,
-}
-
-impl Redis {
-    pub async fn start(program: impl AsRef<OsStr>) -> Self {
-        let (address, folder) = (free_address(), TempDir::new().expect("a temporary folder"));
-        let mut process = Process::new(&program);
-        process.args(["--bind", "127.0.0.1", "--port", &address.port().to_string(), "--save", ""]);
-        // These options give strings a cluster's size limit, and make blocking commands time out promptly.
-        process.args(["--proto-max-bulk-len", "1mb", "--hz", "200"]);
-        let child = process.current_dir(folder.path()).stdin(Stdio::null()).stdout(Stdio::null()).spawn();
-        let child = child.unwrap_or_else(|error| panic!("cannot start {}: {error}", program.as_ref().display()));
-        let mut redis = Self { address, child, _folder: folder };
-        wait::until("Redis to listen", || {
-            assert!(matches!(redis.child.try_wait(), Ok(None)), "Redis ended at its start");
-            std::future::ready(TcpStream::connect(address).ok())
-        })
-        .await;
-        redis
-    }
-}
-
-impl Drop for Redis {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
+/// Starts the Redis server that replies are compared with. `program` is `redis-server` or a compatible server.
+pub async fn start_reference(program: impl Into<PathBuf>) -> Server {
+    // These options give strings a cluster's size limit, and make blocking commands time out promptly.
+    let mut server = Server::redis_with(&["--proto-max-bulk-len", "1mb", "--hz", "200"]);
+    server.program = program.into();
+    server.start_listening().await;
+    server
 }
 
 /// Where a cluster runs data commands.

@@ -11,7 +11,7 @@ use super::{
     play::Exchange,
     recorded::RECORDINGS,
     seeds,
-    servers::{Redis, listed_commands},
+    servers::{listed_commands, start_reference},
     value::Connection,
     verdict::report,
 };
@@ -33,7 +33,7 @@ fn every_listed_command_has_a_template_or_a_case() {
 #[tokio::test]
 #[cfg_attr(not(has_redis_7_0), ignore = "redis-server 7.0 is not installed")]
 async fn the_router_finds_the_keys_that_redis_finds() {
-    let (redis, router) = (Redis::start("redis-server").await, shared::calm().redis_addresses()[0]);
+    let (redis, router) = (start_reference("redis-server").await, shared::calm().redis_addresses()[0]);
     let listed = listed_commands(router);
     let steps = seeds(0..200).flat_map(|seed| generator::sequence(seed, &|_, command| listed.contains(command)));
     // Skip commands without arguments, for which Redis 7.0 rejects `COMMAND GETKEYS` although later versions accept it.

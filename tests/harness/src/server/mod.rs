@@ -1,7 +1,10 @@
-//! Real backend servers, each with its own port and folder. Dropping a server stops it.
+//! Real Redis, memcached and database servers, each with its own port and folder. Dropping a server stops it.
+
+mod databases;
 
 use std::{
     fs,
+    future::ready,
     io::{Read, Write},
     net::{SocketAddr, TcpStream},
     os::unix::process::CommandExt,
@@ -10,36 +13,49 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ringhold_harness::{process::free_address, wait};
 use ringhold_node::backend::{
     DatabaseSettings, Driver, RedisSettings, Settings, database::Database, memcached::Memcached, redis::Redis,
 };
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
+use crate::{process::free_address, wait};
+
 /// A server process, either running or killed. It can be restarted with the same address and folder.
 #[derive(Debug)]
 pub struct Server {
+    /// The program to run.
     pub program: PathBuf,
+    /// The arguments for the next start.
     pub arguments: Vec<String>,
     /// The user that runs the server and owns its folder, or `None` for the current user.
-    pub owner: Option<Owner>,
+    owner: Option<Owner>,
     /// The backend settings with which a node connects to the server.
     pub settings: Settings,
+    /// The address that the server listens on.
     pub address: SocketAddr,
     /// The signal that stops the server without leaving processes or shared memory behind.
-    pub farewell: Signal,
-    pub child: Option<Child>,
+    farewell: Signal,
+    child: Option<Child>,
+    /// The server's working folder.
     pub folder: TempDir,
 }
 
 /// A user id and a group id.
-pub type Owner = (u32, u32);
+type Owner = (u32, u32);
 
 impl Server {
+    /// Starts an empty Redis server and waits until it responds.
     pub async fn redis() -> Self {
         let mut server = Self::redis_with(&[]);
         server.restart().await;
+        server
+    }
+
+    /// Starts a Redis server with extra arguments, separated by whitespace, and waits until it listens.
+    pub async fn start_redis(options: &str) -> Self {
+        let mut server = Self::redis_with(&options.split_whitespace().collect::<Vec<_>>());
+        server.start_listening().await;
         server
     }
 
@@ -53,10 +69,12 @@ impl Server {
         server
     }
 
+    /// Starts a memcached server and waits until it responds.
     pub async fn memcached() -> Self {
         Self::memcached_with(&[]).await
     }
 
+    /// Like [`Self::memcached`], with the extra arguments `more`.
     pub async fn memcached_with(more: &[&str]) -> Self {
         let mut server = Self::new("memcached");
         let port = server.address.port().to_string();
@@ -82,6 +100,7 @@ impl Server {
         }
     }
 
+    /// Appends arguments for the next start.
     pub fn arguments(&mut self, more: &[&str]) {
         self.arguments.extend(more.iter().map(ToString::to_string));
     }
@@ -100,6 +119,18 @@ impl Server {
         self.start();
         let driver = self.driver();
         wait::until("the server to serve", async || driver.check().await.ok()).await;
+    }
+
+    /// Starts the server and waits until it accepts connections. Unlike [`Self::restart`], this needs no valid
+    /// `settings`, so it also works for a server that requires a password.
+    pub async fn start_listening(&mut self) {
+        self.start();
+        wait::until("the server to listen", || {
+            let status = self.child.as_mut().expect("it was started").try_wait();
+            assert!(matches!(status, Ok(None)), "{} ended at its start", self.program.display());
+            ready(TcpStream::connect(self.address).ok())
+        })
+        .await;
     }
 
     /// Starts the server without waiting for it.
@@ -132,6 +163,7 @@ impl Server {
         self.signal(Signal::STOP);
     }
 
+    /// Resumes a paused server.
     pub fn go_on(&self) {
         self.signal(Signal::CONT);
     }
@@ -192,7 +224,7 @@ pub fn database_at(url: String) -> Settings {
 }
 
 /// Builds a command that runs in `folder` as `owner`, with its output discarded.
-pub fn command(program: &Path, folder: &Path, owner: Option<Owner>) -> Command {
+fn command(program: &Path, folder: &Path, owner: Option<Owner>) -> Command {
     let mut command = Command::new(program);
     command.current_dir(folder).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     // A starting MariaDB deletes the temporary tables of all servers that share its `TMPDIR`.

@@ -8,9 +8,10 @@ use std::{
 
 use rustix::process::{Signal, getuid};
 
-use crate::servers::{Owner, Server, command, database_at};
+use super::{Owner, Server, command, database_at};
 
 impl Server {
+    /// Starts an empty PostgreSQL server and waits until it responds.
     pub async fn postgres() -> Self {
         let mut server = Self::new(postgres_program("postgres"));
         server.own("postgres");
@@ -34,10 +35,12 @@ impl Server {
         self.make(&postgres_program("psql"), &arguments);
     }
 
+    /// Starts an empty MariaDB server and waits until it responds.
     pub async fn mariadb() -> Self {
         Self::mariadb_with(&[]).await
     }
 
+    /// Like [`Self::mariadb`], with the extra arguments `more`.
     pub async fn mariadb_with(more: &[&str]) -> Self {
         let mut server = Self::new("mariadbd");
         server.own("mysql");

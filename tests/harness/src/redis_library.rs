@@ -1,0 +1,27 @@
+//! Connections through the `redis` crate, for tests that need typed replies or the behaviour of a real client library.
+
+use std::net::SocketAddr;
+
+use redis::{Connection, FromRedisValue};
+
+use super::wait;
+
+/// Connects to a Redis server or to a router's Redis port.
+pub fn connect(address: SocketAddr) -> Connection {
+    let client = redis::Client::open(format!("redis://{address}")).expect("a valid URL");
+    let connection = client.get_connection_with_timeout(wait::PATIENCE).expect("it accepts connections");
+    connection.set_read_timeout(Some(wait::PATIENCE)).expect("a timeout can be set");
+    connection
+}
+
+/// Runs commands that are separated by semicolons, and returns the last reply.
+#[track_caller]
+pub fn call<T: FromRedisValue>(connection: &mut Connection, commands: &str) -> T {
+    let mut reply = redis::Value::Nil;
+    for line in commands.split(';') {
+        let mut command = redis::Cmd::new();
+        command.arg(line.split_whitespace().collect::<Vec<_>>());
+        reply = command.query(connection).unwrap_or_else(|error| panic!("{line}: {error}"));
+    }
+    T::from_redis_value(reply).expect("a reply of the expected type")
+}
