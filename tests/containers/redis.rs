@@ -2,8 +2,8 @@
 
 use std::net::SocketAddr;
 
-use ::redis::{AsyncConnectionConfig, Client, aio::MultiplexedConnection, cmd};
-use ringhold_harness::{events::Events, status, wait::PATIENCE};
+use ::redis::cmd;
+use ringhold_harness::{events::Events, redis_library::connect_async, status};
 
 use crate::{
     compose::{Project, free_port},
@@ -11,13 +11,6 @@ use crate::{
 };
 
 const ENCRYPTION_KEY: &str = "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f";
-
-async fn connect(address: SocketAddr) -> MultiplexedConnection {
-    let client = Client::open(format!("redis://{address}")).expect("a URL");
-    let config =
-        AsyncConnectionConfig::new().set_connection_timeout(Some(PATIENCE)).set_response_timeout(Some(PATIENCE));
-    client.get_multiplexed_async_connection_with_config(&config).await.expect("the balancer finds a router")
-}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs a container engine: cargo test-slow --test containers -- --include-ignored"]
@@ -38,7 +31,7 @@ async fn compose_passes_settings_on_and_serves_redis_clients_while_either_router
 
     // The event stream also works through the load balancer.
     let mut events = Events::ready(&api, "").await;
-    cmd("SET").arg("watched").arg(1).exec_async(&mut connect(address).await).await.expect("the key is stored");
+    cmd("SET").arg("watched").arg(1).exec_async(&mut connect_async(address, 0).await).await.expect("the key is stored");
     assert_eq!(events.summaries(1).await, ["set watched"]);
     drop(events);
 
@@ -49,14 +42,14 @@ async fn compose_passes_settings_on_and_serves_redis_clients_while_either_router
         // The balancer picks the router with the fewest connections, so both get some.
         let mut pool = Vec::new();
         for _ in 0..4 {
-            pool.push(connect(address).await);
+            pool.push(connect_async(address, 0).await);
         }
         project.compose(&["kill", router]);
         let mut broken = 0;
         for connection in &mut pool {
             // A client notices the loss on its next command, and its first attempt to reconnect succeeds.
             if cmd("PING").exec_async(connection).await.is_err() {
-                (*connection, broken) = (connect(address).await, broken + 1);
+                (*connection, broken) = (connect_async(address, 0).await, broken + 1);
             }
             count += 1;
             assert_eq!(cmd("INCR").arg("visits").query_async::<u64>(connection).await.ok(), Some(count));

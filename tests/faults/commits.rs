@@ -6,7 +6,7 @@ use std::{
 };
 
 use redis::{RedisResult, Value};
-use ringhold_harness::{direct::route, wait};
+use ringhold_harness::{direct::route, redis_library::connect_async, wait};
 use ringhold_model::{
     RouterId, Version,
     cluster::ClusterState,
@@ -16,7 +16,7 @@ use ringhold_model::{
 };
 use tokio::task::JoinSet;
 
-use crate::ground::{Ground, Plan, connect_redis};
+use crate::ground::{Ground, Plan};
 
 const PLAN: Plan = Plan { nodes: 3, routers: 1, copies: 2, proxies: false };
 
@@ -52,7 +52,7 @@ impl Scene {
         let mut words = line.split(' ');
         let mut command = redis::cmd(words.next().expect("a name"));
         command.arg(words.collect::<Vec<_>>());
-        command.query_async(&mut connect_redis(self.ground.fleet.routers()[0].redis()).await).await
+        command.query_async(&mut connect_async(self.ground.fleet.routers()[0].redis(), 0).await).await
     }
 
     /// Sends an operation to a key's primary as another router would, and returns the `Fault` if it fails.
@@ -123,7 +123,7 @@ async fn a_pop_from_several_lists_loses_no_element_when_the_node_of_an_empty_lis
     let mut scene = Scene::start().await;
     let (empty, full) = (scene.first.clone(), scene.second.clone());
     assert_eq!(scene.query(&format!("RPUSH {full} job")).await, Ok(1));
-    let mut connection = connect_redis(scene.ground.fleet.routers()[0].redis()).await;
+    let mut connection = connect_async(scene.ground.fleet.routers()[0].redis(), 0).await;
     let pop = redis::cmd("BLPOP").arg(empty).arg(&full).arg(0).to_owned();
     let popped: RedisResult<(String, String)> =
         scene.run(async move { pop.query_async(&mut connection).await }, kill).await;
@@ -138,7 +138,7 @@ async fn no_key_is_written_when_the_node_of_another_has_failed_before_the_commit
         let (from, to) = (scene.first.clone(), scene.second.clone());
         scene.query::<()>(&format!("MSET {from} 100 {to} 100")).await.expect("the keys are stored");
         scene.ground.wait_commits_known([from.clone()]).await;
-        let mut connection = connect_redis(scene.ground.fleet.routers()[0].redis()).await;
+        let mut connection = connect_async(scene.ground.fleet.routers()[0].redis(), 0).await;
         let transfer = redis::pipe().atomic().decr(&from, 10).incr(&to, 10).to_owned();
         let reply = scene.run(async move { transfer.exec_async(&mut connection).await }, fail).await;
         let balances: Vec<u64> = scene.query(&format!("MGET {from} {to}")).await.expect("the keys can be read");
@@ -149,7 +149,7 @@ async fn no_key_is_written_when_the_node_of_another_has_failed_before_the_commit
 #[tokio::test]
 async fn a_router_that_stalls_in_the_queue_of_a_key_blocks_it_for_three_seconds_at_most() {
     let scene = Scene::start().await;
-    let mut connection = connect_redis(scene.ground.fleet.routers()[0].redis()).await;
+    let mut connection = connect_async(scene.ground.fleet.routers()[0].redis(), 0).await;
     let transfer = redis::pipe().atomic().incr(&scene.first, 1).incr(&scene.second, 1).to_owned();
     let _client = scene.begin(async move { transfer.exec_async(&mut connection).await }).await;
     // The router joins the second key's queue before it sends this read, so the read's reply shows that it is queued.

@@ -6,7 +6,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-use redis::{AsyncConnectionConfig, aio::MultiplexedConnection};
 use ringhold_harness::{
     direct::{self, Direct, Read},
     fleet::{Fleet, Router},
@@ -269,14 +268,6 @@ impl Ground {
             self.fleet.start_nodes(&[number]);
         }
     }
-}
-
-/// Connects an asynchronous Redis client with the tests' timeout.
-pub(crate) async fn connect_redis(router: SocketAddr) -> MultiplexedConnection {
-    let client = redis::Client::open(format!("redis://{router}")).expect("a URL");
-    let timeout = Some(wait::PATIENCE);
-    let config = AsyncConnectionConfig::new().set_connection_timeout(timeout).set_response_timeout(timeout);
-    client.get_multiplexed_async_connection_with_config(&config).await.expect("the router accepts Redis clients")
 }
 
 /// Returns the load options that most tests use.

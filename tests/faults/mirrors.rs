@@ -19,13 +19,14 @@ use ringhold_harness::{
     client::Api,
     events::Events,
     proxy::rule::{Party, Rule},
+    redis_library::connect_async,
     wait,
 };
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
-use crate::ground::{Ground, Plan, connect_redis, sized};
+use crate::ground::{Ground, Plan, sized};
 
 const PLAN: Plan = Plan { nodes: 3, routers: 2, copies: 2, proxies: true };
 
@@ -64,7 +65,7 @@ async fn planned_changes_cause_no_reset_and_drop_no_subscriber() {
     let redis = ground.fleet.routers()[0].redis();
     let mut subscriber = redis::Client::open(format!("redis://{redis}")).unwrap().get_async_pubsub().await.unwrap();
     subscriber.subscribe("numbers").await.unwrap();
-    let (mut publisher, shared) = (connect_redis(redis).await, clients.shared.clone());
+    let (mut publisher, shared) = (connect_async(redis, 0).await, clients.shared.clone());
     let mut publishing = JoinSet::new();
     publishing.spawn(async move {
         let mut count = 0_u64;

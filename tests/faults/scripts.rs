@@ -14,12 +14,13 @@ use parking_lot::Mutex;
 use redis::{RedisResult, aio::MultiplexedConnection};
 use ringhold_harness::{
     proxy::rule::{Party, Rule},
+    redis_library::connect_async,
     wait,
 };
 use serde_json::json;
 use tokio::task::JoinSet;
 
-use crate::ground::{Ground, Plan, connect_redis, sized};
+use crate::ground::{Ground, Plan, sized};
 
 const PLAN: Plan = Plan { nodes: 3, routers: 2, copies: 2, proxies: true };
 /// The number of locks and of counters. With so many, every node owns some.
@@ -91,7 +92,7 @@ async fn a_scripted_lock_has_one_owner_and_a_scripted_counter_counts_once() {
     shared.is_stopped.store(true, SeqCst);
     clients.join_all().await;
 
-    let mut connection = connect_redis(ground.fleet.routers()[0].redis()).await;
+    let mut connection = connect_async(ground.fleet.routers()[0].redis(), 0).await;
     for (key, counter) in shared.counters.iter().enumerate() {
         let value: u64 =
             redis::cmd("GET").arg(format!("counter:{key}")).query_async(&mut connection).await.expect("a count");
@@ -110,7 +111,7 @@ async fn progress(shared: &Shared) {
 }
 
 async fn lock_repeatedly(router: SocketAddr, key: usize, client: usize, shared: Arc<Shared>) {
-    let mut connection = connect_redis(router).await;
+    let mut connection = connect_async(router, 0).await;
     let keys = [format!("lock:{key}")];
     while !shared.is_stopped.load(SeqCst) {
         if until_known(&mut connection, ACQUIRE, &keys, client).await == 1 {
@@ -127,7 +128,7 @@ async fn lock_repeatedly(router: SocketAddr, key: usize, client: usize, shared: 
 }
 
 async fn count_repeatedly(router: SocketAddr, key: usize, client: usize, shared: Arc<Shared>) {
-    let mut connection = connect_redis(router).await;
+    let mut connection = connect_async(router, 0).await;
     let keys = [format!("counter:{key}"), format!("other:{key}")];
     // Half of the counters have one client whose scripts run in the router.
     let keys = &keys[..if client.is_multiple_of(4) { 2 } else { 1 }];

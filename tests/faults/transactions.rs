@@ -18,13 +18,14 @@ use parking_lot::Mutex;
 use redis::{Pipeline, RedisResult, aio::ConnectionLike};
 use ringhold_harness::{
     proxy::rule::{Party, Rule},
+    redis_library::connect_async,
     wait,
 };
 use rustix::process::Signal;
 use serde_json::json;
 use tokio::task::JoinSet;
 
-use crate::ground::{Ground, Plan, connect_redis, sized, writes_back_max};
+use crate::ground::{Ground, Plan, sized, writes_back_max};
 
 const PLAN: Plan = Plan { nodes: 3, routers: 2, copies: 2, proxies: true };
 /// The number of keys in each group. With so many, every node owns some.
@@ -143,7 +144,7 @@ impl Clients {
         self.shared.is_stopped.store(true, SeqCst);
         self.tasks.join_all().await;
         let groups: Vec<Group> = self.shared.groups.iter().map(|group| std::mem::take(&mut *group.lock())).collect();
-        let mut connection = connect_redis(ground.fleet.routers()[0].redis()).await;
+        let mut connection = connect_async(ground.fleet.routers()[0].redis(), 0).await;
         for (number, group) in groups.iter().enumerate() {
             let keys: Vec<String> = slots(number).map(|slot| key(number, slot)).collect();
             let values: Vec<u64> = redis::cmd("MGET").arg(keys).query_async(&mut connection).await.expect("counters");
@@ -169,7 +170,7 @@ fn key(group: usize, slot: usize) -> String {
 }
 
 async fn increment_repeatedly(router: SocketAddr, is_first_router: bool, number: usize, shared: Arc<Shared>) {
-    let mut connection = connect_redis(router).await;
+    let mut connection = connect_async(router, 0).await;
     let mut transaction = redis::pipe();
     transaction.atomic();
     for slot in slots(number).chain(slots(number)) {

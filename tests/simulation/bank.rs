@@ -7,12 +7,12 @@
 use std::{
     collections::BTreeMap,
     fmt::Write as _,
-    str::Lines,
     sync::{Arc, atomic::Ordering::Relaxed},
 };
 
 use parking_lot::Mutex;
 use rand::{Rng as _, rngs::StdRng, seq::SliceRandom as _};
+use ringhold_harness::resp::Value;
 use ringhold_router::simulated::Client as Router;
 
 use crate::{chance::now_ms, client::Work};
@@ -125,20 +125,22 @@ async fn ask(router: &Router, work: &Work, request: Request) -> Outcome {
     work.bank.0.lock().accounts.extend(request.writes.iter().map(|(account, entry)| (*entry, *account)));
     let text = router.say(&request.lines()).await;
     let (ended_ms, end) = (now_ms(), work.bank.next_moment());
-    let mut lines = text.lines();
-    let mut replies: Vec<Reply> = std::iter::from_fn(|| Reply::parse(&mut lines)).collect();
+    let mut replies = Value::parse_all(text.as_bytes());
     let (outcome, results) = match replies.pop().expect("the router answers") {
-        Reply::Error(error) if error.contains("unknown whether") => (Outcome::Unknown(error), Vec::new()),
-        Reply::Error(error) => (Outcome::Refused(error), Vec::new()),
-        Reply::NullArray => (Outcome::WatchLost, Vec::new()),
-        Reply::Array(results) => (Outcome::Done, results),
+        Value::Error(error) => {
+            let error = String::from_utf8_lossy(&error).into_owned();
+            let is_unknown = error.contains("unknown whether");
+            (if is_unknown { Outcome::Unknown(error) } else { Outcome::Refused(error) }, Vec::new())
+        }
+        Value::Other(null) if null == "*-1" => (Outcome::WatchLost, Vec::new()),
+        Value::Aggregate(_, results) => (Outcome::Done, results),
         single => (Outcome::Done, vec![single]),
     };
     let last = &results[results.len().saturating_sub(request.reads.len())..];
-    let read = |reply: &Reply| reply.entries().unwrap_or_else(|| panic!("{request:?} was answered with {text:?}"));
+    let read = |reply: &Value| entries_in(reply).unwrap_or_else(|| panic!("{request:?} was answered with {text:?}"));
     let reads: Vec<_> = request.reads.iter().copied().zip(last.iter().map(read)).collect();
     let watched = match (request.watch, &replies[..]) {
-        (Some(account), [_, Reply::Other, seen, ..]) => seen.entries().map(|entries| (account, entries)),
+        (Some(account), [_, Value::Status(_), seen, ..]) => entries_in(seen).map(|entries| (account, entries)),
         _ => None,
     };
     let lengths: Vec<usize> = reads.iter().map(|(_, entries)| entries.len()).collect();
@@ -169,32 +171,13 @@ impl Request {
     }
 }
 
-/// A RESP2 reply whose strings have no line breaks.
-enum Reply {
-    Bulk(String),
-    Array(Vec<Self>),
-    NullArray,
-    Error(String),
-    /// A status or an integer.
-    Other,
-}
-
-impl Reply {
-    fn parse(lines: &mut Lines<'_>) -> Option<Self> {
-        Some(match lines.next()?.split_at_checked(1)? {
-            ("$", "-1") => Self::Bulk(String::new()),
-            ("$", _) => Self::Bulk(lines.next()?.to_owned()),
-            ("*", "-1") => Self::NullArray,
-            ("*", length) => {
-                Self::Array((0..length.parse().ok()?).map(|_: usize| Self::parse(lines)).collect::<Option<_>>()?)
-            }
-            ("-", error) => Self::Error(error.to_owned()),
-            _ => Self::Other,
-        })
-    }
-
-    fn entries(&self) -> Option<Vec<i64>> {
-        let Self::Bulk(text) = self else { return None };
-        text.split_terminator(',').map(|entry| entry.parse().ok()).collect()
+/// Parses the reply to `GET` of an account. A missing account has no entries.
+fn entries_in(reply: &Value) -> Option<Vec<i64>> {
+    match reply {
+        Value::Bulk(text) => {
+            String::from_utf8_lossy(text).split_terminator(',').map(|entry| entry.parse().ok()).collect()
+        }
+        Value::Other(null) if null == "$-1" => Some(Vec::new()),
+        _ => None,
     }
 }

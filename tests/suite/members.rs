@@ -5,6 +5,7 @@ use futures_util::future::join_all;
 use ringhold_harness::{
     client::{Answer, Api},
     cluster::{Cluster, Options},
+    resp::Client,
 };
 use ringhold_model::{
     FeatureLevel,
@@ -14,7 +15,6 @@ use serde_json::{Value, json};
 
 use crate::{
     access::{admin, guarded, made},
-    redis::client::Client,
     shared,
     small::with_files,
 };

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use ::redis::{AsyncConnectionConfig, Client, Cmd, Value as Reply, aio::MultiplexedConnection, cmd};
+use ::redis::{Cmd, Value as Reply, aio::MultiplexedConnection, cmd};
 use ringhold_harness::{
     cluster::{Cluster, Options},
+    redis_library::connect_async,
     wait::PATIENCE,
 };
 use serde_json::json;
@@ -19,10 +20,7 @@ async fn start() -> Cluster {
 }
 
 async fn connect(cluster: &Cluster, database: u8) -> MultiplexedConnection {
-    let client = Client::open(format!("redis://{}/{database}", cluster.redis_addresses()[0])).expect("a URL");
-    let config =
-        AsyncConnectionConfig::new().set_connection_timeout(Some(PATIENCE)).set_response_timeout(Some(PATIENCE));
-    client.get_multiplexed_async_connection_with_config(&config).await.expect("the router listens")
+    connect_async(cluster.redis_addresses()[0], database).await
 }
 
 fn command(name: &str, key: &[u8], arguments: &[&[u8]]) -> Cmd {

@@ -3,11 +3,11 @@
 use std::{net::SocketAddr, time::Duration};
 
 use redis::aio::MultiplexedConnection;
+use ringhold_harness::redis_library::connect_async;
 use ringhold_model::FeatureLevel;
 use tokio::{sync::watch, task::JoinSet};
 
 use super::{listener::Listener, queue, transfers};
-use crate::ground::connect_redis;
 
 /// The pause between a client's rounds, which paces the load.
 pub(super) const PACE: Duration = Duration::from_millis(20);
@@ -124,7 +124,7 @@ impl Client {
 }
 
 async fn connect(router: SocketAddr) -> MultiplexedConnection {
-    let mut connection = connect_redis(router).await;
+    let mut connection = connect_async(router, 0).await;
     redis::cmd("SELECT").arg(1).exec_async(&mut connection).await.expect("database 1 exists");
     connection
 }

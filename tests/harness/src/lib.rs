@@ -5,6 +5,7 @@
 //!   [`process`].
 //! - [`client`], [`events`], [`http`] and [`direct`] are clients for REST, the event stream, raw HTTP and the nodes'
 //!   RPC protocol.
+//! - [`resp`] is the RESP client, and [`redis_library`] connects with the `redis` crate.
 //! - [`proxy`] injects network faults, and [`disk`] injects disk faults.
 //! - [`oracle`] generates load and checks every response against the acknowledged writes. [`linear`] checks
 //!   linearizability.
@@ -23,6 +24,7 @@ pub mod oracle;
 pub mod process;
 pub mod proxy;
 pub mod redis_library;
+pub mod resp;
 mod running;
 pub mod server;
 pub mod status;

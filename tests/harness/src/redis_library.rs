@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use redis::{Connection, FromRedisValue};
+use redis::{AsyncConnectionConfig, Connection, FromRedisValue, aio::MultiplexedConnection};
 
 use super::wait;
 
@@ -12,6 +12,15 @@ pub fn connect(address: SocketAddr) -> Connection {
     let connection = client.get_connection_with_timeout(wait::PATIENCE).expect("it accepts connections");
     connection.set_read_timeout(Some(wait::PATIENCE)).expect("a timeout can be set");
     connection
+}
+
+/// Opens an asynchronous connection to a database, with the tests' timeout. The library's default timeouts are too
+/// short for a busy machine.
+pub async fn connect_async(address: SocketAddr, database: u8) -> MultiplexedConnection {
+    let client = redis::Client::open(format!("redis://{address}/{database}")).expect("a valid URL");
+    let timeout = Some(wait::PATIENCE);
+    let config = AsyncConnectionConfig::new().set_connection_timeout(timeout).set_response_timeout(timeout);
+    client.get_multiplexed_async_connection_with_config(&config).await.expect("it accepts connections")
 }
 
 /// Runs commands that are separated by semicolons, and returns the last reply.

@@ -3,12 +3,12 @@
 use ringhold_harness::{
     client::Api,
     cluster::{Cluster, Options},
+    resp::Client,
 };
 use ringhold_model::config::CacheConfig;
 use serde_json::{Value, json};
 
 use super::{Shell, assert_filled, assert_says, fill, one_node, set_quota, with_files};
-use crate::redis::client::Client;
 
 fn limited(max_items: u64, max_memory: u64) -> Options {
     Options { config: CacheConfig { max_items, max_memory, ..CacheConfig::default() }, ..one_node() }

@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ::redis::{AsyncConnectionConfig, Client, FromRedisValue, RedisResult, aio::MultiplexedConnection, cmd};
+use ::redis::{FromRedisValue, RedisResult, aio::MultiplexedConnection, cmd};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use ringhold_harness::{
     client::Api,
     cluster::{Cluster, Options},
-    wait::{self, PATIENCE},
+    redis_library::connect_async,
+    wait,
 };
 use ringhold_model::{config::Backend, key::key_text};
 use ringhold_node::backend::Settings;
@@ -97,10 +98,7 @@ impl Stock {
 impl Clients {
     /// Connects a Redis client to a database, and a REST client to the corresponding namespace.
     pub(super) async fn connect(cluster: &Cluster, database: u8) -> Self {
-        let client = Client::open(format!("redis://{}/{database}", cluster.redis_addresses()[0])).expect("a URL");
-        let config =
-            AsyncConnectionConfig::new().set_connection_timeout(Some(PATIENCE)).set_response_timeout(Some(PATIENCE));
-        let redis = client.get_multiplexed_async_connection_with_config(&config).await.expect("the router listens");
+        let redis = connect_async(cluster.redis_addresses()[0], database).await;
         let api = if database == 0 { cluster.api() } else { cluster.api().in_namespace(&format!("db{database}")) };
         Self { api, redis }
     }

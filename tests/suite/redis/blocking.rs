@@ -5,12 +5,11 @@ use std::time::{Duration, Instant};
 use futures_util::future::{join, join_all};
 use ringhold_harness::{
     cluster::{Cluster, Options},
+    resp::{CLOSED, Client},
     wait,
 };
 use ringhold_model::FeatureLevel;
 use serde_json::json;
-
-use super::client::{CLOSED, Client};
 
 async fn connect(cluster: &Cluster) -> Client {
     Client::connect(cluster.redis_addresses()[0]).await

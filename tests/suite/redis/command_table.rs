@@ -1,9 +1,10 @@
 //! Access rules, checked for every command that the router lists, so that a new command cannot escape them.
 
 use futures_util::future::join_all;
+use ringhold_harness::resp::Client;
 use serde_json::json;
 
-use super::client::Client;
+use super::login::Login;
 use crate::access::{admin, guarded, made};
 
 /// Commands that work without a login.

@@ -3,10 +3,13 @@
 use std::time::{Duration, Instant};
 
 use ::redis::{Value, cmd};
-use ringhold_harness::cluster::{Cluster, Options};
+use ringhold_harness::{
+    cluster::{Cluster, Options},
+    resp::Client,
+};
 use ringhold_router::ClientTimeouts;
 
-use super::{client::Client, connection};
+use super::connection;
 use crate::{
     raw::{Raw, exchange},
     shared,

@@ -6,9 +6,9 @@ use std::{
 };
 
 use futures_util::future::{join, join_all};
-use ringhold_harness::wait::PATIENCE;
+use ringhold_harness::{resp::Client, wait::PATIENCE};
 
-use super::client::Client;
+use super::login::Login;
 use crate::{access::guarded, shared};
 
 /// A timestamp in 2055, in milliseconds since 1970.

@@ -1,9 +1,10 @@
 //! Keys that grow to most of a node's memory in a full cache.
 
-use ringhold_harness::cluster::{Cluster, Options};
+use ringhold_harness::{
+    cluster::{Cluster, Options},
+    resp::Client,
+};
 use ringhold_model::config::CacheConfig;
-
-use super::client::Client;
 
 const STEPS: usize = 16;
 

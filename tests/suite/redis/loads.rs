@@ -1,8 +1,9 @@
 //! Stampede protection over the Redis protocol: when many clients miss a key, only one loads it.
 
 use ::redis::{RedisResult, cmd};
+use ringhold_harness::resp::Client;
 
-use super::{client::Client, connection};
+use super::connection;
 use crate::shared;
 
 type Answer = (Option<String>, Option<String>);

@@ -1,10 +1,9 @@
 //! API keys and tokens as Redis passwords.
 
 use ::redis::{RedisError, aio::MultiplexedConnection, cmd};
-use ringhold_harness::wait;
+use ringhold_harness::{redis_library::connect_async, wait};
 use serde_json::json;
 
-use super::connected;
 use crate::access::{FIRST_KEY, admin, guarded, made};
 
 async fn code(redis: &mut MultiplexedConnection, command: &[&str]) -> String {
@@ -18,7 +17,7 @@ async fn code(redis: &mut MultiplexedConnection, command: &[&str]) -> String {
 async fn what_a_key_opens_over_rest_it_opens_here() {
     let cluster = guarded().await;
     let (admin, address) = (admin(&cluster), cluster.redis_addresses()[0]);
-    let mut stranger = connected(address, "").await;
+    let mut stranger = connect_async(address, 0).await;
     assert_eq!(code(&mut stranger, &["GET", "a"]).await, "NOAUTH");
     assert_eq!(code(&mut stranger, &["AUTH", "wrong"]).await, "WRONGPASS");
     cmd("AUTH").arg("anybody").arg(FIRST_KEY).exec_async(&mut stranger).await.unwrap();
@@ -26,7 +25,7 @@ async fn what_a_key_opens_over_rest_it_opens_here() {
 
     let bound = json!({"scopes": ["read", "write"], "namespaces": ["shop", "cart"], "key_patterns": ["user:*"]});
     let (id, text) = made(&admin, bound).await;
-    let mut tenant = connected(address, "").await;
+    let mut tenant = connect_async(address, 0).await;
     cmd("AUTH").arg(&text).exec_async(&mut tenant).await.unwrap();
     cmd("SET").arg("user:1").arg("in the shop").exec_async(&mut tenant).await.unwrap();
     assert_eq!(admin.in_namespace("shop").value("user:1").await, Some("in the shop".into()));

@@ -2,10 +2,12 @@
 
 use std::time::{Duration, Instant};
 
-use ringhold_harness::cluster::{Cluster, Options};
+use ringhold_harness::{
+    cluster::{Cluster, Options},
+    resp::{CLOSED, Client},
+};
 use ringhold_router::ClientTimeouts;
 
-use super::client::{CLOSED, Client};
 use crate::raw::Raw;
 
 const PAGE_BYTES: usize = 250_000;

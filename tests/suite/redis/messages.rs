@@ -1,9 +1,8 @@
 //! Tests pub/sub.
 
 use ::redis::{Value, cmd};
-use ringhold_harness::{cluster::Cluster, wait};
+use ringhold_harness::{cluster::Cluster, redis_library::connect_async, wait};
 
-use super::connected;
 use crate::raw::Raw;
 
 /// Reads `lines` lines from a subscriber's connection, and returns them without the RESP length headers.
@@ -25,7 +24,7 @@ async fn messages_reach_subscribers_at_every_router_until_they_may_have_missed_s
         subscribers.push(raw);
     }
     for (n, address) in addresses.iter().enumerate() {
-        let mut publisher = connected(*address, "").await;
+        let mut publisher = connect_async(*address, 0).await;
         let receivers: i64 = cmd("PUBLISH").arg("news").arg(n).query_async(&mut publisher).await.unwrap();
         assert_eq!(receivers, 4, "two ways to each of two clients");
         let nobody: i64 = cmd("PUBLISH").arg("nothing").arg(n).query_async(&mut publisher).await.unwrap();
@@ -58,7 +57,7 @@ async fn who_unsubscribes_hears_no_more_and_may_ask_again() {
         *3\r\n$11\r\nunsubscribe\r\n$-1\r\n:0\r\n\
         +PONG\r\n";
     assert_eq!(said, expected);
-    let mut publisher = connected(address, "").await;
+    let mut publisher = connect_async(address, 0).await;
     let receivers: Value = cmd("PUBLISH").arg("gone").arg("x").query_async(&mut publisher).await.unwrap();
     assert_eq!(receivers, Value::Int(0));
     wait::until("nobody to be listed", async || {

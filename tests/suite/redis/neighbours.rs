@@ -1,10 +1,13 @@
 //! One tenant cannot use up the pub/sub buffers or the connection slots of the others.
 
 use futures_util::future::join_all;
-use ringhold_harness::cluster::{Cluster, Options};
+use ringhold_harness::{
+    cluster::{Cluster, Options},
+    resp::{CLOSED, Client},
+};
 use serde_json::{Value, json};
 
-use super::client::{CLOSED, Client};
+use super::login::Login;
 use crate::access::{admin, guarded, made, require_credentials};
 
 fn tenant(namespace: &str) -> Value {

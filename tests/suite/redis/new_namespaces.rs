@@ -1,9 +1,7 @@
 //! Transactions and scripts in namespaces that do not exist yet.
 
 use futures_util::future::join;
-use ringhold_harness::cluster::Cluster;
-
-use super::client::Client;
+use ringhold_harness::{cluster::Cluster, resp::Client};
 
 /// A script that sets its declared key, unless that key or the undeclared key in `ARGV[1]` exists.
 const TAKE: &str = "if redis.call('EXISTS', KEYS[1]) + redis.call('EXISTS', ARGV[1]) > 0 then return 0 end redis.call('SET', KEYS[1], 1) return 1";

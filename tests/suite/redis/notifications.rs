@@ -4,12 +4,13 @@ use std::net::SocketAddr;
 
 use ringhold_harness::{
     cluster::{Cluster, Options},
+    resp::{CLOSED, Client},
     server::Server,
     wait,
 };
 use serde_json::json;
 
-use super::client::{CLOSED, Client};
+use super::login::Login;
 use crate::access::guarded;
 
 /// Writes that must cause the same notifications for each key as in Redis. Each line is run separately.

@@ -1,10 +1,12 @@
 //! A transaction that can never fit is rejected with a permanent error, and evicts nothing.
 
-use ringhold_harness::cluster::{Cluster, Options};
+use ringhold_harness::{
+    cluster::{Cluster, Options},
+    resp::Client,
+};
 use ringhold_model::config::CacheConfig;
 use serde_json::{Value, json};
 
-use super::client::Client;
 use crate::transactions::transact;
 
 const MEMORY: u64 = 2 << 20;

@@ -1,9 +1,10 @@
 //! Each command of a pipeline counts as one request, and as one operation of its namespace.
 
 use reqwest::Method;
+use ringhold_harness::resp::Client;
 use serde_json::json;
 
-use super::client::Client;
+use super::login::Login;
 use crate::access::{admin, guarded};
 
 async fn served(client: &mut Client, count: usize) -> usize {

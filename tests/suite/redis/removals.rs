@@ -1,10 +1,8 @@
 //! A client moves an item back and forth while another clears or invalidates it. Whichever comes first, nothing is left afterwards.
 
 use futures_util::future::join;
-use ringhold_harness::cluster::Cluster;
+use ringhold_harness::{cluster::Cluster, resp::Client};
 use serde_json::json;
-
-use super::client::Client;
 
 const ROUNDS: usize = 12;
 

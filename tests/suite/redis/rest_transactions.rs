@@ -4,11 +4,11 @@ use futures_util::future::{join, join_all};
 use ringhold_harness::{
     client::Api,
     cluster::{Cluster, Options},
+    resp::Client,
     wait,
 };
 use serde_json::{Value, json};
 
-use super::client::Client;
 use crate::{
     raw::Raw,
     shared,

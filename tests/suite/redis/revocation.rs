@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use ringhold_harness::{
     cluster::{Cluster, Options},
+    resp::{CLOSED, Client},
     wait,
 };
 use serde_json::json;
 
-use super::client::{CLOSED, Client};
+use super::login::Login;
 use crate::{
     access::{admin, guarded, made, require_credentials, token_for},
     raw::{Raw, status},

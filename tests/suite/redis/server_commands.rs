@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use ringhold_harness::resp::Client;
 use serde_json::json;
 
-use super::client::Client;
+use super::login::Login;
 use crate::{
     access::{admin, guarded, made},
     shared,

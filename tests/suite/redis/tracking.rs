@@ -2,10 +2,13 @@
 
 use std::sync::LazyLock;
 
-use ringhold_harness::cluster::{Cluster, Options};
+use ringhold_harness::{
+    cluster::{Cluster, Options},
+    resp::{CLOSED, Client},
+};
 use serde_json::json;
 
-use super::client::{CLOSED, Client};
+use super::login::Login;
 use crate::{
     access::{admin, guarded, made},
     shared::Shared,

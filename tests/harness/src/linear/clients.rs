@@ -14,11 +14,7 @@ use std::{
 };
 
 use rand::{Rng, SeedableRng, rngs::StdRng};
-use tokio::{
-    io::{self, AsyncBufReadExt, AsyncWriteExt, BufReader},
-    net::TcpStream,
-    task::JoinSet,
-};
+use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -29,7 +25,7 @@ use crate::{
     fleet::Router,
     http::{Connection, Reply, bare, json},
     oracle::book::member,
-    wait,
+    resp, wait,
 };
 
 /// The number of concurrent clients per key.
@@ -214,22 +210,21 @@ impl Client {
     }
 
     /// Performs one operation over the Redis protocol.
-    async fn command(&self, place: &Place, kept: &mut Option<BufReader<TcpStream>>, input: Input) -> Answer {
-        let mut stream = match kept.take() {
-            Some(stream) => stream,
-            None => match TcpStream::connect(self.router.1).await {
-                Ok(stream) => BufReader::new(stream),
+    async fn command(&self, place: &Place, kept: &mut Option<resp::Client>, input: Input) -> Answer {
+        let mut client = match kept.take() {
+            Some(client) => client,
+            None => match resp::Client::try_connect(self.router.1).await {
+                Ok(client) => client,
                 Err(_) => return Answer::NotApplied,
             },
         };
-        let line = place.command(input) + "\r\n";
-        match tokio::time::timeout(PATIENCE, exchange(&mut stream, &line)).await {
-            Ok(Ok(reply)) => {
-                *kept = Some(stream);
-                place.answer(input, &reply)
-            }
-            _ => Answer::Unknown,
-        }
+        let exchange = async {
+            client.send_bytes((place.command(input) + "\r\n").as_bytes()).await;
+            client.read_frame().await
+        };
+        let Ok(Some(reply)) = tokio::time::timeout(PATIENCE, exchange).await else { return Answer::Unknown };
+        *kept = Some(client);
+        place.answer(input, &String::from_utf8_lossy(&reply))
     }
 
     fn request(&self, input: Input, token: &str) -> Vec<u8> {
@@ -251,17 +246,6 @@ impl Client {
             ),
         }
     }
-}
-
-/// Sends a command and reads its reply, which is one line, or two lines for a bulk string.
-async fn exchange(stream: &mut BufReader<TcpStream>, line: &str) -> io::Result<String> {
-    stream.write_all(line.as_bytes()).await?;
-    let mut reply = String::new();
-    stream.read_line(&mut reply).await?;
-    if reply.starts_with('$') && !reply.starts_with("$-") {
-        stream.read_line(&mut reply).await?;
-    }
-    Ok(reply)
 }
 
 /// Hashes a claim token to the integer that represents it in the history.

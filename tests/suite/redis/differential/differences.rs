@@ -1,13 +1,14 @@
 //! Every known difference from Redis that a sequence can run into. A test checks that each one still exists, and that
 //! the manual lists it.
 
+use ringhold_harness::resp::Value;
+
 use self::Afterwards::{DifferentData, SameData};
 use super::{
     notation::Step,
     play::{Exchange, Pair, Slack, rewritten_type},
     rules::{are_equivalent, is_shaped_alike},
     servers::{Runner, Subject, start_reference},
-    value::Value,
 };
 
 pub struct Difference {

@@ -21,7 +21,6 @@ mod recorded;
 mod rules;
 mod servers;
 mod table;
-mod value;
 mod verdict;
 
 use std::{collections::BTreeMap, env, ops::Range};

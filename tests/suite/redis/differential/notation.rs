@@ -10,6 +10,8 @@
 
 use std::fmt::{self, Display};
 
+use ringhold_harness::resp::quoted;
+
 /// The name of a command and its arguments.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Command(pub Vec<Vec<u8>>);
@@ -53,6 +55,12 @@ impl Command {
             self.0.get(position).is_some_and(|own| own.eq_ignore_ascii_case(word.as_bytes()))
         };
         names.split(' ').any(|name| name.split('|').enumerate().all(|(position, word)| is_word(position, word)))
+    }
+}
+
+impl AsRef<[Vec<u8>]> for Command {
+    fn as_ref(&self) -> &[Vec<u8>] {
+        &self.0
     }
 }
 
@@ -167,11 +175,6 @@ fn unquote(bytes: &mut impl Iterator<Item = u8>) -> Vec<u8> {
             byte => byte,
         });
     }
-}
-
-/// Formats the bytes in double quotes, with escapes.
-pub fn quoted(bytes: &[u8]) -> String {
-    format!("\"{}\"", bytes.escape_ascii().to_string().replace("\\'", "'"))
 }
 
 #[test]

@@ -6,10 +6,11 @@ use std::{
     time::{Duration, Instant},
 };
 
+use ringhold_harness::resp::{BlockingClient, Value};
+
 use super::{
     notation::{Command, Step, written},
     servers::Runner,
-    value::{Connection, Value},
 };
 
 /// The databases that sequences use.
@@ -56,7 +57,7 @@ impl Pair {
         let mut exchanges = pair_up(redis, cluster);
         let inspection = inspection(self.redis);
         let [redis, cluster] =
-            [self.redis, self.cluster].map(|address| Connection::open(address).pipeline(&inspection));
+            [self.redis, self.cluster].map(|address| BlockingClient::connect(address).pipeline(&inspection));
         let replies = inspection.into_iter().zip(redis).zip(cluster);
         exchanges.extend(replies.map(|((command, redis), cluster)| Exchange { command, redis, cluster }));
         // At the previous feature level, a copied key's TTL is passed as a duration, which makes it expire slightly
@@ -79,7 +80,7 @@ pub struct Reply {
 /// Empties a server and plays the steps on two new connections.
 pub fn play(address: SocketAddr, steps: &[Step]) -> Vec<Reply> {
     empty(address);
-    let mut connections = [(); 2].map(|()| (Connection::open(address), VecDeque::new()));
+    let mut connections = [(); 2].map(|()| (BlockingClient::connect(address), VecDeque::new()));
     let mut replies = Vec::new();
     for (index, step) in steps.iter().enumerate() {
         let (connection, unanswered) = &mut connections[step.connection];
@@ -96,7 +97,7 @@ pub fn play(address: SocketAddr, steps: &[Step]) -> Vec<Reply> {
 
 /// Deletes all keys. On a cluster this is much faster than `FLUSHALL`, which goes through the Raft log.
 fn empty(address: SocketAddr) {
-    let mut connection = Connection::open(address);
+    let mut connection = BlockingClient::connect(address);
     for database in DATABASES {
         let keys = keys(&mut connection, database);
         if !keys.is_empty() {
@@ -107,7 +108,7 @@ fn empty(address: SocketAddr) {
 }
 
 /// Selects a database and lists its keys.
-fn keys(connection: &mut Connection, database: &str) -> Vec<Vec<u8>> {
+fn keys(connection: &mut BlockingClient, database: &str) -> Vec<Vec<u8>> {
     let replies = connection.pipeline(&[Command::new("SELECT").arg(database), Command::new("KEYS *")]);
     assert!(matches!(replies[1], Value::Aggregate(..)), "KEYS failed: {}", replies[1]);
     let mut keys: Vec<_> = replies[1].elements().iter().map(|key| key.bytes().to_vec()).collect();
@@ -117,7 +118,7 @@ fn keys(connection: &mut Connection, database: &str) -> Vec<Vec<u8>> {
 
 /// Returns the commands that read all data that Redis currently holds.
 fn inspection(redis: SocketAddr) -> Vec<Command> {
-    let (mut connection, mut commands) = (Connection::open(redis), Vec::new());
+    let (mut connection, mut commands) = (BlockingClient::connect(redis), Vec::new());
     for database in DATABASES {
         commands.extend([Command::new("SELECT").arg(database), Command::new("KEYS *")]);
         for key in keys(&mut connection, database) {

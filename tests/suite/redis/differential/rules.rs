@@ -3,10 +3,11 @@
 
 use std::mem::discriminant;
 
+use ringhold_harness::resp::Value;
+
 use super::{
     comparable::DEADLINES_MS,
     play::{Exchange, Slack, is_lexicographic},
-    value::Value,
 };
 
 /// Commands whose replies contain scores.

@@ -4,6 +4,7 @@ use std::{collections::BTreeSet, net::SocketAddr, path::PathBuf};
 
 use ringhold_harness::{
     cluster::{Cluster, Options},
+    resp::BlockingClient,
     server::Server,
     wait,
 };
@@ -15,7 +16,6 @@ use ringhold_model::{
 use super::{
     grammar::GRAMMAR,
     notation::{Command, Step},
-    value::Connection,
 };
 
 /// Starts the Redis server that replies are compared with. `program` is `redis-server` or a compatible server.
@@ -87,6 +87,6 @@ impl Subject {
 
 /// Returns the names in the reply to `COMMAND LIST`, in upper case.
 pub fn listed_commands(address: SocketAddr) -> BTreeSet<String> {
-    let names = Connection::open(address).call(Command::new("COMMAND LIST"));
+    let names = BlockingClient::connect(address).call(Command::new("COMMAND LIST"));
     names.elements().iter().map(|name| String::from_utf8_lossy(name.bytes()).to_uppercase()).collect()
 }

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use ringhold_harness::resp::BlockingClient;
+
 use super::{
     CASES, cases,
     differences::DIFFERENCES,
@@ -12,7 +14,6 @@ use super::{
     recorded::RECORDINGS,
     seeds,
     servers::{listed_commands, start_reference},
-    value::Connection,
     verdict::report,
 };
 use crate::shared;
@@ -43,7 +44,7 @@ async fn the_router_finds_the_keys_that_redis_finds() {
         GRAMMAR.families.iter().flat_map(|family| &family.templates).map(|template| template.name).collect();
     let questions: Vec<Command> =
         commands.iter().map(|command| command.0.iter().fold(Command::new("COMMAND GETKEYS"), Command::arg)).collect();
-    let (mut connections, mut failures) = ([redis.address, router].map(Connection::open), Vec::new());
+    let (mut connections, mut failures) = ([redis.address, router].map(BlockingClient::connect), Vec::new());
     for questions in questions.chunks(200) {
         let [redis, cluster] = connections.each_mut().map(|connection| connection.pipeline(questions));
         for ((command, redis), cluster) in questions.iter().cloned().zip(redis).zip(cluster) {

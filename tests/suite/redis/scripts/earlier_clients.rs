@@ -1,8 +1,10 @@
 //! The script hashes that clients call without loading the scripts, because release `1f45d4b` had them built in.
 
+use ringhold_harness::resp::Client;
 use serde_json::json;
 
-use super::{Client, start};
+use super::start;
+use crate::redis::login::Login;
 
 /// Runs a transcript of commands, each followed by ` => ` and its expected reply. A trailing `…` matches any rest of
 /// the reply.

@@ -3,10 +3,13 @@
 mod earlier_clients;
 mod sandbox;
 
-use ringhold_harness::cluster::{Cluster, Options};
+use ringhold_harness::{
+    cluster::{Cluster, Options},
+    resp::Client,
+};
 use tokio::task::JoinSet;
 
-use super::client::Client;
+use super::login::Login;
 use crate::access::{FIRST_KEY, guarded};
 
 /// Starts a cluster with authentication at the newest feature level, and returns it with an admin client.
@@ -16,17 +19,6 @@ async fn start() -> (Cluster, Client) {
     // Create the namespace, because primaries run scripts only in a namespace that exists.
     client.call("SET exists yes").await;
     (cluster, client)
-}
-
-impl Client {
-    /// Runs `EVAL`. `rest` is the number of keys, the keys and the arguments, separated by spaces.
-    async fn eval(&mut self, script: &str, rest: &str) -> String {
-        self.call_with(&["EVAL", script].into_iter().chain(rest.split(' ')).collect::<Vec<_>>()).await
-    }
-
-    async fn load(&mut self, script: &str) -> String {
-        self.call_with(&["SCRIPT", "LOAD", script]).await
-    }
 }
 
 #[tokio::test]

@@ -1,10 +1,14 @@
 //! The limits and permissions of scripts.
 
 use reqwest::Method;
+use ringhold_harness::resp::Client;
 use serde_json::json;
 
-use super::{Client, start};
-use crate::access::{FIRST_KEY, admin, token_for};
+use super::start;
+use crate::{
+    access::{FIRST_KEY, admin, token_for},
+    redis::login::Login,
+};
 
 #[tokio::test]
 async fn a_script_that_exceeds_a_limit_has_written_nothing_and_holds_nothing() {
