@@ -156,8 +156,7 @@ impl Grey {
         }
         let cluster = self.ground.cluster().await.expect("an answer");
         assert_eq!(cluster["ranges"]["resets"], 0, "{cluster}");
-        let is_excused = !self.broken.is_empty() && self.load.report().is_excused();
-        assert!(self.broken.is_empty() || is_excused, "{:#?}", self.broken);
+        self.load.report().assert_unless_starved(self.broken.is_empty(), &format!("{:#?}", self.broken));
     }
 
     /// Sets the rules for all of a node's incoming links, and for all of its outgoing links.

@@ -63,7 +63,8 @@ async fn kill(ground: &mut Ground, load: &Load, victim: usize, what: &str) {
         gap(Class::Strict).as_millis(),
         gap(Class::Write).as_millis(),
     );
-    assert!(gap(Class::Write) < writes_back_max() || report.is_excused(), "{:?}", gap(Class::Write));
+    let writes = gap(Class::Write);
+    report.assert_unless_starved(writes < writes_back_max(), &format!("writes resumed after {writes:?}"));
 }
 
 #[tokio::test]

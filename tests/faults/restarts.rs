@@ -27,7 +27,7 @@ async fn a_restart_of_all_nodes_serves_soon_and_empty_says_so_and_returns_nothin
     ground.wait_full().await;
     let serving = started.elapsed();
     println!("all ranges served {} ms after the last start", serving.as_millis());
-    assert!(serving < SERVING_MAX || load.report().is_excused(), "{serving:?}");
+    load.report().assert_unless_starved(serving < SERVING_MAX, &format!("serving resumed after {serving:?}"));
     load.requests_of(while_nothing_happens()).await;
     load.stop().await;
     load.read_back().await;

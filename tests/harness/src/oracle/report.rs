@@ -2,7 +2,11 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fmt,
+    env, fmt,
+    fs::File,
+    io::Write,
+    path::Path,
+    thread,
     time::Duration,
 };
 
@@ -17,6 +21,9 @@ const STARVED_SHARE: f64 = 0.02;
 
 /// The environment variable that selects the larger and longer version of the fault suite.
 pub const LONG: &str = "RINGHOLD_LONG";
+
+/// The environment variable that names a file of verdicts, from which `.ci/run` counts the excused tests.
+const VERDICTS: &str = "RINGHOLD_VERDICTS";
 
 /// A snapshot of a load's statistics and violations.
 #[derive(Clone, Debug)]
@@ -106,32 +113,42 @@ impl Report {
         assert!(self.wrong.is_empty(), "{:?}\n{:#?}", self.wrong, self.violations);
     }
 
-    /// Returns whether failed requests are excused because the load's thread was starved. On a machine that busy, nodes
-    /// cannot renew their leases in time, so failures say nothing about the code. Consistency violations are never
-    /// excused, and neither is anything in the long version of the suite, which needs a dedicated machine.
-    pub fn is_excused(&self) -> bool {
-        let is_starved = self.starved > self.elapsed.mul_f64(STARVED_SHARE) && std::env::var_os(LONG).is_none();
-        if is_starved {
-            println!(
-                "  NOT JUDGED: requests failed, but the machine was too busy with other things: {:?}",
-                self.failed
-            );
+    /// Asserts that an expectation about availability `holds`, unless the load's thread was starved.
+    ///
+    /// On a machine that busy, nodes cannot renew their leases in time, so failures say nothing about the code.
+    /// Consistency violations are never excused, and neither is anything in the long version of the suite, which needs
+    /// a dedicated machine. The verdict is appended to the file that `RINGHOLD_VERDICTS` names.
+    #[track_caller]
+    pub fn assert_unless_starved(&self, holds: bool, failure: &str) {
+        let is_starved = self.starved > self.elapsed.mul_f64(STARVED_SHARE) && env::var_os(LONG).is_none();
+        assert!(holds || is_starved, "{failure}");
+        if !holds {
+            println!("  NOT JUDGED, because the machine was too busy with other things: {failure}");
         }
-        is_starved
+        if let Some(path) = env::var_os(VERDICTS) {
+            append_verdict(Path::new(&path), if holds { "passed" } else { "excused" });
+        }
     }
 
-    /// Asserts that no request failed, unless failures are [excused](Self::is_excused).
+    /// Asserts that no request failed, [unless the load's thread was starved](Self::assert_unless_starved).
     #[track_caller]
     pub fn assert_all_answered(&self) {
-        assert!(self.failed.is_empty() || self.is_excused(), "requests failed: {:?}", self.failed);
+        self.assert_unless_starved(self.failed.is_empty(), &format!("requests failed: {:?}", self.failed));
     }
 
-    /// Asserts that no read failed that any replica could have served, unless failures are [excused](Self::is_excused).
+    /// Asserts that no read failed that any replica could have served,
+    /// [unless the load's thread was starved](Self::assert_unless_starved).
     #[track_caller]
     pub fn assert_reads_answered(&self) {
-        let has_failed = self.failures(Class::Fresh) > 0;
-        assert!(!has_failed || self.is_excused(), "reads failed: {:?}", self.failed);
+        self.assert_unless_starved(self.failures(Class::Fresh) == 0, &format!("reads failed: {:?}", self.failed));
     }
+}
+
+/// Appends a line with the current test's name and the verdict. The test runner names each thread after its test.
+fn append_verdict(path: &Path, verdict: &str) {
+    let line = format!("{} {verdict}\n", thread::current().name().unwrap_or("unnamed"));
+    let file = File::options().create(true).append(true).open(path);
+    file.and_then(|mut file| file.write_all(line.as_bytes())).expect("the file of verdicts can be written");
 }
 
 impl fmt::Display for Report {
@@ -168,5 +185,20 @@ impl fmt::Display for Report {
             )?;
         }
         self.samples.iter().try_for_each(|sample| writeln!(f, "  {sample}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_verdict_is_a_line_with_the_name_of_its_test() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("verdicts");
+        append_verdict(&path, "passed");
+        append_verdict(&path, "excused");
+        let test = "oracle::report::tests::each_verdict_is_a_line_with_the_name_of_its_test";
+        assert_eq!(std::fs::read_to_string(path).unwrap(), format!("{test} passed\n{test} excused\n"));
     }
 }
