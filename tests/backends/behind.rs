@@ -126,7 +126,7 @@ async fn nothing_is_lost_when_a_node_is_killed_with_all_that_the_backend_lacks()
     cluster.nodes[victim].kill();
     all_there(&api, "memory", &expected.iter().take(50).map(|(key, value)| (key.clone(), value.clone())).collect())
         .await;
-    server.go_on();
+    server.resume();
     wait::until("the ranges to be taken over", async || {
         let status = status(&api).await;
         (status["waiting_items"] == 0 && status["coverage"]["ranges"] == status["coverage"]["ranges_total"])
@@ -145,7 +145,7 @@ async fn nothing_is_lost_when_all_nodes_are_killed_with_all_that_the_backend_lac
     let api = cluster.api();
     let expected = fill_while_away(&server, &api).await;
     kill_all(&mut cluster);
-    server.go_on();
+    server.resume();
     restart_all(&mut cluster).await;
     all_there(&api, "memory", &expected.iter().take(50).map(|(key, value)| (key.clone(), value.clone())).collect())
         .await;
@@ -192,7 +192,7 @@ async fn writes_go_on_while_the_backend_dies_hangs_and_comes_back() {
     let disturb = async {
         server.pause();
         degraded(&api, "database").await;
-        server.go_on();
+        server.resume();
         healthy(&api).await;
         server.kill();
         degraded(&api, "database").await;
@@ -323,7 +323,7 @@ async fn when_too_much_waits_writes_are_refused_until_the_backend_is_back() {
     let refused = api.post("/api/cache/set", &json!({"key": "one too many", "value": 1})).await;
     assert_eq!((refused.status, &refused.json()["outcome"]), (503, &json!("not_applied")), "{}", refused.text);
     assert!(refused.header("retry-after").is_some(), "{}", refused.text);
-    server.go_on();
+    server.resume();
     written(&api).await;
     set(&api, "memory", json!({"key": "one more", "value": 1})).await;
     assert_eq!(there(&server, "k3"), Some(json!("written anew")));

@@ -25,7 +25,7 @@ pub async fn change_items(api: &Api, backend: &str) {
     assert_eq!((&made["value"], &made["ttl"]), (&json!(15), &json!(600)));
     let counts = (0..20).map(|_| call("incr/n", json!({"by": 2, "ttl": 5})));
     let counted = futures_util::future::join_all(counts).await;
-    let mut sums: Vec<u64> = counted.iter().map(|answer| answer.ok()["value"].as_u64().expect("a sum")).collect();
+    let mut sums: Vec<u64> = counted.iter().map(|response| response.ok()["value"].as_u64().expect("a sum")).collect();
     sums.sort_unstable();
     assert_eq!(sums, (1..=20).map(|n| 15 + 2 * n).collect::<Vec<_>>(), "each counts once");
     let there = item(api, backend, "n").await.expect("it is there");
@@ -93,8 +93,8 @@ async fn an_increment_whose_node_was_lost_before_the_table_had_it_is_counted_onc
         }
         let state = cluster.state();
         for _ in 0..2 {
-            let answer = direct.again(&state, Backend::Redis, RouterId(99), key, increment(n), sum).await.unwrap();
-            assert_eq!(answer, 42, "{key}");
+            let response = direct.retry(&state, Backend::Redis, RouterId(99), key, increment(n), sum).await.unwrap();
+            assert_eq!(response, 42, "{key}");
         }
         let value = if is_read_first { 100 } else { 42 };
         assert_eq!(item(&api, "redis", key).await.expect("it is there")["value"], value, "{key}");

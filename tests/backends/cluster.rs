@@ -85,19 +85,19 @@ async fn a_backend_that_is_not_configured_is_refused_and_names_its_setting() {
         ("database", "DATABASE_URL"),
         ("file", "FILE_CACHE_PATH"),
     ] {
-        let answer = cluster.api().post("/api/cache/set", &json!({"key": "k", "value": 1, "backend": backend})).await;
-        assert_eq!(answer.faults(), ["not_available body"]);
-        assert!(answer.text.contains(setting), "{}", answer.text);
-        let answer = cluster.api().get(&format!("/api/cache/get/k?backend={backend}")).await;
-        assert_eq!(answer.faults(), ["not_available body"]);
+        let response = cluster.api().post("/api/cache/set", &json!({"key": "k", "value": 1, "backend": backend})).await;
+        assert_eq!(response.validation_errors(), ["not_available body"]);
+        assert!(response.text.contains(setting), "{}", response.text);
+        let response = cluster.api().get(&format!("/api/cache/get/k?backend={backend}")).await;
+        assert_eq!(response.validation_errors(), ["not_available body"]);
         for path in ["keys?limit=5", "keys?offset=0"] {
-            let answer = cluster.api().get(&format!("/api/cache/{path}&backend={backend}")).await;
-            assert_eq!(answer.faults(), ["not_available body"], "{path}");
+            let response = cluster.api().get(&format!("/api/cache/{path}&backend={backend}")).await;
+            assert_eq!(response.validation_errors(), ["not_available body"], "{path}");
         }
-        let answer = cluster.api().post(&format!("/api/cache/clear?backend={backend}"), &Value::Null).await;
-        assert_eq!(answer.faults(), ["not_available query.backend"]);
-        let answer = cluster.api().post("/api/cache/invalidate", &json!({"pattern": "*", "backend": backend})).await;
-        assert_eq!(answer.faults(), ["not_available body.backend"]);
+        let response = cluster.api().post(&format!("/api/cache/clear?backend={backend}"), &Value::Null).await;
+        assert_eq!(response.validation_errors(), ["not_available query.backend"]);
+        let response = cluster.api().post("/api/cache/invalidate", &json!({"pattern": "*", "backend": backend})).await;
+        assert_eq!(response.validation_errors(), ["not_available body.backend"]);
     }
     cluster.api().post("/api/cache/invalidate", &json!({"pattern": "*"})).await.ok();
 }
@@ -164,8 +164,8 @@ pub async fn write(api: &Api, backend: &str, expected: &mut BTreeMap<String, Val
 pub async fn all_there(api: &Api, backend: &str, expected: &BTreeMap<String, Value>) {
     for (key, value) in expected {
         let found = wait::until("the read to be answered", async || {
-            let answer = api.get(&format!("/api/cache/get/{key}?backend={backend}")).await;
-            (answer.status == 200).then(|| answer.json())
+            let response = api.get(&format!("/api/cache/get/{key}?backend={backend}")).await;
+            (response.status == 200).then(|| response.json())
         })
         .await;
         assert_eq!(&found["cache_item"]["value"], value, "{key}: {found}");
@@ -178,8 +178,8 @@ pub async fn set(api: &Api, backend: &str, mut body: Value) -> Value {
 }
 
 pub async fn item(api: &Api, backend: &str, key: &str) -> Option<Value> {
-    let answer = api.get(&format!("/api/cache/get/{key}?backend={backend}&consistency=strict")).await.ok();
-    answer["found"].as_bool().expect("a word").then(|| answer["cache_item"].clone())
+    let response = api.get(&format!("/api/cache/get/{key}?backend={backend}&consistency=strict")).await.ok();
+    response["found"].as_bool().expect("a word").then(|| response["cache_item"].clone())
 }
 
 async fn serves_the_api(api: &Api, backend: &str) {

@@ -68,15 +68,15 @@ async fn withstands(api: &Api, backend: &str) {
         api.post("/api/cache/set", &item).await
     };
     let found = async |keys: &Value| {
-        let answer = api.post(&format!("/api/cache/get-batch?backend={backend}"), keys).await.ok();
-        let results = answer["results"].as_array().expect("a list").clone();
+        let response = api.post(&format!("/api/cache/get-batch?backend={backend}"), keys).await.ok();
+        let results = response["results"].as_array().expect("a list").clone();
         results.into_iter().map(|result| result["result"]["cache_item"].clone()).collect::<Vec<_>>()
     };
     for (n, key) in KEYS.iter().enumerate() {
         set(json!({"key": key, "value": n})).await.ok();
     }
     for broken in ["k\r\nflush_all", "k\nset x 0 0 1", "k\0", "\u{7f}", ""] {
-        assert_eq!(set(json!({"key": broken, "value": 1})).await.faults().len(), 1, "{broken:?}");
+        assert_eq!(set(json!({"key": broken, "value": 1})).await.validation_errors().len(), 1, "{broken:?}");
     }
     for (n, item) in found(&json!(KEYS)).await.iter().enumerate() {
         assert_eq!((&item["key"], &item["value"]), (&json!(KEYS[n]), &json!(n)), "each is its own on {backend}");
@@ -94,8 +94,8 @@ async fn withstands(api: &Api, backend: &str) {
     }
     for wrong in [json!(-1), json!(1.5), json!(1e308), json!(u64::MAX), json!(315_360_001), json!("1e3"), json!("NaN")]
     {
-        let answer = set(json!({"key": "ttl 0", "value": 2, "ttl": wrong})).await;
-        assert_eq!(answer.faults().len(), 1, "{wrong} on {backend}");
+        let response = set(json!({"key": "ttl 0", "value": 2, "ttl": wrong})).await;
+        assert_eq!(response.validation_errors().len(), 1, "{wrong} on {backend}");
     }
     assert_eq!(found(&json!(["ttl 0"])).await[0]["value"], 1, "what was refused changed nothing");
 }

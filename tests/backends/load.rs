@@ -56,8 +56,8 @@ async fn a_postgres_under_load_loses_nothing_acknowledged_whatever_happens_to_it
     sql(&server, "ALTER SYSTEM SET default_transaction_read_only = on");
     sql(&server, "SELECT pg_reload_conf()");
     let refused = wait::until("the database to take no writes", async || {
-        let answer = api.post("/api/cache/set", &json!({"key": "k0", "value": 0, "backend": "database"})).await;
-        (answer.status != 200).then_some(answer)
+        let response = api.post("/api/cache/set", &json!({"key": "k0", "value": 0, "backend": "database"})).await;
+        (response.status != 200).then_some(response)
     })
     .await;
     assert_eq!((refused.status, &refused.json()["outcome"]), (503, &json!("not_applied")), "{}", refused.text);
@@ -75,7 +75,7 @@ async fn a_mariadb_under_load_loses_nothing_acknowledged_when_it_hangs_and_dies(
         acknowledged_again(&api).await;
         server.pause();
         degraded(&api, "database").await;
-        server.go_on();
+        server.resume();
         healthy(&api).await;
         acknowledged_again(&api).await;
         server.kill();
@@ -97,12 +97,12 @@ async fn write(api: &Api, is_over: &AtomicBool) -> Vec<Written> {
             written.sent += 1;
             let body = json!({"key": format!("k{number}"), "value": written.sent, "backend": "database"});
             let begin = Instant::now();
-            let answer = api.post("/api/cache/set", &body).await;
+            let response = api.post("/api/cache/set", &body).await;
             assert!(begin.elapsed() < ANSWER_MAX, "{:?}", begin.elapsed());
-            if answer.status == 200 {
+            if response.status == 200 {
                 written.acknowledged = written.sent;
             } else {
-                assert!(matches!(answer.status, 503 | 504), "{}", answer.text);
+                assert!(matches!(response.status, 503 | 504), "{}", response.text);
                 // Back off after an error, as a real client would.
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }

@@ -76,12 +76,17 @@ async fn what_one_disk_refuses_or_loses_is_served_all_the_same() {
     let mut refused = 0;
     for n in 0..60 {
         let value = json!(format!("{n} was written while one node had no room on its disk"));
-        let answer =
+        let response =
             api.post("/api/cache/set", &json!({"key": format!("k{n}"), "value": value, "backend": "file"})).await;
-        match answer.status {
+        match response.status {
             200 => drop(expected.insert(format!("k{n}"), value)),
             _ => {
-                assert_eq!((answer.status, &answer.json()["outcome"]), (503, &json!("not_applied")), "{}", answer.text);
+                assert_eq!(
+                    (response.status, &response.json()["outcome"]),
+                    (503, &json!("not_applied")),
+                    "{}",
+                    response.text
+                );
                 refused += 1;
             }
         }
@@ -154,8 +159,8 @@ async fn a_write_that_the_only_disk_refuses_is_not_acknowledged() {
     let (folder, aside) = (row.parent().unwrap(), disk.join("aside"));
     fs::rename(folder, &aside).unwrap();
     fs::write(folder, "in the way").unwrap();
-    let answer = api.post("/api/cache/set", &json!({"key": "k", "value": 2, "backend": "file"})).await;
-    assert_eq!((answer.status, &answer.json()["outcome"]), (503, &json!("unknown")), "{}", answer.text);
+    let response = api.post("/api/cache/set", &json!({"key": "k", "value": 2, "backend": "file"})).await;
+    assert_eq!((response.status, &response.json()["outcome"]), (503, &json!("unknown")), "{}", response.text);
     fs::remove_file(folder).unwrap();
     fs::rename(&aside, folder).unwrap();
     healthy(&api).await;
@@ -176,8 +181,8 @@ async fn rows_without_an_item_are_swept_and_those_of_a_former_run_count() {
     cluster.nodes[0].kill();
     // Plant an orphan: a row that no item of this cluster refers to.
     let files = Files::new(&disk).unwrap();
-    let nobodys = key("default", "nobodys");
-    files.put(&[row(&nobodys, stamp(1, 1), "of another cluster", None)]).await.unwrap();
+    let orphan = key("default", "nobodys");
+    files.put(&[row(&orphan, stamp(1, 1), "of another cluster", None)]).await.unwrap();
     drop(files);
     cluster.restart(0);
     cluster.wait_healthy().await;

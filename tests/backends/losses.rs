@@ -87,8 +87,8 @@ async fn redis_compares_rows_alike_in_every_language() {
 #[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
 async fn a_walk_through_redis_does_without_the_right_to_ask_which_process_it_is() {
     let mut server = Server::redis().await;
-    let answer = server.ask("ACL SETUSER nosy on nopass ~* +@all -info\r\n");
-    assert_eq!(answer.as_deref(), Some("+OK\r\n"));
+    let response = server.ask("ACL SETUSER nosy on nopass ~* +@all -info\r\n");
+    assert_eq!(response.as_deref(), Some("+OK\r\n"));
     let driver = Redis::new(&redis_at(&format!("redis://nosy:x@{}", server.address)).redis.unwrap()).unwrap();
     conforms(&driver, Lists::Yes).await;
     server.arguments(&["--user", "nosy", "on", "nopass", "~*", "+@all", "-info"]);

@@ -50,8 +50,8 @@ async fn a_server_that_dies_takes_only_its_own_items_along() {
     assert_eq!(found.json()["found_count"], there.len(), "{}", found.text);
     // Concurrent deletes are batched into one backend call, but only those for the dead server may fail.
     let deletes = keys.iter().map(async |key| api.delete(&format!("/api/cache/delete/{key}?backend=memcached")).await);
-    for (key, answer) in keys.iter().zip(join_all(deletes).await) {
-        assert_eq!(answer.status, if there.contains(&key) { 200 } else { 503 }, "{key}: {}", answer.text);
+    for (key, response) in keys.iter().zip(join_all(deletes).await) {
+        assert_eq!(response.status, if there.contains(&key) { 200 } else { 503 }, "{key}: {}", response.text);
     }
 }
 

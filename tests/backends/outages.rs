@@ -44,10 +44,10 @@ pub async fn degraded_at(api: &Api, backend: &str, nodes: usize) {
 /// Asserts that a write is rejected in time, with a 503 that names the backend.
 pub async fn refused(api: &Api, backend: &str) {
     let start = Instant::now();
-    let answer = api.post("/api/cache/set", &json!({"key": "new", "value": 2, "backend": backend})).await;
+    let response = api.post("/api/cache/set", &json!({"key": "new", "value": 2, "backend": backend})).await;
     assert!(start.elapsed() < ANSWER_MAX, "{:?}", start.elapsed());
-    assert_eq!(answer.status, 503, "{}", answer.text);
-    assert!(answer.text.contains(backend) && answer.header("retry-after").is_some(), "{}", answer.text);
+    assert_eq!(response.status, 503, "{}", response.text);
+    assert!(response.text.contains(backend) && response.header("retry-after").is_some(), "{}", response.text);
 }
 
 #[tokio::test]
@@ -88,12 +88,12 @@ async fn hangs(server: &Server, backend: &str) {
     let api = cluster.api();
     set(&api, backend, json!({"key": "k", "value": 1})).await;
     server.pause();
-    let answer = api.post("/api/cache/set", &json!({"key": "k", "value": 2, "backend": backend})).await;
-    assert_eq!(answer.status, 503, "{}", answer.text);
+    let response = api.post("/api/cache/set", &json!({"key": "k", "value": 2, "backend": backend})).await;
+    assert_eq!(response.status, 503, "{}", response.text);
     degraded(&api, backend).await;
     refused(&api, backend).await;
     set(&api, "memory", json!({"key": "k", "value": "memory goes on"})).await;
-    server.go_on();
+    server.resume();
     healthy(&api).await;
     let value = item(&api, backend, "k").await.expect("it was acknowledged")["value"].clone();
     assert!(value == 1 || value == 2, "{value}");
@@ -133,8 +133,8 @@ async fn a_server_without_memory_refuses_and_says_so() {
     let api = cluster.api();
     set(&api, "redis", json!({"key": "k", "value": 1})).await;
     assert_eq!(server.ask("CONFIG SET maxmemory 1\r\n").as_deref(), Some("+OK\r\n"));
-    let answer = api.post("/api/cache/set", &json!({"key": "k", "value": 2, "backend": "redis"})).await;
-    assert_eq!((answer.status, &answer.json()["outcome"]), (503, &json!("not_applied")), "{}", answer.text);
+    let response = api.post("/api/cache/set", &json!({"key": "k", "value": 2, "backend": "redis"})).await;
+    assert_eq!((response.status, &response.json()["outcome"]), (503, &json!("not_applied")), "{}", response.text);
     assert_eq!(item(&api, "redis", "k").await.expect("it stays")["value"], 1);
     server.ask("CONFIG SET maxmemory 0\r\n");
     set(&api, "redis", json!({"key": "k", "value": 3})).await;

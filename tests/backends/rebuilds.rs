@@ -42,7 +42,7 @@ async fn no_replica_reports_a_miss_before_its_range_is_rebuilt() {
         let misses = misses.iter().filter(|read| matches!(read, Ok(Read::Miss))).count();
         assert_eq!(misses, 0, "acknowledged items were called missing");
     }
-    server.go_on();
+    server.resume();
     healthy(&api).await;
     for key in &keys {
         assert!(item(&api, "memory", key).await.is_some(), "{key}");
@@ -77,7 +77,7 @@ async fn a_primary_that_hands_over_a_range_reports_no_miss_before_it_is_rebuilt(
     let (node, id) = (&cluster.nodes[0], Some(cluster.id(0)));
     let primary = Direct::to(node.rpc);
     let read = async |key: &String, expected: fn(&PointResult<'_>) -> bool| {
-        primary.again(&state, Backend::Redis, RouterId(7), key, Action::Peek, expected).await.unwrap_or(false)
+        primary.retry(&state, Backend::Redis, RouterId(7), key, Action::Peek, expected).await.unwrap_or(false)
     };
     let own: Vec<_> = keys.iter().filter(|key| direct::route(&state, key).2 == id).collect();
     wait::until("the node to serve as the primary", async || {

@@ -234,8 +234,8 @@ async fn cluster(more: &[&str]) -> Vec<Server> {
 }
 
 async fn told(server: &Server, command: &str) {
-    let answer = wait::until("the server to answer", async || server.ask(&format!("{command}\r\n"))).await;
-    assert_eq!(answer, "+OK\r\n", "{command}");
+    let response = wait::until("the server to answer", async || server.ask(&format!("{command}\r\n"))).await;
+    assert_eq!(response, "+OK\r\n", "{command}");
 }
 
 #[tokio::test]

@@ -127,21 +127,21 @@ async fn memory_that_never_had_anything_in_its_store_does_without_it_after_a_res
     kill_all(&mut cluster);
     (0..cluster.nodes.len()).for_each(|number| cluster.restart(number));
     wait::until("memory to serve", async || {
-        let answer = api.get("/api/cache/get/k?backend=memory").await;
-        (answer.status == 200).then(|| assert_eq!(answer.json()["found"], false, "it was in memory alone"))
+        let response = api.get("/api/cache/get/k?backend=memory").await;
+        (response.status == 200).then(|| assert_eq!(response.json()["found"], false, "it was in memory alone"))
     })
     .await;
     set(&api, "memory", json!({"key": "k", "value": 2})).await;
     assert_eq!(item(&api, "memory", "k").await.expect("it is there")["value"], 2);
     // An invalidation across all backends fails and names the unavailable backend, which the caller can then exclude.
-    let answer = api.post("/api/cache/invalidate", &json!({"pattern": "other"})).await;
-    let refused = answer.refused(503, "incomplete");
+    let response = api.post("/api/cache/invalidate", &json!({"pattern": "other"})).await;
+    let refused = response.refused(503, "incomplete");
     assert!(refused["detail"].as_str().is_some_and(|detail| detail.contains("redis")), "{refused}");
     // For some seconds after a restart, delayed rows could still reach the store, so the invalidation has to be
     // retried.
     wait::until("memory alone to do it", async || {
-        let answer = api.post("/api/cache/invalidate", &json!({"pattern": "other", "backend": "memory"})).await;
-        (answer.status == 200).then_some(())
+        let response = api.post("/api/cache/invalidate", &json!({"pattern": "other", "backend": "memory"})).await;
+        (response.status == 200).then_some(())
     })
     .await;
     // After a single write-through item, a restart must read the store.
@@ -371,16 +371,16 @@ async fn write(api: &Api, backend: &str, key: usize, mut possible: Possible, is_
             break;
         }
         let is_deleted = key > 0 && n % 5 == 4;
-        let answer = match is_deleted {
+        let response = match is_deleted {
             true => api.delete(&format!("/api/cache/delete/w{key}?backend={backend}")).await,
             false => {
                 api.post("/api/cache/set", &json!({"key": format!("w{key}"), "value": n, "backend": backend})).await
             }
         };
         let made = (!is_deleted).then_some(n);
-        match answer.status {
+        match response.status {
             200 => possible = vec![made],
-            _ if answer.json()["outcome"] == "not_applied" => {}
+            _ if response.json()["outcome"] == "not_applied" => {}
             _ => possible.push(made),
         }
     }

@@ -1,20 +1,20 @@
 //! Tests warming, which copies the items of one backend into another.
 
 use reqwest::Method;
-use ringhold_harness::client::{Answer, Api};
+use ringhold_harness::client::{Api, Response};
 use ringhold_node::backend::Settings;
 use serde_json::{Value, json};
 
 use crate::cluster::{item, set, start};
 
-async fn warm(api: &Api, query: &str) -> Answer {
+async fn warm(api: &Api, query: &str) -> Response {
     api.send(api.request(Method::POST, &format!("/api/cache/warm/file?{query}"))).await
 }
 
 /// Parses the lines of an NDJSON response.
-fn lines(answer: &Answer) -> Vec<Value> {
-    assert_eq!(answer.status, 200, "{}", answer.text);
-    answer.text.lines().map(|line| serde_json::from_str(line).expect("a line of JSON")).collect()
+fn lines(response: &Response) -> Vec<Value> {
+    assert_eq!(response.status, 200, "{}", response.text);
+    response.text.lines().map(|line| serde_json::from_str(line).expect("a line of JSON")).collect()
 }
 
 fn counts(line: &Value) -> [u64; 4] {

@@ -201,6 +201,6 @@ impl Cluster {
     /// Writes the key and returns whether the write succeeded.
     pub(crate) async fn takes_writes(api: &Api, key: &str) -> bool {
         let request = api.request(Method::POST, "/api/cache/set").json(&json!({"key": key, "value": 1}));
-        api.try_send(request).await.is_ok_and(|answer| answer.status == 200)
+        api.try_send(request).await.is_ok_and(|response| response.status == 200)
     }
 }

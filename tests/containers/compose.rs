@@ -107,8 +107,8 @@ impl Project {
         let api = Api::new(format!("http://{ip}:8404"));
         let line = format!(r#"haproxy_server_status{{proxy="routers",server="{router}",state="UP"}} 1"#);
         wait::until("the balancer to see the router", async || {
-            let answer = api.try_send(api.request(reqwest::Method::GET, "/metrics")).await.ok()?;
-            answer.text.contains(&line).then_some(())
+            let response = api.try_send(api.request(reqwest::Method::GET, "/metrics")).await.ok()?;
+            response.text.contains(&line).then_some(())
         })
         .await;
     }

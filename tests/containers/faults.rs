@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use ringhold_harness::{
     oracle::{
-        figures::Class,
         load::Load,
         options::{Mix, Options},
+        stats::Class,
     },
     wait,
 };
@@ -17,7 +17,7 @@ use crate::cluster::Cluster;
 /// Returns the load options for the container tests. The load is small, because one machine runs all containers and the
 /// engine.
 pub(crate) fn options() -> Options {
-    let mix = Mix { reads: 60, counts: 10, claims: 2 };
+    let mix = Mix { reads: 60, counts: 10, races: 2 };
     Options { rate: 120, registers: 2_000, hot: 100, mix, ..Options::default() }
 }
 
@@ -93,5 +93,5 @@ async fn containers_that_are_killed_paused_and_cut_off_lose_nothing_and_show_not
     load.stop().await;
     load.read_back().await;
     println!("kill, pause and cuts:\n{}", load.report());
-    load.report().assert_right();
+    load.report().assert_consistent();
 }

@@ -52,7 +52,7 @@ async fn scaling_rolling_restarts_and_drains_of_the_compose_file_fail_no_request
 
     scale_in(&project).await;
     looked_at(&load, "5 to 3 nodes").await;
-    load.report().assert_all_answered();
+    load.report().assert_no_request_failed();
 
     // Killing a router is not a planned operation: its requests in flight may fail, but no response may be wrong.
     project.compose(&["kill", "router-2"]);
@@ -63,14 +63,14 @@ async fn scaling_rolling_restarts_and_drains_of_the_compose_file_fail_no_request
     load.stop().await;
     load.read_back().await;
     println!("then a router was killed behind the balancer:\n{}", load.report());
-    load.report().assert_right();
+    load.report().assert_consistent();
 }
 
 /// Reads all keys back, prints the load's report, and asserts that it has no violations.
 async fn looked_at(load: &Load, what: &str) {
     load.read_back().await;
     println!("{what}:\n{}", load.report());
-    load.report().assert_right();
+    load.report().assert_consistent();
 }
 
 /// Drains, stops and removes the two added nodes, with the commands in `docs/deploy.md`.
@@ -87,8 +87,8 @@ async fn scale_in(project: &Project) {
     };
     for id in &ids {
         ringhold(&["drain", id, "--wait"]);
-        let answer = api.get(&format!("/api/cluster/nodes/{id}/safe-to-stop")).await.ok();
-        assert_eq!(answer["safe"], true, "{answer}");
+        let response = api.get(&format!("/api/cluster/nodes/{id}/safe-to-stop")).await.ok();
+        assert_eq!(response["safe"], true, "{response}");
     }
     project.compose(&["up", "-d", "--no-build", "--no-recreate", "--scale", "node=0", "-t", "70"]);
     ids.iter().for_each(|id| ringhold(&["remove", id]));

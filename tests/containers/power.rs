@@ -45,6 +45,6 @@ async fn after_all_containers_stopped_at_once_the_configuration_is_there_and_not
     load.stop().await;
     load.read_back().await;
     println!("all containers stopped at once:\n{}", load.report());
-    load.report().assert_right();
-    load.report().assert_all_answered();
+    load.report().assert_consistent();
+    load.report().assert_no_request_failed();
 }

@@ -2,10 +2,10 @@
 
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use ringhold_harness::oracle::{
-    claims::{Attempt, Claims},
     counters::Counters,
+    races::{Attempt, Races},
     registers::{Kind, Registers, Seen, kind_of},
-    violation::{Outcome, Violation, Wrong},
+    violation::{Outcome, Violation, ViolationKind},
 };
 
 /// A single register that is written sequentially.
@@ -30,21 +30,21 @@ impl One {
         self
     }
 
-    fn read(&mut self, seen: &Seen) -> Option<Wrong> {
+    fn read(&mut self, seen: &Seen) -> Option<ViolationKind> {
         let read = self.0.begin_read(0);
         wrong(self.0.end_read(&read, seen))
     }
 }
 
-fn wrong(checked: Result<(), Violation>) -> Option<Wrong> {
-    checked.err().map(|violation| violation.wrong)
+fn wrong(checked: Result<(), Violation>) -> Option<ViolationKind> {
+    checked.err().map(|violation| violation.kind)
 }
 
 #[test]
 fn a_read_older_than_an_acknowledged_write_is_stale() {
     let mut one = One::new().writes(3);
     assert_eq!(one.read(&Seen::Value(3)), None);
-    assert_eq!(one.read(&Seen::Value(2)), Some(Wrong::Stale));
+    assert_eq!(one.read(&Seen::Value(2)), Some(ViolationKind::Stale));
 }
 
 #[test]
@@ -53,7 +53,7 @@ fn a_read_that_began_before_the_acknowledgement_may_be_older() {
     let early = one.0.begin_read(0);
     one.write(Outcome::Done);
     assert_eq!(wrong(one.0.end_read(&early, &Seen::Value(2))), None);
-    assert_eq!(wrong(one.0.end_read(&early, &Seen::Value(1))), Some(Wrong::Stale));
+    assert_eq!(wrong(one.0.end_read(&early, &Seen::Value(1))), Some(ViolationKind::Stale));
 }
 
 #[test]
@@ -62,7 +62,7 @@ fn a_read_behind_an_earlier_read_went_back() {
     let write = one.0.begin_write(0).expect("no write is under way");
     let before = one.0.begin_read(0);
     assert_eq!(one.read(&Seen::Value(2)), None, "a write may be seen before it is acknowledged");
-    assert_eq!(one.read(&Seen::Value(1)), Some(Wrong::WentBack));
+    assert_eq!(one.read(&Seen::Value(1)), Some(ViolationKind::WentBack));
     assert_eq!(wrong(one.0.end_read(&before, &Seen::Value(1))), None, "it began before the other one ended");
     one.0.end_write(write, Outcome::Done);
 }
@@ -70,32 +70,36 @@ fn a_read_behind_an_earlier_read_went_back() {
 #[test]
 fn a_miss_where_a_value_must_be_is_a_lost_write() {
     let mut one = One::new();
-    assert_eq!(one.read(&Seen::Nothing), None, "nothing was written yet");
+    assert_eq!(one.read(&Seen::Miss), None, "nothing was written yet");
     let mut one = one.writes(1);
-    assert_eq!(one.read(&Seen::Nothing), Some(Wrong::Lost));
+    assert_eq!(one.read(&Seen::Miss), Some(ViolationKind::Lost));
 }
 
 #[test]
 fn a_removed_value_that_returns_is_resurrected() {
     let mut one = One::new().writes(5);
     assert_eq!(kind_of(5), Kind::Delete);
-    assert_eq!(one.read(&Seen::Nothing), None);
-    assert_eq!(one.read(&Seen::Value(4)), Some(Wrong::Resurrected));
+    assert_eq!(one.read(&Seen::Miss), None);
+    assert_eq!(one.read(&Seen::Value(4)), Some(ViolationKind::Resurrected));
     // The same holds for a delete that a read has observed before it was acknowledged.
     let mut one = One::new().writes(4);
     let write = one.0.begin_write(0).expect("no write is under way");
-    assert_eq!(one.read(&Seen::Nothing), None);
-    assert_eq!(one.read(&Seen::Value(4)), Some(Wrong::Resurrected));
+    assert_eq!(one.read(&Seen::Miss), None);
+    assert_eq!(one.read(&Seen::Value(4)), Some(ViolationKind::Resurrected));
     one.0.end_write(write, Outcome::Unknown);
-    assert_eq!(one.read(&Seen::Value(4)), Some(Wrong::Resurrected), "what was seen happened, whatever was answered");
+    assert_eq!(
+        one.read(&Seen::Value(4)),
+        Some(ViolationKind::Resurrected),
+        "what was seen happened, whatever was answered"
+    );
 }
 
 #[test]
 fn what_nobody_wrote_is_found() {
     let mut one = One::new().writes(2);
-    assert_eq!(one.read(&Seen::Value(3)), Some(Wrong::NeverWritten));
-    assert_eq!(one.read(&Seen::Value(0)), Some(Wrong::NeverWritten));
-    assert_eq!(one.read(&Seen::Strange("r-7#1#".into())), Some(Wrong::NeverWritten));
+    assert_eq!(one.read(&Seen::Value(3)), Some(ViolationKind::NeverWritten));
+    assert_eq!(one.read(&Seen::Value(0)), Some(ViolationKind::NeverWritten));
+    assert_eq!(one.read(&Seen::Foreign("r-7#1#".into())), Some(ViolationKind::NeverWritten));
 }
 
 #[test]
@@ -103,11 +107,11 @@ fn what_was_surely_not_applied_must_not_be_seen() {
     let mut one = One::new().writes(1);
     assert_eq!(one.write(Outcome::NotApplied), 2);
     assert_eq!(one.read(&Seen::Value(1)), None);
-    assert_eq!(one.read(&Seen::Value(2)), Some(Wrong::Refused));
+    assert_eq!(one.read(&Seen::Value(2)), Some(ViolationKind::Refused));
     // A rejected delete does not explain a miss either.
     let mut one = One::new().writes(4);
     one.write(Outcome::NotApplied);
-    assert_eq!(one.read(&Seen::Nothing), Some(Wrong::Lost));
+    assert_eq!(one.read(&Seen::Miss), Some(ViolationKind::Lost));
 }
 
 #[test]
@@ -118,9 +122,9 @@ fn an_unknown_write_may_be_seen_late_but_once() {
     assert_eq!(one.read(&Seen::Value(3)), None);
     assert_eq!(one.read(&Seen::Value(2)), None, "it took effect after the later write");
     assert_eq!(one.read(&Seen::Value(2)), None);
-    assert_eq!(one.read(&Seen::Value(1)), Some(Wrong::Stale));
+    assert_eq!(one.read(&Seen::Value(1)), Some(ViolationKind::Stale));
     assert_eq!(one.write(Outcome::Done), 4);
-    assert_eq!(one.read(&Seen::Value(2)), Some(Wrong::WentBack), "it was seen, then overwritten");
+    assert_eq!(one.read(&Seen::Value(2)), Some(ViolationKind::WentBack), "it was seen, then overwritten");
 }
 
 #[test]
@@ -129,9 +133,9 @@ fn an_unknown_write_that_was_seen_last_stays() {
     one.write(Outcome::Unknown);
     assert_eq!(one.read(&Seen::Value(1)), None);
     assert_eq!(one.read(&Seen::Value(2)), None);
-    assert_eq!(one.read(&Seen::Nothing), Some(Wrong::Lost));
-    assert_eq!(one.read(&Seen::Value(1)), Some(Wrong::Stale));
-    assert_eq!(one.0.wild(), 0);
+    assert_eq!(one.read(&Seen::Miss), Some(ViolationKind::Lost));
+    assert_eq!(one.read(&Seen::Value(1)), Some(ViolationKind::Stale));
+    assert_eq!(one.0.unknown(), 0);
 }
 
 #[test]
@@ -140,20 +144,20 @@ fn an_unknown_delete_excuses_a_miss() {
     one.write(Outcome::Unknown);
     assert_eq!(one.read(&Seen::Value(4)), None);
     one.write(Outcome::Done);
-    assert_eq!(one.read(&Seen::Nothing), None, "the delete took effect late");
-    assert_eq!(one.read(&Seen::Value(4)), Some(Wrong::Stale));
+    assert_eq!(one.read(&Seen::Miss), None, "the delete took effect late");
+    assert_eq!(one.read(&Seen::Value(4)), Some(ViolationKind::Stale));
 }
 
 #[test]
 fn after_the_loss_of_all_copies_only_emptiness_and_what_is_new_may_be_seen() {
     let mut one = One::new().writes(3);
     one.0.reset();
-    assert_eq!(one.read(&Seen::Value(3)), Some(Wrong::Resurrected));
-    assert_eq!(one.read(&Seen::Nothing), None);
+    assert_eq!(one.read(&Seen::Value(3)), Some(ViolationKind::Resurrected));
+    assert_eq!(one.read(&Seen::Miss), None);
     assert_eq!(one.write(Outcome::Done), 4);
-    assert_eq!(one.read(&Seen::Value(3)), Some(Wrong::Stale));
+    assert_eq!(one.read(&Seen::Value(3)), Some(ViolationKind::Stale));
     assert_eq!(one.read(&Seen::Value(4)), None);
-    assert_eq!(one.read(&Seen::Nothing), Some(Wrong::Lost));
+    assert_eq!(one.read(&Seen::Miss), Some(ViolationKind::Lost));
 }
 
 #[test]
@@ -161,11 +165,11 @@ fn an_increment_that_was_done_twice_is_found() {
     let mut counters = Counters::new(1);
     let (first, second) = (counters.begin_increment(0), counters.begin_increment(0));
     assert_eq!(wrong(counters.end_increment(first, Outcome::Done, Some(1))), None);
-    assert_eq!(wrong(counters.end_increment(second, Outcome::Done, Some(1))), Some(Wrong::CountedTwice));
+    assert_eq!(wrong(counters.end_increment(second, Outcome::Done, Some(1))), Some(ViolationKind::CountedTwice));
     let read = counters.begin_read(0);
-    assert_eq!(wrong(counters.end_read(read, 3)), Some(Wrong::CountedTwice), "two were asked for");
+    assert_eq!(wrong(counters.end_read(read, 3)), Some(ViolationKind::CountedTwice), "two were asked for");
     assert_eq!(wrong(counters.end_read(read, 2)), None);
-    assert_eq!(wrong(counters.end_read(read, 1)), Some(Wrong::Stale));
+    assert_eq!(wrong(counters.end_read(read, 1)), Some(ViolationKind::Stale));
 }
 
 #[test]
@@ -176,44 +180,48 @@ fn counters_lose_nothing_and_never_go_back() {
         assert_eq!(wrong(counters.end_increment(ticket, outcome, sum)), None);
     }
     let read = counters.begin_read(0);
-    assert_eq!(wrong(counters.end_read(read, 0)), Some(Wrong::Lost));
-    assert_eq!(wrong(counters.end_read(read, 3)), Some(Wrong::CountedTwice), "one was refused");
+    assert_eq!(wrong(counters.end_read(read, 0)), Some(ViolationKind::Lost));
+    assert_eq!(wrong(counters.end_read(read, 3)), Some(ViolationKind::CountedTwice), "one was refused");
     assert_eq!(wrong(counters.end_read(read, 2)), None, "the unknown one took effect");
     let read = counters.begin_read(0);
-    assert_eq!(wrong(counters.end_read(read, 1)), Some(Wrong::Stale), "it was seen already");
+    assert_eq!(wrong(counters.end_read(read, 1)), Some(ViolationKind::Stale), "it was seen already");
     let late = counters.begin_increment(0);
-    assert_eq!(wrong(counters.end_increment(late, Outcome::Done, Some(2))), Some(Wrong::Stale), "it comes after 2");
+    assert_eq!(
+        wrong(counters.end_increment(late, Outcome::Done, Some(2))),
+        Some(ViolationKind::Stale),
+        "it comes after 2"
+    );
 }
 
 #[test]
 fn a_claim_has_one_winner_whose_value_stays() {
-    let mut claims = Claims::default();
-    let (first, second, third) = (claims.begin(0), claims.begin(0), claims.begin(0));
-    assert_eq!(wrong(claims.end(0, second, Attempt::Won)), None);
-    assert_eq!(wrong(claims.end(0, first, Attempt::Won)), Some(Wrong::WonTwice));
-    assert_eq!(wrong(claims.end(0, third, Attempt::Conflict)), None);
+    let mut races = Races::default();
+    let (first, second, third) = (races.begin(0), races.begin(0), races.begin(0));
+    assert_eq!(wrong(races.end(0, second, Attempt::Won)), None);
+    assert_eq!(wrong(races.end(0, first, Attempt::Won)), Some(ViolationKind::WonTwice));
+    assert_eq!(wrong(races.end(0, third, Attempt::Conflict)), None);
     for (value, expected) in [
         (Some(second), None),
-        (Some(first), Some(Wrong::WonTwice)),
-        (Some(third), Some(Wrong::Refused)),
-        (Some(99), Some(Wrong::NeverWritten)),
-        (None, Some(Wrong::Lost)),
+        (Some(first), Some(ViolationKind::WonTwice)),
+        (Some(third), Some(ViolationKind::Refused)),
+        (Some(99), Some(ViolationKind::NeverWritten)),
+        (None, Some(ViolationKind::Lost)),
     ] {
-        let read = claims.begin_read(0);
-        assert_eq!(wrong(claims.end_read(read, value)), expected, "{value:?}");
+        let read = races.begin_read(0);
+        assert_eq!(wrong(races.end_read(read, value)), expected, "{value:?}");
     }
 }
 
 #[test]
 fn a_claim_that_was_done_but_answered_with_a_conflict_is_found() {
-    let mut claims = Claims::default();
-    let alone = claims.begin(0);
-    assert_eq!(wrong(claims.end(0, alone, Attempt::Conflict)), Some(Wrong::NeverWritten));
-    let (one, other) = (claims.begin(1), claims.begin(1));
-    let read = claims.begin_read(1);
-    assert_eq!(wrong(claims.end_read(read, Some(one))), None);
-    assert_eq!(wrong(claims.end(1, other, Attempt::Unknown)), None);
-    assert_eq!(wrong(claims.end(1, one, Attempt::Conflict)), Some(Wrong::Refused));
+    let mut races = Races::default();
+    let alone = races.begin(0);
+    assert_eq!(wrong(races.end(0, alone, Attempt::Conflict)), Some(ViolationKind::NeverWritten));
+    let (one, other) = (races.begin(1), races.begin(1));
+    let read = races.begin_read(1);
+    assert_eq!(wrong(races.end_read(read, Some(one))), None);
+    assert_eq!(wrong(races.end(1, other, Attempt::Unknown)), None);
+    assert_eq!(wrong(races.end(1, one, Attempt::Conflict)), Some(ViolationKind::Refused));
 }
 
 #[test]
@@ -232,13 +240,13 @@ fn correct_histories_are_never_accused() {
 fn correct_history(seed: u64) {
     let mut random = StdRng::seed_from_u64(seed);
     let mut one = One::new();
-    let mut value = Seen::Nothing;
+    let mut value = Seen::Miss;
     // The writes with an unknown outcome that have not taken effect yet.
     let mut waiting = Vec::new();
     let mut write = None;
     // The reads in flight, each with its result once it has sampled the value.
     let mut reads = Vec::new();
-    let apply = |n: u32| if kind_of(n) == Kind::Set { Seen::Value(n) } else { Seen::Nothing };
+    let apply = |n: u32| if kind_of(n) == Kind::Set { Seen::Value(n) } else { Seen::Miss };
     for step in 0..60 {
         match random.random_range(0..6) {
             0 if write.is_none() => write = one.0.begin_write(0),

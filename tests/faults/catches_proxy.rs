@@ -38,7 +38,7 @@ impl Line {
     /// Opens a connection with `rule` already set for both directions.
     async fn open_under(rule: Rule) -> Self {
         let network = Network::start();
-        network.is_process(ME, std::process::id());
+        network.register_process(ME, std::process::id());
         network.set_both(ME, NODE, rule);
         let (advertised, listen) = (free_address(), free_address());
         let listener = TcpListener::bind(listen).await.expect("the address is free");

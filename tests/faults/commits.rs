@@ -18,7 +18,7 @@ use tokio::task::JoinSet;
 
 use crate::ground::{Ground, Plan};
 
-const PLAN: Plan = Plan { nodes: 3, routers: 1, copies: 2, proxies: false };
+const PLAN: Plan = Plan { nodes: 3, routers: 1, replicas: 2, proxies: false };
 
 /// A cluster, the node that will fail, and two keys in the order in which transactions acquire them.
 struct Scene {

@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::ground::{Ground, Plan};
 
-const PLAN: Plan = Plan { nodes: 3, routers: 2, copies: 2, proxies: false };
+const PLAN: Plan = Plan { nodes: 3, routers: 2, replicas: 2, proxies: false };
 const CALLERS: usize = 2_000;
 
 /// The signals with which the test injects a fault while a caller is computing the value.
@@ -36,16 +36,16 @@ async fn get_or_load(router: SocketAddr, key: &str, during: &During) -> Told {
     let mut connection = http::Connection::open(router).await.expect("the router accepts");
     for asked in 1.. {
         let get = http::bare("GET", &format!("/api/cache/get/{key}?lease=60&wait=30000"));
-        let answer = connection.call(&get).await.expect("an answer");
-        let answer: Value = serde_json::from_slice(&answer.body).expect("it is JSON");
-        if answer["found"] == true {
+        let response = connection.call(&get).await.expect("an answer");
+        let response: Value = serde_json::from_slice(&response.body).expect("it is JSON");
+        if response["found"] == true {
             return Told { at: Instant::now(), asked, loaded: None };
         }
-        if answer["token"].is_string() {
+        if response["token"].is_string() {
             during.begun.cancel();
             during.over.cancelled().await;
             let loaded = Instant::now();
-            let body = json!({"key": key, "value": "dear", "if_version": answer["token"]}).to_string();
+            let body = json!({"key": key, "value": "dear", "if_version": response["token"]}).to_string();
             let status = connection.call(&http::json("POST", "/api/cache/set", &body)).await.expect("an answer").status;
             return Told { at: Instant::now(), asked, loaded: Some((loaded, status)) };
         }

@@ -8,9 +8,9 @@ use serde_json::json;
 use crate::ground::{Ground, Plan, options, while_nothing_happens};
 
 /// Starts a cluster whose disks can be made to fail.
-async fn start(copies: u8) -> (Ground, Vec<Disk>) {
+async fn start(replicas: u8) -> (Ground, Vec<Disk>) {
     let mut disks = Vec::new();
-    let plan = Plan { nodes: 3, routers: 1, copies, proxies: false };
+    let plan = Plan { nodes: 3, routers: 1, replicas, proxies: false };
     let ground = Ground::start_prepared(plan, &["--cache-max-items", "0"], |fleet| {
         disks = Disk::several(fleet.folder(), plan.nodes);
         for (member, disk) in fleet.members.iter_mut().zip(&disks) {
@@ -43,7 +43,7 @@ async fn a_disk_that_stalls_costs_no_key() {
     load.stop().await;
     load.read_back().await;
     println!("disks stalled:\n{}", load.report());
-    load.report().assert_right();
+    load.report().assert_consistent();
     let cluster = ground.cluster().await.expect("an answer");
     assert_eq!(cluster["ranges"]["resets"], 0, "{cluster}");
 }
@@ -75,8 +75,8 @@ async fn a_full_disk_ends_its_node_and_costs_no_key() {
     load.read_back().await;
     println!("disks were full:\n{}", load.report());
     let report = load.report();
-    report.assert_right();
-    report.assert_reads_answered();
+    report.assert_consistent();
+    report.assert_no_read_failed();
     let cluster = ground.cluster().await.expect("an answer");
     assert_eq!(cluster["ranges"]["resets"], 0, "{cluster}");
 }

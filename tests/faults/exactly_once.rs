@@ -13,12 +13,12 @@ use serde_json::json;
 
 use crate::ground::{Ground, Plan, options, sized, while_nothing_happens};
 
-const PLAN: Plan = Plan { nodes: 4, routers: 2, copies: 2, proxies: true };
+const PLAN: Plan = Plan { nodes: 4, routers: 2, replicas: 2, proxies: true };
 
 #[tokio::test]
 async fn increments_and_claims_are_done_once_when_answers_are_lost_and_ranges_change_hands() {
     let mut ground = Ground::start(PLAN).await;
-    let mix = Mix { reads: 5, counts: 60, claims: 30 };
+    let mix = Mix { reads: 5, counts: 60, races: 30 };
     let mut load = ground.load(Options { registers: 1_000, hot: 100, counters: 40, mix, ..options() }).await;
     let keys = (0..4).map(|n| format!("linear-{n}")).collect();
     let clients = Clients::start(ground.fleet.routers(), keys, Duration::from_millis(sized(150, 500)));
@@ -60,7 +60,7 @@ async fn increments_and_claims_are_done_once_when_answers_are_lost_and_ranges_ch
     load.read_back().await;
     println!("lost answers over handovers and kills of the leader:\n{}", load.report());
     clients.stop_and_check().await;
-    load.report().assert_right();
+    load.report().assert_consistent();
 }
 
 /// Sets the rules for the traffic from a node to all routers, and from all routers to the node.

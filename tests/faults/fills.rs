@@ -5,9 +5,9 @@ use std::{collections::BTreeSet, time::Duration};
 use reqwest::Method;
 use ringhold_harness::{
     oracle::{
-        figures::Class,
         load::Load,
         options::{Mix, Options},
+        stats::Class,
     },
     proxy::rule::{Party, Rule},
     wait,
@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use crate::ground::{Ground, Plan, options, sized, while_nothing_happens};
 
-const PLAN: Plan = Plan { nodes: 5, routers: 2, copies: 2, proxies: false };
+const PLAN: Plan = Plan { nodes: 5, routers: 2, replicas: 2, proxies: false };
 /// A fill rate, in bytes per second and node, that is low enough for a test to act in the middle of a fill.
 const SLOWLY: u64 = 2 << 20;
 const FAST: u64 = 256 << 20;
@@ -66,8 +66,8 @@ async fn the_kill_of_source_target_or_leader_in_the_middle_of_a_fill_loses_nothi
     load.read_back().await;
     println!("kills in the middle of fills:\n{}", load.report());
     let report = load.report();
-    report.assert_right();
-    report.assert_reads_answered();
+    report.assert_consistent();
+    report.assert_no_read_failed();
     let cluster = ground.cluster().await.expect("an answer");
     assert_eq!(cluster["ranges"]["resets"], 0, "{cluster}");
 }
@@ -157,7 +157,7 @@ async fn what_was_removed_during_a_fill_is_on_no_new_copy() {
     load.stop().await;
     load.read_back().await;
     println!("removals during a fill, then the sources killed:\n{}", load.report());
-    load.report().assert_right();
+    load.report().assert_consistent();
 }
 
 /// On nodes at their item limit, replicas evict only what their primary orders, and the remaining items are correct
@@ -167,7 +167,7 @@ async fn full_copies_keep_their_limits_and_return_nothing_stale() {
     const ITEMS_MAX: u64 = 2_000;
     let limit = ITEMS_MAX.to_string();
     let mut ground = Ground::start_with(Plan { nodes: 3, ..PLAN }, &["--cache-max-items", &limit]).await;
-    let mix = Mix { reads: 40, counts: 0, claims: 0 };
+    let mix = Mix { reads: 40, counts: 0, races: 0 };
     let options = Options { registers: 6_000, hot: 1_000, counters: 0, evicts: true, mix, ..options() };
     let mut load = ground.load(options).await;
     load.start();
@@ -187,14 +187,14 @@ async fn full_copies_keep_their_limits_and_return_nothing_stale() {
     load.read_back().await;
     println!("nodes at their limits:\n{}", load.report());
     assert_read_something(&load);
-    load.report().assert_right();
+    load.report().assert_consistent();
 }
 
 /// Checks each node's record gauge against the limit. The statistics would be inexact, because they are summed shard by
 /// shard while items change.
 async fn check_limits(ground: &Ground, items_max: u64) {
     for number in ground.running() {
-        let metrics = ground.fleet.ask_node(number, "/metrics").await.expect("a running node answers").text;
+        let metrics = ground.fleet.get_from_node(number, "/metrics").await.expect("a running node answers").text;
         let records = metrics.lines().find_map(|line| line.strip_prefix("ringhold_node_records "));
         let records: u64 = records.expect("every node tells it").parse().expect("a number");
         assert!((1..=items_max).contains(&records), "node {number}: {records}");

@@ -14,10 +14,10 @@ use ringhold_harness::{
     client::Api,
     disk::Disk,
     oracle::{
-        figures::Class,
         load::Load,
         options::{Mix, Options},
         report::Report,
+        stats::Class,
     },
     proxy::rule::{Party, Rule},
 };
@@ -25,10 +25,10 @@ use serde_json::Value;
 
 use crate::ground::{Ground, Plan, is_long, options, sized};
 
-pub(crate) const PLAN: Plan = Plan { nodes: 5, routers: 2, copies: 2, proxies: true };
+pub(crate) const PLAN: Plan = Plan { nodes: 5, routers: 2, replicas: 2, proxies: true };
 
 /// The interval at which tests poll the nodes' state.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The documented bounds on how long a range may be unavailable.
 #[derive(Clone, Copy, Debug)]
@@ -78,7 +78,7 @@ impl Grey {
         // The limit on requests in flight is high, so that stuck requests to one range do not block requests to others.
         let all =
             Options { rate: sized(400, 1_500), registers: sized(4_000, 100_000), outstanding_max: 4_000, ..options() };
-        let mix = Mix { reads: 100, counts: 0, claims: 0 };
+        let mix = Mix { reads: 100, counts: 0, races: 0 };
         let still =
             Options { rate: sized(200, 500), registers: 2_000, counters: 0, mix, prefix: "still-", ..all.clone() };
         let (mut load, mut at_rest) = (ground.load(all).await, ground.load(still).await);
@@ -152,7 +152,7 @@ impl Grey {
             load.stop().await;
             load.read_back().await;
             println!("{}", load.report());
-            load.report().assert_right();
+            load.report().assert_consistent();
         }
         let cluster = self.ground.cluster().await.expect("an answer");
         assert_eq!(cluster["ranges"]["resets"], 0, "{cluster}");
@@ -195,7 +195,7 @@ impl Grey {
             if so >= count {
                 return Some(self.elapsed());
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         None
     }

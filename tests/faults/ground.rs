@@ -62,7 +62,7 @@ pub(crate) struct Plan {
     pub(crate) nodes: usize,
     pub(crate) routers: usize,
     /// The replication factor.
-    pub(crate) copies: u8,
+    pub(crate) replicas: u8,
     /// Whether the nodes run behind fault-injecting proxies.
     pub(crate) proxies: bool,
 }
@@ -98,7 +98,7 @@ impl Ground {
         let ground = Self { fleet, since, _machine: machine };
         // Waiting for the plan also covers nodes that were late for the cluster's formation and are not in the first
         // plan.
-        ground.settings(&json!({"replication_factor": plan.copies})).await;
+        ground.settings(&json!({"replication_factor": plan.replicas})).await;
         ground.wait_settled().await;
         ground
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use ringhold_harness::{
     linear::clients::Clients,
-    oracle::{figures::Class, load::Load, options::Options},
+    oracle::{load::Load, options::Options, stats::Class},
 };
 
 use crate::ground::{Ground, Plan, options, sized, while_nothing_happens, writes_back_max};
@@ -13,7 +13,7 @@ use crate::ground::{Ground, Plan, options, sized, while_nothing_happens, writes_
 /// The first victim is the leader, the second is the follower with the most primaries, and the rest are random.
 #[tokio::test]
 async fn random_kills_in_a_row_lose_no_acknowledged_write_and_fail_no_read() {
-    let mut ground = Ground::start(Plan { nodes: 5, routers: 2, copies: 2, proxies: false }).await;
+    let mut ground = Ground::start(Plan { nodes: 5, routers: 2, replicas: 2, proxies: false }).await;
     let mut load = ground.load(options()).await;
     let keys = (0..4).map(|n| format!("linear-{n}")).collect();
     let clients =
@@ -42,8 +42,8 @@ async fn random_kills_in_a_row_lose_no_acknowledged_write_and_fail_no_read() {
     println!("kills in a row, 2 copies:\n{}", load.report());
     clients.stop_and_check().await;
     let report = load.report();
-    report.assert_right();
-    report.assert_reads_answered();
+    report.assert_consistent();
+    report.assert_no_read_failed();
 }
 
 /// Kills a node, prints how long its ranges were unavailable, and asserts that writes resumed in time.
@@ -69,7 +69,7 @@ async fn kill(ground: &mut Ground, load: &Load, victim: usize, what: &str) {
 
 #[tokio::test]
 async fn with_three_copies_two_nodes_may_be_killed_one_after_the_other() {
-    let mut ground = Ground::start(Plan { nodes: 5, routers: 2, copies: 3, proxies: false }).await;
+    let mut ground = Ground::start(Plan { nodes: 5, routers: 2, replicas: 3, proxies: false }).await;
     let mut load = ground.load(options()).await;
     load.start();
     load.requests_of(while_nothing_happens()).await;
@@ -88,13 +88,13 @@ async fn with_three_copies_two_nodes_may_be_killed_one_after_the_other() {
     load.read_back().await;
     println!("two of five killed one after the other, 3 copies:\n{}", load.report());
     let report = load.report();
-    report.assert_right();
-    report.assert_reads_answered();
+    report.assert_consistent();
+    report.assert_no_read_failed();
 }
 
 #[tokio::test]
 async fn the_kill_of_a_router_is_not_noticed_through_the_other_one() {
-    let mut ground = Ground::start(Plan { nodes: 3, routers: 2, copies: 2, proxies: false }).await;
+    let mut ground = Ground::start(Plan { nodes: 3, routers: 2, replicas: 2, proxies: false }).await;
     let routers = ground.routers();
     // Both routers get a load, so that the killed router has operations in flight.
     let mut other = ground.load_through(&routers[1..], options()).await;
@@ -110,7 +110,7 @@ async fn the_kill_of_a_router_is_not_noticed_through_the_other_one() {
     dying.read_back_through(routers[1]).await;
     println!("through the router that lives:\n{}", other.report());
     println!("through the router that was killed:\n{}", dying.report());
-    other.report().assert_right();
-    other.report().assert_all_answered();
-    dying.report().assert_right();
+    other.report().assert_consistent();
+    other.report().assert_no_request_failed();
+    dying.report().assert_consistent();
 }

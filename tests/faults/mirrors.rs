@@ -28,7 +28,7 @@ use tokio::task::JoinSet;
 
 use crate::ground::{Ground, Plan, sized};
 
-const PLAN: Plan = Plan { nodes: 3, routers: 2, copies: 2, proxies: true };
+const PLAN: Plan = Plan { nodes: 3, routers: 2, replicas: 2, proxies: true };
 
 #[derive(Default)]
 struct Mirror {
@@ -92,7 +92,7 @@ async fn planned_changes_cause_no_reset_and_drop_no_subscriber() {
     assert_eq!(clients.finish().await, 0, "resets");
     let mut messages = subscriber.into_on_message();
     for expected in 0..publishing.join_all().await[0] {
-        let message = tokio::time::timeout(wait::PATIENCE, messages.next())
+        let message = tokio::time::timeout(wait::TIMEOUT, messages.next())
             .await
             .unwrap()
             .expect("the subscriber stays connected");
@@ -193,8 +193,8 @@ impl Clients {
 }
 
 async fn read(api: &Api, key: &str) -> Option<Value> {
-    let answer = api.try_send(api.request(Method::GET, &format!("/api/cache/get/{key}"))).await.ok()?;
-    matches!(answer.status, 200 | 404).then(|| answer.json()["value"].clone())
+    let response = api.try_send(api.request(Method::GET, &format!("/api/cache/get/{key}"))).await.ok()?;
+    matches!(response.status, 200 | 404).then(|| response.json()["value"].clone())
 }
 
 /// Stores each key, caches it five rounds later, and overwrites it after another five rounds.

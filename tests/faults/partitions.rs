@@ -8,14 +8,14 @@ use std::{
 
 use ringhold_harness::{
     linear::clients::Clients,
-    oracle::{figures::Class, probe::Probed},
+    oracle::{probe::Probed, stats::Class},
     proxy::rule::{Party, Rule},
     wait,
 };
 
 use crate::ground::{Ground, Plan, options, sized, while_nothing_happens};
 
-const PLAN: Plan = Plan { nodes: 5, routers: 2, copies: 2, proxies: true };
+const PLAN: Plan = Plan { nodes: 5, routers: 2, replicas: 2, proxies: true };
 /// The time within which the minority must stop serving: one lease duration, doubled for busy machines.
 const REFUSES_MAX: Duration = Duration::from_millis(2 * 1_500);
 
@@ -88,7 +88,7 @@ async fn an_isolated_minority_refuses_within_a_lease_and_nothing_is_lost_when_it
     load.read_back_through(routers[1]).await;
     println!("two of five cut off, the leader among them:\n{}", load.report());
     clients.stop_and_check().await;
-    load.report().assert_right();
+    load.report().assert_consistent();
     assert_eq!(ground.fleet.errors(), [""; 0]);
 }
 
@@ -127,7 +127,7 @@ async fn cuts_in_one_direction_lose_nothing() {
     load.stop().await;
     load.read_back().await;
     println!("cuts in one direction:\n{}", load.report());
-    load.report().assert_right();
+    load.report().assert_consistent();
     assert_eq!(ground.fleet.errors(), [""; 0]);
 }
 
@@ -143,7 +143,7 @@ async fn a_router_that_is_cut_off_from_one_node_is_served_by_the_others() {
     load.requests_of(Duration::from_secs(sized(3, 20))).await;
     let report = load.report();
     println!("a router without way to one node:\n{report}");
-    report.assert_reads_answered();
+    report.assert_no_read_failed();
     network.heal();
     // Delays with jitter may slow requests down, but must not cause wrong results.
     for from in 0..3 {
@@ -158,5 +158,5 @@ async fn a_router_that_is_cut_off_from_one_node_is_served_by_the_others() {
     load.stop().await;
     load.read_back().await;
     println!("then with delays that differ by direction:\n{}", load.report());
-    load.report().assert_right();
+    load.report().assert_consistent();
 }

@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use ringhold_harness::{
     client::Api,
     direct,
-    oracle::{figures::Class, options::Options, probe::Probed},
+    oracle::{options::Options, probe::Probed, stats::Class},
     proxy::rule::{Party, Rule},
     wait,
 };
@@ -21,7 +21,7 @@ const PASSES: usize = 20;
 
 #[tokio::test]
 async fn a_primary_that_stood_still_returns_nothing_stale_when_it_is_read_directly() {
-    let ground = Ground::start(Plan { nodes: 3, routers: 2, copies: 2, proxies: false }).await;
+    let ground = Ground::start(Plan { nodes: 3, routers: 2, replicas: 2, proxies: false }).await;
     let mut load = ground.load(options()).await;
     load.start();
     load.requests_of(while_nothing_happens()).await;
@@ -50,7 +50,7 @@ async fn a_primary_that_stood_still_returns_nothing_stale_when_it_is_read_direct
             answers
         };
         let (first, later) = tokio::join!(waiting, resume);
-        let served = |answers: &[Probed]| answers.iter().filter(|answer| **answer == Probed::Served).count();
+        let served = |answers: &[Probed]| answers.iter().filter(|response| **response == Probed::Served).count();
         println!(
             "paused {seconds} s, then read directly: {} of {} waiting reads and {} of {} later ones were served, the others refused",
             served(&first),
@@ -65,14 +65,14 @@ async fn a_primary_that_stood_still_returns_nothing_stale_when_it_is_read_direct
     load.read_back().await;
     println!("a primary stood still:\n{}", load.report());
     let report = load.report();
-    report.assert_right();
-    report.assert_reads_answered();
+    report.assert_consistent();
+    report.assert_no_read_failed();
     assert_eq!(ground.fleet.errors(), [""; 0]);
 }
 
 #[tokio::test]
 async fn nobody_died_so_every_key_of_a_sole_holder_that_stood_still_is_there() {
-    let ground = Ground::start(Plan { nodes: 3, routers: 1, copies: 1, proxies: false }).await;
+    let ground = Ground::start(Plan { nodes: 3, routers: 1, replicas: 1, proxies: false }).await;
     let mut load = ground.load(options()).await;
     load.start();
     load.requests_of(while_nothing_happens()).await;
@@ -97,14 +97,14 @@ async fn nobody_died_so_every_key_of_a_sole_holder_that_stood_still_is_there() {
     load.stop().await;
     load.read_back().await;
     println!("sole holders stood still:\n{}", load.report());
-    load.report().assert_right();
+    load.report().assert_consistent();
     let cluster = ground.cluster().await.expect("an answer");
     assert_eq!(cluster["ranges"]["resets"], 0, "{cluster}");
 }
 
 #[tokio::test]
 async fn with_one_of_two_copies_killed_the_other_may_stand_still() {
-    let mut ground = Ground::start(Plan { nodes: 3, routers: 1, copies: 2, proxies: false }).await;
+    let mut ground = Ground::start(Plan { nodes: 3, routers: 1, replicas: 2, proxies: false }).await;
     let mut load = ground.load(options()).await;
     load.start();
     load.requests_of(while_nothing_happens()).await;
@@ -121,7 +121,7 @@ async fn with_one_of_two_copies_killed_the_other_may_stand_still() {
     load.stop().await;
     load.read_back().await;
     println!("one killed, another one stood still:\n{}", load.report());
-    load.report().assert_right();
+    load.report().assert_consistent();
     let cluster = ground.cluster().await.expect("an answer");
     assert_eq!(cluster["ranges"]["resets"], 0, "{cluster}");
 }
@@ -130,7 +130,7 @@ async fn with_one_of_two_copies_killed_the_other_may_stand_still() {
 /// got no writes meanwhile, but not its outdated data for the others (rule L9).
 #[tokio::test]
 async fn what_a_node_that_stood_still_has_is_served_again_unless_it_was_changed_meanwhile() {
-    let mut ground = Ground::start(Plan { nodes: 3, routers: 1, copies: 2, proxies: false }).await;
+    let mut ground = Ground::start(Plan { nodes: 3, routers: 1, replicas: 2, proxies: false }).await;
     // A shorter timeout resets the lost ranges sooner, but must still outlast the pause.
     ground.settings(&json!({"reset_after_s": 6})).await;
     let (api, state) = (ground.fleet.api(), ground.state().await);
@@ -148,8 +148,8 @@ async fn what_a_node_that_stood_still_has_is_served_again_unless_it_was_changed_
     ground.fleet.process(paused).signal(Signal::CONT);
 
     let read = wait::until("every key to be read", async || {
-        let answer = api.post("/api/cache/get-batch", &json!(keys)).await;
-        (answer.status == 200 && answer.json()["failed_count"] == 0).then(|| answer.json())
+        let response = api.post("/api/cache/get-batch", &json!(keys)).await;
+        (response.status == 200 && response.json()["failed_count"] == 0).then(|| response.json())
     })
     .await;
     let rows = read["results"].as_array().expect("a list").iter();
@@ -169,15 +169,15 @@ async fn what_a_node_that_stood_still_has_is_served_again_unless_it_was_changed_
 
 async fn write<'a>(api: &Api, value: u32, keys: impl Iterator<Item = &'a String>) {
     let items: Vec<Value> = keys.map(|key| json!({"key": key, "value": value})).collect();
-    let answer = api.post("/api/cache/set-batch", &json!(items)).await.ok();
-    assert_eq!(answer["failed_count"], 0, "{answer}");
+    let response = api.post("/api/cache/set-batch", &json!(items)).await.ok();
+    assert_eq!(response["failed_count"], 0, "{response}");
 }
 
 /// Tests the race between a lease renewal and a removal: the paused node resumes at about the time when its removal is
 /// committed over slow links, and in some rounds the leader changes too.
 #[tokio::test]
 async fn a_node_that_goes_on_while_its_removal_is_committed_returns_nothing_stale() {
-    let ground = Ground::start(Plan { nodes: 3, routers: 1, copies: 2, proxies: true }).await;
+    let ground = Ground::start(Plan { nodes: 3, routers: 1, replicas: 2, proxies: true }).await;
     // The load uses few keys, so that the keys that are read directly have just changed.
     let mut load = ground.load(Options { registers: 500, hot: 200, ..options() }).await;
     load.start();
@@ -206,7 +206,7 @@ async fn a_node_that_goes_on_while_its_removal_is_committed_returns_nothing_stal
         let mut served = 0;
         for pass in 0..PASSES {
             let asked = keys.iter().map(|key| load.probe(&direct, &state, *key, pass % 2 == 0));
-            served += join_all(asked).await.iter().filter(|answer| **answer == Probed::Served).count();
+            served += join_all(asked).await.iter().filter(|response| **response == Probed::Served).count();
         }
         if changes_leader {
             ground.fleet.process(leader).signal(Signal::CONT);
@@ -223,12 +223,12 @@ async fn a_node_that_goes_on_while_its_removal_is_committed_returns_nothing_stal
     load.stop().await;
     load.read_back().await;
     println!("the renewal race:\n{}", load.report());
-    load.report().assert_right();
+    load.report().assert_consistent();
 }
 
 #[tokio::test]
 async fn a_leader_that_stands_still_costs_no_read_and_no_acknowledged_write() {
-    let ground = Ground::start(Plan { nodes: 3, routers: 2, copies: 2, proxies: false }).await;
+    let ground = Ground::start(Plan { nodes: 3, routers: 2, replicas: 2, proxies: false }).await;
     let mut load = ground.load(options()).await;
     load.start();
     load.requests_of(while_nothing_happens()).await;
@@ -254,15 +254,15 @@ async fn a_leader_that_stands_still_costs_no_read_and_no_acknowledged_write() {
     load.read_back().await;
     println!("a leader stood still:\n{}", load.report());
     let report = load.report();
-    report.assert_right();
-    report.assert_reads_answered();
+    report.assert_consistent();
+    report.assert_no_read_failed();
 }
 
 /// The crashed node's last report, that it cannot reach the paused node, stays valid until the crashed node's lease
 /// ends.
 #[tokio::test]
 async fn a_pause_that_ends_just_after_a_crash_loses_no_idle_key() {
-    let mut ground = Ground::start(Plan { nodes: 5, routers: 1, copies: 2, proxies: false }).await;
+    let mut ground = Ground::start(Plan { nodes: 5, routers: 1, replicas: 2, proxies: false }).await;
     let state = ground.state().await;
     // On an idle cluster, only a replica that takes over from the paused node calls it, so the killed node must share a
     // range with it.
@@ -284,12 +284,12 @@ async fn a_pause_that_ends_just_after_a_crash_loses_no_idle_key() {
     ground.restart(killed).await;
     load.read_back().await;
     assert_eq!(ground.cluster().await.expect("an answer")["ranges"]["resets"], 0);
-    load.report().assert_right();
+    load.report().assert_consistent();
 }
 
 #[tokio::test]
 async fn a_router_that_has_not_heard_from_the_cluster_does_not_take_it_for_an_old_release() {
-    let mut ground = Ground::start(Plan { nodes: 3, routers: 1, copies: 2, proxies: false }).await;
+    let mut ground = Ground::start(Plan { nodes: 3, routers: 1, replicas: 2, proxies: false }).await;
     let stale = |key: &str| json!({"key": key, "value": 1, "ttl": 1, "stale_ttl": 600});
     let first = ground.fleet.api();
     let has_expired = async |key: &str| first.value(key).await.is_none().then_some(());
@@ -320,12 +320,12 @@ async fn a_router_that_has_not_heard_from_the_cluster_does_not_take_it_for_an_ol
 /// The paused node stays a replica of the ranges that get no writes, so a removal must not wait for its unused disk backends.
 #[tokio::test]
 async fn invalidation_by_tag_works_while_a_node_is_paused() {
-    let ground = Ground::start(Plan { nodes: 3, routers: 1, copies: 2, proxies: false }).await;
+    let ground = Ground::start(Plan { nodes: 3, routers: 1, replicas: 2, proxies: false }).await;
     let (api, paused) = (ground.fleet.api(), (ground.leader().await + 1) % 3);
     api.post("/api/cache/set", &json!({"key": "k", "value": 1, "metadata": {"tags": ["t"]}})).await.ok();
     ground.fleet.process(paused).stall();
     ground.wait_taken_over(&[paused]).await;
-    let answer = api.post("/api/cache/invalidate", &json!({"tags": ["t"]})).await;
+    let response = api.post("/api/cache/invalidate", &json!({"tags": ["t"]})).await;
     ground.fleet.process(paused).signal(Signal::CONT);
-    assert_eq!(answer.ok()["deleted_count"], 1);
+    assert_eq!(response.ok()["deleted_count"], 1);
 }

@@ -2,14 +2,14 @@
 
 use futures_util::future::join_all;
 use ringhold_harness::{
-    client::{Answer, Api},
+    client::{Api, Response},
     wait,
 };
 use serde_json::json;
 
 use crate::ground::{Ground, Plan};
 
-const PLAN: Plan = Plan { nodes: 3, routers: 2, copies: 2, proxies: false };
+const PLAN: Plan = Plan { nodes: 3, routers: 2, replicas: 2, proxies: false };
 
 async fn two_routers() -> (Ground, Api, Api) {
     let ground = Ground::start(PLAN).await;
@@ -17,8 +17,8 @@ async fn two_routers() -> (Ground, Api, Api) {
     (ground, one, other)
 }
 
-fn ttl(answer: &Answer) -> u64 {
-    let body = answer.ok();
+fn ttl(response: &Response) -> u64 {
+    let body = response.ok();
     body["ttl"].as_u64().or_else(|| body["cache_item"]["ttl"].as_u64()).expect("it expires")
 }
 
@@ -34,9 +34,9 @@ async fn a_session_lives_as_long_as_it_is_used() {
     let begin = std::time::Instant::now();
     while begin.elapsed().as_secs() < 5 {
         let router = if touched % 2 == 0 { &one } else { &other };
-        let answer = router.post("/api/cache/touch/session:7f3a", &json!({"ttl": 3})).await;
-        assert_eq!(answer.ok()["found"], true, "after {:?}", begin.elapsed());
-        assert!(ttl(&answer) <= 3);
+        let response = router.post("/api/cache/touch/session:7f3a", &json!({"ttl": 3})).await;
+        assert_eq!(response.ok()["found"], true, "after {:?}", begin.elapsed());
+        assert!(ttl(&response) <= 3);
         touched += 1;
         tokio::time::sleep(std::time::Duration::from_millis(100)).await;
     }
@@ -74,9 +74,9 @@ async fn a_window_lets_exactly_as_many_calls_through_as_it_should() {
 async fn a_flag_that_was_flipped_is_read_so_through_every_router() {
     let (_ground, one, other) = two_routers().await;
     let flag = async |router: &Api| {
-        let answer = router.get("/api/cache/get/flag:new-checkout").await;
-        let etag = answer.header("etag").expect("an item has one").to_owned();
-        (answer.ok()["cache_item"]["value"]["on"].as_bool().expect("a flag"), etag)
+        let response = router.get("/api/cache/get/flag:new-checkout").await;
+        let etag = response.header("etag").expect("an item has one").to_owned();
+        (response.ok()["cache_item"]["value"]["on"].as_bool().expect("a flag"), etag)
     };
     one.post("/api/cache/set", &json!({"key": "flag:new-checkout", "value": {"on": false}, "ttl": 0})).await.ok();
     for round in 0..50 {

@@ -9,7 +9,7 @@ const SERVING_MAX: Duration = Duration::from_secs(10);
 
 #[tokio::test]
 async fn a_restart_of_all_nodes_serves_soon_and_empty_says_so_and_returns_nothing_old() {
-    let mut ground = Ground::start(Plan { nodes: 3, routers: 2, copies: 2, proxies: false }).await;
+    let mut ground = Ground::start(Plan { nodes: 3, routers: 2, replicas: 2, proxies: false }).await;
     let mut load = ground.load(options()).await;
     load.start();
     load.requests_of(while_nothing_happens()).await;
@@ -32,7 +32,7 @@ async fn a_restart_of_all_nodes_serves_soon_and_empty_says_so_and_returns_nothin
     load.stop().await;
     load.read_back().await;
     println!("restart of all nodes:\n{}", load.report());
-    load.report().assert_right();
+    load.report().assert_consistent();
     let after = ground.cluster().await.expect("an answer");
     assert_eq!(after["ranges"]["resets"], after["ranges"]["total"], "each range lost its copies once: {after}");
     assert_eq!(after["cluster"], before["cluster"]);
@@ -40,7 +40,7 @@ async fn a_restart_of_all_nodes_serves_soon_and_empty_says_so_and_returns_nothin
 
 #[tokio::test]
 async fn a_node_that_flaps_moves_nothing_to_others_and_loses_nothing() {
-    let mut ground = Ground::start(Plan { nodes: 4, routers: 2, copies: 2, proxies: false }).await;
+    let mut ground = Ground::start(Plan { nodes: 4, routers: 2, replicas: 2, proxies: false }).await;
     let mut load = ground.load(options()).await;
     load.start();
     load.requests_of(while_nothing_happens()).await;
@@ -57,8 +57,8 @@ async fn a_node_that_flaps_moves_nothing_to_others_and_loses_nothing() {
     load.read_back().await;
     println!("a node flapped:\n{}", load.report());
     let report = load.report();
-    report.assert_right();
-    report.assert_reads_answered();
+    report.assert_consistent();
+    report.assert_no_read_failed();
     let cluster = ground.cluster().await.expect("an answer");
     assert_eq!(cluster["plan"]["version"], plan, "no plan is made because of it");
     assert_eq!(cluster["ranges"]["resets"], 0, "{cluster}");

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use crate::ground::{Ground, Plan, options, while_nothing_happens};
 
-const PLAN: Plan = Plan { nodes: 3, routers: 2, copies: 2, proxies: false };
+const PLAN: Plan = Plan { nodes: 3, routers: 2, replicas: 2, proxies: false };
 
 #[tokio::test]
 async fn a_rolling_restart_fails_no_request_and_loses_no_key() {
@@ -31,8 +31,8 @@ async fn a_rolling_restart_fails_no_request_and_loses_no_key() {
     load.stop().await;
     load.read_back().await;
     println!("rolling restart of {} nodes:\n{}", PLAN.nodes, load.report());
-    load.report().assert_right();
-    load.report().assert_all_answered();
+    load.report().assert_consistent();
+    load.report().assert_no_request_failed();
     assert_eq!(ground.fleet.errors(), [""; 0]);
 }
 
@@ -63,10 +63,10 @@ async fn a_join_and_a_drain_fail_no_request_and_lose_no_key() {
     let id = ground.fleet.id(0).await;
     api.send(api.request(Method::POST, &format!("/api/cluster/nodes/{id}/drain"))).await.ok();
     wait::until("the drained node to hold nothing and to be safe to stop", async || {
-        let answer = api.get(&format!("/api/cluster/nodes/{id}/safe-to-stop")).await.ok();
+        let response = api.get(&format!("/api/cluster/nodes/{id}/safe-to-stop")).await.ok();
         let cluster = ground.cluster().await?;
         let node = cluster["nodes"].as_array()?.iter().find(|node| node["id"] == id)?.clone();
-        (answer["safe"] == true && node["ranges"] == 0).then_some(())
+        (response["safe"] == true && node["ranges"] == 0).then_some(())
     })
     .await;
     println!("the drained node held nothing after {} ms", begun.elapsed().as_millis());
@@ -78,7 +78,7 @@ async fn a_join_and_a_drain_fail_no_request_and_lose_no_key() {
     load.stop().await;
     load.read_back().await;
     println!("join, drain and removal:\n{}", load.report());
-    load.report().assert_right();
-    load.report().assert_all_answered();
+    load.report().assert_consistent();
+    load.report().assert_no_request_failed();
     assert_eq!(ground.fleet.errors(), [""; 0]);
 }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::ground::{Ground, Plan, options, while_nothing_happens};
 
-const PLAN: Plan = Plan { nodes: 4, routers: 2, copies: 2, proxies: false };
+const PLAN: Plan = Plan { nodes: 4, routers: 2, replicas: 2, proxies: false };
 /// The number of keys that never change, in addition to the load's keys.
 const STABLE: usize = 3_000;
 
@@ -55,7 +55,7 @@ async fn a_walk_gives_each_key_that_stays_exactly_once_while_ranges_move_and_nod
     load.stop().await;
     load.read_back().await;
     println!("{walks} walks and as many exports over {STABLE} keys that stay:\n{}", load.report());
-    load.report().assert_right();
+    load.report().assert_consistent();
     assert!(walks > 0);
 }
 

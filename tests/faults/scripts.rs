@@ -22,7 +22,7 @@ use tokio::task::JoinSet;
 
 use crate::ground::{Ground, Plan, sized};
 
-const PLAN: Plan = Plan { nodes: 3, routers: 2, copies: 2, proxies: true };
+const PLAN: Plan = Plan { nodes: 3, routers: 2, replicas: 2, proxies: true };
 /// The number of locks and of counters. With so many, every node owns some.
 const KEYS: usize = 12;
 const CLIENTS_PER_KEY: usize = 2;

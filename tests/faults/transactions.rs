@@ -27,7 +27,7 @@ use tokio::task::JoinSet;
 
 use crate::ground::{Ground, Plan, sized, writes_back_max};
 
-const PLAN: Plan = Plan { nodes: 3, routers: 2, copies: 2, proxies: true };
+const PLAN: Plan = Plan { nodes: 3, routers: 2, replicas: 2, proxies: true };
 /// The number of keys in each group. With so many, every node owns some.
 const GROUP_SIZES: [usize; 8] = [1, 1, 1, 1, 3, 3, 4, 6];
 

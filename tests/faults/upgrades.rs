@@ -18,7 +18,7 @@ use ringhold_model::FeatureLevel;
 use self::redis_load::RedisLoad;
 use crate::ground::{Ground, Plan, options, sized, while_nothing_happens};
 
-const PLAN: Plan = Plan { nodes: 3, routers: 2, copies: 2, proxies: false };
+const PLAN: Plan = Plan { nodes: 3, routers: 2, replicas: 2, proxies: false };
 
 // A multi-threaded runtime keeps the Redis clients running while the test blocks on a process's exit.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -76,7 +76,7 @@ async fn upgrade(commit: &str, level: FeatureLevel) {
         redis.finish().await;
     }
     looked_at(&ground, &load, "everything new").await;
-    load.report().assert_all_answered();
+    load.report().assert_no_request_failed();
     assert_eq!(ground.fleet.errors(), [""; 0]);
 }
 
@@ -107,7 +107,7 @@ async fn replace_router(ground: &mut Ground, load: &Load, redis: Option<&mut Red
 async fn looked_at(ground: &Ground, load: &Load, what: &str) {
     load.read_back().await;
     println!("{what}:\n{}", load.report());
-    load.report().assert_right();
+    load.report().assert_consistent();
     for router in 0..PLAN.routers {
         let stats = ground.fleet.api_of(router).get("/api/cache/stats").await;
         assert_eq!(

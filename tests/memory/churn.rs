@@ -123,9 +123,9 @@ impl Writer {
                 items.push(json!({"key": key, "value": "x".repeat(length)}));
                 size += length;
             }
-            let answer = self.api.post("/api/cache/set-batch", &Value::Array(items)).await;
-            let failed = answer.ok()["failed_count"].as_u64();
-            assert_eq!(failed, Some(0), "the node takes all, while it runs: {}", answer.text);
+            let response = self.api.post("/api/cache/set-batch", &Value::Array(items)).await;
+            let failed = response.ok()["failed_count"].as_u64();
+            assert_eq!(failed, Some(0), "the node takes all, while it runs: {}", response.text);
             left -= size as i64;
         }
     }

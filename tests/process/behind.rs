@@ -79,8 +79,8 @@ async fn write(api: &Api, word: &str) -> BTreeMap<String, Value> {
 async fn has_all(api: &Api, url: &str, written: &BTreeMap<String, Value>, when: &str) {
     let begin = Instant::now();
     wait::until("the backend to have all", async || {
-        let answer = api.get("/api/cache/write-behind").await;
-        let status = (answer.status == 200).then(|| answer.json())?;
+        let response = api.get("/api/cache/write-behind").await;
+        let status = (response.status == 200).then(|| response.json())?;
         // Check the coverage of ranges, not of nodes: a killed node is missing, but is no longer the primary of any
         // range.
         let is_told = status["coverage"]["ranges"] == status["coverage"]["ranges_total"];

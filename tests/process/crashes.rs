@@ -108,7 +108,7 @@ async fn without_a_majority_nothing_is_ready_and_config_writes_end_in_bounded_ti
     fleet.kill(&[0, 2]);
     let killed = Instant::now();
     wait::until("the last node to say that it is not ready", async || {
-        (fleet.ask_node(1, "/readyz").await?.status == 503).then_some(())
+        (fleet.get_from_node(1, "/readyz").await?.status == 503).then_some(())
     })
     .await;
     println!("the last node was not ready {} ms after the majority was killed", killed.elapsed().as_millis());
@@ -174,8 +174,8 @@ impl Writer {
             for ttl in first.. {
                 let request = api.request(Method::PATCH, "/api/cache/config").json(&json!({"default_ttl": ttl}));
                 tokio::select! {
-                    answer = api.try_send(request) => {
-                        if answer.is_ok_and(|answer| answer.status == 200) {
+                    response = api.try_send(request) => {
+                        if response.is_ok_and(|response| response.status == 200) {
                             counter.store(ttl, Relaxed);
                         }
                     }

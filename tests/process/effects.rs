@@ -10,7 +10,7 @@ use std::{
 
 use reqwest::Method;
 use ringhold_harness::{
-    client::{Answer, Api},
+    client::{Api, Response},
     fleet::Fleet,
     wait,
 };
@@ -168,7 +168,7 @@ async fn limits(api: &Api) -> Vec<(&'static str, Value)> {
     ]
 }
 
-fn bound(within: &Answer, beyond: &Answer) -> Value {
+fn bound(within: &Response, beyond: &Response) -> Value {
     json!([within.status, beyond.status, beyond.json()["code"]])
 }
 
@@ -176,8 +176,8 @@ fn bound(within: &Answer, beyond: &Answer) -> Value {
 async fn origins(api: &Api) -> Value {
     let mut allowed = Vec::new();
     for origin in ["http://localhost:3000", "https://shop.example"] {
-        let answer = api.send(api.request(Method::GET, "/api/cache/get/k").header("Origin", origin)).await;
-        allowed.push(answer.header("access-control-allow-origin") == Some(origin));
+        let response = api.send(api.request(Method::GET, "/api/cache/get/k").header("Origin", origin)).await;
+        allowed.push(response.header("access-control-allow-origin") == Some(origin));
     }
     json!(allowed)
 }

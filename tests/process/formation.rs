@@ -13,8 +13,8 @@ async fn nodes_and_router_form_a_cluster_in_whatever_order_they_start() {
 
     for (number, others) in [(2, "both others"), (0, "the last one")] {
         fleet.start_nodes(&[number]);
-        wait::until("the node to serve its health", async || fleet.ask_node(number, "/livez").await).await;
-        let ready = fleet.ask_node(number, "/readyz?verbose").await.expect("the node serves its health");
+        wait::until("the node to serve its health", async || fleet.get_from_node(number, "/livez").await).await;
+        let ready = fleet.get_from_node(number, "/readyz?verbose").await.expect("the node serves its health");
         assert_eq!(ready.status, 503, "without {others}: {}", ready.text);
         assert_eq!(api.get("/readyz").await.status, 503, "without {others}");
     }
@@ -111,7 +111,7 @@ async fn a_wiped_seed_forms_no_cluster_alone_and_rejoins_the_old_one_under_a_new
         (log.matches("waiting for seeds").count() >= 2).then_some(())
     })
     .await;
-    let ready = fleet.ask_node(0, "/readyz?verbose").await.expect("it serves its health");
+    let ready = fleet.get_from_node(0, "/readyz?verbose").await.expect("it serves its health");
     assert_eq!(ready.status, 503, "{}", ready.text);
     assert_eq!(api.get("/readyz").await.status, 503);
 

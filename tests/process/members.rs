@@ -13,7 +13,7 @@ use ringhold_harness::{
     client::Api,
     fleet::Fleet,
     process::command,
-    wait::{self, PATIENCE},
+    wait::{self, TIMEOUT},
 };
 use ringhold_model::{
     ClusterId, FeatureLevel, NodeId,
@@ -176,7 +176,7 @@ fn caller(fleet: &Fleet, address: SocketAddr, name: Option<&str>, from: Option<N
 
 async fn watch(caller: &Caller) -> Result<WatchReply, CallError> {
     let request = WatchRequest { since: 0, timeout_ms: 1_000 };
-    caller.call_typed(Method::Watch, &request, Deadline::after(PATIENCE)).await
+    caller.call_typed(Method::Watch, &request, Deadline::after(TIMEOUT)).await
 }
 
 #[tokio::test]
@@ -204,7 +204,7 @@ async fn strangers_and_replays_are_refused_and_a_router_is_no_node() {
     let state = watch(&router).await.expect("a router may watch").state.expect("there is a state");
     let (id, known) = state.nodes.iter().next().expect("there is a node");
     for between_nodes in [Method::RaftVote, Method::RaftAppend, Method::Announce, Method::Renew] {
-        let refused = router.call(between_nodes, [], Deadline::after(PATIENCE)).await;
+        let refused = router.call(between_nodes, [], Deadline::after(TIMEOUT)).await;
         assert!(matches!(refused, Err(CallError::Fault(Fault::Unsupported(_)))), "{between_nodes:?}: {refused:?}");
     }
     let start = Command::NodeStart {
@@ -217,7 +217,7 @@ async fn strangers_and_replays_are_refused_and_a_router_is_no_node() {
     };
     let proposal = Proposal { request: RequestId { proposer: 7, n: 1 }, command: start };
     let request = ProposeRequest { proposal, hops: 0, timeout_ms: 1_000 };
-    let refused = router.call_typed::<_, ProposeReply>(Method::Propose, &request, Deadline::after(PATIENCE)).await;
+    let refused = router.call_typed::<_, ProposeReply>(Method::Propose, &request, Deadline::after(TIMEOUT)).await;
     assert!(matches!(refused, Err(CallError::Fault(Fault::Unsupported(_)))), "{refused:?}");
 
     // A peer that claims to be a node must present that node's certificate.

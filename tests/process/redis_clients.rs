@@ -42,10 +42,10 @@ fn python(program: &str, arguments: &[String], output: Stdio) -> Child {
 /// still lose data.
 async fn wait_refilled(fleet: &Fleet, number: usize) {
     fleet.wait_ready(number).await;
-    let started = fleet.ask_node(number, "/health").await.expect("the node runs").json()["applied"].as_u64();
+    let started = fleet.get_from_node(number, "/health").await.expect("the node runs").json()["applied"].as_u64();
     wait::until("all replicas of all ranges", async || {
-        let answer = fleet.api().get("/api/cluster").await;
-        let cluster = (answer.status == 200).then(|| answer.json())?;
+        let response = fleet.api().get("/api/cluster").await;
+        let cluster = (response.status == 200).then(|| response.json())?;
         (cluster["version"].as_u64() >= started && cluster["ranges"]["full"] == cluster["ranges"]["total"])
             .then_some(())
     })

@@ -25,7 +25,7 @@ async fn a_request_whose_body_comes_slowly_is_answered_while_the_process_drains(
     dev.process.signal(Signal::TERM);
     until_draining(&dev).await;
     stream.write_all(SECOND_HALF.as_bytes()).expect("the connection is open still");
-    let (status, body) = answer(stream);
+    let (status, body) = response(stream);
     assert!(status.contains("200"), "{status} {body}");
     assert_eq!(serde_json::from_str::<Value>(&body).expect("JSON")["success"], true, "{body}");
     assert_eq!(dev.process.wait().code(), Some(0));
@@ -119,7 +119,7 @@ async fn a_node_and_a_router_that_are_told_to_stop_do_so_without_an_error_and_lo
     router.process.signal(Signal::TERM);
     wait::until("the router to drain", async || router.process.logged().contains("draining").then_some(())).await;
     stream.write_all(SECOND_HALF.as_bytes()).expect("the connection is open still");
-    let (status, body) = answer(stream);
+    let (status, body) = response(stream);
     assert!(
         status.contains("200") || status.contains("503"),
         "the key may be one of the stopped node: {status} {body}"
@@ -162,7 +162,7 @@ fn half_a_request(url: &str) -> TcpStream {
     stream
 }
 
-fn answer(stream: TcpStream) -> (String, String) {
+fn response(stream: TcpStream) -> (String, String) {
     read_answer(&mut BufReader::new(stream))
 }
 

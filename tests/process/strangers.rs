@@ -44,8 +44,8 @@ async fn strange_bytes_on_the_internal_port_do_no_harm() {
     fleet.wait_healthy().await;
     for mut stream in held {
         let _ = stream.set_read_timeout(Some(Duration::from_millis(1)));
-        let mut answer = [0; 1024];
-        let _ = stream.read(&mut answer);
+        let mut response = [0; 1024];
+        let _ = stream.read(&mut response);
     }
     assert_eq!(api.value("kept").await, Some(json!("value")));
     for number in 0..3 {

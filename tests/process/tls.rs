@@ -64,7 +64,7 @@ async fn start(folder: &Path, environment: &[(&str, &str)]) -> (Process, String)
 
 async fn is_ready(client: &Client, url: &str) -> bool {
     let sent = client.get(format!("{url}/readyz")).send().await;
-    sent.is_ok_and(|answer| answer.status() == 200)
+    sent.is_ok_and(|response| response.status() == 200)
 }
 
 #[tokio::test]
@@ -138,7 +138,7 @@ async fn a_client_that_does_not_get_on_with_its_greeting_is_closed() {
     // Send only the start of a handshake record that announces 512 bytes.
     stalled.write_all(&[22, 3, 1, 2, 0, 1]).await.expect("sent");
     let mut rest = Vec::new();
-    let closed = tokio::time::timeout(wait::PATIENCE, stalled.read_to_end(&mut rest)).await;
+    let closed = tokio::time::timeout(wait::TIMEOUT, stalled.read_to_end(&mut rest)).await;
     assert!(closed.is_ok(), "it is still open");
     assert_eq!(dev.terminate().code(), Some(0));
 }

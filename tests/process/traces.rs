@@ -97,7 +97,7 @@ impl Collector {
             for stream in listener.incoming().flatten() {
                 let kept = kept.clone();
                 thread::spawn(move || {
-                    while let Some(request) = answer(&stream) {
+                    while let Some(request) = response(&stream) {
                         keep(&kept, &request)
                     }
                 });
@@ -131,7 +131,7 @@ fn keep(kept: &Mutex<Vec<(Value, Value)>>, request: &Value) {
 }
 
 /// Reads one export request, responds with success, and returns its body. Returns `None` when the connection is closed.
-fn answer(mut stream: &TcpStream) -> Option<Value> {
+fn response(mut stream: &TcpStream) -> Option<Value> {
     let mut reader = BufReader::new(stream);
     let (mut first, mut length, mut tenant) = (String::new(), 0, None);
     reader.read_line(&mut first).ok().filter(|read| *read > 0)?;

@@ -226,11 +226,11 @@ impl Prometheus {
     /// Returns the current results of a query, without NaN values. Returns nothing while Prometheus does not respond.
     async fn ask(&self, query: &str) -> Vec<Value> {
         let request = self.api.request(reqwest::Method::GET, "/api/v1/query").query(&[("query", query)]);
-        let Ok(answer) = self.api.try_send(request).await else { return Vec::new() };
-        if answer.status != 200 {
+        let Ok(response) = self.api.try_send(request).await else { return Vec::new() };
+        if response.status != 200 {
             return Vec::new();
         }
-        let results = answer.json()["data"]["result"].as_array().cloned().unwrap_or_default();
+        let results = response.json()["data"]["result"].as_array().cloned().unwrap_or_default();
         results.into_iter().filter(|result| result["value"][1] != "NaN").collect()
     }
 

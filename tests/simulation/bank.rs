@@ -15,7 +15,7 @@ use rand::{Rng as _, rngs::StdRng, seq::SliceRandom as _};
 use ringhold_harness::resp::Value;
 use ringhold_router::simulated::Client as Router;
 
-use crate::{chance::now_ms, client::Work};
+use crate::{client::Workload, determinism::now_ms};
 
 /// The number of accounts. It is small, so that transactions conflict often.
 pub(crate) const ACCOUNTS: usize = 5;
@@ -87,7 +87,7 @@ struct Request {
 }
 
 /// Runs a random transaction, a single write, or a sequence of single reads.
-pub(crate) async fn ask_any(router: &Router, work: &Work, random: &mut StdRng) {
+pub(crate) async fn perform_random(router: &Router, work: &Workload, random: &mut StdRng) {
     let mut accounts: Vec<usize> = (0..ACCOUNTS).collect();
     accounts.shuffle(random);
     let (from, to, third) = (accounts[0], accounts[1], accounts[2]);
@@ -105,23 +105,23 @@ pub(crate) async fn ask_any(router: &Router, work: &Work, random: &mut StdRng) {
         14..16 => Request { writes: vec![(from, -amount), (from, amount)], reads: vec![third], watch: None },
         _ => {
             for account in accounts {
-                ask(router, work, Request { reads: vec![account], ..Request::default() }).await;
+                perform(router, work, Request { reads: vec![account], ..Request::default() }).await;
             }
             return;
         }
     };
-    ask(router, work, request).await;
+    perform(router, work, request).await;
 }
 
 /// Reads all accounts in one transaction once the cluster has converged. Returns a violation if the read fails.
-pub(crate) async fn read_all(router: &Router, work: &Work) -> Option<String> {
-    let outcome = ask(router, work, Request { reads: (0..ACCOUNTS).collect(), ..Request::default() }).await;
+pub(crate) async fn read_all(router: &Router, work: &Workload) -> Option<String> {
+    let outcome = perform(router, work, Request { reads: (0..ACCOUNTS).collect(), ..Request::default() }).await;
     (outcome != Outcome::Done).then(|| format!("at rest: a read of all accounts ended with {outcome:?}"))
 }
 
-async fn ask(router: &Router, work: &Work, request: Request) -> Outcome {
+async fn perform(router: &Router, work: &Workload, request: Request) -> Outcome {
     let (began_ms, begin) = (now_ms(), work.bank.next_moment());
-    work.trace.note(began_ms, "banks", &request);
+    work.trace.record(began_ms, "banks", &request);
     work.bank.0.lock().accounts.extend(request.writes.iter().map(|(account, entry)| (*entry, *account)));
     let text = router.say(&request.lines()).await;
     let (ended_ms, end) = (now_ms(), work.bank.next_moment());
@@ -144,7 +144,7 @@ async fn ask(router: &Router, work: &Work, request: Request) -> Outcome {
         _ => None,
     };
     let lengths: Vec<usize> = reads.iter().map(|(_, entries)| entries.len()).collect();
-    work.trace.tell(ended_ms, "bank", &(&request, &outcome, lengths, began_ms));
+    work.trace.log(ended_ms, "bank", &(&request, &outcome, lengths, began_ms));
     let Request { writes, .. } = request;
     let operation = Operation { writes, reads, watched, outcome: outcome.clone(), begin, end, began_ms, ended_ms };
     work.bank.0.lock().operations.push(operation);

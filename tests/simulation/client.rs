@@ -16,7 +16,7 @@ use tokio::time::sleep;
 
 use crate::{
     bank::{self, Bank},
-    chance::now_ms,
+    determinism::now_ms,
     history::{Call, Event, History},
     movers::{self, Movers},
     places::{self, Places},
@@ -26,13 +26,13 @@ use crate::{
 /// The number of tags. Every write of a key uses the same tag.
 pub(crate) const TAGS: usize = 2;
 /// The duration of a claim. If a client takes longer to load the value, another client can claim the key.
-const LEASE_MS: u64 = 1_000;
+const CLAIM_MS: u64 = 1_000;
 /// The page size of a listing. It is small, so that listings need several pages.
 const PAGE: usize = 3;
 
 /// The workload's parameters and histories, which all clients share.
 #[derive(Clone)]
-pub(crate) struct Work {
+pub(crate) struct Workload {
     pub(crate) items: NamespaceId,
     /// The namespace of the counters. It is never cleared, so that their values can be checked.
     pub(crate) counters: NamespaceId,
@@ -64,7 +64,7 @@ pub(crate) struct Work {
     pub(crate) moves: f64,
 }
 
-impl Work {
+impl Workload {
     pub(crate) fn is_counter(&self, key: usize) -> bool {
         key >= self.keys
     }
@@ -83,7 +83,7 @@ pub(crate) fn tag_of(key: usize) -> usize {
 }
 
 /// Runs one client until `work.is_over` is set.
-pub(crate) async fn run(router: Arc<Router>, work: Work, id: usize, seed: u64) {
+pub(crate) async fn run(router: Arc<Router>, work: Workload, id: usize, seed: u64) {
     let mut random = StdRng::seed_from_u64(seed);
     while router.state().applied == 0 && !work.is_over.load(Relaxed) {
         sleep(Duration::from_millis(10)).await;
@@ -92,17 +92,17 @@ pub(crate) async fn run(router: Arc<Router>, work: Work, id: usize, seed: u64) {
         sleep(Duration::from_millis(random.random_range(1..80))).await;
         if work.is_idle.load(Relaxed) {
             let read = (Some(random.random_range(0..work.keys)), Call::Get { is_strict: random.random_bool(0.3) });
-            ask(&router, &work, id, read, Duration::from_secs(1)).await;
+            perform(&router, &work, id, read, Duration::from_secs(1)).await;
             continue;
         }
         // No random number is drawn for a disabled kind of call, so that adding a kind does not change the runs of
         // existing seeds.
         if work.commands > 0.0 && random.random_bool(work.commands) {
-            places::ask_any(&router, &work, id, &mut random).await;
+            places::perform_random(&router, &work, id, &mut random).await;
             continue;
         }
         if work.transactions > 0.0 && random.random_bool(work.transactions) {
-            bank::ask_any(&router, &work, &mut random).await;
+            bank::perform_random(&router, &work, &mut random).await;
             continue;
         }
         if work.moves > 0.0 && random.random_bool(work.moves) {
@@ -115,23 +115,23 @@ pub(crate) async fn run(router: Arc<Router>, work: Work, id: usize, seed: u64) {
         }
         let (key, call) = choose(&work, &mut random);
         let deadline = Duration::from_millis(random.random_range(300..4_000));
-        ask(&router, &work, id, (key, call), deadline).await;
+        perform(&router, &work, id, (key, call), deadline).await;
     }
     work.running.fetch_sub(1, Relaxed);
 }
 
 /// Claims a key, sleeps to simulate computing the value, and stores the value with the claim's token.
-async fn load(router: &Router, work: &Work, id: usize, random: &mut StdRng) {
-    let (key, patience) = (Some(random.random_range(0..work.keys)), Duration::from_secs(3));
-    if let Answer::Claimed(Some(token)) = ask(router, work, id, (key, Call::Claim), patience).await {
+async fn load(router: &Router, work: &Workload, id: usize, random: &mut StdRng) {
+    let (key, timeout) = (Some(random.random_range(0..work.keys)), Duration::from_secs(3));
+    if let Answer::Claimed(Some(token)) = perform(router, work, id, (key, Call::Claim), timeout).await {
         let claimed_ms = now_ms();
         sleep(Duration::from_millis(random.random_range(0..1_500))).await;
         let value = work.values.fetch_add(1, Relaxed);
-        ask(router, work, id, (key, Call::Load { value, token, claimed_ms }), patience).await;
+        perform(router, work, id, (key, Call::Load { value, token, claimed_ms }), timeout).await;
     }
 }
 
-fn choose(work: &Work, random: &mut StdRng) -> (Option<usize>, Call) {
+fn choose(work: &Workload, random: &mut StdRng) -> (Option<usize>, Call) {
     let value = || work.values.fetch_add(1, Relaxed);
     if random.random_bool(work.increments) {
         let key = work.keys + random.random_range(0..work.counter_keys);
@@ -160,25 +160,25 @@ fn key_call(at: u32, key: Option<usize>, random: &mut StdRng, value: impl Fn() -
 }
 
 /// Makes one call and records it in the history.
-pub(crate) async fn ask(
+pub(crate) async fn perform(
     router: &Router,
-    work: &Work,
+    work: &Workload,
     client: usize,
     (key, call): (Option<usize>, Call),
-    patience: Duration,
+    timeout: Duration,
 ) -> Answer {
     let began_ms = now_ms();
-    let deadline = Deadline::after(patience);
+    let deadline = Deadline::after(timeout);
     let (of, text) = (key.map_or(work.items, |key| work.namespace(key)), name(key.unwrap_or_default()));
-    work.trace.note(began_ms, "asks", &(client, key, &call));
-    let answer = match &call {
+    work.trace.record(began_ms, "asks", &(client, key, &call));
+    let response = match &call {
         Call::Get { is_strict } => router.get(of, &text, *is_strict, deadline).await,
         Call::Set { value, if_absent } => {
             let when = if *if_absent { vec![Condition::Absent] } else { Vec::new() };
             let tag = format!("tag-{}", tag_of(key.unwrap_or_default()));
             router.set(of, (&text, value.to_string().as_bytes(), &[&tag]), when, deadline).await
         }
-        Call::Claim => router.claim(of, &text, LEASE_MS, deadline).await,
+        Call::Claim => router.claim(of, &text, CLAIM_MS, deadline).await,
         Call::Load { value, token, .. } => {
             let (when, tag) =
                 (vec![Condition::OneOf(vec![*token])], format!("tag-{}", tag_of(key.unwrap_or_default())));
@@ -191,7 +191,7 @@ pub(crate) async fn ask(
         Call::Keys => router.keys(of, PAGE, deadline).await,
     };
     let ended_ms = now_ms();
-    work.trace.tell(ended_ms, "client", &(client, key, &call, &answer, began_ms));
-    work.history.add(Event { client, key, call, answer: answer.clone(), began_ms, ended_ms });
-    answer
+    work.trace.log(ended_ms, "client", &(client, key, &call, &response, began_ms));
+    work.history.add(Event { client, key, call, response: response.clone(), began_ms, ended_ms });
+    response
 }

@@ -19,8 +19,8 @@ use ringhold_raft::{
 use ringhold_rpc::Deadline;
 
 use crate::{
-    authority::{AUTHORITY, Authority, CLUSTER, Manners},
-    chance::now_ms,
+    authority::{AUTHORITY, Authority, CLUSTER, Delays},
+    determinism::now_ms,
     hosts::{HostId, Hosts},
     machines::{NodeMachine, address},
     net::Net,
@@ -32,11 +32,11 @@ use crate::{
 /// The namespace of the counters. Redis clients see it as database 1.
 pub(crate) const COUNTERS: &str = "db1";
 /// The timeout for delivering an operator's command to the leader.
-pub(crate) const ORDER_MAX: Duration = Duration::from_secs(2);
+pub(crate) const COMMAND_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time within which nodes that start together must have formed a cluster.
 const FORMED_MAX_MS: u64 = 20_000;
 /// The interval at which an operator's command is repeated until its effect is visible.
-pub(crate) const AGAIN_MS: u64 = 500;
+pub(crate) const RETRY_MS: u64 = 500;
 /// The number of recent cluster states that are kept.
 const STATES_MAX: usize = 16;
 /// In runs with crash points, a node that misses a few entries needs the leader's snapshot.
@@ -73,7 +73,7 @@ impl Control {
             let compaction = scenario.crash_point.map(|_| COMPACTION);
             return Self::Members(Members { founders, founding, compaction, states: VecDeque::from([Arc::default()]) });
         }
-        let authority = Authority::new(scenario.seed ^ 3, manners(scenario), trace.clone());
+        let authority = Authority::new(scenario.seed ^ 3, delays(scenario), trace.clone());
         let form = Command::Form {
             cluster: CLUSTER,
             hash_seed: scenario.seed,
@@ -82,7 +82,7 @@ impl Control {
             config: founding.config,
             default_backend: founding.default_backend,
         };
-        for command in std::iter::once(form).chain(first_orders(scenario)) {
+        for command in std::iter::once(form).chain(setup_commands(scenario)) {
             let outcome = authority.begin_with(command);
             assert!(!matches!(outcome, Err(_) | Ok(Reply::Moved(_))), "the cluster can be formed: {outcome:?}");
         }
@@ -133,17 +133,17 @@ impl World {
     }
 
     /// Returns the commands that are proposed but not yet committed. They are visible only with an authority.
-    pub(crate) fn under_way(&self) -> Vec<Command> {
+    pub(crate) fn uncommitted(&self) -> Vec<Command> {
         match &self.control {
-            Control::Authority(authority, _) => authority.under_way(),
+            Control::Authority(authority, _) => authority.uncommitted(),
             Control::Members(_) => Vec::new(),
         }
     }
 
     /// Proposes a command on behalf of an operator, without waiting for the outcome.
-    pub(crate) fn order(&self, command: Command) {
+    pub(crate) fn submit(&self, command: Command) {
         match &self.control {
-            Control::Authority(authority, _) => drop(authority.order(command)),
+            Control::Authority(authority, _) => drop(authority.submit(command)),
             Control::Members(_) => {
                 let handles = self.nodes.iter().filter_map(|machine| Some((machine.host, machine.process.as_ref()?)));
                 let is_able = |host| !self.hosts.is_paused(host);
@@ -152,7 +152,7 @@ impl World {
                 let Some((host, process)) = able.next() else { return };
                 let control = process.control.clone();
                 self.hosts.spawn(host, async move {
-                    drop(control.propose(command, Deadline::after(ORDER_MAX)).await);
+                    drop(control.propose(command, Deadline::after(COMMAND_TIMEOUT)).await);
                 });
             }
         }
@@ -177,8 +177,8 @@ impl World {
             state.namespace_id(COUNTERS).is_some() && state.settings.fill_bytes_per_s == fill_rate
         };
         while !is_done(&self.state()) && now_ms() < FORMED_MAX_MS {
-            if now_ms().is_multiple_of(AGAIN_MS) && self.state().is_formed() {
-                first_orders(&self.scenario).into_iter().for_each(|command| self.order(command));
+            if now_ms().is_multiple_of(RETRY_MS) && self.state().is_formed() {
+                setup_commands(&self.scenario).into_iter().for_each(|command| self.submit(command));
             }
             self.step();
         }
@@ -191,7 +191,7 @@ impl World {
         let states = self.nodes.iter().filter_map(|machine| Some(machine.process.as_ref()?.control.state()));
         let newest = states.max_by_key(|state| state.applied).unwrap_or_default();
         let Some(known) = members.states.back().filter(|known| known.applied < newest.applied) else { return };
-        self.trace.tell(now_ms(), "state", &Change(known, &newest));
+        self.trace.log(now_ms(), "state", &Change(known, &newest));
         members.states.push_back(newest);
         if members.states.len() > STATES_MAX {
             members.states.pop_front();
@@ -217,7 +217,7 @@ impl std::fmt::Debug for Change<'_> {
     }
 }
 
-fn first_orders(scenario: &Scenario) -> [Command; 2] {
+fn setup_commands(scenario: &Scenario) -> [Command; 2] {
     let patch = SettingsPatch {
         replication_factor: Some(scenario.replication_factor),
         fill_bytes_per_s: Some(scenario.fill_rate),
@@ -228,15 +228,15 @@ fn first_orders(scenario: &Scenario) -> [Command; 2] {
     [Command::PatchSettings { patch }, Command::CreateNamespace { name: COUNTERS.to_owned() }]
 }
 
-fn manners(scenario: &Scenario) -> Manners {
+fn delays(scenario: &Scenario) -> Delays {
     let mut random = StdRng::seed_from_u64(scenario.seed ^ 2);
-    let tell_ms: BTreeMap<NodeId, (u64, u64)> = (1..=scenario.nodes_max as u64)
+    let delivery_ms: BTreeMap<NodeId, (u64, u64)> = (1..=scenario.nodes_max as u64)
         .map(|id| (NodeId(id), (0, random.random_range(1..=scenario.late_ms))))
         .collect();
-    Manners {
+    Delays {
         lease_ms: scenario.lease_ms,
         commit_ms: scenario.commit_ms,
         round_ms: scenario.round_ms.unwrap_or((1, (scenario.lease_ms / 12).max(3))),
-        tell_ms,
+        delivery_ms,
     }
 }

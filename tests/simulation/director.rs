@@ -12,8 +12,8 @@ use ringhold_model::{NodeId, cluster::Command};
 use tokio::sync::oneshot;
 
 use crate::{
-    chance::now_ms,
     control::Control,
+    determinism::now_ms,
     hosts::HostId,
     scenario::{Scenario, Trouble},
     strike::{Step, Victim, both_ways},
@@ -35,18 +35,18 @@ const DOWN_MS: (u64, u64) = (10, 60);
 const RECOVERY_MS: u64 = 500;
 
 /// The delay of the first fault in multi-region runs, so that the nodes have measured their latencies.
-const ACQUAINTED_MS: u64 = 8_000;
+const WARM_UP_MS: u64 = 8_000;
 
 /// A scheduled action, which usually ends a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Ending {
     Heal(HostId, HostId),
     /// Restores a link's normal latency.
-    Quicken(HostId, HostId),
+    RestoreLink(HostId, HostId),
     /// Restores a host's normal processor speed.
-    Hasten(HostId),
+    RestoreProcessor(HostId),
     /// Ends the stall of a node's disk, or of the authority's disk for `None`.
-    Flow(Option<usize>),
+    UnstallDisk(Option<usize>),
     Start(usize),
     /// The second fault of [`Trouble::Overlap`].
     Crash(usize),
@@ -92,7 +92,7 @@ impl Director {
             pairs: scenario.pairs,
             lasts_ms: scenario.lasts_ms,
             is_one_by_one: scenario.is_one_by_one,
-            next_ms: scenario.apart_ms.map_or(0, |_| ACQUAINTED_MS),
+            next_ms: scenario.apart_ms.map_or(0, |_| WARM_UP_MS),
             is_armed: scenario.troubles.contains(&Trouble::Strike),
             struck_until_ms: 0,
             endings: Vec::new(),
@@ -107,7 +107,7 @@ impl Director {
         self.crash_frozen_nodes(world);
         self.kill_removed_node(world);
         self.end(world, false);
-        self.see_through(world, false);
+        self.repeat_commands(world, false);
         self.finish_leaving(world);
         if self.is_armed && now_ms() >= self.struck_until_ms {
             self.strike(world);
@@ -124,7 +124,7 @@ impl Director {
     /// Ends all faults and restarts the stopped nodes. Operator commands may still need to be
     /// [repeated](Self::see_through).
     pub(crate) fn heal(&mut self, world: &mut World) {
-        world.trace.tell(now_ms(), "heals", &());
+        world.trace.log(now_ms(), "heals", &());
         world.nodes.iter().for_each(|machine| machine.disk.set_crash_point(None));
         self.crash_frozen_nodes(world);
         for (at, _) in std::mem::take(&mut self.leaving) {
@@ -150,12 +150,12 @@ impl Director {
             std::mem::take(&mut self.endings).into_iter().partition::<Vec<_>, _>(|(at, _)| all || *at <= now_ms());
         self.endings = later;
         for (_, ending) in due {
-            world.trace.tell(now_ms(), "ends", &ending);
+            world.trace.log(now_ms(), "ends", &ending);
             match ending {
                 Ending::Heal(from, to) => world.net.set_cut(from, to, false),
-                Ending::Quicken(from, to) => world.net.set_latency(from, to, None),
-                Ending::Hasten(host) => world.hosts.set_late_ms(host, 0),
-                Ending::Flow(disk) => slow::set_stalled(world, disk, false),
+                Ending::RestoreLink(from, to) => world.net.set_latency(from, to, None),
+                Ending::RestoreProcessor(host) => world.hosts.set_late_ms(host, 0),
+                Ending::UnstallDisk(disk) => slow::set_stalled(world, disk, false),
                 Ending::Start(at) if world.nodes[at].process.is_none() => world.start_node(at),
                 Ending::Start(_) => {}
                 Ending::Resume(host) => world.hosts.set_paused(host, false),
@@ -200,7 +200,7 @@ impl Director {
 
     fn make(&mut self, world: &mut World, trouble: Trouble) {
         let (one, other) = self.pair(world);
-        world.trace.tell(now_ms(), "trouble", &(trouble, one, other));
+        world.trace.log(now_ms(), "trouble", &(trouble, one, other));
         match trouble {
             Trouble::Cut => self.cut(world, &[(one, other), (other, one)]),
             Trouble::CutOneWay => self.cut(world, &[(one, other)]),
@@ -215,7 +215,7 @@ impl Director {
                 let at = self.random.random_range(0..world.nodes.len());
                 self.crash(world, at);
             }
-            Trouble::Behead => {
+            Trouble::CrashLeader => {
                 let leader = world.leader_host();
                 if let Some(at) = world.nodes.iter().position(|machine| Some(machine.host) == leader) {
                     self.crash(world, at);
@@ -249,7 +249,7 @@ impl Director {
             Trouble::Weights => {
                 let node = self.any_node(world);
                 let weight = [None, Some(50), Some(200), Some(400)][self.random.random_range(0..4)];
-                world.order(Command::SetWeight { node, weight });
+                world.submit(Command::SetWeight { node, weight });
             }
         }
     }
@@ -316,7 +316,7 @@ impl Director {
         let (step, victim) = world.scenario.strike;
         let Some((source, target)) = step.find(world) else { return };
         self.is_armed = false;
-        world.trace.tell(now_ms(), "strikes", &(step, victim, source, target));
+        world.trace.log(now_ms(), "strikes", &(step, victim, source, target));
         let Some((source, target)) = world.place(source).zip(world.place(target)) else { return };
         match victim {
             Victim::Leader => self.change_leader(world),

@@ -41,7 +41,7 @@ pub(crate) struct Event {
     /// The key's number, or `None` for a call on the whole namespace.
     pub(crate) key: Option<usize>,
     pub(crate) call: Call,
-    pub(crate) answer: Answer,
+    pub(crate) response: Answer,
     pub(crate) began_ms: u64,
     pub(crate) ended_ms: u64,
 }
@@ -89,8 +89,8 @@ impl Losses {
 }
 
 /// Returns the integer value and the version of a hit.
-pub(crate) fn value_of(answer: &Answer) -> Option<(u64, Version)> {
-    match answer {
+pub(crate) fn value_of(response: &Answer) -> Option<(u64, Version)> {
+    match response {
         Answer::Hit(bytes, version) => Some((std::str::from_utf8(bytes).ok()?.parse().ok()?, *version)),
         _ => None,
     }

@@ -11,7 +11,7 @@ use tokio::{
     time,
 };
 
-use crate::chance::set_wall_ahead_ms;
+use crate::determinism::set_wall_ahead_ms;
 
 /// The length of a host's turn. Messages take at least this long, so the order of turns is not observable.
 pub(crate) const TURN_MS: u64 = 1;
@@ -21,7 +21,7 @@ thread_local! {
 }
 
 /// Returns the host that is currently running.
-pub(crate) fn whose_turn() -> HostId {
+pub(crate) fn current_host() -> HostId {
     TURN.get()
 }
 

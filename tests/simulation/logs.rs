@@ -7,7 +7,7 @@ use tracing_subscriber::{
     fmt::{format::Writer, time::FormatTime},
 };
 
-use crate::{chance::now_ms, hosts::whose_turn};
+use crate::{determinism::now_ms, hosts::current_host};
 
 /// Installs the log subscriber if `RUST_LOG` is set.
 pub(crate) fn show() {
@@ -24,6 +24,6 @@ struct Clock;
 
 impl FormatTime for Clock {
     fn format_time(&self, to: &mut Writer<'_>) -> fmt::Result {
-        write!(to, "{:>6} {:?}", now_ms(), whose_turn())
+        write!(to, "{:>6} {:?}", now_ms(), current_host())
     }
 }

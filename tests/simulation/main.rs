@@ -3,25 +3,25 @@
 //! ```text
 //! one thread ── hosts (a runtime each, run in turn) ── machines: node (with Raft or an authority) │ router + clients
 //!      │             net (delays, partitions, resets)        │
-//!      └── chance (clock, randomness)                  invariants (during the run, on the history, after convergence)
+//!      └── determinism (clock, randomness)             invariants (during the run, on the history, after convergence)
 //! ```
 //!
 //! The same seed reproduces a run byte for byte. The simulation does not use turmoil, because it must be able to pause
 //! a host while time advances, and to deliver held-back data after a partition heals, as TCP does. docs/testing.md
 //! explains how to run it.
 //!
-//! Reading order: `chance` → `hosts` → `net` → `machines` → `authority` → `control` → `scenario` → `world` → `client`,
-//! `places`, `bank`, `movers`, `mirror` → `director` → `rest` → `invariants` → `run`.
+//! Reading order: `determinism` → `hosts` → `net` → `machines` → `authority` → `control` → `scenario` → `world` → `client`,
+//! `places`, `bank`, `movers`, `mirror` → `director` → `convergence` → `invariants` → `run`.
 #![cfg(target_os = "linux")]
 
 mod authority;
 mod bank;
-mod broken;
-mod chance;
 mod client;
 mod control;
+mod convergence;
+mod determinism;
 mod director;
-mod fleet;
+mod fail_points;
 mod history;
 mod hosts;
 mod invariants;
@@ -31,8 +31,8 @@ mod mirror;
 mod movers;
 mod net;
 mod places;
-mod rest;
 mod run;
+mod runner;
 mod scenario;
 mod strike;
 mod trace;
@@ -65,7 +65,7 @@ fn seeds() {
         Some(seed) => seed..seed + 1,
         None => first..first + number("RINGHOLD_SEEDS").unwrap_or(SEEDS),
     };
-    let reports = fleet::reports(range, None, |report| {
+    let reports = runner::reports(range, None, |report| {
         if let Some(complaint) = &report.complaint {
             println!("seed {}: {}\n{complaint}", report.seed, report.figures);
             println!("replay: RINGHOLD_SEED={} cargo test-slow --test simulation -- seeds --nocapture", report.seed);
@@ -80,75 +80,75 @@ fn seeds() {
 /// A cluster whose nodes are 150 ms apart keeps serving when its leader crashes.
 #[test]
 fn a_cluster_over_regions_survives_its_leaders() {
-    all_serve(fleet::REGIONS);
+    all_serve(runner::REGIONS);
 }
 
 /// A node's incoming or outgoing messages are lost for some seconds, without any crash. The remaining two nodes must
 /// elect a leader, even though the one with the shorter log may keep starting elections in the same terms as the other.
 #[test]
 fn nodes_that_are_deaf_or_not_heard_hold_up_no_range() {
-    all_serve(fleet::DEAF);
+    all_serve(runner::DEAF);
 }
 
 /// Under any faults, a loaded value is rejected if the key has changed, or another client has claimed it, since its own
 /// claim.
 #[test]
 fn one_client_at_a_time_may_store_what_it_loaded() {
-    all_serve(fleet::LOADS);
+    all_serve(runner::LOADS);
 }
 
 /// A node that was paused or cut off keeps its replicas of ranges that got no writes, whichever node crashes meanwhile.
 #[test]
 fn a_pause_beside_a_crash_loses_no_idle_range() {
-    all_serve(fleet::IDLE);
+    all_serve(runner::IDLE);
 }
 
 /// With up to 500 ms per fsync on every node, the cluster forms, keeps its leader and serves while ranges move.
 #[test]
 fn equally_slow_disks_cost_no_leader() {
-    all_serve(fleet::THROTTLED);
+    all_serve(runner::THROTTLED);
 }
 
 /// A node that is killed before or after any write of its Raft store starts again. The first 14 seeds cover each crash point once.
 #[test]
 fn a_node_that_is_killed_at_any_write_of_its_raft_store_starts_again() {
-    all_serve(fleet::CRASH_POINTS);
+    all_serve(runner::CRASH_POINTS);
 }
 
 /// The last voter becomes the leader, whichever node first gets the membership that the removed leader wrote.
 #[test]
 fn a_removed_leader_that_dies_while_the_voters_change_has_a_successor() {
-    all_serve(fleet::REMOVAL);
+    all_serve(runner::REMOVAL);
 }
 
 /// During planned handovers, no client sees a partial transaction, and no transaction fails.
 #[test]
 fn transactions_are_serializable_through_drains_joins_and_restarts() {
-    all_serve(fleet::PLANNED);
+    all_serve(runner::PLANNED);
 }
 
 /// Under any faults, each key is linearizable and no key stays held. A transaction is applied partially only if its
 /// outcome was reported as unknown.
 #[test]
 fn transactions_under_faults_are_applied_once_or_reported_as_unknown() {
-    all_serve(fleet::TRANSACTIONS);
+    all_serve(runner::TRANSACTIONS);
 }
 
 /// Under any faults, the change feed skips no event without a reset, and no client-side copy stays stale.
 #[test]
 fn copies_that_are_kept_by_the_change_feed_never_stay_stale() {
-    all_serve(fleet::MIRRORS);
+    all_serve(runner::MIRRORS);
 }
 
 /// Range moves, drains and restarts do not reset a connected listener.
 #[test]
 fn planned_changes_do_not_reset_the_change_feed() {
-    all_serve(fleet::PLANNED_MIRRORS);
+    all_serve(runner::PLANNED_MIRRORS);
 }
 
 /// Runs the seeds of one special scenario, prints each run's summary, and asserts that none has a violation.
 fn all_serve(kind: &str) {
-    let reports = fleet::reports(0..KIND_SEEDS, Some(kind), |report| {
+    let reports = runner::reports(0..KIND_SEEDS, Some(kind), |report| {
         println!("{kind}, seed {}: {}", report.seed, report.figures);
         report.complaint.iter().for_each(|complaint| println!("{complaint}"));
         false
@@ -160,7 +160,7 @@ fn all_serve(kind: &str) {
 #[test]
 fn the_same_seed_is_the_same_run() {
     for seed in 0..4 {
-        assert_eq!(fleet::report(seed, None), fleet::report(seed, None));
+        assert_eq!(runner::report(seed, None), runner::report(seed, None));
     }
 }
 
@@ -170,17 +170,17 @@ fn the_same_seed_is_the_same_run() {
 fn each_broken_rule_is_found() {
     let rules: Vec<String> = match env::var("RINGHOLD_RULE") {
         Ok(asked) => asked.split(',').map(str::to_owned).collect(),
-        Err(_) => broken::found().map(|point| format!("{point:?}")).collect(),
+        Err(_) => fail_points::found().map(|point| format!("{point:?}")).collect(),
     };
     let (mut unfound, mut accused) = (Vec::new(), Vec::new());
     for rule in rules {
-        let reports = fleet::reports(0..FOUND_WITHIN, Some(&rule), |report| report.complaint.is_some());
+        let reports = runner::reports(0..FOUND_WITHIN, Some(&rule), |report| report.complaint.is_some());
         let Some((seed, complaint)) = first_complaint(&reports) else {
             unfound.push(rule);
             continue;
         };
         println!("{rule}: seed {seed}: {complaint}");
-        let reports = fleet::reports(0..seed + 1, Some(&format!("+{rule}")), |_| false);
+        let reports = runner::reports(0..seed + 1, Some(&format!("+{rule}")), |_| false);
         if let Some((seed, complaint)) = first_complaint(&reports) {
             accused.push(format!("{rule}, seed {seed}: {complaint}"));
         }
@@ -193,7 +193,7 @@ fn each_broken_rule_is_found() {
 fn the_documentation_says_in_which_trouble_each_broken_rule_is_found() {
     let documented = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/checker/README.md"));
     let documented = documented.expect("the documentation is there");
-    let table = broken::markdown();
+    let table = fail_points::markdown();
     let missing: Vec<&str> = table.lines().filter(|row| !documented.contains(row)).collect();
     assert!(missing.is_empty(), "checker/README.md lacks these rows:\n{}", missing.join("\n"));
 }
@@ -202,11 +202,11 @@ fn the_documentation_says_in_which_trouble_each_broken_rule_is_found() {
 #[test]
 #[ignore = "a part of the others"]
 fn one_run() {
-    fleet::one_run();
+    runner::one_run();
 }
 
 /// Returns the lowest seed that has a violation, and that seed's first violation.
-fn first_complaint(reports: &[fleet::Report]) -> Option<(u64, &str)> {
+fn first_complaint(reports: &[runner::Report]) -> Option<(u64, &str)> {
     let complaints = reports.iter().filter_map(|report| Some((report.seed, report.complaint.as_deref()?)));
     let (seed, complaint) = complaints.min_by_key(|(seed, _)| *seed)?;
     let is_it = |line: &&str| !line.is_empty() && !line.starts_with("running");

@@ -18,8 +18,8 @@ use ringhold_rpc::Deadline;
 use tokio::time::{sleep, timeout};
 
 use crate::{
-    chance::now_ms,
-    client::{Work, name},
+    client::{Workload, name},
+    determinism::now_ms,
     history::{Call, Event},
 };
 
@@ -33,7 +33,7 @@ pub(crate) struct Mirror(Arc<Mutex<State>>);
 #[derive(Default)]
 struct State {
     /// The version of each cached key, or `None` for a key that is known to be missing.
-    copies: BTreeMap<String, Option<Version>>,
+    cache: BTreeMap<String, Option<Version>>,
     /// The key whose read is in flight. An event for the key clears this, so that the outdated result is not cached.
     reading: Option<String>,
     periods: Vec<Period>,
@@ -52,7 +52,7 @@ struct Period {
 impl Mirror {
     /// Listens to the change feed and refills the cache, forever. With `reconnects`, it disconnects at random and
     /// resumes from its serialised position.
-    pub(crate) async fn run(self, router: Arc<Router>, work: Work, reconnects: bool, seed: u64) {
+    pub(crate) async fn run(self, router: Arc<Router>, work: Workload, reconnects: bool, seed: u64) {
         let mut random = StdRng::seed_from_u64(seed);
         let listening = async {
             let mut position: Option<String> = None;
@@ -63,7 +63,7 @@ impl Mirror {
                 let _ = timeout(stay, async {
                     loop {
                         let notice = listener.next().await;
-                        self.0.lock().hear(notice, &work);
+                        self.0.lock().receive(notice, &work);
                     }
                 })
                 .await;
@@ -72,15 +72,15 @@ impl Mirror {
                 sleep(Duration::from_millis(random.random_range(0..800))).await;
             }
         };
-        tokio::join!(listening, self.keep_copies(&router, &work));
+        tokio::join!(listening, self.fill_cache(&router, &work));
     }
 
-    async fn keep_copies(&self, router: &Router, work: &Work) {
+    async fn fill_cache(&self, router: &Router, work: &Workload) {
         for key in (0..work.keys).cycle().map(name) {
             sleep(Duration::from_millis(10)).await;
             let heard = {
                 let mut state = self.0.lock();
-                if !state.is_ready || state.copies.contains_key(&key) || work.is_idle.load(Relaxed) {
+                if !state.is_ready || state.cache.contains_key(&key) || work.is_idle.load(Relaxed) {
                     continue;
                 }
                 state.reading = Some(key.clone());
@@ -92,22 +92,22 @@ impl Mirror {
                 state.violations.push(format!("{key} was read at {version} after the event of {heard:?}"));
             }
             if let (Some(key), Some(version)) = (state.reading.take(), version) {
-                state.copies.insert(key, version);
+                state.cache.insert(key, version);
             }
         }
     }
 
     /// Waits for the change feed to catch up, and then compares the cache with the cluster. The clients must have
     /// stopped writing.
-    pub(crate) async fn check_at_rest(&self, router: &Router, work: &Work) -> Vec<String> {
+    pub(crate) async fn check_at_rest(&self, router: &Router, work: &Workload) -> Vec<String> {
         sleep(SETTLED_AFTER).await;
-        let (copies, is_ready) = {
+        let (cache, is_ready) = {
             let state = self.0.lock();
-            (state.copies.clone(), state.is_ready)
+            (state.cache.clone(), state.is_ready)
         };
         let mut found: Vec<String> =
             (!is_ready).then(|| "at rest: the change feed is not ready".to_owned()).into_iter().collect();
-        for (key, copy) in copies {
+        for (key, copy) in cache {
             let actual = read(router, work, &key, true).await;
             if actual != Some(copy) {
                 found.push(format!("at rest: the copy of {key} has version {copy:?}, but the cluster has {actual:?}"));
@@ -124,7 +124,7 @@ impl Mirror {
             found.push(format!("planned changes have reset the change feed before {} ms", state.periods[1].began_ms));
         }
         for write in history.iter().filter(|event| matches!(event.call, Call::Set { .. })) {
-            let (Some(key), Answer::Stored(version)) = (write.key.map(name), &write.answer) else { continue };
+            let (Some(key), Answer::Stored(version)) = (write.key.map(name), &write.response) else { continue };
             let Some(period) = state.periods.iter().rfind(|period| period.began_ms < write.began_ms) else { continue };
             let Some(heard) = period.versions.get(&key) else { continue };
             // A clear event replaces the events of the writes that it overtakes.
@@ -137,25 +137,25 @@ impl Mirror {
 }
 
 impl State {
-    fn hear(&mut self, notice: Notice, work: &Work) {
+    fn receive(&mut self, notice: Notice, work: &Workload) {
         let batch = match notice {
             Notice::Ready if std::mem::replace(&mut self.is_ready, true) => return,
             Notice::Ready => return self.periods.push(Period { began_ms: now_ms(), ..Period::default() }),
             Notice::Reset(cause) => {
-                work.trace.tell(now_ms(), "resets", &cause);
-                (self.copies, self.reading, self.is_ready) = Default::default();
+                work.trace.log(now_ms(), "resets", &cause);
+                (self.cache, self.reading, self.is_ready) = Default::default();
                 return;
             }
             Notice::Events(batch) => batch,
         };
         for change in batch.events.iter().map(|event| &event.change) {
-            work.trace.note(now_ms(), "hears", &(change.kind, &change.key, change.version));
+            work.trace.record(now_ms(), "hears", &(change.kind, &change.key, change.version));
             let Some(period) = self.periods.last_mut().filter(|_| self.is_ready) else { continue };
             if change.kind == EventKind::Clear {
-                (self.copies, self.reading, period.cleared_ms) = (BTreeMap::new(), None, Some(now_ms()));
+                (self.cache, self.reading, period.cleared_ms) = (BTreeMap::new(), None, Some(now_ms()));
                 continue;
             }
-            self.copies.remove(&*change.key);
+            self.cache.remove(&*change.key);
             self.reading.take_if(|key| **key == *change.key);
             let heard = period.versions.entry(change.key.to_string()).or_default();
             if heard.insert(change.version) && heard.last() != Some(&change.version) {
@@ -171,7 +171,7 @@ impl State {
 }
 
 /// Returns a key's version, `Some(None)` if the key is missing, or `None` if the read fails.
-async fn read(router: &Router, work: &Work, key: &str, is_strict: bool) -> Option<Option<Version>> {
+async fn read(router: &Router, work: &Workload, key: &str, is_strict: bool) -> Option<Option<Version>> {
     match router.get(work.items, key, is_strict, Deadline::after(Duration::from_secs(2))).await {
         Answer::Hit(_, version) => Some(Some(version)),
         Answer::Miss => Some(None),

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use rand::{Rng as _, rngs::StdRng};
 use ringhold_router::simulated::Client as Router;
 
-use crate::{chance::now_ms, client::Work};
+use crate::{client::Workload, determinism::now_ms};
 
 /// The violations that these clients have found.
 #[derive(Clone, Default)]
@@ -23,7 +23,7 @@ impl Movers {
 }
 
 /// Runs one race between `RENAME` and `FLUSHDB`, in a database that the first call creates.
-pub(crate) async fn move_during_clear(router: &Router, work: &Work, random: &mut StdRng) {
+pub(crate) async fn move_during_clear(router: &Router, work: &Workload, random: &mut StdRng) {
     let say = async |commands: String| router.say(&format!("SELECT 2\r\n{commands}\r\n")).await;
     let (round, is_cleared) = (work.values.fetch_add(1, Relaxed), Mutex::new(None));
     let (a, b, delay) = (format!("a{round}"), format!("b{round}"), Duration::from_millis(random.random_range(0..100)));
@@ -40,7 +40,7 @@ pub(crate) async fn move_during_clear(router: &Router, work: &Work, random: &mut
     };
     futures_util::future::join(moves, clear).await;
     let (cleared, left) = (is_cleared.into_inner().unwrap_or_default(), say(format!("EXISTS {a} {b}")).await);
-    work.trace.tell(now_ms(), "mover", &(round, &stored, &cleared, &left));
+    work.trace.log(now_ms(), "mover", &(round, &stored, &cleared, &left));
     if cleared != "+OK\r\n+OK\r\n" || left != "+OK\r\n:0\r\n" {
         work.movers.0.lock().push(format!("{} FLUSHDB replied {cleared:?}, and then EXISTS {left:?}", now_ms()));
     }

@@ -21,12 +21,12 @@ use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
 use ringhold_rpc::{BoxedStream, Connector, Listener};
 
 use self::stream::SimulatedStream;
-use crate::{chance::now_ms, hosts::HostId, trace::Trace};
+use crate::{determinism::now_ms, hosts::HostId, trace::Trace};
 
 /// The highest one-way latency that the cluster must tolerate without declaring a node dead.
-pub(crate) const BEARABLE_MS: u64 = 300;
+pub(crate) const TOLERATED_MS: u64 = 300;
 /// The maximum delay after a cut heals before held-back data arrives. It models TCP retransmission.
-const SENT_AGAIN_MS: u64 = 200;
+const RETRANSMIT_MS: u64 = 200;
 
 /// A shared handle to the simulated network.
 #[derive(Clone)]
@@ -80,7 +80,7 @@ struct Pipe {
     from: HostId,
     to: HostId,
     /// The data in flight, with its arrival times. `None` marks the end of the stream.
-    flying: VecDeque<(u64, Option<Bytes>)>,
+    in_flight: VecDeque<(u64, Option<Bytes>)>,
     arrived: VecDeque<Bytes>,
     /// The total size of `flying` and `arrived`.
     bytes: usize,
@@ -127,8 +127,8 @@ impl Net {
         if !is_cut {
             let mut pipes = std::mem::take(&mut state.pipes);
             for pipe in pipes.values_mut().filter(|pipe| (pipe.from, pipe.to) == (from, to)) {
-                let at_ms = now_ms() + state.random.random_range(1..=SENT_AGAIN_MS);
-                pipe.flying.iter_mut().for_each(|(at, _)| *at = at_ms.max(*at));
+                let at_ms = now_ms() + state.random.random_range(1..=RETRANSMIT_MS);
+                pipe.in_flight.iter_mut().for_each(|(at, _)| *at = at_ms.max(*at));
             }
             state.pipes = pipes;
         }
@@ -145,18 +145,18 @@ impl Net {
         state.links.get(&(from, to)).is_none_or(|link| !link.is_cut && link.latency_ms.is_none())
     }
 
-    /// Returns whether the link from one host to another is intact and no slower than [`BEARABLE_MS`].
-    pub(crate) fn is_bearable(&self, from: HostId, to: HostId) -> bool {
+    /// Returns whether the link from one host to another is intact and no slower than [`TOLERATED_MS`].
+    pub(crate) fn is_tolerated(&self, from: HostId, to: HostId) -> bool {
         let state = self.0.lock();
-        let is_late = |link: &Link| link.latency_ms.is_some_and(|(_, most)| most > BEARABLE_MS);
+        let is_late = |link: &Link| link.latency_ms.is_some_and(|(_, most)| most > TOLERATED_MS);
         state.links.get(&(from, to)).is_none_or(|link| !link.is_cut && !is_late(link))
     }
 
     /// Returns the number of bytes in flight from one host to another.
-    pub(crate) fn flying_bytes(&self, from: HostId, to: HostId) -> usize {
+    pub(crate) fn in_flight_bytes(&self, from: HostId, to: HostId) -> usize {
         let state = self.0.lock();
         let pipes = state.pipes.values().filter(|pipe| (pipe.from, pipe.to) == (from, to));
-        pipes.flat_map(|pipe| &pipe.flying).filter_map(|(_, what)| what.as_ref()).map(Bytes::len).sum()
+        pipes.flat_map(|pipe| &pipe.in_flight).filter_map(|(_, what)| what.as_ref()).map(Bytes::len).sum()
     }
 
     /// Resets all connections between two hosts.
@@ -164,12 +164,12 @@ impl Net {
         self.0.lock().break_where(|pipe| (pipe.from, pipe.to) == (one, other) || (pipe.from, pipe.to) == (other, one));
     }
 
-    /// Records that a host's process is about to stop. With `says_so`, its OS still closes the connections, so that
+    /// Records that a host's process is about to stop. With `closes_connections`, its OS still closes the connections, so that
     /// peers notice.
-    pub(crate) fn ends(&self, host: HostId, says_so: bool) {
+    pub(crate) fn ends(&self, host: HostId, closes_connections: bool) {
         let mut state = self.0.lock();
         state.listeners.retain(|_, listening| listening.host != host);
-        if !says_so {
+        if !closes_connections {
             state.vanished.insert(host);
         }
         // Data that a cut has held back is lost, because the sender can no longer retransmit it.
@@ -180,7 +180,7 @@ impl Net {
             .map(|((_, to), _)| *to)
             .collect();
         for pipe in state.pipes.values_mut().filter(|pipe| pipe.from == host && cut.contains(&pipe.to)) {
-            pipe.flying.clear();
+            pipe.in_flight.clear();
         }
     }
 
@@ -227,9 +227,9 @@ impl State {
                 continue;
             }
             let Some(pipe) = self.pipes.get_mut(&id) else { continue };
-            while pipe.flying.front().is_some_and(|(at, _)| *at <= now) {
-                let Some((_, what)) = pipe.flying.pop_front() else { break };
-                self.trace.note(now, "arrives", &(id, what.as_ref().map_or(0, Bytes::len)));
+            while pipe.in_flight.front().is_some_and(|(at, _)| *at <= now) {
+                let Some((_, what)) = pipe.in_flight.pop_front() else { break };
+                self.trace.record(now, "arrives", &(id, what.as_ref().map_or(0, Bytes::len)));
                 match what {
                     Some(bytes) if pipe.is_read => pipe.arrived.push_back(bytes),
                     Some(bytes) => pipe.bytes -= bytes.len(),
@@ -237,7 +237,7 @@ impl State {
                 }
                 pipe.reader.take().into_iter().for_each(Waker::wake);
             }
-            if pipe.flying.is_empty() {
+            if pipe.in_flight.is_empty() {
                 self.busy.remove(&id);
                 let is_over = !pipe.is_read && !pipe.is_written;
                 if is_over {
@@ -266,7 +266,7 @@ impl State {
                 None => Err(io::Error::from(io::ErrorKind::ConnectionRefused)),
             };
             let (net, slot) = (self.trace.clone(), &dial.slot);
-            net.note(now, "dialled", &(dial.from.0, &dial.address, outcome.is_ok()));
+            net.record(now, "dialled", &(dial.from.0, &dial.address, outcome.is_ok()));
             let mut slot = slot.lock();
             match outcome {
                 Ok((near, far)) => {
@@ -305,7 +305,7 @@ impl Pipe {
         Self {
             from,
             to,
-            flying: VecDeque::new(),
+            in_flight: VecDeque::new(),
             arrived: VecDeque::new(),
             bytes: 0,
             has_ended: false,

@@ -7,11 +7,11 @@ use parking_lot::Mutex;
 use rand::{Rng as _, rngs::StdRng};
 use ringhold_harness::linear::{
     judge::{Input, OPERATIONS_MAX, Operation},
-    kinds::{Answer, Place},
+    kinds::{Outcome, Place},
 };
 use ringhold_router::simulated::Client as Router;
 
-use crate::{chance::now_ms, client::Work};
+use crate::{client::Workload, determinism::now_ms};
 
 /// A place and the history of its operations.
 type Asked = (Place, Vec<Operation>);
@@ -46,28 +46,28 @@ impl Places {
 }
 
 /// Performs a random operation on a random place.
-pub(crate) async fn ask_any(router: &Router, work: &Work, client: usize, random: &mut StdRng) {
+pub(crate) async fn perform_random(router: &Router, work: &Workload, client: usize, random: &mut StdRng) {
     let Some(place) = work.places.any(random) else { return };
     // Values are far apart, so that increments cannot turn one written value into another.
     let number = work.values.fetch_add(1, Relaxed) as i64 * 1_000_000;
     let input = place.draw(random, (client as i64, number));
-    ask(router, work, &place, input).await;
+    perform(router, work, &place, input).await;
 }
 
 /// Performs one operation and records it in the history. Returns the reply if the operation was rejected or its outcome
 /// is unknown.
-pub(crate) async fn ask(router: &Router, work: &Work, place: &Place, input: Input) -> Option<String> {
+pub(crate) async fn perform(router: &Router, work: &Workload, place: &Place, input: Input) -> Option<String> {
     let (began_ms, command) = (now_ms(), place.command(input));
-    work.trace.note(began_ms, "says", &command);
+    work.trace.record(began_ms, "says", &command);
     let reply = router.say(&format!("SELECT 1\r\n{command}\r\n")).await;
     let (ended_ms, reply) = (now_ms(), reply.strip_prefix("+OK\r\n").unwrap_or(&reply));
-    work.trace.tell(ended_ms, "hears", &(&command, reply, began_ms));
+    work.trace.log(ended_ms, "hears", &(&command, reply, began_ms));
     // An operation that ends in the millisecond in which another begins counts as concurrent with it.
     let (begin, end) = (2 * began_ms, 2 * ended_ms + 1);
-    let output = match place.answer(input, reply) {
-        Answer::Known(output) => Some(output),
-        Answer::Unknown => None,
-        Answer::NotApplied => return Some(reply.to_owned()),
+    let output = match place.outcome(input, reply) {
+        Outcome::Known(output) => Some(output),
+        Outcome::Unknown => None,
+        Outcome::NotApplied => return Some(reply.to_owned()),
     };
     let end = output.map_or(u64::MAX, |_| end);
     work.places.add(place, Operation { input, output, begin, end });
@@ -75,10 +75,10 @@ pub(crate) async fn ask(router: &Router, work: &Work, place: &Place, input: Inpu
 }
 
 /// Reads every place once the cluster has converged. Returns a violation for each read that fails.
-pub(crate) async fn read(router: &Router, work: &Work) -> Vec<String> {
+pub(crate) async fn read(router: &Router, work: &Workload) -> Vec<String> {
     let mut found = Vec::new();
     for (place, _) in work.places.all() {
-        let refused = ask(router, work, &place, Input::Get).await;
+        let refused = perform(router, work, &place, Input::Get).await;
         found.extend(refused.map(|refused| format!("at rest: a read of {place:?} was answered with {refused}")));
     }
     found

@@ -11,12 +11,12 @@ use ringhold_rpc::Deadline;
 
 use crate::{
     bank,
-    chance::{now_ms, simulate_this_thread},
-    client::{self, Work},
+    client::{self, Workload},
+    convergence::convergence_problems,
+    determinism::{now_ms, simulate_this_thread},
     director::Director,
     history::Call,
     invariants, places,
-    rest::unrest,
     scenario::Scenario,
     trace::Trace,
     world::World,
@@ -31,13 +31,13 @@ const SERVED_MAX_MS: u64 = 8_000;
 /// The time within which a healed cluster must converge. It is longer than any timeout in the cluster.
 const HEAL_MAX_MS: u64 = 60_000;
 /// The time within which every client's last call must end. It exceeds the longest request timeout.
-const ANSWERS_MAX_MS: u64 = 10_000;
+const CALL_MAX_MS: u64 = 10_000;
 /// The client id of the final reads and writes.
-const LAST_CLIENT: usize = 1_000;
+const FINAL_CLIENT: usize = 1_000;
 /// How often the final check counts the items again if reads, listing and statistics disagree.
 const ROUNDS_MAX: u32 = 20;
 /// The timeout of the final reads and writes.
-const LAST_PATIENCE: Duration = Duration::from_secs(5);
+const FINAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The result of a run.
 #[derive(Clone, Debug, Default)]
@@ -48,7 +48,7 @@ pub(crate) struct Outcome {
     pub(crate) losses: usize,
     pub(crate) ended_ms: u64,
     /// The longest time for which a range was unavailable while it was required to serve.
-    pub(crate) stood_ms: u64,
+    pub(crate) outage_ms: u64,
     /// The time from healing to convergence.
     pub(crate) healing_ms: u64,
 }
@@ -80,14 +80,14 @@ impl Run {
     fn finish(mut self, trace: &Trace) -> Outcome {
         self.play();
         self.outcome.violations.extend(self.world.violations().iter().cloned());
-        let (violations, stood_ms) = invariants::judge(&self.world);
+        let (violations, outage_ms) = invariants::judge(&self.world);
         self.outcome.violations.extend(violations);
         for (at, mirror) in self.world.mirrors.iter().enumerate() {
             // Only the first mirror stays connected. The others reconnect, and may be reset then.
             let allows_resets = at > 0 || !self.world.scenario.is_faultless;
             self.outcome.violations.extend(mirror.judge(&self.world.work.history.events(), allows_resets));
         }
-        self.outcome.stood_ms = stood_ms;
+        self.outcome.outage_ms = outage_ms;
         self.outcome.events = self.world.work.history.len() + self.world.work.bank.operations().len();
         self.outcome.losses = self.world.losses.count();
         self.outcome.ended_ms = now_ms();
@@ -96,7 +96,7 @@ impl Run {
     }
 
     fn play(&mut self) {
-        if !self.rests_within("the beginning", BEGIN_MAX_MS, false) {
+        if !self.converges_within("the beginning", BEGIN_MAX_MS, false) {
             return;
         }
         if self.world.scenario.is_idle {
@@ -104,8 +104,8 @@ impl Run {
             self.world.work.is_idle.store(true, Relaxed);
             self.step_until(SETTLE_MS, |_| false);
         }
-        let stands_max_ms = self.world.scenario.stands_max_ms;
-        self.world.serves_since = stands_max_ms.map(|longest_ms| (now_ms(), longest_ms));
+        let outage_max_ms = self.world.scenario.outage_max_ms;
+        self.world.serves_since = outage_max_ms.map(|longest_ms| (now_ms(), longest_ms));
         let until_ms = now_ms() + self.world.scenario.chaos_ms;
         while now_ms() < until_ms && self.world.violations().is_empty() {
             self.director.act(&mut self.world);
@@ -120,19 +120,19 @@ impl Run {
         self.is_healed = true;
         let healed_ms = now_ms();
         self.world.serves_since = self.world.serves_since.or(Some((healed_ms, SERVED_MAX_MS)));
-        if !self.rests_within("healing", HEAL_MAX_MS, false) {
+        if !self.converges_within("healing", HEAL_MAX_MS, false) {
             return;
         }
         self.world.work.is_idle.store(false, Relaxed);
         self.outcome.healing_ms = now_ms() - healed_ms;
         self.world.work.is_over.store(true, Relaxed);
         let work = self.world.work.clone();
-        if !self.step_until(ANSWERS_MAX_MS, |_| work.running.load(Relaxed) == 0) {
+        if !self.step_until(CALL_MAX_MS, |_| work.running.load(Relaxed) == 0) {
             self.outcome.violations.push("a client was not answered within its deadline".to_owned());
         }
         // The clients' last calls may have changed data, so wait for the replicas to be identical.
-        if self.rests_within("the end", HEAL_MAX_MS, true) {
-            self.last_words();
+        if self.converges_within("the end", HEAL_MAX_MS, true) {
+            self.final_checks();
         }
     }
 
@@ -143,18 +143,19 @@ impl Run {
                 return true;
             }
             if self.is_healed {
-                self.director.see_through(&mut self.world, true);
+                self.director.repeat_commands(&mut self.world, true);
             }
             self.world.step();
         }
         false
     }
 
-    fn rests_within(&mut self, after: &str, within_ms: u64, are_equal: bool) -> bool {
-        let rests =
-            self.step_until(within_ms, |world| now_ms().is_multiple_of(20) && unrest(world, are_equal).is_empty());
+    fn converges_within(&mut self, after: &str, within_ms: u64, are_equal: bool) -> bool {
+        let rests = self.step_until(within_ms, |world| {
+            now_ms().is_multiple_of(20) && convergence_problems(world, are_equal).is_empty()
+        });
         if !rests && self.world.violations().is_empty() {
-            let why = unrest(&self.world, are_equal);
+            let why = convergence_problems(&self.world, are_equal);
             self.outcome.violations.push(format!("no rest within {within_ms} ms after {after}: {why:#?}"));
         }
         rests
@@ -162,7 +163,7 @@ impl Run {
 
     /// Performs the final checks through every router: reads all keys, compares them with a listing and the statistics,
     /// and then writes and reads them again.
-    fn last_words(&mut self) {
+    fn final_checks(&mut self) {
         let complaints: Arc<Mutex<Option<Vec<String>>>> = Arc::default();
         for at in 0..self.world.routers.len() {
             let (router, work) = (Arc::clone(&self.world.routers[at].client), self.world.work.clone());
@@ -178,7 +179,7 @@ impl Run {
                 found.extend(read_and_write(&router, &work).await);
                 *told.lock() = Some(found);
             });
-            let answered = self.step_until(ANSWERS_MAX_MS * 10, |_| complaints.lock().is_some());
+            let answered = self.step_until(CALL_MAX_MS * 10, |_| complaints.lock().is_some());
             match complaints.lock().take() {
                 Some(found) if answered => self.outcome.violations.extend(found),
                 _ if self.world.violations().is_empty() => {
@@ -190,12 +191,12 @@ impl Run {
     }
 }
 
-async fn read_and_write(router: &Router, work: &Work) -> Vec<String> {
+async fn read_and_write(router: &Router, work: &Workload) -> Vec<String> {
     let mut found = Vec::new();
     let all = work.keys + work.counter_keys;
-    let mut expect = |answer: Answer, what: &str| {
-        if matches!(answer, Answer::Refused(_) | Answer::Unknown(_)) {
-            found.push(format!("at rest: {what} was answered with {answer:?}"));
+    let mut expect = |response: Answer, what: &str| {
+        if matches!(response, Answer::Refused(_) | Answer::Unknown(_)) {
+            found.push(format!("at rest: {what} was answered with {response:?}"));
         }
     };
     // The counts can disagree briefly: evictions for the last writes may still be running, and a range that changes its
@@ -205,14 +206,14 @@ async fn read_and_write(router: &Router, work: &Work) -> Vec<String> {
         let mut held = 0;
         for key in 0..all {
             let read = (Some(key), Call::Get { is_strict: true });
-            let answer = client::ask(router, work, LAST_CLIENT, read, LAST_PATIENCE).await;
-            held += u64::from(!work.is_counter(key) && matches!(answer, Answer::Hit(..)));
-            expect(answer, "a read");
+            let response = client::perform(router, work, FINAL_CLIENT, read, FINAL_TIMEOUT).await;
+            held += u64::from(!work.is_counter(key) && matches!(response, Answer::Hit(..)));
+            expect(response, "a read");
         }
-        let listed = client::ask(router, work, LAST_CLIENT, (None, Call::Keys), LAST_PATIENCE).await;
+        let listed = client::perform(router, work, FINAL_CLIENT, (None, Call::Keys), FINAL_TIMEOUT).await;
         let counted = if let Answer::Keys(keys) = &listed { keys.len() as u64 } else { u64::MAX };
         expect(listed, "a listing");
-        let items = router.items(work.items, Deadline::after(LAST_PATIENCE)).await;
+        let items = router.items(work.items, Deadline::after(FINAL_TIMEOUT)).await;
         if items == Some(held) && counted == held {
             break None;
         }
@@ -223,11 +224,11 @@ async fn read_and_write(router: &Router, work: &Work) -> Vec<String> {
         tokio::time::sleep(Duration::from_millis(100)).await;
     };
     for key in 0..all {
-        expect(write_at_last(router, work, key).await, "a write");
+        expect(final_write(router, work, key).await, "a write");
     }
     for key in 0..all {
         let read = (Some(key), Call::Get { is_strict: false });
-        expect(client::ask(router, work, LAST_CLIENT, read, LAST_PATIENCE).await, "a read");
+        expect(client::perform(router, work, FINAL_CLIENT, read, FINAL_TIMEOUT).await, "a read");
     }
     found.extend(differ);
     if work.commands > 0.0 {
@@ -241,17 +242,17 @@ async fn read_and_write(router: &Router, work: &Work) -> Vec<String> {
 
 /// Writes a key, retrying on `Overloaded`, which a full replica causes until primaries have evicted records for it.
 /// Each attempt uses a new value, because a rejected value must never be read.
-async fn write_at_last(router: &Router, work: &Work, key: usize) -> Answer {
-    let deadline = Deadline::after(LAST_PATIENCE);
+async fn final_write(router: &Router, work: &Workload, key: usize) -> Answer {
+    let deadline = Deadline::after(FINAL_TIMEOUT);
     loop {
         let call = match work.is_counter(key) {
             true => Call::Increment,
             false => Call::Set { value: work.values.fetch_add(1, Relaxed), if_absent: false },
         };
-        let answer = client::ask(router, work, LAST_CLIENT, (Some(key), call), LAST_PATIENCE).await;
-        let is_full = matches!(&answer, Answer::Refused(why) if why == "Overloaded");
+        let response = client::perform(router, work, FINAL_CLIENT, (Some(key), call), FINAL_TIMEOUT).await;
+        let is_full = matches!(&response, Answer::Refused(why) if why == "Overloaded");
         if !is_full || deadline.has_passed() {
-            return answer;
+            return response;
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     }

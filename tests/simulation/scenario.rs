@@ -15,9 +15,9 @@ use crate::strike::{Step, Victim};
 const LEASE_MS: u64 = 1_500;
 /// The longest time for which a range may be unavailable while no node is dead. It is the documented bound plus the
 /// clients' pauses.
-const STANDS_MAX_MS: u64 = 3_500;
+const OUTAGE_MAX_MS: u64 = 3_500;
 /// The longest time for which a leader's crash may make a range unavailable in a multi-region cluster.
-const BEHEADED_MAX_MS: u64 = 3_000;
+const LEADER_CRASH_OUTAGE_MAX_MS: u64 = 3_000;
 /// Time per fsync of a healthy disk.
 const FAST_SYNC_MS: u64 = 2;
 
@@ -55,7 +55,7 @@ pub(crate) enum Trouble {
     Settings,
     Weights,
     /// The leader crashes. Only in scenarios that select it explicitly.
-    Behead,
+    CrashLeader,
     /// The leader is paused for longer than `reset_after_s`. Only in scenarios that select it explicitly, because all
     /// requests fail meanwhile.
     Standstill,
@@ -132,7 +132,7 @@ pub(crate) struct Scenario {
     pub(crate) is_one_by_one: bool,
     /// The longest time for which a range may be unavailable during the faults. With `None`, availability is checked
     /// only after healing.
-    pub(crate) stands_max_ms: Option<u64>,
+    pub(crate) outage_max_ms: Option<u64>,
     /// Whether the leader must stay the same throughout, because it always reaches a majority.
     pub(crate) keeps_leader: bool,
     /// The duration of the phase in which faults are injected.
@@ -219,7 +219,7 @@ impl Scenario {
             pause_ms: *choose(&mut random, &[(50, 400), (200, 1_500), (500, 3_000)]),
             lasts_ms: None,
             is_one_by_one: false,
-            stands_max_ms: None,
+            outage_max_ms: None,
             keeps_leader: false,
             chaos_ms: random.random_range(6_000..=12_000),
             max_items: if random.random_bool(0.12) { 4 } else { 0 },
@@ -256,7 +256,7 @@ impl Scenario {
             pause_ms: (1_000, 2_000),
             lasts_ms: Some((3_000, 5_000)),
             is_one_by_one: true,
-            stands_max_ms: Some(STANDS_MAX_MS),
+            outage_max_ms: Some(OUTAGE_MAX_MS),
             chaos_ms: 20_000,
             max_items: 0,
             clears: 0,
@@ -278,7 +278,7 @@ impl Scenario {
             replication_factor: 2,
             fill_rate: 0,
             troubles: BTreeSet::from([Trouble::Overlap]),
-            stands_max_ms: None,
+            outage_max_ms: None,
             chaos_ms: 30_000,
             reset_after_s: 30,
             rehome_after_s: 60,
@@ -362,8 +362,8 @@ impl Scenario {
             range_bits: 2,
             replication_factor: 2,
             apart_ms: Some(150),
-            troubles: BTreeSet::from([Trouble::Behead]),
-            stands_max_ms: Some(BEHEADED_MAX_MS),
+            troubles: BTreeSet::from([Trouble::CrashLeader]),
+            outage_max_ms: Some(LEADER_CRASH_OUTAGE_MAX_MS),
             // The pause lets a restarted node regain its replicas and primaries, so that no handover is running when
             // the next leader crashes.
             pause_ms: (11_000, 12_000),

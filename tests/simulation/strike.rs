@@ -73,7 +73,7 @@ impl Step {
             }
             Self::TakingOver => places().find_map(|(range, record)| taking_over(world, range, record)),
             Self::Adding | Self::Promoting | Self::HandingOver | Self::Retiring => {
-                let proposed = world.under_way();
+                let proposed = world.uncommitted();
                 let (range, target) = proposed.iter().find_map(|command| self.proposed_by(command))?;
                 Some((state.range(range)?.primary?, target))
             }
@@ -119,7 +119,7 @@ fn filling(record: &RangeRecord) -> Option<(NodeId, NodeId)> {
 fn is_sending(world: &World, (source, target): (NodeId, NodeId)) -> bool {
     let host = |id| world.place(id).map(|at| world.nodes[at].host);
     let hosts = host(source).zip(host(target));
-    hosts.is_some_and(|(source, target)| world.net.flying_bytes(source, target) >= CHUNK_BYTES_MIN)
+    hosts.is_some_and(|(source, target)| world.net.in_flight_bytes(source, target) >= CHUNK_BYTES_MIN)
 }
 
 /// Returns the primary and the newest member of a range that is at [`Step::Promoted`]. The newest member is the last in

@@ -25,12 +25,12 @@ impl Trace {
     }
 
     /// Adds a frequent event to the hash, without printing it.
-    pub(crate) fn note(&self, now_ms: u64, what: &str, details: &impl fmt::Debug) {
+    pub(crate) fn record(&self, now_ms: u64, what: &str, details: &impl fmt::Debug) {
         self.0.lock().take(now_ms, what, details);
     }
 
     /// Adds an important event to the hash, and prints it if the trace is shown.
-    pub(crate) fn tell(&self, now_ms: u64, what: &str, details: &impl fmt::Debug) {
+    pub(crate) fn log(&self, now_ms: u64, what: &str, details: &impl fmt::Debug) {
         let mut state = self.0.lock();
         state.take(now_ms, what, details);
         if state.is_shown {

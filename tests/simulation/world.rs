@@ -13,12 +13,12 @@ use ringhold_raft::{Timings, simulated::Disk};
 
 use crate::{
     bank::Bank,
-    chance::{now_ms, set_now_ms},
-    client::{self, Work},
+    client::{self, Workload},
     control::{COUNTERS, Control},
+    determinism::{now_ms, set_now_ms},
     history::{Event, History, Losses},
     hosts::{HostId, Hosts, TURN_MS},
-    invariants::Watch,
+    invariants::Monitor,
     machines::{self, NodeMachine, RouterMachine, address},
     mirror::Mirror,
     movers::Movers,
@@ -38,7 +38,7 @@ pub(crate) struct World {
     pub(crate) control: Control,
     pub(crate) nodes: Vec<NodeMachine>,
     pub(crate) routers: Vec<RouterMachine>,
-    pub(crate) work: Work,
+    pub(crate) work: Workload,
     /// The change feed clients, one per router, if the scenario has them.
     pub(crate) mirrors: Vec<Mirror>,
     pub(crate) losses: Losses,
@@ -46,7 +46,7 @@ pub(crate) struct World {
     pub(crate) serves_since: Option<(u64, u64)>,
     /// The times of all node crashes, in order.
     pub(crate) crashes_ms: Vec<u64>,
-    watch: Watch,
+    monitor: Monitor,
 }
 
 impl World {
@@ -67,7 +67,7 @@ impl World {
             disk: Disk::with_sync_time(Duration::from_millis(scenario.sync_ms)),
             process: None,
         });
-        let work = Work {
+        let work = Workload {
             items: NamespaceId::default(),
             counters: NamespaceId::default(),
             keys: scenario.keys,
@@ -102,7 +102,7 @@ impl World {
             losses: Losses::default(),
             serves_since: None,
             crashes_ms: Vec::new(),
-            watch: Watch::default(),
+            monitor: Monitor::default(),
         };
         (0..world.nodes.len()).for_each(|at| world.start_node(at));
         world.form();
@@ -119,19 +119,19 @@ impl World {
         self.net.deliver();
         self.hosts.run_until(now_ms());
         self.learn();
-        let mut watch = std::mem::take(&mut self.watch);
-        watch.look(self);
-        self.watch = watch;
+        let mut monitor = std::mem::take(&mut self.monitor);
+        monitor.check(self);
+        self.monitor = monitor;
     }
 
     /// Returns the invariant violations that were found during the run.
     pub(crate) fn violations(&self) -> &[String] {
-        self.watch.violations()
+        self.monitor.violations()
     }
 
     /// Returns the values that were sampled directly from the nodes, as reads.
     pub(crate) fn shown(&self) -> impl Iterator<Item = Event> + '_ {
-        self.watch.shown()
+        self.monitor.shown()
     }
 
     /// Returns the hosts of all nodes and routers, and of the authority.
@@ -148,25 +148,25 @@ impl World {
 
     /// Starts a node's process.
     pub(crate) fn start_node(&mut self, at: usize) {
-        let manners = (self.timings(), self.scenario.chunk_bytes);
+        let delays = (self.timings(), self.scenario.chunk_bytes);
         let deciders = self.control.deciders(&self.nodes[at]);
         let machine = &mut self.nodes[at];
         machine.boot += 1;
-        self.trace.tell(now_ms(), "starts", &(machine.id, machine.boot));
+        self.trace.log(now_ms(), "starts", &(machine.id, machine.boot));
         self.net.begins(machine.host);
-        let (process, running) = machines::node(machine, &self.net, deciders, manners);
+        let (process, running) = machines::node(machine, &self.net, deciders, delays);
         machine.process = Some(process);
         let host = machine.host;
         self.hosts.start(host, now_ms(), running);
     }
 
-    /// Kills a node's process. With `says_so`, its host stays up and closes the connections, so that peers notice.
-    pub(crate) fn crash_node(&mut self, at: usize, says_so: bool) {
+    /// Kills a node's process. With `closes_connections`, its host stays up and closes the connections, so that peers notice.
+    pub(crate) fn crash_node(&mut self, at: usize, closes_connections: bool) {
         let machine = &mut self.nodes[at];
-        self.trace.tell(now_ms(), "crashes", &(machine.id, says_so));
+        self.trace.log(now_ms(), "crashes", &(machine.id, closes_connections));
         machine.process = None;
         self.crashes_ms.push(now_ms());
-        self.net.ends(machine.host, says_so);
+        self.net.ends(machine.host, closes_connections);
         self.hosts.crash(machine.host);
     }
 

@@ -10,9 +10,9 @@ use serde_json::{Value, json};
 use crate::shared;
 
 async fn analytics(api: &Api, topic: &str) -> Value {
-    let answer = api.get(&format!("/api/cache/analytics/{topic}")).await;
-    assert_eq!(answer.header("x-cache-coverage"), Some("3/3"));
-    let body = answer.ok();
+    let response = api.get(&format!("/api/cache/analytics/{topic}")).await;
+    assert_eq!(response.header("x-cache-coverage"), Some("3/3"));
+    let body = response.ok();
     assert_eq!(body["complete"], true);
     assert!(body["merging"].as_object().is_some_and(|merging| !merging.is_empty()));
     body

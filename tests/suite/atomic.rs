@@ -2,12 +2,12 @@
 
 use futures_util::future::join_all;
 use reqwest::Method;
-use ringhold_harness::client::{Answer, Api};
+use ringhold_harness::client::{Api, Response};
 use serde_json::{Value, json};
 
 use crate::shared;
 
-async fn incr(api: &Api, key: &str, body: Value) -> Answer {
+async fn incr(api: &Api, key: &str, body: Value) -> Response {
     api.post(&format!("/api/cache/incr/{key}"), &body).await
 }
 
@@ -92,14 +92,15 @@ async fn a_sum_beyond_64_bits_is_409_and_changes_nothing() {
 #[tokio::test]
 async fn faults_of_an_incr_are_all_listed() {
     let api = shared::api();
-    let mut faults = incr(&api, "k", json!({"by": 1.5, "initial": "0", "ttl": -1, "backend": "floppy"})).await.faults();
+    let mut faults =
+        incr(&api, "k", json!({"by": 1.5, "initial": "0", "ttl": -1, "backend": "floppy"})).await.validation_errors();
     faults.sort();
     assert_eq!(
         faults,
         ["enum body.backend", "greater_than_equal body.ttl", "int_from_float body.by", "int_type body.initial"]
     );
-    assert_eq!(incr(&api, "", json!({})).await.faults(), ["string_too_short path.key"]);
-    assert_eq!(incr(&api, "k", json!([])).await.faults(), ["model_attributes_type body"]);
+    assert_eq!(incr(&api, "", json!({})).await.validation_errors(), ["string_too_short path.key"]);
+    assert_eq!(incr(&api, "k", json!([])).await.validation_errors(), ["model_attributes_type body"]);
     assert_eq!(api.get("/api/cache/incr/k").await.status, 405);
 }
 
@@ -117,7 +118,7 @@ async fn getset_answers_what_was_there() {
     let body = json!({"value": 3, "if_version": first["version"]});
     let refused = api.post("/api/cache/getset/a%2Fb", &body).await.refused(409, "condition_not_met");
     assert_eq!(refused["version"], second["version"]);
-    let faults = api.post("/api/cache/getset/k", &json!({"ttl": -1})).await.faults();
+    let faults = api.post("/api/cache/getset/k", &json!({"ttl": -1})).await.validation_errors();
     assert_eq!(faults, ["greater_than_equal body.ttl", "missing body.value"]);
 }
 
@@ -155,7 +156,7 @@ async fn touch_gives_a_new_time_to_live_and_nothing_else() {
     assert!((890..=900).contains(&after["ttl"].as_u64().expect("it expires")));
     assert_eq!(touch(json!({"ttl": 0})).await["ttl"], Value::Null, "for ever");
     assert_eq!(touch(json!({})).await["ttl"], 3_600, "the default of the config");
-    assert_eq!(api.post("/api/cache/touch/k", &json!({"ttl": "9"})).await.faults(), ["int_type body.ttl"]);
+    assert_eq!(api.post("/api/cache/touch/k", &json!({"ttl": "9"})).await.validation_errors(), ["int_type body.ttl"]);
     assert_eq!(api.post("/api/cache/invalidate", &json!({"tags": ["s"]})).await.ok()["deleted_count"], 1);
 }
 
@@ -164,15 +165,15 @@ async fn consistency_is_fresh_or_strict() {
     let api = shared::api();
     api.set("k", json!(1)).await;
     for word in ["fresh", "strict"] {
-        let answer = api.get(&format!("/api/cache/get/k?consistency={word}")).await.ok();
-        assert_eq!(answer["cache_item"]["value"], 1);
+        let response = api.get(&format!("/api/cache/get/k?consistency={word}")).await.ok();
+        assert_eq!(response["cache_item"]["value"], 1);
         let batch = api.post(&format!("/api/cache/get-batch?consistency={word}"), &json!(["k"])).await.ok();
         assert_eq!(batch["found_count"], 1);
     }
     for word in ["", "eventual", "STRICT"] {
         let path = format!("/api/cache/get/k?consistency={word}");
-        assert_eq!(api.get(&path).await.faults(), ["enum query.consistency"], "{word}");
+        assert_eq!(api.get(&path).await.validation_errors(), ["enum query.consistency"], "{word}");
         let path = format!("/api/cache/get-batch?consistency={word}");
-        assert_eq!(api.post(&path, &json!(["k"])).await.faults(), ["enum query.consistency"], "{word}");
+        assert_eq!(api.post(&path, &json!(["k"])).await.validation_errors(), ["enum query.consistency"], "{word}");
     }
 }

@@ -1,6 +1,6 @@
 //! Tests the batch endpoints `set-batch`, `get-batch` and `warm`.
 
-use ringhold_harness::client::{Api, faults_in};
+use ringhold_harness::client::{Api, validation_errors_in};
 use serde_json::{Value, json};
 
 use crate::{
@@ -68,7 +68,7 @@ async fn what_is_warmed_lives_where_and_as_long_as_the_query_says() {
         ("backend=floppy", "enum query.backend"),
         ("expire=5", "extra_forbidden query.expire"),
     ] {
-        assert_eq!(api.post(&format!("/api/cache/warm?{query}"), &json!({"c": 1})).await.faults(), [fault]);
+        assert_eq!(api.post(&format!("/api/cache/warm?{query}"), &json!({"c": 1})).await.validation_errors(), [fault]);
     }
 }
 
@@ -146,11 +146,11 @@ async fn a_body_of_another_shape_is_422() {
     let api = shared::api();
     for body in [json!({}), json!("x"), json!(1), Value::Null, json!({"key": "k", "value": 1})] {
         for path in ["/api/cache/set-batch", "/api/cache/get-batch"] {
-            assert_eq!(api.post(path, &body).await.faults(), ["list_type body"], "{path} {body}");
+            assert_eq!(api.post(path, &body).await.validation_errors(), ["list_type body"], "{path} {body}");
         }
     }
     for body in [json!([]), json!("x"), json!(1), Value::Null] {
-        assert_eq!(api.post("/api/cache/warm", &body).await.faults(), ["dict_type body"], "{body}");
+        assert_eq!(api.post("/api/cache/warm", &body).await.validation_errors(), ["dict_type body"], "{body}");
     }
     for path in ["/api/cache/set-batch", "/api/cache/get-batch", "/api/cache/warm"] {
         api.post_raw(path, "[").await.refused(400, "malformed_json");
@@ -181,7 +181,7 @@ async fn faults_of_an_item_name_its_place_in_the_batch() {
     let body =
         json!([{"key": "a", "value": 1}, {"key": "b", "ttl": "x", "metadata": {"tags": [1]}, "backend": "floppy"}]);
     let answer = set_batch(&api, &body).await;
-    let mut faults = faults_in(&answer["results"][1]["error"]["detail"]);
+    let mut faults = validation_errors_in(&answer["results"][1]["error"]["detail"]);
     faults.sort();
     assert_eq!(
         faults,

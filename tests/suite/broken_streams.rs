@@ -31,8 +31,8 @@ async fn begin(cluster: &Cluster, format: &str) -> (Raw, String) {
 }
 
 /// Decodes a chunked response body. Returns `None` if the final chunk is missing.
-fn whole_body(answer: &str) -> Option<String> {
-    let (_, mut rest) = answer.split_once("\r\n\r\n")?;
+fn whole_body(response: &str) -> Option<String> {
+    let (_, mut rest) = response.split_once("\r\n\r\n")?;
     let mut body = String::new();
     loop {
         let (size, tail) = rest.split_once("\r\n")?;
@@ -53,8 +53,8 @@ async fn an_export_that_lost_its_nodes_is_cut_off_or_says_what_is_missing() {
         let (mut raw, begun) = begin(&cluster, format).await;
         cluster.nodes[1].kill();
         cluster.nodes[2].kill();
-        let answer = begun + &raw.until_closed().await;
-        let Some(body) = whole_body(&answer) else { continue };
+        let response = begun + &raw.until_closed().await;
+        let Some(body) = whole_body(&response) else { continue };
         let tail: Value =
             serde_json::from_str(if format == "json" { &body } else { body.lines().last().expect("a line") })
                 .expect("JSON");
@@ -68,9 +68,9 @@ async fn an_export_that_lost_its_router_is_cut_off() {
         let mut cluster = large().await;
         let (mut raw, begun) = begin(&cluster, format).await;
         cluster.stop_router();
-        let answer = begun + &raw.until_closed().await;
-        assert_eq!(whole_body(&answer).map(|body| body.len()), None, "the last chunk is missing");
-        assert!(!answer.contains("\"complete\":"), "no tail");
+        let response = begun + &raw.until_closed().await;
+        assert_eq!(whole_body(&response).map(|body| body.len()), None, "the last chunk is missing");
+        assert!(!response.contains("\"complete\":"), "no tail");
     }
 }
 

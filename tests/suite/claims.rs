@@ -24,9 +24,9 @@ async fn get(api: &Api, key: &str, query: &str) -> Value {
 
 /// Reads a missing key with `lease`, and returns the claim's token.
 async fn claimed(api: &Api, key: &str) -> String {
-    let answer = get(api, key, "lease=60").await;
-    assert_eq!(answer["found"], false);
-    answer["token"].as_str().unwrap_or_else(|| panic!("{answer}")).to_owned()
+    let response = get(api, key, "lease=60").await;
+    assert_eq!(response["found"], false);
+    response["token"].as_str().unwrap_or_else(|| panic!("{response}")).to_owned()
 }
 
 async fn set(api: &Api, key: &str, token: &str) -> u16 {
@@ -46,20 +46,21 @@ async fn two_thousand_callers_on_two_routers_cause_one_load() {
         let mut connection = http::Connection::open(address).await.expect("the router accepts");
         // The read is strict, because a hedged read would also count as a miss at the replica.
         let request = http::bare("GET", "/api/cache/get/popular?lease=30&wait=30000&consistency=strict");
-        let answer: Value = serde_json::from_slice(&connection.call(&request).await.expect("an answer").body).unwrap();
-        if answer["found"] == true {
-            return answer["cache_item"]["value"].clone();
+        let response: Value =
+            serde_json::from_slice(&connection.call(&request).await.expect("an answer").body).unwrap();
+        if response["found"] == true {
+            return response["cache_item"]["value"].clone();
         }
         loads.fetch_add(1, SeqCst);
         // Simulate the time that it takes to compute the value.
         tokio::time::sleep(Duration::from_secs(1)).await;
-        let body = json!({"key": "popular", "value": "dear", "if_version": answer["token"]}).to_string();
+        let body = json!({"key": "popular", "value": "dear", "if_version": response["token"]}).to_string();
         assert_eq!(connection.call(&http::json("POST", "/api/cache/set", &body)).await.expect("an answer").status, 200);
         json!("dear")
     };
     let answers = join_all((0..CALLERS).map(call)).await;
     assert_eq!(loads.load(SeqCst), 1);
-    assert!(answers.iter().all(|answer| answer == "dear"));
+    assert!(answers.iter().all(|response| response == "dear"));
     let stats = cluster.api().get("/api/cache/stats").await.ok();
     assert!(stats["raw_stats"]["misses"].as_u64() <= Some(CALLERS as u64), "nobody asks again and again: {stats}");
 }
@@ -81,12 +82,12 @@ async fn who_waits_too_long_is_told_so() {
     let api = shared::api();
     claimed(&api, "a").await;
     for wait in ["", "&wait=0", "&wait=200"] {
-        let answer = get(&api, "a", &format!("lease=60{wait}")).await;
-        assert_eq!((&answer["found"], &answer["token"]), (&json!(false), &Value::Null));
-        assert_eq!(answer["message"], "No such key: another caller loads it");
+        let response = get(&api, "a", &format!("lease=60{wait}")).await;
+        assert_eq!((&response["found"], &response["token"]), (&json!(false), &Value::Null));
+        assert_eq!(response["message"], "No such key: another caller loads it");
     }
     assert_eq!(get(&api, "a", "").await.get("token"), None, "who does not ask for a lease is not told");
-    assert_eq!(api.get("/api/cache/get/a?wait=5").await.faults(), ["value_error query.wait"]);
+    assert_eq!(api.get("/api/cache/get/a?wait=5").await.validation_errors(), ["value_error query.wait"]);
 }
 
 #[tokio::test]
@@ -195,9 +196,9 @@ async fn a_stale_item_is_used_while_one_caller_loads_it_anew() {
     let loading = format!("{stale}&lease=60&wait=60000");
     let loader = get(&api, "a", &loading).await;
     let token = loader["token"].as_str().unwrap_or_else(|| panic!("{loader}"));
-    for answer in [&loader, &get(&api, "a", &loading).await, &get(&api, "a", stale).await] {
-        assert_eq!((&answer["stale"], &answer["cache_item"]["value"]), (&json!(true), &json!("old")));
-        assert_eq!(answer["cache_item"]["ttl"], 0);
+    for response in [&loader, &get(&api, "a", &loading).await, &get(&api, "a", stale).await] {
+        assert_eq!((&response["stale"], &response["cache_item"]["value"]), (&json!(true), &json!("old")));
+        assert_eq!(response["cache_item"]["ttl"], 0);
     }
     assert_eq!(
         api.get(&format!("/api/cache/get/a?{stale}")).await.header("cache-status"),
@@ -219,8 +220,8 @@ async fn a_popular_item_is_loaded_anew_before_it_ends() {
     }
     // Each read has a chance of about one in ten of getting the claim for an early refresh.
     let answers = join_all((0..400).map(|_| get(&api, "a", "lease=60&early=60"))).await;
-    let tokens: Vec<&str> = answers.iter().filter_map(|answer| answer["token"].as_str()).collect();
-    assert!(answers.iter().all(|answer| answer["found"] == true));
+    let tokens: Vec<&str> = answers.iter().filter_map(|response| response["token"].as_str()).collect();
+    assert!(answers.iter().all(|response| response["found"] == true));
     assert_eq!(tokens.len(), 1);
     assert_eq!(set(&api, "a", tokens[0]).await, 200);
 }
@@ -236,7 +237,7 @@ async fn items_that_were_stored_together_end_at_different_times() {
     assert!(ttls.len() > 50 && ttls.iter().all(|ttl| (300..=600).contains(ttl)), "{ttls:?}");
     for ttl in [Value::Null, json!(0)] {
         let refused = api.post("/api/cache/set", &json!({"key": "a", "value": 1, "ttl": ttl, "ttl_jitter": 5})).await;
-        assert_eq!(refused.faults(), ["value_error body.ttl_jitter"]);
+        assert_eq!(refused.validation_errors(), ["value_error body.ttl_jitter"]);
     }
 }
 

@@ -3,7 +3,7 @@
 use futures_util::future::join_all;
 use reqwest::Method;
 use ringhold_harness::{
-    client::{Answer, Api},
+    client::{Api, Response},
     wait,
 };
 use serde_json::{Value, json};
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::shared;
 
 /// Sends a request with the given headers, and with a JSON body unless `body` is null.
-async fn call(api: &Api, method: Method, path: &str, headers: &[(&str, &str)], body: Value) -> Answer {
+async fn call(api: &Api, method: Method, path: &str, headers: &[(&str, &str)], body: Value) -> Response {
     let mut request = api.request(method, path);
     for (name, value) in headers {
         request = request.header(*name, *value);
@@ -19,12 +19,12 @@ async fn call(api: &Api, method: Method, path: &str, headers: &[(&str, &str)], b
     api.send(if body.is_null() { request } else { request.json(&body) }).await
 }
 
-async fn set_if(api: &Api, headers: &[(&str, &str)], value: Value) -> Answer {
+async fn set_if(api: &Api, headers: &[(&str, &str)], value: Value) -> Response {
     call(api, Method::POST, "/api/cache/set", headers, json!({"key": "k", "value": value})).await
 }
 
-fn version(answer: &Value) -> String {
-    answer["version"].as_str().expect("a version").to_owned()
+fn version(response: &Value) -> String {
+    response["version"].as_str().expect("a version").to_owned()
 }
 
 #[tokio::test]
@@ -89,9 +89,9 @@ async fn a_condition_in_a_batch_fails_its_item_alone() {
         {"key": "c", "value": 3, "if_version": "9-9"},
         {"key": "c", "value": 3, "if_version": 9},
     ]);
-    let answer = api.post("/api/cache/set-batch", &items).await.ok();
-    assert_eq!((answer["successful_count"].as_u64(), answer["failed_count"].as_u64()), (Some(2), Some(4)));
-    let results = answer["results"].as_array().expect("a list");
+    let response = api.post("/api/cache/set-batch", &items).await.ok();
+    assert_eq!((response["successful_count"].as_u64(), response["failed_count"].as_u64()), (Some(2), Some(4)));
+    let results = response["results"].as_array().expect("a list");
     let codes: Vec<_> = results.iter().map(|result| result["error"]["code"].as_str()).collect();
     let unmet = Some("condition_not_met");
     assert_eq!(codes, [None, unmet, None, unmet, unmet, Some("validation_error")]);
@@ -104,7 +104,7 @@ async fn a_condition_in_a_batch_fails_its_item_alone() {
 #[tokio::test]
 async fn the_version_is_the_entity_tag() {
     let api = shared::api();
-    let tag = |answer: &Answer| answer.header("etag").map(|tag| tag.trim_start_matches("W/").to_owned());
+    let tag = |response: &Response| response.header("etag").map(|tag| tag.trim_start_matches("W/").to_owned());
     let stored = api.post("/api/cache/set", &json!({"key": "k", "value": 1})).await;
     assert_eq!(tag(&stored), Some(format!("\"{}\"", version(&stored.json()))));
     let hit = api.get("/api/cache/get/k").await;
@@ -117,9 +117,9 @@ async fn the_version_is_the_entity_tag() {
         ("/api/cache/getset/k", json!({"value": 5})),
         ("/api/cache/touch/k", json!({"ttl": 60})),
     ] {
-        let answer = api.post(path, &body).await;
-        assert_eq!(tag(&answer), Some(format!("\"{}\"", version(&answer.ok()))), "{path}");
-        assert_eq!(tag(&api.get("/api/cache/get/k").await), tag(&answer), "{path}");
+        let response = api.post(path, &body).await;
+        assert_eq!(tag(&response), Some(format!("\"{}\"", version(&response.ok()))), "{path}");
+        assert_eq!(tag(&api.get("/api/cache/get/k").await), tag(&response), "{path}");
     }
     assert_eq!(tag(&api.delete("/api/cache/delete/k").await), None, "nothing is there any more");
     assert_eq!(tag(&api.get("/api/cache/get/k").await), None);
@@ -136,10 +136,10 @@ async fn a_get_with_the_version_it_has_is_304_without_a_body() {
     assert_eq!(get("If-Match", "*").await.refused(412, "precondition_failed")["version"], Value::Null);
     let tag = format!("\"{}\"", version(&api.set("k", json!("v")).await));
     for same in [tag.clone(), format!("W/{tag}"), format!("\"other\", {tag}"), "*".to_owned()] {
-        let answer = get("If-None-Match", &same).await;
-        assert_eq!((answer.status, answer.text.as_str()), (304, ""), "{same}");
-        assert!(answer.header("etag").is_some_and(|shown| shown.ends_with(&tag)), "{answer:?}");
-        assert!(answer.header("x-request-id").is_some() && answer.header("content-type").is_none());
+        let response = get("If-None-Match", &same).await;
+        assert_eq!((response.status, response.text.as_str()), (304, ""), "{same}");
+        assert!(response.header("etag").is_some_and(|shown| shown.ends_with(&tag)), "{response:?}");
+        assert!(response.header("x-request-id").is_some() && response.header("content-type").is_none());
     }
     assert_eq!(get("If-None-Match", "\"1-1\"").await.ok()["cache_item"]["value"], "v");
     for same in [tag.clone(), format!("W/{tag}")] {
@@ -244,9 +244,13 @@ async fn headers_that_are_no_entity_tags_are_refused() {
         for (name, place) in [("If-Match", "header.If-Match"), ("If-None-Match", "header.If-None-Match")] {
             let expected = [format!("value_error {place}")];
             let headers = [(name, bad)];
-            assert_eq!(set_if(&api, &headers, json!(2)).await.faults(), expected, "{bad}");
+            assert_eq!(set_if(&api, &headers, json!(2)).await.validation_errors(), expected, "{bad}");
             for (method, path) in [(Method::GET, "/api/cache/get/k"), (Method::DELETE, "/api/cache/delete/k")] {
-                assert_eq!(call(&api, method, path, &headers, Value::Null).await.faults(), expected, "{bad}");
+                assert_eq!(
+                    call(&api, method, path, &headers, Value::Null).await.validation_errors(),
+                    expected,
+                    "{bad}"
+                );
             }
         }
     }
@@ -261,11 +265,11 @@ async fn of_many_writers_that_want_to_be_first_one_is() {
         async move { (n, api.post("/api/cache/set", &json!({"key": "k", "value": n, "if_absent": true})).await) }
     });
     let answers = join_all(writers).await;
-    let winners: Vec<_> = answers.iter().filter(|(_, answer)| answer.status == 200).collect();
+    let winners: Vec<_> = answers.iter().filter(|(_, response)| response.status == 200).collect();
     assert_eq!(winners.len(), 1);
     assert_eq!(api.value("k").await, Some(json!(winners[0].0)));
-    for (_, answer) in answers.iter().filter(|(_, answer)| answer.status != 200) {
-        assert_eq!(version(&answer.refused(409, "condition_not_met")), version(&winners[0].1.json()));
+    for (_, response) in answers.iter().filter(|(_, response)| response.status != 200) {
+        assert_eq!(version(&response.refused(409, "condition_not_met")), version(&winners[0].1.json()));
     }
 }
 
@@ -279,11 +283,11 @@ async fn a_loop_of_compare_and_set_loses_no_update() {
             let mut value = item["value"].clone();
             value.as_array_mut().expect("a list").push(json!(n));
             let body = json!({"key": "k", "value": value, "if_version": item["version"]});
-            let answer = api.post("/api/cache/set", &body).await;
-            if answer.status == 200 {
+            let response = api.post("/api/cache/set", &body).await;
+            if response.status == 200 {
                 return;
             }
-            answer.refused(409, "condition_not_met");
+            response.refused(409, "condition_not_met");
         }
     };
     join_all((0..12).map(append)).await;

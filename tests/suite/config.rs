@@ -73,7 +73,7 @@ async fn the_default_backend_may_be_named() {
     let answer = api.patch("/api/cache/config", &json!({"default_backend": "memory"})).await.ok();
     assert_eq!(answer["default_backend"], "memory");
     let answer = api.patch("/api/cache/config", &json!({"default_backend": "redis"})).await;
-    assert_eq!(answer.faults(), ["not_available body.default_backend"]);
+    assert_eq!(answer.validation_errors(), ["not_available body.default_backend"]);
     assert!(answer.text.contains("REDIS_URL"), "{}", answer.text);
 }
 
@@ -86,7 +86,7 @@ async fn what_is_wrong_is_refused_with_all_its_faults() {
         "compression_enabled": 1, "encryption_enabled": "yes",
     });
     let answer = api.post("/api/cache/config", &body).await;
-    let mut faults = answer.faults();
+    let mut faults = answer.validation_errors();
     faults.sort();
     insta::assert_json_snapshot!(faults);
     for (field, values) in [
@@ -103,12 +103,12 @@ async fn what_is_wrong_is_refused_with_all_its_faults() {
         for value in values {
             let body = json!({field: value});
             for answer in [api.post("/api/cache/config", &body).await, api.patch("/api/cache/config", &body).await] {
-                let faults = answer.faults();
+                let faults = answer.validation_errors();
                 assert!(faults.len() == 1 && faults[0].ends_with(&format!(" body.{field}")), "{body}: {faults:?}");
             }
         }
     }
-    assert_eq!(api.patch("/api/cache/config", &json!({})).await.faults(), ["value_error body"]);
+    assert_eq!(api.patch("/api/cache/config", &json!({})).await.validation_errors(), ["value_error body"]);
     assert_eq!(config(&api).await, before, "nothing of it was applied");
 }
 

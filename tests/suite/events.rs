@@ -163,8 +163,8 @@ async fn key_patterns_hide_events_and_revocation_ends_the_stream() {
 async fn a_cluster_that_is_being_upgraded_says_so() {
     let cluster = Cluster::start_with(Options { nodes: 1, level: FeatureLevel::V2, ..Options::default() }).await;
     let api = cluster.api();
-    let answer = api.send(api.request(Method::GET, "/api/cache/events")).await;
-    assert!(answer.status == 422 && answer.text.contains("all nodes are upgraded"), "{answer:?}");
+    let response = api.send(api.request(Method::GET, "/api/cache/events")).await;
+    assert!(response.status == 422 && response.text.contains("all nodes are upgraded"), "{response:?}");
 }
 
 #[tokio::test]

@@ -1,7 +1,7 @@
 //! Tests exports, and importing them again.
 
 use ringhold_harness::{
-    client::{Answer, Api},
+    client::{Api, Response},
     cluster::{Cluster, Options},
     wait,
 };
@@ -13,7 +13,7 @@ use crate::{
     shown::{is_time, shown_but},
 };
 
-async fn import(api: &Api, query: &str, content_type: &str, body: String) -> Answer {
+async fn import(api: &Api, query: &str, content_type: &str, body: String) -> Response {
     let request = api.request(reqwest::Method::POST, &format!("/api/cache/import{query}"));
     api.send(request.header("Content-Type", content_type).body(body)).await
 }
@@ -46,7 +46,7 @@ async fn an_export_is_one_object_with_the_coverage_at_its_end() {
     insta::assert_json_snapshot!(shown_but(&answer.ok(), &["ttl", "ttl_ms"]));
     assert_eq!(answer.header("content-type"), Some("application/json"));
     assert!(answer.text.trim_end().ends_with(r#""complete":true}"#), "{}", answer.text);
-    let data = |answer: &Answer| shown_but(&answer.ok()["data"], &["ttl", "ttl_ms"]);
+    let data = |answer: &Response| shown_but(&answer.ok()["data"], &["ttl", "ttl_ms"]);
     assert_eq!(data(&api.get("/api/cache/export").await), data(&answer), "json is the default");
 }
 
@@ -183,7 +183,7 @@ async fn conflicts_are_replaced_or_skipped() {
     import(&target, "", "application/json", exported.clone()).await.ok();
     assert_eq!(target.value("k3").await, Some(json!("new")), "replace is the default");
     let answer = import(&target, "?on_conflict=merge", "application/json", exported).await;
-    assert_eq!(answer.faults(), ["enum query.on_conflict"]);
+    assert_eq!(answer.validation_errors(), ["enum query.on_conflict"]);
 }
 
 #[tokio::test]
@@ -228,6 +228,6 @@ async fn parameters_of_an_export_are_checked() {
         ("format=JSON", "enum query.format"),
         ("format=json&format=ndjson", "duplicate_field query.format"),
     ] {
-        assert_eq!(api.get(&format!("/api/cache/export?{query}")).await.faults(), [fault], "{query}");
+        assert_eq!(api.get(&format!("/api/cache/export?{query}")).await.validation_errors(), [fault], "{query}");
     }
 }

@@ -1,7 +1,7 @@
 //! Invalid input gets a 4xx response, and never causes a 5xx, a hang or a lost item.
 
 use reqwest::Method;
-use ringhold_harness::client::{Answer, Api};
+use ringhold_harness::client::{Api, Response};
 use serde_json::{Value, json};
 
 use crate::shared;
@@ -21,9 +21,9 @@ const WITH_BODY: &[&str] = &[
 ];
 
 #[track_caller]
-fn assert_refused(answer: &Answer, what: &str) {
-    assert!((400..500).contains(&answer.status), "{what}: {} {}", answer.status, answer.text);
-    assert!(answer.json()["code"].is_string() && answer.text.len() < 10_000, "{what}: {}", answer.text);
+fn assert_refused(response: &Response, what: &str) {
+    assert!((400..500).contains(&response.status), "{what}: {} {}", response.status, response.text);
+    assert!(response.json()["code"].is_string() && response.text.len() < 10_000, "{what}: {}", response.text);
 }
 
 /// Returns a client for a new namespace with one item, which must survive the test.
@@ -59,8 +59,8 @@ async fn deep_nesting_is_refused() {
         assert!(api.post_raw("/api/cache/set", unknown).await.status < 500);
         for path in WITH_BODY {
             assert_refused(&api.post_raw(path, open.repeat(100_000)).await, path);
-            let answer = api.post_raw(path, value.clone()).await;
-            assert!(answer.status < 500, "{path}: {}", answer.text);
+            let response = api.post_raw(path, value.clone()).await;
+            assert!(response.status < 500, "{path}: {}", response.text);
         }
         let item = format!("{{\"key\": \"k\", \"value\": {value}}}");
         let batch = api.post_raw("/api/cache/set-batch", format!("[{item}, {{\"key\": \"b\", \"value\": 1}}]")).await;
@@ -100,8 +100,8 @@ async fn compressed_bodies_are_refused() {
     for coding in ["gzip", "deflate", "br", "zstd", "identity, gzip", "gzip, gzip"] {
         for path in WITH_BODY {
             let request = api.request(Method::POST, path).header("Content-Type", "application/json");
-            let answer = api.send(request.header("Content-Encoding", coding).body("{}")).await;
-            answer.refused(415, "unsupported_media_type");
+            let response = api.send(request.header("Content-Encoding", coding).body("{}")).await;
+            response.refused(415, "unsupported_media_type");
         }
     }
     assert_guarded(&api).await;
@@ -146,7 +146,7 @@ async fn fields_that_come_twice_are_refused() {
         ("/api/cache/invalidate", r#"{"tags": ["x"], "tags": ["y"]}"#),
         ("/api/cache/config", r#"{"max_items": 1, "max_items": 2}"#),
     ] {
-        let faults = api.post_raw(path, body).await.faults();
+        let faults = api.post_raw(path, body).await.validation_errors();
         assert!(faults.iter().any(|fault| fault.starts_with("duplicate_field body.")), "{body}: {faults:?}");
     }
     let batch = api.post_raw("/api/cache/set-batch", r#"[{"key": "k", "key": "k", "value": 1}]"#).await.ok();
@@ -182,16 +182,16 @@ async fn wrong_types_everywhere_are_refused() {
     ];
     for path in WITH_BODY {
         for body in &junk {
-            let answer = api.post(path, body).await;
-            assert!(answer.status < 500, "{path} {body}: {}", answer.text);
+            let response = api.post(path, body).await;
+            assert!(response.status < 500, "{path} {body}: {}", response.text);
         }
     }
     for field in ["key", "data_type", "ttl", "backend", "strategy", "metadata", "if_absent", "if_version"] {
         for value in &junk {
             let mut body = json!({"key": "k", "value": 1});
             body[field] = value.clone();
-            let answer = api.post("/api/cache/set", &body).await;
-            assert!([200, 409, 422].contains(&answer.status), "{field} {value}: {}", answer.text);
+            let response = api.post("/api/cache/set", &body).await;
+            assert!([200, 409, 422].contains(&response.status), "{field} {value}: {}", response.text);
         }
     }
     for field in [
@@ -218,8 +218,8 @@ async fn wrong_types_everywhere_are_refused() {
         for query in
             ["%", "=", "&&&", "?", "%FF=%FF", "a", "=%00", &"a&".repeat(10_000), &format!("x={}", "y".repeat(50_000))]
         {
-            let answer = api.get(&format!("{path}?{query}")).await;
-            assert!(answer.status < 500, "{path}?{query}: {}", answer.text);
+            let response = api.get(&format!("{path}?{query}")).await;
+            assert!(response.status < 500, "{path}?{query}: {}", response.text);
         }
     }
     assert_guarded(&api).await;
@@ -255,8 +255,8 @@ async fn huge_numbers_in_queries_are_refused() {
 async fn hostile_globs_are_matched_or_refused() {
     let api = guarded().await;
     for pattern in ["a*".repeat(1_000), "[".repeat(5_000), "*".repeat(2_000), "[!".repeat(600)] {
-        let answer = api.send(api.request(Method::GET, "/api/cache/keys").query(&[("pattern", &pattern)])).await;
-        assert_refused(&answer, &pattern[..8]);
+        let response = api.send(api.request(Method::GET, "/api/cache/keys").query(&[("pattern", &pattern)])).await;
+        assert_refused(&response, &pattern[..8]);
         assert_refused(&api.post("/api/cache/invalidate", &json!({"pattern": pattern})).await, &pattern[..8]);
         assert_refused(
             &api.send(api.request(Method::POST, "/api/cache/clear").query(&[("pattern", &pattern)])).await,
@@ -283,8 +283,8 @@ async fn hostile_headers_are_refused_or_ignored() {
         ("Accept-Encoding", b"gzip, br"),
     ] {
         let request = api.request(Method::POST, "/api/cache/set").header("Content-Type", "application/json");
-        let answer = api.send(request.header(name, value).body(r#"{"key": "k", "value": 1}"#)).await;
-        assert!(answer.status < 500, "{name}: {} {}", answer.status, answer.text);
+        let response = api.send(request.header(name, value).body(r#"{"key": "k", "value": 1}"#)).await;
+        assert!(response.status < 500, "{name}: {} {}", response.status, response.text);
     }
     assert_guarded(&api).await;
 }
@@ -302,16 +302,20 @@ async fn random_bytes_are_refused() {
     for length in [1, 2, 7, 64, 1_000, 100_000] {
         for path in WITH_BODY {
             let body: Vec<u8> = (0..length).map(|_| byte()).collect();
-            let answer = api.post_raw(path, body).await;
-            assert!(answer.status == 200 || (400..500).contains(&answer.status), "{path} {length}: {}", answer.text);
+            let response = api.post_raw(path, body).await;
+            assert!(
+                response.status == 200 || (400..500).contains(&response.status),
+                "{path} {length}: {}",
+                response.text
+            );
         }
     }
     let whole = json!({"key": "k", "value": [1, {"a": "b"}], "metadata": {"tags": ["t"]}, "ttl": 5}).to_string();
     for at in 0..whole.len() {
         let mut broken = whole.clone().into_bytes();
         broken[at] = byte();
-        let answer = api.post_raw("/api/cache/set", broken).await;
-        assert!(answer.status < 500, "{}", answer.text);
+        let response = api.post_raw("/api/cache/set", broken).await;
+        assert!(response.status < 500, "{}", response.text);
         let cut: Value = json!(api.post_raw("/api/cache/set", whole[..at].to_owned()).await.status);
         assert_eq!(cut, 400);
     }

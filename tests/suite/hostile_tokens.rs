@@ -42,11 +42,11 @@ async fn a_token_for_another_audience_opens_nothing_and_the_refusal_names_the_se
         for (cluster, is_taken) in [(&named, by_name), (&nameless, by_none)] {
             // The second request hits the router's token cache.
             for _ in 0..2 {
-                let answer = cluster.api().with_key(token(claims.clone())).get("/api/cache/keys").await;
+                let response = cluster.api().with_key(token(claims.clone())).get("/api/cache/keys").await;
                 if is_taken {
-                    answer.ok();
+                    response.ok();
                 } else {
-                    let refused = answer.refused(401, "unauthorized");
+                    let refused = response.refused(401, "unauthorized");
                     let detail = refused["detail"].as_str().expect("a text");
                     assert!(detail.contains("CACHE_JWT_AUDIENCE"), "{detail}");
                 }

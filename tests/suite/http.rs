@@ -1,7 +1,7 @@
 //! HTTP behaviour that is common to all endpoints: routing, methods, content types, request ids and CORS.
 
 use reqwest::Method;
-use ringhold_harness::client::{Answer, Api};
+use ringhold_harness::client::{Api, Response};
 use serde_json::json;
 
 use crate::{
@@ -229,7 +229,7 @@ async fn every_answer_has_a_request_id() {
         );
         let made: Vec<String> = [api.get(path).await, api.get(path).await]
             .iter()
-            .map(|a: &Answer| a.header("x-request-id").expect("one").to_owned())
+            .map(|a: &Response| a.header("x-request-id").expect("one").to_owned())
             .collect();
         assert!(made[0] != made[1] && made[0].len() > 8, "{made:?}");
         for insane in ["", "has space", "<script>", "\"", "%0d%0a", &"x".repeat(129)] {

@@ -34,7 +34,7 @@ async fn idle_connections_make_room_for_new_ones() {
     ask(&mut kept[0]).await;
     let started = Instant::now();
     assert_eq!(status(&exchange(address, KEPT.replace("Host", "Connection: close\r\nHost")).await), 200);
-    assert!(started.elapsed() < wait::PATIENCE / 2, "long before anybody's patience ended");
+    assert!(started.elapsed() < wait::TIMEOUT / 2, "long before anybody's patience ended");
     assert_eq!(kept.remove(1).until_closed().await, "");
     for mut raw in kept {
         assert_eq!(status(&ask(&mut raw).await), 200, "the others are left alone");
@@ -45,10 +45,10 @@ async fn idle_connections_make_room_for_new_ones() {
 /// without that notice.
 async fn ask_until_told(mut raw: Raw) -> Result<usize, String> {
     for count in 0.. {
-        let Some(answer) = raw.ask(KEPT, "\"version\"").await else {
+        let Some(response) = raw.ask(KEPT, "\"version\"").await else {
             return Err(format!("request {count} was not answered, and nobody had said that the connection ends"));
         };
-        if answer.contains("connection: close") {
+        if response.contains("connection: close") {
             return Ok(count);
         }
     }

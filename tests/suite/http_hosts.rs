@@ -22,8 +22,8 @@ async fn a_request_says_exactly_once_whom_it_calls() {
     let address = shared::calm().router_address();
     for line in ["GET /api/cache/get/k", "GET /livez", "OPTIONS /livez", "POST /api/cache/incr/k", "GET /nowhere"] {
         for headers in ["", "Host: a\r\nHost: a\r\n", "Host: a\r\nHost: b\r\n"] {
-            let answer = ask(address, &format!("{line} HTTP/1.1"), headers).await;
-            assert!(status(&answer) == 400 && answer.contains("bad_request"), "{line} {headers:?}: {answer}");
+            let response = ask(address, &format!("{line} HTTP/1.1"), headers).await;
+            assert!(status(&response) == 400 && response.contains("bad_request"), "{line} {headers:?}: {response}");
         }
     }
     assert_eq!(status(&ask(address, "GET /livez HTTP/1.1", "Host:\r\n").await), 200);
@@ -46,13 +46,13 @@ async fn browsers_call_a_router_on_loopback_by_its_own_names_only() {
             format!("Host: evil.example:{port}\r\nOrigin: http://evil.example:{port}\r\n"),
             format!("Host: localhost.evil.example\r\nSec-Fetch-Site: same-origin\r\n{BROWSER}"),
         ] {
-            let answer = ask(address, line, &headers).await;
-            assert!(status(&answer) == 403 && answer.contains("ALLOWED_HOSTS"), "{line} {headers}: {answer}");
+            let response = ask(address, line, &headers).await;
+            assert!(status(&response) == 403 && response.contains("ALLOWED_HOSTS"), "{line} {headers}: {response}");
         }
         for host in [format!("localhost:{port}"), format!("app.localhost:{port}"), address.to_string(), "[::1]".into()]
         {
-            let answer = ask(address, line, &format!("Host: {host}\r\n{BROWSER}")).await;
-            assert_eq!(status(&answer), 200, "{line} {host}: {answer}");
+            let response = ask(address, line, &format!("Host: {host}\r\n{BROWSER}")).await;
+            assert_eq!(status(&response), 200, "{line} {host}: {response}");
         }
         let program = ask(address, line, "Host: cache\r\nUser-Agent: curl/8.5.0\r\n").await;
         assert_eq!(status(&program), 200, "{line}: {program}");

@@ -1,7 +1,7 @@
 //! Details of RFC 9110, 9111, 9112 and 9211 that must hold on the fast path and through hyper alike.
 
 use reqwest::Method;
-use ringhold_harness::wait::PATIENCE;
+use ringhold_harness::wait::TIMEOUT;
 use serde_json::json;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -23,7 +23,7 @@ async fn half_closed(request: &str) -> String {
     stream.write_all(request.as_bytes()).await.expect("the connection is open");
     stream.shutdown().await.expect("the connection is open");
     let mut response = String::new();
-    let read = timeout(PATIENCE, stream.read_to_string(&mut response)).await;
+    let read = timeout(TIMEOUT, stream.read_to_string(&mut response)).await;
     read.expect("the router closes the connection").expect("it closes cleanly");
     response
 }

@@ -2,14 +2,14 @@
 
 use reqwest::{Body, Method};
 use ringhold_harness::{
-    client::{Answer, Api},
+    client::{Api, Response},
     wait,
 };
 use serde_json::{Value, json};
 
 use crate::shared;
 
-async fn import(api: &Api, body: impl Into<Body>) -> Answer {
+async fn import(api: &Api, body: impl Into<Body>) -> Response {
     api.post_raw("/api/cache/import", body).await
 }
 

@@ -91,9 +91,9 @@ async fn limits_and_offsets_out_of_bounds_are_refused() {
         ("offset=1e3", "int_parsing query.offset"),
         ("backend=", "enum query.backend"),
     ] {
-        assert_eq!(api.get(&format!("/api/cache/keys?{query}")).await.faults(), [fault], "{query}");
+        assert_eq!(api.get(&format!("/api/cache/keys?{query}")).await.validation_errors(), [fault], "{query}");
     }
-    let faults = api.get("/api/cache/keys?limit=0&offset=-1&pattern=&backend=floppy").await.faults();
+    let faults = api.get("/api/cache/keys?limit=0&offset=-1&pattern=&backend=floppy").await.validation_errors();
     assert_eq!(faults.len(), 4, "all faults are listed: {faults:?}");
     assert!(names(&page(&api, "unknown=1&limit=%31%30").await).is_empty());
 }
@@ -173,6 +173,6 @@ async fn a_cursor_belongs_to_its_listing() {
         foreign.push(api.get(&format!("/api/cache/keys?pattern=k*&cursor={text}")).await);
     }
     for answer in foreign {
-        assert_eq!(answer.faults(), ["value_error query.cursor"]);
+        assert_eq!(answer.validation_errors(), ["value_error query.cursor"]);
     }
 }

@@ -45,7 +45,7 @@ async fn a_look_is_no_use() {
     }
     api.strict_value("k").await;
     assert_eq!(api.get("/api/cache/get/k?peek=true&consistency=strict").await.ok()["cache_item"]["access_count"], 1);
-    assert_eq!(api.get("/api/cache/get/k?peek=1").await.faults(), ["enum query.peek"]);
+    assert_eq!(api.get("/api/cache/get/k?peek=1").await.validation_errors(), ["enum query.peek"]);
 }
 
 #[tokio::test]
@@ -63,12 +63,12 @@ async fn a_write_can_leave_an_item_the_time_that_it_has() {
     keep(json!({"key": "new", "value": 3, "if_version": "1-1"})).await.refused(409, "condition_not_met");
     keep(json!({"key": "new", "value": 3, "if_version": made["version"]})).await.ok();
     let misplaced = api.post("/api/cache/set", &json!({"key": "k", "value": 1, "keep_ttl": true})).await;
-    assert_eq!(misplaced.faults(), ["extra_forbidden body.keep_ttl"]);
+    assert_eq!(misplaced.validation_errors(), ["extra_forbidden body.keep_ttl"]);
 }
 
 #[tokio::test]
 async fn many_writers_keep_the_deadline_of_a_hot_key() {
-    let router = |router: &mut ringhold_router::Options| router.request_timeout = wait::PATIENCE;
+    let router = |router: &mut ringhold_router::Options| router.request_timeout = wait::TIMEOUT;
     let cluster = Cluster::start_with(Options { router, ..with_files() }).await;
     let api = cluster.api();
     for (key, extra) in
@@ -150,11 +150,11 @@ async fn many_keys_are_deleted_in_one_call_and_each_is_told() {
     for key in ["a", "b", "c"] {
         api.set(key, json!(1)).await;
     }
-    let answer = api.post("/api/cache/delete-batch", &json!(["a", "none", "", "b"])).await.ok();
-    let counts = ["total_keys", "deleted_count", "not_found_count", "failed_count"].map(|name| answer[name].as_u64());
+    let response = api.post("/api/cache/delete-batch", &json!(["a", "none", "", "b"])).await.ok();
+    let counts = ["total_keys", "deleted_count", "not_found_count", "failed_count"].map(|name| response[name].as_u64());
     assert_eq!(counts, [4, 2, 1, 1].map(Some));
     assert_eq!(
-        (&answer["results"][1]["result"]["found"], &answer["results"][2]["success"]),
+        (&response["results"][1]["result"]["found"], &response["results"][2]["success"]),
         (&json!(false), &json!(false))
     );
     assert_eq!(keys(&api).await, ["c"]);

@@ -3,7 +3,7 @@
 
 use futures_util::future::join_all;
 use ringhold_harness::{
-    client::{Answer, Api},
+    client::{Api, Response},
     cluster::{Cluster, Options},
     resp::Client,
 };
@@ -19,7 +19,7 @@ use crate::{
     small::with_files,
 };
 
-async fn change(api: &Api, key: &str, structure: &str, changes: Value) -> Answer {
+async fn change(api: &Api, key: &str, structure: &str, changes: Value) -> Response {
     api.post(&format!("/api/cache/members/{key}"), &json!({"type": structure, "changes": changes})).await
 }
 
@@ -126,12 +126,12 @@ async fn pages_cover_a_structure_once_and_in_order() {
         expected.reverse();
         assert_eq!(all_members(&api, key, "limit=300&reverse=true").await, expected);
     }
-    assert_eq!(api.get("/api/cache/members/l?cursor=x").await.faults(), ["value_error query.cursor"]);
+    assert_eq!(api.get("/api/cache/members/l?cursor=x").await.validation_errors(), ["value_error query.cursor"]);
 }
 
 #[tokio::test]
 async fn a_page_may_be_larger_than_the_reply_of_a_program() {
-    let router = |router: &mut ringhold_router::Options| router.request_timeout = ringhold_harness::wait::PATIENCE;
+    let router = |router: &mut ringhold_router::Options| router.request_timeout = ringhold_harness::wait::TIMEOUT;
     let cluster = Cluster::start_with(Options { nodes: 1, router, ..Options::default() }).await;
     let (api, value) = (cluster.api(), "x".repeat(1_000_000));
     assert_eq!(change(&api, "l", "list", vec![push(&value); 6].into()).await.ok()["size"], 6);
@@ -228,14 +228,20 @@ async fn every_fault_of_a_request_is_listed() {
         "model_attributes_type body.changes.4",
     ];
     let body = json!({"type": "sorted_set", "changes": changes, "expire": 5});
-    assert_eq!(api.post("/api/cache/members/k", &body).await.faults(), expected);
-    assert_eq!(change(&api, "k", "tree", json!({})).await.faults(), ["enum body.type", "list_type body.changes"]);
+    assert_eq!(api.post("/api/cache/members/k", &body).await.validation_errors(), expected);
+    assert_eq!(
+        change(&api, "k", "tree", json!({})).await.validation_errors(),
+        ["enum body.type", "list_type body.changes"]
+    );
     let huge = r#"{"type": "sorted_set", "changes": [{"op": "set", "member": "a", "score": 1e999}]}"#;
-    assert_eq!(api.post_raw("/api/cache/members/k", huge).await.faults(), ["finite_number body.changes.0.score"]);
+    assert_eq!(
+        api.post_raw("/api/cache/members/k", huge).await.validation_errors(),
+        ["finite_number body.changes.0.score"]
+    );
     change(&api, "k", "set", vec![add("a"); 1_001].into()).await.refused(413, "too_large");
     change(&api, "k", "set", json!([add("a"), add(&"x".repeat((1 << 20) + 1))])).await.refused(413, "too_large");
     let conditional = api.request(reqwest::Method::POST, "/api/cache/members/k").header("If-Match", "*").body("{}");
-    assert_eq!(api.send(conditional).await.faults(), ["extra_forbidden header"]);
+    assert_eq!(api.send(conditional).await.validation_errors(), ["extra_forbidden header"]);
     assert_eq!(api.value("k").await, None);
 }
 

@@ -19,9 +19,9 @@ async fn fill(api: &Api, count: usize) {
 /// Returns how many of the first `count` keys exist.
 async fn found(api: &Api, count: usize) -> u64 {
     let keys: Vec<String> = (0..count).map(|n| format!("k{n}")).collect();
-    let answer = api.post("/api/cache/get-batch", &json!(keys)).await.ok();
-    assert_eq!(answer["failed_count"], 0, "{:.1000}", answer.to_string());
-    answer["found_count"].as_u64().expect("a number")
+    let response = api.post("/api/cache/get-batch", &json!(keys)).await.ok();
+    assert_eq!(response["failed_count"], 0, "{:.1000}", response.to_string());
+    response["found_count"].as_u64().expect("a number")
 }
 
 /// Returns a node's entry in the response of `GET /api/cluster`, if it has one.
@@ -122,8 +122,8 @@ async fn the_loss_of_the_leader_stops_config_writes_briefly_and_reads_not_at_all
     };
     let change = async {
         wait::until("a config write", async || {
-            let answer = api.patch("/api/cache/config", &json!({"max_items": 7_777})).await;
-            (answer.status == 200).then_some(start.elapsed())
+            let response = api.patch("/api/cache/config", &json!({"max_items": 7_777})).await;
+            (response.status == 200).then_some(start.elapsed())
         })
         .await
     };

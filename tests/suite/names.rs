@@ -19,9 +19,9 @@ fn encoded(key: &str) -> String {
 async fn get_raw(namespace: &str, path: &str) -> (u16, Value) {
     let request =
         format!("GET {path} HTTP/1.1\r\nHost: x\r\nX-Cache-Namespace: {namespace}\r\nConnection: close\r\n\r\n");
-    let answer = exchange(shared::calm().router_address(), request).await;
-    let body = answer.split_once("\r\n\r\n").map_or("", |(_, body)| body);
-    (status(&answer), serde_json::from_str(body).unwrap_or(Value::Null))
+    let response = exchange(shared::calm().router_address(), request).await;
+    let body = response.split_once("\r\n\r\n").map_or("", |(_, body)| body);
+    (status(&response), serde_json::from_str(body).unwrap_or(Value::Null))
 }
 
 #[tokio::test]
@@ -78,8 +78,12 @@ async fn keys_of_any_text_are_kept_apart_and_found_in_every_call() {
     }
     for (n, key) in keys.iter().enumerate() {
         // Send the path verbatim, because HTTP client libraries resolve `%2E%2E`.
-        let (_, answer) = get_raw(&namespace, &format!("/api/cache/get/{}", encoded(key))).await;
-        assert_eq!((&answer["cache_item"]["key"], &answer["cache_item"]["value"]), (&json!(key), &json!(n)), "{key:?}");
+        let (_, response) = get_raw(&namespace, &format!("/api/cache/get/{}", encoded(key))).await;
+        assert_eq!(
+            (&response["cache_item"]["key"], &response["cache_item"]["value"]),
+            (&json!(key), &json!(n)),
+            "{key:?}"
+        );
     }
     let batch = api.post("/api/cache/get-batch", &json!(keys)).await.ok();
     assert_eq!(batch["found_count"], keys.len());
@@ -173,8 +177,11 @@ async fn keys_that_are_none_are_refused_in_paths() {
         assert_eq!((&fault["type"], &fault["loc"]), (&json!(kind), &json!(["path", "key"])), "{path:?}");
     }
     let api = shared::calm().api().in_namespace(&namespace);
-    assert_eq!(api.delete("/api/cache/delete/a%00b").await.faults(), ["string_pattern_mismatch path.key"]);
-    assert_eq!(api.delete(&format!("/api/cache/delete/{long}")).await.faults(), ["string_too_long path.key"]);
+    assert_eq!(api.delete("/api/cache/delete/a%00b").await.validation_errors(), ["string_pattern_mismatch path.key"]);
+    assert_eq!(
+        api.delete(&format!("/api/cache/delete/{long}")).await.validation_errors(),
+        ["string_too_long path.key"]
+    );
 }
 
 #[tokio::test]
@@ -191,10 +198,10 @@ async fn keys_that_are_none_are_refused_in_bodies() {
         (Value::Null, "string_type"),
         (json!(["k"]), "string_type"),
     ] {
-        let answer = api.post("/api/cache/set", &json!({"key": key, "value": 1})).await;
-        assert_eq!(answer.faults(), [format!("{kind} body.key")], "{key}");
+        let response = api.post("/api/cache/set", &json!({"key": key, "value": 1})).await;
+        assert_eq!(response.validation_errors(), [format!("{kind} body.key")], "{key}");
     }
-    assert_eq!(api.post("/api/cache/set", &json!({"value": 1})).await.faults(), ["missing body.key"]);
+    assert_eq!(api.post("/api/cache/set", &json!({"value": 1})).await.validation_errors(), ["missing body.key"]);
 }
 
 #[tokio::test]
@@ -210,7 +217,7 @@ async fn a_key_may_have_250_bytes() {
 async fn other_routes_know_no_trailing_slash() {
     let api: Api = shared::api();
     for path in ["/api/cache/keys/", "/api/cache/stats/", "/api/cache/config/", "/health/", "/api/namespaces//"] {
-        let answer = api.get(path).await;
-        assert!([404, 405].contains(&answer.status), "{path}: {} {}", answer.status, answer.text);
+        let response = api.get(path).await;
+        assert!([404, 405].contains(&response.status), "{path}: {} {}", response.status, response.text);
     }
 }

@@ -2,7 +2,7 @@
 //! ignored.
 
 use reqwest::Method;
-use ringhold_harness::client::{Answer, Api};
+use ringhold_harness::client::{Api, Response};
 use serde_json::{Value, json};
 
 use crate::shared;
@@ -19,7 +19,7 @@ async fn left(api: &Api) -> Value {
     api.get("/api/cache/keys").await.ok()["total_keys"].clone()
 }
 
-async fn post(api: &Api, path: &str, content_type: &str, body: &str) -> Answer {
+async fn post(api: &Api, path: &str, content_type: &str, body: &str) -> Response {
     api.send(api.request(Method::POST, path).header("Content-Type", content_type).body(body.to_owned())).await
 }
 
@@ -40,11 +40,18 @@ async fn a_removal_whose_filter_has_another_name_or_place_removes_nothing() {
         ("invalidate", json_type, r#"{"tags": ["t"], "patern": "user:*"}"#, "extra_forbidden body.patern"),
         ("write-behind/dead-letters?keys=a", json_type, "", "extra_forbidden query.keys"),
     ] {
-        assert_eq!(post(&api, &format!("/api/cache/{path}"), content_type, body).await.faults(), [fault], "{path}");
+        assert_eq!(
+            post(&api, &format!("/api/cache/{path}"), content_type, body).await.validation_errors(),
+            [fault],
+            "{path}"
+        );
     }
     let delete = api.request(Method::DELETE, "/api/cache/delete/user:1").json(&json!({"if_version": "1-1"}));
-    assert_eq!(api.send(delete).await.faults(), ["extra_forbidden body.if_version"]);
-    assert_eq!(api.delete("/api/cache/delete/user:1?backnd=file").await.faults(), ["extra_forbidden query.backnd"]);
+    assert_eq!(api.send(delete).await.validation_errors(), ["extra_forbidden body.if_version"]);
+    assert_eq!(
+        api.delete("/api/cache/delete/user:1?backnd=file").await.validation_errors(),
+        ["extra_forbidden query.backnd"]
+    );
     assert_eq!(left(&api).await, 3);
     let refused = api.post("/api/cache/clear", &json!({"pattern": "user:*"})).await.json();
     let msg = refused["detail"][0]["msg"].as_str().expect("a text");
@@ -64,7 +71,7 @@ async fn limits_and_settings_under_another_name_are_refused_and_nothing_is_chang
     let quota = format!("/api/namespaces/{}/quota", shared::namespace());
     let put = |body: Value| api.send(api.request(Method::PUT, &quota).json(&body));
     put(json!({"max_items": 1_000})).await.ok();
-    assert_eq!(put(json!({"max_item": 2_000})).await.faults(), ["extra_forbidden body.max_item"]);
+    assert_eq!(put(json!({"max_item": 2_000})).await.validation_errors(), ["extra_forbidden body.max_item"]);
     assert_eq!(
         api.request(Method::PUT, &format!("{quota}?max_items=5")).send().await.expect("an answer").status(),
         422
@@ -76,12 +83,12 @@ async fn limits_and_settings_under_another_name_are_refused_and_nothing_is_chang
     let before = api.get("/api/cache/config").await.ok();
     for body in [json!({"maxItems": 5}), json!({"max_items": 5, "ttl": 60}), json!({"config": {"max_items": 5}})] {
         for method in [Method::PATCH, Method::POST] {
-            let answer = api.send(api.request(method.clone(), "/api/cache/config").json(&body)).await;
-            assert_eq!(answer.faults().len(), 1, "{method} {body}: {}", answer.text);
+            let response = api.send(api.request(method.clone(), "/api/cache/config").json(&body)).await;
+            assert_eq!(response.validation_errors().len(), 1, "{method} {body}: {}", response.text);
         }
     }
     let elsewhere = api.post("/api/cache/config?backend=file", &json!({"max_items": 5})).await;
-    assert_eq!(elsewhere.faults(), ["extra_forbidden query.backend"]);
+    assert_eq!(elsewhere.validation_errors(), ["extra_forbidden query.backend"]);
     assert_eq!(api.get("/api/cache/config").await.ok(), before);
 
     for (path, body, fault) in [
@@ -93,11 +100,11 @@ async fn limits_and_settings_under_another_name_are_refused_and_nothing_is_chang
         ("nodes/1/drain", json!({"undo": true}), "body.undo"),
         ("nodes/1/remove?force=false", json!({}), "query.force"),
     ] {
-        let answer = api.post(&format!("/api/cluster/{path}"), &body).await;
-        assert_eq!(answer.faults(), [format!("extra_forbidden {fault}")], "{path}");
+        let response = api.post(&format!("/api/cluster/{path}"), &body).await;
+        assert_eq!(response.validation_errors(), [format!("extra_forbidden {fault}")], "{path}");
     }
     for (path, body) in [("settings", json!({"min_insync": 1})), ("nodes/1", json!({"weight": 1, "zone": "a"}))] {
-        assert_eq!(api.patch(&format!("/api/cluster/{path}"), &body).await.faults().len(), 1, "{path}");
+        assert_eq!(api.patch(&format!("/api/cluster/{path}"), &body).await.validation_errors().len(), 1, "{path}");
     }
 }
 
@@ -114,17 +121,20 @@ async fn who_stores_is_told_of_another_word_for_an_option_and_may_send_fields_of
         let mut item = json!({"key": "k", "value": 1});
         item[field] = value;
         let fault = format!("extra_forbidden body.{field}");
-        assert_eq!(api.post("/api/cache/set", &item).await.faults(), [&*fault]);
-        assert_eq!(api.post("/api/cache/getset/k", &item).await.faults(), [&*fault]);
+        assert_eq!(api.post("/api/cache/set", &item).await.validation_errors(), [&*fault]);
+        assert_eq!(api.post("/api/cache/getset/k", &item).await.validation_errors(), [&*fault]);
         let batch = api.post("/api/cache/set-batch", &json!([item, {"key": "neighbour", "value": 1}])).await.ok();
         assert_eq!((&batch["failed_count"], &batch["results"][1]["success"]), (&json!(1), &json!(true)), "{batch}");
     }
-    assert_eq!(api.post("/api/cache/incr/n", &json!({"amount": 5})).await.faults(), ["extra_forbidden body.amount"]);
     assert_eq!(
-        api.post("/api/cache/set?ttl=5", &json!({"key": "k", "value": 1})).await.faults(),
+        api.post("/api/cache/incr/n", &json!({"amount": 5})).await.validation_errors(),
+        ["extra_forbidden body.amount"]
+    );
+    assert_eq!(
+        api.post("/api/cache/set?ttl=5", &json!({"key": "k", "value": 1})).await.validation_errors(),
         ["extra_forbidden query.ttl"]
     );
-    assert_eq!(api.get("/api/cache/keys?match=user:*").await.faults(), ["extra_forbidden query.match"]);
+    assert_eq!(api.get("/api/cache/keys?match=user:*").await.validation_errors(), ["extra_forbidden query.match"]);
     assert_eq!(left(&api).await, 1, "the neighbour");
 
     let own = json!({"key": "k", "value": 1, "created_at": "now", "access_count": 3, "source": "shop", "size": 1});

@@ -101,7 +101,7 @@ async fn a_removed_namespace_is_empty_and_begins_anew() {
 
 #[tokio::test]
 async fn the_default_namespace_stays() {
-    let faults = shared::calm().api().delete("/api/namespaces/default").await.faults();
+    let faults = shared::calm().api().delete("/api/namespaces/default").await.validation_errors();
     assert_eq!(faults, ["value_error path.namespace"]);
 }
 
@@ -121,7 +121,11 @@ async fn names_that_are_none_are_refused_in_every_call() {
             (Method::POST, "/api/cache/clear"),
         ] {
             let answer = api.send(api.request(method, path)).await;
-            assert_eq!(answer.faults(), ["string_pattern_mismatch header.X-Cache-Namespace"], "{path} {name:?}");
+            assert_eq!(
+                answer.validation_errors(),
+                ["string_pattern_mismatch header.X-Cache-Namespace"],
+                "{path} {name:?}"
+            );
         }
         for (path, body) in [
             ("/api/cache/set", json!({"key": "k", "value": 1})),
@@ -133,14 +137,18 @@ async fn names_that_are_none_are_refused_in_every_call() {
             ("/api/cache/import", json!({"data": {}})),
         ] {
             let answer = api.post(path, &body).await;
-            assert_eq!(answer.faults(), ["string_pattern_mismatch header.X-Cache-Namespace"], "{path} {name:?}");
+            assert_eq!(
+                answer.validation_errors(),
+                ["string_pattern_mismatch header.X-Cache-Namespace"],
+                "{path} {name:?}"
+            );
         }
     }
     let twice = root.in_namespace("a").request(Method::GET, "/api/cache/get/k").header("X-Cache-Namespace", "b");
-    assert_eq!(root.send(twice).await.faults(), ["duplicate_field header.X-Cache-Namespace"]);
+    assert_eq!(root.send(twice).await.validation_errors(), ["duplicate_field header.X-Cache-Namespace"]);
     for name in ["a%20b", "%00", "x%2Fy", "%FF", &long] {
         let answer = root.delete(&format!("/api/namespaces/{name}")).await;
-        assert!(answer.faults()[0].ends_with(" path.namespace"), "{name}");
+        assert!(answer.validation_errors()[0].ends_with(" path.namespace"), "{name}");
     }
     for name in ["A", "a.b-c_9", &"n".repeat(64)] {
         root.in_namespace(name).set("k", json!(1)).await;

@@ -2,7 +2,7 @@
 
 use reqwest::Method;
 use ringhold_harness::{
-    client::{Answer, Api},
+    client::{Api, Response},
     cluster::Cluster,
     wait,
 };
@@ -12,7 +12,7 @@ use crate::shared;
 
 const RANGES: u64 = 64;
 
-async fn post(api: &Api, path: &str) -> Answer {
+async fn post(api: &Api, path: &str) -> Response {
     api.send(api.request(Method::POST, path)).await
 }
 
@@ -57,9 +57,9 @@ async fn settings_are_changed_one_by_one_and_shown() {
     let api = cluster.api();
     let given =
         json!({"min_in_sync": 1, "moves_paused": true, "fill_bytes_per_s": 0, "rehome_after_s": 5, "reset_after_s": 7});
-    let answer = api.patch("/api/cluster/settings", &given).await;
-    assert_eq!(answer.header("x-cache-coverage"), Some("3/3"));
-    let body = answer.ok();
+    let response = api.patch("/api/cluster/settings", &given).await;
+    assert_eq!(response.header("x-cache-coverage"), Some("3/3"));
+    let body = response.ok();
     let expected = json!({"replication_factor": 2, "min_in_sync": 1, "moves_paused": true, "fill_bytes_per_s": 0,
         "rehome_after_s": 5, "reset_after_s": 7});
     assert_eq!((&body["settings"], &body["complete"]), (&expected, &json!(true)));
@@ -69,21 +69,24 @@ async fn settings_are_changed_one_by_one_and_shown() {
         assert_eq!((settings.rehome_after_s, settings.moves_paused), (5, true), "every node acts by it");
     }
     // The value is valid on its own, but with the current replication factor it would make every write fail.
-    let answer = api.patch("/api/cluster/settings", &json!({"min_in_sync": 3})).await;
-    assert!(answer.refused(409, "conflict")["detail"].as_str().is_some_and(|text| text.contains("min_in_sync 3")));
+    let response = api.patch("/api/cluster/settings", &json!({"min_in_sync": 3})).await;
+    assert!(response.refused(409, "conflict")["detail"].as_str().is_some_and(|text| text.contains("min_in_sync 3")));
     assert_eq!(status(&api).await["settings"], expected, "a refusal changes nothing");
 }
 
 #[tokio::test]
 async fn what_does_not_validate_is_refused_with_every_fault() {
     let api = shared::api();
-    let answer = api.patch("/api/cluster/settings", &json!({"replication_factor": 6, "reset_after_s": 0})).await;
-    assert_eq!(answer.faults(), ["less_than_equal body.replication_factor", "greater_than_equal body.reset_after_s"]);
-    assert_eq!(api.patch("/api/cluster/settings", &json!({})).await.faults(), ["value_error body"]);
+    let response = api.patch("/api/cluster/settings", &json!({"replication_factor": 6, "reset_after_s": 0})).await;
+    assert_eq!(
+        response.validation_errors(),
+        ["less_than_equal body.replication_factor", "greater_than_equal body.reset_after_s"]
+    );
+    assert_eq!(api.patch("/api/cluster/settings", &json!({})).await.validation_errors(), ["value_error body"]);
     for path in ["/api/cluster/plan", "/api/cluster/apply"] {
-        let answer = api.post(path, &json!({"drain": ["1"], "weights": {"x": 1}, "remove": 3})).await;
+        let response = api.post(path, &json!({"drain": ["1"], "weights": {"x": 1}, "remove": 3})).await;
         assert_eq!(
-            answer.faults(),
+            response.validation_errors(),
             ["int_parsing body.weights.x", "int_type body.drain.0", "list_type body.remove"],
             "{path}"
         );
@@ -94,11 +97,11 @@ async fn what_does_not_validate_is_refused_with_every_fault() {
         ("/api/cluster/nodes/1/drain?cancel=1", json!({}), "enum query.cancel"),
         ("/api/cluster/nodes/1/remove", json!({"force": "yes"}), "bool_type body.force"),
     ] {
-        assert_eq!(api.post(path, &body).await.faults(), [fault], "{path}");
+        assert_eq!(api.post(path, &body).await.validation_errors(), [fault], "{path}");
     }
-    assert_eq!(api.patch("/api/cluster/nodes/1", &json!({})).await.faults(), ["missing body.weight"]);
+    assert_eq!(api.patch("/api/cluster/nodes/1", &json!({})).await.validation_errors(), ["missing body.weight"]);
     assert_eq!(
-        api.patch("/api/cluster/nodes/1", &json!({"weight": 10_001})).await.faults(),
+        api.patch("/api/cluster/nodes/1", &json!({"weight": 10_001})).await.validation_errors(),
         ["less_than_equal body.weight"]
     );
     for path in ["/api/cluster/plan", "/api/cluster/apply", "/api/cluster/nodes/1/remove"] {
@@ -175,8 +178,8 @@ async fn moves_are_paused_and_go_on_by_resume_or_an_empty_change() {
         ("/api/cluster/apply", false),
         ("/api/cluster/cancel", false),
     ] {
-        let answer = post(&api, path).await.ok();
-        assert_eq!(answer["plan"]["is_paused"], is_paused, "{path}");
+        let response = post(&api, path).await.ok();
+        assert_eq!(response["plan"]["is_paused"], is_paused, "{path}");
         assert_eq!(status(&api).await["settings"]["moves_paused"], is_paused, "{path}");
     }
 }
@@ -187,12 +190,12 @@ async fn a_weight_is_set_and_taken_back() {
     let api = cluster.api();
     let id = status(&api).await["nodes"][2]["id"].as_u64().expect("an id");
     wait_reached(&api).await;
-    let answer = api.patch(&format!("/api/cluster/nodes/{id}"), &json!({"weight": 300})).await.ok();
-    assert_eq!(answer["node"], json!({"id": id, "membership": "active"}));
-    assert_eq!(answer["plan"]["is_reached"], false, "it gets more: {answer}");
+    let response = api.patch(&format!("/api/cluster/nodes/{id}"), &json!({"weight": 300})).await.ok();
+    assert_eq!(response["node"], json!({"id": id, "membership": "active"}));
+    assert_eq!(response["plan"]["is_reached"], false, "it gets more: {response}");
     assert_eq!(row(&status(&api).await, id)["weight"], 300);
-    let answer = api.patch(&format!("/api/cluster/nodes/{id}"), &json!({"weight": null})).await.ok();
-    assert_eq!(answer["success"], true);
+    let response = api.patch(&format!("/api/cluster/nodes/{id}"), &json!({"weight": null})).await.ok();
+    assert_eq!(response["success"], true);
     assert_eq!(row(&status(&api).await, id)["weight"], 100);
     api.post("/api/cluster/apply", &json!({"weights": {(id.to_string()): 250}})).await.ok();
     assert_eq!(row(&status(&api).await, id)["weight"], 250);
@@ -201,8 +204,12 @@ async fn a_weight_is_set_and_taken_back() {
 #[tokio::test]
 async fn a_change_is_applied_and_what_moves_for_it_is_told() {
     let (_cluster, api) = cluster(1).await;
-    let answer = api.post("/api/cluster/apply", &json!({"replication_factor": 2})).await.ok();
-    assert_eq!((&answer["plan"]["is_reached"], &answer["plan"]["ranges"]), (&json!(false), &json!(RANGES)), "{answer}");
+    let response = api.post("/api/cluster/apply", &json!({"replication_factor": 2})).await.ok();
+    assert_eq!(
+        (&response["plan"]["is_reached"], &response["plan"]["ranges"]),
+        (&json!(false), &json!(RANGES)),
+        "{response}"
+    );
     assert_eq!(status(&api).await["settings"]["replication_factor"], 2);
     let status = wait_reached(&api).await;
     assert_eq!((&status["ranges"]["full"], &status["ranges"]["under_replicated"]), (&json!(RANGES), &json!(0)));
@@ -219,17 +226,17 @@ async fn a_change_is_applied_and_what_moves_for_it_is_told() {
     assert_eq!(found(&api).await, 400);
 
     // Dropping replicas transfers no data and can finish immediately, so check the plan in the response.
-    let answer = api.post("/api/cluster/apply", &json!({"replication_factor": 1})).await.ok();
-    let dropped = answer["plan"]["dropped"].as_array().expect("a list").iter().map(|row| row["ranges"].as_u64());
-    assert_eq!(dropped.sum::<Option<u64>>(), Some(RANGES), "{answer}");
+    let response = api.post("/api/cluster/apply", &json!({"replication_factor": 1})).await.ok();
+    let dropped = response["plan"]["dropped"].as_array().expect("a list").iter().map(|row| row["ranges"].as_u64());
+    assert_eq!(dropped.sum::<Option<u64>>(), Some(RANGES), "{response}");
 }
 
 #[tokio::test]
 async fn a_drained_node_gives_away_all_it_holds_and_can_be_removed() {
     let (cluster, api) = cluster(2).await;
     let id = cluster.nodes[2].handle().node_id().expect("it has an id").0;
-    let answer = post(&api, &format!("/api/cluster/nodes/{id}/drain")).await.ok();
-    assert_eq!(answer["node"], json!({"id": id, "membership": "leaving"}));
+    let response = post(&api, &format!("/api/cluster/nodes/{id}/drain")).await.ok();
+    assert_eq!(response["node"], json!({"id": id, "membership": "leaving"}));
     assert_eq!(row(&status(&api).await, id)["membership"], "leaving");
     let status = wait_reached(&api).await;
     let drained = row(&status, id);

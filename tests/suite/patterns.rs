@@ -145,11 +145,14 @@ async fn empty_and_overlong_patterns_are_refused_everywhere() {
             (reqwest::Method::POST, "/api/cache/clear"),
         ] {
             let answer = api.send(api.request(method, path).query(&[("pattern", pattern)])).await;
-            assert_eq!(answer.faults(), [format!("{kind} query.pattern")], "{path}");
+            assert_eq!(answer.validation_errors(), [format!("{kind} query.pattern")], "{path}");
         }
         let answer = api.post("/api/cache/invalidate", &json!({"pattern": pattern})).await;
-        assert_eq!(answer.faults(), [format!("{kind} body.pattern")]);
+        assert_eq!(answer.validation_errors(), [format!("{kind} body.pattern")]);
     }
-    assert_eq!(api.get("/api/cache/keys?pattern=%FF").await.faults(), ["string_unicode query.pattern"]);
-    assert_eq!(api.get("/api/cache/keys?pattern=a&pattern=b").await.faults(), ["duplicate_field query.pattern"]);
+    assert_eq!(api.get("/api/cache/keys?pattern=%FF").await.validation_errors(), ["string_unicode query.pattern"]);
+    assert_eq!(
+        api.get("/api/cache/keys?pattern=a&pattern=b").await.validation_errors(),
+        ["duplicate_field query.pattern"]
+    );
 }

@@ -80,10 +80,10 @@ async fn metadata_is_an_object_or_null_and_left_out_means_an_empty_object() {
     }
     for bad in [json!([]), json!("x"), json!(1), json!(true)] {
         let answer = api.post("/api/cache/set", &json!({"key": "k", "value": 1, "metadata": bad})).await;
-        assert_eq!(answer.faults(), ["dict_type body.metadata"]);
+        assert_eq!(answer.validation_errors(), ["dict_type body.metadata"]);
     }
     let large = json!({"key": "k", "value": 1, "metadata": {"x": "y".repeat(16 * 1024)}});
-    assert_eq!(api.post("/api/cache/set", &large).await.faults(), ["too_long body.metadata"]);
+    assert_eq!(api.post("/api/cache/set", &large).await.validation_errors(), ["too_long body.metadata"]);
     let fits = json!({"key": "k", "value": 1, "metadata": {"x": "y".repeat(16 * 1024 - 8)}});
     api.post("/api/cache/set", &fits).await.ok();
 }
@@ -176,7 +176,7 @@ async fn every_fault_of_a_set_is_listed_with_its_place() {
         "metadata": {"tags": ["a", "a", "", 3]}, "if_absent": 1, "if_version": 11,
     });
     let answer = api.post("/api/cache/set", &body).await;
-    let mut faults = answer.faults();
+    let mut faults = answer.validation_errors();
     faults.sort();
     insta::assert_json_snapshot!(faults);
     insta::assert_json_snapshot!("one_fault_of_a_set", answer.json()["detail"][0]);
@@ -185,6 +185,6 @@ async fn every_fault_of_a_set_is_listed_with_its_place() {
 #[tokio::test]
 async fn backends_that_do_not_exist_are_refused() {
     let api = shared::api();
-    assert_eq!(api.delete("/api/cache/delete/k?backend=floppy").await.faults(), ["enum query.backend"]);
-    assert_eq!(api.get("/api/cache/get/k?backend=floppy").await.faults(), ["enum query.backend"]);
+    assert_eq!(api.delete("/api/cache/delete/k?backend=floppy").await.validation_errors(), ["enum query.backend"]);
+    assert_eq!(api.get("/api/cache/get/k?backend=floppy").await.validation_errors(), ["enum query.backend"]);
 }

@@ -87,7 +87,7 @@ pub async fn exchange(address: SocketAddr, request: impl AsRef<[u8]>) -> String 
 
 /// Returns the status code of a raw HTTP response.
 #[track_caller]
-pub fn status(answer: &str) -> u16 {
-    let status = answer.strip_prefix("HTTP/1.1 ").and_then(|rest| rest.get(..3)).and_then(|code| code.parse().ok());
-    status.unwrap_or_else(|| panic!("no answer: {answer:?}"))
+pub fn status(response: &str) -> u16 {
+    let status = response.strip_prefix("HTTP/1.1 ").and_then(|rest| rest.get(..3)).and_then(|code| code.parse().ok());
+    status.unwrap_or_else(|| panic!("no answer: {response:?}"))
 }

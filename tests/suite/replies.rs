@@ -8,10 +8,10 @@ async fn a_batch_of_large_values_is_answered_up_to_the_bound_of_a_reply_and_says
     let cluster = Cluster::start_with(Options { nodes: 1, ..Options::default() }).await;
     let api = cluster.api();
     api.set("large", json!("x".repeat(1_000_000))).await;
-    let answer = api.post("/api/cache/get-batch", &json!(vec!["large"; 40])).await.ok();
+    let response = api.post("/api/cache/get-batch", &json!(vec!["large"; 40])).await.ok();
     // The limit of 32 MiB has space for 33 values of a million characters.
-    assert_eq!((answer["found_count"].as_u64(), answer["failed_count"].as_u64()), (Some(33), Some(7)));
-    let refused = &answer["results"][39];
+    assert_eq!((response["found_count"].as_u64(), response["failed_count"].as_u64()), (Some(33), Some(7)));
+    let refused = &response["results"][39];
     assert_eq!(refused["error"]["code"], "too_large");
     assert!(refused["error"]["detail"].as_str().is_some_and(|detail| detail.contains("fewer keys")), "{refused}");
 }

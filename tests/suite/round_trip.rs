@@ -6,14 +6,14 @@ use ::redis::{Cmd, Value as Reply, aio::MultiplexedConnection, cmd};
 use ringhold_harness::{
     cluster::{Cluster, Options},
     redis_library::connect_async,
-    wait::PATIENCE,
+    wait::TIMEOUT,
 };
 use serde_json::json;
 
 const MIB: usize = 1 << 20;
 
 async fn start() -> Cluster {
-    let router = |router: &mut ringhold_router::Options| router.request_timeout = PATIENCE;
+    let router = |router: &mut ringhold_router::Options| router.request_timeout = TIMEOUT;
     let cluster = Cluster::start_with(Options { nodes: 2, range_bits: 3, router, ..Options::default() }).await;
     cluster.settled().await;
     cluster
@@ -87,7 +87,7 @@ async fn milliseconds_tags_and_the_stale_time_come_back() {
         let back = &copied.get("/api/cache/export").await.ok()["data"]["a"];
         assert_eq!((&back["stale_ttl"], &back["metadata"]), (&item["stale_ttl"], &item["metadata"]), "{back}");
         let ttl = Duration::from_millis(back["ttl_ms"].as_u64().expect("milliseconds"));
-        assert!(ttl < Duration::from_secs(900) && ttl + PATIENCE > Duration::from_secs(900), "{back}");
+        assert!(ttl < Duration::from_secs(900) && ttl + TIMEOUT > Duration::from_secs(900), "{back}");
         assert_eq!(copied.post("/api/cache/invalidate", &json!({"tags": ["t"]})).await.ok()["deleted_count"], 1);
     }
 }

@@ -27,8 +27,8 @@ async fn fill(api: &Api, prefix: &str, count: usize) {
 }
 
 async fn fill_one(api: &Api, n: usize) {
-    let answer = api.post("/api/cache/set-batch", &json!([{"key": "k", "value": n}])).await.ok();
-    assert_eq!(answer["successful_count"], 1, "{answer}");
+    let response = api.post("/api/cache/set-batch", &json!([{"key": "k", "value": n}])).await.ok();
+    assert_eq!(response["successful_count"], 1, "{response}");
 }
 
 async fn clear(api: &Api, query: &str) -> Value {
@@ -215,9 +215,9 @@ async fn a_config_set_through_one_router_rules_at_the_other_and_on_every_node_at
     for n in 1..=25_u64 {
         let (sets, acts) = if n % 2 == 0 { (&first, &other) } else { (&other, &first) };
         let (ttl, items) = (100 + n, 1_000 + n);
-        let answer = sets.patch("/api/cache/config", &json!({"default_ttl": ttl, "max_items": items})).await.ok();
+        let response = sets.patch("/api/cache/config", &json!({"default_ttl": ttl, "max_items": items})).await.ok();
         let config = acts.get("/api/cache/config").await.ok();
-        assert_eq!((&config["config"], &config["version"]), (&answer["config"], &answer["version"]));
+        assert_eq!((&config["config"], &config["version"]), (&response["config"], &response["version"]));
         // Several keys make it likely that every node is shown to apply the new configuration.
         for key in 0..8 {
             assert_eq!(acts.set(&format!("k{key}"), json!(n)).await["ttl"], ttl);
@@ -250,11 +250,12 @@ async fn a_cursor_that_one_router_gave_goes_on_at_the_other() {
     fill(&routers[0], "k", 500).await;
     let (mut seen, mut cursor) = (BTreeSet::new(), String::new());
     for page in 0.. {
-        let answer = routers[page % 2].get(&format!("/api/cache/keys?limit=40&pattern=k*&cursor={cursor}")).await.ok();
-        for key in names(&answer) {
+        let response =
+            routers[page % 2].get(&format!("/api/cache/keys?limit=40&pattern=k*&cursor={cursor}")).await.ok();
+        for key in names(&response) {
             assert!(seen.insert(key), "no key comes twice");
         }
-        let Some(next) = answer["next_cursor"].as_str() else { break };
+        let Some(next) = response["next_cursor"].as_str() else { break };
         cursor = next.to_owned();
         assert!(page < 100, "the walk ends");
     }

@@ -89,8 +89,8 @@ async fn sealed_values_come_back_as_they_went_in_whatever_happens() {
     let victim = cluster.follower().await;
     cluster.nodes[victim].kill();
     wait::until("every range to be served", async || {
-        let answer = api.post("/api/cache/get-batch", &json!(names)).await.ok();
-        (answer["failed_count"] == 0).then_some(())
+        let response = api.post("/api/cache/get-batch", &json!(names)).await.ok();
+        (response["failed_count"] == 0).then_some(())
     })
     .await;
     read_all(&api, &all).await;
@@ -104,12 +104,16 @@ async fn sealed_values_come_back_as_they_went_in_whatever_happens() {
 #[tokio::test]
 async fn encryption_without_keys_is_refused() {
     let api = shared::api();
-    for answer in [
+    for response in [
         api.patch("/api/cache/config", &json!({"encryption_enabled": true})).await,
         api.post("/api/cache/config", &json!({"encryption_enabled": true})).await,
     ] {
-        assert_eq!(answer.faults(), ["value_error body"]);
-        assert!(answer.text.contains("has no key") && answer.text.contains("CACHE_ENCRYPTION_KEY"), "{}", answer.text);
+        assert_eq!(response.validation_errors(), ["value_error body"]);
+        assert!(
+            response.text.contains("has no key") && response.text.contains("CACHE_ENCRYPTION_KEY"),
+            "{}",
+            response.text
+        );
     }
 }
 
@@ -132,7 +136,7 @@ async fn a_node_without_the_key_takes_no_part_until_nothing_is_encrypted() {
     let addresses = record.addresses.clone();
     let start =
         Command::NodeStart { node: id, birth: record.birth, boot: 1, addresses, zone: String::new(), weight: 100 };
-    let refused = cluster.nodes[0].handle().propose(start, Deadline::after(wait::PATIENCE)).await;
+    let refused = cluster.nodes[0].handle().propose(start, Deadline::after(wait::TIMEOUT)).await;
     let Err(ringhold_raft::ProposeError::Rejected(Rejection::BadNode(why))) = refused else { panic!("{refused:?}") };
     assert!(why.contains("has no key"), "{why}");
     assert_eq!(cluster.state().nodes[&id].state, NodeState::Joining);
@@ -176,7 +180,7 @@ async fn keys_change_one_node_after_the_other_and_what_was_written_before_stays_
     assert_eq!((&batch["found_count"], &batch["results"][0]["error"]["code"]), (&json!(1), &json!("unreadable_value")));
     let export = api.try_send(api.request(reqwest::Method::GET, "/api/cache/export")).await;
     let is_whole = |text: &str| serde_json::from_str::<Value>(text).is_ok_and(|export| export["complete"] == true);
-    assert!(!export.is_ok_and(|answer| is_whole(&answer.text)), "an export hides nothing");
+    assert!(!export.is_ok_and(|response| is_whole(&response.text)), "an export hides nothing");
     let mut unreadable = 0;
     for node in &cluster.nodes {
         let text = Api::new(format!("http://{}", node.health)).get("/metrics").await.text;

@@ -13,7 +13,7 @@ use std::{
 use ringhold_harness::{
     client::Api,
     cluster::{Cluster, Options},
-    wait::PATIENCE,
+    wait::TIMEOUT,
 };
 
 /// A cluster that lives as long as this process.
@@ -26,7 +26,7 @@ pub struct Shared {
 /// Three nodes and a router with the default settings. Only the request timeout is longer, because the configuration
 /// changes of all tests queue up in one Raft log.
 static CALM: LazyLock<Shared> = LazyLock::new(|| {
-    Shared::start(Options { router: |router| router.request_timeout = PATIENCE / 2, ..Options::default() })
+    Shared::start(Options { router: |router| router.request_timeout = TIMEOUT / 2, ..Options::default() })
 });
 
 /// Returns the shared cluster. Tests must not stop its nodes or change the configuration of its default namespace.

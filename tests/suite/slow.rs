@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// The client timeout of the router in this file.
-const PATIENCE: Duration = Duration::from_millis(1_500);
+const TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// A shared cluster whose router has short client timeouts.
 static HASTY: LazyLock<Shared> = LazyLock::new(|| {
@@ -23,11 +23,11 @@ static HASTY: LazyLock<Shared> = LazyLock::new(|| {
         nodes: 1,
         router: |router| {
             router.patience = ClientTimeouts {
-                head: PATIENCE,
-                idle: PATIENCE * 4,
-                body: PATIENCE,
+                head: TIMEOUT,
+                idle: TIMEOUT * 4,
+                body: TIMEOUT,
                 body_rate_min: 1_000_000,
-                write_stall: PATIENCE,
+                write_stall: TIMEOUT,
             };
         },
         ..Options::default()
@@ -43,14 +43,14 @@ async fn hasty() -> (Raw, Instant) {
 #[track_caller]
 fn assert_in_time(start: Instant) {
     let taken = start.elapsed();
-    assert!(taken >= PATIENCE / 2 && taken < PATIENCE * 8, "{taken:?}");
+    assert!(taken >= TIMEOUT / 2 && taken < TIMEOUT * 8, "{taken:?}");
 }
 
 /// Sends a byte at a time until the router closes the connection. Fails if it does not do so in time.
 async fn drip(raw: &mut Raw, byte: u8, start: Instant) {
     while raw.try_send([byte]).await {
-        assert!(start.elapsed() < PATIENCE * 8, "the connection is still open");
-        tokio::time::sleep(PATIENCE / 10).await;
+        assert!(start.elapsed() < TIMEOUT * 8, "the connection is still open");
+        tokio::time::sleep(TIMEOUT / 10).await;
     }
 }
 
@@ -66,8 +66,8 @@ async fn half_a_head_is_closed() {
     for part in ["G", "GET / HTTP/1.1\r\n", "GET / HTTP/1.1\r\nHost: x\r\nX-Half: "] {
         let (mut raw, start) = hasty().await;
         raw.send(part).await;
-        let answer = raw.until_closed().await;
-        assert!(answer.is_empty() || status(&answer) == 408, "{answer}");
+        let response = raw.until_closed().await;
+        assert!(response.is_empty() || status(&response) == 408, "{response}");
         assert_in_time(start);
     }
 }
@@ -102,8 +102,8 @@ async fn half_a_body_is_408_and_closed() {
             "POST {path} HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n{framing}\r\n\r\n{part}"
         ))
         .await;
-        let answer = raw.until_closed().await;
-        assert!(status(&answer) == 408 && answer.contains("request_timeout"), "{path}: {answer}");
+        let response = raw.until_closed().await;
+        assert!(status(&response) == 408 && response.contains("request_timeout"), "{path}: {response}");
         assert_in_time(start);
     }))
     .await;
@@ -118,8 +118,8 @@ async fn a_body_that_drips_in_is_408_and_closed() {
         ))
         .await;
         drip(&mut raw, b' ', start).await;
-        let answer = raw.until_closed().await;
-        assert!(answer.is_empty() || status(&answer) == 408, "{answer}");
+        let response = raw.until_closed().await;
+        assert!(response.is_empty() || status(&response) == 408, "{response}");
         assert_in_time(start);
     }))
     .await;
@@ -137,7 +137,7 @@ async fn a_client_that_does_not_read_is_closed() {
     raw.send(format!("GET /api/cache/export HTTP/1.1\r\nHost: x\r\nX-Cache-Namespace: {namespace}\r\n\r\n")).await;
     let first = raw.some(100).await;
     assert!(first.starts_with(b"HTTP/1.1 200"));
-    tokio::time::sleep(PATIENCE * 4).await;
+    tokio::time::sleep(TIMEOUT * 4).await;
     let rest = raw.until_closed().await;
     assert!(!rest.contains("\"complete\":true") && rest.len() < 20_000_000, "the answer was cut off");
     assert_in_time(start);
@@ -173,8 +173,8 @@ async fn contradictory_framing_is_refused_and_closed() {
     ] {
         let request =
             format!("POST /api/cache/set HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n{headers}\r\n{body}");
-        let answer = exchange(address, request).await;
-        assert!([400, 411, 413, 501].contains(&status(&answer)), "{headers}: {answer}");
+        let response = exchange(address, request).await;
+        assert!([400, 411, 413, 501].contains(&status(&response)), "{headers}: {response}");
     }
     // Guards against request smuggling: a body with both `Content-Length` and chunked encoding must not be read as two
     // requests.
@@ -183,8 +183,8 @@ async fn contradictory_framing_is_refused_and_closed() {
          0\r\n\r\nGET /smuggled HTTP/1.1\r\nHost: x\r\n\r\n",
         body.len()
     );
-    let answer = exchange(address, smuggled).await;
-    assert!(answer.matches("HTTP/1.1 ").count() == 1 && status(&answer) == 400, "{answer}");
+    let response = exchange(address, smuggled).await;
+    assert!(response.matches("HTTP/1.1 ").count() == 1 && status(&response) == 400, "{response}");
     for garbage in [
         "\u{0}\u{1}\u{2}\r\n\r\n",
         "GET\r\n\r\n",
@@ -192,8 +192,8 @@ async fn contradictory_framing_is_refused_and_closed() {
         "GET /a b HTTP/1.1\r\n\r\n",
         "\r\n\r\nhello\r\n\r\n",
     ] {
-        let answer = exchange(address, garbage).await;
-        assert!(answer.is_empty() || status(&answer) >= 400, "{garbage:?}: {answer}");
+        let response = exchange(address, garbage).await;
+        assert!(response.is_empty() || status(&response) >= 400, "{garbage:?}: {response}");
     }
 }
 
@@ -228,8 +228,8 @@ async fn a_refused_upload_is_answered_although_it_still_comes() {
     for _ in 0..20 {
         raw.send(vec![b' '; 1_000_000]).await;
     }
-    let answer = raw.until_closed().await;
-    assert!(status(&answer) == 413 && answer.contains("too_large"), "{answer}");
+    let response = raw.until_closed().await;
+    assert!(status(&response) == 413 && response.contains("too_large"), "{response}");
 }
 
 #[tokio::test]
@@ -245,9 +245,9 @@ async fn a_refusal_that_leaves_a_body_unread_says_that_the_connection_closes() {
     ] {
         let mut raw = Raw::connect(address).await;
         raw.send(format!("{head}\r\nHost: x\r\nContent-Length: {large}\r\n\r\n")).await;
-        let answer = raw.until(|text| text.contains("request_id")).await;
-        assert_eq!(status(&answer), code, "{head}");
-        assert!(answer.contains("connection: close\r\n"), "{answer}");
+        let response = raw.until(|text| text.contains("request_id")).await;
+        assert_eq!(status(&response), code, "{head}");
+        assert!(response.contains("connection: close\r\n"), "{response}");
         raw.until_closed().await;
     }
 }
@@ -258,8 +258,8 @@ async fn a_worker_that_nobody_calls_takes_no_connection_from_the_others() {
     let router = |options: &mut ringhold_router::Options| (options.workers, options.connections_max) = (4, 1);
     let cluster = Cluster::start_with(Options { nodes: 1, router, ..Options::default() }).await;
     for _ in 0..20 {
-        let answer =
+        let response =
             exchange(cluster.router_address(), "GET /livez HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").await;
-        assert_eq!(status(&answer), 200);
+        assert_eq!(status(&response), 200);
     }
 }

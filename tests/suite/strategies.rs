@@ -84,12 +84,12 @@ async fn an_item_competes_with_those_of_its_own_strategy() {
 #[tokio::test]
 async fn what_there_is_can_be_named_and_nothing_else() {
     let (_cluster, api) = small(6).await;
-    let answer = api.post("/api/cache/set", &json!({"key": "k", "value": 1, "strategy": "best"})).await;
-    assert_eq!(answer.faults(), ["enum body.strategy"]);
+    let response = api.post("/api/cache/set", &json!({"key": "k", "value": 1, "strategy": "best"})).await;
+    assert_eq!(response.validation_errors(), ["enum body.strategy"]);
     for strategy in ["lru", "lfu", "fifo", "ttl", "s3fifo", "w_tinylfu", "sieve", "gdsf"] {
         let body = json!([{"key": "k", "value": 1, "strategy": strategy}]);
-        let answer = api.post("/api/cache/set-batch", &body).await.ok();
-        assert_eq!(answer["successful_count"], 1, "{answer}");
+        let response = api.post("/api/cache/set-batch", &body).await.ok();
+        assert_eq!(response["successful_count"], 1, "{response}");
         assert_eq!(api.get("/api/cache/get/k").await.ok()["cache_item"]["strategy"], strategy);
     }
 }

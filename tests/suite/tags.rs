@@ -1,6 +1,6 @@
 //! Invalidation by tags.
 
-use ringhold_harness::client::{Answer, Api};
+use ringhold_harness::client::{Api, Response};
 use serde_json::{Value, json};
 
 use crate::{shared, small::keys};
@@ -81,9 +81,9 @@ async fn an_item_has_at_most_32_tags_of_at_most_128_bytes() {
         (json!("a"), "list_type"),
         (json!({"a": 1}), "list_type"),
     ] {
-        let faults = api.post("/api/cache/set", &set(tags.clone())).await.faults();
+        let faults = api.post("/api/cache/set", &set(tags.clone())).await.validation_errors();
         assert!(faults[0].starts_with(&format!("{kind} body.metadata.tags")), "{tags}: {faults:?}");
-        let faults = api.post("/api/cache/invalidate", &json!({"tags": tags})).await.faults();
+        let faults = api.post("/api/cache/invalidate", &json!({"tags": tags})).await.validation_errors();
         assert!(faults[0].starts_with(&format!("{kind} body.tags")), "{tags}: {faults:?}");
     }
 }
@@ -92,21 +92,21 @@ async fn an_item_has_at_most_32_tags_of_at_most_128_bytes() {
 async fn an_invalidation_needs_tags_or_a_pattern() {
     let api = shared::api();
     for body in [json!({}), json!({"tags": []}), json!({"tags": null, "pattern": null}), json!({"backend": "memory"})] {
-        assert_eq!(api.post("/api/cache/invalidate", &body).await.faults(), ["value_error body"], "{body}");
+        assert_eq!(api.post("/api/cache/invalidate", &body).await.validation_errors(), ["value_error body"], "{body}");
     }
     for (body, fault) in [
         (json!({"tags": ["a"], "backend": "floppy"}), "enum body.backend"),
         (json!({"pattern": 1}), "string_type body.pattern"),
         (json!([]), "model_attributes_type body"),
     ] {
-        assert_eq!(api.post("/api/cache/invalidate", &body).await.faults(), [fault], "{body}");
+        assert_eq!(api.post("/api/cache/invalidate", &body).await.validation_errors(), [fault], "{body}");
     }
 }
 
 #[tokio::test]
 async fn a_body_that_is_refused_as_a_whole_is_echoed() {
     let api = shared::api();
-    let input = |answer: Answer| answer.refused(422, "validation_error")["detail"][0]["input"].clone();
+    let input = |answer: Response| answer.refused(422, "validation_error")["detail"][0]["input"].clone();
     let (no_tags, only_backend) = (json!({"tags": []}), json!({"backend": "memory"}));
     assert_eq!(input(api.post("/api/cache/invalidate", &no_tags).await), no_tags);
     assert_eq!(input(api.post("/api/cache/invalidate/preview", &no_tags).await), no_tags);

@@ -1,7 +1,7 @@
 //! Tests `POST /api/cache/transaction`: its results, its conditions, and every reason for rejecting a transaction.
 
 use ringhold_harness::{
-    client::{Answer, Api},
+    client::{Api, Response},
     cluster::{Cluster, Options},
 };
 use ringhold_model::{
@@ -16,7 +16,7 @@ use crate::{
     small::with_files,
 };
 
-pub async fn transact(api: &Api, operations: Value) -> Answer {
+pub async fn transact(api: &Api, operations: Value) -> Response {
     api.post("/api/cache/transaction", &operations).await
 }
 
@@ -105,12 +105,12 @@ async fn invalid_operations_are_listed_by_index() {
         "extra_forbidden body.6.ifVersion",
         "model_attributes_type body.7",
     ];
-    assert_eq!(transact(&api, operations).await.faults(), expected);
+    assert_eq!(transact(&api, operations).await.validation_errors(), expected);
     let large = json!([{"op": "set", "key": "k", "value": 1}, {"op": "set", "key": "l", "value": "x".repeat(1 << 20)}]);
     assert!(transact(&api, large).await.refused(413, "too_large")["detail"].to_string().contains("Operation 1"));
     transact(&api, vec![json!({"op": "get", "key": "k"}); 1_001].into()).await.refused(413, "too_large");
     let conditional = api.request(reqwest::Method::POST, "/api/cache/transaction").header("If-Match", "*").body("[]");
-    assert_eq!(api.send(conditional).await.faults(), ["extra_forbidden header"]);
+    assert_eq!(api.send(conditional).await.validation_errors(), ["extra_forbidden header"]);
     assert_eq!(api.value("k").await, None);
 }
 
@@ -118,7 +118,7 @@ async fn invalid_operations_are_listed_by_index() {
 async fn a_transaction_that_cannot_be_isolated_is_refused_with_the_reason() {
     let router = |router: &mut ringhold_router::Options| {
         router.limits.batch_items = 2_000;
-        router.request_timeout = ringhold_harness::wait::PATIENCE;
+        router.request_timeout = ringhold_harness::wait::TIMEOUT;
     };
     let cluster = Cluster::start_with(Options { router, ..with_files() }).await;
     let config = CacheConfig { strategy: Strategy::WriteThrough, ..CacheConfig::default() };

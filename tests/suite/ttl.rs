@@ -44,12 +44,12 @@ async fn other_ttls_are_refused() {
         ("[]", "int_type"),
         ("{}", "int_type"),
     ] {
-        let answer = api.post_raw("/api/cache/set", format!(r#"{{"key": "k", "value": 1, "ttl": {ttl}}}"#)).await;
-        assert_eq!(answer.faults(), [format!("{kind} body.ttl")], "{ttl}");
+        let response = api.post_raw("/api/cache/set", format!(r#"{{"key": "k", "value": 1, "ttl": {ttl}}}"#)).await;
+        assert_eq!(response.validation_errors(), [format!("{kind} body.ttl")], "{ttl}");
     }
     for (ttl, seconds) in [("6e1", json!(60)), ("60.0", json!(60)), ("-0", Value::Null)] {
-        let answer = api.post_raw("/api/cache/set", format!(r#"{{"key": "k", "value": 1, "ttl": {ttl}}}"#)).await;
-        assert_eq!(answer.ok()["ttl"], seconds, "a whole number however it is written: {ttl}");
+        let response = api.post_raw("/api/cache/set", format!(r#"{{"key": "k", "value": 1, "ttl": {ttl}}}"#)).await;
+        assert_eq!(response.ok()["ttl"], seconds, "a whole number however it is written: {ttl}");
     }
 }
 

@@ -8,9 +8,9 @@ use crate::shared;
 /// Stores the JSON text `value` and returns the text that a read returns.
 async fn round_trip(api: &Api, value: &str) -> String {
     let stored = api.post_raw("/api/cache/set", format!("{{\"key\": \"k\", \"value\": {value}}}")).await.ok();
-    let answer = api.get("/api/cache/get/k").await;
-    assert_eq!(answer.ok()["cache_item"]["size"], stored["size"]);
-    let text = answer.raw(&["cache_item", "value"]);
+    let response = api.get("/api/cache/get/k").await;
+    assert_eq!(response.ok()["cache_item"]["size"], stored["size"]);
+    let text = response.raw(&["cache_item", "value"]);
     assert_eq!(stored["size"], text.len(), "{value}");
     text
 }
@@ -84,9 +84,9 @@ async fn a_value_of_the_largest_size_is_kept_and_one_more_byte_is_413() {
     let stored = api.set("big", json!(text)).await;
     assert_eq!(stored["size"], 1_048_576);
     assert_eq!(api.value("big").await, Some(json!(text)));
-    let answer = api.post("/api/cache/set", &json!({"key": "big", "value": format!("{text}x")})).await;
-    answer.refused(413, "too_large");
-    assert!(answer.text.contains("CACHE_MAX_VALUE_SIZE"), "{}", answer.text);
+    let response = api.post("/api/cache/set", &json!({"key": "big", "value": format!("{text}x")})).await;
+    response.refused(413, "too_large");
+    assert!(response.text.contains("CACHE_MAX_VALUE_SIZE"), "{}", response.text);
     assert_eq!(api.value("big").await, Some(json!(text)));
     // Insignificant whitespace does not count.
     let spaced = format!("{{\"key\":\"big\",\"value\":{}\"{text}\"}}", " ".repeat(1_000));
@@ -131,12 +131,13 @@ async fn a_given_type_must_match_the_value() {
     ];
     for (data_type, _) in &samples {
         for (own, value) in &samples {
-            let answer = api.post("/api/cache/set", &json!({"key": "k", "value": value, "data_type": data_type})).await;
+            let response =
+                api.post("/api/cache/set", &json!({"key": "k", "value": value, "data_type": data_type})).await;
             if data_type == own {
-                answer.ok();
+                response.ok();
                 assert_eq!(api.get("/api/cache/get/k").await.ok()["cache_item"]["data_type"], *data_type);
             } else {
-                let faults = answer.faults();
+                let faults = response.validation_errors();
                 assert!(faults.len() == 1 && faults[0].ends_with(" body.value"), "{data_type} {value}: {faults:?}");
             }
         }
@@ -147,8 +148,8 @@ async fn a_given_type_must_match_the_value() {
         api.post("/api/cache/set", &json!({"key": "k", "value": value, "data_type": "json"})).await.ok();
     }
     for bad in [json!("blob"), json!(""), json!("JSON"), json!(1), json!([])] {
-        let answer = api.post("/api/cache/set", &json!({"key": "k", "value": 1, "data_type": bad})).await;
-        assert!(answer.faults()[0].ends_with(" body.data_type"), "{bad}");
+        let response = api.post("/api/cache/set", &json!({"key": "k", "value": 1, "data_type": bad})).await;
+        assert!(response.validation_errors()[0].ends_with(" body.data_type"), "{bad}");
     }
 }
 
@@ -172,8 +173,8 @@ async fn binary_is_base64_text() {
         json!(1),
         json!([]),
     ] {
-        let answer = api.post("/api/cache/set", &json!({"key": "k", "value": bad, "data_type": "binary"})).await;
-        assert_eq!(answer.faults(), ["base64_type body.value"], "{bad}");
+        let response = api.post("/api/cache/set", &json!({"key": "k", "value": bad, "data_type": "binary"})).await;
+        assert_eq!(response.validation_errors(), ["base64_type body.value"], "{bad}");
     }
 }
 
@@ -207,7 +208,7 @@ async fn unpaired_surrogates_are_refused_wherever_they_stand() {
         (r#"{"key": "k", "value": 1, "metadata": {"tags": ["\ud800"]}}"#, "body.metadata"),
         (r#"{"key": "k", "value": 1, "metadata": {"x": "\udead"}}"#, "body.metadata"),
     ] {
-        let faults = api.post_raw("/api/cache/set", body).await.faults();
+        let faults = api.post_raw("/api/cache/set", body).await.validation_errors();
         assert!(faults[0].contains(loc), "{body}: {faults:?}");
     }
     assert_eq!(api.value("k").await, None);
@@ -241,13 +242,17 @@ async fn bodies_that_are_no_json_are_400() {
         "/* c */ {\"key\": \"k\", \"value\": 1}",
         "\u{feff}{\"key\": \"k\", \"value\": 1",
     ] {
-        let answer = api.post_raw("/api/cache/set", body).await;
-        assert_eq!(answer.status, 400, "{body:?}: {}", answer.text);
-        answer.refused(400, "malformed_json");
+        let response = api.post_raw("/api/cache/set", body).await;
+        assert_eq!(response.status, 400, "{body:?}: {}", response.text);
+        response.refused(400, "malformed_json");
     }
-    let answer = api.post_raw("/api/cache/set", &b"{\"key\": \"k\", \"value\": \"\xff\xfe\"}"[..]).await;
-    assert!([400, 422].contains(&answer.status), "{}", answer.text);
+    let response = api.post_raw("/api/cache/set", &b"{\"key\": \"k\", \"value\": \"\xff\xfe\"}"[..]).await;
+    assert!([400, 422].contains(&response.status), "{}", response.text);
     for body in ["[]", "1", "null", "\"x\"", "true"] {
-        assert_eq!(api.post_raw("/api/cache/set", body).await.faults(), ["model_attributes_type body"], "{body}");
+        assert_eq!(
+            api.post_raw("/api/cache/set", body).await.validation_errors(),
+            ["model_attributes_type body"],
+            "{body}"
+        );
     }
 }

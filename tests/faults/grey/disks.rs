@@ -5,7 +5,7 @@ use std::time::Duration;
 use ringhold_harness::disk::Disk;
 use serde_json::json;
 
-use super::{Grey, INTERRUPTED, LOOK_EVERY, PLAN, bound};
+use super::{Grey, INTERRUPTED, PLAN, POLL_INTERVAL, bound};
 use crate::ground::{Ground, Plan, options};
 
 /// The duration of a disk's stall.
@@ -36,7 +36,7 @@ async fn a_disk_that_stalls_keeps_no_node_from_a_new_state() {
 
 #[tokio::test]
 async fn a_cluster_on_equally_slow_disks_forms_and_keeps_its_leader_through_a_drain() {
-    let plan = Plan { nodes: 3, routers: 1, copies: 2, proxies: false };
+    let plan = Plan { nodes: 3, routers: 1, replicas: 2, proxies: false };
     let ground = Ground::start_prepared(plan, &["--cache-max-items", "0"], |fleet| {
         let disks = Disk::several(fleet.folder(), plan.nodes);
         for (member, disk) in fleet.members.iter_mut().zip(&disks) {
@@ -63,8 +63,8 @@ async fn a_cluster_on_equally_slow_disks_forms_and_keeps_its_leader_through_a_dr
             "a node's ranges waited for its disk"
         );
     }
-    load.report().assert_right();
-    load.report().assert_all_answered();
+    load.report().assert_consistent();
+    load.report().assert_no_request_failed();
 }
 
 /// Changes a setting and returns how long after the fault's start all nodes, including the stalled one, had applied it.
@@ -72,12 +72,12 @@ async fn a_cluster_on_equally_slow_disks_forms_and_keeps_its_leader_through_a_dr
 async fn applied_by_all(grey: &Grey, time: Duration) -> Option<Duration> {
     let api = grey.ground.fleet.api();
     while grey.elapsed() < time {
-        let answer = api.patch("/api/cluster/settings", &json!({"rehome_after_s": 61})).await;
-        if answer.status == 200 {
-            let version = answer.json()["version"].as_u64();
+        let response = api.patch("/api/cluster/settings", &json!({"rehome_after_s": 61})).await;
+        if response.status == 200 {
+            let version = response.json()["version"].as_u64();
             return grey.told_by(PLAN.nodes, time, |node| node["applied"].as_u64() >= version).await;
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     None
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ringhold_harness::{oracle::figures::Class, proxy::rule::Party};
+use ringhold_harness::{oracle::stats::Class, proxy::rule::Party};
 use serde_json::{Value, json};
 
 use super::{Grey, INTERRUPTED, PLAN, Promise, bound, lasting, late};
@@ -69,9 +69,11 @@ async fn invalidation_by_tag_works_while_a_follower_is_far_away() {
     while grey.elapsed() < lasting() * 2 {
         api.post("/api/cache/set-batch", &json!(items)).await.ok();
         let began = grey.elapsed();
-        let answer = api.post("/api/cache/invalidate", &json!({"tags": ["t"]})).await;
+        let response = api.post("/api/cache/invalidate", &json!({"tags": ["t"]})).await;
         let took = grey.elapsed() - began;
-        grey.expect(answer.status == 200 && took <= INTERRUPTED.others, || format!("after {took:?}: {}", answer.text));
+        grey.expect(response.status == 200 && took <= INTERRUPTED.others, || {
+            format!("after {took:?}: {}", response.text)
+        });
     }
     grey.end("a follower is 350 ms from the other nodes", INTERRUPTED).await;
     grey.finish().await;
@@ -130,8 +132,8 @@ async fn a_node_too_far_away_for_a_lease_holds_up_nothing_and_nobody_is_lied_to(
     let (mut agreed, mut longest, mut unsaid) = (Duration::ZERO, Duration::ZERO, 0);
     while grey.elapsed() < lasting() * 2 {
         let cluster = grey.ground.cluster().await;
-        let ready = grey.ground.fleet.ask_node(follower, "/readyz?verbose").await;
-        let standing = grey.load.standing(Class::Strict, STANDS) as u64;
+        let ready = grey.ground.fleet.get_from_node(follower, "/readyz?verbose").await;
+        let standing = grey.load.unavailable_ranges(Class::Strict, STANDS) as u64;
         let (Some(cluster), Some(ready)) = (cluster, ready) else { continue };
         let now = grey.elapsed();
         if has_lease(&cluster, id) == Some(is_good(&ready.json(), "lease")) {

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, net::SocketAddr};
 
 use futures_util::StreamExt as _;
 use redis::aio::{MultiplexedConnection, PubSubStream};
-use ringhold_harness::wait::PATIENCE;
+use ringhold_harness::wait::TIMEOUT;
 
 const NEWS: &str = "news";
 const SETS: &str = "__keyevent@2__:set";
@@ -36,7 +36,7 @@ impl Listener {
         sent.unwrap_or_else(|error| panic!("listener {client}, round {round}: {error}"));
         let mut missing = vec![NEWS, SETS];
         while !missing.is_empty() {
-            let message = tokio::time::timeout(PATIENCE, self.messages.next()).await;
+            let message = tokio::time::timeout(TIMEOUT, self.messages.next()).await;
             let message = message.unwrap_or_else(|_| panic!("{name} did not arrive on {missing:?}"));
             let message = message.unwrap_or_else(|| panic!("listener {client} was disconnected in round {round}"));
             let (channel, payload) = (message.get_channel_name(), message.get_payload::<String>().expect("a text"));

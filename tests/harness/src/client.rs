@@ -28,7 +28,7 @@ pub fn builder() -> ClientBuilder {
 
 /// An HTTP response whose body has been read completely.
 #[derive(Debug)]
-pub struct Answer {
+pub struct Response {
     /// The HTTP status code.
     pub status: u16,
     /// The response's headers.
@@ -37,7 +37,7 @@ pub struct Answer {
     pub text: String,
 }
 
-impl Answer {
+impl Response {
     /// Parses the body as JSON.
     pub fn json(&self) -> Value {
         serde_json::from_str(&self.text).unwrap_or_else(|error| panic!("not JSON ({error}): {}", self.text))
@@ -72,11 +72,11 @@ impl Answer {
         body
     }
 
-    /// Asserts that the status is 422 and returns the validation errors, formatted as by [`faults_in`].
+    /// Asserts that the status is 422 and returns the validation errors, formatted as by [`validation_errors_in`].
     #[track_caller]
-    pub fn faults(&self) -> Vec<String> {
+    pub fn validation_errors(&self) -> Vec<String> {
         let body = self.refused(422, "validation_error");
-        faults_in(&body["detail"])
+        validation_errors_in(&body["detail"])
     }
 
     /// Returns the value of a header, if it is present and valid text.
@@ -87,13 +87,13 @@ impl Answer {
 
 /// Formats each validation error in a `detail` array as its type and dotted location, such as `missing body.key`.
 #[track_caller]
-pub fn faults_in(detail: &Value) -> Vec<String> {
-    let fault = |fault: &Value| {
-        assert!(fault["msg"].is_string() && fault.get("input").is_some(), "{fault}");
-        let loc: Vec<String> = fault["loc"].as_array().expect("a path").iter().map(step).collect();
-        format!("{} {}", fault["type"].as_str().expect("a type"), loc.join("."))
+pub fn validation_errors_in(detail: &Value) -> Vec<String> {
+    let error = |error: &Value| {
+        assert!(error["msg"].is_string() && error.get("input").is_some(), "{error}");
+        let loc: Vec<String> = error["loc"].as_array().expect("a path").iter().map(step).collect();
+        format!("{} {}", error["type"].as_str().expect("a type"), loc.join("."))
     };
-    detail.as_array().unwrap_or_else(|| panic!("no list of faults: {detail}")).iter().map(fault).collect()
+    detail.as_array().unwrap_or_else(|| panic!("no list of faults: {detail}")).iter().map(error).collect()
 }
 
 fn step(step: &Value) -> String {
@@ -139,39 +139,39 @@ impl Api {
     }
 
     /// Sends a request. Panics if the router cannot be reached.
-    pub async fn send(&self, request: RequestBuilder) -> Answer {
+    pub async fn send(&self, request: RequestBuilder) -> Response {
         self.try_send(request).await.expect("the router answers")
     }
 
     /// Sends a request. Returns an error if the router cannot be reached.
-    pub async fn try_send(&self, request: RequestBuilder) -> reqwest::Result<Answer> {
+    pub async fn try_send(&self, request: RequestBuilder) -> reqwest::Result<Response> {
         let response = request.send().await?;
         let (status, headers) = (response.status().as_u16(), response.headers().clone());
-        Ok(Answer { status, headers, text: response.text().await? })
+        Ok(Response { status, headers, text: response.text().await? })
     }
 
     /// Sends a GET request.
-    pub async fn get(&self, path: &str) -> Answer {
+    pub async fn get(&self, path: &str) -> Response {
         self.send(self.request(Method::GET, path)).await
     }
 
     /// Sends a DELETE request.
-    pub async fn delete(&self, path: &str) -> Answer {
+    pub async fn delete(&self, path: &str) -> Response {
         self.send(self.request(Method::DELETE, path)).await
     }
 
     /// Sends a POST request with a JSON body.
-    pub async fn post(&self, path: &str, body: &Value) -> Answer {
+    pub async fn post(&self, path: &str, body: &Value) -> Response {
         self.send(self.request(Method::POST, path).json(body)).await
     }
 
     /// Sends a PATCH request with a JSON body.
-    pub async fn patch(&self, path: &str, body: &Value) -> Answer {
+    pub async fn patch(&self, path: &str, body: &Value) -> Response {
         self.send(self.request(Method::PATCH, path).json(body)).await
     }
 
     /// Posts a body unchanged, with the content type `application/json`.
-    pub async fn post_raw(&self, path: &str, body: impl Into<reqwest::Body>) -> Answer {
+    pub async fn post_raw(&self, path: &str, body: impl Into<reqwest::Body>) -> Response {
         let request = self.request(Method::POST, path).header("Content-Type", "application/json");
         self.send(request.body(body)).await
     }
@@ -210,8 +210,8 @@ impl Api {
 
     /// Returns the value of a key, or `None` on a miss. Asserts that the request succeeds.
     pub async fn value(&self, key: &str) -> Option<Value> {
-        let answer = self.get(&format!("/api/cache/get/{key}")).await.ok();
-        found_value(&answer)
+        let body = self.get(&format!("/api/cache/get/{key}")).await.ok();
+        found_value(&body)
     }
 
     /// Like [`Self::value`], but reads from the primary only. Use it where a test counts reads: a replica may respond

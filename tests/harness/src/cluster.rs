@@ -125,7 +125,7 @@ impl TestNode {
     fn wait_unlocked(&self) {
         let begin = Instant::now();
         while self.files.as_deref().is_some_and(is_locked) {
-            assert!(begin.elapsed() < wait::PATIENCE, "{:?} is still locked", self.files);
+            assert!(begin.elapsed() < wait::TIMEOUT, "{:?} is still locked", self.files);
             thread::sleep(Duration::from_millis(1));
         }
     }
@@ -269,7 +269,7 @@ impl Cluster {
     /// Proposes a change of the cluster settings and waits until it is accepted.
     pub async fn patch(&self, patch: SettingsPatch) {
         let node = self.nodes.iter().find(|node| node.is_running()).expect("a node runs");
-        let (command, deadline) = (Command::PatchSettings { patch }, Deadline::after(wait::PATIENCE));
+        let (command, deadline) = (Command::PatchSettings { patch }, Deadline::after(wait::TIMEOUT));
         node.handle().propose(command, deadline).await.expect("the settings are legal");
     }
 

@@ -20,7 +20,7 @@ use ringhold_rpc::{CallError, Caller, CallerOptions, Deadline, Hello, TcpConnect
 use super::oracle::options::Placement;
 
 /// The timeout of each call. It is long enough to outlast a pause of the node.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// An RPC client for one node that bypasses the node's proxy. It keeps a single data connection.
 #[derive(Debug)]
@@ -52,8 +52,8 @@ impl Direct {
             let hello = Hello { channel, cluster: Default::default(), from: None, target: None, level };
             let options = CallerOptions {
                 // The connection must stay open while the node is paused for a long time.
-                silence_max: PATIENCE,
-                idle_probe: PATIENCE,
+                silence_max: TIMEOUT,
+                idle_probe: TIMEOUT,
                 ..CallerOptions::new(address.to_string(), hello)
             };
             Caller::new(options, Arc::new(TcpConnector::default()))
@@ -66,7 +66,7 @@ impl Direct {
         let request = WatchRequest { since: 0, timeout_ms: 1_000 };
         let reply: WatchReply = self
             .control
-            .call_typed(Method::Watch, &request, Deadline::after(PATIENCE))
+            .call_typed(Method::Watch, &request, Deadline::after(TIMEOUT))
             .await
             .expect("the node tells its state");
         *reply.state.expect("there is a state")
@@ -106,14 +106,14 @@ impl Direct {
     ///
     /// # Errors
     /// Fails if no response arrives.
-    pub async fn again<T>(
+    pub async fn retry<T>(
         &self,
         state: &ClusterState,
         backend: Backend,
         router: RouterId,
         key: &str,
         action: Action<'_>,
-        answer: impl FnOnce(&PointResult<'_>) -> T,
+        inspect: impl FnOnce(&PointResult<'_>) -> T,
     ) -> Result<T, CallError> {
         let (hash, epoch, _) = route(state, key);
         let request = PointRequest {
@@ -128,7 +128,7 @@ impl Direct {
         };
         let frame = self.point(&request).await?;
         let reply: PointReply<'_> = decode(&frame)?;
-        Ok(answer(&reply.results[0]))
+        Ok(inspect(&reply.results[0]))
     }
 
     /// Calls any method on the data channel.
@@ -136,11 +136,11 @@ impl Direct {
     /// # Errors
     /// Fails if no response arrives or the node rejects the call.
     pub async fn call(&self, method: Method, request: &impl serde::Serialize) -> Result<Bytes, CallError> {
-        self.data.call_encoded(method, request, Deadline::after(PATIENCE)).await
+        self.data.call_encoded(method, request, Deadline::after(TIMEOUT)).await
     }
 
     async fn point(&self, request: &PointRequest<'_>) -> Result<Bytes, CallError> {
-        self.data.call_encoded(Method::Point, request, Deadline::after(PATIENCE)).await
+        self.data.call_encoded(Method::Point, request, Deadline::after(TIMEOUT)).await
     }
 }
 

@@ -4,7 +4,7 @@ use reqwest::{Method, Response};
 use serde_json::Value;
 use tokio::time::timeout;
 
-use super::{client::Api, wait::PATIENCE};
+use super::{client::Api, wait::TIMEOUT};
 
 /// One server-sent event.
 #[derive(Clone, Debug)]
@@ -47,7 +47,7 @@ impl Events {
     /// router rejects the request or cannot be reached.
     pub async fn open(api: &Api, query: &str, last_id: &str) -> Option<Self> {
         let request = api.request(Method::GET, &format!("/api/cache/events{query}")).header("Last-Event-ID", last_id);
-        let response = request.timeout(10 * PATIENCE).send().await.ok()?.error_for_status().ok()?;
+        let response = request.timeout(10 * TIMEOUT).send().await.ok()?.error_for_status().ok()?;
         assert_eq!(response.headers()["content-type"], "text/event-stream");
         Some(Self { response, pending: Vec::new() })
     }
@@ -62,7 +62,7 @@ impl Events {
                 let data = serde_json::from_str(&field("data:")).expect("the data is JSON");
                 return Some(Event { name: field("event:"), id: field("id:"), data });
             }
-            let chunk = timeout(PATIENCE, self.response.chunk()).await.expect("heartbeats come");
+            let chunk = timeout(TIMEOUT, self.response.chunk()).await.expect("heartbeats come");
             self.pending.extend_from_slice(&chunk.ok()??);
         }
     }
@@ -78,7 +78,7 @@ impl Events {
             }
         };
         assert!(
-            timeout(PATIENCE, taking).await.is_ok(),
+            timeout(TIMEOUT, taking).await.is_ok(),
             "only {} of {count} events came, the last {:?}",
             events.len(),
             events.last()

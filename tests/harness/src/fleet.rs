@@ -8,7 +8,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use super::{
-    client::{Answer, Api},
+    client::{Api, Response},
     process::{Process, binary, free_address},
     proxy::{Network, rule::Party},
     status, wait,
@@ -166,7 +166,7 @@ impl Fleet {
                 member.environment.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
             let process = Process::start_of(&self.binary, &member.name, self.folder.path(), &arguments, &environment);
             if let Some(network) = &self.network {
-                network.is_process(Party::Node(*number), process.id());
+                network.register_process(Party::Node(*number), process.id());
             }
             member.process = Some(process);
         }
@@ -208,7 +208,7 @@ impl Fleet {
             environment,
         );
         if let Some(network) = &self.network {
-            network.is_process(Party::Router(number), process.id());
+            network.register_process(Party::Router(number), process.id());
         }
         let url = wait::until("the router to say where it listens", async || {
             Some(format!("http://{}", logged_address(&process, "serves the REST API")?))
@@ -348,7 +348,7 @@ impl Fleet {
     }
 
     /// Sends a GET request to a node's health port. Returns `None` if the node cannot be reached.
-    pub async fn ask_node(&self, number: usize, path: &str) -> Option<Answer> {
+    pub async fn get_from_node(&self, number: usize, path: &str) -> Option<Response> {
         let api = Api::new(format!("http://{}", self.members[number].health));
         api.try_send(api.request(reqwest::Method::GET, path)).await.ok()
     }
@@ -356,7 +356,7 @@ impl Fleet {
     /// Waits until a node's `/readyz` returns 200.
     pub async fn wait_ready(&self, number: usize) {
         wait::until("the node to be ready", async || {
-            (self.ask_node(number, "/readyz").await?.status == 200).then_some(())
+            (self.get_from_node(number, "/readyz").await?.status == 200).then_some(())
         })
         .await;
     }

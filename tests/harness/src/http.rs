@@ -30,14 +30,14 @@ pub struct Connection {
 
 /// The status and body of an HTTP response.
 #[derive(Debug)]
-pub struct Reply {
+pub struct Response {
     /// The HTTP status code.
     pub status: u16,
     /// The response's body.
     pub body: Vec<u8>,
 }
 
-impl Reply {
+impl Response {
     /// Returns the body as text, with invalid UTF-8 replaced.
     pub fn text(&self) -> std::borrow::Cow<'_, str> {
         String::from_utf8_lossy(&self.body)
@@ -62,7 +62,7 @@ impl Connection {
     ///
     /// # Errors
     /// Fails if the connection breaks, in which case the request may or may not have been executed.
-    pub async fn call(&mut self, request: &[u8]) -> io::Result<Reply> {
+    pub async fn call(&mut self, request: &[u8]) -> io::Result<Response> {
         self.is_closing = true;
         self.stream.write_all(request).await?;
         self.buffer.clear();
@@ -73,7 +73,7 @@ impl Connection {
         }
         let body = self.buffer[head..head + length].to_vec();
         (self.used, self.is_closing) = (Instant::now(), closes);
-        Ok(Reply { status, body })
+        Ok(Response { status, body })
     }
 
     /// Reads until the buffer holds the status line and all headers, and returns their length.

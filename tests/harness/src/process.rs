@@ -17,7 +17,7 @@ use std::{
 use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
 use tokio::net::TcpSocket;
 
-use super::wait::PATIENCE;
+use super::wait::TIMEOUT;
 
 /// Returns the path of the `ringhold` binary that was built with the running tests.
 ///
@@ -120,7 +120,7 @@ impl Process {
             if let Some(status) = self.child.try_wait().expect("the child can be asked") {
                 return status;
             }
-            assert!(start.elapsed() < PATIENCE, "{} does not end; its log is {}", self.name, self.log.display());
+            assert!(start.elapsed() < TIMEOUT, "{} does not end; its log is {}", self.name, self.log.display());
             std::thread::sleep(std::time::Duration::from_millis(10));
         }
     }

@@ -9,8 +9,8 @@ use super::wait;
 /// Connects to a Redis server or to a router's Redis port.
 pub fn connect(address: SocketAddr) -> Connection {
     let client = redis::Client::open(format!("redis://{address}")).expect("a valid URL");
-    let connection = client.get_connection_with_timeout(wait::PATIENCE).expect("it accepts connections");
-    connection.set_read_timeout(Some(wait::PATIENCE)).expect("a timeout can be set");
+    let connection = client.get_connection_with_timeout(wait::TIMEOUT).expect("it accepts connections");
+    connection.set_read_timeout(Some(wait::TIMEOUT)).expect("a timeout can be set");
     connection
 }
 
@@ -18,7 +18,7 @@ pub fn connect(address: SocketAddr) -> Connection {
 /// short for a busy machine.
 pub async fn connect_async(address: SocketAddr, database: u8) -> MultiplexedConnection {
     let client = redis::Client::open(format!("redis://{address}/{database}")).expect("a valid URL");
-    let timeout = Some(wait::PATIENCE);
+    let timeout = Some(wait::TIMEOUT);
     let config = AsyncConnectionConfig::new().set_connection_timeout(timeout).set_response_timeout(timeout);
     client.get_multiplexed_async_connection_with_config(&config).await.expect("it accepts connections")
 }

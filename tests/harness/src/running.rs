@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use super::wait;
 
 /// How long to wait for a stopped node's port to become free.
-const BIND_MAX: Duration = wait::PATIENCE;
+const BIND_MAX: Duration = wait::TIMEOUT;
 
 /// The thread of a node or router, with the tokens that stop it.
 #[derive(Debug)]
@@ -50,7 +50,7 @@ impl Running {
         let Some(thread) = self.thread.take() else { return Ok(()) };
         let begin = Instant::now();
         while !thread.is_finished() {
-            if begin.elapsed() > 2 * wait::PATIENCE {
+            if begin.elapsed() > 2 * wait::TIMEOUT {
                 return Err("a part of the cluster does not end");
             }
             thread::sleep(Duration::from_millis(1));

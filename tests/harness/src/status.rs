@@ -6,8 +6,8 @@ use super::{client::Api, wait};
 
 /// Returns the body of `GET /api/cluster`, or `None` if the request fails.
 pub async fn cluster(api: &Api) -> Option<Value> {
-    let answer = api.try_send(api.request(reqwest::Method::GET, "/api/cluster")).await.ok()?;
-    (answer.status == 200).then(|| answer.json())
+    let response = api.try_send(api.request(reqwest::Method::GET, "/api/cluster")).await.ok()?;
+    (response.status == 200).then(|| response.json())
 }
 
 /// Waits until every range has its replicas and its primary where the plan wants them. Statistics are exact only then, because nodes do

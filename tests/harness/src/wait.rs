@@ -6,18 +6,18 @@ use std::{
 };
 
 /// The timeout of every wait. It is far longer than normally needed, because test machines are slow and shared.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 /// The interval between two checks of a condition.
-const LOOK_EVERY: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Polls `condition` until it returns a value. Panics with `reason` after [`PATIENCE`].
+/// Polls `condition` until it returns a value. Panics with `reason` after [`TIMEOUT`].
 pub async fn until<T, F: Future<Output = Option<T>>>(reason: &str, mut condition: impl FnMut() -> F) -> T {
     let start = Instant::now();
     loop {
         if let Some(value) = condition().await {
             return value;
         }
-        assert!(start.elapsed() < PATIENCE, "waited in vain for {reason}");
-        tokio::time::sleep(LOOK_EVERY).await;
+        assert!(start.elapsed() < TIMEOUT, "waited in vain for {reason}");
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

@@ -11,10 +11,10 @@ use ringhold_rpc::{Callers, CallersOptions, Connector};
 use tokio::time::sleep;
 
 use super::{AUTHORITY, Authority, CLUSTER};
-use crate::chance::{lease_clock_ms, now_ms};
+use crate::determinism::{lease_clock_ms, now_ms};
 
 /// The interval at which the duties are evaluated.
-const LOOK_EVERY: Duration = Duration::from_millis(25);
+const INTERVAL: Duration = Duration::from_millis(25);
 /// A command that had no effect is not proposed again for this long.
 const FUTILE_PAUSE_MS: u64 = 1_000;
 
@@ -22,7 +22,7 @@ pub(super) async fn run(authority: Authority, connector: Arc<dyn Connector>) {
     let nodes = Callers::new(CallersOptions { cluster: CLUSTER, from: Some(AUTHORITY) }, connector);
     let mut futile: BTreeMap<Vec<u8>, u64> = BTreeMap::new();
     loop {
-        sleep(LOOK_EVERY).await;
+        sleep(INTERVAL).await;
         let (term, commands) = due(&authority, &nodes);
         futile.retain(|_, at_ms| now_ms() < *at_ms + FUTILE_PAUSE_MS);
         for command in commands {
@@ -45,7 +45,7 @@ pub(super) async fn run(authority: Authority, connector: Arc<dyn Connector>) {
 
 fn due(authority: &Authority, nodes: &Callers) -> (u64, Vec<Command>) {
     let mut core = authority.core.lock();
-    core.look();
+    core.tick();
     let (_, state) = core.leadership.seen(&core.state);
     let clock = lease_clock_ms();
     let leadership = &mut core.leadership;

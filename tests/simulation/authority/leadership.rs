@@ -9,8 +9,8 @@ use ringhold_raft::{
     simulated::voters,
 };
 
-use super::{AUTHORITY, Manners};
-use crate::chance::lease_clock_ms;
+use super::{AUTHORITY, Delays};
+use crate::determinism::lease_clock_ms;
 
 /// A leader's state during one term.
 pub(super) struct Leadership {
@@ -28,9 +28,9 @@ pub(super) struct Leadership {
 }
 
 impl Leadership {
-    pub(super) fn first(manners: &Manners) -> Self {
+    pub(super) fn first(delays: &Delays) -> Self {
         let now = lease_clock_ms();
-        let book = open(manners, 0, now);
+        let book = open(delays, 0, now);
         Self {
             term: 1,
             book,
@@ -45,14 +45,14 @@ impl Leadership {
     /// Creates the state of the next term's leader.
     pub(super) fn successor(
         &self,
-        manners: &Manners,
+        delays: &Delays,
         log_end: u64,
         now: u64,
         behind: Option<(u64, Arc<ClusterState>)>,
     ) -> Self {
         Self {
             term: self.term + 1,
-            book: open(manners, log_end, now),
+            book: open(delays, log_end, now),
             duties: Duties::default(),
             handovers: Handovers::default(),
             confirmed_ms: now,
@@ -66,7 +66,7 @@ impl Leadership {
         self.book.heard(AUTHORITY, now, now.saturating_sub(self.predecessor_ms));
     }
 
-    pub(super) fn look(&mut self, now_ms: u64, clock: u64, newest: &Arc<ClusterState>) {
+    pub(super) fn tick(&mut self, now_ms: u64, clock: u64, newest: &Arc<ClusterState>) {
         if self.behind.as_ref().is_some_and(|(until_ms, _)| now_ms >= *until_ms) {
             self.behind = None;
         }
@@ -100,7 +100,7 @@ impl Deposed {
         Self { leadership, state, until_ms, nodes }
     }
 
-    pub(super) fn look(&mut self, clock: u64) {
+    pub(super) fn tick(&mut self, clock: u64) {
         self.leadership.book.look(clock, self.state.applied, &self.state);
     }
 
@@ -109,7 +109,7 @@ impl Deposed {
     }
 }
 
-fn open(manners: &Manners, log_end: u64, now_ms: u64) -> LeaseBook {
+fn open(delays: &Delays, log_end: u64, now_ms: u64) -> LeaseBook {
     let beginning = Beginning { me: AUTHORITY, voters: voters(AUTHORITY), log_end, now_ms, lost: None };
-    LeaseBook::open(manners.lease_ms, beginning)
+    LeaseBook::open(delays.lease_ms, beginning)
 }

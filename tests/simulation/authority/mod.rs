@@ -5,9 +5,9 @@
 //! It also simulates leader changes: uncommitted entries may be lost, the lease book starts empty, the new leader may
 //! lag behind the committed log, and the old leader may keep acting for a while.
 
+mod deliveries;
 mod duties;
 mod leadership;
-mod news;
 mod service;
 
 use std::{
@@ -27,11 +27,11 @@ use ringhold_rpc::Connector;
 use tokio::sync::{oneshot, watch};
 
 use self::{
+    deliveries::Deliveries,
     leadership::{Deposed, Leadership},
-    news::News,
 };
 use crate::{
-    chance::{lease_clock_ms, now_ms},
+    determinism::{lease_clock_ms, now_ms},
     trace::Trace,
 };
 
@@ -44,14 +44,14 @@ const FORMER_STATES: usize = 16;
 
 /// The authority's timings. Pairs of milliseconds are the bounds of a random duration.
 #[derive(Clone, Debug)]
-pub(crate) struct Manners {
+pub(crate) struct Delays {
     pub(crate) lease_ms: u64,
     /// The time from proposing an entry to committing it.
     pub(crate) commit_ms: (u64, u64),
     /// The duration of a heartbeat round that confirms the leadership.
     pub(crate) round_ms: (u64, u64),
     /// The delay with which each node receives a new state.
-    pub(crate) tell_ms: BTreeMap<NodeId, (u64, u64)>,
+    pub(crate) delivery_ms: BTreeMap<NodeId, (u64, u64)>,
 }
 
 /// A shared handle to the authority.
@@ -62,15 +62,15 @@ pub(crate) struct Authority {
 }
 
 struct Core {
-    manners: Manners,
+    delays: Delays,
     random: StdRng,
     trace: Trace,
     /// The state after all committed entries.
     state: Arc<ClusterState>,
-    news: News,
+    deliveries: Deliveries,
     /// The most recent states, oldest first.
     former: VecDeque<Arc<ClusterState>>,
-    under_way: VecDeque<Entry>,
+    uncommitted: VecDeque<Entry>,
     /// Whether the leader's disk is stalled, so that nothing is committed.
     is_stalled: bool,
     last_index: u64,
@@ -89,7 +89,7 @@ struct Entry {
 
 /// The reason why a proposal was not appended to the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Hindrance {
+pub(crate) enum Rejection {
     /// The command takes a role from a node that may still hold a lease.
     Holds,
     /// The leader has changed, or has not yet applied its whole log.
@@ -97,17 +97,17 @@ pub(crate) enum Hindrance {
 }
 
 impl Authority {
-    pub(crate) fn new(seed: u64, manners: Manners, trace: Trace) -> Self {
+    pub(crate) fn new(seed: u64, delays: Delays, trace: Trace) -> Self {
         let state = Arc::new(ClusterState::default());
-        let leadership = Leadership::first(&manners);
+        let leadership = Leadership::first(&delays);
         let core = Core {
-            news: News::new(manners.tell_ms.clone()),
-            manners,
+            deliveries: Deliveries::new(delays.delivery_ms.clone()),
+            delays,
             random: StdRng::seed_from_u64(seed),
             trace,
             former: VecDeque::from([Arc::clone(&state)]),
             state: Arc::clone(&state),
-            under_way: VecDeque::new(),
+            uncommitted: VecDeque::new(),
             is_stalled: false,
             last_index: 0,
             leadership,
@@ -140,13 +140,13 @@ impl Authority {
     }
 
     /// Proposes a command on behalf of an operator.
-    pub(crate) fn order(&self, command: Command) -> Result<oneshot::Receiver<(u64, Outcome)>, Hindrance> {
+    pub(crate) fn submit(&self, command: Command) -> Result<oneshot::Receiver<(u64, Outcome)>, Rejection> {
         self.core.lock().propose(Proposal { request: RequestId::default(), command }, None)
     }
 
     /// Returns the commands that are proposed but not yet committed.
-    pub(crate) fn under_way(&self) -> Vec<Command> {
-        self.core.lock().under_way.iter().map(|entry| entry.proposal.command.clone()).collect()
+    pub(crate) fn uncommitted(&self) -> Vec<Command> {
+        self.core.lock().uncommitted.iter().map(|entry| entry.proposal.command.clone()).collect()
     }
 
     /// Stops or resumes committing entries.
@@ -160,8 +160,8 @@ impl Authority {
     }
 
     /// Withholds new states from a node until `until_ms`. The leader still responds to its other requests.
-    pub(crate) fn keep_uninformed(&self, node: NodeId, until_ms: u64) {
-        self.core.lock().news.withhold(node, until_ms);
+    pub(crate) fn withhold_states(&self, node: NodeId, until_ms: u64) {
+        self.core.lock().deliveries.withhold(node, until_ms);
     }
 
     /// Replaces the leader. Only the first `kept` uncommitted entries survive. The new leader lags behind the log for
@@ -175,7 +175,7 @@ impl Authority {
         let (doing, serving) = (self.clone(), self.clone());
         tokio::join!(
             self.keep_applying(),
-            self.keep_looking(),
+            self.keep_ticking(),
             duties::run(doing, connector),
             service::serve(serving, listener)
         );
@@ -185,29 +185,29 @@ impl Authority {
         loop {
             tokio::time::sleep(Duration::from_millis(1)).await;
             let mut core = self.core.lock();
-            let mut is_news = false;
-            while !core.is_stalled && core.under_way.front().is_some_and(|entry| entry.at_ms <= now_ms()) {
-                let Some(entry) = core.under_way.pop_front() else { break };
+            let mut has_committed = false;
+            while !core.is_stalled && core.uncommitted.front().is_some_and(|entry| entry.at_ms <= now_ms()) {
+                let Some(entry) = core.uncommitted.pop_front() else { break };
                 let outcome = core.apply(entry.index, &entry.proposal);
                 // The proposer may have stopped waiting for the outcome.
                 drop(entry.done.send((entry.index, outcome)));
-                is_news = true;
+                has_committed = true;
             }
-            if is_news {
+            if has_committed {
                 self.publish(&mut core);
             }
         }
     }
 
     fn publish(&self, core: &mut Core) {
-        let Core { news, state, random, .. } = core;
-        news.tell(now_ms(), state, |(least, most)| random.random_range(least..=most));
+        let Core { deliveries, state, random, .. } = core;
+        deliveries.schedule(now_ms(), state, |(least, most)| random.random_range(least..=most));
         self.states.send_replace(Arc::clone(state));
     }
 
-    async fn keep_looking(&self) {
+    async fn keep_ticking(&self) {
         loop {
-            self.core.lock().look();
+            self.core.lock().tick();
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }
@@ -217,7 +217,7 @@ impl Core {
     fn apply(&mut self, index: u64, proposal: &Proposal) -> Outcome {
         let mut state = ClusterState::clone(&self.state);
         let outcome = state.apply(index, proposal);
-        self.trace.tell(now_ms(), "applied", &(index, &proposal.command, &outcome));
+        self.trace.log(now_ms(), "applied", &(index, &proposal.command, &outcome));
         self.state = Arc::new(state);
         self.former.push_back(Arc::clone(&self.state));
         if self.former.len() > FORMER_STATES {
@@ -231,41 +231,41 @@ impl Core {
     }
 
     /// Appends a proposal to the log. If `by` is set, the proposal is rejected unless that term is still current.
-    fn propose(&mut self, proposal: Proposal, by: Option<u64>) -> Result<oneshot::Receiver<(u64, Outcome)>, Hindrance> {
-        self.look();
+    fn propose(&mut self, proposal: Proposal, by: Option<u64>) -> Result<oneshot::Receiver<(u64, Outcome)>, Rejection> {
+        self.tick();
         if by.is_some_and(|by| by != self.leadership.term) || !self.leadership.book.is_caught_up() {
-            return Err(Hindrance::NotNow);
+            return Err(Rejection::NotNow);
         }
         let (_, state) = self.leadership.seen(&self.state);
         let nodes = taken_from(&proposal.command, &state);
         let taking = match nodes.is_empty() {
             true => None,
-            false => Some(self.leadership.book.take_from(nodes, lease_clock_ms()).map_err(|_| Hindrance::Holds)?),
+            false => Some(self.leadership.book.take_from(nodes, lease_clock_ms()).map_err(|_| Rejection::Holds)?),
         };
         self.last_index += 1;
         let index = self.last_index;
         if let Some(taking) = taking {
             self.leadership.book.placed(taking, index);
         }
-        let commit_ms = self.manners.commit_ms;
-        let earliest = self.under_way.back().map_or(0, |entry| entry.at_ms);
+        let commit_ms = self.delays.commit_ms;
+        let earliest = self.uncommitted.back().map_or(0, |entry| entry.at_ms);
         let at_ms = earliest.max(now_ms() + self.draw(commit_ms));
         let (done, waiting) = oneshot::channel();
-        self.under_way.push_back(Entry { index, at_ms, proposal, done });
+        self.uncommitted.push_back(Entry { index, at_ms, proposal, done });
         Ok(waiting)
     }
 
     fn change_leader(&mut self, kept: usize, behind_ms: u64, deposed_ms: u64) {
-        let lost = self.under_way.split_off(kept.min(self.under_way.len()));
+        let lost = self.uncommitted.split_off(kept.min(self.uncommitted.len()));
         self.last_index -= lost.len() as u64;
         let (now, clock) = (now_ms(), lease_clock_ms());
         // The new leader starts from an older state, and commits the surviving entries only after `behind_ms`.
         let behind = (behind_ms > 0).then(|| (now + behind_ms, Arc::clone(&self.former[self.former.len() / 2])));
-        for entry in &mut self.under_way {
+        for entry in &mut self.uncommitted {
             entry.at_ms = entry.at_ms.max(now + behind_ms);
         }
-        self.trace.tell(now, "another leader", &(self.leadership.term + 1, lost.len(), self.last_index, behind_ms));
-        let leadership = self.leadership.successor(&self.manners, self.last_index, clock, behind);
+        self.trace.log(now, "another leader", &(self.leadership.term + 1, lost.len(), self.last_index, behind_ms));
+        let leadership = self.leadership.successor(&self.delays, self.last_index, clock, behind);
         let former = std::mem::replace(&mut self.leadership, leadership);
         let nodes = self.state.nodes.keys().copied().filter(|_| self.random.random_bool(0.5)).collect();
         let state = Arc::clone(&self.state);
@@ -275,14 +275,14 @@ impl Core {
         }
     }
 
-    fn look(&mut self) {
+    fn tick(&mut self) {
         let (now, clock) = (now_ms(), lease_clock_ms());
-        self.leadership.look(now, clock, &self.state);
+        self.leadership.tick(now, clock, &self.state);
         if self.deposed.as_ref().is_some_and(|deposed| now >= deposed.until_ms) {
             self.deposed = None;
         }
         if let Some(deposed) = &mut self.deposed {
-            deposed.look(clock);
+            deposed.tick(clock);
         }
     }
 }

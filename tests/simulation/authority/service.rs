@@ -16,14 +16,14 @@ use serde::Serialize;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::{AUTHORITY, Authority, CLUSTER, Hindrance};
+use super::{AUTHORITY, Authority, CLUSTER, Rejection};
 use crate::{
-    chance::{lease_clock_ms, now_ms},
+    determinism::{lease_clock_ms, now_ms},
     net::SimulatedListener,
 };
 
 /// The interval at which a blocked proposal is retried, for example while it waits for a lease to end.
-const LOOK: Duration = Duration::from_millis(25);
+const RETRY_INTERVAL: Duration = Duration::from_millis(25);
 
 pub(super) async fn serve(authority: Authority, listener: SimulatedListener) {
     let welcome = |hello: &Hello| {
@@ -47,7 +47,7 @@ impl Service for Authority {
                 Err(_) => Handled::Failed(Fault::Malformed),
             },
             Method::Watch => match wire::decode::<WatchRequest>(&call.body) {
-                Ok(request) => Handled::later(async move { encode(&authority.watched(request, from).await) }),
+                Ok(request) => Handled::later(async move { encode(&authority.poll_state(request, from).await) }),
                 Err(_) => Handled::Failed(Fault::Malformed),
             },
             Method::Leases => Handled::later(async move { encode(&authority.leases().await?) }),
@@ -65,10 +65,10 @@ impl Authority {
         let renewal = &request.renewal;
         let (term, admission, round) = {
             let mut core = self.core.lock();
-            core.look();
+            core.tick();
             let clock = lease_clock_ms();
             let newest = Arc::clone(&core.state);
-            let round_ms = core.manners.round_ms;
+            let round_ms = core.delays.round_ms;
             let round = core.draw(round_ms);
             let (leadership, state) = match &mut core.deposed {
                 Some(deposed) if deposed.nodes.contains(&renewal.node) => {
@@ -91,7 +91,7 @@ impl Authority {
         let round_ms = lease_clock_ms();
         sleep(Duration::from_millis(round - round / 3)).await;
         let mut core = self.core.lock();
-        core.look();
+        core.tick();
         let clock = lease_clock_ms();
         if core.leadership.term == term {
             let state = core.leadership.seen(&core.state).1;
@@ -118,13 +118,13 @@ impl Authority {
             let proposed = self.core.lock().propose(proposal.clone(), None);
             match proposed {
                 Ok(waiting) => break waiting,
-                Err(Hindrance::NotNow) => {}
-                Err(Hindrance::Holds) => self.turn_away(&proposal.command),
+                Err(Rejection::NotNow) => {}
+                Err(Rejection::Holds) => self.turn_away(&proposal.command),
             }
             if deadline.has_passed() {
                 return Err(Fault::NoLeader);
             }
-            sleep(LOOK).await;
+            sleep(RETRY_INTERVAL).await;
         };
         match timeout(deadline.remaining(), waiting).await {
             Ok(Ok((index, outcome))) => Ok(ProposeReply { index, outcome: outcome.map_err(Fault::Rejected) }),
@@ -139,13 +139,13 @@ impl Authority {
     }
 
     /// Handles a state poll. New states are returned only after the polling node's simulated delay.
-    async fn watched(&self, request: WatchRequest, from: Option<NodeId>) -> WatchReply {
+    async fn poll_state(&self, request: WatchRequest, from: Option<NodeId>) -> WatchReply {
         let mut states = self.states.subscribe();
         let until = Deadline::after(Duration::from_millis(request.timeout_ms.into()));
         let state = loop {
             states.mark_unchanged();
             let now = now_ms();
-            let next_ms = match self.core.lock().news.heard(from.unwrap_or_default(), request.since, now) {
+            let next_ms = match self.core.lock().deliveries.heard(from.unwrap_or_default(), request.since, now) {
                 Ok(state) => break Some(state),
                 Err(next_ms) => next_ms,
             };
@@ -163,12 +163,12 @@ impl Authority {
     async fn leases(&self) -> Result<LeasesReply, Fault> {
         let (term, round) = {
             let mut core = self.core.lock();
-            let round_ms = core.manners.round_ms;
+            let round_ms = core.delays.round_ms;
             (core.leadership.term, core.draw(round_ms))
         };
         sleep(Duration::from_millis(round)).await;
         let mut core = self.core.lock();
-        core.look();
+        core.tick();
         if core.leadership.term != term || !core.leadership.book.is_caught_up() {
             return Err(Fault::NoLeader);
         }

@@ -5,7 +5,7 @@ use ringhold_model::cluster::Command;
 use ringhold_rpc::Deadline;
 
 use super::{DOWN_MS, Director, Ending};
-use crate::{chance::now_ms, control::ORDER_MAX, hosts::HostId, strike::both_ways, world::World};
+use crate::{control::COMMAND_TIMEOUT, determinism::now_ms, hosts::HostId, strike::both_ways, world::World};
 
 impl Director {
     /// Sets the scenario's crash point on some nodes, including nodes that are down now.
@@ -20,7 +20,7 @@ impl Director {
         for at in 0..world.nodes.len() {
             let machine = &world.nodes[at];
             if machine.process.is_some() && machine.disk.is_frozen() {
-                world.trace.tell(now_ms(), "reaches", &(machine.id, world.scenario.crash_point));
+                world.trace.log(now_ms(), "reaches", &(machine.id, world.scenario.crash_point));
                 world.crash_node(at, true);
                 self.later(DOWN_MS, Ending::Start(at));
             }
@@ -35,6 +35,8 @@ impl Director {
             world.nodes.iter().map(|node| node.host).filter(|host| *host != leader.host).collect();
         self.cut(world, &both_ways(&[leader.host], &others));
         let command = Command::SetWeight { node: leader.id, weight: None };
-        world.hosts.spawn(leader.host, async move { drop(control.propose(command, Deadline::after(ORDER_MAX)).await) });
+        world
+            .hosts
+            .spawn(leader.host, async move { drop(control.propose(command, Deadline::after(COMMAND_TIMEOUT)).await) });
     }
 }

@@ -5,7 +5,7 @@
 use rand::Rng as _;
 
 use super::{Director, Ending};
-use crate::{chance::now_ms, control::Control, hosts::HostId, scenario::Trouble, strike::both_ways, world::World};
+use crate::{control::Control, determinism::now_ms, hosts::HostId, scenario::Trouble, strike::both_ways, world::World};
 
 impl Director {
     pub(super) fn isolate(&mut self, world: &World) {
@@ -24,7 +24,7 @@ impl Director {
             self.cut_until(world, &both_ways(&[router.host], &[leader, others].concat()), until_ms);
         }
         if let Control::Authority(authority, _) = &world.control {
-            authority.keep_uninformed(machine.id, until_ms);
+            authority.withhold_states(machine.id, until_ms);
         }
         if self.troubles.contains(&Trouble::LeaderChange) {
             self.endings.push((self.random.random_range(within_ms), Ending::ChangeLeader));

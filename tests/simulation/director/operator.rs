@@ -10,7 +10,9 @@ use ringhold_model::{
 use tokio::sync::oneshot;
 
 use super::{Director, Ending, LONG_MS};
-use crate::{chance::now_ms, control::AGAIN_MS, machines::address, rest::unrest, world::World};
+use crate::{
+    control::RETRY_MS, convergence::convergence_problems, determinism::now_ms, machines::address, world::World,
+};
 
 impl Director {
     pub(super) fn drain(&mut self, world: &mut World) {
@@ -21,7 +23,7 @@ impl Director {
             Some(node) => Command::Drain { node: *node, cancel: true },
             None => Command::Drain { node: self.any_node(world), cancel: false },
         };
-        world.order(command);
+        world.submit(command);
     }
 
     pub(super) fn join(&mut self, world: &mut World) {
@@ -32,14 +34,14 @@ impl Director {
 
     /// Repeats operator commands that may have been lost on their way to the leader: the registration of a joining node
     /// and, after healing, the resumption of range moves.
-    pub(crate) fn see_through(&mut self, world: &mut World, is_healed: bool) {
-        if !now_ms().is_multiple_of(AGAIN_MS) {
+    pub(crate) fn repeat_commands(&mut self, world: &mut World, is_healed: bool) {
+        if !now_ms().is_multiple_of(RETRY_MS) {
             return;
         }
         let state = world.state();
         if is_healed && state.settings.moves_paused {
             let patch = SettingsPatch { moves_paused: Some(false), ..SettingsPatch::default() };
-            world.order(Command::PatchSettings { patch });
+            world.submit(Command::PatchSettings { patch });
         }
         let Some((host, birth)) = self.joining else { return };
         match state.nodes.iter().find(|(_, node)| node.birth == birth) {
@@ -49,7 +51,7 @@ impl Director {
             }
             None => {
                 let addresses = Addresses { rpc: address(host), health: String::new() };
-                world.order(Command::Register { birth, addresses, zone: String::new(), weight: 100 });
+                world.submit(Command::Register { birth, addresses, zone: String::new(), weight: 100 });
             }
         }
     }
@@ -60,7 +62,8 @@ impl Director {
         let machine = &world.nodes[at];
         let Some(process) = machine.process.clone() else { return };
         // A careful operator restarts one node at a time, and only in a healthy cluster.
-        let is_careless = world.scenario.is_faultless && (self.has_leaving_node() || !unrest(world, false).is_empty());
+        let is_careless =
+            world.scenario.is_faultless && (self.has_leaving_node() || !convergence_problems(world, false).is_empty());
         if is_careless || self.leaving.iter().any(|(leaving, _)| *leaving == at) {
             return;
         }
@@ -97,10 +100,10 @@ impl Director {
             1 => patch.replication_factor = Some(self.random.random_range(1..=3)),
             2 => patch.fill_bytes_per_s = Some([0, 500, 5_000][self.random.random_range(0..3)]),
             _ => {
-                world.order(Command::CancelMoves);
+                world.submit(Command::CancelMoves);
                 return;
             }
         }
-        world.order(Command::PatchSettings { patch });
+        world.submit(Command::PatchSettings { patch });
     }
 }

@@ -4,7 +4,7 @@
 use rand::{Rng as _, seq::index::sample};
 
 use super::{Director, Ending};
-use crate::{rest::unrest, strike::both_ways, world::World};
+use crate::{convergence::convergence_problems, strike::both_ways, world::World};
 
 /// Duration of the pause. The longer ones outlast the lease, and the two seconds after which peers report a node.
 const PAUSE_MS: (u64, u64) = (1_000, 7_000);
@@ -18,7 +18,7 @@ const DOWN_MS: (u64, u64) = (500, 4_000);
 impl Director {
     /// Does nothing while replicas are missing: a crash could then lose data legitimately.
     pub(super) fn overlap(&mut self, world: &mut World) {
-        if !unrest(world, false).is_empty() {
+        if !convergence_problems(world, false).is_empty() {
             return;
         }
         let pair = sample(&mut self.random, world.nodes.len(), 2);

@@ -22,8 +22,8 @@ impl Director {
         let others: Vec<_> = world.nodes.iter().filter(|machine| machine.id != leader.id).collect();
         let (late, late_ms) = (others[self.random.random_range(0..others.len())].host, self.draw(LATE_MS));
         world.net.set_latency(leader.host, late, Some((late_ms, late_ms)));
-        self.later(SLOW_MS, Ending::Quicken(leader.host, late));
-        world.order(Command::RemoveNode { node: leader.id, force: true });
+        self.later(SLOW_MS, Ending::RestoreLink(leader.host, late));
+        world.submit(Command::RemoveNode { node: leader.id, force: true });
     }
 
     /// Kills the removed node as soon as another node has received the membership that ends the joint configuration.

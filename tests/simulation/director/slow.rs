@@ -3,11 +3,11 @@
 use rand::Rng as _;
 
 use super::{Director, Ending, LONG_MS};
-use crate::{control::Control, hosts::HostId, net::BEARABLE_MS, world::World};
+use crate::{control::Control, hosts::HostId, net::TOLERATED_MS, world::World};
 
 /// The one-way latency of most slow links, which the cluster must tolerate. `FAR_LINK_MS` is for the rare slower links.
-const LINK_MS: (u64, u64) = (20, BEARABLE_MS);
-const FAR_LINK_MS: (u64, u64) = (BEARABLE_MS, 800);
+const LINK_MS: (u64, u64) = (20, TOLERATED_MS);
+const FAR_LINK_MS: (u64, u64) = (TOLERATED_MS, 800);
 /// The delay before each turn of a host with a slow processor.
 const LATE_MS: (u64, u64) = (5, 200);
 /// The duration of a stall of a node's disk.
@@ -34,7 +34,7 @@ impl Director {
         let until_ms = self.until(LONG_MS);
         for (from, to) in links.iter().copied().chain(back).filter(|(from, to)| from != to) {
             world.net.set_latency(from, to, Some((least, most)));
-            self.endings.push((until_ms, Ending::Quicken(from, to)));
+            self.endings.push((until_ms, Ending::RestoreLink(from, to)));
         }
     }
 
@@ -42,7 +42,7 @@ impl Director {
     pub(super) fn slow_processor(&mut self, world: &mut World, host: HostId) {
         let late_ms = self.draw(LATE_MS);
         world.hosts.set_late_ms(host, late_ms);
-        self.later(LONG_MS, Ending::Hasten(host));
+        self.later(LONG_MS, Ending::RestoreProcessor(host));
     }
 
     /// Cuts all links to a host, or all links from it.
@@ -57,7 +57,7 @@ impl Director {
     pub(super) fn slow_disk(&mut self, world: &World) {
         let disk = world.control.host().is_none().then(|| self.random.random_range(0..world.nodes.len()));
         set_stalled(world, disk, true);
-        self.later(if disk.is_some() { SYNC_MS } else { COMMIT_MS }, Ending::Flow(disk));
+        self.later(if disk.is_some() { SYNC_MS } else { COMMIT_MS }, Ending::UnstallDisk(disk));
     }
 }
 

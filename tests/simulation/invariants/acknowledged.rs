@@ -1,20 +1,20 @@
 //! An acknowledged write stays readable until it is overwritten or removed, unless all replicas of its range are lost.
 
-use super::writes::Story;
+use super::writes::Histories;
 
-pub(super) fn check(story: &Story<'_>) -> Vec<String> {
-    if story.has_evictions {
+pub(super) fn check(histories: &Histories<'_>) -> Vec<String> {
+    if histories.has_evictions {
         return Vec::new();
     }
     let mut found = Vec::new();
-    for tale in &story.tales {
-        for look in tale.looks.iter().filter(|look| look.version.is_none()) {
-            let before = tale.writes.values().filter(|write| write.done_ms.is_some_and(|done| done < look.began_ms));
+    for history in &histories.keys {
+        for read in history.observations.iter().filter(|read| read.version.is_none()) {
+            let before = history.writes.values().filter(|write| write.done_ms.is_some_and(|done| done < read.began_ms));
             let Some(last) = before.max_by_key(|write| write.began_ms) else { continue };
-            let is_excused = tale.may_be_removed_between(last.began_ms, look.ended_ms)
-                || story.losses.any_between(tale.range, last.began_ms, look.ended_ms);
+            let is_excused = history.may_be_removed_between(last.began_ms, read.ended_ms)
+                || histories.losses.any_between(history.range, last.began_ms, read.ended_ms);
             if !is_excused {
-                found.push(format!("{} ({:?}): {last:?} is lost: {}", tale.name, tale.range, look.told));
+                found.push(format!("{} ({:?}): {last:?} is lost: {}", history.name, history.range, read.description));
             }
         }
     }

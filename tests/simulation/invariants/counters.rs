@@ -3,43 +3,43 @@
 
 use ringhold_router::simulated::Answer;
 
-use super::writes::{Story, range_of};
+use super::writes::{Histories, range_of};
 use crate::{
     client::name,
     history::{Call, Event, value_of},
 };
 
-pub(super) fn check(story: &Story<'_>) -> Vec<String> {
-    let work = &story.world.work;
-    (work.keys..work.keys + work.counter_keys).flat_map(|key| of_one(story, key)).collect()
+pub(super) fn check(histories: &Histories<'_>) -> Vec<String> {
+    let work = &histories.world.work;
+    (work.keys..work.keys + work.counter_keys).flat_map(|key| of_one(histories, key)).collect()
 }
 
-fn of_one(story: &Story<'_>, key: usize) -> Vec<String> {
+fn of_one(histories: &Histories<'_>, key: usize) -> Vec<String> {
     // A loss or an eviction resets the counter, so its values cannot be checked.
-    if story.has_evictions || story.losses.any_between(range_of(story.world, key), 0, u64::MAX) {
+    if histories.has_evictions || histories.losses.any_between(range_of(histories.world, key), 0, u64::MAX) {
         return Vec::new();
     }
-    let events: Vec<&Event> = story.events.iter().filter(|event| event.key == Some(key)).collect();
+    let events: Vec<&Event> = histories.events.iter().filter(|event| event.key == Some(key)).collect();
     let mut found = Vec::new();
     for event in &events {
-        let (sum, own) = match (&event.call, &event.answer) {
+        let (sum, own) = match (&event.call, &event.response) {
             (Call::Increment, Answer::Counted(sum, _)) => (*sum, 1),
             (Call::Get { .. }, Answer::Miss) => (0, 0),
-            (Call::Get { .. }, answer) => match value_of(answer) {
+            (Call::Get { .. }, response) => match value_of(response) {
                 Some((sum, _)) => (sum as i64, 0),
                 None => continue,
             },
             _ => continue,
         };
         let others = || events.iter().filter(|other| other.call == Call::Increment && !std::ptr::eq(**other, *event));
-        let is_counted = |other: &Event| matches!(other.answer, Answer::Counted(..));
+        let is_counted = |other: &Event| matches!(other.response, Answer::Counted(..));
         let least = others().filter(|other| is_counted(other) && other.ended_ms < event.began_ms).count() as i64 + own;
         let perhaps = others().filter(|other| other.began_ms <= event.ended_ms);
-        let most = perhaps.filter(|other| !matches!(other.answer, Answer::Refused(_))).count() as i64 + own;
+        let most = perhaps.filter(|other| !matches!(other.response, Answer::Refused(_))).count() as i64 + own;
         if sum < least || sum > most {
             found.push(format!("{}: {sum} is not between {least} and {most}: {event:?}", name(key)));
         }
-        let is_twin = |other: &Event| matches!(other.answer, Answer::Counted(counted, _) if counted == sum);
+        let is_twin = |other: &Event| matches!(other.response, Answer::Counted(counted, _) if counted == sum);
         let twin = others().find(|other| own == 1 && is_twin(other));
         if let Some(twin) = twin {
             found.push(format!("{}: {sum} came twice: {event:?} and {twin:?}", name(key)));

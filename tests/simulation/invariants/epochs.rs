@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ringhold_model::{Epoch, NodeId, RangeId};
 
 use super::Running;
-use crate::{chance::now_ms, world::World};
+use crate::{determinism::now_ms, world::World};
 
 /// The highest epoch of each range so far, for each node incarnation and, under `None`, for the replicated state.
 #[derive(Default)]
@@ -14,7 +14,7 @@ pub(super) struct Epochs {
 }
 
 impl Epochs {
-    pub(super) fn look(&mut self, world: &World, running: &[Running<'_>]) -> Vec<String> {
+    pub(super) fn check(&mut self, world: &World, running: &[Running<'_>]) -> Vec<String> {
         let mut found = Vec::new();
         let mut take = |who, range, epoch: Epoch| {
             let highest = self.seen.entry((who, range)).or_insert(epoch);

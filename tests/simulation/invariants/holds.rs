@@ -7,7 +7,7 @@ use ringhold_model::{NodeId, RouterId, key::key_hash};
 use super::Running;
 use crate::{
     bank::{ACCOUNTS, name},
-    chance::now_ms,
+    determinism::now_ms,
     world::World,
 };
 
@@ -23,10 +23,10 @@ struct Hold {
 
 /// The holds that existed at the last check, each with the time at which it was first seen.
 #[derive(Default)]
-pub(super) struct Seen(BTreeMap<Hold, u64>);
+pub(super) struct Invariant(BTreeMap<Hold, u64>);
 
-impl Seen {
-    pub(super) fn look(&mut self, world: &World, running: &[Running<'_>]) -> Vec<String> {
+impl Invariant {
+    pub(super) fn check(&mut self, world: &World, running: &[Running<'_>]) -> Vec<String> {
         if world.scenario.transactions == 0.0 {
             return Vec::new();
         }

@@ -5,37 +5,37 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ringhold_model::{NodeId, wire::NodeStatus};
 
-use crate::{chance::now_ms, world::World};
+use crate::{determinism::now_ms, world::World};
 
 #[derive(Default)]
-pub(super) struct Seen {
+pub(super) struct Invariant {
     /// For each term, the followers of each leader.
     followed: BTreeMap<u64, BTreeMap<NodeId, BTreeSet<NodeId>>>,
     /// The term that must last until the end of the run.
     lasting: Option<u64>,
 }
 
-impl Seen {
-    pub(super) fn look(&mut self, world: &World) -> Vec<String> {
+impl Invariant {
+    pub(super) fn check(&mut self, world: &World) -> Vec<String> {
         let mut found = Vec::new();
         if world.control.host().is_some() {
             return found;
         }
-        let told =
+        let statuses =
             world.nodes.iter().filter_map(|machine| Some((machine.id, machine.process.as_ref()?.control.status())));
-        let told: Vec<(NodeId, NodeStatus)> = told.collect();
+        let statuses: Vec<(NodeId, NodeStatus)> = statuses.collect();
         // A node can learn of a leader before it has entered that leader's term, so check the leader's own status.
         let leads = |id: NodeId, term| {
-            told.iter().any(|(of, status)| (*of, status.leader, status.term) == (id, Some(id), term))
+            statuses.iter().any(|(of, status)| (*of, status.leader, status.term) == (id, Some(id), term))
         };
-        for (id, status) in &told {
+        for (id, status) in &statuses {
             let is_heard = |leader: &NodeId| status.voters.contains(id) && leads(*leader, status.term);
             let Some(leader) = status.leader.filter(is_heard) else { continue };
             let followed = self.followed.entry(status.term).or_default();
             if !followed.entry(leader).or_default().insert(*id) {
                 continue;
             }
-            world.trace.tell(now_ms(), "follows", &(id, leader, status.term));
+            world.trace.log(now_ms(), "follows", &(id, leader, status.term));
             let has_led = |followers: &&BTreeSet<NodeId>| followers.len() > status.voters.len() / 2;
             if followed.values().filter(has_led).count() > 1 {
                 found.push(format!("{} term {} had two leaders: {followed:?}", now_ms(), status.term));

@@ -5,15 +5,15 @@ use std::collections::BTreeMap;
 
 use ringhold_model::NodeId;
 
-use crate::{chance::now_ms, world::World};
+use crate::{determinism::now_ms, world::World};
 
 /// For each node incarnation, the engine's `overdrawn` totals (records and bytes) from when it was last within its
 /// limits.
 #[derive(Default)]
-pub(super) struct Seen(BTreeMap<(NodeId, u64), (u64, u64)>);
+pub(super) struct Invariant(BTreeMap<(NodeId, u64), (u64, u64)>);
 
-impl Seen {
-    pub(super) fn look(&mut self, world: &World) -> Vec<String> {
+impl Invariant {
+    pub(super) fn check(&mut self, world: &World) -> Vec<String> {
         let mut found = Vec::new();
         for machine in &world.nodes {
             let Some(engine) = machine.process.as_ref().and_then(|process| process.node.engine()) else { continue };

@@ -5,22 +5,22 @@ use std::collections::BTreeMap;
 
 use ringhold_model::{NodeId, RangeId, cluster::RangeRecord};
 
-use crate::{chance::now_ms, world::World};
+use crate::{determinism::now_ms, world::World};
 
 /// For each range, its number of resets and whether a running node had its data at the last check.
 #[derive(Default)]
-pub(super) struct Seen {
+pub(super) struct Invariant {
     ranges: BTreeMap<RangeId, (u32, bool)>,
 }
 
-pub(super) fn look(seen: &mut Seen, world: &mut World) -> Vec<String> {
+pub(super) fn check(seen: &mut Invariant, world: &mut World) -> Vec<String> {
     let (state, mut found) = (world.state(), Vec::new());
     for (at, record) in state.ranges.iter().enumerate() {
         let (range, is_held) = (RangeId(at as u16), is_held(world, record));
         let (resets, was_held) = seen.ranges.insert(range, (record.resets, is_held)).unwrap_or((0, is_held));
         if resets != record.resets || (was_held && !is_held) {
             world.losses.add(range, now_ms());
-            world.trace.tell(now_ms(), "lost", &range);
+            world.trace.log(now_ms(), "lost", &range);
             if world.scenario.is_idle {
                 found.push(format!("{} {range:?} lost its data although a node that held it is alive", now_ms()));
             }

@@ -20,18 +20,18 @@ mod places;
 mod primaries;
 mod removed;
 mod resets;
-mod rule_book;
 mod served;
 mod shown;
 mod stale;
 mod starts;
+mod state_machine;
 mod transactions;
 mod writes;
 
 use ringhold_node::{engine::range_status::RangeStatus, simulated::Simulated};
 
 pub(crate) use self::limits::excess;
-use crate::{chance::now_ms, history::Event, machines::NodeMachine, world::World};
+use crate::{determinism::now_ms, history::Event, machines::NodeMachine, world::World};
 
 /// A snapshot of a node whose process is running and not paused.
 struct Running<'a> {
@@ -56,42 +56,42 @@ impl<'a> Running<'a> {
 
 /// The state of the invariants that are checked throughout the run.
 #[derive(Default)]
-pub(crate) struct Watch {
+pub(crate) struct Monitor {
     epochs: epochs::Epochs,
-    holds: holds::Seen,
-    leaders: leaders::Seen,
-    limits: limits::Seen,
-    losses: losses::Seen,
-    resets: resets::Seen,
-    rule_book: rule_book::Seen,
-    shown: shown::Seen,
+    holds: holds::Invariant,
+    leaders: leaders::Invariant,
+    limits: limits::Invariant,
+    losses: losses::Invariant,
+    resets: resets::Invariant,
+    state_machine: state_machine::Invariant,
+    shown: shown::Invariant,
     violations: Vec<String>,
 }
 
 /// The interval between checks. A violation lasts longer than this, because the messages that could end it take at
 /// least as long.
-const LOOK_EVERY_MS: u64 = 3;
+const CHECK_INTERVAL_MS: u64 = 3;
 /// The maximum number of violations that a run reports. More would add no information.
 const VIOLATIONS_MAX: usize = 20;
 
-impl Watch {
-    pub(crate) fn look(&mut self, world: &mut World) {
-        if !now_ms().is_multiple_of(LOOK_EVERY_MS) {
+impl Monitor {
+    pub(crate) fn check(&mut self, world: &mut World) {
+        if !now_ms().is_multiple_of(CHECK_INTERVAL_MS) {
             return;
         }
-        let mut found = losses::look(&mut self.losses, world);
+        let mut found = losses::check(&mut self.losses, world);
         let running = Running::all(world);
-        self.shown.look(world, &running);
-        found.extend(self.epochs.look(world, &running));
-        found.extend(primaries::look(world, &running));
-        found.extend(leases::look(world, &running));
-        found.extend(self.holds.look(world, &running));
-        found.extend(parts::look(world, &running));
-        found.extend(self.limits.look(world));
-        found.extend(self.resets.look(world));
-        found.extend(self.rule_book.look(world));
-        found.extend(self.leaders.look(world));
-        found.extend(starts::look(world));
+        self.shown.sample(world, &running);
+        found.extend(self.epochs.check(world, &running));
+        found.extend(primaries::check(world, &running));
+        found.extend(leases::check(world, &running));
+        found.extend(self.holds.check(world, &running));
+        found.extend(parts::check(world, &running));
+        found.extend(self.limits.check(world));
+        found.extend(self.resets.check(world));
+        found.extend(self.state_machine.check(world));
+        found.extend(self.leaders.check(world));
+        found.extend(starts::check(world));
         let room = VIOLATIONS_MAX.saturating_sub(self.violations.len());
         self.violations.extend(found.into_iter().take(room));
     }
@@ -110,20 +110,20 @@ impl Watch {
 pub(crate) fn judge(world: &World) -> (Vec<String>, u64) {
     let mut events = world.work.history.events();
     events.extend(world.shown());
-    let story = writes::Story::new(world, &events);
-    let worst = served::worst(&story);
+    let histories = writes::Histories::new(world, &events);
+    let worst = served::worst(&histories);
     let checks = [
-        phantoms::check(&story),
-        acknowledged::check(&story),
-        stale::check(&story),
-        monotonic::check(&story),
-        removed::check(&story),
-        claims::check(&story),
-        counters::check(&story),
-        listings::check(&story),
-        places::check(&story),
-        transactions::check(&story),
-        served::check(&story, worst.as_ref()),
+        phantoms::check(&histories),
+        acknowledged::check(&histories),
+        stale::check(&histories),
+        monotonic::check(&histories),
+        removed::check(&histories),
+        claims::check(&histories),
+        counters::check(&histories),
+        listings::check(&histories),
+        places::check(&histories),
+        transactions::check(&histories),
+        served::check(&histories, worst.as_ref()),
     ];
     let found = checks.into_iter().flatten().take(VIOLATIONS_MAX).collect();
     (found, worst.map_or(0, |gap| gap.longest_ms))

@@ -1,17 +1,17 @@
 //! Reads are monotonic: after any client has read a version of a key, no client reads an older one.
 
-use super::writes::Story;
+use super::writes::Histories;
 
-pub(super) fn check(story: &Story<'_>) -> Vec<String> {
+pub(super) fn check(histories: &Histories<'_>) -> Vec<String> {
     let mut found = Vec::new();
-    for tale in &story.tales {
-        for look in &tale.looks {
-            let Some(seen) = look.version else { continue };
-            let earlier = tale.looks.iter().find(|earlier| {
-                earlier.ended_ms < look.began_ms && earlier.version.is_some_and(|version| version > seen)
+    for history in &histories.keys {
+        for read in &history.observations {
+            let Some(seen) = read.version else { continue };
+            let earlier = history.observations.iter().find(|earlier| {
+                earlier.ended_ms < read.began_ms && earlier.version.is_some_and(|version| version > seen)
             });
             if let Some(earlier) = earlier {
-                found.push(format!("{}: {} and after it {}", tale.name, earlier.told, look.told));
+                found.push(format!("{}: {} and after it {}", history.name, earlier.description, read.description));
             }
         }
     }

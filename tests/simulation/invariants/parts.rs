@@ -7,11 +7,11 @@ use ringhold_node::replica::Role;
 use super::Running;
 use crate::{
     bank::{ACCOUNTS, name},
-    chance::now_ms,
+    determinism::now_ms,
     world::World,
 };
 
-pub(super) fn look(world: &World, running: &[Running<'_>]) -> Option<String> {
+pub(super) fn check(world: &World, running: &[Running<'_>]) -> Option<String> {
     if !world.scenario.is_faultless {
         return None;
     }

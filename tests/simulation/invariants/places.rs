@@ -2,14 +2,14 @@
 
 use ringhold_harness::linear::judge::{Verdict, check as judge};
 
-use super::writes::{Story, range_of_name};
+use super::writes::{Histories, range_of_name};
 
-pub(super) fn check(story: &Story<'_>) -> Vec<String> {
-    let (world, mut found) = (story.world, Vec::new());
+pub(super) fn check(histories: &Histories<'_>) -> Vec<String> {
+    let (world, mut found) = (histories.world, Vec::new());
     for (place, operations) in world.work.places.all() {
         let range = range_of_name(world, world.work.counters, &place.key);
         // A loss or an eviction resets the value, so its history cannot be checked.
-        if story.has_evictions || story.losses.any_between(range, 0, u64::MAX) {
+        if histories.has_evictions || histories.losses.any_between(range, 0, u64::MAX) {
             continue;
         }
         let verdict = judge(&operations);

@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use ringhold_model::{NodeId, RangeId};
 
 use super::Running;
-use crate::{chance::now_ms, world::World};
+use crate::{determinism::now_ms, world::World};
 
-pub(super) fn look(world: &World, running: &[Running<'_>]) -> Vec<String> {
+pub(super) fn check(world: &World, running: &[Running<'_>]) -> Vec<String> {
     let state = world.state();
     let mut serving: BTreeMap<RangeId, Vec<NodeId>> = BTreeMap::new();
     let mut found = Vec::new();

@@ -8,11 +8,11 @@ use ringhold_model::{
     cluster::{ClusterState, RangeRecord},
 };
 
-use crate::{chance::now_ms, machines::NodeMachine, world::World};
+use crate::{determinism::now_ms, machines::NodeMachine, world::World};
 
 /// The nodes that the leader could grant a lease, and each range's record at the last check.
 #[derive(Default)]
-pub(super) struct Seen {
+pub(super) struct Invariant {
     reached: BTreeMap<NodeId, Reached>,
     records: BTreeMap<RangeId, RangeRecord>,
     /// The index of the last log entry that was checked.
@@ -27,8 +27,8 @@ struct Reached {
     well_since_ms: Option<u64>,
 }
 
-impl Seen {
-    pub(super) fn look(&mut self, world: &World) -> Vec<String> {
+impl Invariant {
+    pub(super) fn check(&mut self, world: &World) -> Vec<String> {
         for machine in &world.nodes {
             let process = machine.process.as_ref().filter(|process| process.control.incarnation().is_some());
             let Some(process) = process.filter(|_| is_heard(world, machine)) else {
@@ -44,11 +44,11 @@ impl Seen {
         // replicas.
         let states = world.states_since(self.applied);
         self.applied = states.last().map_or(self.applied, |state| state.applied);
-        let patience_ms = u64::from(world.scenario.reset_after_s) * 1_000;
-        states.iter().flat_map(|state| self.begun_again(state, patience_ms)).collect()
+        let timeout_ms = u64::from(world.scenario.reset_after_s) * 1_000;
+        states.iter().flat_map(|state| self.begun_again(state, timeout_ms)).collect()
     }
 
-    fn begun_again(&mut self, state: &ClusterState, patience_ms: u64) -> Vec<String> {
+    fn begun_again(&mut self, state: &ClusterState, timeout_ms: u64) -> Vec<String> {
         let mut found = Vec::new();
         for (at, record) in state.ranges.iter().enumerate() {
             let range = RangeId(at as u16);
@@ -56,7 +56,7 @@ impl Seen {
             if before.resets == record.resets {
                 continue;
             }
-            let is_well = |node: &NodeId| self.well_since_ms(node).is_some_and(|since| since + patience_ms < now_ms());
+            let is_well = |node: &NodeId| self.well_since_ms(node).is_some_and(|since| since + timeout_ms < now_ms());
             let well: Vec<NodeId> = before.in_sync.iter().map(|member| member.node).filter(is_well).collect();
             if !well.is_empty() {
                 found.push(format!("{} {range:?} began again although {well:?} held it", now_ms()));
@@ -76,7 +76,9 @@ fn is_heard(world: &World, machine: &NodeMachine) -> bool {
     let (near, net) = (machine.host, &world.net);
     let is_fine = match world.control.host() {
         Some(far) => net.is_fine(near, far) && net.is_fine(far, near),
-        None => world.nodes.iter().all(|other| net.is_bearable(near, other.host) && net.is_bearable(other.host, near)),
+        None => {
+            world.nodes.iter().all(|other| net.is_tolerated(near, other.host) && net.is_tolerated(other.host, near))
+        }
     };
     is_fine && world.hosts.is_fine(near)
 }

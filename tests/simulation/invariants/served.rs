@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use ringhold_model::RangeId;
 use ringhold_router::simulated::Answer;
 
-use super::writes::{Story, range_of};
+use super::writes::{Histories, range_of};
 use crate::{
-    chance::now_ms,
+    determinism::now_ms,
     history::{Call, Event},
     world::World,
 };
@@ -20,8 +20,8 @@ pub(super) struct Gap {
     range: RangeId,
 }
 
-pub(super) fn check(story: &Story<'_>, worst: Option<&Gap>) -> Vec<String> {
-    let bound_ms = story.world.serves_since.map_or(u64::MAX, |(_, bound_ms)| bound_ms);
+pub(super) fn check(histories: &Histories<'_>, worst: Option<&Gap>) -> Vec<String> {
+    let bound_ms = histories.world.serves_since.map_or(u64::MAX, |(_, bound_ms)| bound_ms);
     let broken = worst.filter(|gap| gap.longest_ms > bound_ms);
     let told = broken.map(|Gap { longest_ms, from_ms, range }| {
         format!("{range:?} stood from {from_ms} ms on for {longest_ms} ms, not for {bound_ms} ms at most")
@@ -31,20 +31,20 @@ pub(super) fn check(story: &Story<'_>, worst: Option<&Gap>) -> Vec<String> {
 
 /// Returns the longest outage of any range. An outage runs from the start of a request to the first successful response
 /// to that request, to a later one, or to one that was still in flight when it ended.
-pub(super) fn worst(story: &Story<'_>) -> Option<Gap> {
-    let (since_ms, _) = story.world.serves_since?;
+pub(super) fn worst(histories: &Histories<'_>) -> Option<Gap> {
+    let (since_ms, _) = histories.world.serves_since?;
     let mut asked: BTreeMap<RangeId, Vec<&Event>> = BTreeMap::new();
-    for event in story.events.iter().filter(|event| event.began_ms >= since_ms) {
+    for event in histories.events.iter().filter(|event| event.began_ms >= since_ms) {
         if let Some(key) = event.key.filter(|_| needs_primary(&event.call)) {
-            asked.entry(range_of(story.world, key)).or_default().push(event);
+            asked.entry(range_of(histories.world, key)).or_default().push(event);
         }
     }
     let gaps = asked.iter().flat_map(|(range, events)| {
         events.iter().map(|event| {
             let is_later = |other: &&&Event| other.began_ms >= event.began_ms || other.ended_ms > event.ended_ms;
-            let served = events.iter().filter(is_later).filter(|other| is_good(&other.answer));
+            let served = events.iter().filter(is_later).filter(|other| is_good(&other.response));
             let ended_ms = served.map(|other| other.ended_ms).min().unwrap_or_else(now_ms);
-            let from_ms = stands_from(story.world, event.began_ms).min(ended_ms);
+            let from_ms = outage_start(histories.world, event.began_ms).min(ended_ms);
             Gap { longest_ms: ended_ms - from_ms, from_ms, range: *range }
         })
     });
@@ -53,7 +53,7 @@ pub(super) fn worst(story: &Story<'_>) -> Option<Gap> {
 
 /// Returns the start of an outage. Between regions, even a healthy write takes up to two round trips, so if a node
 /// crashes within that time, the outage starts at the crash.
-fn stands_from(world: &World, began_ms: u64) -> u64 {
+fn outage_start(world: &World, began_ms: u64) -> u64 {
     let usual_ms = began_ms..began_ms + 4 * world.scenario.apart_ms.unwrap_or(0);
     world.crashes_ms.iter().copied().find(|at_ms| usual_ms.contains(at_ms)).unwrap_or(began_ms)
 }
@@ -63,8 +63,8 @@ const fn needs_primary(call: &Call) -> bool {
 }
 
 /// Returns whether a response shows that the range is served. That includes `Overloaded` from a full node.
-fn is_good(answer: &Answer) -> bool {
-    match answer {
+fn is_good(response: &Answer) -> bool {
+    match response {
         Answer::Refused(why) => why == "Overloaded",
         Answer::Unknown(_) => false,
         _ => true,

@@ -8,28 +8,36 @@ use ringhold_router::simulated::Answer;
 
 use super::Running;
 use crate::{
-    chance::now_ms,
     client::name,
+    determinism::now_ms,
     history::{Call, Event},
     world::World,
 };
 
 /// The interval between samples.
-const LOOK_EVERY_MS: u64 = 12;
+const SAMPLE_INTERVAL_MS: u64 = 12;
 /// The base of the client ids of samples, which no real client uses.
-const LOOKER: usize = 2_000;
+const SAMPLER_ID: usize = 2_000;
+
+/// One key on one incarnation of a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Source {
+    node: NodeId,
+    boot: u64,
+    key: usize,
+}
 
 /// The samples so far. Of a series of equal samples only the first and last are kept, because those between them cannot
 /// reveal another violation.
 #[derive(Default)]
-pub(super) struct Seen {
-    last: BTreeMap<(NodeId, u64, usize), Event>,
+pub(super) struct Invariant {
+    last: BTreeMap<Source, Event>,
     before: Vec<Event>,
 }
 
-impl Seen {
-    pub(super) fn look(&mut self, world: &World, running: &[Running<'_>]) {
-        if !now_ms().is_multiple_of(LOOK_EVERY_MS) {
+impl Invariant {
+    pub(super) fn sample(&mut self, world: &World, running: &[Running<'_>]) {
+        if !now_ms().is_multiple_of(SAMPLE_INTERVAL_MS) {
             return;
         }
         let (state, work) = (world.state(), &world.work);
@@ -41,23 +49,23 @@ impl Seen {
                     continue;
                 };
                 if let Some(shown) = node.shows(namespace, &name, (hash, range.epoch)) {
-                    let answer = shown.map_or(Answer::Miss, |(value, version)| Answer::Hit(value, version));
-                    self.take((machine.id, machine.boot, key), answer);
+                    let response = shown.map_or(Answer::Miss, |(value, version)| Answer::Hit(value, version));
+                    self.take(Source { node: machine.id, boot: machine.boot, key }, response);
                 }
             }
         }
     }
 
-    fn take(&mut self, by: (NodeId, u64, usize), answer: Answer) {
-        let (client, now) = (LOOKER + by.0.0 as usize, now_ms());
+    fn take(&mut self, by: Source, response: Answer) {
+        let (client, now) = (SAMPLER_ID + by.node.0 as usize, now_ms());
         let call = Call::Get { is_strict: false };
-        let look = Event { client, key: Some(by.2), call, answer, began_ms: now, ended_ms: now };
-        let is_first = self.last.get(&by).is_none_or(|last| last.answer != look.answer);
+        let sample = Event { client, key: Some(by.key), call, response, began_ms: now, ended_ms: now };
+        let is_first = self.last.get(&by).is_none_or(|last| last.response != sample.response);
         if is_first {
             self.before.extend(self.last.remove(&by));
-            self.before.push(look.clone());
+            self.before.push(sample.clone());
         }
-        self.last.insert(by, look);
+        self.last.insert(by, sample);
     }
 
     pub(super) fn events(&self) -> impl Iterator<Item = Event> + '_ {

@@ -1,8 +1,8 @@
 //! A node starts from whatever a crash has left on its disk.
 
-use crate::{chance::now_ms, machines::NodeMachine, world::World};
+use crate::{determinism::now_ms, machines::NodeMachine, world::World};
 
-pub(super) fn look(world: &World) -> Vec<String> {
+pub(super) fn check(world: &World) -> Vec<String> {
     let failure = |machine: &NodeMachine| {
         Some(format!("{} {:?} does not start again: {}", now_ms(), machine.id, machine.disk.start_failure()?))
     };

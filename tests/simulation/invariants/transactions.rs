@@ -8,15 +8,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     holds::BLOCKED_MAX_MS,
-    writes::{Story, range_of_name},
+    writes::{Histories, range_of_name},
 };
 use crate::bank::{ACCOUNTS, Operation, Outcome, name};
 
 /// For each operation, by its index, the operations that must come before it.
 type Order = BTreeMap<usize, BTreeSet<usize>>;
 
-pub(super) fn check(story: &Story<'_>) -> Vec<String> {
-    let world = story.world;
+pub(super) fn check(histories: &Histories<'_>) -> Vec<String> {
+    let world = histories.world;
     if world.scenario.transactions == 0.0 {
         return Vec::new();
     }
@@ -24,7 +24,7 @@ pub(super) fn check(story: &Story<'_>) -> Vec<String> {
     let (mut found, mut whole) = (Vec::new(), Order::new());
     for account in 0..ACCOUNTS {
         let range = range_of_name(world, world.work.counters, &name(account));
-        let lost_ms = story.losses.first(range).filter(|_| !world.scenario.is_faultless);
+        let lost_ms = histories.losses.first(range).filter(|_| !world.scenario.is_faultless);
         let operations = before(lost_ms.unwrap_or(u64::MAX), &operations);
         match order_of(account, &operations).and_then(|order| serialize(&order, &operations).map(|()| order)) {
             Ok(order) => order.into_iter().for_each(|(at, before)| whole.entry(at).or_default().extend(before)),

@@ -32,44 +32,44 @@ pub(super) struct Removal {
 
 /// An observation of a key's state, by a read or through the response to a conditional write or a delete.
 #[derive(Clone, Debug)]
-pub(super) struct Look {
+pub(super) struct Observation {
     pub(super) began_ms: u64,
     pub(super) ended_ms: u64,
     /// The observed version, or `None` if the key was missing.
     pub(super) version: Option<Version>,
     /// The observed value, if the response contained it.
     pub(super) value: Option<u64>,
-    pub(super) told: String,
+    pub(super) description: String,
 }
 
 /// The history of one key.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Tale {
+pub(super) struct KeyHistory {
     pub(super) name: String,
     pub(super) range: RangeId,
     pub(super) writes: BTreeMap<u64, Write>,
     pub(super) removals: Vec<Removal>,
-    pub(super) looks: Vec<Look>,
+    pub(super) observations: Vec<Observation>,
     /// The values of writes that certainly had no effect.
     pub(super) refused: Vec<u64>,
 }
 
 /// The history of all keys.
-pub(super) struct Story<'a> {
+pub(super) struct Histories<'a> {
     pub(super) world: &'a World,
     pub(super) events: &'a [Event],
     /// The histories of the plain keys, indexed by key number.
-    pub(super) tales: Vec<Tale>,
+    pub(super) keys: Vec<KeyHistory>,
     pub(super) losses: &'a Losses,
     /// Whether the scenario has an item limit, so that records can be evicted.
     pub(super) has_evictions: bool,
 }
 
-impl<'a> Story<'a> {
+impl<'a> Histories<'a> {
     pub(super) fn new(world: &'a World, events: &'a [Event]) -> Self {
-        let tales = (0..world.work.keys).map(|key| tale(world, events, key)).collect();
+        let keys = (0..world.work.keys).map(|key| history(world, events, key)).collect();
         let has_evictions = world.scenario.max_items > 0;
-        Self { world, events, tales, losses: &world.losses, has_evictions }
+        Self { world, events, keys, losses: &world.losses, has_evictions }
     }
 }
 
@@ -82,42 +82,42 @@ pub(super) fn range_of_name(world: &World, namespace: NamespaceId, name: &str) -
     state.range_of(key_hash(state.hash_seed, namespace, name))
 }
 
-fn tale(world: &World, events: &[Event], key: usize) -> Tale {
-    let mut tale = Tale { name: name(key), range: range_of(world, key), ..Tale::default() };
+fn history(world: &World, events: &[Event], key: usize) -> KeyHistory {
+    let mut history = KeyHistory { name: name(key), range: range_of(world, key), ..KeyHistory::default() };
     for event in events {
         match &event.call {
-            _ if event.key == Some(key) => tale.take(event),
-            Call::Clear => tale.removals.push(removal(event)),
-            Call::RemoveByTag { tag } if *tag == tag_of(key) => tale.removals.push(removal(event)),
+            _ if event.key == Some(key) => history.take(event),
+            Call::Clear => history.removals.push(removal(event)),
+            Call::RemoveByTag { tag } if *tag == tag_of(key) => history.removals.push(removal(event)),
             _ => {}
         }
     }
-    for look in &tale.looks {
-        let write = look.value.and_then(|value| tale.writes.get_mut(&value));
+    for read in &history.observations {
+        let write = read.value.and_then(|value| history.writes.get_mut(&value));
         if let Some(write) = write {
-            write.done_ms = Some(write.done_ms.map_or(look.ended_ms, |done| done.min(look.ended_ms)));
-            write.version = write.version.or(look.version);
+            write.done_ms = Some(write.done_ms.map_or(read.ended_ms, |done| done.min(read.ended_ms)));
+            write.version = write.version.or(read.version);
         }
     }
-    tale
+    history
 }
 
 /// Converts a call to a removal. A failed removal may have been applied partially, whatever error it returned.
 fn removal(event: &Event) -> Removal {
-    let is_done = matches!(event.answer, Answer::Removed(_) | Answer::Deleted(_));
+    let is_done = matches!(event.response, Answer::Removed(_) | Answer::Deleted(_));
     Removal { began_ms: event.began_ms, done_ms: is_done.then_some(event.ended_ms) }
 }
 
-impl Tale {
+impl KeyHistory {
     fn take(&mut self, event: &Event) {
-        match (&event.call, &event.answer) {
+        match (&event.call, &event.response) {
             (Call::Set { value, .. } | Call::Load { value, .. }, Answer::Refused(_)) => self.refused.push(*value),
             (Call::Set { value, .. } | Call::Load { value, .. }, Answer::Conflict(version)) => {
                 self.refused.push(*value);
-                self.look(event, *version, None);
+                self.observe(event, *version, None);
             }
-            (Call::Set { value, .. } | Call::Load { value, .. }, answer) => {
-                let version = if let Answer::Stored(version) = answer { Some(*version) } else { None };
+            (Call::Set { value, .. } | Call::Load { value, .. }, response) => {
+                let version = if let Answer::Stored(version) = response { Some(*version) } else { None };
                 let write = Write {
                     began_ms: event.began_ms,
                     done_ms: version.map(|_| event.ended_ms),
@@ -126,33 +126,33 @@ impl Tale {
                 };
                 self.writes.insert(*value, write);
                 if matches!(event.call, Call::Set { if_absent: true, .. }) && version.is_some() {
-                    self.look(event, None, None);
+                    self.observe(event, None, None);
                 }
             }
             (Call::Delete, Answer::Deleted(false)) => {
-                self.look(event, None, None);
+                self.observe(event, None, None);
             }
             (Call::Delete, Answer::Refused(_)) => {}
             (Call::Delete, _) => self.removals.push(removal(event)),
-            (Call::Get { .. }, Answer::Miss) => self.look(event, None, None),
-            (Call::Get { .. }, answer) => {
-                if let Some((value, version)) = value_of(answer) {
-                    self.look(event, Some(version), Some(value));
+            (Call::Get { .. }, Answer::Miss) => self.observe(event, None, None),
+            (Call::Get { .. }, response) => {
+                if let Some((value, version)) = value_of(response) {
+                    self.observe(event, Some(version), Some(value));
                 }
             }
             _ => {}
         }
     }
 
-    fn look(&mut self, event: &Event, version: Option<Version>, value: Option<u64>) {
-        self.looks.push(Look {
+    fn observe(&mut self, event: &Event, version: Option<Version>, value: Option<u64>) {
+        self.observations.push(Observation {
             began_ms: event.began_ms,
             ended_ms: event.ended_ms,
             version,
             value,
-            told: format!(
+            description: format!(
                 "client {} {:?} {:?} {}..{}",
-                event.client, event.call, event.answer, event.began_ms, event.ended_ms
+                event.client, event.call, event.response, event.began_ms, event.ended_ms
             ),
         });
     }

@@ -10,7 +10,7 @@ use bytes::{Buf as _, Bytes};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::Net;
-use crate::chance::now_ms;
+use crate::determinism::now_ms;
 
 /// The number of unread bytes in one direction at which the writer blocks.
 const WINDOW_BYTES: usize = 1 << 20;
@@ -46,8 +46,8 @@ impl SimulatedStream {
         }
         let at_ms = now_ms() + state.latency_ms(from, to);
         if let Some(pipe) = state.pipes.get_mut(&self.writes) {
-            let at_ms = pipe.flying.back().map_or(at_ms, |(at, _)| at_ms.max(*at));
-            pipe.flying.push_back((at_ms, None));
+            let at_ms = pipe.in_flight.back().map_or(at_ms, |(at, _)| at_ms.max(*at));
+            pipe.in_flight.push_back((at_ms, None));
             state.busy.insert(self.writes);
         }
     }
@@ -100,8 +100,8 @@ impl AsyncWrite for SimulatedStream {
         let at_ms = now_ms() + state.latency_ms(from, to);
         if let Some(pipe) = state.pipes.get_mut(&self.writes) {
             pipe.bytes += count;
-            let at_ms = pipe.flying.back().map_or(at_ms, |(at, _)| at_ms.max(*at));
-            pipe.flying.push_back((at_ms, Some(Bytes::copy_from_slice(&bytes[..count]))));
+            let at_ms = pipe.in_flight.back().map_or(at_ms, |(at, _)| at_ms.max(*at));
+            pipe.in_flight.push_back((at_ms, Some(Bytes::copy_from_slice(&bytes[..count]))));
         }
         state.busy.insert(self.writes);
         Poll::Ready(Ok(count))

@@ -38,9 +38,9 @@ async fn a_rotation_fails_no_request_and_its_overlap_can_be_nothing() {
     let (api, admin) = (cluster.api(), admin(&cluster));
     let (id, first) = made(&admin, json!({"scopes": ["read"]})).await;
     let rotate = async |body: Value| {
-        let answer = admin.post(&format!("/api/keys/{id}/rotate"), &body).await.ok();
-        assert!(answer["key"]["old_text_ends_at"].is_string(), "{answer}");
-        answer["api_key"].as_str().expect("a text").to_owned()
+        let response = admin.post(&format!("/api/keys/{id}/rotate"), &body).await.ok();
+        assert!(response["key"]["old_text_ends_at"].is_string(), "{response}");
+        response["api_key"].as_str().expect("a text").to_owned()
     };
     let second = rotate(json!({})).await;
     assert_eq!([status(&api, &first).await, status(&api, &second).await], [200, 200], "both, for a while");
@@ -55,15 +55,15 @@ async fn the_list_shows_everything_but_the_texts() {
     let admin = admin(&cluster);
     let body = json!({"scopes": ["read", "write"], "namespaces": ["a"], "key_patterns": ["b:*"], "expires_in": 3_600});
     let (id, text) = made(&admin, body).await;
-    let answer = admin.get("/api/keys").await;
-    let list = answer.ok();
+    let response = admin.get("/api/keys").await;
+    let list = response.ok();
     assert_eq!((list["total_keys"].as_u64(), list["keys"][0]["id"].as_str()), (Some(1), Some(id.as_str())));
     assert_eq!(list["keys"][0]["scopes"], json!(["read", "write"]));
     assert_eq!(list["keys"][0]["namespaces"], json!(["a"]));
     assert_eq!(list["keys"][0]["key_patterns"], json!(["b:*"]));
     assert!(list["keys"][0]["expires_at"].is_string());
     let secret = text.splitn(3, '_').nth(2).expect("mark, id and secret");
-    assert!(!answer.text.contains(secret) && !answer.text.contains(FIRST_KEY), "{}", answer.text);
+    assert!(!response.text.contains(secret) && !response.text.contains(FIRST_KEY), "{}", response.text);
 }
 
 #[tokio::test]
@@ -71,13 +71,13 @@ async fn what_is_wrong_with_a_key_is_said_and_nothing_is_made() {
     let cluster = guarded().await;
     let admin = admin(&cluster);
     let refused = admin.post("/api/keys", &json!({"scopes": []})).await;
-    assert_eq!(refused.faults(), ["missing body.name", "too_short body.scopes"]);
+    assert_eq!(refused.validation_errors(), ["missing body.name", "too_short body.scopes"]);
     let bound = json!({"name": "n", "scopes": ["admin"], "namespaces": ["a"]});
-    assert_eq!(admin.post("/api/keys", &bound).await.faults(), ["value_error body.scopes"]);
-    assert_eq!(admin.delete("/api/keys/xyz").await.faults(), ["string_pattern_mismatch path.id"]);
+    assert_eq!(admin.post("/api/keys", &bound).await.validation_errors(), ["value_error body.scopes"]);
+    assert_eq!(admin.delete("/api/keys/xyz").await.validation_errors(), ["string_pattern_mismatch path.id"]);
     let narrowed = json!({"name": "n", "scopes": ["read"], "namespace": "shop", "expires": 60});
     assert_eq!(
-        admin.post("/api/keys", &narrowed).await.faults(),
+        admin.post("/api/keys", &narrowed).await.validation_errors(),
         ["extra_forbidden body.expires", "extra_forbidden body.namespace"],
         "what narrows a right is never dropped"
     );

@@ -45,7 +45,7 @@ pub fn admin(cluster: &Cluster) -> Api {
 /// Creates an API key and returns its id and its secret text.
 pub async fn made(admin: &Api, mut body: Value) -> (String, String) {
     body["name"] = json!("a key of the tests");
-    let answer = admin.post("/api/keys", &body).await.ok();
+    let response = admin.post("/api/keys", &body).await.ok();
     let text = |value: &Value| value.as_str().expect("a text").to_owned();
-    (text(&answer["key"]["id"]), text(&answer["api_key"]))
+    (text(&response["key"]["id"]), text(&response["api_key"]))
 }

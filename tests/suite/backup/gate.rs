@@ -12,7 +12,7 @@ use axum::{
 };
 use ringhold_harness::{
     client::{Api, builder},
-    wait::PATIENCE,
+    wait::TIMEOUT,
 };
 use serde_json::{Map, Value};
 use tokio::{net::TcpListener, task::JoinSet};
@@ -82,7 +82,7 @@ impl Gate {
     }
 
     pub(super) async fn reached(&self) {
-        tokio::time::timeout(PATIENCE, self.reached.cancelled()).await.expect("the request arrives");
+        tokio::time::timeout(TIMEOUT, self.reached.cancelled()).await.expect("the request arrives");
     }
 
     pub(super) fn open(&self) {

@@ -32,7 +32,7 @@ async fn an_older_router_gets_a_list_as_a_json_array() {
         assert_eq!(cluster.api().get("/api/cache/get/l").await.ok()["cache_item"]["structure"], "list");
         let node = Direct::at_level(cluster.nodes[0].rpc, level);
         let router = RouterId(level.0.into());
-        let ask = async |action| node.again(&state, Backend::Memory, router, "l", action, shown).await.unwrap();
+        let ask = async |action| node.retry(&state, Backend::Memory, router, "l", action, shown).await.unwrap();
         assert_eq!(ask(Action::Get).await, (Kind::List, LIST.to_vec()));
         if level == FeatureLevel::V2 {
             assert_eq!(ask(Action::Pick(Pick::Count)).await.0, Kind::List);

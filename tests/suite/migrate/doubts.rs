@@ -85,10 +85,10 @@ async fn databases_are_found_without_info_and_doubted_if_they_cannot_be_seen() {
     migrate(&cluster, &format!("redis://bare:p@{at}/0"), 0, &["2 existed"]);
     migrate(&cluster, &format!("redis://some:p@{at}"), 1, &["Copied 1 key;", "database 3 holds keys"]);
 
-    let answering = |start: &'static str, answer: Vec<u8>| {
+    let answering = |start: &'static str, response: Vec<u8>| {
         relay::start(at, move |command, reply| {
             if command.starts_with(start) {
-                reply.clone_from(&answer);
+                reply.clone_from(&response);
             }
         })
     };

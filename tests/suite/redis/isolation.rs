@@ -6,7 +6,7 @@ use std::{
 };
 
 use futures_util::future::{join, join_all};
-use ringhold_harness::{resp::Client, wait::PATIENCE};
+use ringhold_harness::{resp::Client, wait::TIMEOUT};
 
 use super::login::Login;
 use crate::{access::guarded, shared};
@@ -87,7 +87,7 @@ async fn single_reads_never_go_back_behind_a_transaction() {
         let (mut keys, mut isolated_from) = ((0..KEYS).cycle(), begin);
         while steps_seen < 150 {
             let (at, start) = (keys.next().expect("a cycle has no end"), Instant::now());
-            assert!(start - begin < PATIENCE, "the reader has seen only {steps_seen} transactions");
+            assert!(start - begin < TIMEOUT, "the reader has seen only {steps_seen} transactions");
             let seen = numbers(&reader.call(&format!("GET step:{at}")).await)[0];
             if start.elapsed() >= STALL {
                 isolated_from = Instant::now() + AVOIDED_MAX;

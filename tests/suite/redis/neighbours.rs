@@ -18,7 +18,7 @@ fn tenant(namespace: &str) -> Value {
 async fn a_burst_in_one_namespace_disconnects_no_subscriber_of_another() {
     let router = |router: &mut ringhold_router::Options| {
         require_credentials(router);
-        (router.workers, router.request_timeout) = (1, ringhold_harness::wait::PATIENCE);
+        (router.workers, router.request_timeout) = (1, ringhold_harness::wait::TIMEOUT);
     };
     let cluster = Cluster::start_with(Options { nodes: 1, router, ..Options::default() }).await;
     Client::admin(&cluster).await;

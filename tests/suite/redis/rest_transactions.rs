@@ -40,8 +40,8 @@ async fn transfers_over_both_protocols_keep_their_sum() {
                 {"op": "incr", "key": format!("mixed:{to}"), "by": 3},
                 {"op": "set", "key": key, "value": value(from) - 3, "if_version": version},
             ]);
-            let answer = transact(&api, transfer).await;
-            assert!(matches!(answer.status, 200 | 409), "{}", answer.text);
+            let response = transact(&api, transfer).await;
+            assert!(matches!(response.status, 200 | 409), "{}", response.text);
             let blind = json!([{"op": "incr", "key": key}, {"op": "incr", "key": format!("mixed:{to}"), "by": -1}]);
             results(&api, blind).await;
         }
@@ -67,7 +67,7 @@ async fn clients_that_disconnect_leave_no_part() {
     const CLIENTS: u64 = 10;
     // The timeout is long, because a disconnected client could not report that its transaction timed out on a busy
     // machine.
-    let router = |router: &mut ringhold_router::Options| router.request_timeout = wait::PATIENCE;
+    let router = |router: &mut ringhold_router::Options| router.request_timeout = wait::TIMEOUT;
     let cluster = Cluster::start_with(Options { router, ..Options::default() }).await;
     let api = cluster.api();
     let body = (0..KEYS).map(|at| json!({"op": "incr", "key": format!("gone:{at}")})).collect::<Value>().to_string();

@@ -144,7 +144,7 @@ async fn status_after_waiting(router: fn(&mut ringhold_router::Options), token_l
 async fn the_wait_for_a_connection_slot_ends_with_the_credential_or_the_request_timeout() {
     let patient = |router: &mut ringhold_router::Options| {
         require_credentials(router);
-        (router.connections_max, router.request_timeout) = (1, wait::PATIENCE);
+        (router.connections_max, router.request_timeout) = (1, wait::TIMEOUT);
     };
     let hasty = |router: &mut ringhold_router::Options| {
         require_credentials(router);

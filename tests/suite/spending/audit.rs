@@ -59,8 +59,8 @@ async fn the_log_outlives_the_leader() {
     let leader = cluster.leader().await;
     cluster.nodes[leader].kill();
     let log = ringhold_harness::wait::until("the log from another node", async || {
-        let answer = cluster.api().get("/api/audit").await;
-        (answer.status == 200).then(|| answer.json())
+        let response = cluster.api().get("/api/audit").await;
+        (response.status == 200).then(|| response.json())
     });
     let log = log.await;
     assert_eq!((&log["total_entries"], &entries(&log)[0]["action"]), (&json!(1), &json!("config.change")));

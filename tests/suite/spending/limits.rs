@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
 use ringhold_harness::{
-    client::{Answer, Api},
+    client::{Api, Response},
     cluster::{Cluster, Options},
     wait,
 };
@@ -46,8 +46,8 @@ async fn let_through(routers: [&Api; 2], counts: [usize; 2]) -> usize {
 
 /// Returns a parameter of a rate limit header such as `"requests";r=980;t=59`.
 #[track_caller]
-fn member(answer: &Answer, header: &str, name: &str) -> u64 {
-    let text = answer.header(header).unwrap_or_else(|| panic!("no {header}"));
+fn member(response: &Response, header: &str, name: &str) -> u64 {
+    let text = response.header(header).unwrap_or_else(|| panic!("no {header}"));
     let mut members = text.strip_prefix("\"requests\";").expect("the policy's name").split(';');
     let value = members.find_map(|member| member.strip_prefix(name)?.strip_prefix('='));
     value.and_then(|value| value.parse().ok()).unwrap_or_else(|| panic!("{header}: {text}"))
@@ -72,9 +72,9 @@ async fn two_routers_let_through_what_one_would_however_the_load_is_spread() {
         assert!((1..=60).contains(&wait) && wait == member(&refused, "ratelimit", "t"));
         assert_eq!(first.get("/readyz").await.status, 200, "probes are free");
     }
-    let answer = from_address(&routers[0], 5).get("/api/cache/keys").await;
+    let response = from_address(&routers[0], 5).get("/api/cache/keys").await;
     assert_eq!(
-        (answer.status, member(&answer, "ratelimit", "r")),
+        (response.status, member(&response, "ratelimit", "r")),
         (200, LIMIT as u64 - 1),
         "others are none the worse"
     );

@@ -4,12 +4,12 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use reqwest::Method;
-use ringhold_harness::client::{Answer, Api};
+use ringhold_harness::client::{Api, Response};
 use serde_json::{Value, json};
 
 use crate::shared;
 
-async fn allow(name: &str, quota: &Value) -> Answer {
+async fn allow(name: &str, quota: &Value) -> Response {
     let api = shared::calm().api();
     api.send(api.request(Method::PUT, &format!("/api/namespaces/{name}/quota")).json(quota)).await
 }
@@ -21,7 +21,7 @@ async fn limited(quota: Value) -> (String, Api) {
     (name, api)
 }
 
-async fn set(api: &Api, key: &str, value: Value) -> Answer {
+async fn set(api: &Api, key: &str, value: Value) -> Response {
     api.post("/api/cache/set", &json!({"key": key, "value": value})).await
 }
 
@@ -75,7 +75,7 @@ async fn values_have_a_size_and_operations_a_rate() {
     };
     let reads = join_all((0..12).map(read)).await;
     let (refused, waited) =
-        reads.iter().find(|(answer, _)| answer.status != 200).expect("a batch takes all of a second");
+        reads.iter().find(|(response, _)| response.status != 200).expect("a batch takes all of a second");
     refused.refused(429, "quota_exceeded");
     assert!(*waited >= Duration::from_millis(100), "who asks again at once is held back: {waited:?}");
     assert_eq!(refused.header("retry-after"), Some("1"));
@@ -85,6 +85,6 @@ async fn values_have_a_size_and_operations_a_rate() {
 
 #[tokio::test]
 async fn what_is_no_quota_is_refused() {
-    assert_eq!(allow("a", &json!({"max_items": -1})).await.faults(), ["greater_than_equal body.max_items"]);
-    assert!(allow("a%20b", &json!({})).await.faults()[0].ends_with("path.namespace"));
+    assert_eq!(allow("a", &json!({"max_items": -1})).await.validation_errors(), ["greater_than_equal body.max_items"]);
+    assert!(allow("a%20b", &json!({})).await.validation_errors()[0].ends_with("path.namespace"));
 }

@@ -2,7 +2,7 @@
 
 use reqwest::Method;
 use ringhold_harness::{
-    client::{Answer, Api},
+    client::{Api, Response},
     cluster::{Cluster, Options},
 };
 use ringhold_model::config::CacheConfig;
@@ -15,7 +15,7 @@ async fn cluster(max_items: u64, max_memory: u64) -> Cluster {
     cluster
 }
 
-async fn set_quota(api: &Api, quota: Value) -> Answer {
+async fn set_quota(api: &Api, quota: Value) -> Response {
     api.send(api.request(Method::PUT, "/api/namespaces/sessions/quota").json(&quota)).await
 }
 
@@ -53,10 +53,10 @@ async fn sessions_live_beside_a_page_cache_and_a_quota_call_leaves_their_reserva
 async fn more_than_half_is_refused_and_health_warns_when_the_limits_win() {
     let cluster = cluster(600, 200_000).await;
     let api = cluster.api();
-    assert_eq!(set_quota(&api, json!({"reserved_items": 451})).await.faults(), ["value_error body"]);
+    assert_eq!(set_quota(&api, json!({"reserved_items": 451})).await.validation_errors(), ["value_error body"]);
     set_quota(&api, json!({"reserved_items": 450})).await.ok();
     let lowered = api.send(api.request(Method::PATCH, "/api/cache/config").json(&json!({"max_items": 599}))).await;
-    assert_eq!(lowered.faults(), ["value_error body"]);
+    assert_eq!(lowered.validation_errors(), ["value_error body"]);
 
     write(&cluster.api().in_namespace("sessions"), 2, &json!("x".repeat(1_000))).await;
     let warnings = reservation_warnings(&api).await;

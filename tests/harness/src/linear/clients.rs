@@ -19,36 +19,36 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     judge::{Input, OPERATIONS_MAX, Operation, Output, Verdict, check},
-    kinds::{Answer, Place},
+    kinds::{Outcome, Place},
 };
 use crate::{
     fleet::Router,
-    http::{Connection, Reply, bare, json},
-    oracle::book::member,
+    http::{Connection, Response, bare, json},
+    oracle::book::json_field,
     resp, wait,
 };
 
 /// The number of concurrent clients per key.
 const CLIENTS: usize = 4;
 /// The timeout of each request.
-const PATIENCE: Duration = Duration::from_secs(8);
+const TIMEOUT: Duration = Duration::from_secs(8);
 
 /// A set of running clients. Each client works on one key through one router.
 #[derive(Debug)]
 pub struct Clients {
-    record: Arc<Record>,
+    record: Arc<History>,
     stop: CancellationToken,
     thread: Option<JoinHandle<()>>,
 }
 
 #[derive(Debug, Default)]
-struct Record {
+struct History {
     /// A logical clock that ticks whenever an operation begins or ends.
     now: AtomicU64,
     by_key: Mutex<BTreeMap<String, Vec<Operation>>>,
 }
 
-impl Record {
+impl History {
     fn tick(&self) -> u64 {
         self.now.fetch_add(1, Ordering::SeqCst)
     }
@@ -66,7 +66,7 @@ impl Clients {
     /// Starts REST clients on `keys`, which nothing else may write, and Redis clients on structure members, a lock and
     /// a counter. Each client sleeps for `pause` between operations, so that the bounded history spans the whole test.
     pub fn start(routers: &[Router], keys: Vec<String>, pause: Duration) -> Self {
-        let (record, stop) = (Arc::new(Record::default()), CancellationToken::new());
+        let (record, stop) = (Arc::new(History::default()), CancellationToken::new());
         let routers: Vec<_> = routers.iter().map(|router| (router.address(), router.redis())).collect();
         let (written, stopped) = (Arc::clone(&record), stop.clone());
         let places =
@@ -143,7 +143,7 @@ struct Client {
 }
 
 impl Client {
-    async fn run(self, record: Arc<Record>, stop: CancellationToken) {
+    async fn run(self, record: Arc<History>, stop: CancellationToken) {
         let mut random = StdRng::seed_from_u64(self.number as u64);
         let (mut connection, mut stream, mut claim) = (None, None, None::<String>);
         for n in 1_i64.. {
@@ -162,18 +162,18 @@ impl Client {
                 _ => Input::Claim,
             };
             let begin = record.tick();
-            let answer = match &self.place {
+            let outcome = match &self.place {
                 Some(place) => self.command(place, &mut stream, input).await,
-                None => self.ask(&mut connection, input, token.as_deref(), &mut claim).await,
+                None => self.request_over_rest(&mut connection, input, token.as_deref(), &mut claim).await,
             };
             let end = record.tick();
-            let goes_on = match answer {
+            let has_capacity = match outcome {
                 // An operation that certainly had no effect is left out of the history.
-                Answer::NotApplied => true,
-                Answer::Unknown => record.add(&self.key, Operation { input, output: None, begin, end: u64::MAX }),
-                Answer::Known(output) => record.add(&self.key, Operation { input, output: Some(output), begin, end }),
+                Outcome::NotApplied => true,
+                Outcome::Unknown => record.add(&self.key, Operation { input, output: None, begin, end: u64::MAX }),
+                Outcome::Known(output) => record.add(&self.key, Operation { input, output: Some(output), begin, end }),
             };
-            if !goes_on || stop.is_cancelled() {
+            if !has_capacity || stop.is_cancelled() {
                 break;
             }
             tokio::time::sleep(self.pause).await;
@@ -182,49 +182,49 @@ impl Client {
 
     /// Performs one operation over REST. `token` is the claim token that a `Load` presents, and `claim` receives any
     /// token in the response.
-    async fn ask(
+    async fn request_over_rest(
         &self,
         kept: &mut Option<Connection>,
         input: Input,
         token: Option<&str>,
         claim: &mut Option<String>,
-    ) -> Answer {
+    ) -> Outcome {
         let request = self.request(input, token.unwrap_or_default());
         let called = async {
             let mut connection = match kept.take().filter(Connection::is_usable) {
                 Some(connection) => connection,
-                None => Connection::open(self.router.0).await.map_err(|_| Answer::NotApplied)?,
+                None => Connection::open(self.router.0).await.map_err(|_| Outcome::NotApplied)?,
             };
-            let reply = connection.call(&request).await.map_err(|_| Answer::Unknown)?;
+            let reply = connection.call(&request).await.map_err(|_| Outcome::Unknown)?;
             Ok((connection, reply))
         };
-        match tokio::time::timeout(PATIENCE, called).await {
+        match tokio::time::timeout(TIMEOUT, called).await {
             Ok(Ok((connection, reply))) => {
                 *kept = Some(connection);
-                *claim = member(&reply.text(), "token").filter(|token| *token != "null").map(str::to_owned);
-                answer_in(input, &reply)
+                *claim = json_field(&reply.text(), "token").filter(|token| *token != "null").map(str::to_owned);
+                outcome_in(input, &reply)
             }
-            Ok(Err(answer)) => answer,
-            Err(_) => Answer::Unknown,
+            Ok(Err(outcome)) => outcome,
+            Err(_) => Outcome::Unknown,
         }
     }
 
     /// Performs one operation over the Redis protocol.
-    async fn command(&self, place: &Place, kept: &mut Option<resp::Client>, input: Input) -> Answer {
+    async fn command(&self, place: &Place, kept: &mut Option<resp::Client>, input: Input) -> Outcome {
         let mut client = match kept.take() {
             Some(client) => client,
             None => match resp::Client::try_connect(self.router.1).await {
                 Ok(client) => client,
-                Err(_) => return Answer::NotApplied,
+                Err(_) => return Outcome::NotApplied,
             },
         };
         let exchange = async {
             client.send_bytes((place.command(input) + "\r\n").as_bytes()).await;
             client.read_frame().await
         };
-        let Ok(Some(reply)) = tokio::time::timeout(PATIENCE, exchange).await else { return Answer::Unknown };
+        let Ok(Some(reply)) = tokio::time::timeout(TIMEOUT, exchange).await else { return Outcome::Unknown };
         *kept = Some(client);
-        place.answer(input, &String::from_utf8_lossy(&reply))
+        place.outcome(input, &String::from_utf8_lossy(&reply))
     }
 
     fn request(&self, input: Input, token: &str) -> Vec<u8> {
@@ -255,13 +255,13 @@ fn number_of(token: &str) -> i64 {
     hasher.finish() as i64
 }
 
-fn answer_in(input: Input, reply: &Reply) -> Answer {
+fn outcome_in(input: Input, reply: &Response) -> Outcome {
     let text = reply.text();
-    let number = || member(&text, "value").and_then(|value| value.parse().ok());
-    let is_found = member(&text, "found") == Some("true");
+    let number = || json_field(&text, "value").and_then(|value| value.parse().ok());
+    let is_found = json_field(&text, "found") == Some("true");
     let output = match (reply.status, input) {
         (200, Input::Get) => Some(Output::Value(number().filter(|_| is_found))),
-        (200, Input::Claim) => match member(&text, "token").filter(|token| *token != "null") {
+        (200, Input::Claim) => match json_field(&text, "token").filter(|token| *token != "null") {
             Some(token) => Some(Output::Claimed(number_of(token))),
             None => Some(Output::Value(number().filter(|_| is_found))),
         },
@@ -275,8 +275,8 @@ fn answer_in(input: Input, reply: &Reply) -> Answer {
         _ => None,
     };
     match output {
-        Some(output) => Answer::Known(output),
-        None if member(&text, "outcome") == Some("not_applied") => Answer::NotApplied,
-        None => Answer::Unknown,
+        Some(output) => Outcome::Known(output),
+        None if json_field(&text, "outcome") == Some("not_applied") => Outcome::NotApplied,
+        None => Outcome::Unknown,
     }
 }

@@ -42,7 +42,7 @@ pub struct Place {
 
 /// The outcome of an operation, as far as its client can tell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum Outcome {
     /// The operation completed with this result.
     Known(Output),
     /// The operation certainly had no effect.
@@ -110,13 +110,13 @@ impl Place {
     }
 
     /// Interprets the Redis reply to `input`.
-    pub fn answer(&self, input: Input, reply: &str) -> Answer {
+    pub fn outcome(&self, input: Input, reply: &str) -> Outcome {
         let last = reply.trim_end().rsplit("\r\n").next().unwrap_or_default();
         // The number is parsed as a float, because a score of 500000000 is formatted as 5e+8.
         let number = last.trim_start_matches(':').parse::<f64>().ok().map(|number| number as i64);
         let is_done = last == "+OK" || number == Some(1);
         let output = match input {
-            _ if reply.starts_with("-LOADING") => return Answer::NotApplied,
+            _ if reply.starts_with("-LOADING") => return Outcome::NotApplied,
             _ if reply.is_empty() || reply.starts_with('-') => None,
             // `SISMEMBER` returns 0 for a missing member, which counts as a miss.
             Input::Get => Some(Output::Value(number.filter(|_| self.kind != Kind::Member || is_done))),
@@ -124,6 +124,6 @@ impl Place {
             Input::SetIfAbsent(_) | Input::Delete | Input::DeleteIf(_) => Some(Output::Changed(is_done)),
             _ => number.map(Output::Sum),
         };
-        output.map_or(Answer::Unknown, Answer::Known)
+        output.map_or(Outcome::Unknown, Outcome::Known)
     }
 }

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use super::{
-    claims::Claims,
     counters::Counters,
-    figures::Figures,
     options::{Options, Placement},
+    races::Races,
     registers::Registers,
-    violation::{Violation, Wrong},
+    stats::Stats,
+    violation::{Violation, ViolationKind},
 };
 
 /// The number of violations that are kept with their details. Further violations are only counted.
@@ -22,13 +22,13 @@ pub struct Book {
     /// The state of the keys that are incremented.
     pub counters: Counters,
     /// The state of the keys that clients race to create.
-    pub claims: Claims,
+    pub races: Races,
     /// The load's statistics.
-    pub figures: Figures,
+    pub stats: Stats,
     /// The first violations, with their details.
     pub violations: Vec<Violation>,
     /// The number of violations of each kind.
-    pub wrong: BTreeMap<Wrong, u64>,
+    pub violation_counts: BTreeMap<ViolationKind, u64>,
 }
 
 impl Book {
@@ -37,10 +37,10 @@ impl Book {
         Self {
             registers: Registers::new(options.registers).evicting(options.evicts),
             counters: Counters::new(options.counters),
-            claims: Claims::default(),
-            figures: Figures::new(placement.ranges()),
+            races: Races::default(),
+            stats: Stats::new(placement.ranges()),
             violations: Vec::new(),
-            wrong: BTreeMap::new(),
+            violation_counts: BTreeMap::new(),
         }
     }
 
@@ -48,7 +48,7 @@ impl Book {
     pub fn judge(&mut self, key: impl FnOnce() -> String, checked: Result<(), Violation>) {
         let Err(violation) = checked else { return };
         let violation = Violation { key: key(), ..violation };
-        *self.wrong.entry(violation.wrong).or_default() += 1;
+        *self.violation_counts.entry(violation.kind).or_default() += 1;
         if self.violations.len() < DETAILS_MAX {
             eprintln!("violation: {violation}");
             self.violations.push(violation);
@@ -72,7 +72,7 @@ impl Names {
     }
 
     /// Returns the name of a contested key.
-    pub fn claim(self, key: u32) -> String {
+    pub fn race(self, key: u32) -> String {
         format!("{}a-{key}", self.0)
     }
 }
@@ -93,7 +93,7 @@ pub fn number_in(value: &str, name: &str) -> Option<u32> {
 
 /// Returns the string or number after the first `"name":` in a response body, without parsing the JSON. This is safe
 /// for the load's requests, because their responses contain each field name before any client-supplied text.
-pub fn member<'a>(body: &'a str, name: &str) -> Option<&'a str> {
+pub fn json_field<'a>(body: &'a str, name: &str) -> Option<&'a str> {
     let at = body.find(&format!("\"{name}\":"))? + name.len() + 3;
     let text = &body[at..];
     match text.strip_prefix('"') {

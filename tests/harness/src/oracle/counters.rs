@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use super::violation::{Outcome, Violation, Wrong};
+use super::violation::{Outcome, Violation, ViolationKind};
 
 /// The state of all counters, by number.
 #[derive(Debug, Default)]
@@ -13,7 +13,7 @@ pub struct Counters(Vec<Counter>);
 struct Counter {
     begun: i64,
     acked: i64,
-    void: i64,
+    rejected: i64,
     unknown: i64,
     /// The highest value that any response has contained.
     floor: i64,
@@ -54,7 +54,7 @@ impl Counters {
     pub fn end_increment(&mut self, ticket: CountTicket, outcome: Outcome, sum: Option<i64>) -> Result<(), Violation> {
         let counter = &mut self.0[ticket.counter];
         match outcome {
-            Outcome::NotApplied => counter.void += 1,
+            Outcome::NotApplied => counter.rejected += 1,
             Outcome::Unknown => counter.unknown += 1,
             Outcome::Done => counter.acked += 1,
         }
@@ -63,7 +63,7 @@ impl Counters {
         if counter.sums.insert(sum) {
             return Ok(());
         }
-        Err(Violation::new(Wrong::CountedTwice, "", format!("the sum {sum} was given out twice")))
+        Err(Violation::new(ViolationKind::CountedTwice, "", format!("the sum {sum} was given out twice")))
     }
 
     /// Records the start of a read.
@@ -93,13 +93,13 @@ impl Counters {
 
 impl Counter {
     fn check(&mut self, ticket: CountTicket, value: i64) -> Result<(), Violation> {
-        let most = self.begun - self.void;
+        let most = self.begun - self.rejected;
         let detail = || format!("{value}, which must be {} to {most}", ticket.least);
         if value > most {
-            return Err(Violation::new(Wrong::CountedTwice, "", detail()));
+            return Err(Violation::new(ViolationKind::CountedTwice, "", detail()));
         }
         if value < ticket.least {
-            let wrong = if value == 0 { Wrong::Lost } else { Wrong::Stale };
+            let wrong = if value == 0 { ViolationKind::Lost } else { ViolationKind::Stale };
             return Err(Violation::new(wrong, "", detail()));
         }
         self.floor = self.floor.max(value);

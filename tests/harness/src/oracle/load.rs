@@ -18,9 +18,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     book::{Book, Names},
-    figures::Class,
     options::{Options, Placement},
     report::Report,
+    stats::Class,
     worker::{Op, Pool, perform},
 };
 use crate::wait;
@@ -32,7 +32,7 @@ const LATE: Duration = Duration::from_millis(50);
 /// The number of `if_absent` writes that race for each contested key.
 const CONTENDERS: u32 = 3;
 /// Reads of contested keys pick among this many of the most recent keys.
-const RECENT_CLAIMS: u32 = 100;
+const RECENT_RACES: u32 = 100;
 
 /// A load that is sent through a cluster's routers, and the oracle that checks its responses.
 #[derive(Debug)]
@@ -84,7 +84,7 @@ impl Load {
     pub fn start(&mut self) {
         assert!(self.running.is_none(), "it runs already");
         let (shared, stop) = (Arc::clone(&self.shared), CancellationToken::new());
-        shared.book().figures.start();
+        shared.book().stats.start();
         let stopped = stop.clone();
         let thread = std::thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
@@ -116,7 +116,7 @@ impl Load {
         running.stop.cancel();
         wait::until("the last requests to end", async || running.thread.is_finished().then_some(())).await;
         running.thread.join().expect("the load does not panic");
-        self.shared.book().figures.stop();
+        self.shared.book().stats.stop();
     }
 
     /// Returns the statistics and violations so far.
@@ -125,13 +125,13 @@ impl Load {
     }
 
     /// Returns the number of ranges that have currently been unavailable to this class for at least `least`.
-    pub fn standing(&self, class: Class, least: Duration) -> usize {
-        self.shared.book().figures.standing(class, least)
+    pub fn unavailable_ranges(&self, class: Class, least: Duration) -> usize {
+        self.shared.book().stats.unavailable_ranges(class, least)
     }
 
     /// Forgets the longest gaps measured so far.
     pub fn restart_gaps(&self) {
-        self.shared.book().figures.restart_gaps();
+        self.shared.book().stats.restart_gaps();
     }
 
     /// Tells the oracle that all replicas were lost, so that it expects an empty cache. The load must be stopped.
@@ -140,7 +140,7 @@ impl Load {
         let mut book = self.shared.book();
         book.registers.reset();
         book.counters.reset();
-        book.claims.reset();
+        book.races.reset();
     }
 }
 
@@ -166,12 +166,12 @@ async fn run(shared: Arc<Shared>, stop: &CancellationToken) {
             issued += 1;
             shared.due.fetch_add(1, Ordering::Relaxed);
             if tasks.len() >= options.outstanding_max {
-                shared.book().figures.held_back += 1;
+                shared.book().stats.skipped += 1;
                 continue;
             }
             let op = chooser.next(&mut shared.book());
             let router = routers[chooser.below(routers.len() as u32) as usize];
-            let pool = pools.entry(router).or_insert_with(|| Arc::new(Pool::new(router, options.patience)));
+            let pool = pools.entry(router).or_insert_with(|| Arc::new(Pool::new(router, options.timeout)));
             let (shared, pool) = (Arc::clone(&shared), Arc::clone(pool));
             tasks.spawn(async move {
                 perform(&shared, &pool, op).await;
@@ -184,7 +184,7 @@ async fn run(shared: Arc<Shared>, stop: &CancellationToken) {
         tokio::time::sleep(TICK).await;
         let late = slept.elapsed().saturating_sub(TICK);
         if late > LATE {
-            shared.book().figures.starved += late;
+            shared.book().stats.starved += late;
         }
     }
     while let Some(ended) = tasks.join_next().await {
@@ -222,8 +222,8 @@ impl<'o> Chooser<'o> {
             let counter = self.below(counters) as usize;
             return if self.random.random() { Op::Count(counter) } else { Op::ReadCount(counter) };
         }
-        if chosen < mix.reads + mix.counts + mix.claims {
-            return self.claim();
+        if chosen < mix.reads + mix.counts + mix.races {
+            return self.race();
         }
         let key = self.register();
         // A register has one writer at a time, so if a write is still in flight, the key is read instead.
@@ -239,12 +239,12 @@ impl<'o> Chooser<'o> {
         if self.random.random() { self.below(hot.clamp(1, all)) } else { self.below(all) }
     }
 
-    fn claim(&mut self) -> Op {
+    fn race(&mut self) -> Op {
         let current = self.attempts / CONTENDERS;
         if self.random.random() {
             self.attempts += 1;
-            return Op::Claim(current);
+            return Op::Race(current);
         }
-        Op::ReadClaim(current - self.below(RECENT_CLAIMS.min(current + 1)))
+        Op::ReadRace(current - self.below(RECENT_RACES.min(current + 1)))
     }
 }

@@ -5,8 +5,8 @@
 //!  pacer ──► workers (own connections, no retries) ──► routers
 //!                │ begin / end of each operation
 //!                ▼
-//!              Book: registers · counters · claims  ──► violations
-//!                    figures                        ──► failures, gaps, latencies
+//!              Book: registers · counters · races   ──► violations
+//!                    stats                          ──► failures, gaps, latencies
 //! ```
 //!
 //! The oracle checks each key with bounded memory:
@@ -14,7 +14,7 @@
 //! - [`registers`]: a read returns nothing older than a write that was acknowledged, or a read that ended, before it
 //!   began. It never returns a value that was never written, was rejected or was deleted.
 //! - [`counters`]: each increment returns a unique sum, and a counter never decreases.
-//! - [`claims`]: of several `if_absent` writes to a key, only one wins, and its value stays.
+//! - [`races`]: of several `if_absent` writes to a key, only one wins, and its value stays.
 //!
 //! An operation with an unknown outcome may take effect at any later time, or never, and the checks allow both. They
 //! use the order in which this process began and ended operations, so they do not depend on any clock.
@@ -22,14 +22,14 @@
 //! Read [`load`] first, then `worker`, [`book`] and [`report`].
 
 pub mod book;
-pub mod claims;
 pub mod counters;
-pub mod figures;
 pub mod load;
 pub mod options;
 pub mod probe;
+pub mod races;
 pub mod readback;
 pub mod registers;
 pub mod report;
+pub mod stats;
 pub mod violation;
 mod worker;

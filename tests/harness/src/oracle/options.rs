@@ -25,7 +25,7 @@ pub struct Options {
     /// The share of each kind of request.
     pub mix: Mix,
     /// The timeout of each request.
-    pub patience: Duration,
+    pub timeout: Duration,
     /// The seed of the random choice of operations.
     pub seed: u64,
     /// Whether the cache is expected to evict items. If so, any miss is valid, but hits are still checked.
@@ -42,7 +42,7 @@ pub struct Mix {
     /// Increments and reads of counters, half each.
     pub counts: u32,
     /// `if_absent` writes (three per key) and reads of contested keys, half each.
-    pub claims: u32,
+    pub races: u32,
 }
 
 impl Default for Options {
@@ -54,8 +54,8 @@ impl Default for Options {
             hot: 500,
             counters: 20,
             value_bytes: 40,
-            mix: Mix { reads: 60, counts: 10, claims: 6 },
-            patience: Duration::from_secs(8),
+            mix: Mix { reads: 60, counts: 10, races: 6 },
+            timeout: Duration::from_secs(8),
             seed: 1,
             evicts: false,
             prefix: "",

@@ -28,9 +28,9 @@ impl Load {
         let seen = match node.read(state, &name, any_copy).await {
             Ok(Read::Hit(text)) => {
                 let value: String = serde_json::from_str(&text).unwrap_or(text);
-                number_in(&value, &name).map_or(Seen::Strange(value), Seen::Value)
+                number_in(&value, &name).map_or(Seen::Foreign(value), Seen::Value)
             }
-            Ok(Read::Miss) => Seen::Nothing,
+            Ok(Read::Miss) => Seen::Miss,
             Ok(Read::Refused(fault)) => return Probed::Refused(fault),
             Err(error) => return Probed::Silent(error),
         };

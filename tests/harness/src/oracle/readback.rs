@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use super::{
-    book::{member, number_in, value_of},
+    book::{json_field, number_in, value_of},
     load::{Load, Shared},
     registers::{Kind, ReadTicket, Seen},
     violation::Outcome,
@@ -23,7 +23,7 @@ impl Load {
     /// Writes every register once.
     pub async fn fill(&self) {
         let shared = &self.shared;
-        let pool = Pool::new(shared.routers()[0], shared.options.patience);
+        let pool = Pool::new(shared.routers()[0], shared.options.timeout);
         for keys in batches(shared) {
             let mut tickets = Vec::new();
             let items: Vec<String> = keys
@@ -37,9 +37,9 @@ impl Load {
                 })
                 .collect();
             let body = format!("[{}]", items.join(","));
-            let reply = pool.call(&json("POST", "/api/cache/set-batch", &body)).await.expect("the router answers");
-            let text = reply.text();
-            assert_eq!(member(&text, "failed_count"), Some("0"), "{}", &text[..text.len().min(2_000)]);
+            let response = pool.call(&json("POST", "/api/cache/set-batch", &body)).await.expect("the router answers");
+            let text = response.text();
+            assert_eq!(json_field(&text, "failed_count"), Some("0"), "{}", &text[..text.len().min(2_000)]);
             let mut book = shared.book();
             tickets.into_iter().for_each(|ticket| book.registers.end_write(ticket, Outcome::Done));
         }
@@ -60,7 +60,7 @@ impl Load {
     /// Reads every key through one router and checks the values.
     pub async fn read_back_through(&self, router: SocketAddr) {
         let shared = &self.shared;
-        let pool = Pool::new(router, shared.options.patience);
+        let pool = Pool::new(router, shared.options.timeout);
         for keys in batches(shared) {
             read_batch(shared, &pool, &keys.collect::<Vec<_>>()).await;
         }
@@ -72,14 +72,14 @@ impl Load {
             let checked = integer_in(&body).and_then(|sum| book.counters.end_read(ticket, sum.unwrap_or(0)));
             book.judge(|| name, checked);
         }
-        let claims: Vec<u32> = shared.book().claims.keys().collect();
-        for key in claims {
-            let name = shared.names.claim(key);
-            let ticket = shared.book().claims.begin_read(key);
+        let races: Vec<u32> = shared.book().races.keys().collect();
+        for key in races {
+            let name = shared.names.race(key);
+            let ticket = shared.book().races.begin_read(key);
             let body = get(&pool, &name).await;
             let mut book = shared.book();
             let checked =
-                integer_in(&body).and_then(|token| book.claims.end_read(ticket, token.map(|token| token as u32)));
+                integer_in(&body).and_then(|token| book.races.end_read(ticket, token.map(|token| token as u32)));
             book.judge(|| name, checked);
         }
     }
@@ -95,8 +95,8 @@ fn batches(shared: &Shared) -> impl Iterator<Item = std::ops::Range<u32>> {
 async fn get(pool: &Pool, name: &str) -> String {
     let request = bare("GET", &format!("/api/cache/get/{name}"));
     wait::until("a key to be read back", async || {
-        let reply = pool.call(&request).await.ok()?;
-        (reply.status == 200).then(|| reply.text().into_owned())
+        let response = pool.call(&request).await.ok()?;
+        (response.status == 200).then(|| response.text().into_owned())
     })
     .await
 }
@@ -109,9 +109,9 @@ async fn read_batch(shared: &Shared, pool: &Pool, keys: &[u32]) {
             let mut book = shared.book();
             keys.iter().map(|key| book.registers.begin_read(*key)).collect()
         };
-        let reply = pool.call(&request).await.ok()?;
-        let is_whole = reply.status == 200 && member(&reply.text(), "failed_count") == Some("0");
-        is_whole.then(|| (tickets, reply.text().into_owned()))
+        let response = pool.call(&request).await.ok()?;
+        let is_complete = response.status == 200 && json_field(&response.text(), "failed_count") == Some("0");
+        is_complete.then(|| (tickets, response.text().into_owned()))
     })
     .await;
     // The results are in the order of the keys, and each contains this text exactly once.
@@ -119,11 +119,11 @@ async fn read_batch(shared: &Shared, pool: &Pool, keys: &[u32]) {
     let mut book = shared.book();
     for (ticket, name) in tickets.iter().zip(names) {
         let result = results.next().unwrap_or_default();
-        let seen = match (member(result, "key"), member(result, "value")) {
-            (Some(key), _) if key != name => Seen::Strange(format!("the result of {key}")),
-            (Some(_), Some(value)) => number_in(value, &name).map_or_else(|| Seen::Strange(value.into()), Seen::Value),
-            (Some(_), None) if result.starts_with("false") => Seen::Nothing,
-            _ => Seen::Strange(format!("{result:?}")),
+        let seen = match (json_field(result, "key"), json_field(result, "value")) {
+            (Some(key), _) if key != name => Seen::Foreign(format!("the result of {key}")),
+            (Some(_), Some(value)) => number_in(value, &name).map_or_else(|| Seen::Foreign(value.into()), Seen::Value),
+            (Some(_), None) if result.starts_with("false") => Seen::Miss,
+            _ => Seen::Foreign(format!("{result:?}")),
         };
         let checked = book.registers.end_read(ticket, &seen);
         book.judge(|| name, checked);

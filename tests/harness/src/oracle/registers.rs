@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 
-use super::violation::{Outcome, Violation, Wrong};
+use super::violation::{Outcome, Violation, ViolationKind};
 
 /// Every fifth write of a key is a delete. The pattern is fixed, so that the kind of each write need not be stored.
 const DELETE_EVERY: u32 = 5;
@@ -27,7 +27,7 @@ pub fn kind_of(n: u32) -> Kind {
 pub struct Registers {
     keys: Vec<Register>,
     /// The unacknowledged writes of each key that has any. They are rare, so they are kept outside [`Register`].
-    troubled: HashMap<u32, Trouble>,
+    unacknowledged: HashMap<u32, Unacknowledged>,
     /// Whether the cache evicts items, in which case any miss is valid.
     evicts: bool,
     /// A logical clock that ticks whenever an operation begins or ends.
@@ -57,30 +57,30 @@ impl Register {
 }
 
 #[derive(Debug, Default)]
-struct Trouble {
+struct Unacknowledged {
     /// The writes with an unknown outcome, whether or not a read has returned them.
-    wild: Vec<Wild>,
+    unknown: Vec<UnknownWrite>,
     /// The numbers of the writes that certainly had no effect.
-    void: Vec<u32>,
+    rejected: Vec<u32>,
 }
 
 /// A write with an unknown outcome. It may take effect once, at any later time, or never.
 #[derive(Clone, Copy, Debug)]
-struct Wild {
+struct UnknownWrite {
     n: u32,
     /// The end time of the first read that returned this write.
     seen: Option<u64>,
     /// The time from which this write is known to have been overwritten.
-    spent: Option<u64>,
+    overwritten_at: Option<u64>,
 }
 
-impl Trouble {
-    fn wild_mut(&mut self, n: u32) -> Option<&mut Wild> {
-        self.wild.iter_mut().find(|wild| wild.n == n)
+impl Unacknowledged {
+    fn unknown_mut(&mut self, n: u32) -> Option<&mut UnknownWrite> {
+        self.unknown.iter_mut().find(|unknown| unknown.n == n)
     }
 
     fn is_special(&self, n: u32) -> bool {
-        self.void.contains(&n) || self.wild.iter().any(|wild| wild.n == n)
+        self.rejected.contains(&n) || self.unknown.iter().any(|unknown| unknown.n == n)
     }
 }
 
@@ -111,9 +111,9 @@ pub enum Seen {
     /// The value of the write with this number.
     Value(u32),
     /// A miss.
-    Nothing,
+    Miss,
     /// A value or response that does not belong to this key.
-    Strange(String),
+    Foreign(String),
 }
 
 impl Registers {
@@ -155,16 +155,20 @@ impl Registers {
         if outcome == Outcome::Done || (outcome == Outcome::Unknown && register.seen == write.n) {
             register.acked = write.n;
             register.is_reset = false;
-            if let Some(trouble) = self.troubled.get_mut(&write.key) {
-                let before = |wild: &&mut Wild| wild.seen.is_some_and(|seen| seen < write.began);
-                trouble.wild.iter_mut().filter(before).for_each(|wild| _ = wild.spent.get_or_insert(now));
+            if let Some(writes) = self.unacknowledged.get_mut(&write.key) {
+                let before = |unknown: &&mut UnknownWrite| unknown.seen.is_some_and(|seen| seen < write.began);
+                writes
+                    .unknown
+                    .iter_mut()
+                    .filter(before)
+                    .for_each(|unknown| _ = unknown.overwritten_at.get_or_insert(now));
             }
             return;
         }
-        let trouble = self.troubled.entry(write.key).or_default();
+        let writes = self.unacknowledged.entry(write.key).or_default();
         match outcome {
-            Outcome::NotApplied => trouble.void.push(write.n),
-            _ => trouble.wild.push(Wild { n: write.n, seen: None, spent: None }),
+            Outcome::NotApplied => writes.rejected.push(write.n),
+            _ => writes.unknown.push(UnknownWrite { n: write.n, seen: None, overwritten_at: None }),
         }
     }
 
@@ -182,8 +186,8 @@ impl Registers {
         self.now += 1;
         match seen {
             Seen::Value(n) => self.saw_value(read, *n),
-            Seen::Nothing => self.saw_nothing(read),
-            Seen::Strange(what) => Err(Violation::new(Wrong::NeverWritten, "", what.clone())),
+            Seen::Miss => self.saw_miss(read),
+            Seen::Foreign(what) => Err(Violation::new(ViolationKind::NeverWritten, "", what.clone())),
         }
     }
 
@@ -191,25 +195,33 @@ impl Registers {
         let register = self.keys[read.key as usize];
         if n == 0 || n > register.issued || kind_of(n) == Kind::Delete {
             let detail = format!("value {n}, the last write is {}", register.issued);
-            return Err(Violation::new(Wrong::NeverWritten, "", detail));
+            return Err(Violation::new(ViolationKind::NeverWritten, "", detail));
         }
         let now = self.now;
-        if let Some(trouble) = self.troubled.get_mut(&read.key) {
-            if trouble.void.contains(&n) {
-                return Err(Violation::new(Wrong::Refused, "", format!("value {n} was answered with not_applied")));
+        if let Some(writes) = self.unacknowledged.get_mut(&read.key) {
+            if writes.rejected.contains(&n) {
+                return Err(Violation::new(
+                    ViolationKind::Refused,
+                    "",
+                    format!("value {n} was answered with not_applied"),
+                ));
             }
-            let is_wild = match trouble.wild_mut(n) {
-                Some(wild) if wild.spent.is_some_and(|spent| spent < read.began) => {
-                    return Err(Violation::new(Wrong::WentBack, "", format!("value {n} was seen to be overwritten")));
+            let is_unknown = match writes.unknown_mut(n) {
+                Some(unknown) if unknown.overwritten_at.is_some_and(|overwritten_at| overwritten_at < read.began) => {
+                    return Err(Violation::new(
+                        ViolationKind::WentBack,
+                        "",
+                        format!("value {n} was seen to be overwritten"),
+                    ));
                 }
-                Some(wild) => {
-                    wild.seen.get_or_insert(now);
+                Some(unknown) => {
+                    unknown.seen.get_or_insert(now);
                     true
                 }
                 None => false,
             };
-            spend_others(trouble, read.began, n, now);
-            if is_wild {
+            mark_overwritten(writes, read.began, n, now);
+            if is_unknown {
                 self.settle(read.key, n);
                 return Ok(());
             }
@@ -224,28 +236,31 @@ impl Registers {
     /// after it.
     fn settle(&mut self, key: u32, n: u32) {
         let register = &mut self.keys[key as usize];
-        let Some(trouble) = self.troubled.get_mut(&key) else { return };
-        let is_last = n == register.issued && trouble.wild.iter().all(|wild| wild.n == n || wild.spent.is_some());
+        let Some(writes) = self.unacknowledged.get_mut(&key) else { return };
+        let is_last = n == register.issued
+            && writes.unknown.iter().all(|unknown| unknown.n == n || unknown.overwritten_at.is_some());
         if is_last {
-            trouble.wild.retain(|wild| wild.n != n);
+            writes.unknown.retain(|unknown| unknown.n != n);
             (register.acked, register.is_reset) = (n, false);
         }
     }
 
-    fn saw_nothing(&mut self, read: &ReadTicket) -> Result<(), Violation> {
+    fn saw_miss(&mut self, read: &ReadTicket) -> Result<(), Violation> {
         let (register, then) = (self.keys[read.key as usize], read.then);
         let now = self.now;
-        let trouble = self.troubled.get_mut(&read.key);
-        let is_removed_late = trouble.as_ref().is_some_and(|trouble| {
-            let may_act = |wild: &Wild| kind_of(wild.n) == Kind::Delete && wild.spent.is_none_or(|at| at > read.began);
-            trouble.wild.iter().any(may_act)
+        let writes = self.unacknowledged.get_mut(&read.key);
+        let is_removed_late = writes.as_ref().is_some_and(|writes| {
+            let may_act = |unknown: &UnknownWrite| {
+                kind_of(unknown.n) == Kind::Delete && unknown.overwritten_at.is_none_or(|at| at > read.began)
+            };
+            writes.unknown.iter().any(may_act)
         });
-        let is_ordinary = |n: u32| trouble.as_ref().is_none_or(|trouble| !trouble.is_special(n));
+        let is_ordinary = |n: u32| writes.as_ref().is_none_or(|writes| !writes.is_special(n));
         let floor = then.floor();
         let removal = (floor.max(1)..=register.issued).find(|n| kind_of(*n) == Kind::Delete && is_ordinary(*n));
         let is_empty = floor == 0 || (then.is_reset && then.seen <= then.acked);
-        if let Some(trouble) = trouble {
-            spend_others(trouble, read.began, 0, now);
+        if let Some(writes) = writes {
+            mark_overwritten(writes, read.began, 0, now);
         }
         match removal {
             // The miss proves that delete `n` took effect only if nothing else can explain the miss.
@@ -258,14 +273,14 @@ impl Registers {
             None if is_removed_late || is_empty || self.evicts => Ok(()),
             None => {
                 let detail = format!("a miss; write {floor} must be there, the last is {}", register.issued);
-                Err(Violation::new(Wrong::Lost, "", detail))
+                Err(Violation::new(ViolationKind::Lost, "", detail))
             }
         }
     }
 
     /// Records that all replicas were lost. No earlier value may be read again.
     pub fn reset(&mut self) {
-        self.troubled.clear();
+        self.unacknowledged.clear();
         for register in &mut self.keys {
             assert!(!register.is_busy, "only a cluster at rest can be reset");
             register.acked = register.issued;
@@ -274,8 +289,8 @@ impl Registers {
     }
 
     /// Returns the number of writes with an unknown outcome.
-    pub fn wild(&self) -> usize {
-        self.troubled.values().map(|trouble| trouble.wild.len()).sum()
+    pub fn unknown(&self) -> usize {
+        self.unacknowledged.values().map(|writes| writes.unknown.len()).sum()
     }
 
     /// Returns the size of one register's state, in bytes.
@@ -285,10 +300,10 @@ impl Registers {
 }
 
 /// Marks as overwritten each unknown write that was observed before this read began, unless this read returned it too.
-fn spend_others(trouble: &mut Trouble, began: u64, returned: u32, now: u64) {
-    for wild in &mut trouble.wild {
-        if wild.n != returned && wild.seen.is_some_and(|seen| seen < began) {
-            wild.spent.get_or_insert(now);
+fn mark_overwritten(writes: &mut Unacknowledged, began: u64, returned: u32, now: u64) {
+    for unknown in &mut writes.unknown {
+        if unknown.n != returned && unknown.seen.is_some_and(|seen| seen < began) {
+            unknown.overwritten_at.get_or_insert(now);
         }
     }
 }
@@ -301,11 +316,11 @@ fn check_floor(then: &Register, n: u32) -> Result<(), Violation> {
     }
     let detail = format!("value {n}; acknowledged was {}, seen {}", then.acked, then.seen);
     let wrong = if is_gone || kind_of(then.floor()) == Kind::Delete {
-        Wrong::Resurrected
+        ViolationKind::Resurrected
     } else if n < then.acked {
-        Wrong::Stale
+        ViolationKind::Stale
     } else {
-        Wrong::WentBack
+        ViolationKind::WentBack
     };
     Err(Violation::new(wrong, "", detail))
 }

@@ -12,8 +12,8 @@ use std::{
 
 use super::{
     book::Book,
-    figures::{Class, Failure},
-    violation::{Violation, Wrong},
+    stats::{Class, Failure},
+    violation::{Violation, ViolationKind},
 };
 
 /// The fraction of a load's duration for which its thread may be starved before failed requests are excused.
@@ -37,7 +37,7 @@ pub struct Report {
     /// Descriptions of the first failures of each kind.
     pub samples: Vec<String>,
     /// The number of requests that were skipped because too many were already in flight.
-    pub held_back: u64,
+    pub skipped: u64,
     /// The total time for which the load's thread was due to run but was not scheduled.
     pub starved: Duration,
     /// The number of writes whose outcome is still unknown.
@@ -45,7 +45,7 @@ pub struct Report {
     /// The total number of keys.
     pub keys: usize,
     /// The number of violations of each kind.
-    pub wrong: BTreeMap<Wrong, u64>,
+    pub violation_counts: BTreeMap<ViolationKind, u64>,
     /// The first violations, with their details.
     pub violations: Vec<Violation>,
     /// The p50 and p99 latency of successful requests, by class.
@@ -56,20 +56,20 @@ pub struct Report {
 
 impl Report {
     pub(super) fn of(book: &Book) -> Self {
-        let figures = &book.figures;
+        let stats = &book.stats;
         Self {
-            elapsed: figures.elapsed(),
-            requests: figures.requests,
-            failed: figures.failed.clone(),
-            samples: figures.samples.clone(),
-            held_back: figures.held_back,
-            starved: figures.starved,
-            unknown: book.registers.wild() as u64 + book.counters.unknown() as u64,
-            keys: book.registers.len() + book.counters.len() + book.claims.keys().count(),
-            wrong: book.wrong.clone(),
+            elapsed: stats.elapsed(),
+            requests: stats.requests,
+            failed: stats.failed.clone(),
+            samples: stats.samples.clone(),
+            skipped: stats.skipped,
+            starved: stats.starved,
+            unknown: book.registers.unknown() as u64 + book.counters.unknown() as u64,
+            keys: book.registers.len() + book.counters.len() + book.races.keys().count(),
+            violation_counts: book.violation_counts.clone(),
             violations: book.violations.clone(),
-            latencies: Class::ALL.map(|class| (figures.percentile(class, 0.5), figures.percentile(class, 0.99))),
-            gaps: Class::ALL.map(|class| figures.gaps(class)),
+            latencies: Class::ALL.map(|class| (stats.percentile(class, 0.5), stats.percentile(class, 0.99))),
+            gaps: Class::ALL.map(|class| stats.gaps(class)),
         }
     }
 
@@ -85,16 +85,16 @@ impl Report {
 
     /// Returns the number of reads that missed a value that had to exist.
     pub fn lost(&self) -> u64 {
-        self.count(&[Wrong::Lost])
+        self.count(&[ViolationKind::Lost])
     }
 
     /// Returns the number of reads that returned a value older than an earlier acknowledged write or read.
     pub fn stale(&self) -> u64 {
-        self.count(&[Wrong::Stale, Wrong::WentBack, Wrong::Resurrected])
+        self.count(&[ViolationKind::Stale, ViolationKind::WentBack, ViolationKind::Resurrected])
     }
 
-    fn count(&self, wrong: &[Wrong]) -> u64 {
-        wrong.iter().filter_map(|wrong| self.wrong.get(wrong)).sum()
+    fn count(&self, wrong: &[ViolationKind]) -> u64 {
+        wrong.iter().filter_map(|wrong| self.violation_counts.get(wrong)).sum()
     }
 
     /// Returns the longest time for which any range was unavailable to a class of requests.
@@ -109,8 +109,8 @@ impl Report {
 
     /// Asserts that no response violated consistency.
     #[track_caller]
-    pub fn assert_right(&self) {
-        assert!(self.wrong.is_empty(), "{:?}\n{:#?}", self.wrong, self.violations);
+    pub fn assert_consistent(&self) {
+        assert!(self.violation_counts.is_empty(), "{:?}\n{:#?}", self.violation_counts, self.violations);
     }
 
     /// Asserts that an expectation about availability `holds`, unless the load's thread was starved.
@@ -132,14 +132,14 @@ impl Report {
 
     /// Asserts that no request failed, [unless the load's thread was starved](Self::assert_unless_starved).
     #[track_caller]
-    pub fn assert_all_answered(&self) {
+    pub fn assert_no_request_failed(&self) {
         self.assert_unless_starved(self.failed.is_empty(), &format!("requests failed: {:?}", self.failed));
     }
 
     /// Asserts that no read failed that any replica could have served,
     /// [unless the load's thread was starved](Self::assert_unless_starved).
     #[track_caller]
-    pub fn assert_reads_answered(&self) {
+    pub fn assert_no_read_failed(&self) {
         self.assert_unless_starved(self.failures(Class::Fresh) == 0, &format!("reads failed: {:?}", self.failed));
     }
 }
@@ -163,10 +163,10 @@ impl fmt::Display for Report {
             self.keys,
             self.lost(),
             self.stale(),
-            self.count(&[Wrong::CountedTwice, Wrong::WonTwice]),
-            self.count(&[Wrong::NeverWritten, Wrong::Refused]),
+            self.count(&[ViolationKind::CountedTwice, ViolationKind::WonTwice]),
+            self.count(&[ViolationKind::NeverWritten, ViolationKind::Refused]),
             self.unknown,
-            self.held_back,
+            self.skipped,
             self.starved.as_secs_f64(),
         )?;
         for class in Class::ALL {

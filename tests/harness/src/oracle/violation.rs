@@ -6,7 +6,7 @@ use std::fmt;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
     /// The kind of violation.
-    pub wrong: Wrong,
+    pub kind: ViolationKind,
     /// The key on which it happened.
     pub key: String,
     /// The expected and the actual result, in words.
@@ -15,7 +15,7 @@ pub struct Violation {
 
 /// The kind of a violation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Wrong {
+pub enum ViolationKind {
     /// A read returned a value older than a write that was acknowledged before the read began.
     Stale,
     /// A read returned a value older than one that an earlier read returned.
@@ -37,14 +37,14 @@ pub enum Wrong {
 
 impl Violation {
     /// Creates a violation. The checks leave `key` empty, and their caller fills it in.
-    pub fn new(wrong: Wrong, key: impl Into<String>, detail: impl Into<String>) -> Self {
-        Self { wrong, key: key.into(), detail: detail.into() }
+    pub fn new(kind: ViolationKind, key: impl Into<String>, detail: impl Into<String>) -> Self {
+        Self { kind, key: key.into(), detail: detail.into() }
     }
 }
 
 impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?}: {} ({})", self.wrong, self.key, self.detail)
+        write!(f, "{:?}: {} ({})", self.kind, self.key, self.detail)
     }
 }
 

@@ -7,14 +7,14 @@ use std::{
 };
 
 use super::{
-    book::{Book, member, number_in, value_of},
-    claims::Attempt,
-    figures::{Class, Failure},
+    book::{Book, json_field, number_in, value_of},
     load::Shared,
+    races::Attempt,
     registers::{Kind, Seen, WriteTicket},
-    violation::{Outcome, Violation, Wrong},
+    stats::{Class, Failure},
+    violation::{Outcome, Violation, ViolationKind},
 };
-use crate::http::{Connection, Reply, bare, json};
+use crate::http::{Connection, Response, bare, json};
 
 /// An operation of a load.
 #[derive(Clone, Copy, Debug)]
@@ -27,24 +27,24 @@ pub(super) enum Op {
     Write(WriteTicket),
     Count(usize),
     ReadCount(usize),
-    Claim(u32),
-    ReadClaim(u32),
+    Race(u32),
+    ReadRace(u32),
 }
 
 /// A response with any status, or the reason why none arrived.
-type Sent = Result<Reply, Failure>;
+type Sent = Result<Response, Failure>;
 
 /// A pool of idle connections to one router. The connections can be used only on the runtime that opened them.
 #[derive(Debug)]
 pub(super) struct Pool {
     address: SocketAddr,
-    patience: Duration,
+    timeout: Duration,
     idle: Mutex<Vec<Connection>>,
 }
 
 impl Pool {
-    pub(super) fn new(address: SocketAddr, patience: Duration) -> Self {
-        Self { address, patience, idle: Mutex::default() }
+    pub(super) fn new(address: SocketAddr, timeout: Duration) -> Self {
+        Self { address, timeout, idle: Mutex::default() }
     }
 
     pub(super) async fn call(&self, request: &[u8]) -> Sent {
@@ -53,18 +53,18 @@ impl Pool {
             idle.retain(Connection::is_usable);
             idle.pop()
         };
-        let answered = async {
+        let exchange = async {
             let mut connection = match idle {
                 Some(connection) => connection,
                 None => Connection::open(self.address).await.map_err(|_| Failure::NoConnection)?,
             };
-            let reply = connection.call(request).await.map_err(|_| Failure::Broken)?;
+            let response = connection.call(request).await.map_err(|_| Failure::Broken)?;
             if connection.is_usable() {
                 self.idle.lock().expect("nobody panics with it").push(connection);
             }
-            Ok(reply)
+            Ok(response)
         };
-        tokio::time::timeout(self.patience, answered).await.unwrap_or(Err(Failure::Silent))
+        tokio::time::timeout(self.timeout, exchange).await.unwrap_or(Err(Failure::Silent))
     }
 }
 
@@ -75,8 +75,8 @@ pub(super) async fn perform(shared: &Shared, pool: &Pool, op: Op) {
         Op::Write(ticket) => write(shared, pool, ticket).await,
         Op::Count(counter) => count(shared, pool, counter).await,
         Op::ReadCount(counter) => read_count(shared, pool, counter).await,
-        Op::Claim(key) => claim(shared, pool, key).await,
-        Op::ReadClaim(key) => read_claim(shared, pool, key).await,
+        Op::Race(key) => race(shared, pool, key).await,
+        Op::ReadRace(key) => read_race(shared, pool, key).await,
     }
 }
 
@@ -92,7 +92,7 @@ async fn between<T>(
     let (range, began) = (shared.placement.range_of(name), Instant::now());
     let (ticket, request) = {
         let mut book = shared.book();
-        book.figures.begin(class, range, began);
+        book.stats.begin(class, range, began);
         begin(&mut book)
     };
     let sent = pool.call(&request).await;
@@ -100,11 +100,11 @@ async fn between<T>(
     let outcome = end(&mut book, ticket, &sent);
     if let Err(failure) = outcome {
         let took = began.elapsed().as_millis();
-        let said = || sent.map_or_else(|_| String::new(), |reply| reply.text().into_owned());
+        let said = || sent.map_or_else(|_| String::new(), |response| response.text().into_owned());
         let words = || format!("{name} after {took} ms {}", said());
-        book.figures.sample(class, failure, words);
+        book.stats.sample(class, failure, words);
     }
-    book.figures.end(class, range, began, outcome);
+    book.stats.end(class, range, began, outcome);
 }
 
 async fn read(shared: &Shared, pool: &Pool, key: u32, is_strict: bool) {
@@ -150,7 +150,7 @@ async fn count(shared: &Shared, pool: &Pool, counter: usize) {
         (book.counters.begin_increment(counter), request)
     };
     between(shared, pool, (Class::Write, &name), begin, |book, ticket, sent| {
-        let sum = good(sent).ok().and_then(|reply| member(&reply.text(), "value")?.parse().ok());
+        let sum = good(sent).ok().and_then(|response| json_field(&response.text(), "value")?.parse().ok());
         let checked = book.counters.end_increment(ticket, outcome_of(sent), sum);
         book.judge(|| name.clone(), checked);
         good(sent).map(|_| ())
@@ -170,34 +170,34 @@ async fn read_count(shared: &Shared, pool: &Pool, counter: usize) {
     .await;
 }
 
-async fn claim(shared: &Shared, pool: &Pool, key: u32) {
-    let name = shared.names.claim(key);
+async fn race(shared: &Shared, pool: &Pool, key: u32) {
+    let name = shared.names.race(key);
     let begin = |book: &mut Book| {
-        let token = book.claims.begin(key);
+        let token = book.races.begin(key);
         let body = format!(r#"{{"key":"{name}","value":{token},"ttl":0,"if_absent":true}}"#);
         (token, json("POST", "/api/cache/set", &body))
     };
     between(shared, pool, (Class::Write, &name), begin, |book, token, sent| {
-        let is_conflict = sent.as_ref().is_ok_and(|reply| reply.status == 409);
+        let is_conflict = sent.as_ref().is_ok_and(|response| response.status == 409);
         let attempt = match outcome_of(sent) {
             _ if is_conflict => Attempt::Conflict,
             Outcome::Done => Attempt::Won,
             Outcome::NotApplied => Attempt::NotApplied,
             Outcome::Unknown => Attempt::Unknown,
         };
-        let checked = book.claims.end(key, token, attempt);
+        let checked = book.races.end(key, token, attempt);
         book.judge(|| name.clone(), checked);
         if is_conflict { Ok(()) } else { good(sent).map(|_| ()) }
     })
     .await;
 }
 
-async fn read_claim(shared: &Shared, pool: &Pool, key: u32) {
-    let name = shared.names.claim(key);
-    let begin = |book: &mut Book| (book.claims.begin_read(key), get(&name));
+async fn read_race(shared: &Shared, pool: &Pool, key: u32) {
+    let name = shared.names.race(key);
+    let begin = |book: &mut Book| (book.races.begin_read(key), get(&name));
     between(shared, pool, (Class::Fresh, &name), begin, |book, ticket, sent| {
         let checked = integer_in(&good(sent)?.text())
-            .and_then(|value| book.claims.end_read(ticket, value.map(|token| token as u32)));
+            .and_then(|value| book.races.end_read(ticket, value.map(|token| token as u32)));
         book.judge(|| name.clone(), checked);
         Ok(())
     })
@@ -209,10 +209,10 @@ fn get(name: &str) -> Vec<u8> {
 }
 
 /// Returns the response if its status is 200, and the failure otherwise.
-fn good(sent: &Sent) -> Result<&Reply, Failure> {
+fn good(sent: &Sent) -> Result<&Response, Failure> {
     match sent {
-        Ok(reply) if reply.status == 200 => Ok(reply),
-        Ok(reply) => Err(Failure::Status(reply.status)),
+        Ok(response) if response.status == 200 => Ok(response),
+        Ok(response) => Err(Failure::Status(response.status)),
         Err(failure) => Err(*failure),
     }
 }
@@ -220,10 +220,10 @@ fn good(sent: &Sent) -> Result<&Reply, Failure> {
 /// Derives from a write's response whether the write took effect.
 fn outcome_of(sent: &Sent) -> Outcome {
     match sent {
-        Ok(reply) if reply.status == 200 => Outcome::Done,
-        Ok(reply) => match member(&reply.text(), "outcome") {
+        Ok(response) if response.status == 200 => Outcome::Done,
+        Ok(response) => match json_field(&response.text(), "outcome") {
             Some("not_applied") => Outcome::NotApplied,
-            None if reply.status < 500 => Outcome::NotApplied,
+            None if response.status < 500 => Outcome::NotApplied,
             _ => Outcome::Unknown,
         },
         Err(Failure::NoConnection) => Outcome::NotApplied,
@@ -233,20 +233,20 @@ fn outcome_of(sent: &Sent) -> Outcome {
 
 /// Parses the response to a read of a register.
 fn seen_in(body: &str, name: &str) -> Seen {
-    match (member(body, "found"), member(body, "value")) {
+    match (json_field(body, "found"), json_field(body, "value")) {
         (Some("true"), Some(value)) => {
-            number_in(value, name).map_or_else(|| Seen::Strange(format!("{value:?}")), Seen::Value)
+            number_in(value, name).map_or_else(|| Seen::Foreign(format!("{value:?}")), Seen::Value)
         }
-        (Some("false"), _) => Seen::Nothing,
-        _ => Seen::Strange(format!("{body:?}")),
+        (Some("false"), _) => Seen::Miss,
+        _ => Seen::Foreign(format!("{body:?}")),
     }
 }
 
 /// Parses the integer in the response to a read. Returns `None` for a miss.
 pub(super) fn integer_in(body: &str) -> Result<Option<i64>, Violation> {
-    match (member(body, "found"), member(body, "value").map(str::parse)) {
+    match (json_field(body, "found"), json_field(body, "value").map(str::parse)) {
         (Some("true"), Some(Ok(value))) => Ok(Some(value)),
         (Some("false"), _) => Ok(None),
-        _ => Err(Violation::new(Wrong::NeverWritten, "", format!("{body:?}"))),
+        _ => Err(Violation::new(ViolationKind::NeverWritten, "", format!("{body:?}"))),
     }
 }

@@ -86,7 +86,7 @@ impl Network {
     }
 
     /// Registers the process id of a party. Call it again after each restart.
-    pub fn is_process(&self, party: Party, process: u32) {
+    pub fn register_process(&self, party: Party, process: u32) {
         let mut processes = lock(&self.shared.processes);
         processes.retain(|_, other| *other != party);
         processes.insert(process, party);

@@ -38,16 +38,16 @@ const REQUEST: u16 = 1;
 /// The size of `struct nlmsghdr`. Below are the size of `struct inet_diag_req_v2` and the offset of `idiag_inode` in
 /// `struct inet_diag_msg`.
 const HEADER_BYTES: usize = 16;
-const QUESTION_BYTES: usize = 56;
+const REQUEST_BYTES: usize = 56;
 const INODE_AT: usize = 68;
 
 /// Returns the inode of the socket that is bound to `from` and connected to `to`.
 fn inode_of(from: SocketAddrV4, to: SocketAddrV4) -> io::Result<u32> {
     let kernel = socket_with(AddressFamily::NETLINK, SocketType::RAW, SocketFlags::CLOEXEC, Some(SOCK_DIAG))?;
-    sendto(&kernel, &question(from, to), SendFlags::empty(), &SocketAddrNetlink::new(0, 0))?;
-    let mut answer = [0_u8; 1024];
-    let (bytes, _) = recv(&kernel, &mut answer, RecvFlags::empty())?;
-    let (header, body) = answer[..bytes].split_at_checked(HEADER_BYTES).ok_or(io::ErrorKind::UnexpectedEof)?;
+    sendto(&kernel, &request(from, to), SendFlags::empty(), &SocketAddrNetlink::new(0, 0))?;
+    let mut response = [0_u8; 1024];
+    let (bytes, _) = recv(&kernel, &mut response, RecvFlags::empty())?;
+    let (header, body) = response[..bytes].split_at_checked(HEADER_BYTES).ok_or(io::ErrorKind::UnexpectedEof)?;
     let is_socket = header[4..6] == BY_FAMILY.to_ne_bytes();
     match body.get(INODE_AT..INODE_AT + 4).filter(|_| is_socket) {
         Some(inode) => Ok(u32::from_ne_bytes(inode.try_into().expect("four bytes"))),
@@ -55,22 +55,22 @@ fn inode_of(from: SocketAddrV4, to: SocketAddrV4) -> io::Result<u32> {
     }
 }
 
-fn question(from: SocketAddrV4, to: SocketAddrV4) -> Vec<u8> {
+fn request(from: SocketAddrV4, to: SocketAddrV4) -> Vec<u8> {
     let address = |ip: &Ipv4Addr| [&ip.octets()[..], &[0; 12]].concat();
-    let mut question = ((HEADER_BYTES + QUESTION_BYTES) as u32).to_ne_bytes().to_vec();
-    question.extend(BY_FAMILY.to_ne_bytes());
-    question.extend(REQUEST.to_ne_bytes());
+    let mut request = ((HEADER_BYTES + REQUEST_BYTES) as u32).to_ne_bytes().to_vec();
+    request.extend(BY_FAMILY.to_ne_bytes());
+    request.extend(REQUEST.to_ne_bytes());
     // The netlink header's sequence number and port id are unused.
-    question.extend([0; 8]);
+    request.extend([0; 8]);
     // The request's fields: address family, protocol (TCP), no extensions, padding, and a mask of all socket states.
-    question.extend([AddressFamily::INET.as_raw() as u8, 6, 0, 0]);
-    question.extend(u32::MAX.to_ne_bytes());
-    question.extend(from.port().to_be_bytes());
-    question.extend(to.port().to_be_bytes());
-    question.extend(address(from.ip()));
-    question.extend(address(to.ip()));
+    request.extend([AddressFamily::INET.as_raw() as u8, 6, 0, 0]);
+    request.extend(u32::MAX.to_ne_bytes());
+    request.extend(from.port().to_be_bytes());
+    request.extend(to.port().to_be_bytes());
+    request.extend(address(from.ip()));
+    request.extend(address(to.ip()));
     // Match any interface and any socket cookie.
-    question.extend([0; 4]);
-    question.extend([0xff; 8]);
-    question
+    request.extend([0; 4]);
+    request.extend([0xff; 8]);
+    request
 }

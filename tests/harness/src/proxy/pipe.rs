@@ -34,26 +34,31 @@ pub(super) async fn connect(
     // With zero linger, dropping the socket resets the connection, unless both sides have already shut down cleanly.
     let _ = (near.set_zero_linger(), near.set_nodelay(true));
     let (near_read, near_write) = near.split();
-    let (asked, asks) = mpsc::channel(CHUNKS_MAX);
+    let (request_sender, requests) = mpsc::channel(CHUNKS_MAX);
     // The TCP handshake costs one round trip before any data can be sent.
     let opened = Instant::now() + delay(&there) + delay(&back);
-    let hear = take(near_read, asked, there.clone(), opened);
-    tokio::pin!(hear);
+    let read_requests = read_chunks(near_read, request_sender, there.clone(), opened);
+    tokio::pin!(read_requests);
     // While traffic is held back, the node must not see the new connection. The client may give up and close it
     // meanwhile.
     let mut passing = there.clone();
     tokio::select! {
         biased;
         _ = passing.wait_for(|rule| *rule != Rule::Hold) => {}
-        _ = &mut hear => return,
+        _ = &mut read_requests => return,
     }
     let Ok(mut far) = TcpStream::connect(listen).await else { return };
     let _ = (far.set_zero_linger(), far.set_nodelay(true));
     let (far_read, far_write) = far.split();
-    let (answered, answers) = mpsc::channel(CHUNKS_MAX);
-    let answer = take(far_read, answered, back.clone(), opened);
+    let (response_sender, responses) = mpsc::channel(CHUNKS_MAX);
+    let read_responses = read_chunks(far_read, response_sender, back.clone(), opened);
     let pass = async {
-        tokio::try_join!(hear, give(far_write, asks, there.clone()), answer, give(near_write, answers, back.clone()))
+        tokio::try_join!(
+            read_requests,
+            write_chunks(far_write, requests, there.clone()),
+            read_responses,
+            write_chunks(near_write, responses, back.clone())
+        )
     };
     tokio::select! {
         // An error in either direction closes the whole connection.
@@ -79,7 +84,7 @@ fn delay(rule: &watch::Receiver<Rule>) -> Duration {
 }
 
 /// Reads chunks from a socket and queues each with its delivery time. No delay starts before `opened`.
-async fn take(
+async fn read_chunks(
     mut read: ReadHalf<'_>,
     send: mpsc::Sender<Chunk>,
     rule: watch::Receiver<Rule>,
@@ -107,7 +112,7 @@ async fn take(
 }
 
 /// Writes the queued chunks to a socket when they are due and the rule allows it.
-async fn give(
+async fn write_chunks(
     mut write: WriteHalf<'_>,
     mut receive: mpsc::Receiver<Chunk>,
     mut rule: watch::Receiver<Rule>,

@@ -16,7 +16,7 @@ use super::{
     Value,
     frames::{Frames, encode},
 };
-use crate::wait::PATIENCE;
+use crate::wait::TIMEOUT;
 
 /// The size of one read. It is small, so that a client that stops reading also stops draining its socket.
 const READ_BYTES: usize = 8 * 1024;
@@ -94,7 +94,7 @@ impl Client {
 
     /// Reads the next reply, or returns [`CLOSED`](super::CLOSED). Panics if the reply is malformed or late.
     pub async fn reply(&mut self) -> String {
-        let frame = timeout(PATIENCE, self.read_frame()).await.expect("a reply comes in time");
+        let frame = timeout(TIMEOUT, self.read_frame()).await.expect("a reply comes in time");
         frame.map_or(Value::Closed, |frame| Value::parse(&mut &frame[..])).text()
     }
 
@@ -130,7 +130,7 @@ impl BlockingClient {
     pub fn connect(address: SocketAddr) -> Self {
         let stream = net::TcpStream::connect(address).expect("the server listens");
         stream.set_nodelay(true).expect("a TCP socket");
-        stream.set_read_timeout(Some(PATIENCE)).expect("a timeout above zero");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("a timeout above zero");
         stream.into()
     }
 

@@ -23,7 +23,7 @@ impl Server {
         // `-F` turns fsync off, which would only slow the tests down: they never lose the OS's page cache.
         server.arguments(&["-D", "data", "-p", &port, "-h", "127.0.0.1", "-k", "", "-F", "-c", "shared_buffers=8MB"]);
         server.settings = database_at(format!("postgres://postgres@{}/postgres", server.address));
-        server.farewell = Signal::QUIT;
+        server.stop_signal = Signal::QUIT;
         server.restart().await;
         server
     }

@@ -35,7 +35,7 @@ pub struct Server {
     /// The address that the server listens on.
     pub address: SocketAddr,
     /// The signal that stops the server without leaving processes or shared memory behind.
-    farewell: Signal,
+    stop_signal: Signal,
     child: Option<Child>,
     /// The server's working folder.
     pub folder: TempDir,
@@ -94,7 +94,7 @@ impl Server {
             owner: None,
             settings: Settings::default(),
             address: free_address(),
-            farewell: Signal::KILL,
+            stop_signal: Signal::KILL,
             child: None,
             folder: TempDir::new().expect("a folder"),
         }
@@ -153,7 +153,7 @@ impl Server {
         // is gone.
         let begin = Instant::now();
         while all.iter().any(|process| fs::read_link(format!("/proc/{}/exe", process.as_raw_nonzero())).is_ok()) {
-            assert!(begin.elapsed() < wait::PATIENCE, "its children do not end");
+            assert!(begin.elapsed() < wait::TIMEOUT, "its children do not end");
             std::thread::sleep(Duration::from_millis(1));
         }
     }
@@ -164,7 +164,7 @@ impl Server {
     }
 
     /// Resumes a paused server.
-    pub fn go_on(&self) {
+    pub fn resume(&self) {
         self.signal(Signal::CONT);
     }
 
@@ -188,9 +188,9 @@ impl Server {
         let mut stream = TcpStream::connect(self.address).ok()?;
         stream.set_read_timeout(Some(Duration::from_secs(5))).ok()?;
         stream.write_all(command.as_bytes()).ok()?;
-        let mut answer = vec![0; 64 * 1024];
-        let count = stream.read(&mut answer).ok()?;
-        Some(String::from_utf8_lossy(&answer[..count]).into_owned())
+        let mut response = vec![0; 64 * 1024];
+        let count = stream.read(&mut response).ok()?;
+        Some(String::from_utf8_lossy(&response[..count]).into_owned())
     }
 }
 
@@ -200,9 +200,9 @@ impl Drop for Server {
             return;
         }
         // A paused process handles no signal except SIGKILL, so resume it first.
-        self.go_on();
+        self.resume();
         let Some(mut child) = self.child.take() else { return };
-        let _ = kill_process(Pid::from_child(&child), self.farewell);
+        let _ = kill_process(Pid::from_child(&child), self.stop_signal);
         let begin = Instant::now();
         while matches!(child.try_wait(), Ok(None)) && begin.elapsed() < Duration::from_secs(10) {
             std::thread::sleep(Duration::from_millis(1));

@@ -50,7 +50,7 @@ pub struct Subject {
 impl Subject {
     pub async fn start(runner: Runner) -> Self {
         // Few ranges make `KEYS` cheap, and a busy machine must not turn a reply into a timeout.
-        let router = |router: &mut ringhold_router::Options| router.request_timeout = wait::PATIENCE / 2;
+        let router = |router: &mut ringhold_router::Options| router.request_timeout = wait::TIMEOUT / 2;
         let mut options = Options { range_bits: 3, router, ..Options::default() };
         match runner {
             Runner::Owner => {}

@@ -69,19 +69,19 @@ async fn without_enough_copies_writes_are_refused_and_reads_are_not() {
     cluster.nodes[number].kill();
     wait::until("it to be taken out", async || (!holds(&cluster.state(), gone)).then_some(())).await;
     let items: Vec<Value> = (0..KEYS).map(|n| json!({"key": key(n), "value": [n, 2]})).collect();
-    let answer = api.post("/api/cache/set-batch", &json!(items)).await.ok();
-    let (written, refused) = (answer["successful_count"].as_u64(), answer["failed_count"].as_u64());
+    let response = api.post("/api/cache/set-batch", &json!(items)).await.ok();
+    let (written, refused) = (response["successful_count"].as_u64(), response["failed_count"].as_u64());
     assert!(written > Some(0) && refused > Some(0), "{written:?} {refused:?}");
     let (values, failed) = read(&api, KEYS).await;
     assert_eq!((values.iter().flatten().count(), failed), (KEYS, 0), "reads are served");
-    for (row, value) in answer["results"].as_array().expect("a list").iter().zip(&values) {
+    for (row, value) in response["results"].as_array().expect("a list").iter().zip(&values) {
         let version = if row["success"] == true { 2 } else { 1 };
         assert_eq!(value.as_ref().map(|value| &value[1]), Some(&json!(version)), "{row}");
     }
     cluster.patch(needing(1)).await;
     wait::until("every write to be taken", async || {
-        let answer = api.post("/api/cache/set-batch", &json!(items)).await.ok();
-        (answer["failed_count"] == 0).then_some(())
+        let response = api.post("/api/cache/set-batch", &json!(items)).await.ok();
+        (response["failed_count"] == 0).then_some(())
     })
     .await;
 }

@@ -3,17 +3,17 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use super::violation::{Violation, Wrong};
+use super::violation::{Violation, ViolationKind};
 
 /// The state of all contested keys, by key number.
 #[derive(Debug, Default)]
-pub struct Claims {
-    claims: BTreeMap<u32, Claim>,
+pub struct Races {
+    races: BTreeMap<u32, Race>,
     next_token: u32,
 }
 
 #[derive(Debug, Default)]
-struct Claim {
+struct Race {
     /// The tokens of attempts that have begun and were not rejected.
     possible: HashSet<u32>,
     /// The tokens of attempts that were rejected with a conflict or `not_applied`.
@@ -26,7 +26,7 @@ struct Claim {
     is_contested: bool,
 }
 
-impl Claim {
+impl Race {
     fn holder(&self) -> Option<u32> {
         self.winner.or(self.seen)
     }
@@ -34,7 +34,11 @@ impl Claim {
     /// Checks that if an attempt was rejected with a conflict, some other attempt can have won.
     fn check_contest(&self) -> Result<(), Violation> {
         if self.is_contested && self.possible.is_empty() {
-            return Err(Violation::new(Wrong::NeverWritten, "", "a conflict, though nobody can have been first"));
+            return Err(Violation::new(
+                ViolationKind::NeverWritten,
+                "",
+                "a conflict, though nobody can have been first",
+            ));
         }
         Ok(())
     }
@@ -55,18 +59,18 @@ pub enum Attempt {
 
 /// A read of a contested key that is in flight.
 #[derive(Clone, Copy, Debug)]
-pub struct ClaimTicket {
+pub struct RaceTicket {
     /// The number of the key.
     pub key: u32,
     /// Whether the key was known to have a value when the read began.
     is_taken: bool,
 }
 
-impl Claims {
+impl Races {
     /// Records the start of an attempt and returns its token.
     pub fn begin(&mut self, key: u32) -> u32 {
         self.next_token += 1;
-        self.claims.entry(key).or_default().possible.insert(self.next_token);
+        self.races.entry(key).or_default().possible.insert(self.next_token);
         self.next_token
     }
 
@@ -75,27 +79,35 @@ impl Claims {
     /// # Errors
     /// Returns a violation if the outcome contradicts earlier responses.
     pub fn end(&mut self, key: u32, token: u32, attempt: Attempt) -> Result<(), Violation> {
-        let claim = self.claims.entry(key).or_default();
+        let race = self.races.entry(key).or_default();
         match attempt {
             Attempt::Won => {
-                if let Some(other) = claim.holder().filter(|other| *other != token) {
-                    return Err(Violation::new(Wrong::WonTwice, "", format!("tokens {other} and {token} were first")));
+                if let Some(other) = race.holder().filter(|other| *other != token) {
+                    return Err(Violation::new(
+                        ViolationKind::WonTwice,
+                        "",
+                        format!("tokens {other} and {token} were first"),
+                    ));
                 }
-                claim.winner = Some(token);
+                race.winner = Some(token);
             }
             Attempt::Conflict => {
-                claim.possible.remove(&token);
-                claim.refused.insert(token);
-                claim.is_contested = true;
-                claim.check_contest()?;
-                if claim.holder() == Some(token) {
-                    return Err(Violation::new(Wrong::Refused, "", format!("token {token} was seen, then refused")));
+                race.possible.remove(&token);
+                race.refused.insert(token);
+                race.is_contested = true;
+                race.check_contest()?;
+                if race.holder() == Some(token) {
+                    return Err(Violation::new(
+                        ViolationKind::Refused,
+                        "",
+                        format!("token {token} was seen, then refused"),
+                    ));
                 }
             }
             Attempt::NotApplied => {
-                claim.possible.remove(&token);
-                claim.refused.insert(token);
-                claim.check_contest()?;
+                race.possible.remove(&token);
+                race.refused.insert(token);
+                race.check_contest()?;
             }
             Attempt::Unknown => {}
         }
@@ -103,40 +115,40 @@ impl Claims {
     }
 
     /// Records the start of a read.
-    pub fn begin_read(&self, key: u32) -> ClaimTicket {
-        ClaimTicket { key, is_taken: self.claims.get(&key).is_some_and(|claim| claim.holder().is_some()) }
+    pub fn begin_read(&self, key: u32) -> RaceTicket {
+        RaceTicket { key, is_taken: self.races.get(&key).is_some_and(|race| race.holder().is_some()) }
     }
 
     /// Records the token that a read returned, or `None` for a miss.
     ///
     /// # Errors
     /// Returns a violation if the read contradicts earlier responses.
-    pub fn end_read(&mut self, ticket: ClaimTicket, value: Option<u32>) -> Result<(), Violation> {
-        let claim = self.claims.entry(ticket.key).or_default();
+    pub fn end_read(&mut self, ticket: RaceTicket, value: Option<u32>) -> Result<(), Violation> {
+        let race = self.races.entry(ticket.key).or_default();
         let Some(token) = value else {
-            let detail = || format!("a miss; token {:?} must be there", claim.holder());
-            return if ticket.is_taken { Err(Violation::new(Wrong::Lost, "", detail())) } else { Ok(()) };
+            let detail = || format!("a miss; token {:?} must be there", race.holder());
+            return if ticket.is_taken { Err(Violation::new(ViolationKind::Lost, "", detail())) } else { Ok(()) };
         };
-        if claim.refused.contains(&token) {
-            return Err(Violation::new(Wrong::Refused, "", format!("token {token} was refused")));
+        if race.refused.contains(&token) {
+            return Err(Violation::new(ViolationKind::Refused, "", format!("token {token} was refused")));
         }
-        if !claim.possible.contains(&token) {
-            return Err(Violation::new(Wrong::NeverWritten, "", format!("nobody wrote token {token}")));
+        if !race.possible.contains(&token) {
+            return Err(Violation::new(ViolationKind::NeverWritten, "", format!("nobody wrote token {token}")));
         }
-        if let Some(other) = claim.holder().filter(|other| *other != token) {
-            return Err(Violation::new(Wrong::WonTwice, "", format!("token {token}, after {other} was first")));
+        if let Some(other) = race.holder().filter(|other| *other != token) {
+            return Err(Violation::new(ViolationKind::WonTwice, "", format!("token {token}, after {other} was first")));
         }
-        claim.seen = Some(token);
+        race.seen = Some(token);
         Ok(())
     }
 
     /// Returns the keys that have been used so far.
     pub fn keys(&self) -> impl Iterator<Item = u32> + '_ {
-        self.claims.keys().copied()
+        self.races.keys().copied()
     }
 
     /// Forgets all keys, after all replicas have been lost. They are not read back afterwards.
     pub fn reset(&mut self) {
-        self.claims.clear();
+        self.races.clear();
     }
 }

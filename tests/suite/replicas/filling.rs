@@ -71,8 +71,8 @@ async fn what_is_removed_while_a_node_is_filled_does_not_come_back() {
     })
     .await;
     assert_eq!(spaces[0].post("/api/cache/clear", &Value::Null).await.ok()["deleted_count"], KEYS);
-    let answer = spaces[1].post("/api/cache/invalidate", &json!({"tags": ["t1", "t2"]})).await.ok();
-    assert_eq!(answer["deleted_count"], KEYS / 2);
+    let response = spaces[1].post("/api/cache/invalidate", &json!({"tags": ["t1", "t2"]})).await.ok();
+    assert_eq!(response["deleted_count"], KEYS / 2);
     for n in 0..10 {
         assert_eq!(spaces[2].delete(&format!("/api/cache/delete/{}", key(n))).await.ok()["found"], true);
     }

@@ -36,8 +36,8 @@ async fn check_exact(api: &Api, count: usize, version: u64) {
     let names: BTreeSet<&str> =
         keys["keys"].as_array().expect("a list").iter().filter_map(|row| row["key"].as_str()).collect();
     assert_eq!((keys["total_keys"].as_u64(), names.len()), (Some(count as u64), count));
-    let answer = api.post("/api/cache/invalidate", &json!({"tags": ["t1"]})).await.ok();
-    assert_eq!(answer["deleted_count"], count / 4);
+    let response = api.post("/api/cache/invalidate", &json!({"tags": ["t1"]})).await.ok();
+    assert_eq!(response["deleted_count"], count / 4);
     let stats = api.get("/api/cache/stats").await.ok();
     assert_eq!(stats["statistics"]["total_items"], count - count / 4);
     let (values, _) = read(api, count).await;
@@ -76,8 +76,8 @@ async fn who_is_no_node_of_the_cluster_may_not_speak_as_a_primary() {
         let callers = Callers::new(options, Arc::new(TcpConnector::default()));
         let caller = callers.to(&node.rpc.to_string(), Channel::Data, node.handle().node_id());
         let request = Request { view: 0, messages: Vec::new() };
-        let answer = caller.call_encoded(Method::Replicate, &request, Deadline::after(wait::PATIENCE)).await;
-        match answer {
+        let response = caller.call_encoded(Method::Replicate, &request, Deadline::after(wait::TIMEOUT)).await;
+        match response {
             Ok(_) => assert!(is_let, "{options:?}"),
             Err(error) => assert!(!is_let && error == CallError::Fault(Fault::WrongPeer), "{options:?}: {error}"),
         }

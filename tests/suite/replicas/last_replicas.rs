@@ -52,7 +52,7 @@ async fn two_of_five_nodes_that_stop_while_two_are_down_lose_nothing() {
 async fn a_drained_node_takes_the_last_replicas_if_no_other_node_can() {
     let cluster = filled(2, 1).await;
     let drained = cluster.follower().await;
-    let (node, deadline) = (cluster.id(drained), Deadline::after(wait::PATIENCE));
+    let (node, deadline) = (cluster.id(drained), Deadline::after(wait::TIMEOUT));
     let handle = cluster.nodes[drained].handle();
     handle.propose(Command::Drain { node, cancel: false }, deadline).await.expect("another node is active");
     wait::until("the drain to end", async || (!holds(&cluster.state(), node)).then_some(())).await;

@@ -11,7 +11,7 @@ use std::{
     thread,
 };
 
-use crate::{broken, logs, run, scenario::Scenario};
+use crate::{fail_points, logs, run, scenario::Scenario};
 
 /// The environment variable that tells a child process what to run, as `seed` or `seed:rule`.
 const RUN: &str = "RINGHOLD_SIMULATED";
@@ -57,7 +57,7 @@ pub(crate) fn one_run() {
         Some(PLANNED) => Scenario::planned(seed),
         Some(MIRRORS) => Scenario::mirrors(seed),
         Some(PLANNED_MIRRORS) => Scenario::planned_mirrors(seed),
-        Some(rule) => broken::scenario(seed, rule),
+        Some(rule) => fail_points::scenario(seed, rule),
         None => Scenario::of(seed),
     };
     logs::show();
@@ -67,7 +67,7 @@ pub(crate) fn one_run() {
     }
     println!(
         "{MARK}{:016x} {} calls, {} losses, {} ms, healed in {} ms, a range stood {} ms",
-        outcome.trace_hash, outcome.events, outcome.losses, outcome.ended_ms, outcome.healing_ms, outcome.stood_ms
+        outcome.trace_hash, outcome.events, outcome.losses, outcome.ended_ms, outcome.healing_ms, outcome.outage_ms
     );
     assert!(outcome.violations.is_empty(), "{} things were wrong", outcome.violations.len());
 }

@@ -27,7 +27,7 @@ impl Traffic {
     }
 
     /// Waits until `more` further requests have completed.
-    pub(super) async fn go_on(&self, more: usize) {
+    pub(super) async fn progress(&self, more: usize) {
         let wanted = self.done.load(Relaxed) + more;
         wait::until("traffic", async || (self.done.load(Relaxed) >= wanted).then_some(())).await;
     }
@@ -48,15 +48,15 @@ async fn keep_going(api: Api, client: usize, stop: Arc<AtomicBool>, done: Arc<At
     let mut n = 0;
     while !stop.load(Relaxed) {
         let key = format!("traffic-{client}-{}", n % 50);
-        let answer = api.post("/api/cache/set", &json!({"key": key, "value": n})).await;
-        if answer.status != 200 {
-            faults.push(format!("set {key}: {} {}", answer.status, answer.text));
+        let response = api.post("/api/cache/set", &json!({"key": key, "value": n})).await;
+        if response.status != 200 {
+            faults.push(format!("set {key}: {} {}", response.status, response.text));
         }
-        let answer = api.get(&format!("/api/cache/get/{key}")).await;
-        if answer.status != 200 {
-            faults.push(format!("get {key}: {} {}", answer.status, answer.text));
-        } else if faults.is_empty() && answer.json()["cache_item"]["value"] != n {
-            faults.push(format!("get {key} after {n}: {}", answer.text));
+        let response = api.get(&format!("/api/cache/get/{key}")).await;
+        if response.status != 200 {
+            faults.push(format!("get {key}: {} {}", response.status, response.text));
+        } else if faults.is_empty() && response.json()["cache_item"]["value"] != n {
+            faults.push(format!("get {key} after {n}: {}", response.text));
         }
         n += 1;
         done.fetch_add(1, Relaxed);

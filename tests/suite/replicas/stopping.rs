@@ -18,12 +18,12 @@ async fn a_node_that_is_stopped_hands_over_and_no_request_fails() {
     let number = cluster.follower().await;
     let leaving = cluster.id(number);
     let traffic = Traffic::start(&api);
-    traffic.go_on(50).await;
+    traffic.progress(50).await;
     cluster.nodes[number].stopping().await;
     let state = cluster.state();
     assert!(!holds(&state, leaving), "it is a member of nothing any more");
     assert!(state.ranges.iter().all(|record| record.resets == 0));
-    traffic.go_on(200).await;
+    traffic.progress(200).await;
     assert_eq!(traffic.end().await, Vec::<String>::new());
     read_all(&api, KEYS, 1).await;
 }

@@ -25,20 +25,20 @@ fn key(n: usize) -> String {
 async fn fill(api: &Api, count: usize, version: u64) {
     let item = |n| json!({"key": key(n), "value": [n, version], "metadata": {"tags": [format!("t{}", n % 4)]}});
     let items: Vec<Value> = (0..count).map(item).collect();
-    let answer = api.post("/api/cache/set-batch", &json!(items)).await.ok();
-    assert_eq!(answer["failed_count"], 0, "{:.1000}", answer.to_string());
+    let response = api.post("/api/cache/set-batch", &json!(items)).await.ok();
+    assert_eq!(response["failed_count"], 0, "{:.1000}", response.to_string());
 }
 
 /// Reads the first `count` keys. Returns their values and the number of reads that failed.
 async fn read(api: &Api, count: usize) -> (Vec<Option<Value>>, usize) {
     let keys: Vec<String> = (0..count).map(key).collect();
-    let answer = api.post("/api/cache/get-batch", &json!(keys)).await.ok();
+    let response = api.post("/api/cache/get-batch", &json!(keys)).await.ok();
     let row = |row: &Value| {
         let found = row["success"] == true && row["result"]["found"] == true;
         found.then(|| row["result"]["cache_item"]["value"].clone())
     };
-    let rows = answer["results"].as_array().expect("a list");
-    (rows.iter().map(row).collect(), answer["failed_count"].as_u64().expect("a number") as usize)
+    let rows = response["results"].as_array().expect("a list");
+    (rows.iter().map(row).collect(), response["failed_count"].as_u64().expect("a number") as usize)
 }
 
 /// Asserts that every key is readable and has the value of the given write.

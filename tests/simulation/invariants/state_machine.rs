@@ -1,13 +1,13 @@
 //! Every replicated state satisfies the state machine's own invariants.
 
-use crate::{chance::now_ms, world::World};
+use crate::{determinism::now_ms, world::World};
 
 /// The applied index of the last state that was checked.
 #[derive(Default)]
-pub(super) struct Seen(u64);
+pub(super) struct Invariant(u64);
 
-impl Seen {
-    pub(super) fn look(&mut self, world: &World) -> Vec<String> {
+impl Invariant {
+    pub(super) fn check(&mut self, world: &World) -> Vec<String> {
         let state = world.state();
         if state.applied == self.0 {
             return Vec::new();

@@ -45,7 +45,7 @@ pub enum Failure {
 
 /// The statistics of one load.
 #[derive(Debug)]
-pub struct Figures {
+pub struct Stats {
     begun: Option<Instant>,
     /// When the load was stopped; gaps do not grow afterwards.
     stopped: Option<Instant>,
@@ -56,7 +56,7 @@ pub struct Figures {
     /// Descriptions of the first failures of each kind.
     pub samples: Vec<String>,
     /// The number of requests that were skipped because too many were already in flight.
-    pub held_back: u64,
+    pub skipped: u64,
     /// The total time for which the load's thread was due to run but was not scheduled.
     pub starved: Duration,
     latencies: [Latencies; 3],
@@ -78,7 +78,7 @@ impl Gap {
     }
 }
 
-impl Figures {
+impl Stats {
     /// Creates empty statistics for a cluster with this many ranges.
     pub fn new(ranges: usize) -> Self {
         Self {
@@ -87,7 +87,7 @@ impl Figures {
             requests: [0; 3],
             failed: BTreeMap::new(),
             samples: Vec::new(),
-            held_back: 0,
+            skipped: 0,
             starved: Duration::ZERO,
             latencies: std::array::from_fn(|_| Latencies::default()),
             gaps: vec![[Gap::default(); 3]; ranges.max(1)],
@@ -153,7 +153,7 @@ impl Figures {
     }
 
     /// Returns the number of ranges that have currently been unavailable to this class for at least `least`.
-    pub fn standing(&self, class: Class, least: Duration) -> usize {
+    pub fn unavailable_ranges(&self, class: Class, least: Duration) -> usize {
         let now = self.now();
         let stands = |gaps: &&[Gap; 3]| gaps[class as usize].since.is_some_and(|since| now - since >= least);
         self.gaps.iter().filter(stands).count()

@@ -10,13 +10,13 @@ use crate::{invariants::excess, world::World};
 
 /// Returns the reasons why the cluster has not converged, if any. With `are_equal`, the replicas' contents must also
 /// match, which is possible only while no client writes.
-pub(crate) fn unrest(world: &World, are_equal: bool) -> Vec<String> {
+pub(crate) fn convergence_problems(world: &World, are_equal: bool) -> Vec<String> {
     let state = world.state();
     let mut why = Vec::new();
     let Some(plan) = state.plan.as_ref().filter(|plan| plan.id >= state.nodes_changed_at) else {
         return vec!["there is no plan for the present nodes".to_owned()];
     };
-    let proposed = world.under_way();
+    let proposed = world.uncommitted();
     if are_equal && !proposed.is_empty() {
         why.push(format!("it is not decided yet what becomes of {proposed:?}"));
     }
@@ -39,7 +39,7 @@ pub(crate) fn unrest(world: &World, are_equal: bool) -> Vec<String> {
         }
     }
     let candidates = state.nodes.values().filter(|node| node.state == NodeState::Active && node.weight() > 0).count();
-    let copies = usize::from(state.settings.replication_factor).min(candidates);
+    let replicas = usize::from(state.settings.replication_factor).min(candidates);
     for (at, (record, owners)) in state.ranges.iter().zip(&plan.owners).enumerate() {
         let members: BTreeSet<NodeId> = record.in_sync.iter().map(|member| member.node).collect();
         let wanted: BTreeSet<NodeId> = owners.iter().copied().collect();
@@ -47,8 +47,8 @@ pub(crate) fn unrest(world: &World, are_equal: bool) -> Vec<String> {
             why.push(format!("range {at} is not where the plan wants it: {record:?}, wanted {owners:?}"));
             continue;
         }
-        if members.len() != copies {
-            why.push(format!("range {at} has {} copies, not {copies}", members.len()));
+        if members.len() != replicas {
+            why.push(format!("range {at} has {} copies, not {replicas}", members.len()));
         }
         why.extend(difference(world, RangeId(at as u16), owners, are_equal));
     }
