@@ -34,7 +34,7 @@ async fn propose_changes(node: &Arc<Node>) {
         // the interval.
         tick = node.pace.next(POLL_INTERVAL);
         let Some(engine) = node.engine() else { continue };
-        let (promoted, mut removed) = partition(engine.wishes(CHANGES_MAX));
+        let (promoted, mut removed) = partition(engine.proposals(CHANGES_MAX));
         if node.is_leaving() {
             // A stopping node does not remove other nodes' replicas. Even a replica that the plan no longer wants may
             // have to take over as primary.

@@ -182,7 +182,7 @@ impl Peer {
         let taken = reply.and_then(|frame| {
             let reply = Reply::read(&frame)?;
             if let (Some(batch), Some(engine)) = (&batch, self.shared.node.engine()) {
-                engine.take_answers(self.id, batch, &reply, self.shared.node.clock.now());
+                engine.handle_responses(self.id, batch, &reply, self.shared.node.clock.now());
                 self.shared.node.replication.observe(sent_at.elapsed().as_secs_f64());
             }
             Ok(())
