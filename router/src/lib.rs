@@ -16,6 +16,7 @@ pub mod simulated;
 pub mod any_bytes {
     pub use ringhold_resp::any_bytes::commands;
     pub use ringhold_rest::any_bytes::refusals;
+    pub use ringhold_router_core::cache::Position;
 }
 
 pub use ringhold_model::limits::Limits;

@@ -1,6 +1,7 @@
 //! The fuzz targets: each parser of external input as a function of arbitrary bytes. A target must not panic, and
 //! accepted input must satisfy the parser's guarantees. The first byte selects among related parsers.
 
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use ringhold_model::{
     ClusterId, FeatureLevel, Generation, NamespaceId,
     cluster::ClusterState,
@@ -36,6 +37,7 @@ pub(crate) const TARGETS: &[Target] = &[
     ("commands", commands),
     ("patterns", patterns),
     ("cursors", cursors),
+    ("event-ids", event_ids),
     ("messages", messages),
     ("calls", calls),
     ("answers", answers),
@@ -179,6 +181,14 @@ fn cursors(input: &[u8]) {
     assert_eq!(Cursor::decode(&given.encode(&walk), &walk), Some(given));
 }
 
+/// Parses the header `Last-Event-ID`. The input is also tried in base64, so that mutations reach the binary decoder.
+fn event_ids(input: &[u8]) {
+    for text in [String::from_utf8_lossy(input).into_owned(), URL_SAFE_NO_PAD.encode(input)] {
+        let position = any_bytes::Position::from_text(&text);
+        assert_eq!(any_bytes::Position::from_text(&position.to_text()), position);
+    }
+}
+
 /// Decodes the input as one of the message types, and checks that an accepted message survives encoding and decoding
 /// again.
 macro_rules! message {
@@ -234,6 +244,7 @@ fn messages(input: &[u8]) {
         wire::Fault,
         wire::StatsReply<wire::FirstSpaceStats>,
         Vec<wire::MinuteEnd>,
+        wire::FenceRequest<'_>,
     );
 }
 
