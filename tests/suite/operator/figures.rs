@@ -61,7 +61,7 @@ async fn stats_say_how_many_items_fit_with_their_replicas() {
     };
     ringhold("cluster config set max_items=500");
     let by_count = assert_estimate_holds(&api).await;
-    assert!((700..=750).contains(&by_count), "three nodes with two replicas of each item: {by_count}");
+    assert!((686..=735).contains(&by_count), "three nodes with two replicas of each item: {by_count}");
     let shown = ringhold("stats");
     assert!(shown.contains(&format!("about {by_count} items fit")) && shown.contains("2 replicas"), "{shown}");
 
