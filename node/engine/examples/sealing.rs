@@ -1,4 +1,4 @@
-//! What compressing and encrypting a value costs, by its length: `cargo run --release -p ringhold-engine --example sealing`.
+//! Measures the time to compress and encrypt values of several lengths: `cargo run --release -p ringhold-engine --example sealing`.
 //!
 //! Values are JSON lists of records with names, numbers, times and some random text. Each figure is the fastest of several rounds.
 
@@ -34,7 +34,7 @@ fn main() {
     }
 }
 
-/// Microseconds of one call.
+/// Returns the time of one call in microseconds, from the fastest round.
 fn fastest(length: usize, call: impl Fn()) -> f64 {
     let calls = (4_000_000 / length).clamp(5, 5_000);
     let round = |_| {

@@ -24,8 +24,8 @@ const REFUSED_PAUSE: Duration = Duration::from_millis(100);
 const DISTANCE_MAX_MS: u64 = 600;
 /// The factor by which a voter must be faster than a slow leader to replace it.
 const SPEEDUP_MIN: u32 = 3;
-/// The number of pre-votes with which a challenger measures its latency. All of them must be fast, because on a busy
-/// machine a single one may be fast by chance.
+/// The number of pre-votes with which a voter measures its latency to a majority before it tries to replace a slow
+/// leader. All of them must be fast, because on a busy machine a single one may be fast by chance.
 const PROBES: usize = 3;
 /// The number of consecutive fsyncs that an election takes: the candidate's vote, the voters' votes, the winner's
 /// record of its win, and one that was already running.

@@ -68,8 +68,10 @@ impl Engine {
         Ok(())
     }
 
-    /// Refuses a write that lacks room for `growth` more bytes, if no eviction can make it. Unlike [`Engine::check_fits`], this counts the
-    /// protected items of the write's own namespace, which are evicted only for that namespace's own limit.
+    /// Rejects a write if evicting cannot free the `growth` bytes that it needs.
+    ///
+    /// Unlike [`Engine::check_fits`], this also treats the reserved items of the write's own namespace as unevictable,
+    /// because only that namespace's own limit can evict them.
     pub(crate) fn check_growth(&self, pool: &Pool, growth: u64) -> Result<(), Fault> {
         let max = self.shared.total.max_bytes();
         if !pool.is_in_total || max == 0 || growth <= max / 3 {

@@ -70,8 +70,8 @@ impl Engine {
 
     fn evict_from(&self, pools: &[Arc<Pool>], budget: &Budget, context: EvictionContext<'_>) -> bool {
         let (idlest, is_large_in_use) = self.idlest_structure(pools, context).unzip();
-        // If even the idlest structure is large and in use, evict from the other lists first, however much the
-        // structures hold.
+        // If the least recently used structure is a large one that was used within the last minute, all structures are
+        // in use. Their eviction list is then tried last, even if it is the fullest.
         let are_structures_last = is_large_in_use == Some(true);
         let context = EvictionContext { pools, idlest: idlest.filter(|_| !are_structures_last), ..context };
         let mut without = [false; POOL_LISTS];

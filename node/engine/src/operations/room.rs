@@ -116,7 +116,8 @@ impl Engine {
         mut attempt: impl FnMut(Margin) -> Result<Result<Outcome, Shortfall>, Fault>,
     ) -> Result<Outcome, Fault> {
         let now_ms = context.now.mono_ms;
-        // A router retries a `Busy` write until its deadline, but soon gives up on an `Overloaded` node.
+        // Return `Busy` while room is being made, because a router retries that until its deadline. A write to a backend
+        // needs `Overloaded` instead, which is the only fault that the tiering code recognises as a lack of room.
         let room_is_coming = || if is_in_backend(context, op) { Fault::Overloaded } else { Fault::Busy };
         let (mut margin, mut attempts_left, mut is_last, mut left) =
             (Margin::Replicas, FRUITLESS_ATTEMPTS_MAX, false, EVICTIONS_MAX);

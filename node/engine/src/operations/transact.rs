@@ -81,7 +81,8 @@ impl Engine {
         }
     }
 
-    /// Fails if the transaction's own reservations leave no room for this many more items and bytes, so that a retry would fail too.
+    /// Returns `TransactionTooLarge` if the room that the transaction has already reserved, plus the given items and
+    /// bytes, exceeds a limit. Retrying such a transaction would not help.
     fn check_transaction_fits(
         &self,
         context: &RequestContext<'_>,

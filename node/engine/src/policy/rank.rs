@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 /// An item's position in its queue. The lowest rank is evicted first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Rank {
-    /// The policy's primary sort key: a priority, a deadline or a round.
+    /// The policy's primary sort key: an LFU or GDSF priority, an expiry time, or the pass number of SIEVE's hand.
     pub major: u64,
     /// The tie-breaker: a tick in the order of all accesses on the node.
     pub minor: u64,

@@ -19,7 +19,7 @@ const NEVER_DAMAGED: &str = "EVAL EVAL_RO ACL MEMORY OBJECT WAIT";
 /// The number of commands, pipelines and transactions in a sequence, after its keys are filled.
 const EPISODES: usize = 24;
 
-/// Generates a sequence from the templates that `is_available` accepts, given the names of their family and their command.
+/// Generates a random sequence of commands. A command template is used only if `is_available(family, command)` is true.
 pub fn sequence(seed: u64, is_available: &dyn Fn(&str, &str) -> bool) -> Vec<Step> {
     let mut random = StdRng::seed_from_u64(seed);
     let types: Vec<&str> =
