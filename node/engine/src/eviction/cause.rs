@@ -19,7 +19,8 @@ pub(crate) enum Cause {
 
 impl Cause {
     /// Returns the cause of an eviction for this budget. A limit counts as reached once only the margin for replicas is
-    /// left, and the item limit wins if both are. If another thread has just made room, the nearer limit is blamed.
+    /// left. If both limits are reached, the cause is the item limit. If neither is, because another thread has just
+    /// made room, the cause is the limit that is closer to being reached.
     pub(crate) fn in_budget(budget: &Budget) -> Self {
         let max_items = budget.max_items();
         if budget.is_over() {

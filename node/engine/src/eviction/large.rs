@@ -1,9 +1,10 @@
-//! The protection of large records that are in use.
+//! Protects large records that are in use from eviction.
 //!
-//! A node evicts only the records that it leads, and a primary evicts for a replica only among the records that the replica has. Those are fair
-//! samples of the cache while records are small. A large record crowds the others out of the sample, and would then be evicted however much it
-//! is used, while idle records of other primaries stay. So it is passed over, and those primaries are asked for room instead. It is still
-//! evicted when nothing else makes room.
+//! A node evicts only the records that it leads. When it evicts for a replica, it chooses only among the records that
+//! this replica has. While records are small, these candidates are a fair sample of the whole cache. But one large
+//! record can displace all other candidates. It would then be evicted however often it is used, while the idle records
+//! of other primaries stay. So eviction skips such a record, and the node asks the other primaries for room instead.
+//! The record is still evicted when nothing else makes room.
 
 use std::sync::Arc;
 
@@ -21,8 +22,8 @@ const ALWAYS_LARGE_PARTS: u64 = 4;
 const NEVER_LARGE_PARTS: u64 = 1_000;
 /// Between those two bounds, a record is large if it has this many times the average size.
 const AVERAGES: u64 = 8;
-/// The minimum number of replicated records before a node asks for room in the background. With this many, most of them
-/// must be small.
+/// A node asks other primaries for room in the background only if it holds at least this many replicated records. With
+/// this many, most of those records must be small.
 const REPLICAS_MIN: u64 = 64;
 
 /// Recognises the records that are large and in use.
@@ -72,15 +73,17 @@ impl LargeInUse {
 }
 
 impl Engine {
-    /// Whether the other records that this node leads, besides one of `bytes`, have less than half of their share of its memory. The rest
-    /// belongs to replicas. `only` is the pool whose own limit is reached, if it is not the node's limit.
+    /// Whether replicated records crowd out the records that this node leads. That is the case if the led records, not
+    /// counting one record of size `bytes`, take less than half of the memory that they would on a balanced node.
+    /// `only` is the pool whose own limit is reached, or `None` for the node's limit.
     pub(crate) fn is_crowded_by_replicas(&self, bytes: u64, only: Option<&Arc<Pool>>) -> bool {
         let held = self.holdings(only);
         2 * held.led_bytes.saturating_sub(bytes) * held.replicas_per_led < held.replica_bytes
     }
 
-    /// Whether this node is nearly full and a few large records have displaced the others that it leads. Unless other primaries make room,
-    /// each new record then evicts the previous one, while idle replicas stay.
+    /// Whether this node is nearly full, and a few large records have displaced the other records that it leads. In
+    /// that state, each new record evicts the previous one while idle replicated records stay, unless other primaries
+    /// make room.
     pub(crate) fn is_filled_by_large_records(&self) -> bool {
         let total = &self.shared.total;
         let max = total.max_bytes();
@@ -113,7 +116,8 @@ impl Engine {
     }
 }
 
-/// The bytes that a node asks for beyond what it lacks, so that its next writes need not wait for another node too.
+/// The extra bytes that a node requests when it asks another primary for room, so that its next writes do not have to
+/// ask and wait again.
 pub(crate) fn headroom(budget: &Budget) -> u64 {
     budget.max_bytes() - Margin::Replicas.of(budget.max_bytes())
 }

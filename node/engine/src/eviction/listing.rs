@@ -21,7 +21,8 @@ impl Engine {
 }
 
 impl Shard {
-    /// Like [`Engine::relist_one`], within this shard. Empty ranges are updated along the way without counting.
+    /// Like [`Engine::relist_one`], within this shard. Empty ranges are updated along the way, but do not count as the
+    /// one range.
     fn relist_next(&mut self, shared: &Shared) -> bool {
         (0..self.parts.len()).any(|part| self.relist(shared, part) > 0)
     }
@@ -50,7 +51,8 @@ impl Shard {
         }
         let slots = self.slots_of(shared, part);
         let records = slots.len() as u64;
-        // This order ensures that a reservation's share always accounts for every range that has listed records.
+        // The range is marked as listed before its records are added, and unmarked after they are removed. The node's
+        // share of a reservation thus always includes every range that has listed records.
         if is_listed {
             self.set_listed(shared, part, true);
             self.list(shared, slots);

@@ -1,11 +1,13 @@
 //! Enforces reservations on one node: decides which namespaces are exempt from eviction for the node's limits.
 //!
 //! A namespace with a reservation has its own pool, so eviction can skip it without examining its records. Only a
-//! range's primary evicts, also on behalf of replicas. Each node therefore compares the records that it *leads* with
-//! its share of the reservation, and their replicas are protected with them. This needs no coordination between nodes.
+//! range's primary evicts, even when the room is needed at a replica. Each node therefore compares only the records
+//! that it *leads* with its share of the reservation. Protecting those records also protects their replicas, so the
+//! nodes need no coordination.
 //!
-//! All protected namespaces together, replicas included, get at most half of each of the node's limits. Beyond that,
-//! the namespace that is furthest over its part of that half loses its protection, until the rest fits.
+//! All protected namespaces together, replicas included, get at most half of each of the node's limits, plus some
+//! slack. That half is divided in proportion to their reservations. While they use more, the namespace that is furthest
+//! over its portion loses its protection.
 
 use std::{
     borrow::Cow,
@@ -118,7 +120,7 @@ impl Protection<'_> {
         };
         let shares: u128 = view.reserved.iter().map(share).sum();
         let granted = shares.min(max / 2);
-        // Reservations that add up to the whole half may still use their slack.
+        // Even if the reservations add up to the full half of the limit, they may still exceed it by their slack.
         let ceiling = (max / 2).max(granted + granted / SLACK_PARTS);
         let excess = |reserved: &Reserved| held(reserved) as i128 - (share(reserved) * granted / shares.max(1)) as i128;
         while sum > ceiling

@@ -57,7 +57,8 @@ impl Engine {
                 return Err(Fault::TooLarge { bytes: charge, max });
             }
         }
-        // Reservations take little more than half of the node, so an item of up to a third always fits beside them.
+        // Protected namespaces take at most slightly more than half of the node's memory, so an item of up to a third
+        // of it always fits beside them.
         let max = self.shared.total.max_bytes();
         if pool.is_in_total && max != 0 && charge > max / 3 {
             let max = max.saturating_sub(self.view.load().protection(&self.shared).bytes_beside(pool));

@@ -1,12 +1,12 @@
 //! Limits the eviction privilege of structures without a TTL.
 //!
 //! Such structures often index other items, such as the keys of a tag, and should outlive them. So they have their own
-//! list, which is evicted from only while it holds more than any other list (see `victim`). Two corrections by idle
-//! time then apply to the chosen victim:
+//! eviction list, which supplies victims only while it is the fullest list (see `victim`). The chosen victim is then
+//! compared with other records by idle time:
 //!
-//! - An item is spared while a structure of *another namespace* has been idle for longer. The privilege thus costs only
-//!   its own namespace.
-//! - A structure is spared while an item has been idle for longer. Structures in use may thus fill the node.
+//! - An ordinary item is spared if a structure of *another namespace* has been idle for longer. A namespace's
+//!   structures thus displace only that namespace's own items.
+//! - A structure is spared if an ordinary item has been idle for longer. Structures in use may thus fill the node.
 
 use std::sync::Arc;
 
@@ -36,7 +36,8 @@ impl Candidate {
         if self.last_use >= victim.last_use || (self.list == STRUCTURES_LIST) == (victim.list == STRUCTURES_LIST) {
             return false;
         }
-        // Policies that count uses evict new items early. A scan must not push out structures that are read often.
+        // Policies that count uses evict new items early, so during a scan their victims are newer than most
+        // structures. Under those policies, a structure replaces the victim only if it has not been read more often.
         let counts_uses = !matches!(LISTS[victim.list].strategy, Strategy::Lru | Strategy::Fifo | Strategy::Ttl);
         victim.list == STRUCTURES_LIST || (self.space != victim.space && (!counts_uses || self.reads <= victim.reads))
     }

@@ -44,8 +44,8 @@ pub(crate) struct Move {
     list: usize,
     /// The sort key within the target list.
     order: (u64, u64),
-    /// The record's rank: at first the one that it had when it was collected, and after sorting the one that it will
-    /// get.
+    /// The record's rank. Until the moves are sorted, it is the rank that the record had when it was collected.
+    /// Afterwards it is the rank that the record will get.
     rank: u64,
     changes_list: bool,
 }
@@ -179,8 +179,8 @@ impl Engine {
     }
 }
 
-/// Sorts the moves by rank, after redistributing the ranks of the records that change lists in the order of their new
-/// list.
+/// Sorts the moves by rank. Before that, the records that change lists exchange their ranks among themselves, so that
+/// the ranks follow the order of the new list.
 fn assign_ranks(moves: &mut [Move]) {
     moves.sort_unstable_by_key(|record| (!record.changes_list, record.list, record.order));
     let changed = moves.partition_point(|record| record.changes_list);

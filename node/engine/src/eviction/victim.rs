@@ -98,7 +98,8 @@ impl Engine {
         let queue = queues_of(STRUCTURES_LIST).start;
         let (pool, number) = lowest(pools, queue)?;
         let shard = self.shards[number].lock();
-        // A write has just moved its own record to the end of the list, so that record is first only if it is alone.
+        // A write moves its own record to the end of the list before it evicts. So if that protected record is first,
+        // the list has no other record.
         let first = shard
             .lists
             .first(pool, (STRUCTURES_LIST, queue))
@@ -253,7 +254,8 @@ impl Engine {
         if is_protected(&at) {
             match victims.next() {
                 Some(next) => at = next,
-                // This call looks for a substitute, so the caller can still evict its original victim.
+                // This call is only searching for a substitute victim. It can give up, because the caller can still
+                // evict the original victim.
                 None if context.pools.is_empty() => return false,
                 None => {
                     let number = self.shard_number(shard.slots.get(at).hash);
@@ -341,12 +343,13 @@ pub(crate) fn fullest_list<P: Borrow<Pool>>(pools: &[P], by_items: bool, without
         .map(|(_, _, list)| list)
 }
 
-/// Orders the pools for eviction from a list whose ranks are not comparable across pools: the largest first, and empty
-/// ones left out.
+/// Orders the pools for eviction from a list whose ranks are not comparable across pools. The largest pool comes first,
+/// and empty pools are left out.
 ///
-/// Pools without their own limits exist only because of reservations, and stand in for one shared pool. Among them, the
-/// first is drawn at random in proportion to its size. Otherwise a small pool would keep its records for ever, beyond
-/// its reservation and after it has ended.
+/// Pools without their own limits are separate only because of reservations, and should behave like one shared pool. So
+/// if the largest pool is one of them, the first pool is drawn from among them at random, weighted by size. Otherwise a
+/// small pool would keep its records for ever, even those that exceed its reservation, and even after the reservation
+/// has ended.
 pub(crate) fn in_eviction_order<'a>(shared: &Shared, pools: &'a [Arc<Pool>], list: usize) -> Vec<&'a Arc<Pool>> {
     let open = pools.iter().rev().filter(|pool| pool.is_open(list));
     let mut sized: Vec<_> = open.map(|pool| (pool.items_of(list), pool)).collect();

@@ -35,8 +35,8 @@ pub(crate) struct Common {
 }
 
 impl Common {
-    /// Announces that a record with this hash will be inserted once there is room, so that the evictions for it do not
-    /// displace its ghost.
+    /// S3-FIFO: announces that a record with this hash will be inserted once there is room. If the hash is in the ghost
+    /// queue, the evictions that make this room will not push it out.
     pub(crate) fn expect(&self, hash: u64) {
         if self.has_evicted.load(Relaxed) {
             self.ghosts.lock().expect(hash);

@@ -56,8 +56,8 @@ impl Lists {
         }
     }
 
-    /// Prepares an item for a change of its deadline or of its list, which will be `next`. `pool_charge` holds its
-    /// charge before the change. [`Lists::renew`] must follow.
+    /// Prepares an item for a change of its deadline or of its list. `next` is the list that it will be in afterwards,
+    /// and `pool_charge` holds its charge before the change. [`Lists::renew`] must follow.
     pub(crate) fn prepare(&mut self, slots: &mut Slab, pool_charge: PoolCharge<'_>, at: u32, next: usize) {
         let list = slots.get(at).list();
         if list == next {
@@ -101,7 +101,8 @@ impl Lists {
         pool.publish(shard, list, policy, |held| held - bytes);
         pool.count_listed(list, Some(bytes), None);
         if passes && LISTS[list].has_hand {
-            // The item may have been the last one ahead of the hand, in which case the next round begins.
+            // SIEVE: the removed item may have been the last one ahead of the hand, in which case the hand's next round
+            // begins.
             let round = pool.lowest(queues_of(list).start).map_or(0, |(_, rank)| rank.major);
             pool.common.round.fetch_max(round, Relaxed);
         }

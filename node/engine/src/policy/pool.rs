@@ -110,7 +110,8 @@ impl Pool {
         self.has_own_limits.load(Relaxed)
     }
 
-    /// Counts a change of a record's charge in a list. `None`: the record was not in the list before, or is not afterwards.
+    /// Updates the sums over listed records after a record's charge has changed. `before` is `None` if the record is
+    /// entering the list, and `after` is `None` if it is leaving.
     #[inline]
     pub(crate) fn count_listed(&self, list: usize, before: Option<u64>, after: Option<u64>) {
         if self.budget.is_none() || !self.is_in_total {

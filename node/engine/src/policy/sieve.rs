@@ -57,7 +57,8 @@ impl Policy for Sieve {
         let was_empty = self.items.len() == 0;
         self.items.push(slots, at, tick);
         let round = common.round.load(Relaxed);
-        // An item from another list can be older than the hand's next item. It then becomes the next item itself.
+        // An item that comes from another list can be older than the item that the hand would reach next. The hand then
+        // moves to the inserted item.
         if was_empty || self.round > round || tick < self.hand_rank {
             self.meet(slots, at, round);
         }
