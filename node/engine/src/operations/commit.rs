@@ -56,8 +56,8 @@ impl Engine {
         self.growth(existing.map(|at| shard.slots.get(at)), new)
     }
 
-    /// Applies a staged record and remembers the result for retries. Even without an effect, it counts as an access or
-    /// ends a claim.
+    /// Applies a staged record and remembers the result for retries. Even if the staged record produces no effect,
+    /// applying it counts as an access to an existing key, and may end the claim on a missing key.
     pub(crate) fn apply_staged(
         &self,
         context: &RequestContext<'_>,

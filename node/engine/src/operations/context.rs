@@ -35,7 +35,8 @@ pub(crate) struct RequestContext<'a> {
     pub(crate) level: FeatureLevel,
     /// The request's place in the queue of a held key, if it has waited.
     pub(crate) turn: Option<Turn>,
-    /// The part of the request's wait that is deducted from the time of the holds that it acquires, in milliseconds.
+    /// How many milliseconds earlier the holds that this request acquires will end, because the request has spent that
+    /// time waiting.
     pub(crate) waited_ms: u64,
     /// The total size of the replies that the request's programs have produced so far.
     pub(crate) reply_bytes: Cell<usize>,

@@ -12,7 +12,8 @@ impl RequestContext<'_> {
     /// Returns `record` with the TTL that it inherits from the existing record. The caller holds the shard's lock.
     ///
     /// # Errors
-    /// The key is missing, and the TTL for a new item has a stale window, which only the memory backend supports.
+    /// Fails if the key is missing and the fallback TTL for a new item has a stale window, but the item goes to a
+    /// backend. Only items that are stored in memory alone can have a stale window.
     pub(super) fn with_kept_ttl<'r>(
         &self,
         key: &str,

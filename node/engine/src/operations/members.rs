@@ -88,7 +88,8 @@ impl Engine {
     }
 
     /// Replaces the value of a hit with the members that `pick` selects. A record that is not a structure gets an empty
-    /// value, so that only its type and metadata are returned.
+    /// value, so that only its type and metadata are returned. With `Pick::Nothing`, the value of any record is
+    /// replaced with this node's wall clock time and the record's size.
     pub(super) fn pick_members(&self, context: &RequestContext<'_>, pick: &Pick<'_>, outcome: &mut Outcome) {
         let (space, Outcome::Hit(item)) = (context.info.key(), &mut *outcome) else { return };
         if *pick == Pick::Nothing {

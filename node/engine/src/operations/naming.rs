@@ -1,4 +1,5 @@
-//! Describes writes for the change feed. Programs name their own writes, and any other write is named after what it did.
+//! Describes writes for the change feed. A program supplies the event names for its own writes. For any other write,
+//! the event names are derived from what the write did.
 
 use ringhold_model::{
     OpId,

@@ -82,14 +82,14 @@ impl Engine {
             Ok(()) => {
                 self.check_not_held(context, shard, part, op)?;
                 if shard.relist(&self.shared, part) > 0 {
-                    // The records that were just listed got later ticks than those reserved for this batch, so reserve
-                    // new ones.
+                    // The records that were just added to the eviction lists got later ticks than those reserved for
+                    // this batch of reads, so reserve new ticks.
                     *first_tick = self.shared.ticks(ROUND as u64);
                 }
                 Ok(self.read_at_primary(context, shard, part, op, *first_tick + at))
             }
-            // During its takeover, a new primary serves reads like a replica. No client can have seen anything newer
-            // than what it knows to be committed (rule L9).
+            // During its takeover, a new primary serves reads like a replica. This is safe because no client can have
+            // seen a write that is newer than those that this node knows to be committed (rule L9).
             Err(fault) if range.is_in_sync() && (context.any_replica || fault == Fault::Busy) => {
                 let shown = range.check_copy().and_then(|()| self.read_at_replica(context, shard, part, op));
                 shown.map_err(|not_yet| if context.any_replica { not_yet } else { fault })
@@ -98,8 +98,9 @@ impl Engine {
         }
     }
 
-    /// A read waits for a transaction that writes its key, and then for the replicas to acknowledge its commit. Until then it would see the
-    /// record from before the transaction, whose other keys may be visible already.
+    /// Fails a read with `Held` while a transaction is writing its key, and afterwards until the replicas have
+    /// acknowledged that transaction's commit. Otherwise the read would return the old record, although the
+    /// transaction's writes to other keys may be visible already.
     #[inline(always)]
     fn check_not_held(
         &self,

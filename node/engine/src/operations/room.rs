@@ -140,8 +140,8 @@ impl Engine {
             while is_freed && left > 0 && needs.is_some_and(is_short) && evict() {
                 left -= 1;
             }
-            // After one eviction the write may use the margin. Evicting more would only make room for replicas, which
-            // would then keep it.
+            // After one eviction, the write may use the margin that is kept free for replicated records. Further
+            // evictions would only restore that margin, and replicated records would then take the room and keep it.
             margin = Margin::None;
             if !is_freed {
                 // Nothing is evictable: the records are led by other nodes, or their writes have reserved room but are

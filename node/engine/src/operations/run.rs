@@ -95,7 +95,8 @@ impl Engine {
             Ok(Err(conflict)) => {
                 return self.finish_without_effect(shard, op, (id, OpResult::Conflict(conflict)), waits).map(Ok);
             }
-            // The router will run the program itself, so a delayed first attempt must not run here after all.
+            // The router will run the program itself. Remember that it was declined, so that a delayed first attempt
+            // cannot run it here as well.
             Err(fault) if fault.is_declined() => {
                 return self.finish_without_effect(shard, op, (id, OpResult::Declined), waits).and(Err(fault));
             }

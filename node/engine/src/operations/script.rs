@@ -94,7 +94,7 @@ impl OneKey<'_> {
     /// Returns a distinct time in microseconds for each run. The engine's clock has only milliseconds, but scripts use
     /// the result of `TIME` as a unique name.
     fn unique_time_us(&self) -> u64 {
-        /// A greater lead over the clock means that the clock was set back.
+        /// If the last result is further ahead of the wall clock than this, the clock is assumed to have been set back.
         const LEAD_US_MAX: u64 = 1_000_000;
         let now_us = self.stage.context.now.wall_ms * 1_000;
         let next = |last: u64| if (now_us..now_us + LEAD_US_MAX).contains(&last) { last + 1 } else { now_us };

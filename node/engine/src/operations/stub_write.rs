@@ -27,10 +27,11 @@ pub fn incremented(current: Option<&Block>, by: i64, initial: i64) -> Result<i64
     incremented_value(current, by, initial, Kind::Number).map(|(sum, _)| sum)
 }
 
-/// Returns the sum of an increment of the record `current`, and the value that stores it.
+/// Increments the value of the record `current`. Returns the sum, and the text to store as the new value.
 ///
-/// `requested` is the kind in the increment's own record. With [`Kind::String`], a JSON string of digits is counted too, and stays a
-/// string: Redis clients read it without its quotes, and cannot tell it from a number.
+/// `requested` is the value kind that the increment request names. If it is [`Kind::String`], a JSON string of digits
+/// can be incremented too, and the result stays a string. Redis clients read such a string without its quotes, so they
+/// cannot tell it from a number.
 ///
 /// # Errors
 /// The value is not an integer, or the sum overflows.

@@ -1,8 +1,8 @@
 //! Finds the writes of a retried request that must no longer be executed.
 //!
-//! A write without an effect, such as the deletion of a missing key, is not replicated, so a new primary does not know
-//! it. Executing it on a retry is correct unless a later write to the same key in the same request has been applied: it
-//! would then undo or overwrite that write.
+//! A write without an effect, such as the deletion of a missing key, is not replicated, so a new primary has no record
+//! of it. Executing such a write again on a retry is normally correct. The exception is a request whose later write to
+//! the same key has already been applied: repeating the earlier write would undo or overwrite the later one.
 
 use std::collections::{HashMap, HashSet};
 
@@ -31,7 +31,7 @@ impl Engine {
             } else if written.contains(&(op.hash, op.key)) {
                 let outcome = match &op.action {
                     Action::Delete { when, .. } if when.is_empty() => Outcome::Deleted { found: false },
-                    // The reason why it had no effect was lost with the former primary.
+                    // The write had no effect, but only the former primary knew why.
                     _ => Outcome::Failed(Fault::Unknown),
                 };
                 outcomes.insert(at, outcome);

@@ -183,7 +183,8 @@ impl Engine {
         let is_closed = shard.holds.is_closed(shard.part_index(shared, op.hash), now_ms);
         let own = shard.holds.live(&shared.total, op.hash, now_ms).filter(|hold| step.continues(hold, op));
         if !step.acquires {
-            // The commit of an invalidated hold stores nothing, which is right only for what was staged before the invalidation.
+            // An invalidated hold accepts no further steps. Its commit stores nothing, which is correct only for writes
+            // that were staged before the invalidation.
             let is_refused =
                 |hold: &Hold| hold.is_invalidated || (*step.step == Step::Hold && (is_closed || hold.is_fenced));
             return own.filter(|hold| !is_refused(hold)).map(|hold| hold.staged.clone()).ok_or(Fault::HoldLost);
