@@ -169,8 +169,8 @@ impl<E: Keyed> Range<E> {
 
     /// Returns the effects after `applied`, which a new primary lacks, for its takeover (rule C2).
     ///
-    /// Effects that have left the tail are committed, so every in-sync member has them. A sender that lacks one of them
-    /// cannot be in sync, and is refused.
+    /// Effects that have left the tail are committed, so every in-sync member has them. If the new primary lacks one of
+    /// those effects, it cannot be in sync, and its request is refused.
     pub fn promise(&self, applied: u64) -> Result<impl Iterator<Item = &Entry<E>>, Refusal> {
         let is_in_sync = self.role == Role::Copy;
         let is_kept = applied >= self.applied || self.entry(applied + 1).is_some();

@@ -15,9 +15,9 @@ use super::message::OpRecord;
 
 /// The most results that one range keeps.
 ///
-/// A result is kept until its router has responses to that write and to all its earlier writes, in any range. So during
-/// a failover elsewhere, a busy range accumulates several seconds of results. A full table refuses new writes, because
-/// forgetting a result could apply a write twice.
+/// A result is kept until its router has responses to that write and to all its earlier writes, in any range. So while
+/// another range fails over, a busy range accumulates several seconds of results. At this limit, new writes are
+/// refused, because dropping a result could let a retried write be applied twice.
 pub(super) const RESULTS_MAX: usize = 16_384;
 
 /// The result of a write.
@@ -205,9 +205,9 @@ impl Router {
 impl Operations {
     /// Checks whether a write is new, is a duplicate, or must be refused.
     ///
-    /// A retry that is unknown here has had no effect and never will (rule S4): results are replicated with their
-    /// effects through every change of primary, and an attempt that is still in flight to a former primary is rejected
-    /// there.
+    /// If a retry has no stored result here, its earlier attempts have had no effect and never will (rule S4). Results
+    /// are replicated with their effects, so they survive every change of primary. An attempt that is still in flight
+    /// to a former primary is rejected there.
     #[inline]
     pub fn admit(&mut self, op: OpId, lowest_open: u64, now_ms: u64) -> Admission {
         let router = self.router(op.router);

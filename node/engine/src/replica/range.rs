@@ -1,4 +1,4 @@
-//! The state of one range on one node, and how it changes with the range's record in the cluster state.
+//! The state of one range on one node, and how it follows the range's entry in the cluster state.
 //!
 //! This file has the parts that all roles share. `follow` adds the replica's side of the protocol, and `lead` the
 //! primary's.
@@ -334,12 +334,12 @@ impl<E: Keyed> Range<E> {
         self.filling = None;
     }
 
-    /// Applies the range's record from a new cluster state. `wanted` lists the nodes that the plan assigns to the
-    /// range; if it is empty, no member is retired.
+    /// Applies the range's entry in a new cluster state. `wanted` lists the nodes that the plan assigns to the range;
+    /// if it is empty, no member is retired.
     ///
     /// The range's data is kept only if the membership id is unchanged and the range has not been reset (rule S1). A
-    /// node that becomes in-sync without having been pending is a member from the range's creation or reset, when the
-    /// range was empty.
+    /// node can become in-sync without having been pending only when the range is created or reset. The range is empty
+    /// then, so the node needs no fill.
     pub fn set_record(&mut self, record: &RangeRecord, wanted: &[NodeId], me: NodeId, outputs: &mut Vec<Output>) {
         let mine = record.in_sync.iter().find(|member| member.node == me).copied();
         let pending = record.pending.filter(|member| member.node == me);

@@ -231,8 +231,8 @@ impl Engine {
         let has_made_room = self.make_room_at(member, None, shortage, scope.now)
             || evict_in_range(self.large_in_use(shortage, scope.now));
         if !has_made_room && self.freed_in_flight(member, None, shortage.space) == (0, 0) {
-            // The member asks the primary that has the most evictable records on it. If even this one has none, only
-            // large records in use are left.
+            // The member sends its request to the primary that leads the most evictable records on that member. If even
+            // this primary has found no victim, only large records in use are left, so those are evicted now.
             evict_in_range(LargeInUse::NONE);
         }
         Ok(OwnedResponse::Plain(MessageResponse::Evicted))

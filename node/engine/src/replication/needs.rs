@@ -18,8 +18,8 @@ pub(crate) struct Need {
 #[derive(Default)]
 pub(crate) struct Needs(Vec<(Arc<Pool>, Need)>);
 
-/// A failed reservation: the pool whose limit is reached, or `None` for the node's limit, and the missing items and
-/// bytes.
+/// A failure to reserve room: the pool whose limit is reached, or `None` for the node's limit, and the missing items
+/// and bytes.
 pub(crate) type FailedReservation = (Option<Arc<Pool>>, (u64, u64));
 
 impl Needs {

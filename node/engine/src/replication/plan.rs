@@ -220,7 +220,8 @@ impl<'a> Plan<'a> {
         planned.last = self.changes;
         let former = std::mem::replace(&mut planned.charge, charge).unwrap_or_default();
         let change = charge.unwrap_or_default().minus(former);
-        // The shard's pool takes precedence over the view's, because the room will be released to the shard's.
+        // Use the shard's pool for the space rather than the view's, because the room will later be released to the
+        // shard's pool.
         let space = shard.space_at(planned.info.number);
         let pool = |has_changed| space.map_or(&planned.info.pool, |space| space.pool_by(has_changed));
         if has_changed == had_changed {

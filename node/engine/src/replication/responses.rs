@@ -133,8 +133,9 @@ impl Engine {
 
     /// Makes room at a member that refused a message with `NoRoom`.
     ///
-    /// The victims may come from other ranges. If other writes keep using up that room, they come from the same range,
-    /// because the member applies such evictions atomically with the refused effect.
+    /// At first, the victims may come from other ranges. If other writes keep using up the freed room, the victims come
+    /// from the refused effect's own range instead, because the member applies those evictions atomically with that
+    /// effect.
     fn make_room_for(&self, sent: &Sent, shortage: Shortage, now: Now) {
         let node = sent.to.member.node;
         let view = self.view.load_full();
@@ -155,7 +156,7 @@ impl Engine {
             || (is_sparse && self.make_room_at(node, Some(sent.range), shortage, now))
             || self.evict_in_range(sent.range, shortage, (newest, large), now);
         // Even if nothing was freed, the first refusal is retried at once, because a repeated shortage makes the member
-        // evict from its own ranges. Later retries wait for the next nudge.
+        // evict from its own ranges. Later retries wait for the next timer tick (`Engine::nudge`).
         if has_made_room || refusals == 1 {
             self.with_part(sent.range, |shard, part, outputs| shard.parts[part].range.retry_full(node, outputs));
         }
@@ -165,9 +166,9 @@ impl Engine {
     fn handle_promise(&self, sent: &Sent, (applied, committed): (u64, u64), effects: &[EffectRef<'_>], now: Now) {
         let view = self.view.load_full();
         if self.applying_index.load(SeqCst) > view.index {
-            // The cluster state that made this node the primary is still being applied. Its clears would remove the
-            // effects that arrive now, and its namespaces are still unknown, so the promise is requested again
-            // afterwards.
+            // The cluster state that made this node the primary is still being applied. That state's clears would
+            // remove the effects that arrive now, and its new namespaces are still unknown. So the promise is requested
+            // again once the state has been applied.
             self.with_part(sent.range, |shard, part, outputs| {
                 shard.parts[part].range.ask_again(sent.to, false, outputs);
             });

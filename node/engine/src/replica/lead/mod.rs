@@ -35,8 +35,8 @@ pub(super) enum Phase {
 pub(super) struct Lead {
     pub(super) phase: Phase,
     peers: Vec<Peer>,
-    /// Whether a client request is blocked until members respond: anything but a read during the takeover, or a write
-    /// that found the tail full afterwards.
+    /// Whether a client request is blocked until members respond. During the takeover, that can be any request except a
+    /// read. After the takeover, it is a write that found the tail full.
     has_blocked_request: bool,
 }
 
@@ -72,7 +72,8 @@ impl Lead {
         self.peers.iter().filter(|peer| peer.is_in_sync).all(|peer| peer.has_responded)
     }
 
-    /// Returns the highest sequence number that all members that must acknowledge have acknowledged.
+    /// Returns the highest sequence number that has been acknowledged by every member whose acknowledgement is
+    /// required.
     fn acknowledged(&self, applied: u64) -> u64 {
         let held = |peer: &Peer| if !FailPoint::CountSentAsAcked.is_set() { peer.acked } else { peer.sent };
         self.peers.iter().filter(|peer| peer.must_acknowledge()).fold(applied, |lowest, peer| lowest.min(held(peer)))
@@ -84,8 +85,8 @@ impl Lead {
 }
 
 impl<E: Keyed> Range<E> {
-    /// Updates the primary's peers from the range's record, and starts a takeover if this node has just become the
-    /// primary.
+    /// Updates the primary's peers from the range's entry in the cluster state, and starts a takeover if this node has
+    /// just become the primary.
     pub(super) fn update_lead(
         &mut self,
         record: &RangeRecord,
@@ -179,8 +180,8 @@ impl<E: Keyed> Range<E> {
         self.tail.len() < 2 * TAIL_MAX && self.tail_bytes < 2 * TAIL_BYTES_MAX
     }
 
-    /// Returns whether the tail has room for an eviction that a full replica is waiting for. The limit allows evicting
-    /// enough small records to make room for the largest tail.
+    /// Returns whether the tail has room for an eviction that a full replica is waiting for. These evictions have the
+    /// highest limit, because it can take many small victims to make room at the replica for a full tail of writes.
     pub fn has_last_room(&self) -> bool {
         self.tail.len() < 64 * TAIL_MAX && self.tail_bytes < 4 * TAIL_BYTES_MAX
     }

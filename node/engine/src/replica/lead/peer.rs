@@ -19,16 +19,16 @@ pub(super) struct Peer {
     pub(super) commit_sent: u64,
     pub(super) fill: Option<FillProgress>,
     pub(super) retiring: Retiring,
-    /// Whether sending is paused after a refusal. It resumes at the next nudge, or when room has been made at the
-    /// member.
+    /// Whether sending is paused after a refusal. It resumes at the next timer tick (`Range::nudge`), or when room has
+    /// been made at the member.
     pub(super) is_paused: bool,
     /// The number of consecutive `NoRoom` refusals.
     pub(super) refusals: u8,
     /// The sequence number of an edit whose base the member lacks. That effect is resent as a whole record.
     pub(super) resend_whole: u64,
-    /// The number of nudges for which the member has owed a response in this range.
+    /// The number of timer ticks (`Range::nudge`) for which the member has owed a response in this range.
     pub(super) missed_nudges: u8,
-    /// The highest such count for the member's node in any range.
+    /// The highest value of `missed_nudges` that the member's node has in any range.
     pub(super) missed_nudges_elsewhere: u8,
 }
 
@@ -89,16 +89,17 @@ impl Peer {
         self.is_in_sync || (is_complete && !FailPoint::CommitWithoutFilledCopy.is_set())
     }
 
-    /// Returns the sequence number after which effects must be kept for this member. Returns `None` if its position is
-    /// still unknown; it will then need no committed effect.
+    /// Returns the sequence number after which effects must be kept for this member. Returns `None` if the member has
+    /// neither reported its position nor started a fill. No committed effect has to be kept for such a member.
     pub(super) fn needs_after(&self) -> Option<u64> {
         if self.has_responded { Some(self.acked) } else { self.fill.map(|fill| fill.start) }
     }
 
     /// Returns whether this pending member may be promoted to in-sync (rule C1).
     ///
-    /// The member must have every committed effect, including those from before it had to acknowledge. The effects up
-    /// to `start` must be committed, because the member never had them and could not supply them in a takeover.
+    /// The member must have every committed effect, including those that were committed before its acknowledgement
+    /// became required. Also, the effects up to the fill's `start` must be committed, because they are not in the
+    /// member's tail and it could not supply them in a takeover.
     pub(super) fn is_complete(&self, committed: u64) -> bool {
         if FailPoint::PromoteUnfilledCopy.is_set() {
             return self.fill.is_some() && self.has_responded;

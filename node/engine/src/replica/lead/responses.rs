@@ -112,8 +112,8 @@ impl<E: Keyed> Range<E> {
     pub fn on_refusal(&mut self, from: Addressee, refusal: Refusal, outputs: &mut Vec<Output>) {
         let Some(peer) = self.peer_of(from) else { return };
         match refusal {
-            // Either a new cluster state is about to arrive, or the member is still wiping the range. The next nudge
-            // retries.
+            // Either a new cluster state is about to arrive, or the member is still wiping the range. The message is
+            // retried at the next timer tick (`Range::nudge`).
             Refusal::NotMine | Refusal::Busy | Refusal::Damaged => {
                 peer.forget_sent();
                 peer.is_paused = true;
@@ -122,8 +122,8 @@ impl<E: Keyed> Range<E> {
             Refusal::Gap { applied } | Refusal::NoRoom { applied, .. } | Refusal::Unfounded { applied } => {
                 let acked = applied.clamp(peer.acked, peer.sent);
                 peer.rewind(acked);
-                // The member ignored commit notices beyond `applied`, so they must be sent again, whatever it has
-                // acknowledged since.
+                // The member ignored commit notices beyond `applied`. They must be sent again, even if the member has
+                // acknowledged later effects in the meantime.
                 peer.commit_sent = peer.commit_sent.min(applied);
                 // The later effects of the same batch are refused as gaps. Those refusals must not end the pause,
                 // because there is still no room.

@@ -49,8 +49,9 @@ impl Lead {
 }
 
 impl<E: Keyed> Range<E> {
-    /// Adds this range's late members to `found`, and copies the counts of all ranges from `known`, the result of the
-    /// previous pass. An idle range cannot detect an unresponsive member by itself.
+    /// Adds this range's late members to `found`. It also copies each member's node-wide count of missed nudges from
+    /// `known`, which is the result of the previous pass over all ranges. An idle range needs those counts, because it
+    /// cannot detect an unresponsive member by itself.
     pub fn compare_silences(&mut self, known: &Silences, found: &mut Silences) {
         for peer in self.lead.iter_mut().flat_map(|lead| &mut lead.peers).filter(|peer| peer.is_in_sync) {
             if peer.missed_nudges >= LATE_AFTER {
@@ -80,9 +81,9 @@ impl<E: Keyed> Range<E> {
 
     /// Returns the late members that should be excluded from the range (rule L9).
     ///
-    /// That is the case if a client is waiting for them, or if uncommitted effects keep keys unreadable during a
-    /// takeover. A waiting client is ignored if fewer than `replicas_min` members would remain, because it could not
-    /// write then anyway.
+    /// Late members are excluded if a client is waiting for them, or if uncommitted effects keep keys unreadable during
+    /// a takeover. A waiting client is ignored if fewer than `replicas_min` members would remain, because its write
+    /// would then be refused anyway.
     pub fn exclusions(&self, replicas_min: u8) -> impl Iterator<Item = Change> + '_ {
         let (range, epoch, applied) = (self.id(), self.epoch, self.applied);
         let is_held_up = move |lead: &&Lead| {

@@ -18,15 +18,17 @@ use crate::{
 
 /// The fewest records that a range needs for its first victim to be reasonably old.
 const RECORDS_MIN: u64 = 32;
-/// One shortage may take at most 1/n of a range's bytes, as long as other ranges have victims.
+/// As long as other ranges have victims, the evictions for one shortage may take at most a range's bytes divided by
+/// this number.
 const RANGE_PARTS: u64 = 4;
 /// After this many consecutive refusals of the same record, victims come only from its own range.
 pub(crate) const REFUSALS_MAX: u8 = 4;
 /// The most records of one shard's list that are examined to find a victim that the replica holds.
 const EXAMINED_MAX: usize = 64;
-/// The evictions for one refusal that follow the exact order of the policy. Any further ones are spread evenly over the shards.
+/// The most evictions for one refusal that follow the exact order of the policy. Any further evictions are made in
+/// bulk, spread evenly over the shards.
 const EVICTIONS_MAX: usize = 64;
-/// The records of a list that one hold of a shard's lock examines for those further evictions.
+/// The most records of a list that bulk eviction examines per acquisition of a shard's lock.
 const BULK_EXAMINED_MAX: usize = 1_024;
 
 /// Returns whether a range with these evictable items and bytes is too small to cover a shortage with old records
@@ -137,8 +139,8 @@ impl Engine {
 }
 
 impl Shard {
-    /// Evicts about `bytes` of this shard's first victims that the member holds. Returns their blocks, to be dropped
-    /// after unlocking.
+    /// Evicts about `bytes` from this shard, in eviction order, choosing only records that the member holds. Returns
+    /// their blocks, to be dropped after unlocking.
     fn evict_bytes_for(
         &mut self,
         shared: &Shared,

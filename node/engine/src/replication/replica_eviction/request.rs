@@ -34,8 +34,9 @@ struct PrimaryHoldings {
 }
 
 impl Engine {
-    /// Drops cached values in the ranges that this node leads, to make room for replicated records, which unlike those
-    /// values have no backend. Returns `false` if there are none or their tails are full.
+    /// Drops cached values in the ranges that this node leads, to make room for replicated records. Cached values go
+    /// first because a backend still has them. Returns `false` if there are no cached values, or if the tails of their
+    /// ranges are full.
     pub(crate) fn drop_cached_values_for_replicas(&self, shortage: Shortage, now: Now) -> bool {
         if !self.shared.has_tiers.load(Relaxed) {
             return false;
@@ -116,7 +117,7 @@ impl Engine {
     ) -> bool {
         let view = self.view.load();
         let only = view.spaces.iter().find(|info| short == FullLimit::Pool && Arc::ptr_eq(&info.pool, pool));
-        // A primary evicts from a protected namespace only when the demand names it.
+        // A primary evicts from a protected namespace only if the eviction request names that namespace.
         let protection = view.protection(&self.shared);
         let only = only.or(protection.crowded_out.filter(|_| short == FullLimit::Total).map(|reserved| &reserved.info));
         let large = LargeInUse::of(self.budget(pool, short), now);
@@ -129,7 +130,8 @@ impl Engine {
                 if items == 0 {
                     continue;
                 }
-                // Large records in use do not count, so that a primary is asked for them only if no primary has others here.
+                // Large records in use are not counted. A primary is thus asked to evict them only if no primary has
+                // any other evictable record on this node.
                 if part.range.records() <= FEW_RECORDS && large.is_large(part.bytes(None)) {
                     let is_large = |slot: &u32| large.covers(&self.shared, shard.slots.get(*slot));
                     items = items
