@@ -192,8 +192,8 @@ impl Block {
         spare::keep(self.0);
     }
 
-    /// Returns the head as it is sent to other nodes. For JSON values the form bits are cleared, because release
-    /// 1168c6a derives the form from the value's first byte.
+    /// Returns the head as it is sent to other nodes. For JSON values, the stub and sealed flags are cleared, because
+    /// nodes of the older release 1168c6a derive both from the value's first byte.
     #[inline]
     pub(crate) fn head_words(&self) -> [u64; 3] {
         let Head([first, second, third]) = self.head();

@@ -5,8 +5,8 @@
 
 use super::atomic::{AtomicU64, Ordering::Relaxed};
 
-/// Counts items and bytes, and refuses reservations beyond the limits. Every thread writes it. The atomics are relaxed,
-/// because each counter enforces its limit on its own and the shard locks publish the items.
+/// Counts items and bytes, and refuses to reserve room beyond the limits. Every thread writes it. The atomics are
+/// relaxed, because each counter enforces its limit on its own and the shard locks publish the items.
 #[derive(Debug, Default)]
 pub(crate) struct Budget {
     max_items: AtomicU64,
@@ -35,7 +35,8 @@ impl Margin {
 }
 
 impl Budget {
-    /// Sets the limits; 0 means unlimited. New reservations obey them at once, and any excess is evicted gradually.
+    /// Sets the limits; 0 means unlimited. They apply at once to new attempts to reserve room, and any existing excess
+    /// is evicted gradually.
     pub(crate) fn limit(&self, max_items: u64, max_bytes: u64) {
         self.max_items.store(max_items, Relaxed);
         self.max_bytes.store(max_bytes, Relaxed);

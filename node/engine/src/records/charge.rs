@@ -39,8 +39,8 @@ fn with_parts(block: &Block) -> u64 {
     size_class(bytes.max(whole)) + members + SLOT_BYTES + INDEX_BYTES + tags * TAG_BYTES
 }
 
-/// Returns how much a record counts towards `max_items`. That is 0 for a write-through or write-behind item whose value
-/// is not cached, or is in memory only until it is on disk, and 1 otherwise.
+/// Returns how much a record counts towards `max_items`, which is normally 1. A write-through or write-behind item
+/// counts 0 if its value is not cached, or if the value is in memory only until it has been written to disk.
 #[inline]
 pub fn items(block: &Block) -> u64 {
     if block.has_row() { items_with_row(block) } else { 1 }

@@ -1,8 +1,8 @@
 //! A node-wide lower bound on the next expiry, so that sweeps lock the shards only when something may be due.
 //!
-//! Each shard keeps its own next deadline under its lock, and lowers this one under that lock too. A sweep raises it
-//! before visiting the first shard, so it is too high only while a sweep runs. `node/engine/tests/loom.rs` includes
-//! this file and checks all interleavings.
+//! Each shard keeps its own next deadline under its lock, and lowers the node-wide bound under that lock too. A sweep
+//! raises the bound before visiting the first shard, so the bound can be too high only while a sweep runs.
+//! `node/engine/tests/loom.rs` includes this file and checks all interleavings.
 
 use super::atomic::{
     AtomicU64,
@@ -50,8 +50,8 @@ impl NextDue {
         self.sweeps.fetch_sub(1, Release);
     }
 
-    /// Returns false only if nothing is due, even while another thread sweeps. A reader that sees the reset time also
-    /// sees either the sweep in progress or the time that it left.
+    /// Returns false only if nothing is due, even while another thread sweeps. If the first load sees the time that a
+    /// sweep has reset, the later loads see either that the sweep is still running or the time that it has computed.
     pub(crate) fn may_be_due(&self, now_ms: u64) -> bool {
         self.time_ms.load(Acquire) <= now_ms || self.sweeps.load(Acquire) > 0 || self.get() <= now_ms
     }

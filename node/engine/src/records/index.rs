@@ -51,7 +51,7 @@ pub(crate) struct Bucket {
 
 /// The bucket heads, in chunks that are allocated on demand. A head holds the chain's first slot number in its low 23
 /// bits. Above them are the `ALONE` flag, a marker bit, and seven bits of the slot's hash, which let a lookup skip a
-/// slot with another key. All these upper bits are zero if the hash was not at hand.
+/// slot with another key. All these upper bits are zero if the slot's hash was not available when the head was written.
 #[derive(Debug, Default)]
 struct Table(Vec<Box<[u32]>>);
 

@@ -68,11 +68,12 @@ impl Spares {
         let room = memory.room();
         if self.bytes + room > BYTES_MAX {
             if self.stacks.get(room / STEP).is_some_and(|stack| stack.len() * room > BYTES_MAX / 2) {
-                // Keep a cache that is mostly this size. Replaced records are released in bursts once replicas
-                // acknowledge them, and the next burst of writes needs as many.
+                // The cache is full, mostly of blocks of this size, so keep its contents and free only this block.
+                // Replaced records are released in bursts once replicas acknowledge them, and the next burst of writes
+                // will need as many blocks.
                 return;
             }
-            // The cache is mostly sizes that are no longer written, so empty it.
+            // The cache is full, mostly of sizes that are no longer written, so empty it.
             self.stacks.iter_mut().for_each(Vec::clear);
             self.bytes = 0;
         }

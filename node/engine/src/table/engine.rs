@@ -52,7 +52,8 @@ pub struct Options {
     pub sealer: Arc<Sealer>,
     /// The backends that store their rows on this node's own disk.
     pub local: Vec<Backend>,
-    /// The backends whose two-tier records have their rows on this node's own disk. This may include `memory`.
+    /// The backends whose write-through and write-behind records have their rows on this node's own disk. This may
+    /// include `memory`.
     pub local_tiers: Vec<Backend>,
     /// The node's incarnation, which is part of the stamps of its local rows.
     pub run: Incarnation,
@@ -97,7 +98,7 @@ pub struct Engine {
     /// Held by the thread that works through `switches`.
     pub(crate) moving: Mutex<()>,
     /// Whether a promise arrived while a cluster state was being applied. Relaxed ordering is enough: if the flag is
-    /// missed, the next nudge requests the promise again.
+    /// missed, the next timer tick (`Engine::nudge`) requests the promise again.
     pub(crate) has_early_promise: AtomicBool,
     /// The usage history. This lock is taken before any shard's lock, never after.
     pub(crate) timelines: Mutex<Times>,

@@ -22,7 +22,8 @@ impl KeyWaits {
         tickets.commit().expect("a ticket was taken")
     }
 
-    /// Wakes the calls that wait for a key. The write need not be committed yet, because the pop that follows is ordered behind it.
+    /// Wakes the calls that wait for a key. The write need not be committed yet, because the command that a woken
+    /// caller then runs, such as a list pop, is ordered after that write.
     #[inline]
     pub(crate) fn wake(&mut self, place: Place) {
         if !self.0.is_empty()

@@ -90,8 +90,8 @@ impl Shard {
         submitted
     }
 
-    /// Removes a record without an operation. If this node is the primary, the removal is counted and replicated.
-    /// Returns the block, to be dropped after unlocking.
+    /// Removes a record when no client operation needs a stored result, as for an expiry or an eviction. If this node
+    /// is the primary, the removal is counted and replicated. Returns the block, to be dropped after unlocking.
     pub(crate) fn remove(&mut self, shared: &Shared, at: u32, reason: Reason, now_ms: u64) -> Block {
         self.order_remove(shared, at, reason, None, now_ms).block
     }
@@ -122,7 +122,8 @@ impl Shard {
             space.purged(unlinked.generation, record.deadline_ms, unlinked.part);
         }
         if unlinked.is_cleared || !is_ordered {
-            // A row stores its generation, so a cleared row is as harmless as an expired one until it is deleted.
+            // A cleared record is treated like an expired one. Its row stores its generation, so the row cannot bring
+            // the item back while it waits to be deleted.
             let reason = if unlinked.is_cleared { Reason::Expired } else { reason };
             self.drop_row(shared, (unlinked.space, unlinked.hash), &record.block, (reason, 0));
             return Removed { block: record.block, waits_for: None };

@@ -19,7 +19,7 @@ use crate::{
     seal::plain_bytes,
 };
 
-/// The result of executing a frame of operations.
+/// The result of executing a request's operations.
 #[derive(Debug)]
 pub struct Executed {
     /// One outcome for each operation.
@@ -132,9 +132,9 @@ impl Item {
         }
     }
 
-    /// Labels the result of a pick with the JSON type that corresponds to the record's, for older routers that cannot
-    /// decode the real type. They then refuse structure commands on it, but can still read the owner's clock from the
-    /// value.
+    /// Labels the result of a `Pick` read with the JSON type that corresponds to the record's type, for older routers
+    /// that cannot decode the real type. Such a router then refuses structure commands on the item, but can still read
+    /// the primary's clock, which `Pick::Nothing` returns in the value.
     pub fn make_kind_json(&mut self) {
         self.block = self.with_json_kind(self.block.value());
     }
@@ -156,7 +156,7 @@ impl Item {
 }
 
 impl CommitOutcome {
-    /// Updates a frame's outcomes with this result: sets the replica count of committed writes, and turns lost ones
+    /// Updates a request's outcomes with this result: sets the replica count of committed writes, and turns lost ones
     /// into `Unknown` errors.
     #[inline]
     pub fn settle(&self, outcomes: &mut [Outcome]) {

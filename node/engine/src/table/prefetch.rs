@@ -1,9 +1,9 @@
 //! Prefetches the memory that a round of operations or effects will touch.
 //!
-//! A lookup follows three dependent pointers (bucket, slot, block), and in a large cache each is a CPU cache miss, as
-//! is the range's state. So a round first prefetches all its buckets, then all its slots, then all its blocks, which
-//! lets the misses overlap. The prefetches are issued in bursts rather than spread over the work, because the CPU
-//! stalls on a prefetch's TLB miss, and only adjacent ones stall together.
+//! A lookup follows three dependent pointers (bucket, slot, block). With many records, each of them is a CPU cache
+//! miss, and so is the access to the range's state. So a round first prefetches all its buckets, then all its slots,
+//! then all its blocks, which lets the misses overlap. The prefetches are issued in bursts rather than spread over the
+//! work, because the CPU stalls on a prefetch's TLB miss, and only the stalls of adjacent prefetches overlap.
 //!
 //! All of this is only a hint: no decision depends on what is read here.
 
@@ -75,7 +75,7 @@ impl PrefetchTarget {
 }
 
 impl Engine {
-    /// Prefetches the keys of several single-operation frames as one round.
+    /// Prefetches the keys of several single-operation requests as one round.
     pub fn prefetch(&self, frames: impl Iterator<Item = Glimpse>) {
         let view = self.view.load();
         let key = |Glimpse { space, hash, is_get }| {
@@ -192,7 +192,7 @@ impl RangeState {
         match effects {
             Effects::None => return,
             // The unsent effects are the newest ones. Their exact number is in the peer's state, which is not in the
-            // cache yet.
+            // CPU cache yet.
             Effects::Unsent(_) => self.range.tail().iter().rev().take(EFFECTS_MAX).for_each(prefetch),
             Effects::Until(seq) => {
                 self.range.tail_until(seq).take(EFFECTS_MAX).for_each(prefetch);

@@ -87,7 +87,8 @@ impl Shard {
     }
 
     /// Queues an overwritten record's row for deletion if the new record will not overwrite that row. This happens when
-    /// only one of the two is a two-tier record and the backend stores those separately.
+    /// only one of the two records is write-through or write-behind, and the backend stores the rows of such records
+    /// separately.
     pub(crate) fn drop_other_row(&self, shared: &Shared, location: (u16, u64), old: &Block, new: &Block) {
         if shared.has_tiers.load(Relaxed) && old.is_in_tiers() != new.is_in_tiers() {
             let backend = self.spaces[usize::from(location.0)].as_ref().map(|space| space.backend);
@@ -119,8 +120,8 @@ impl Shard {
         chain.into_iter().flatten().filter(move |at| self.slots.get(*at).hash == hash)
     }
 
-    /// Returns whether a record's value must be loaded before use, from this node's disk or from the backend of a
-    /// two-tier record.
+    /// Returns whether a record's value must be loaded before use, either from this node's disk or, for a write-through
+    /// or write-behind record, from its backend.
     pub(crate) fn lacks_value(&self, shared: &Shared, slot: &Slot) -> bool {
         self.local_stub(shared, slot).is_some() || slot.block().is_uncached()
     }

@@ -57,8 +57,9 @@ pub(crate) struct Shared {
     pub dropped: Dropped,
     pub local: Local,
     pub dirty: Dirty,
-    /// Set by the first two-tier record or configuration, so that other workloads skip the tiering checks. Relaxed
-    /// ordering is enough: a thread that does not see the flag yet is ordered before that record.
+    /// Set by the first write-through or write-behind record or configuration, so that other workloads skip the tiering
+    /// checks. Relaxed ordering is enough: a thread that does not see the flag yet counts as having run before that
+    /// record was stored.
     pub has_tiers: AtomicBool,
     pub loads: Loads,
     pub stored_replies: StoredReplies,
@@ -70,11 +71,11 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
-    /// Returns the next value of the node's logical access clock.
+    /// Returns the next *tick*, which is a value of the node's logical access clock.
     ///
-    /// Callers take it under the shard's lock, so that a shard's accesses have ascending ticks. They take it before the
-    /// lookup, because an atomic operation in the middle would stall the loads that could otherwise overlap with the
-    /// lookup's.
+    /// Callers take the tick under the shard's lock, so that a shard's accesses have ascending ticks. They take it
+    /// before they look up the key, because an atomic operation after the lookup would keep later loads from
+    /// overlapping with the lookup's loads.
     pub(crate) fn tick(&self) -> u64 {
         self.ticks(1)
     }

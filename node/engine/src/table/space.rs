@@ -75,8 +75,8 @@ impl SpaceInfo {
             Ttl::Millis(ttl) => Some(ttl),
             Ttl::Until(end_ms) => Some(end_ms.saturating_sub(now.wall_ms)),
             Ttl::Copied { until_ms, ttl_ms } => {
-                /// The largest difference at which the clocks count as agreeing. It exceeds the time that copying a
-                /// record between nodes takes.
+                /// The largest difference at which this node's wall clock counts as agreeing with the clock that
+                /// computed `until_ms`. It exceeds the time needed to copy a record between nodes.
                 const DIFFERENCE_MAX_MS: u64 = 3_000;
                 let do_clocks_agree = now.wall_ms.saturating_add(ttl_ms).abs_diff(until_ms) <= DIFFERENCE_MAX_MS;
                 Some(if do_clocks_agree { until_ms.saturating_sub(now.wall_ms) } else { ttl_ms })
@@ -143,8 +143,8 @@ struct Clear {
     ended: u16,
     generation: Generation,
     at_ms: u64,
-    /// A bitmap of the shard's ranges that this node led at the time of the clear. It counts their records, even if
-    /// another node leads them when they are freed.
+    /// A bitmap of the shard's ranges that this node led at the time of the clear. This node counts the cleared records
+    /// of those ranges, even if another node leads the ranges by the time the records are freed.
     led: Vec<u64>,
     removed: u64,
 }

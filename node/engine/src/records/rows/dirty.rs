@@ -17,8 +17,8 @@ pub(crate) struct Dirty {
     /// A coarse clock, updated when a cluster state is applied and by regular maintenance. It is relaxed because it is
     /// only used for timestamps.
     now_ms: AtomicU64,
-    /// Set when the first record becomes dirty. It is relaxed, because a reader that misses the update is ordered
-    /// before that write.
+    /// Set when the first record becomes dirty. Relaxed ordering is enough: a reader that does not see the flag yet
+    /// counts as having run before the write that made the record dirty.
     pub is_used: AtomicBool,
 }
 

@@ -49,10 +49,10 @@ pub struct DroppedRow {
     pub stamp: Version,
     /// Its sequence number in the deletion queue.
     pub number: u64,
-    /// Whether the item was written through or behind.
+    /// Whether the item was a write-through or write-behind item.
     pub in_tiers: bool,
     /// The sequence number of the removal in its range's history, or 0 if there is nothing to wait for. The row must
-    /// stay until that is committed, because reads see the old record until then.
+    /// stay until the removal is committed, because reads see the old record until then.
     pub after: u64,
 }
 

@@ -75,8 +75,8 @@ impl Log {
         }
     }
 
-    /// Returns the offset at which a reader continues: its own if that is still in the log, or else that of the first
-    /// entry at its feed index. Returns `None` if entries are missing.
+    /// Returns the offset at which a reader continues. That is `offset` if it is still in the log, and otherwise the
+    /// offset of the first entry at or after `feed_index`. Returns `None` if entries are missing.
     pub(super) fn resume_offset(&self, offset: Option<u64>, feed_index: u64) -> Option<u64> {
         let by_feed_index = || self.first + self.entries.partition_point(|(own, _)| *own < feed_index) as u64;
         let kept = offset.filter(|offset| (self.first..=self.next_offset()).contains(offset));

@@ -54,7 +54,8 @@ pub(crate) struct Report {
 
 #[derive(Debug, Default)]
 pub(crate) struct Feed {
-    /// Whether any namespace is logged. Relaxed: writers read it under a shard's lock, and a new reader takes each of those after setting it.
+    /// Whether any namespace is logged. Relaxed ordering is enough: writers read the flag under a shard's lock, and a
+    /// new reader takes every shard's lock after setting the flag.
     is_on: AtomicBool,
     logs: Mutex<Logs>,
 }
@@ -64,22 +65,23 @@ struct Logs {
     by_name: BTreeMap<Arc<str>, Log>,
     names: BTreeMap<NamespaceId, Arc<str>>,
     run: Incarnation,
-    /// An offset above all that this incarnation has used in any log.
+    /// An offset that is higher than every offset that this incarnation has used in any log.
     unused_offset: u64,
     bytes: usize,
     feed_index: u64,
     /// The feed index of the newest cluster state, which may still be in the process of being applied.
     next_feed_index: u64,
     is_applying: bool,
-    /// The number of ranges that have changed their primary and still have uncommitted changes of this node.
+    /// The number of ranges whose primary has changed while changes that this node ordered are still uncommitted.
     unsettled_ranges: usize,
     held_back: Vec<Report>,
     held_back_bytes: usize,
     /// Whether the node is the primary of any range.
     leads: bool,
     deposed_at: u64,
-    /// While the node is joining: the time until which it logs all namespaces, and the feed index from which no earlier
-    /// incarnation made changes.
+    /// Set while the node is joining. The first value is the time until which it logs all namespaces. The second is the
+    /// feed index from which its logs are complete, because the node's earlier incarnations made no changes from there
+    /// on.
     joining: Option<(u64, u64)>,
 }
 

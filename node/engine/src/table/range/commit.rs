@@ -22,7 +22,7 @@ pub struct Commit(Arc<Pending>);
 /// The result of a [`Commit`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CommitOutcome {
-    /// The operations whose outcome is unknown, as indexes in their frame. For calls over many keys, these are range
+    /// The operations whose outcome is unknown, as indexes in their request. For calls over many keys, these are range
     /// ids.
     pub lost: Vec<u32>,
     /// The committed operations or ranges, each with the number of replicas that hold its effects.

@@ -1,8 +1,8 @@
 //! Edits of a structure's members, which are replicated instead of the whole record (rule S2).
 //!
-//! Effects are applied in order, so a replica has the version that an edit builds on. A pending member may not have it
-//! yet. It then keeps the edit unapplied in its tail, for members that may later need it, and a chunk brings the
-//! resulting record.
+//! Effects are applied in order, so a replica has the version that an edit builds on. A pending member may not have
+//! that version yet, and gets the resulting record in a later chunk instead. It still keeps the unapplied edit in its
+//! tail, because other members may need the edit later.
 
 use ringhold_model::{
     Version,

@@ -57,7 +57,7 @@ pub(crate) enum Change {
         /// The reason for the removal.
         reason: Reason,
     },
-    /// Drops the cached value of a two-tier record from memory. Readers see no change.
+    /// Drops the cached value of a write-through or write-behind record from memory. Readers see no change.
     DropCachedValue { key: Box<str>, version: Version },
     /// Marks a write-behind record as flushed to its backend. Readers see no change.
     Clean { key: Box<str>, version: Version },

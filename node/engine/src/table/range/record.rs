@@ -42,8 +42,9 @@ impl Record {
         let mut block = Block::from_parts(record.head, &record.bytes)?;
         let deadline_ms = record.ttl_ms.map(|ttl| (now_ms as i64).saturating_add(ttl as i64));
         if let Some(deadline_ms @ ..1) = deadline_ms {
-            // The record expired before this node started, which its clock cannot express. The deadline moves to the start, and the
-            // stale window becomes shorter by as much.
+            // The record expired before this node started, and the node's monotonic clock cannot express such a time.
+            // So the deadline is moved forward to the start of the clock, and the stale window is shortened by the same
+            // amount.
             block = block.with_shorter_stale_window(deadline_ms.unsigned_abs() + 1);
         }
         Some(Self {

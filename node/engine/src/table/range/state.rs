@@ -56,11 +56,11 @@ pub(crate) struct RangeState {
     pub wants_replicas: bool,
     pub range: Range<Effect>,
     pub sums: Sums,
-    /// The monotonic time until which an unknown retry may already have been applied, because a reset has discarded the
-    /// range's stored results.
+    /// Until this monotonic time, a retry without a stored result may nevertheless have been applied, because a reset
+    /// has discarded the range's stored results.
     pub unsure_until_ms: u64,
-    /// At a replica, the last applied sequence number when an effect last did not fit. It detects repeated refusals of
-    /// the same effect.
+    /// At a replica, the range's applied sequence number at the time of the latest refusal for lack of room. If it is
+    /// the same at the next refusal, the same effect has been refused again.
     pub short_after: Option<u64>,
     pub waiters: Waiters,
     /// `None` until a change of the range is reported to the change feed.
@@ -90,8 +90,8 @@ impl RangeState {
         }
     }
 
-    /// Returns whether this node was the primary when the Raft log entry `index` was applied. For an entry before the
-    /// current epoch, it assumes the previous epoch.
+    /// Returns whether this node was the primary when the Raft log entry `index` was applied. An entry from before the
+    /// current epoch is assumed to belong to the previous epoch.
     pub(crate) fn led_at(&self, index: u64) -> bool {
         if self.range.epoch().0 <= index { self.range.is_primary() } else { self.led_before }
     }
