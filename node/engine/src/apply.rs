@@ -9,11 +9,11 @@ use ringhold_model::{NodeId, cluster::ClusterState, key::range_of};
 
 use super::table::{Engine, Now, SpaceInfo, Wakeups};
 
-/// The most records that are moved between eviction lists while one state is applied. That takes a fraction of a
-/// lease's duration.
+/// The most records that are moved between eviction lists while one cluster state is applied. Moving this many takes a
+/// fraction of a lease's duration.
 const MOVED_AT_ONCE: u64 = if cfg!(test) { 2 } else { 100_000 };
-/// How long after a range's reset an unknown retry may already have been applied. It is longer than any write is
-/// retried.
+/// A reset discards a range's stored results. For this long afterwards, a retry without a stored result fails with
+/// `Unknown`, because its first attempt may have been applied. No write is retried for this long.
 const UNSURE_MS: u64 = 60_000;
 
 impl Engine {
@@ -106,8 +106,8 @@ impl Engine {
                         .for_each(|unreported| unreported.note_new_epoch(&self.shared.ranges.feed));
                 }
                 if record.resets != resets && epoch.0 != 0 {
-                    // A reset has lost the range's items, and their keys are unknown, so the listeners must be reset
-                    // (rule F3).
+                    // A reset has lost the range's items. Their keys are unknown, so no events can report the loss, and
+                    // the listeners must be reset instead (rule F3).
                     self.shared.ranges.feed.break_logs();
                 }
                 let has_changed = part.range.is_primary() != is_led;

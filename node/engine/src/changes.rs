@@ -19,11 +19,11 @@ impl Engine {
         self.shared.ranges.feed.open_log(request, now.mono_ms)
     }
 
-    /// Returns a future that completes when all earlier writes are committed. A new reader must wait for it, because
-    /// those writes may not be in the log.
+    /// Returns a future that completes when all earlier writes are committed. A new reader of the change feed must wait
+    /// for it, because those writes may not be in the feed's log.
     ///
     /// # Errors
-    /// `Busy` during a takeover, which may bring further writes of the range's former primary.
+    /// `Busy` during a takeover, because the takeover may still recover writes that the range's former primary ordered.
     pub fn earlier_writes(&self) -> Result<Option<Commit>, Fault> {
         let (mut tickets, mut is_busy) = (Tickets::default(), false);
         for shard in &self.shards {
@@ -32,7 +32,8 @@ impl Engine {
                     part.range.want();
                     is_busy = true;
                 } else if part.range.is_in_sync() && part.range.is_uncommitted() {
-                    // A replica waits too: it may have handed the range over a moment ago.
+                    // This also covers ranges that the node only replicates, because it may have been their primary a
+                    // moment ago.
                     let seq = part.range.applied();
                     tickets.wait(&mut part.waiters, seq, 0);
                     part.range.await_commit(seq);
@@ -51,8 +52,8 @@ impl Engine {
     /// returns `Pending` while there is nothing new.
     ///
     /// # Errors
-    /// `NoLease` if the node may have been replaced as a primary, so that an empty page would not prove that nothing
-    /// has changed.
+    /// `NoLease` if the node may have been replaced as a primary. An empty page would then not prove that nothing has
+    /// changed.
     pub fn poll_changes(
         &self,
         request: &ChangesRequest,

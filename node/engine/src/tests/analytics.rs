@@ -210,7 +210,8 @@ fn a_survey_that_stops_early_extrapolates_to_all_records() {
     assert!((400..450).contains(&found.looked_at) && found.is_sample(), "{}", found.looked_at);
     assert_eq!((found.total.items, found.total.bytes), (stats.items, stats.bytes));
     let items = found.prefixes.iter().map(|(_, amount)| amount.items);
-    // Each prefix has 1,000 keys. With a sample of 400, the bounds are six standard deviations (50 keys each) apart.
+    // Each prefix has 1,000 keys. With a sample of 400, the estimate has a standard deviation of 50 keys, so the bounds
+    // allow three standard deviations on each side.
     assert!(items.clone().all(|items| (850..1_150).contains(&items)), "{found:?}");
     assert!(found.ttl[6].items >= 1_999, "rounded down");
     let request = SurveyRequest { selection: rig.selection(None), records_max: u64::MAX };

@@ -138,7 +138,8 @@ fn large_lost_ranges_of_one_shard_are_wiped_in_bounded_steps() {
     assert!(matches!(rig.send(op, false, 0), Outcome::Miss), "it serves again, empty");
 }
 
-/// Otherwise later writes to that shard would carry the old generation, and the replicas would ignore them.
+/// If such a read created the shard's space with the old generation, later writes to that shard would carry that
+/// generation, and the replicas would ignore them.
 #[test]
 fn a_read_from_before_a_clear_does_not_bring_the_former_generation_to_a_shard_that_was_not_used() {
     let mut rig = Rig::new(unlimited());

@@ -1,4 +1,4 @@
-//! Tests frames that contain many reads.
+//! Tests requests that contain many reads.
 
 use ringhold_model::{
     config::{CacheConfig, Strategy},

@@ -1,4 +1,4 @@
-//! Tests frames that are retried after a failover.
+//! Tests requests that are retried after a failover.
 
 use ringhold_model::{
     RouterId,

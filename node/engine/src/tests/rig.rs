@@ -233,7 +233,7 @@ impl Rig {
         self.read(key, Action::Peek)
     }
 
-    /// Reads all keys in one frame.
+    /// Reads all keys in one request.
     pub(super) fn get_all(&self, keys: &[String]) -> Vec<Outcome> {
         let ops = keys.iter().map(|key| self.op(key, Action::Get)).collect();
         let request = PointRequest { ops, ..self.request(self.op("", Action::Get), false, self.n) };

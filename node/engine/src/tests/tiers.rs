@@ -99,7 +99,7 @@ fn orphaned_rows_are_tracked_until_they_are_deleted() {
     assert!(!rig.engine.has_dropped(Backend::Memory, location));
 }
 
-/// Otherwise items that are not in memory would fill `max_items` permanently.
+/// If records without a cached value counted as items, they would fill `max_items` permanently.
 #[test]
 fn a_record_that_comes_without_its_value_counts_no_item() {
     let mut rig = Rig::new(CacheConfig { max_items: 2, ..unlimited() });

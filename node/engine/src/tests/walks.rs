@@ -173,7 +173,8 @@ fn a_stopped_removal_reports_the_ranges_that_it_has_finished() {
     assert_eq!(rig.remove(None, &["red"]), left);
 }
 
-/// Otherwise applying a cluster state, which takes the lock once per range, could take longer than a lease lasts.
+/// Applying a cluster state takes a shard's lock once per range. If a walk could relock ahead of waiting threads,
+/// applying a state could take longer than a lease lasts.
 #[test]
 fn a_waiting_thread_gets_a_shard_before_a_walk_locks_it_again() {
     let mut rig = Rig::with(Options { shards: 1, ..Options::new(5) }, unlimited());

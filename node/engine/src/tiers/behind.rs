@@ -43,8 +43,8 @@ impl Engine {
 
     /// Returns whether a namespace may have one more dirty record.
     ///
-    /// One namespace may use all of `max`. Beyond that, a reserve of a tenth of `max` is left for namespaces that have
-    /// less than a hundredth of it, so that they do not pay for the backlog of another.
+    /// The node accepts `max` dirty records, and one namespace may use them all. It accepts another tenth of `max` from
+    /// namespaces that have less than a hundredth of `max`, so that one namespace's backlog does not block the others.
     pub fn has_room_behind(&self, namespace: NamespaceId, max: usize) -> bool {
         let locations = self.shared.dirty.locations.lock();
         let is_small = || {

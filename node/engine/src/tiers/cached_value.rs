@@ -32,7 +32,7 @@ impl Engine {
         self.shared.has_tiers.load(Relaxed)
     }
 
-    /// Returns whether any write in a frame for the memory backend may also have to change a backend's row.
+    /// Returns whether any write in a request for the memory backend may also have to change a backend's row.
     pub fn writes_through(&self, request: &PointRequest<'_>) -> bool {
         let may_have = self.has_tiers();
         let own = |record: &NewRecord<'_>| record.strategy.map(|strategy| strategy.is_in_tiers());

@@ -175,8 +175,8 @@ impl Engine {
         }
     }
 
-    /// Replaces a record's block with the result of `form`, if the record still has this version. Returns whether it
-    /// has.
+    /// Replaces a record's block with the result of `form`, if the record still has the version of `block`. Returns
+    /// whether the version matched.
     fn reform(&self, location: RecordLocation, block: &Block, form: impl FnOnce(&Block) -> Option<Block>) -> bool {
         let Some((mut shard, at)) = self.find(location, block.key_bytes()) else { return false };
         let slot = shard.slots.get_mut(at);

@@ -68,10 +68,11 @@ struct Sweep {
 }
 
 impl Engine {
-    /// Removes the records that match the selection's pattern, if it has one, or carry any of the tags. If it is stopped, it reports which
-    /// ranges it has finished.
+    /// Removes the records that match the selection's pattern, if it has one, or carry any of the tags. If the removal
+    /// is stopped, it reports which ranges it has finished.
     ///
-    /// A record is removed even if it has changed since the removal began, because a change such as `INCR` keeps older data.
+    /// A record is removed even if it has changed since the removal began, because a change such as `INCR` derives the
+    /// new value from the data that is being invalidated.
     pub fn remove(&self, request: &RemoveRequest<'_>, now: Now, stop: Stop<'_>) -> Result<Removal, Fault> {
         let mut selected = self.select(&request.selection, stop)?;
         selected.replicas_min = self.view.load().min_in_sync;

@@ -17,16 +17,17 @@ use crate::{
 
 /// The number of slots and buckets that are examined per acquisition of a shard's lock.
 pub(crate) const SLOTS_PER_LOCK: usize = 256;
-/// A walk yields its CPU after this many lock acquisitions, which is a fraction of a time slice. Otherwise it would be
-/// preempted while holding a lock, and block the shard until it runs again.
+/// A walk yields its CPU after this many lock acquisitions, which take a fraction of a time slice. Otherwise the
+/// scheduler would preempt the walk while it holds a lock, and the shard would be blocked until the walk runs again.
 const LOCKS_IN_A_ROW: u32 = 32;
 
 /// Returns true if a walk should stop, because it was cancelled or its deadline has passed. It is called before every
 /// lock acquisition except the first.
 pub type Stop<'a> = &'a dyn Fn() -> bool;
 
-/// The callback of a walk, which runs under the shard's lock. Its arguments are the shard, the requested ranges that it
-/// serves, the slots of live matching records in hash order, and the next hash after them, if there is one.
+/// The callback of a walk, which runs under the shard's lock. Its arguments are the shard, the requested ranges that
+/// the shard serves, the slots of live matching records in hash order, and the hash at which the walk continues, if
+/// any.
 pub(crate) type Visit<'a> = dyn FnMut(&mut Shard, &Served, &[u32], Option<u64>) -> ControlFlow<()> + 'a;
 
 /// The state of a walk: which records it selects, and which ranges it could not serve.

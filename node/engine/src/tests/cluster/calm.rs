@@ -128,7 +128,7 @@ impl World {
         self.execute(node, key, Action::Set { n, record: New::value(value.as_bytes()).record() }, false)
     }
 
-    /// Sets several keys in one frame.
+    /// Sets several keys in one request.
     pub(super) fn set_all(&mut self, node: usize, keys: &[String]) -> Executed {
         let state = self.log.now().clone();
         let ops = keys.iter().map(|key| {

@@ -55,7 +55,7 @@ struct Open {
     may_be_done: bool,
 }
 
-/// A frame that has been executed, but whose response the client has not received yet.
+/// A request that has been executed, but whose response the client has not received yet.
 struct Frame {
     node: usize,
     ops: Vec<OpId>,
@@ -111,7 +111,7 @@ impl Clients {
         open.min().unwrap_or(self.next_n)
     }
 
-    /// Abandons the frames in flight to a node whose process has ended.
+    /// Abandons the requests in flight to a node whose process has ended.
     pub(super) fn forget_node(&mut self, node: usize) {
         let (gone, rest) =
             std::mem::take(&mut self.frames).into_iter().partition::<Vec<_>, _>(|frame| frame.node == node);
@@ -132,7 +132,7 @@ impl Clients {
         self.open.is_empty() && self.frames.is_empty()
     }
 
-    /// Returns the number of frames that wait for a commit.
+    /// Returns the number of requests that wait for a commit.
     pub(super) fn waiting(&self) -> usize {
         self.frames.len()
     }
@@ -196,7 +196,7 @@ impl World {
         self.clients.open.len() - 1
     }
 
-    /// Sends the operations of one router in one frame, usually to the first key's primary according to a possibly
+    /// Sends the operations of one router in one request, usually to the first key's primary according to a possibly
     /// outdated view.
     fn attempt(&mut self, ops: &[usize]) {
         let Some(&first) = ops.first() else { return };
@@ -281,7 +281,7 @@ impl World {
         Ttl::Never
     }
 
-    /// Receives the responses of all frames whose commits have completed.
+    /// Receives the responses of all requests whose commits have completed.
     pub(super) fn receive_responses(&mut self) {
         let mut at = 0;
         while at < self.clients.frames.len() {
@@ -297,7 +297,7 @@ impl World {
         }
     }
 
-    /// Times out one random frame.
+    /// Times out one random request.
     pub(super) fn time_out(&mut self) {
         if !self.clients.frames.is_empty() {
             let at = self.rng.below(self.clients.frames.len());

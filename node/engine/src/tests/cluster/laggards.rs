@@ -8,7 +8,8 @@ use super::{
 };
 use crate::Outcome;
 
-/// Otherwise a frequently written item of several megabytes would keep its range at one replica.
+/// If a large write restarted the fill, a frequently written item of several megabytes would keep its range from ever
+/// getting a second replica.
 #[test]
 fn a_replica_that_keeps_up_does_not_begin_anew_for_a_large_write() {
     let mut world = single();

@@ -45,7 +45,7 @@ fn an_early_promise_is_not_lost_to_a_clear_in_the_same_state() {
     let (key, namespace) = (world.key_in(0, 0), world.log.namespaces()[0]);
     world.log.propose(Command::Clear { namespace, backend: World::backend() }).expect("it is there");
     world.apply_state(0, world.log.now().applied);
-    // This write follows the clear. The replica has learned of neither.
+    // This write follows the clear. The replica has learned of neither the clear nor the write.
     drop(world.set(0, &key, "1"));
     world.hand_over(0, 1);
     // The new primary must also take over its other range, whose member is another node. That causes a second wake-up,

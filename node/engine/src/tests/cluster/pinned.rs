@@ -241,7 +241,8 @@ fn replicas_serve_no_reads_while_their_space_is_cleared() {
     assert_eq!(world.get_at_replica(1, &key), Err(Fault::NotCommitted), "it has not heard of the clear");
 }
 
-/// If the primary at the time of freeing counted the records, a handover would count them twice or not at all.
+/// If cleared records were counted by whichever node is the primary when they are freed, a handover would count them
+/// twice or not at all.
 #[test]
 fn a_clear_is_counted_once_whoever_leads_a_range_when_its_records_are_freed() {
     let mut world = World::calm();

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{Outcome, Silences, tests::rig::New};
 
-/// More nudges than it takes for a member to count as unresponsive.
+/// A number of timer ticks (`Engine::nudge`) that is more than enough for a member to count as unresponsive.
 const NUDGES: usize = 50;
 
 impl World {
