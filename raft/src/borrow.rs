@@ -1,7 +1,7 @@
 //! Fetches the cluster state from other nodes while this node's Raft is stalled on its disk or hears no leader.
 //!
-//! A state that any member has applied is committed, so the data plane may use it wherever it comes from. The node can
-//! thus keep up as rule L5 demands, and keep its lease, while its own log lags.
+//! A state that any member has applied is committed, so the data plane may use it wherever it comes from. A node keeps
+//! its lease only if its state is recent (rule L5), so fetching the state lets it serve while its own log lags.
 
 use std::{sync::Arc, time::Duration};
 
@@ -16,8 +16,8 @@ use crate::{runtime::CALL_MAX, shared::Shared};
 
 /// The interval at which Raft is checked for a stall.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// The response time from which the local Raft counts as stalled. It responds within microseconds unless it is waiting
-/// for the disk.
+/// The local Raft counts as stalled if it does not respond within this time. It normally responds within microseconds,
+/// unless it is waiting for the disk.
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(200);
 /// The time for which a polled node waits for a newer state before it responds.
 const WAIT: Duration = Duration::from_millis(500);

@@ -1,5 +1,5 @@
-//! The primary's side of a planned handover (rule S6). It passes the leader's request to close ranges to new holds on
-//! to the data plane.
+//! The primary's side of a planned handover (rule S6). Before a handover, the leader asks the primary to *close* the
+//! ranges, which means to grant no new holds in them. This module forwards that request to the data plane.
 //!
 //! The data plane does the work on its own thread, because the control thread must never wait for a shard's lock.
 
@@ -46,8 +46,8 @@ pub(crate) async fn serve(shared: &Shared, mut close: impl FnMut(&[RangeId]) -> 
     while let Some(Closing { request, is_ready }) = closings.recv().await {
         let state = shared.view.state();
         let applied = if shared.settings.has_data_plane { *shared.data_plane_index().borrow() } else { state.applied };
-        // An epoch is the index of the entry that began it. The ranges are not ready until the data plane has applied
-        // that entry, because applying it would reopen them.
+        // An epoch's number is the index of the log entry that began the epoch. Applying that entry reopens a closed
+        // range, so the ranges are not ready until the data plane has applied it.
         let is_current = request.ranges.iter().all(|(_, epoch)| epoch.0 <= applied);
         let unmoved =
             request.ranges.iter().filter(|(range, epoch)| state.range(*range).is_some_and(|it| it.epoch == *epoch));

@@ -1,6 +1,6 @@
 //! Explains to operators why a node is not in the cluster that its settings name.
 //!
-//! The log has the same facts, but people ask `/health` and `ringhold doctor` first.
+//! The same facts are logged, but operators check `/health` and `ringhold doctor` before they read logs.
 
 use parking_lot::Mutex;
 

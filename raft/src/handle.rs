@@ -180,8 +180,9 @@ impl Handle {
         self.shared.is_ready()
     }
 
-    /// Reports that the data plane has applied the cluster state up to `index`. Barriers wait for this index, and the
-    /// leader checks it before it grants a lease (rule L5).
+    /// Reports that the data plane has applied the cluster state up to `index`. A `Barrier` request, which waits until
+    /// this node has applied a given log entry, uses this index. The leader also checks the index before it grants a
+    /// lease (rule L5).
     pub fn set_data_plane_index(&self, index: u64) {
         self.shared.set_data_plane_index(index);
     }

@@ -41,8 +41,8 @@ pub struct Options {
     pub timings: Timings,
     /// The thresholds for snapshots and log compaction.
     pub compaction: Compaction,
-    /// The queue that passes data connections to the data plane. With `None` they are refused, and barriers wait only
-    /// for the state machine.
+    /// The queue that passes data connections to the data plane. With `None` there is no data plane: such connections
+    /// are refused, and a `Barrier` request waits only until the state machine has applied its log entry.
     pub data_sink: Option<mpsc::Sender<DataConnection>>,
     /// The TLS configuration of all internal connections. With `None` they are unencrypted, and every peer is trusted.
     pub tls: Option<Arc<Tls>>,

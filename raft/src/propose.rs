@@ -25,8 +25,8 @@ use crate::{
     types::Raft,
 };
 
-/// The most times that a proposal is forwarded. One node's idea of the leader may be stale, but rarely that of three in
-/// a row.
+/// The most times that a proposal is forwarded. A node may forward it to a former leader, but that rarely happens three
+/// times in a row.
 const HOPS_MAX: u8 = 3;
 /// The timeout of a forwarded proposal, after which the leader is looked up again. It exceeds two round trips between
 /// regions.
@@ -43,8 +43,8 @@ const APPENDED_MAX: usize = 256;
 
 /// The request ids of the latest proposals that this node has appended, each with the leadership in which it did so.
 ///
-/// On slow disks a commit takes longer than one attempt. A retry then waits for the entry that is in the log, instead
-/// of appending one that would take as long again.
+/// On slow disks an attempt can time out before its entry is committed. The retry then waits for that entry, instead of
+/// appending a duplicate that would be just as slow to commit.
 #[derive(Default)]
 pub(crate) struct Appended(Mutex<VecDeque<(LeadershipId, RequestId)>>);
 

@@ -11,8 +11,8 @@ use openraft::{AsyncRuntime, TokioRuntime};
 
 /// The timeout of a Raft message. It allows for a round trip of 600 ms, and an fsync on a healthy disk.
 pub(crate) const CALL_MAX: Duration = Duration::from_secs(1);
-/// The minimum for openraft's own call timeouts. It exceeds the deadline of a call to a peer with the slowest disk that
-/// is allowed for.
+/// The minimum for openraft's own call timeouts. It exceeds this crate's timeout for a Raft call, even when that
+/// timeout includes the largest allowance for a slow disk.
 const OUTER_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// openraft's `TokioRuntime`, except that no timeout is shorter than [`OUTER_TIMEOUT`].

@@ -37,7 +37,7 @@ use crate::{
 
 /// The bytes that a log entry may need besides its command: the envelope, the log id and the request id.
 const ENTRY_OVERHEAD: usize = 128;
-/// The age from which the published status means that the control thread is stuck, and the node is no longer ready.
+/// If the published status is this old, the control thread is considered stuck, and the node is no longer ready.
 const STATUS_AGE_MAX: Duration = Duration::from_secs(2);
 /// The longest fsync that timeouts allow for. A disk that takes longer counts as stalled.
 pub(crate) const SYNC_ALLOWANCE_MAX: Duration = Duration::from_secs(1);
@@ -52,7 +52,8 @@ pub(crate) struct Settings {
     pub(crate) founding: Founding,
     pub(crate) timings: Timings,
     pub(crate) compaction: Compaction,
-    /// Whether a data plane reports its applied index. If not, barriers and leases use the state machine's index.
+    /// Whether a data plane reports its applied index. If not, `Barrier` requests and lease renewals use the state
+    /// machine's index.
     pub(crate) has_data_plane: bool,
 }
 

@@ -26,8 +26,8 @@ pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
         let me = shared.me();
         let (Some(node), true) = (me.node, shared.is_member()) else { continue };
         let settings = &shared.settings;
-        // Releases below feature level 1 cannot read the report of keys, so it waits until they are upgraded. Nothing
-        // is encrypted until then.
+        // Releases below feature level 1 cannot read the report of keys, so the report is postponed until all nodes are
+        // upgraded. Nothing is encrypted until then.
         let state = shared.view.state();
         let is_mixed = state.level < FeatureLevel::V1 && state.nodes.values().any(|node| node.incarnation.is_some());
         if !is_mixed && !report_keys(&shared, node).await {
@@ -76,8 +76,8 @@ pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
     None
 }
 
-/// Waits for a removed node that was started again to lose its vote, which the others may still need. If it is the
-/// leader, it waits until the voters have changed.
+/// Waits for this node to lose its vote, after it was removed from the cluster and then started again. The other voters
+/// may need its vote until then. The wait has a timeout, except while this node is the leader.
 async fn pass_vote_on(shared: &Shared) {
     while !shared.pass_vote_on().await && shared.is_raft_leader() {
         tokio::time::sleep(PAUSE).await;

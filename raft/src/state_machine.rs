@@ -134,7 +134,8 @@ impl<S: SnapshotStore> RaftStateMachine<TypeConfig> for StateMachine<S> {
         snapshot: Box<Cursor<Vec<u8>>>,
     ) -> Result<(), StorageError> {
         self.install(meta, snapshot.into_inner()).await.map_err(|error| {
-            // A purge is waiting for this snapshot, and openraft handles no error until the purge returns.
+            // Fail the purge that is waiting for this snapshot. openraft would not handle the returned error until that
+            // purge has returned.
             self.durability.fail(&error);
             failed_write(&error)
         })

@@ -6,8 +6,8 @@ use arc_swap::ArcSwap;
 use ringhold_model::cluster::ClusterState;
 use tokio::sync::watch;
 
-/// This process's copy of the cluster state. The state machine writes it, and so does `borrow` while the local Raft is
-/// stalled. `cell` serves lock-free reads, and `changes` serves readers that wait for a newer state.
+/// This process's copy of the cluster state. The state machine writes it, and so does the `borrow` module while the
+/// local Raft is stalled. `cell` serves lock-free reads, and `changes` serves readers that wait for a newer state.
 #[derive(Debug)]
 pub(crate) struct View {
     cell: ArcSwap<ClusterState>,

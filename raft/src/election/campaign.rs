@@ -17,8 +17,8 @@ use crate::{runtime::CALL_MAX, shared::Shared};
 
 /// The interval at which a voter checks its election timeout.
 const CHECK_INTERVAL: Duration = Duration::from_millis(25);
-/// The longest random pause after a failed pre-vote. The other voters still hear a leader, so its next heartbeat is due
-/// within this time.
+/// The longest random pause after a failed pre-vote. A failure means that the other voters still hear a leader, whose
+/// next heartbeat is due within this time.
 const REFUSED_PAUSE: Duration = Duration::from_millis(100);
 /// The upper bound on the round-trip time that election timeouts allow for, in milliseconds.
 const DISTANCE_MAX_MS: u64 = 600;
@@ -27,8 +27,8 @@ const SPEEDUP_MIN: u32 = 3;
 /// The number of pre-votes with which a voter measures its latency to a majority before it tries to replace a slow
 /// leader. All of them must be fast, because on a busy machine a single one may be fast by chance.
 const PROBES: usize = 3;
-/// The number of consecutive fsyncs that an election takes: the candidate's vote, the voters' votes, the winner's
-/// record of its win, and one that was already running.
+/// The number of consecutive fsyncs that an election takes. They store the candidate's vote, the other voters' votes
+/// and the winner's record of its win. The fourth is an fsync that may already be running when the election starts.
 const ELECTION_SYNCS: u32 = 4;
 
 struct Campaign {
@@ -120,13 +120,13 @@ impl Campaign {
         }
     }
 
-    /// Returns the extra delay that staggers the candidates. It is mostly random if votes are fast. If requesting votes
-    /// takes longer than `election_min`, randomness cannot separate the candidates, and they go in the order of their
-    /// ids.
+    /// Returns the extra delay that staggers the candidates. The delay is mostly random if vote requests complete
+    /// quickly. If they take longer than `election_min`, a random delay is too short to separate the candidates, so
+    /// they stand in the order of their node ids.
     fn stagger_delay(&self, role: &RaftRole) -> Duration {
         let (leader, distance) = (self.shared.leader(), self.distance());
         let before = role.others().into_iter().filter(|id| *id < role.me && Some(*id) != leader).count() as u32;
-        // A candidate syncs its own vote before it requests the others, and the voters then sync theirs.
+        // A candidate syncs its own vote before it requests the other votes, and each voter then syncs its vote.
         let delay = distance + self.shared.sync_allowance() * 2;
         self.shared.settings.timings.election_min.saturating_sub(delay).mul_f64(self.jitter) + delay * before
     }

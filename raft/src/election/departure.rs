@@ -48,9 +48,9 @@ impl Shared {
     ///
     /// A membership takes effect as soon as a node has it in its log, and openraft lets no learner stand for election.
     /// Suppose that only a former voter has the entry that ends a joint configuration when the leader dies. That node
-    /// cannot be elected, and because its log is longer, it refuses the vote that the others need. So a membership in
-    /// which `peer` has no vote is sent to it only after it is committed. The peer's acknowledgement would not count
-    /// towards that commit anyway.
+    /// cannot be elected, and because its log is longer, it refuses the vote that the others need. So a membership
+    /// entry that gives `peer` no vote is sent to `peer` only after the entry is committed. The peer's acknowledgement
+    /// would not count towards that commit anyway.
     pub(crate) async fn may_send(&self, peer: NodeId, entries: &[Entry], deadline: Deadline) -> bool {
         let demotes = |entry: &&Entry| match &entry.payload {
             EntryPayload::Membership(membership) => membership.voter_ids().all(|voter| voter != peer.0),
@@ -59,7 +59,8 @@ impl Shared {
         let Some(entry) = entries.iter().rfind(demotes).filter(|_| !FailPoint::DemoteBeforeCommit.is_set()) else {
             return true;
         };
-        // A later membership is appended only after this one is committed, so its presence proves the commit too.
+        // A later membership entry is appended only after `entry` is committed, so finding a later one also proves that
+        // `entry` is committed.
         let is_committed = |metrics: &RaftMetrics<u64, Peer>| {
             metrics.last_applied >= Some(entry.log_id) || *metrics.membership_config.log_id() > Some(entry.log_id)
         };

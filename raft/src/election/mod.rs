@@ -142,7 +142,7 @@ impl Election {
     }
 
     /// Returns the milliseconds since the last message from `leader`, including a vote request that this node granted.
-    /// Returns `None` if it is neither the leader that was heard last nor the candidate that was voted for last.
+    /// Returns `None` if `leader` is neither the leader that was heard last nor the candidate that was voted for last.
     pub(crate) fn unheard_ms(&self, leader: NodeId) -> Option<u64> {
         let voted = self.voted.lock().filter(|(candidate, _)| *candidate == leader);
         let since_vote = voted.map(|(_, at_ms)| now_ms().saturating_sub(at_ms));
@@ -328,8 +328,8 @@ impl Shared {
     }
 
     /// Returns whether `leader` is evidently working: this node has heard from it recently or, if this node is the
-    /// leader, a majority has responded recently. openraft alone keeps naming a leader that has fallen silent or has
-    /// lost its majority.
+    /// leader, a majority has responded recently. openraft's metrics cannot tell this, because they still name a leader
+    /// that has fallen silent or has lost its majority.
     pub(crate) fn is_led_by(&self, leader: NodeId) -> bool {
         let timings = &self.settings.timings;
         let Some(role) = self.raft_role().filter(|role| role.me == leader) else {

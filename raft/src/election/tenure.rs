@@ -146,8 +146,9 @@ impl Shared {
         calls.spawn(async move { drop(tokio::time::timeout(CALL_MAX, raft.ensure_linearizable()).await) });
     }
 
-    /// Sends a step-down notice to the other voters, so that they need not wait for the election timeout. With
-    /// `unless_within_ms`, this node keeps leading unless a voter is much faster than that.
+    /// Sends a step-down notice to the other voters, so that they need not wait for the election timeout. If
+    /// `unless_within_ms` is set, it is this leader's commit delay, and the notice only asks for a successor: this node
+    /// keeps leading until a voter with a much shorter delay takes over.
     fn send_step_down(&self, role: &RaftRole, unless_within_ms: Option<u64>, calls: &mut JoinSet<()>) {
         if !self.supports_pre_vote() {
             return;

@@ -12,8 +12,8 @@ use ringhold_model::{Epoch, RangeId, cluster::Move};
 const BATCH_MAX: usize = 64;
 /// The milliseconds after the first handover of a burst during which further handovers may begin.
 const BURST_MS: u64 = 400;
-/// The milliseconds without any handover that end a burst. That covers a router's pause between attempts, and acquiring
-/// holds on 1,000 keys.
+/// A burst ends after this many milliseconds without a handover. The gap is long enough for a router to finish its
+/// pause between retries and then acquire holds on 1,000 keys.
 pub(super) const QUIET_MS: u64 = 500;
 
 /// The state of the current burst of handovers.

@@ -40,9 +40,10 @@ pub(super) fn additions(facts: &Facts<'_>) -> Vec<Move> {
     endangered(facts).filter(|assignment| assignment.record.pending.is_none()).filter_map(add).take(room).collect()
 }
 
-/// Returns the away members to exclude from ranges that are being evacuated, grouped by node. A primary that lacks a
-/// member's promise or acknowledgement cannot fill a replica (rule L9). Such a member may still have the data, so it is
-/// excluded only once there is a replica to fill.
+/// Returns the away members to exclude from ranges that are being evacuated, grouped by node.
+///
+/// A primary cannot fill a new replica while it waits for an away member's promise or acknowledgement (rule L9). But
+/// the away member may still have the data, so it is excluded only once the range has a pending replica to fill.
 pub(super) fn exclusions(facts: &Facts<'_>) -> BTreeMap<NodeId, Vec<Change>> {
     let mut excluded = BTreeMap::<NodeId, Vec<Change>>::new();
     for Assignment { range, record, .. } in endangered(facts) {

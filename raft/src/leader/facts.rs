@@ -58,9 +58,9 @@ impl<'a> Facts<'a> {
     /// Returns whether the node is *away*: it certainly holds no lease, but stays a member of its ranges for now (rule
     /// L9). That lasts for the shorter of `reset_after_s` and `rehome_after_s`.
     ///
-    /// A victim of the partition arbiter gets no lease while it shares ranges with nodes that cannot reach it. If it
-    /// has the last live replica of some range, it does not count as away. It then leaves the shared ranges at once,
-    /// and can serve that range again.
+    /// A victim of the partition arbiter gets no lease while it shares ranges with nodes that cannot reach it. If the
+    /// victim has the last live replica of some range, it does not count as away. It is then removed from the shared
+    /// ranges at once, so that it can regain a lease and serve that last replica.
     pub(super) fn is_away(&self, node: NodeId) -> bool {
         let settings = &self.state.settings;
         let timeout_ms = u64::from(settings.reset_after_s.min(settings.rehome_after_s)) * 1_000;
@@ -73,8 +73,9 @@ impl<'a> Facts<'a> {
         if !self.leases.nodes.get(&node).is_some_and(|standing| standing.is_cut_off) {
             return false;
         }
-        // The shared ranges are left to the current lease holders, which might have died together with the other
-        // replicas. So those replicas count as lost only if every holder has renewed since their leases ended.
+        // Removing the victim leaves its shared ranges to the current lease holders. But those holders might have died
+        // at the same time as the other replicas. So another replica counts as lost only if every holder has renewed
+        // its lease since that replica's lease ended.
         let holders = self.leases.nodes.values().filter(|standing| standing.holds);
         let unheard_ms = holders.map(|standing| standing.since_ms).max().unwrap_or_default();
         let is_lost = |other: NodeId| self.leases.down_ms(other).is_some_and(|down_ms| down_ms >= unheard_ms);

@@ -90,7 +90,7 @@ impl Handovers {
     }
 
     /// Waits until all handovers that the last call of [`Self::admit`] left out are ready, so that one log entry can
-    /// carry them. Never returns if there are none, nor a second time for the same call. Cancel safe.
+    /// carry them. It returns at most once per call of `admit`, and never if that call left nothing out. Cancel safe.
     pub(super) async fn prepared(&mut self) {
         if !self.has_left_out {
             future::pending::<()>().await;
@@ -141,7 +141,8 @@ async fn prepare(primary: NodeId, caller: Option<Caller>, request: PrepareHandov
             .ok()
     };
     let mut closed_at = None;
-    // A primary that does not respond has failed or stalled, and its transactions are not isolated anyway.
+    // Do not wait for a primary that does not respond. It has failed or stalled, so its transactions have lost their
+    // isolation anyway.
     while let Some(PrepareHandoverReply { is_ready: false }) = ask().await {
         if closed_at.get_or_insert_with(Instant::now).elapsed() >= HOLDS_WAIT_MAX {
             tracing::warn!(node.id = %primary, "ranges are handed over although transactions may still hold keys in them");

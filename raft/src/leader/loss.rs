@@ -28,7 +28,8 @@ pub(super) fn downs(facts: &Facts<'_>) -> Vec<Command> {
 }
 
 /// Returns the members that primaries are waiting for and that certainly hold no lease, grouped by node (rule L9). Only
-/// requests from live primaries count: if the primary has died, that member may have the last replica.
+/// requests from live primaries count: if the primary has died, the member that it was waiting for may have the last
+/// replica.
 pub(super) fn exclusions(facts: &Facts<'_>) -> BTreeMap<NodeId, Vec<Change>> {
     let mut excluded = BTreeMap::<NodeId, Vec<Change>>::new();
     for (by, standing) in facts.leases.nodes.iter().filter(|(_, standing)| standing.holds) {

@@ -9,7 +9,7 @@ use super::facts::{Assignment, Facts};
 /// in the plan's order, that is alive and not stopping. If the primary is away, a stopping member will do as well.
 ///
 /// A previous leader that has fallen silent is treated as away, although its lease may still be valid. That is safe,
-/// because the new primary needs its promise or its exclusion before it serves (rule C2).
+/// because the new primary serves only after the old one has given its promise or has been excluded (rule C2).
 pub(super) fn urgent_handovers(facts: &Facts<'_>) -> Vec<Move> {
     let leases = facts.leases;
     let is_stopping = |id: NodeId| leases.nodes.get(&id).is_some_and(|standing| standing.is_stopping);

@@ -101,8 +101,8 @@ fn better_voters(state: &ClusterState, members: &Members) -> Option<BTreeSet<Nod
     } else if now == 5 && has_gone && available + absent.len() >= 3 {
         3
     } else if has_gone && wanted == 1 {
-        // If the leader itself is not staying, the sole voter is a live node that has the log. It becomes the next
-        // leader.
+        // If the leader is not staying, the sole voter must be a live node that has caught up with the log. That node
+        // becomes the next leader.
         let successor = staying.iter().find(|id| members.caught_up.contains(id));
         let stays = staying.iter().find(|id| **id == members.leader);
         return stays.or(successor).map(|id| BTreeSet::from([*id]));

@@ -303,8 +303,9 @@ impl LeaseBook {
             self.check_applied_index(request, node, now_ms, state)?;
         }
         if let Some(account) = self.accounts.get_mut(&request.node) {
-            // The check of rule L5 on arrival is still valid only if the node has counted as a possible lease holder
-            // ever since. Otherwise a removal or a clear may have completed without it.
+            // The applied index was checked when the request arrived (rule L5). That check is still valid only if the
+            // node has counted as a possible lease holder ever since. Otherwise a removal or a clear may have completed
+            // without waiting for the node.
             let was_possible_holder = now_ms < account.presumed_until_ms || FailPoint::ForgetAdmissions.is_set();
             if admission.is_checked && !was_possible_holder {
                 return Err(LeaseRefusal::NoMajority);
@@ -342,13 +343,14 @@ impl LeaseBook {
     /// Refuses a node whose data plane has not applied a recent enough cluster state (rule L5).
     ///
     /// A node without a lease must have applied the last entry that concerns it, including clears and configuration
-    /// changes. Those entries did not wait for it: removals are proposed only while a node has no lease, and barriers
-    /// wait only for possible lease holders. The check at the request's arrival suffices, because from then on the node
-    /// counts as a possible holder.
+    /// changes. Such changes complete without the node: a removal is proposed only while the node has no lease, and a
+    /// clear or configuration change waits only for possible lease holders to apply it. The check at the request's
+    /// arrival suffices, because from then on the node counts as a possible holder.
     ///
-    /// A node whose lease continues without a gap cannot have been bypassed in either way, and loses a role only with
-    /// its own consent (a promise or a retirement). So it only needs the state of one lease ago. Requiring the newest
-    /// entry would cost nodes their leases whenever ranges move quickly or clears are frequent.
+    /// No such change can complete without a node that has held its lease continuously. That node loses a role only
+    /// with its own consent (a promise or a retirement). So it only needs to have applied the state that was current
+    /// one lease duration ago. Requiring the newest entry would cost nodes their leases whenever ranges move quickly or
+    /// clears are frequent.
     fn check_applied_index(
         &self,
         request: &RenewRequest,

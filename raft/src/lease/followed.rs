@@ -3,9 +3,11 @@
 /// The number of terms that are tracked separately. Older terms are merged into one timestamp.
 const TERMS_MAX: usize = 4;
 
-/// The last time at which this voter may have confirmed the leader of each term, including itself as the leader.
+/// For each term, the last time at which this voter may have confirmed that term's leader. The leader may be this voter
+/// itself.
 ///
-/// The time is recorded before a leader's message is handled, because handling it may confirm a lease round.
+/// The time is recorded before a leader's message is handled, because the response may count towards the majority that
+/// lets the leader grant leases.
 #[derive(Clone, Debug)]
 pub struct Followed {
     /// The time before which nothing is known: the voter's start, or the last message of a term that is no longer

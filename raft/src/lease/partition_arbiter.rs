@@ -54,8 +54,9 @@ impl PartitionArbiter {
         self.victims.clone_from(&self.suspects);
     }
 
-    /// Returns the nodes that should lose their lease. The current victims are kept unless a smaller set resolves all
-    /// reports, which happens when a node that is cut off from all others reports them one by one.
+    /// Returns the nodes that should lose their lease. The current victims are kept unless a smaller set of victims
+    /// resolves all reports. For example, a node that is cut off from all others may report them one by one. They
+    /// become victims at first, until the reports show that this one node is the better choice.
     fn choose(&self, reports: &Reports) -> BTreeSet<NodeId> {
         let (kept, from_scratch) = (losers(reports, self.victims.clone()), losers(reports, BTreeSet::new()));
         if from_scratch.len() < kept.len() { from_scratch } else { kept }
@@ -88,9 +89,9 @@ fn losers(reports: &Reports, mut losers: BTreeSet<NodeId>) -> BTreeSet<NodeId> {
 
 /// Returns the next node that must lose its lease, or `None` if there are no reports.
 ///
-/// Each report has a loser. It is the reported node if at least as many nodes report it as the reporter cannot reach;
-/// otherwise the reporter is probably the one that is cut off. If two nodes report each other and their reports
-/// disagree on the loser, the higher id loses. Among these losers, the most reported node is returned.
+/// Each report "A cannot reach B" has a loser. A loses if it reports more nodes than there are nodes that report B,
+/// because A is then probably the one that is cut off. Otherwise B loses. If two nodes report each other and their
+/// reports disagree on the loser, the higher id loses. Among these losers, the most reported node is returned.
 fn loser(reports: &Reports) -> Option<NodeId> {
     let reported = |id: NodeId| reports.values().filter(|of| of.contains(&id)).count();
     let reporting = |id: NodeId| reports.get(&id).map_or(0, BTreeSet::len);

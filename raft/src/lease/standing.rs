@@ -112,7 +112,7 @@ impl Leases {
     }
 
     /// Builds the response to a `Leases` request. A node is listed as a holder if it may hold a lease; a node that has
-    /// never started is listed without one.
+    /// never started is listed as holding no lease.
     pub fn reply(&self, state: &ClusterState) -> LeasesReply {
         let living = state.nodes.iter().filter(|(_, node)| node.state != NodeState::Gone);
         let nodes = living.map(|(id, _)| match self.nodes.get(id) {

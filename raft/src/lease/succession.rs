@@ -11,12 +11,13 @@ use super::margin::leader_duration_ms;
 /// Waiting one whole lease from the start of the leadership is always enough, because the election came before it.
 ///
 /// The reports allow a shorter wait. An earlier leader granted a lease only after a majority had confirmed it (rule
-/// L2), and any two majorities share a voter. So, for any majority, no granted lease was requested later than the last
-/// time that one of its voters heard from an earlier leader. A voter that has reported is in this leader's term, and
-/// confirms no earlier leader any more. The wait therefore uses the majority that has been out of contact the longest.
+/// L2), and any two majorities share a voter. So take any majority, and the last time at which one of its voters heard
+/// from an earlier leader. Every lease that an earlier leader granted was requested by that time. A voter that has
+/// reported is in this leader's term, and confirms no earlier leader any more. The wait therefore uses the majority
+/// that has been out of contact the longest.
 ///
-/// That majority must include this node. It may have been the leader before a restart, in the same term, and the other
-/// voters cannot tell the messages of its two incarnations apart.
+/// That majority must include this node. This node may have been the leader before a restart, in the same term, and the
+/// other voters cannot tell the messages of its two incarnations apart.
 #[derive(Clone, Debug)]
 pub(super) struct Succession {
     me: NodeId,
@@ -55,8 +56,9 @@ impl Succession {
         ends.max(self.began_ms + self.lease_ms / 2)
     }
 
-    /// Returns the latest contact with an earlier leader among the other voters of a majority of `set`, choosing the
-    /// majority for which that is earliest. Returns `None` if too few voters have reported.
+    /// Returns the time since which enough other voters of `set` to form a majority have not heard from an earlier
+    /// leader. This node counts towards that majority if it is in `set`. Returns `None` if too few voters have
+    /// reported.
     fn last_of(&self, set: &BTreeSet<NodeId>) -> Option<u64> {
         let others_needed = set.len() / 2 + 1 - usize::from(set.contains(&self.me));
         let mut others: Vec<u64> =

@@ -24,8 +24,8 @@ impl Lease {
     /// Returns whether the node may serve at this instant. It costs one atomic load and one clock read, some tens of
     /// nanoseconds without a system call.
     ///
-    /// A read must call this after it has read the value, and under the same lock (rule L8). A fence keeps earlier
-    /// loads from being reordered after the clock read.
+    /// A read must call this after it has read the value, and under the same lock (rule L8). A memory fence keeps
+    /// earlier loads from being reordered after the clock read.
     #[inline]
     pub fn holds_now(&self) -> bool {
         fence(Ordering::Acquire);

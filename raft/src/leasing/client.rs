@@ -130,7 +130,8 @@ impl LeaseClient {
         tracing::debug!(?refusal, "the leader gives no lease");
         let now = Instant::now();
         match refusal {
-            // This response is itself a message from the leader, so an immediate retry passes that check.
+            // The lease was refused because this node had not heard from the leader recently. The refusal is itself a
+            // message from the leader, so an immediate retry passes that check.
             LeaseRefusal::Unheard => self.next = now,
             // Retry as soon as the data plane has applied that index.
             LeaseRefusal::Behind(index) => self.needed_index = Some(index),

@@ -163,8 +163,8 @@ impl Shared {
     /// Begins the removal of `nodes`, just before its entry is passed to Raft (rules L1 and L4). `by` is the leadership
     /// that decided on the removal, or `None` if any will do.
     ///
-    /// Raft appends the entry in the current leadership or not at all. Winning a later term takes responses from other
-    /// nodes, and the entry is in Raft's queue before any of those can be.
+    /// Raft appends the entry in the current leadership or not at all. To win a later term, Raft would have to process
+    /// other nodes' votes, and those would be queued behind the entry.
     pub(crate) fn take_from(
         &self,
         by: Option<LeadershipId>,

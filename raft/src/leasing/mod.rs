@@ -46,14 +46,14 @@ pub(crate) struct Leasing {
     pub(crate) renew_now: Notify,
     /// Wakes the leader's duties when a lease has begun or ended.
     pub(crate) duties_due: Notify,
-    /// Whether this node is shutting down. Handles write this field and the next two, and each renewal reports them to
-    /// the leader.
+    /// Whether this node is shutting down. This field and the next two are set through `Handle`, and each lease renewal
+    /// reports them to the leader.
     is_stopping: AtomicBool,
     unreachable: Mutex<BTreeSet<NodeId>>,
     waits_for: Mutex<Vec<Change>>,
     /// The feature levels of the nodes that have requested a lease from this node. Updated by each request.
     levels: Mutex<Levels>,
-    /// The highest feature level to which this node raises the cluster. Written by handles.
+    /// The highest feature level to which this node raises the cluster. It is set through `Handle`.
     pub(crate) level_max: Mutex<FeatureLevel>,
     /// This voter's last contacts with leaders (rule L6). Written by the control service and the lease server.
     followed: Mutex<Followed>,

@@ -76,8 +76,10 @@ impl<L: RaftLogReader<TypeConfig>> Client<L> {
     }
 
     /// Sends a message without entries. If the peer accepted the previous message, this reports success at once;
-    /// otherwise it waits for the response. A client's first message always waits, so the single calls that confirm a
-    /// leader (rule L2) get real responses.
+    /// otherwise it waits for the response.
+    ///
+    /// A client always waits for the response to its first message. openraft creates a new client for each call that
+    /// confirms the leadership (rule L2), so those calls get the peer's real response.
     async fn send_empty(&mut self, request: Request) -> AppendResult {
         while let Some(accepted) = self.calls.try_join_next() {
             self.is_accepting = self.is_accepting.map(|is_accepting| is_accepting && accepted.unwrap_or(false));
@@ -106,7 +108,8 @@ impl<L: RaftLogReader<TypeConfig>> Client<L> {
             self.appends_in_flight.clear();
             self.send(request, last);
         } else if leader_commit > self.sent_commit && self.calls.len() < CALLS_MAX {
-            // The entries are already in flight, but with an older commit position, so send the new one separately.
+            // The entries are already in flight, but with an older commit position, so send the new commit position
+            // separately.
             self.send_empty_detached(Request { entries: Vec::new(), ..request });
         }
         loop {

@@ -21,8 +21,8 @@ pub(super) fn remove_other_nodes(state: &mut ClusterState, id: NodeId, boot: u64
         weight: if node.weight == 0 { WEIGHT_PLAIN } else { node.weight },
     };
     let (is_leaving, is_idle) = (node.state == NodeState::Leaving, node.set_weight == Some(0));
-    // `NodeStart` checks the node's encryption keys, so record keys that pass. The real process reports its own when it
-    // starts.
+    // `NodeStart` is rejected if the node's encryption keys do not match the cluster's, so first record the keys that
+    // are in use. The real process reports its own keys when it starts.
     if let Some(keys) = keys_in_use(state) {
         let reported = Command::NoteValueKeys { node: id, birth: node.birth, keys: ValueKeys { boot, keys } };
         apply(state, reported)?;

@@ -84,7 +84,7 @@ impl Disk {
         self.0.lock().is_stalled
     }
 
-    /// Sets the point at which the running or a later process dies, once.
+    /// Sets the crash point. It triggers only once, in the running process or in a later one.
     pub fn set_crash_point(&self, point: Option<CrashPoint>) {
         self.0.lock().crash_point = point;
     }
@@ -144,8 +144,8 @@ impl Disk {
         .await;
     }
 
-    /// Performs a write, and never returns if the process is to die before or after it. The flag for `apply` is true if
-    /// the process dies right after this write.
+    /// Performs a write, and never returns if the process is to die before or after it. The second argument of `apply`
+    /// is true if the process dies right after this write.
     async fn between_crash_points(&self, write: StoreWrite, apply: impl FnOnce(&mut State, bool)) {
         let is_frozen = {
             let mut state = self.0.lock();

@@ -1,8 +1,9 @@
 //! Tracks which log entries are on disk, and how long the disk takes.
 //!
-//! openraft 0.9 handles nothing else while it waits for an append: no heartbeat, no lease round and no further proposal. On a slow disk
-//! that unseats healthy leaders, and every proposal pays for an fsync of its own. So a store reports an append to openraft as soon as it
-//! is queued, and each step that relies on the entry being durable waits here instead:
+//! openraft 0.9 handles nothing else while it waits for an append: no heartbeat, no confirmation of the leadership for
+//! leases, and no further proposal. On a slow disk, healthy leaders would be deposed, and every proposal would need its
+//! own fsync. So a store reports an append to openraft as soon as it is queued, and each step that relies on the entry
+//! being durable waits here instead:
 //!
 //! | step | waits in | because |
 //! | --- | --- | --- |
@@ -11,8 +12,9 @@
 //! | a node applies an entry | the store's `save_committed` | a sole voter commits without any acknowledgement |
 //! | a node purges entries | the store's `purge` | openraft purges without waiting until the leader's snapshot is on disk |
 //!
-//! A leader counts its own log towards a majority at once. That is sound, because the rest of that majority only gets entries that the
-//! leader has synced. Votes and truncations are synced, with everything before them, before openraft goes on.
+//! A leader counts its own log towards a majority at once. That is sound, because the rest of that majority only gets
+//! entries that the leader has synced. Votes and truncations are synced, with everything before them, before openraft
+//! continues.
 
 use std::{
     collections::VecDeque,

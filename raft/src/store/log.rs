@@ -86,16 +86,16 @@ impl LogStore {
         self.value(Meta::VoteFloor)
     }
 
-    /// Returns the last purged log id, if the log ends there and this node has never committed it. Only the
-    /// installation of a snapshot leaves a log in that state.
+    /// Returns the id of the last purged entry, if the log has no entries and the commit marker is before that id. Only
+    /// the installation of a snapshot leaves a log in that state.
     pub(crate) fn purged_by_install(&self) -> Result<Option<LogId>, StoreError> {
         let committed = self.value::<Option<LogId>>(Meta::Committed)?.flatten();
         let has_entries = self.disk.last()?.is_some();
         Ok(self.value(Meta::Purged)?.filter(|purged| !has_entries && committed < Some(*purged)))
     }
 
-    /// Moves the end of a log without entries back from `from` to `to`, and stores `from` as the vote floor. Blocking;
-    /// the store must not be in use by Raft.
+    /// Rewinds a log that has no entries, so that its last log id is `to` instead of `from`, and stores `from` as the
+    /// vote floor unless that is already higher. Blocking; the store must not be in use by Raft.
     pub(crate) fn rewind(&self, from: LogId, to: Option<LogId>) -> Result<(), StoreError> {
         let floor = self.vote_floor()?.map_or(from, |floor| floor.max(from));
         self.disk.put_meta(Meta::VoteFloor, seal_value(Meta::VoteFloor, &floor)?)?;

@@ -161,8 +161,8 @@ impl Cluster {
         std::fs::remove_dir_all(&self.slots[at].folder).unwrap();
     }
 
-    /// Moves the node's data folder aside under `name`. A folder that was set aside under that name before takes its
-    /// place.
+    /// Moves the node's data folder aside under `name`. If another folder was set aside under that name earlier, the
+    /// two are swapped.
     pub(crate) fn set_aside(&mut self, at: usize, name: &str) {
         assert!(self.slots[at].thread.is_none(), "stop it first");
         let (folder, aside) = (&self.slots[at].folder, self.dir.path().join(name));

@@ -20,7 +20,8 @@ fn idle_cluster() -> Cluster {
 fn assert_active_while_it_leads(leader: &Handle) {
     let is_active = || !leader.is_idle() || leader.status().leader != leader.node_id();
     wait_for("the leader to resume", is_active);
-    // An expired lease causes log entries, which keep the leader active for a while anyway, so observe for longer.
+    // The expired lease causes log entries, which alone keep the leader active for a while. Observe for longer than
+    // that effect lasts.
     assert_keeps_holding("the leader's usual pace", OBSERVED_FOR * 3, is_active);
 }
 

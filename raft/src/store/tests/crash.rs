@@ -45,7 +45,8 @@ fn what_was_acknowledged_survives_the_kill_of_the_process() {
 
 #[test]
 fn a_store_whose_creation_was_interrupted_is_created_again() {
-    // sled writes its settings and their checksum separately, and redb writes its magic number last.
+    // These are the files that an interrupted creation can leave: sled's settings without their checksum, and a redb
+    // file without its magic number, which redb writes last.
     let settings = b"segment_size: 8388608\nuse_compression: false\nversion: 0.34\n";
     for (kind, file, bytes) in [(StoreKind::Sled, "conf", &settings[..]), (StoreKind::Redb, "log.redb", &[0; 4_096])] {
         let dir = tempfile::tempdir().unwrap();
