@@ -267,7 +267,8 @@ fn answer(outcome: Outcome<'_>) -> Answer {
 }
 
 fn record<'a>(value: &'a [u8], tags: &[&'a str], when: Vec<Condition>) -> NewRecord<'a> {
-    // The default TTL of one hour is longer than a simulation lasts, but shorter than the jumps of its wall clocks.
+    // The default TTL of one hour is longer than a simulation lasts, but shorter than the simulated jumps of the wall
+    // clock. So a record would expire only if its expiry wrongly depended on the wall clock.
     NewRecord { tags: tags.to_vec(), when, ..NewRecord::new(value, Kind::String) }
 }
 

@@ -1,5 +1,5 @@
-//! The embedded, compressed scripts and styles of Swagger UI and Redoc. `router/rest/admin/assets/README.md` lists their
-//! sources.
+//! The embedded, compressed scripts and styles of Swagger UI and Redoc. `router/rest/admin/assets/README.md` lists
+//! their sources.
 
 use std::io::Read;
 

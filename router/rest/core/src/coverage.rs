@@ -1,6 +1,6 @@
 //! Reports how much of the cluster contributed to a response.
 
-/// The numbers of nodes and ranges that contributed to a response, and that should have.
+/// How many nodes and ranges contributed to a response, and how many were expected to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Coverage {
     /// The number of nodes that responded.

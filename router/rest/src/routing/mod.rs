@@ -46,8 +46,8 @@ use self::table::hot_endpoint;
 #[derive(Debug)]
 pub struct Common {
     budgets: Arc<Budgets>,
-    /// The routes, without a worker's state. They are built once, because building their definitions leaves megabytes
-    /// in a thread's heap.
+    /// The routes, without a worker's state. They are built once, because building the endpoint definitions permanently
+    /// grows the calling thread's heap by megabytes.
     routes: axum::Router<Arc<ApiState>>,
 }
 
@@ -171,7 +171,8 @@ impl Api {
         completed
     }
 
-    /// Waits for the transactions that have outlived their requests, so that stopping the worker does not cut off a commit.
+    /// Waits for the transactions that have outlived their requests, so that stopping the worker does not cut off a
+    /// commit.
     pub async fn finish_transactions(&self) {
         self.state.transactions.finish().await;
     }
@@ -182,7 +183,8 @@ impl Api {
     }
 }
 
-/// Awaits a handler and turns a panic into an error. The future is pinned by the caller, because moving it is expensive.
+/// Awaits a handler and turns a panic into an error. The future is pinned by the caller, because moving it is
+/// expensive.
 async fn catch_panic<A>(handler: Pin<&mut impl Future<Output = Result<A, ApiError>>>) -> Result<A, ApiError> {
     let result = AssertUnwindSafe(handler).catch_unwind().await;
     result.unwrap_or_else(|_| Err(ApiError::Internal("The router failed on this request; please report it".into())))

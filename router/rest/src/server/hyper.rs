@@ -56,8 +56,9 @@ where
         // `TimedIo` enforces the real timeouts. This longer one only makes hyper poll the socket again after each
         // response.
         .header_read_timeout(io.patience())
-        // Like the fast path, respond to a client that has shut down its sending side (RFC 9112, section 9.6). Scans
-        // are the exception: a half-close looks just like a disconnect, which must cancel them.
+        // Like the fast path, respond to a client that has shut down its sending side (RFC 9112, section 9.6). Key
+        // scans and endless streams are the exception. They must be cancelled when the client disconnects, and a
+        // half-close looks just like a disconnect.
         .half_close(!is_scan)
         .max_headers(HEADERS_MAX)
         .max_header_size(HEAD_BYTES_MAX)
@@ -99,8 +100,8 @@ fn is_plain(request: &Request<Incoming>) -> bool {
     request.version() == Version::HTTP_11 && !affects_framing
 }
 
-/// Handles one request. Adds `Connection: close` if the body was not fully read, because the next request could not be
-/// found. It also does so if the router is shutting down or needs the connection's slot.
+/// Handles one request. Adds `Connection: close` if the body was not fully read, because the start of the next request
+/// is then unknown. It also does so if the router is shutting down or needs the connection's slot.
 async fn handle(api: &Api, request: Request<Incoming>, peer: &Peer, activity: &Activity) -> Response<Body> {
     let (mut response, is_read) = if request.body().is_end_stream() {
         (api.handle(request.map(Body::new), peer).await, true)

@@ -38,8 +38,8 @@ pub fn openapi(limits: &Limits, is_guarded: bool) -> OpenApi {
     let components =
         shared::shared_responses().fold(components, |components, (name, response)| components.response(name, response));
     let components = if is_guarded { guard::schemes(components) } else { components };
-    // The last schema with a given name wins. Closed schemas go last, so that a type used in both a strict request and
-    // a response rejects unknown fields.
+    // The last schema with a given name wins. Schemas that reject unknown fields go last, so that a type used in both a
+    // strict request and a response rejects unknown fields.
     let schemas = definitions.iter_mut().flat_map(|endpoint| std::mem::take(&mut endpoint.schemas));
     let (closed, open): (Vec<_>, Vec<_>) = schemas.partition(|(_, schema)| schema::derived::is_closed(schema));
     let components = open.into_iter().chain(closed).fold(components, |all, (name, schema)| all.schema(name, schema));

@@ -42,7 +42,8 @@ fn rewrite(schema: &mut AnySchema, enums: &Enums) {
     }
 }
 
-/// Returns the reference that can replace `object`, with its description, its default, and null if it allows null.
+/// Returns a reference to the named enum that can replace `object`. The result keeps the description and default of
+/// `object`, and allows null if `object` does.
 fn reference(object: &Object, enums: &Enums) -> Option<AnySchema> {
     let values = object.enum_values.as_ref()?;
     let (name, named) = enums.iter().find(|(_, named)| values.iter().filter(|value| !value.is_null()).eq(named))?;

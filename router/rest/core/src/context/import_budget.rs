@@ -1,7 +1,8 @@
 //! Limits the total memory that a router's imports use for large items.
 //!
-//! The JSON of one structure can be many times longer than any other item. An import is charged for the excess only as
-//! its bytes arrive, so a client cannot reserve memory that it does not fill.
+//! The JSON of one structure, such as a hash, can be many times longer than the size limit of other items. The bytes
+//! beyond that limit count against the budget only as they arrive, so a client cannot reserve memory that it does not
+//! fill.
 
 use ringhold_rpc::Deadline;
 use tokio::sync::{Semaphore, SemaphorePermit};

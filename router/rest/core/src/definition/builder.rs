@@ -160,8 +160,8 @@ impl<A: IntoResponse, B: FromBody> EndpointBuilder<A, B> {
         self.endpoint
     }
 
-    /// Finishes the definition with a success response that is derived from `example`, whose type may differ from the
-    /// handler's.
+    /// Finishes the definition with a success response that is derived from `example`. The example's type may differ
+    /// from the handler's response type.
     pub fn responds_as<E: JsonResponse>(mut self, description: &str, example: E, errors: &[u16]) -> Endpoint {
         let mut schemas = derived::of::<E::Body>();
         if let Some((_, body)) = schemas.last_mut() {

@@ -23,7 +23,8 @@ use crate::{
 pub(super) const RESPONSE_BYTES: usize = 256;
 /// The initial buffer capacity for an item's JSON, in bytes, not counting the key, value and metadata.
 pub(super) const ITEM_BYTES: usize = 448;
-/// The documented error statuses of conditional endpoints without a body, of `set`, and of batches.
+/// The documented error statuses. `GUARDED` is for endpoints that accept conditional headers but no body, `SET` is for
+/// `set`, and `BATCH` is for batches.
 pub(super) const GUARDED: &[u16] = &[412, 422, 500, 503, 504];
 pub(super) const SET: &[u16] = &[400, 408, 4091, 412, 413, 415, 422, 500, 503, 504, 507];
 pub(super) const BATCH: &[u16] = &[400, 408, 413, 415, 422, 500, 503, 504];

@@ -1,6 +1,7 @@
 //! The endpoints that read, write, list and delete items, one module per topic.
 //!
-//! A topic keeps its routes, request parsing, handlers, responses and OpenAPI schemas together. A small topic is one file.
+//! A topic keeps its routes, request parsing, handlers, responses and OpenAPI schemas together. A small topic is one
+//! file.
 
 pub mod atomic;
 pub mod batch;

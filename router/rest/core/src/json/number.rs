@@ -72,8 +72,8 @@ fn write_digits(out: &mut Vec<u8>, value: u64) {
     out.truncate(end);
 }
 
-/// Splits numbers below 100, each packed into two bytes of `pairs`, into a tens byte and a ones byte. `places` masks
-/// the low four bits of each number's first byte.
+/// Splits several numbers below 100 into their decimal digits at once. Each number occupies two bytes of `pairs`, and
+/// becomes a tens byte followed by a ones byte. `places` is a mask of the low four bits of each tens byte.
 pub(super) const fn digits_of_pairs(pairs: u64, places: u64) -> u64 {
     let tens = ((pairs * 103) >> 10) & places;
     tens | (pairs - 10 * tens) << 8

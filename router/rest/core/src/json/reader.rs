@@ -140,7 +140,7 @@ impl<'a> Reader<'a> {
         Some(())
     }
 
-    /// Reads one member, and returns the byte range of its name and its value.
+    /// Reads one member, and returns its name, as a byte range, and its value.
     #[inline(always)]
     fn member(&mut self) -> Option<(Range<usize>, Value<'a>)> {
         let start = self.at;

@@ -64,7 +64,7 @@ pub(crate) fn coverage_header() -> Header {
         .build()
 }
 
-/// Builds a response header of the type `plain`.
+/// Builds a response header whose value has the JSON Schema type given in `plain`.
 pub fn header(plain: Type, description: &str) -> Header {
     HeaderBuilder::new().schema(Some(ObjectBuilder::new().schema_type(plain))).description(Some(description)).build()
 }

@@ -27,7 +27,7 @@ pub struct Names<'n> {
 pub(crate) const UNKNOWN_NAMES_MAX: usize = 20;
 /// The length to which names are truncated for matching and in error messages, in characters.
 const CHARS_MAX: usize = 64;
-/// The number of letters in a name for each typo that is tolerated when matching it.
+/// When an unknown name is compared with a known one, one typo is tolerated per this many letters.
 const LETTERS_PER_TYPO: usize = 6;
 
 /// Groups of names that different APIs use for the same thing, in lower case and without separators.

@@ -101,15 +101,15 @@ impl HeadParser {
             },
         };
         let (head_bytes, body_bytes) = (line_end + 2 + fields_bytes, self.body_bytes);
-        // The GET handler never reads a body, so hyper has to deal with this one.
+        // The GET handler never reads a body, so a GET request with a body is left to hyper.
         if body_bytes > 0 && plain.method == Method::GET {
             return Parsed::Other;
         }
         Parsed::Plain(PlainHead { head_bytes, body_bytes, ..plain })
     }
 
-    /// Returns the length of the headers in `text` if they equal the cached ones, apart from `Content-Length`, which it
-    /// updates.
+    /// Returns the length of the headers in `text` if they equal the cached ones, apart from the value of
+    /// `Content-Length`. In that case it also updates the cached `Content-Length`.
     fn recognise(&mut self, text: &[u8]) -> Option<usize> {
         if self.text.is_empty() {
             return None;

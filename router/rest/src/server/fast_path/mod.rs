@@ -104,8 +104,8 @@ impl FastPath {
 
     /// Sends a response, and returns whether the connection stays open.
     ///
-    /// It closes if the request body was not fully read, because the next request could not be found. It also closes if
-    /// the router is shutting down or needs the connection's slot.
+    /// The connection closes if the request body was not fully read, because the start of the next request is then
+    /// unknown. It also closes if the router is shutting down or needs the connection's slot.
     async fn send<S>(
         &mut self,
         io: &mut TimedIo<S>,

@@ -1,7 +1,7 @@
 //! The operator's endpoints: cluster status, plans and membership changes.
 //!
-//! Every change is a proposal that the replicated state machine accepts or rejects. Plans are computed from the router's view, after it has
-//! caught up with the nodes.
+//! Every change is a proposal that the replicated state machine accepts or rejects. Plans are computed from the
+//! router's view, after it has caught up with the nodes.
 
 mod change;
 mod example;

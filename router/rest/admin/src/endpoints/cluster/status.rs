@@ -40,7 +40,8 @@ pub(super) fn definitions() -> [Endpoint; 2] {
     ]
 }
 
-/// Returns the cluster status. `paces` holds the fill progress that earlier requests saw, which gives the transfer rate.
+/// Returns the cluster status. `paces` holds the fill progress that earlier requests saw, which gives the transfer
+/// rate.
 async fn cluster(
     api: Arc<ApiState>,
     input: Input,

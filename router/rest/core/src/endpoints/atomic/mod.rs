@@ -1,6 +1,7 @@
 //! `incr`, `getset` and `touch`, which read and change an item in one step.
 //!
-//! Each is a single operation on the key's primary, so no other write can come in between. Conditional headers apply as they do to `set`.
+//! Each is a single operation on the key's primary, so no other write can come in between. Conditional headers apply as
+//! they do to `set`.
 
 pub mod request;
 pub mod response;

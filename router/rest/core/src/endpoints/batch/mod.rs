@@ -1,7 +1,7 @@
 //! `get-batch`, `set-batch` and `delete-batch`.
 //!
-//! Items are independent: one that is invalid or cannot be stored fails alone. Results keep the order of the request, and each node
-//! receives at most one frame.
+//! Items are independent: one that is invalid or cannot be stored fails alone. Results keep the order of the request,
+//! and each node receives at most one frame.
 
 pub mod request;
 pub mod response;
@@ -153,8 +153,8 @@ impl<'b, T: AsRef<str>> BatchWriter<'b, T> {
     /// before it.
     fn item(&mut self, at: usize) -> Option<&'b T> {
         if self.next == 0 {
-            // Prefetch the keys, which have left the CPU caches while the nodes worked. In one tight loop, the cache
-            // misses overlap.
+            // Prefetch the keys, which have dropped out of the CPU caches during the wait for the nodes. Reading them
+            // in one tight loop lets the CPU serve the cache misses in parallel.
             let ends = self.items.iter().flatten().filter_map(|item| item.as_ref().as_bytes().last());
             std::hint::black_box(ends.fold(0, |all, byte| all ^ byte));
         }

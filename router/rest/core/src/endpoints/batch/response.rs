@@ -1,4 +1,5 @@
-//! The responses of the batch endpoints and of `warm`. Each result is the body that the single-item endpoint would return.
+//! The responses of the batch endpoints and of `warm`. Each result is the body that the single-item endpoint would
+//! return.
 
 use bytes::Bytes;
 use ringhold_model::{config::Backend, wire::ItemRef};

@@ -190,8 +190,8 @@ impl Export {
         let is_upgraded = self.api.shared.view.load().state.level >= FeatureLevel::V3;
         let content = if is_upgraded { ScanContent::Exported } else { ScanContent::Full };
         let request = PageRequest { filter, from_hash, records_max: PAGE_ITEMS, content };
-        // Read the clock before the nodes measure the remaining TTLs, so that a slow node cannot extend the lifetime of
-        // imported items.
+        // Take the export time before the nodes measure the remaining TTLs. An import counts the TTLs from that time,
+        // so a later one would extend the items' lifetime whenever a node responds slowly.
         let now_ms = wall_ms();
         let page = self.api.cache.page(request, self.api.deadline()).await?;
         let configured = self.api.shared.view.load().state.config_of(namespace, self.backend).0.strategy;

@@ -36,7 +36,7 @@ pub fn json_head(out: &mut Vec<u8>, namespace: &str, exported_at_ms: u64) {
     raw(out, ",\"data\":{");
 }
 
-/// The backend and time from which a page of items was exported.
+/// The backend from which a page of items was exported, and the time at which the page was read.
 #[derive(Clone, Copy, Debug)]
 pub struct Source {
     /// The backend.

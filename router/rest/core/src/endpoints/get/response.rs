@@ -15,11 +15,11 @@ const ROUNDING_MS: u64 = 3;
 /// Estimates when the node measured an item's remaining TTL, in Unix milliseconds, for a read that the router sent at
 /// `sent_ms`.
 ///
-/// A read that counts as an access has stored that time in the item. For other reads the estimate errs early, so that a
-/// client never keeps a value beyond its TTL.
+/// If the read counts as an access, the item's last access time is exactly that time. For other reads the estimate is
+/// too early rather than too late, so that a client never keeps a value beyond its TTL.
 pub fn read_at_ms<B>(item: &Item<B>, sent_ms: u64) -> u64 {
     match item.accessed_at_ms {
-        // An import can put the last access into the future.
+        // An imported item may have a last access time in the future, so cap it at the current time.
         accessed_at_ms if accessed_at_ms > sent_ms + ROUNDING_MS => accessed_at_ms.min(wall_ms()),
         accessed_at_ms => accessed_at_ms.max(sent_ms.saturating_sub(ROUNDING_MS)),
     }

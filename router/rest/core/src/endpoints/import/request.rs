@@ -64,7 +64,8 @@ pub struct ImportItem<'a> {
 /// The context for parsing the items of an import. Times are in Unix milliseconds.
 #[derive(Clone, Copy, Debug)]
 pub struct Terms {
-    /// The current time. TTLs are aged up to it, and it is the default for a missing creation time.
+    /// The current time, which is the default for a missing creation time. Each TTL is reduced by the time that has
+    /// passed since the export.
     pub now_ms: u64,
     /// The export time of items that have no `exported_at` of their own. Their TTLs count from it.
     pub exported_at_ms: Option<u64>,
@@ -227,8 +228,8 @@ fn build<'a>(
             };
             set.ttl = ttl;
             if strategy_from == Some("\"config\"") {
-                // Write-through and write-behind reject structures and stale windows. Such an item was stored before
-                // that strategy was configured, so it is imported with `lru`.
+                // Write-through and write-behind reject structures and items with a `stale_ttl`. Such an item must have
+                // been stored before that strategy was configured, so it is imported with `lru`.
                 let is_memory_only = set.data_type.is_structure() || ttl.stale_ms() > 0;
                 let predates_config = is_memory_only && set.strategy.is_some_and(Strategy::is_in_tiers);
                 set.strategy = predates_config.then_some(Strategy::Lru);

@@ -41,7 +41,8 @@ async fn apply(api: &ApiState, target: &Target, body: &[u8], deadline: Deadline)
         let permission = Permission::Granted(Scope::ReadWrite, Reach::Keys);
         api.to_api_error(target.caller.check(permission, Some(&target.namespace)), CallKind::Read)?;
     }
-    // On a key of the wrong type every change fails, but `EXPIRE` would succeed, so a new TTL needs a rollback.
+    // On a key of the wrong type every change fails, but `EXPIRE` would succeed, so a request that sets a TTL may need
+    // a rollback.
     let may_fail_in_part = ttl.is_some() || (commands.len() > 1 && forms.iter().any(|form| form.may_fail()));
     let rollback = if may_fail_in_part { Rollback::Needed } else { Rollback::NotNeeded };
     commands.extend(ttl.map(|seconds| match seconds {

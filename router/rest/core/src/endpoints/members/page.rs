@@ -51,7 +51,8 @@ pub(super) async fn get(api: Arc<ApiState>, input: Input<Nothing, PageQuery>) ->
     };
     let (selection, own_api) = (Selection { query: input.query, position }, api.clone());
     let task = async move {
-        // Without list support (an older node, or an external default backend), any list command would fail the request.
+        // Without list support (an older node, or an external default backend), any list command would fail the
+        // request.
         let has_lists = own_api.cache.list_refusal().is_none();
         let structures = Structure::ALL.into_iter().filter(|structure| has_lists || *structure != Structure::List);
         let mut commands = vec![KeyCommand::new("type", &[])];

@@ -182,7 +182,8 @@ fn argument<'a>(name: &str, raw: &'a str, location: &Location<'_>) -> Result<Cow
         "index" => scalar::integer(raw, location, &[name])?.to_string().into(),
         "score" | "by" if json::kind(raw) == JsonKind::Number => {
             let is_in_range = ringhold_commands::number::float(raw.as_bytes()).is_some();
-            // The error echoes the number as a string, because many JSON parsers would reject it too.
+            // The error echoes the number as a string, because many clients' JSON parsers cannot read a number that
+            // overflows a 64-bit float.
             let fault = || fault("finite_number", "Input should fit a 64-bit float").with_text(raw);
             is_in_range.then_some(raw.into()).ok_or_else(fault)?
         }

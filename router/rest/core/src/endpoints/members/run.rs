@@ -82,7 +82,8 @@ pub(super) async fn run(
     let (timeout, value_bytes_max) = (options.request_timeout, options.limits.value_bytes);
     let terms = Terms { caller: &target.caller, deadline, timeout, value_bytes_max };
     let mut reply = Reply::new(Protocol::Resp2, REPLY_BYTES_MAX);
-    // If the commands could not run as one program, `execute` would charge each of them to the quota.
+    // Use `execute` only if the commands can run as one program. Otherwise it would charge each command to the quota
+    // separately.
     if rollback == Rollback::NotNeeded && commands.len() <= PROGRAM_COMMANDS_MAX && api.cache.runs_programs(namespace) {
         api.cache.execute(terms, &resolved, &[], &mut reply).await.map_err(error)?;
         return respond(&replies::decode(&reply.out)?);

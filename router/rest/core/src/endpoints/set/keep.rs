@@ -65,7 +65,8 @@ pub(super) async fn set(
             None => set.when.push(Condition::Absent),
         }
         match store(api, context, &set).await {
-            // The client's own conditions hold, so the added version check failed: another write came first. Retry.
+            // The client's own conditions are met, so it was the router's version check that failed. Another write has
+            // changed the item since it was read, so retry.
             Err(ApiError::Unmet { what: Unmet::Body, version })
                 if Condition::first_unmet(conditions, version).is_none() => {}
             result => return result,

@@ -42,7 +42,7 @@ pub(super) async fn run(
     transaction.retry(attempt).await.map_err(|abort| error(abort.into_failure()))?
 }
 
-/// Stages a plan, and commits it if every condition is met.
+/// Stages the steps of a transaction, and commits them if every condition is met.
 struct StageAndCommit<'a> {
     api: &'a ApiState,
     caller: &'a Caller,
@@ -86,8 +86,8 @@ impl<'a> Plan<'a> {
         Self { operations, keys, steps }
     }
 
-    /// Stages all steps, and returns the outcomes of the operations. The inner error rejects the request, and leaves
-    /// the keys held.
+    /// Stages all steps, and returns the outcomes of the operations. An inner `Err` means that the request is rejected.
+    /// The keys are still held in that case.
     async fn stage(&self, transaction: &mut Transaction<'_>) -> Result<Result<Vec<OwnedOutcome>, ApiError>, Abort> {
         let mut reads = transaction.stage(&self.steps).await?;
         if reads.iter().any(|outcome| matches!(outcome, OwnedOutcome::Failed(_))) {
@@ -108,8 +108,8 @@ impl<'a> Plan<'a> {
         Ok(Ok(outcomes))
     }
 
-    /// Fills in the versions and replica counts, which staged writes do not have. A value that a later operation has replaced was never
-    /// stored, so it keeps the placeholder version, which matches no item.
+    /// Fills in the versions and replica counts, which staged writes do not have. A value that a later operation has
+    /// replaced was never stored, so it keeps the placeholder version, which matches no item.
     fn complete(&self, outcomes: &mut [OwnedOutcome], versions: &[Option<Version>], copies_of: impl Fn(&str) -> u8) {
         let writes = self.operations.iter().zip(&self.keys).enumerate().filter(|(_, (own, _))| own.is_write());
         let last_writes: HashMap<KeyIndex, usize> = writes.map(|(index, (_, key))| (*key, index)).collect();

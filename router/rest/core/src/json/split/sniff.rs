@@ -28,9 +28,10 @@ pub enum Layout {
 /// Detects the layout of a stream that starts with `bytes`, examining at most one item's length. Returns `None` if more
 /// bytes are needed.
 ///
-/// The first object decides. It is an export if its `data` holds items, or if `data` has no unknown members beside it.
-/// It is an item if it has `key` or `value`. Any other object holds keys and values, unless it is an API response, such
-/// as an error that was saved in place of an export.
+/// The first object decides. An object with a `data` member is an export if `data` holds items, if the object also has
+/// `success` or `request_id`, or if it has only members that exports have. Otherwise the object is an item if it has
+/// `key` or `value`. Any other object holds keys and values, unless it is an API response, such as an error that was
+/// saved in place of an export.
 pub(super) fn layout(format: Format, bytes: &[u8], is_ended: bool, item_bytes_max: usize) -> Option<Layout> {
     // Examine a fixed number of bytes, so that the result does not depend on how the stream was split into chunks.
     let seen = &bytes[..bytes.len().min(item_bytes_max + 1)];
@@ -67,8 +68,8 @@ fn of_object(text: &[u8], is_all: bool, is_ended: bool) -> Option<Layout> {
     }
 }
 
-/// Detects the layout of a stream that was declared as NDJSON. The declaration holds unless the first line is clearly
-/// something else.
+/// Detects the layout of a stream that was declared as NDJSON. The stream is treated as NDJSON unless the first line is
+/// clearly something else.
 fn of_line(line: &[u8]) -> Layout {
     let mut names = Names::default();
     match names.read(line) {
@@ -105,7 +106,8 @@ enum End {
     Invalid,
 }
 
-/// Passes the raw name and value of each member of the object that `text` begins with to `visit`. The last value may be incomplete.
+/// Calls `visit` with the raw name and value of each member of the object at the start of `text`. The last value may be
+/// incomplete.
 fn members(text: &[u8], visit: &mut dyn FnMut(&[u8], &[u8])) -> End {
     let Some(mut rest) = text.strip_prefix(b"{").map(<[u8]>::trim_ascii_start) else { return End::Invalid };
     loop {

@@ -36,7 +36,7 @@ impl ClusterView<'_> {
         usize::from(self.state.settings.replication_factor).min(able).max(1)
     }
 
-    /// Returns whether `node` holds a lease. If the leader did not respond, returns whether the node did.
+    /// Returns whether `node` holds a lease. If the leader did not respond, returns whether `node` itself responded.
     fn is_living(&self, node: NodeId) -> bool {
         self.reports.holds_lease(node).unwrap_or_else(|| self.reports.has_answered(node))
     }

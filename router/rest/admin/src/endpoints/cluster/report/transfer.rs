@@ -20,8 +20,8 @@ impl Transfer {
         per_second(self.fill.bytes, self.fill.elapsed_ms)
     }
 
-    /// Estimates the data that remains to be sent. Until the fill has sent a record, the record size is taken from
-    /// `per_range`, the primary's average range.
+    /// Estimates the data that remains to be sent. Until the fill has sent a record, the record size is estimated from
+    /// `per_range`, which is the average amount of data in the primary's ranges.
     pub(super) fn left(&self, per_range: Amount) -> Amount {
         let keys = self.fill.records_total.saturating_sub(self.fill.records);
         let bytes = match (self.fill.records, per_range.keys) {
@@ -57,8 +57,8 @@ impl Transfer {
     }
 }
 
-/// Summarises the running fills and the work that remains of `diff`. `seen` is the rate in bytes per second between
-/// recent status requests, if it is known.
+/// Summarises the running fills and how much of the data movement in `diff` remains. `seen` is the rate in bytes per
+/// second between recent status requests, if it is known.
 pub fn transfers(diff: &Plan, reports: &NodeReports, seen: Option<u64>) -> ClusterTransfers {
     let running = running(reports);
     let bytes_per_s = seen.unwrap_or_else(|| running.iter().map(Transfer::bytes_per_s).sum());
