@@ -39,7 +39,8 @@ const FORMED_MAX_MS: u64 = 20_000;
 pub(crate) const RETRY_MS: u64 = 500;
 /// The number of recent cluster states that are kept.
 const STATES_MAX: usize = 16;
-/// In runs with crash points, a node that misses a few entries needs the leader's snapshot.
+/// The log compaction settings for runs with crash points. The log is kept so short that a node that misses a few
+/// entries needs the leader's snapshot.
 const COMPACTION: Compaction = Compaction { snapshot_after: 4, keep: 1 };
 
 /// The control plane of a run.
@@ -171,7 +172,8 @@ impl World {
 
     /// Waits until the nodes have formed a cluster, and applies the scenario's settings.
     pub(crate) fn form(&mut self) {
-        // No scenario keeps the default fill rate, so it shows that the settings were applied.
+        // No scenario uses the default fill rate, so the scenario's rate in the cluster state shows that the settings
+        // were applied.
         let fill_rate = self.scenario.fill_rate;
         let is_done = |state: &ClusterState| {
             state.namespace_id(COUNTERS).is_some() && state.settings.fill_bytes_per_s == fill_rate

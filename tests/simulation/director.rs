@@ -23,12 +23,13 @@ use crate::{
 /// The duration of a short fault and, below, of a long fault.
 const SHORT_MS: (u64, u64) = (50, 1_500);
 const LONG_MS: (u64, u64) = (500, 5_000);
-/// The duration of a leader's standstill, which is longer than the `reset_after_s` of most scenarios.
+/// The duration of the leader's pause in [`Trouble::Standstill`]. It is longer than the `reset_after_s` of most
+/// scenarios.
 const STANDSTILL_MS: (u64, u64) = (2_500, 4_000);
 /// How long some nodes keep following a deposed leader. It is shorter than the timeout after which ranges are reset.
 const DEPOSED_MS: (u64, u64) = (200, 1_400);
-/// The delay before a [`Victim::Unheard`] strike restarts the new replica, by which time it has been filled. `DOWN_MS`
-/// is the restart's duration.
+/// The delay before a [`Victim::Unheard`] strike restarts the new replica. It is long enough for the replica to be
+/// filled first. `DOWN_MS` is the restart's duration.
 const RESTART_MS: (u64, u64) = (200, 600);
 const DOWN_MS: (u64, u64) = (10, 60);
 /// The pause between healing a strike's partition and the next strike, in which held-back messages arrive.
@@ -122,7 +123,7 @@ impl Director {
     }
 
     /// Ends all faults and restarts the stopped nodes. Operator commands may still need to be
-    /// [repeated](Self::see_through).
+    /// [repeated](Self::repeat_commands).
     pub(crate) fn heal(&mut self, world: &mut World) {
         world.trace.log(now_ms(), "heals", &());
         world.nodes.iter().for_each(|machine| machine.disk.set_crash_point(None));

@@ -41,8 +41,8 @@ pub(crate) fn scenario(seed: u64, named: &str) -> Scenario {
     let point = all().find(|known| format!("{known:?}") == name);
     let point = point.unwrap_or_else(|| panic!("there is no fail point {name}"));
     let mut scenario = of(seed, point);
-    // Replica digests would detect and repair the damage from these fail points, so digests are off in the control run
-    // too.
+    // Replica digests would detect and repair the damage from these fail points, so digests are turned off. That
+    // includes the control run, in which the fail point itself is off.
     if matches!(point, IgnoreMembershipIds | SkipWipe | AcceptWhileWiping | ApplyMisplacedChunks) {
         scenario.broken.push(SkipDigests);
     }
@@ -223,8 +223,8 @@ fn of_data(point: FailPoint, scenario: &mut Scenario) -> &'static [Trouble] {
         }
         ReadCopiesDuringClear | SkipBarrier => {
             few_keys(scenario);
-            // A clear asks every primary for its count, which makes that node apply the clear. Only a node without any
-            // primary can lag, so there are just two ranges.
+            // A clear asks every primary for its count, which makes that node apply the clear. So only a node that is
+            // the primary of no range can lag behind, and having just two ranges ensures that there are such nodes.
             (scenario.nodes, scenario.replication_factor, scenario.range_bits) = (4, 3, 1);
             (scenario.lease_ms, scenario.late_ms, scenario.clears, scenario.tags) = (2_000, 600, 4, 0);
             &[Slow]
@@ -251,21 +251,21 @@ fn of_filling(point: FailPoint, scenario: &mut Scenario) -> &'static [Trouble] {
             &[Isolate, Weights]
         }
         AcceptWhileWiping => {
-            // A node must learn in one step that its replica was removed and added again.
+            // A node must learn from a single state update that its replica was removed and then added again.
             few_keys(scenario);
             (scenario.lease_ms, scenario.commit_ms, scenario.late_ms) = (2_000, (1, 5), 300);
             scenario.pause_ms = (20, 200);
             &[Weights]
         }
         ApplyMisplacedChunks => {
-            // A chunk that a partition has held back must arrive after later effects, which are resent immediately. The
-            // low fill rate keeps the chunk from being resent as soon, and the leader never learns that the replica was
+            // A chunk that a partition has held back must arrive after later effects. Effects are resent immediately,
+            // while the low fill rate delays the resending of the chunk. The leader never learns that the replica was
             // unreachable.
             (scenario.routers, scenario.clients, scenario.keys, scenario.range_bits) = (2, 4, 60, 1);
             (scenario.replication_factor, scenario.fill_rate, scenario.lease_ms) = (2, 600, 3_000);
             (scenario.tags, scenario.clears, scenario.chaos_ms) = (0, 0, 15_000);
-            // At this fill rate a node at its item limit would never be filled, because new records arrive before it
-            // has made room and been resent the old ones.
+            // At this fill rate, a node at its item limit would never be filled: new records would arrive before it has
+            // made room and received the old records again.
             scenario.max_items = 0;
             (scenario.latency_ms, scenario.late_ms, scenario.commit_ms) = ((1, 5), 20, (1, 5));
             (scenario.pause_ms, scenario.lasts_ms) = ((2_600, 3_200), Some((2_010, 2_300)));

@@ -10,8 +10,8 @@
 //! a host while time advances, and to deliver held-back data after a partition heals, as TCP does. docs/testing.md
 //! explains how to run it.
 //!
-//! Reading order: `determinism` → `hosts` → `net` → `machines` → `authority` → `control` → `scenario` → `world` → `client`,
-//! `places`, `bank`, `movers`, `mirror` → `director` → `convergence` → `invariants` → `run`.
+//! Reading order: `determinism` → `hosts` → `net` → `machines` → `authority` → `control` → `scenario` → `world` →
+//! `client`, `places`, `bank`, `movers`, `mirror` → `director` → `convergence` → `invariants` → `run`.
 #![cfg(target_os = "linux")]
 
 mod authority;
@@ -90,8 +90,8 @@ fn nodes_that_are_deaf_or_not_heard_hold_up_no_range() {
     all_serve(runner::DEAF);
 }
 
-/// Under any faults, a loaded value is rejected if the key has changed, or another client has claimed it, since its own
-/// claim.
+/// Under any faults, a loaded value is rejected if the key was changed or claimed by another client after the loader's
+/// claim was granted.
 #[test]
 fn one_client_at_a_time_may_store_what_it_loaded() {
     all_serve(runner::LOADS);
@@ -109,13 +109,15 @@ fn equally_slow_disks_cost_no_leader() {
     all_serve(runner::THROTTLED);
 }
 
-/// A node that is killed before or after any write of its Raft store starts again. The first 14 seeds cover each crash point once.
+/// A node that is killed before or after any write of its Raft store starts again. The first 14 seeds cover each crash
+/// point once.
 #[test]
 fn a_node_that_is_killed_at_any_write_of_its_raft_store_starts_again() {
     all_serve(runner::CRASH_POINTS);
 }
 
-/// The last voter becomes the leader, whichever node first gets the membership that the removed leader wrote.
+/// The only remaining voter becomes the leader, whichever node first receives the Raft membership entry that the
+/// removed leader wrote.
 #[test]
 fn a_removed_leader_that_dies_while_the_voters_change_has_a_successor() {
     all_serve(runner::REMOVAL);

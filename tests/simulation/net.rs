@@ -82,7 +82,7 @@ struct Pipe {
     /// The data in flight, with its arrival times. `None` marks the end of the stream.
     in_flight: VecDeque<(u64, Option<Bytes>)>,
     arrived: VecDeque<Bytes>,
-    /// The total size of `flying` and `arrived`.
+    /// The total size of `in_flight` and `arrived`.
     bytes: usize,
     has_ended: bool,
     is_broken: bool,
@@ -164,8 +164,8 @@ impl Net {
         self.0.lock().break_where(|pipe| (pipe.from, pipe.to) == (one, other) || (pipe.from, pipe.to) == (other, one));
     }
 
-    /// Records that a host's process is about to stop. With `closes_connections`, its OS still closes the connections, so that
-    /// peers notice.
+    /// Records that a host's process is about to stop. With `closes_connections`, its OS still closes the connections,
+    /// so that peers notice.
     pub(crate) fn ends(&self, host: HostId, closes_connections: bool) {
         let mut state = self.0.lock();
         state.listeners.retain(|_, listening| listening.host != host);
@@ -295,7 +295,7 @@ impl State {
     }
 }
 
-/// Returns the host of an address, from the index after its colon, even if nothing listens there.
+/// Returns the host of an address, even if nothing listens there. The host's index is the number after the colon.
 fn host_of(address: &str) -> Option<HostId> {
     address.split(':').nth(1)?.parse().ok().map(HostId)
 }

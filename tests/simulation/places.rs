@@ -13,7 +13,7 @@ use ringhold_router::simulated::Client as Router;
 
 use crate::{client::Workload, determinism::now_ms};
 
-/// A place and the history of its operations.
+/// A [`Place`] (a structure member, lock or counter) and the history of its operations.
 type Asked = (Place, Vec<Operation>);
 
 /// The histories of all places.

@@ -24,7 +24,7 @@ use crate::{
 
 /// The time within which a newly started cluster must converge.
 const BEGIN_MAX_MS: u64 = 20_000;
-/// In an idle run, clients write for this long first, and their last writes get as long to complete.
+/// In an idle run, clients first write for this long. Their last writes then get the same time to complete.
 const SETTLE_MS: u64 = 1_500;
 /// The longest time for which a range may be unavailable after healing.
 const SERVED_MAX_MS: u64 = 8_000;
@@ -83,7 +83,7 @@ impl Run {
         let (violations, outage_ms) = invariants::judge(&self.world);
         self.outcome.violations.extend(violations);
         for (at, mirror) in self.world.mirrors.iter().enumerate() {
-            // Only the first mirror stays connected. The others reconnect, and may be reset then.
+            // Only the first mirror stays connected. The others reconnect, which may reset their change feed.
             let allows_resets = at > 0 || !self.world.scenario.is_faultless;
             self.outcome.violations.extend(mirror.judge(&self.world.work.history.events(), allows_resets));
         }
@@ -240,8 +240,8 @@ async fn read_and_write(router: &Router, work: &Workload) -> Vec<String> {
     found
 }
 
-/// Writes a key, retrying on `Overloaded`, which a full replica causes until primaries have evicted records for it.
-/// Each attempt uses a new value, because a rejected value must never be read.
+/// Writes a key, and retries on `Overloaded`. A full replica causes that error until primaries have evicted records to
+/// make room on it. Each attempt uses a new value, because a rejected value must never be read.
 async fn final_write(router: &Router, work: &Workload, key: usize) -> Answer {
     let deadline = Deadline::after(FINAL_TIMEOUT);
     loop {

@@ -13,9 +13,10 @@ use std::{
 
 use crate::{fail_points, logs, run, scenario::Scenario};
 
-/// The environment variable that tells a child process what to run, as `seed` or `seed:rule`.
+/// The environment variable that tells a child process what to run, as `seed` or `seed:rule`. `rule` names a fail point
+/// or a special scenario.
 const RUN: &str = "RINGHOLD_SIMULATED";
-/// The names that can replace a rule in [`RUN`], to select the [`Scenario`] of the same name.
+/// The names of the special scenarios. As the `rule` in [`RUN`], each selects the [`Scenario`] of the same name.
 pub(crate) const LOADS: &str = "loads";
 pub(crate) const REGIONS: &str = "regions";
 pub(crate) const DEAF: &str = "deaf";

@@ -160,7 +160,8 @@ impl World {
         self.hosts.start(host, now_ms(), running);
     }
 
-    /// Kills a node's process. With `closes_connections`, its host stays up and closes the connections, so that peers notice.
+    /// Kills a node's process. With `closes_connections`, its host stays up and closes the connections, so that peers
+    /// notice.
     pub(crate) fn crash_node(&mut self, at: usize, closes_connections: bool) {
         let machine = &mut self.nodes[at];
         self.trace.log(now_ms(), "crashes", &(machine.id, closes_connections));

@@ -1,12 +1,13 @@
-//! Two faults that overlap: one node is paused, and a second one crashes at about the time the first one is reachable again. The
-//! second node has reported the first as unreachable by then, and its report outlives it.
+//! Two faults that overlap: one node is paused, and a second one crashes at about the time the first one is reachable
+//! again. By then the second node has reported the first as unreachable, and that report stays valid after the crash.
 
 use rand::{Rng as _, seq::index::sample};
 
 use super::{Director, Ending};
 use crate::{convergence::convergence_problems, strike::both_ways, world::World};
 
-/// Duration of the pause. The longer ones outlast the lease, and the two seconds after which peers report a node.
+/// The duration of the pause. Long pauses outlast both the lease and the two seconds after which peers report a node as
+/// unreachable.
 const PAUSE_MS: (u64, u64) = (1_000, 7_000);
 /// In half of the cases, the two nodes cannot reach each other for this long after the pause.
 const CUT_MS: (u64, u64) = (0, 3_000);
@@ -16,7 +17,8 @@ const CRASH_WITHIN_MS: u64 = 800;
 const DOWN_MS: (u64, u64) = (500, 4_000);
 
 impl Director {
-    /// Does nothing while replicas are missing: a crash could then lose data legitimately.
+    /// Pauses one node and schedules the crash of another. Does nothing until the cluster has converged, because a
+    /// crash while replicas are missing could legitimately lose data.
     pub(super) fn overlap(&mut self, world: &mut World) {
         if !convergence_problems(world, false).is_empty() {
             return;

@@ -6,7 +6,8 @@ use ringhold_model::cluster::{Command, NodeState};
 use super::{Director, Ending};
 use crate::{machines::NodeMachine, world::World};
 
-/// The latency from the leader to one of the other nodes, which therefore gets each membership later than the third node.
+/// The latency from the leader to one of the two other nodes. That node therefore receives each Raft membership change
+/// later than the third node does.
 const LATE_MS: (u64, u64) = (100, 200);
 /// How long the link stays slow, which is longer than the change of voters takes.
 const SLOW_MS: (u64, u64) = (3_000, 4_000);
@@ -26,8 +27,8 @@ impl Director {
         world.submit(Command::RemoveNode { node: leader.id, force: true });
     }
 
-    /// Kills the removed node as soon as another node has received the membership that ends the joint configuration.
-    /// Its messages that are still in flight to the slow node are lost.
+    /// Kills the removed leader as soon as another node has received the Raft membership entry that ends the joint
+    /// configuration. The leader's messages that are still in flight on the slow link are lost.
     pub(super) fn kill_removed_node(&mut self, world: &mut World) {
         let runs_on =
             |machine: &NodeMachine| self.has_removed && machine.process.is_some() && is_removed(world, machine);

@@ -7,8 +7,8 @@ use ringhold_model::NodeId;
 
 use crate::{determinism::now_ms, world::World};
 
-/// For each node incarnation, the engine's `overdrawn` totals (records and bytes) from when it was last within its
-/// limits.
+/// For each node incarnation, the engine's `overdrawn` totals at the last check at which the node was within its
+/// limits. These totals count the records and bytes that the engine has accepted beyond its limits.
 #[derive(Default)]
 pub(super) struct Invariant(BTreeMap<(NodeId, u64), (u64, u64)>);
 

@@ -1,5 +1,6 @@
-//! Records when a range lost its data because no running process was left among its members. The other invariants excuse such a loss.
-//! In an idle run it is a violation: only one node crashes at a time, and without writes the other replica must stay a member.
+//! Records when a range lost its data because no running process was left among its members. The other invariants
+//! excuse such a loss. In an idle run it is a violation: only one node crashes at a time, and without writes the other
+//! replica must stay a member.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! A range is reset only if none of its members has been reachable for the whole of `reset_after_s` (rule L7). In
+//! A range must not be reset if one of its members has been reachable throughout the last `reset_after_s` (rule L7). In
 //! particular, a paused leader must not cause the loss of data that live nodes still have.
 
 use std::collections::BTreeMap;

@@ -29,8 +29,8 @@ pub(super) fn check(histories: &Histories<'_>, worst: Option<&Gap>) -> Vec<Strin
     told.into_iter().collect()
 }
 
-/// Returns the longest outage of any range. An outage runs from the start of a request to the first successful response
-/// to that request, to a later one, or to one that was still in flight when it ended.
+/// Returns the longest outage of any range. An outage begins at the start of a request. It ends at the first success of
+/// that request, of a request that began later, or of a request that ended later.
 pub(super) fn worst(histories: &Histories<'_>) -> Option<Gap> {
     let (since_ms, _) = histories.world.serves_since?;
     let mut asked: BTreeMap<RangeId, Vec<&Event>> = BTreeMap::new();

@@ -46,8 +46,8 @@ pub(super) fn check(histories: &Histories<'_>) -> Vec<String> {
     found
 }
 
-/// Returns the operations with all results from `lost_ms` on marked as unknown, because the loss of its range resets an
-/// account.
+/// Returns a copy of the operations in which those that ended at or after `lost_ms` have an unknown outcome. This is
+/// needed because an account is reset when its range is lost.
 fn before(lost_ms: u64, operations: &[Operation]) -> Vec<Operation> {
     let mut operations = operations.to_vec();
     for operation in operations.iter_mut().filter(|operation| operation.ended_ms >= lost_ms) {

@@ -157,7 +157,7 @@ impl KeyHistory {
         });
     }
 
-    /// Whether something may have removed, between the two moments, what was there.
+    /// Returns whether a removal of the key may have taken effect between `since_ms` and `until_ms`.
     pub(super) fn may_be_removed_between(&self, since_ms: u64, until_ms: u64) -> bool {
         let may =
             |removal: &Removal| removal.began_ms <= until_ms && removal.done_ms.is_none_or(|done| done >= since_ms);

@@ -7,8 +7,9 @@ use ringhold_raft::simulated::CrashPoint;
 use super::{Scenario, Trouble};
 
 impl Scenario {
-    /// Nodes are killed at the crash point with this number. The other troubles cause every kind of write: new weights fill the log, nodes
-    /// that were down need the leader's snapshot, and leaders that were cut off have entries to truncate.
+    /// Returns a scenario in which nodes are killed at the crash point with this number. The other faults cause every
+    /// kind of write to the Raft store: weight changes fill the log, nodes that were down need the leader's snapshot,
+    /// and leaders that were cut off have entries to truncate.
     pub(crate) fn crash_points(seed: u64, number: u64) -> Self {
         let points = CrashPoint::all();
         Self {
@@ -29,7 +30,8 @@ impl Scenario {
         }
     }
 
-    /// The leader of three nodes is removed, so that one voter remains, and is killed during that change.
+    /// Returns a scenario in which the leader of three nodes is removed, which leaves a single voter. The leader is
+    /// killed during that change of voters.
     pub(crate) fn removal(seed: u64) -> Self {
         Self {
             crash_point: None,
