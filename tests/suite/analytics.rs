@@ -172,7 +172,8 @@ async fn what_a_dead_node_counted_is_missing_and_the_rest_says_so() {
     let writes: u64 = sum(&used.ok()["prefixes"], "writes");
     assert!((100..300).contains(&writes), "what two of three nodes counted: {writes}");
     assert_eq!(used.header("x-cache-coverage"), Some("2/3"));
-    // A new primary counts like a replica until its takeover is complete. This write returns only after that.
+    // Until its takeover is complete, a new primary tracks accesses as a replica does. This write returns only after
+    // the takeover.
     api.post("/api/cache/set", &json!({"key": "user:0", "value": 0})).await.ok();
     for n in 0..30 {
         api.strict_value(&format!("user:{}", n * 3)).await;

@@ -151,7 +151,7 @@ async fn access_count_counts_reads_that_hit_and_an_overwrite_begins_anew() {
     assert!(reads.windows(2).all(|pair| pair[0]["accessed_at"].as_str() <= pair[1]["accessed_at"].as_str()));
     // A listing does not increase the access count.
     for _ in 0..2 {
-        // Only a listing by cursor always reports the primary's count.
+        // Check the count in a listing by cursor, because only that kind always reports the primary's count.
         api.get("/api/cache/keys").await.ok();
         assert_eq!(api.get("/api/cache/keys?cursor=").await.ok()["keys"][0]["access_count"], 3);
     }

@@ -73,7 +73,7 @@ async fn a_namespace_that_one_router_removed_begins_anew_through_the_other() {
         here.set("k", json!("old")).await;
         assert_eq!(there.value("old").await, Some(json!(n)));
         assert_eq!(remove(removes, &name).await["found"], true);
-        // The other router's very next request follows, so it has had no chance to learn of the removal.
+        // This is the other router's first request since the removal, so that router has had no chance to learn of it.
         match n % 5 {
             0 => drop(there.set("k", json!(n)).await),
             1 => fill_one(&there, n).await,
@@ -218,7 +218,7 @@ async fn a_config_set_through_one_router_rules_at_the_other_and_on_every_node_at
         let response = sets.patch("/api/cache/config", &json!({"default_ttl": ttl, "max_items": items})).await.ok();
         let config = acts.get("/api/cache/config").await.ok();
         assert_eq!((&config["config"], &config["version"]), (&response["config"], &response["version"]));
-        // Several keys make it likely that every node is shown to apply the new configuration.
+        // Write several keys, so that the check is likely to cover every node.
         for key in 0..8 {
             assert_eq!(acts.set(&format!("k{key}"), json!(n)).await["ttl"], ttl);
         }

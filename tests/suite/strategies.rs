@@ -68,7 +68,7 @@ async fn an_item_competes_with_those_of_its_own_strategy() {
     api.value("lru0").await;
     api.set("new0", json!(1)).await;
     assert_eq!(keys(&api).await, ["lru0", "lru1", "new0", "own1", "own2", "own3"]);
-    // With three items under each strategy, the configured one evicts, and its least recently used item is lru1.
+    // Each strategy now has three items. The configured strategy, `lru`, wins the tie and evicts lru1.
     api.set("new1", json!(1)).await;
     assert_eq!(keys(&api).await, ["lru0", "new0", "new1", "own1", "own2", "own3"]);
     // An item that is overwritten without a strategy falls back to the configured one.

@@ -27,7 +27,7 @@ async fn a_limit_is_lowered_only_where_the_cluster_holds_no_items() {
     }
     shell.run(&source.api(), "backup all", 0).await;
 
-    // `other` is not in the backup, and `shop` has no limits of its own here.
+    // In the target cluster, `shop` has no limits of its own, and `other` is a namespace that is not in the backup.
     let (api, shop, other) = (target.api(), target.api().in_namespace("shop"), target.api().in_namespace("other"));
     fill(&shop, 50).await;
     fill(&other, 500).await;
@@ -47,7 +47,8 @@ async fn evictions_in_a_namespace_that_the_backup_lacks_fail_the_restore() {
     fill(&source.api(), 200).await;
     shell.run(&source.api(), "backup all", 0).await;
 
-    // The oldest items are evicted. No estimate can know that the keys in `default` differ from the backup's.
+    // The restore will evict the oldest items. Its estimate of the room needed cannot foresee that, because it cannot
+    // know that the keys in `default` differ from the backup's.
     let api = target.api();
     fill(&api.in_namespace("other"), 200).await;
     let own: Vec<Value> = (0..150).map(|number| json!({"key": format!("own{number}"), "value": 1})).collect();

@@ -126,6 +126,6 @@ async fn the_ttls_of_the_first_release_count_from_the_backup() {
     wait::until("the TTL to run", async || (ttl(&api).await + 3 <= after_backup).then_some(())).await;
     let in_source = ttl(&api).await;
     shell.run(&target.api(), "restore all", 0).await;
-    // An export rounds up to whole seconds.
+    // An export rounds TTLs up to whole seconds.
     assert!(ttl(&target.api()).await <= in_source + 1);
 }

@@ -1,4 +1,5 @@
-//! `ringhold backup`, `ringhold restore` and `ringhold dev --persist`, run as the real binary. `kinds::backup` covers every kind of item.
+//! `ringhold backup`, `ringhold restore` and `ringhold dev --persist`, run as the real binary. `kinds::backup` covers
+//! every kind of item.
 
 mod access;
 mod commands;

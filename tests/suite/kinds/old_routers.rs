@@ -1,4 +1,4 @@
-//! Routers of older releases cannot decode the kind of a list, so nodes show it to them as a JSON array.
+//! Routers of older releases cannot decode the `Kind` that marks a list, so nodes send them lists as JSON arrays.
 
 use ringhold_harness::{
     cluster::{Cluster, Options},

@@ -88,7 +88,7 @@ async fn redis_writes_treat_a_stale_item_as_missing() {
         assert_eq!(clients.ask::<i64>(write, key.as_bytes()).await, 1, "{key}");
         assert_eq!(clients.ask::<i64>(&[b"TTL"], key.as_bytes()).await, -1, "{key}");
     }
-    // A deletion removes the stale value too, although it reports that there was nothing.
+    // `DEL` also removes a stale value, although it replies that no key existed.
     assert_eq!(clients.ask::<u64>(&[b"DEL"], STALE.as_bytes()).await, 0);
     assert_eq!(clients.api.value(&format!("{STALE}?stale=true")).await, None);
 }

@@ -141,7 +141,8 @@ impl Clients {
         self.ask::<()>(&[b"EXPIRE", TTL_S.to_string().as_bytes()], &item.bytes).await;
     }
 
-    /// Checks that the namespace lists exactly these items, and that each has its value, kind and TTL in both protocols.
+    /// Checks that the namespace lists exactly these items, and that each has its value, kind and TTL in both
+    /// protocols.
     pub(super) async fn check(&self, items: &[Item]) {
         let export = self.api.get("/api/cache/export").await.ok();
         for item in items {

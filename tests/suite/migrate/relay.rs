@@ -1,5 +1,5 @@
-//! A relay in front of a real Redis. It lets a test act between two commands of `migrate`, and stands in for servers that differ from
-//! Redis in a few replies.
+//! A relay in front of a real Redis. It lets a test act between two commands of `migrate`, and stands in for servers
+//! that differ from Redis in a few replies.
 
 use std::{
     io,
@@ -11,8 +11,8 @@ use std::{
 use parking_lot::Mutex;
 use ringhold_harness::resp::BlockingClient;
 
-/// Starts a relay that lives as long as the test process, and returns its URL. `intercept` gets the words of each command, separated by
-/// spaces, and the server's encoded reply, which it may change.
+/// Starts a relay that lives as long as the test process, and returns its URL. `intercept` gets the words of each
+/// command, separated by spaces, and the server's encoded reply, which it may change.
 pub(super) fn start(server: SocketAddr, intercept: impl FnMut(&str, &mut Vec<u8>) + Send + 'static) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let (url, intercept) =

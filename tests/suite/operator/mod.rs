@@ -1,4 +1,5 @@
-//! The operator's first hour: ignored settings, versions, capacity, and messages that name their cause.
+//! Tests what a new operator meets first: warnings about ignored settings, reported versions and capacity, and error
+//! messages that name their cause.
 
 mod figures;
 mod messages;

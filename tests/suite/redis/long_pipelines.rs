@@ -12,7 +12,8 @@ use crate::raw::Raw;
 
 const PAGE_BYTES: usize = 250_000;
 
-/// Reads and writes a page this many times without reading a reply. Returns the first 40 bytes of each reply, and the client.
+/// Sends `pages` pairs of `GET` and `SET` of a large value before it reads any reply. Returns the first 40 bytes of
+/// each reply, and the client.
 async fn pipeline(cluster: &Cluster, pages: usize) -> (Vec<String>, Client) {
     let (mut client, page) = (Client::connect(cluster.redis_addresses()[0]).await, "x".repeat(PAGE_BYTES));
     assert_eq!(client.call(&format!("SET page {page}")).await, "OK");

@@ -28,7 +28,8 @@ async fn the_first_scripts_of_a_database_are_isolated_and_reads_create_no_namesp
     }
 }
 
-/// The writer stores `first` in a new database and then `second` in an old one, so whoever sees `second` must see `first` too.
+/// The writer stores `first` in a new database and then `second` in an old one, so whoever sees `second` must see
+/// `first` too.
 #[tokio::test]
 async fn a_reading_script_notices_that_a_namespace_has_appeared_meanwhile() {
     const READ: &str = "

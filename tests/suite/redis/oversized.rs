@@ -47,7 +47,7 @@ async fn a_transaction_that_cannot_fit_evicts_nothing_and_invites_no_retry() {
     assert_eq!(replies, [""; 0]);
     assert_eq!(client.call("DBSIZE").await, "101");
 
-    // Only the result has to fit, and a transaction that fits may evict.
+    // Only the transaction's final result has to fit, and a transaction that fits may evict other items.
     let rewrites = exec(&mut client, (0..TOO_MANY).map(|at| format!("SET new:{} {value}", at % 10))).await;
     assert_eq!(rewrites, format!("[{}]", ["OK"; TOO_MANY].join(" ")));
     assert_eq!(client.call("STRLEN new:9").await, VALUE_BYTES.to_string());

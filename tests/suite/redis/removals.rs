@@ -1,4 +1,5 @@
-//! A client moves an item back and forth while another clears or invalidates it. Whichever comes first, nothing is left afterwards.
+//! A client moves an item back and forth while another clears or invalidates it. Whichever comes first, nothing is left
+//! afterwards.
 
 use futures_util::future::join;
 use ringhold_harness::{cluster::Cluster, resp::Client};

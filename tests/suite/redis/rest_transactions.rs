@@ -65,8 +65,8 @@ async fn transfers_over_both_protocols_keep_their_sum() {
 async fn clients_that_disconnect_leave_no_part() {
     const KEYS: usize = 30;
     const CLIENTS: u64 = 10;
-    // The timeout is long, because a disconnected client could not report that its transaction timed out on a busy
-    // machine.
+    // The request timeout is long, because a transaction could time out on a busy machine, and its disconnected client
+    // could not tell the test.
     let router = |router: &mut ringhold_router::Options| router.request_timeout = wait::TIMEOUT;
     let cluster = Cluster::start_with(Options { router, ..Options::default() }).await;
     let api = cluster.api();

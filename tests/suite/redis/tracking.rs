@@ -31,7 +31,8 @@ async fn pair(database: u8, options: &str) -> (Client, Client) {
     (reader, connect(database).await)
 }
 
-/// Waits for `count` invalidations and then flushes the database. Returns all invalidations before that of the flush, sorted.
+/// Waits for `count` invalidations and then flushes the database. Returns all invalidations before that of the flush,
+/// sorted.
 async fn invalidations(reader: &mut Client, writer: &mut Client, count: usize) -> Vec<String> {
     let mut keys = Vec::new();
     loop {
@@ -173,8 +174,8 @@ async fn after_a_reset_the_client_is_told_to_drop_everything() {
     let follower = cluster.follower().await;
     cluster.nodes[follower].kill();
     assert_eq!(reader.reply().await, "[invalidate nil]");
-    // The second invalidation is sent when the change feed has recovered, for values that were read through other
-    // connections meanwhile.
+    // The second invalidation is sent when the change feed has recovered. It covers values that the client may have
+    // read through other connections during the outage.
     assert_eq!([broadcast.reply().await, broadcast.reply().await], ["[invalidate nil]"; 2]);
 }
 

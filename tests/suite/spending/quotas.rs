@@ -31,8 +31,8 @@ async fn items_are_bounded_over_all_nodes_and_batches_fail_item_by_item() {
     let items: Vec<Value> = (0..500).map(|n| json!({"key": format!("k{n}"), "value": n})).collect();
     let stored = api.post("/api/cache/set-batch", &json!(items)).await.ok();
     let count = stored["successful_count"].as_u64().expect("a count");
-    // Each node enforces its own share of the quota, so the total can fall short of it, and exceeds it only by
-    // rounding.
+    // Each node enforces its own share of the quota. The total can therefore fall short of the quota, and can exceed it
+    // only by rounding.
     assert!((240..=302).contains(&count), "{count}");
     let refused = stored["results"].as_array().expect("results").iter().find(|result| result["success"] == false);
     assert_eq!(refused.expect("one is")["error"]["code"], "quota_exceeded");

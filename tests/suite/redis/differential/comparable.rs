@@ -3,7 +3,8 @@
 
 use super::notation::Command;
 
-/// The expiry times of one sequence are at least this far apart, so that `EXPIRE … GT` does not depend on how fast a server is.
+/// The expiry times of one sequence are at least this far apart, so that `EXPIRE … GT` does not depend on how fast a
+/// server is.
 pub const TTL_STEP_SECONDS: i64 = 100;
 /// The absolute expiry times that the grammar uses, in milliseconds.
 pub const DEADLINES_MS: std::ops::RangeInclusive<i64> = 2_500_000_000_000..=2_520_000_000_000;

@@ -8,8 +8,8 @@
 //! | `rules.rs` | When replies with different bytes are equivalent. |
 //! | `differences.rs` | Where a cluster deliberately differs from Redis. |
 //!
-//! `RINGHOLD_SEEDS=500` plays the seeds below 500, and `RINGHOLD_SEEDS=17..18` plays seed 17. A failure prints a shortened sequence that
-//! can be pasted into `cases.txt`.
+//! `RINGHOLD_SEEDS=500` plays the seeds below 500, and `RINGHOLD_SEEDS=17..18` plays seed 17. A failure prints a
+//! shortened sequence that can be pasted into `cases.txt`.
 
 mod comparable;
 mod differences;

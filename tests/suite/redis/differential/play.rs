@@ -140,10 +140,11 @@ fn listing(kind: &[u8], key: &[u8]) -> Command {
     }
 }
 
-/// Precedes each command that chooses at random with a listing of what it can choose from, which the rules check the choice against.
+/// Inserts a listing before each command that chooses at random, so that the rules can check the choice against the
+/// candidates.
 ///
-/// `SPOP` is also followed by a listing of the rest, and by a `DEL` that makes both servers equal again. A range of members is preceded by a
-/// listing too, which shows whether the scores are equal.
+/// `SPOP` is also followed by a listing of the remaining members, and by a `DEL` that makes both servers equal again. A
+/// command with a lexicographic range is preceded by a listing too, which shows whether all scores are equal.
 fn with_listings(step: &Step) -> Step {
     // These commands may write the value that is already stored, which a cluster's `WATCH` does not notice. The
     // listings show whether they did.

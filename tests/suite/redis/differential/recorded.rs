@@ -1,7 +1,8 @@
 //! Compares a cluster with the recorded replies of servers that are newer than Debian's Redis.
 //!
-//! A recording is a case file in which indented lines hold the replies: one line if RESP2 and RESP3 agree, and two if not. The replies must
-//! be equal byte for byte, so the cases avoid relative TTLs and unordered replies. The header of each file says how to record it again.
+//! A recording is a case file in which indented lines hold the replies: one line if RESP2 and RESP3 agree, and two if
+//! not. The replies must be equal byte for byte, so the cases avoid relative TTLs and unordered replies. The header of
+//! each file says how to record it again.
 
 use std::{env, fs, net::SocketAddr, path::Path};
 

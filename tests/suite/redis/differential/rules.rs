@@ -1,5 +1,6 @@
-//! When two replies count as equal although their bytes differ: where Redis promises no order, chooses at random, reads its clock or
-//! describes itself. Everything else must be equal byte for byte, or be listed in `differences.rs`.
+//! The rules by which two replies count as equal although their bytes differ. They apply where Redis promises no order,
+//! chooses at random, reads its clock or describes itself. Everything else must be equal byte for byte, or be listed in
+//! `differences.rs`.
 
 use std::mem::discriminant;
 
@@ -130,7 +131,8 @@ fn is_equivalent_page(Exchange { command, redis, cluster }: &Exchange) -> bool {
     cursor == own_cursor && is_shaped_alike(redis, cluster) && members.all(is_same)
 }
 
-/// Returns whether two times differ by no more than the sequence took. An absolute expiry time must match exactly.
+/// Returns whether two TTLs or expiry times differ by no more than the time that playing the sequence took. An absolute
+/// expiry time must normally match exactly; see [`Slack`].
 fn is_same_time(Exchange { command, redis, cluster }: &Exchange, unit_ms: i64, slack: Slack) -> bool {
     let (&Value::Integer(redis @ 0..), &Value::Integer(cluster @ 0..)) = (redis, cluster) else {
         return redis == cluster;

@@ -1,4 +1,5 @@
-//! The servers that are compared: a Redis server of the test's own, and a cluster for each way in which commands can run.
+//! The servers that are compared: a Redis server of the test's own, and a cluster for each way in which commands can
+//! run.
 
 use std::{collections::BTreeSet, net::SocketAddr, path::PathBuf};
 
@@ -20,7 +21,7 @@ use super::{
 
 /// Starts the Redis server that replies are compared with. `program` is `redis-server` or a compatible server.
 pub async fn start_reference(program: impl Into<PathBuf>) -> Server {
-    // These options give strings a cluster's size limit, and make blocking commands time out promptly.
+    // These options give Redis the same string size limit as a cluster, and make blocking commands time out promptly.
     let mut server = Server::redis_with(&["--proto-max-bulk-len", "1mb", "--hz", "200"]);
     server.program = program.into();
     server.start_listening().await;
