@@ -1,4 +1,5 @@
-//! A node or a router fails while a transaction holds one of its keys and waits for another key, which the test holds itself.
+//! A node or a router fails while a transaction holds one of its keys and waits for another key, which the test holds
+//! itself.
 
 use std::{
     sync::atomic::{AtomicU64, Ordering::Relaxed},
@@ -152,7 +153,8 @@ async fn a_router_that_stalls_in_the_queue_of_a_key_blocks_it_for_three_seconds_
     let mut connection = connect_async(scene.ground.fleet.routers()[0].redis(), 0).await;
     let transfer = redis::pipe().atomic().incr(&scene.first, 1).incr(&scene.second, 1).to_owned();
     let _client = scene.begin(async move { transfer.exec_async(&mut connection).await }).await;
-    // The router joins the second key's queue before it sends this read, so the read's reply shows that it is queued.
+    // The router queues the transaction for the second key before it sends this read. The read's reply therefore shows
+    // that the transaction is queued.
     scene.query::<Value>(&format!("GET {}", scene.second)).await.expect("a key without a staged write can be read");
     scene.ground.fleet.routers()[0].process.stall();
     let stalled = Instant::now();

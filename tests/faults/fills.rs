@@ -190,8 +190,8 @@ async fn full_copies_keep_their_limits_and_return_nothing_stale() {
     load.report().assert_consistent();
 }
 
-/// Checks each node's record gauge against the limit. The statistics would be inexact, because they are summed shard by
-/// shard while items change.
+/// Checks each node's `ringhold_node_records` gauge against the item limit. The statistics endpoint would be inexact,
+/// because it sums the shards one by one while items change.
 async fn check_limits(ground: &Ground, items_max: u64) {
     for number in ground.running() {
         let metrics = ground.fleet.get_from_node(number, "/metrics").await.expect("a running node answers").text;

@@ -96,8 +96,8 @@ impl Ground {
         }
         fleet.wait_healthy().await;
         let ground = Self { fleet, since, _machine: machine };
-        // Waiting for the plan also covers nodes that were late for the cluster's formation and are not in the first
-        // plan.
+        // This wait also covers nodes that joined too late for the cluster's formation, and are therefore not in the
+        // first plan.
         ground.settings(&json!({"replication_factor": plan.replicas})).await;
         ground.wait_settled().await;
         ground
@@ -143,9 +143,11 @@ impl Ground {
         .await;
     }
 
-    /// Waits until all replicas know that the writes of these keys, given in write order, are committed. Replicas learn
-    /// that up to 50 ms after the client. A replica that takes over before then excludes the former primary, even if
-    /// there are no further writes.
+    /// Waits until all replicas know that the writes of these keys are committed. The keys must be given in write
+    /// order.
+    ///
+    /// Replicas learn of a commit up to 50 ms after the client does. A replica that takes over within that time
+    /// excludes the former primary from the range, even if there are no further writes.
     pub(crate) async fn wait_commits_known(&self, written: impl IntoIterator<Item = String>) {
         let state = self.state().await;
         let placement = direct::placement(&state);
@@ -218,7 +220,8 @@ impl Ground {
     }
 
     /// Returns the cluster state, the leader, a follower, and the hot keys of which that follower is the primary. It
-    /// waits for such keys, because a node regains its primaries after a pause slightly later than its replicas.
+    /// waits until there are such keys, because after a pause a node first regains its replicas, and becomes a primary
+    /// again slightly later.
     pub(crate) async fn follower_with_keys(&self, load: &Load) -> (ClusterState, usize, usize, Vec<u32>) {
         wait::until("a follower to serve hot keys", async || {
             let (state, leader) = (self.state().await, self.leader().await);

@@ -126,8 +126,9 @@ async fn with_one_of_two_copies_killed_the_other_may_stand_still() {
     assert_eq!(cluster["ranges"]["resets"], 0, "{cluster}");
 }
 
-/// One of a range's two replicas is paused, the other is killed, and the first resumes. It must serve the ranges that
-/// got no writes meanwhile, but not its outdated data for the others (rule L9).
+/// One of a range's two replicas is paused, the other is killed, and the paused one resumes. The resumed node must
+/// serve the ranges that got no writes during its pause. It must not serve its outdated data of the other ranges (rule
+/// L9).
 #[tokio::test]
 async fn what_a_node_that_stood_still_has_is_served_again_unless_it_was_changed_meanwhile() {
     let mut ground = Ground::start(Plan { nodes: 3, routers: 1, replicas: 2, proxies: false }).await;
@@ -258,14 +259,14 @@ async fn a_leader_that_stands_still_costs_no_read_and_no_acknowledged_write() {
     report.assert_no_read_failed();
 }
 
-/// The crashed node's last report, that it cannot reach the paused node, stays valid until the crashed node's lease
-/// ends.
+/// A node reports that it cannot reach the paused node, and then crashes. Its report stays valid until its lease ends,
+/// although the paused node has resumed by then.
 #[tokio::test]
 async fn a_pause_that_ends_just_after_a_crash_loses_no_idle_key() {
     let mut ground = Ground::start(Plan { nodes: 5, routers: 1, replicas: 2, proxies: false }).await;
     let state = ground.state().await;
-    // On an idle cluster, only a replica that takes over from the paused node calls it, so the killed node must share a
-    // range with it.
+    // The node to be killed must share a range with the paused node. On an idle cluster, only a replica that takes over
+    // from the paused node calls it, and so notices that it is unreachable.
     let (_, [paused, killed]) = ground.range_of_two_followers(&state).await;
     let report = format!("\"node.id\":{}", ground.id_in(&state, paused).0);
     let load = ground.load(options()).await;
@@ -317,7 +318,8 @@ async fn a_router_that_has_not_heard_from_the_cluster_does_not_take_it_for_an_ol
     assert_eq!(first.get("/api/cache/get/new?stale=true").await.ok()["found"], true, "stale_ttl was dropped");
 }
 
-/// The paused node stays a replica of the ranges that get no writes, so a removal must not wait for its unused disk backends.
+/// The paused node stays a replica of the ranges that get no writes. An invalidation covers every backend, but must not
+/// wait for that node to confirm it for disk backends that were never used.
 #[tokio::test]
 async fn invalidation_by_tag_works_while_a_node_is_paused() {
     let ground = Ground::start(Plan { nodes: 3, routers: 1, replicas: 2, proxies: false }).await;

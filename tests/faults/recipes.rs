@@ -88,7 +88,7 @@ async fn a_flag_that_was_flipped_is_read_so_through_every_router() {
         for reader in readers {
             assert_eq!(flag(reader).await.0, !was_on, "round {round}: a flip is seen at once, everywhere");
         }
-        // A write with the outdated ETag must not undo the flip.
+        // A write with the outdated ETag must not undo the change of the flag.
         let request = writer.request(reqwest::Method::POST, "/api/cache/set").header("If-Match", &etag).json(&body);
         assert_eq!(writer.send(request).await.status, 412, "round {round}");
     }

@@ -1,5 +1,5 @@
-//! Lua scripts while nodes are killed, ranges move and responses are lost: a scripted lock never has two owners, and a scripted counter
-//! never counts twice.
+//! Lua scripts while nodes are killed, ranges move and responses are lost: a scripted lock never has two owners, and a
+//! scripted counter never counts twice.
 
 use std::{
     collections::BTreeSet,
@@ -130,7 +130,8 @@ async fn lock_repeatedly(router: SocketAddr, key: usize, client: usize, shared: 
 async fn count_repeatedly(router: SocketAddr, key: usize, client: usize, shared: Arc<Shared>) {
     let mut connection = connect_async(router, 0).await;
     let keys = [format!("counter:{key}"), format!("other:{key}")];
-    // Half of the counters have one client whose scripts run in the router.
+    // Every fourth client passes a second key, which makes its scripts run in the router. That affects half of the
+    // counters.
     let keys = &keys[..if client.is_multiple_of(4) { 2 } else { 1 }];
     while !shared.is_stopped.load(SeqCst) {
         match eval(&mut connection, COUNT, keys, client).await {

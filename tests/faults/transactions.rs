@@ -1,7 +1,7 @@
 //! Transactions on one and on several keys while ranges move, nodes restart or are killed, and nodes or routers pause.
 //!
-//! Every transaction increments each counter of a group twice. A counter is therefore even unless a key got only some of its writes, and
-//! the counters of a group are equal unless a transaction was seen or applied in part.
+//! Every transaction increments each counter of a group twice. A counter is therefore even unless a key got only some
+//! of its writes, and the counters of a group are equal unless a transaction was seen or applied in part.
 
 use std::{
     collections::BTreeSet,
@@ -99,7 +99,8 @@ async fn through_kills_and_pauses_each_key_gets_all_of_a_transaction_or_nothing(
         ground.fleet.process(node).signal(Signal::CONT);
         ground.wait_settled().await;
 
-        // The node applies commits whose responses are lost, and then dies. The second router retries them at the new primaries.
+        // The node applies commits whose responses are lost, and then dies. The second router retries them at the new
+        // primaries.
         let victim = (node + 1) % PLAN.nodes;
         clients.progress(20).await;
         ground.fleet.network().set(Party::Node(victim), Party::Router(1), Rule::Lose);

@@ -119,7 +119,8 @@ async fn looked_at(ground: &Ground, load: &Load, what: &str) {
     }
 }
 
-/// Counts the nodes that report this release to the new router. Nodes below level 2 report no release, and no history either.
+/// Counts the nodes that the new router shows as running this build's release. Nodes below feature level 2 report
+/// neither their release nor a history of their item counts.
 async fn new_nodes(ground: &Ground, old_level: FeatureLevel) -> usize {
     let api = ground.fleet.api_of(0);
     let patterns = api.get("/api/cache/analytics/access-patterns").await;

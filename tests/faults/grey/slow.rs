@@ -62,8 +62,8 @@ async fn invalidation_by_tag_works_while_a_follower_is_far_away() {
         grey.ground.fleet.network().set(Party::Node(other), Party::Node(follower), late(350));
         grey.ground.fleet.network().set(Party::Node(follower), Party::Node(other), late(350));
     }
-    // The first invalidation also opens the connections over which replicas confirm their disks, which takes two more
-    // round trips.
+    // The first invalidation takes two more round trips, because it also opens the connections over which replicas
+    // confirm that the removal has reached their disks.
     let first = api.post("/api/cache/invalidate", &json!({"tags": ["t"]})).await;
     grey.expect(first.status == 200, || format!("over new connections: {}", first.text));
     while grey.elapsed() < lasting() * 2 {

@@ -1,4 +1,5 @@
-//! A subscriber to a pub/sub channel and to keyspace notifications, which must miss nothing and must never be disconnected.
+//! A subscriber to a pub/sub channel and to keyspace notifications, which must miss nothing and must never be
+//! disconnected.
 
 use std::{collections::BTreeMap, net::SocketAddr};
 
@@ -29,7 +30,8 @@ impl Listener {
         Self { messages: subscriber.into_on_message(), published: BTreeMap::new() }
     }
 
-    /// Publishes a message and sets a key, and waits for both to arrive. The messages of all clients must arrive without gaps or repeats.
+    /// Publishes a message and sets a key, and waits for both to arrive. The messages of all clients must arrive
+    /// without gaps or repeats.
     pub(super) async fn round(&mut self, writer: &mut MultiplexedConnection, client: usize, round: u64) {
         let name = format!("{client}:{round}");
         let sent = redis::pipe().publish(NEWS, &name).set(&name, round).exec_async(writer).await;

@@ -7,8 +7,8 @@ use super::redis_load::PACE;
 /// The queue's lists. With so many, every node is the primary of some.
 const LISTS: [&str; 6] = ["queue:a", "queue:b", "queue:c", "queue:d", "queue:e", "queue:f"];
 
-/// Blocks on all lists, pushes one element meanwhile, and returns the element that it got, which may be another client's. If an element
-/// is lost, some client's `BLPOP` never returns, and its connection times out.
+/// Blocks on all lists, pushes one element meanwhile, and returns the element that it got, which may be another
+/// client's. If an element is lost, some client's `BLPOP` never returns, and its connection times out.
 pub(super) async fn round(
     consumer: &mut MultiplexedConnection,
     producer: &mut MultiplexedConnection,

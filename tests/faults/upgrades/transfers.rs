@@ -1,4 +1,5 @@
-//! Transfers between accounts on all nodes, by transactions and by scripts. The sum of the accounts is zero whenever it is read.
+//! Transfers between accounts on all nodes, by transactions and by scripts. The sum of the accounts is zero whenever it
+//! is read.
 
 use redis::aio::MultiplexedConnection;
 

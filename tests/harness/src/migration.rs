@@ -96,7 +96,8 @@ fn add_key(commands: &mut Pipeline, number: usize) {
     }
 }
 
-/// Checks that one database of `target` has exactly the keys of `sources`, with their types, values and TTLs. Returns their number.
+/// Checks that one database of `target` has exactly the keys of `sources`, with their types, values and TTLs. Returns
+/// their number.
 pub fn assert_same(sources: &[SocketAddr], target: SocketAddr, database: u32) -> usize {
     let open = |address| {
         let mut connection = connect(address);

@@ -10,8 +10,8 @@ pub async fn cluster(api: &Api) -> Option<Value> {
     (response.status == 200).then(|| response.json())
 }
 
-/// Waits until every range has its replicas and its primary where the plan wants them. Statistics are exact only then, because nodes do
-/// not apply a handover at the same instant.
+/// Waits until every range has its replicas and its primary where the plan wants them. Statistics are exact only then,
+/// because nodes do not apply a handover at the same instant.
 pub async fn wait_settled(api: &Api) {
     wait::until("everything to be where it should be", async || is_settled(&cluster(api).await?).then_some(())).await;
 }

@@ -232,8 +232,8 @@ impl Registers {
         Ok(())
     }
 
-    /// Treats the observed write `n`, whose outcome was unknown, as acknowledged if no other write can take effect
-    /// after it.
+    /// Treats write `n` as acknowledged if no other write can take effect after it. The write's outcome was unknown,
+    /// but a read has observed it.
     fn settle(&mut self, key: u32, n: u32) {
         let register = &mut self.keys[key as usize];
         let Some(writes) = self.unacknowledged.get_mut(&key) else { return };

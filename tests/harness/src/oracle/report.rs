@@ -136,8 +136,8 @@ impl Report {
         self.assert_unless_starved(self.failed.is_empty(), &format!("requests failed: {:?}", self.failed));
     }
 
-    /// Asserts that no read failed that any replica could have served,
-    /// [unless the load's thread was starved](Self::assert_unless_starved).
+    /// Asserts that all non-strict reads succeeded,
+    /// [unless the load's thread was starved](Self::assert_unless_starved). Any in-sync replica can serve such a read.
     #[track_caller]
     pub fn assert_no_read_failed(&self) {
         self.assert_unless_starved(self.failures(Class::Fresh) == 0, &format!("reads failed: {:?}", self.failed));

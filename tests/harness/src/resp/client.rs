@@ -104,7 +104,7 @@ impl Client {
             if let Some(frame) = self.frames.pop() {
                 return Some(frame);
             }
-            // On the heap, because an array would be part of every test's future.
+            // The buffer is on the heap, because an array would enlarge every test's future.
             let mut chunk = vec![0; READ_BYTES];
             let count = self.stream.read(&mut chunk).await.ok().filter(|count| *count > 0)?;
             self.frames.push(&chunk[..count]);

@@ -149,8 +149,8 @@ impl Server {
             let _ = kill_process(*process, Signal::KILL);
         }
         child.wait().expect("it ends");
-        // Another process may reap the children much later. Their ports and files are free once their `/proc/<pid>/exe`
-        // is gone.
+        // Another process may reap the killed children much later, so do not wait for that. A child's ports and files
+        // are free once its `/proc/<pid>/exe` is gone.
         let begin = Instant::now();
         while all.iter().any(|process| fs::read_link(format!("/proc/{}/exe", process.as_raw_nonzero())).is_ok()) {
             assert!(begin.elapsed() < wait::TIMEOUT, "its children do not end");
