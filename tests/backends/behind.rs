@@ -95,7 +95,7 @@ async fn postgres_that_is_written_behind_serves_the_api_and_survives_the_loss_of
 async fn many_writes_of_a_key_become_few_and_the_last_one_stays() {
     let server = Server::redis().await;
     let cluster = behind(2, server.settings.clone(), Backend::Redis).await;
-    // Wait for all handovers, because no node counts a range's pending writes while it changes its primary.
+    // Wait for all handovers, because no node counts a range's pending writes while the range changes its primary.
     cluster.settled().await;
     let api = cluster.api();
     for n in 0..100 {

@@ -61,8 +61,8 @@ async fn sqlite_survives_the_loss_of_a_node_and_a_move_there_and_back() {
 
 #[tokio::test]
 async fn what_one_disk_refuses_or_loses_is_served_all_the_same() {
-    // The long lease keeps a busy machine from excluding a node while the only other replica is on the disk that this
-    // test empties.
+    // This test empties one disk. The long lease keeps a slow node on a busy machine from being excluded, which could
+    // leave a range with its only replica on that disk.
     let node = |node: &mut ringhold_node::Options| node.timings.lease = Duration::from_secs(8);
     let cluster = Cluster::start_with(Options { backends: files(), node, ..Options::default() }).await;
     cluster.settled().await;

@@ -57,7 +57,8 @@ async fn no_replica_reports_a_miss_before_its_range_is_rebuilt() {
     .await;
 }
 
-/// A node learns of a handover before its engine applies it, and the engine serves the range until then.
+/// A node learns of a handover before its engine applies it. Until the engine has applied it, the node still serves the
+/// range, and must not report a miss for a key that the rebuild has not reached.
 #[tokio::test]
 #[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
 async fn a_primary_that_hands_over_a_range_reports_no_miss_before_it_is_rebuilt() {

@@ -118,8 +118,8 @@ async fn nothing_acknowledged_is_lost_or_undone_when_all_nodes_are_killed_under_
 #[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
 async fn memory_that_never_had_anything_in_its_store_does_without_it_after_a_restart_of_all_nodes() {
     let mut server = Server::redis().await;
-    // Use one node: of several, one that restarts much earlier would take over ranges without knowing whether they had
-    // rows in the store.
+    // Use a single node. With several, a node that restarts much earlier than the others would take over their ranges
+    // without knowing whether those ranges have rows in the store.
     let mut cluster = start(1, through(server.settings.clone(), Backend::Redis)).await;
     let api = cluster.api();
     set(&api, "memory", json!({"key": "k", "value": 1})).await;
@@ -144,7 +144,7 @@ async fn memory_that_never_had_anything_in_its_store_does_without_it_after_a_res
         (response.status == 200).then_some(())
     })
     .await;
-    // After a single write-through item, a restart must read the store.
+    // Once even a single item has been written through, the node must read the store after a restart.
     server.restart().await;
     healthy(&api).await;
     set(&api, "memory", json!({"key": "own", "value": 3, "strategy": "write_through"})).await;

@@ -114,7 +114,7 @@ impl Project {
     }
 }
 
-/// Returns a free loopback port. The system hands out all others before it reuses this one.
+/// Returns a free loopback port. The OS hands out all other free ports before it reuses this one.
 pub(crate) fn free_port() -> u16 {
     TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr()).expect("a port").port()
 }

@@ -23,8 +23,9 @@ pub(crate) const IMAGE: (&str, &str) = ("ringhold", "under-test");
 /// The lock that makes the tests run one at a time.
 static MACHINE: Mutex<()> = Mutex::const_new(());
 
-/// The cgroup v1 and v2 files with the CPU weight of all containers together, each with the weight of ten processes. By
-/// default the containers share the weight of one process, so on a busy machine nodes would lose their leases.
+/// The cgroup v1 and v2 files that set the combined CPU weight of all containers, each with the value that equals ten
+/// processes. By default all containers together weigh as much as one process, so on a busy machine nodes would lose
+/// their leases.
 const WEIGHTS: [(&str, &str); 2] =
     [("/sys/fs/cgroup/cpu/docker/cpu.shares", "10240"), ("/sys/fs/cgroup/docker/cpu.weight", "1000")];
 

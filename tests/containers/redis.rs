@@ -1,4 +1,5 @@
-//! The Redis port of `docker-compose.cluster.yml`: one setting opens it on the balancer, and it survives the loss of either router.
+//! The Redis port of `docker-compose.cluster.yml`: one setting opens it on the balancer, and it survives the loss of
+//! either router.
 
 use std::net::SocketAddr;
 

@@ -61,8 +61,8 @@ impl Churn {
         Self { fleet, max_memory, writers }
     }
 
-    /// Restarts the router with `workers` workers and writes through all of them, so that as many of the node's workers
-    /// are busy.
+    /// Restarts the router with `workers` workers and spreads the writers over all of them, to keep the same number of
+    /// workers busy in the node.
     pub(crate) async fn spread(&mut self, workers: usize) {
         let workers_flag = workers.to_string();
         self.fleet.start_router_with(&["--workers", &workers_flag], &[]).await;

@@ -12,7 +12,8 @@ const MIB: u64 = 1 << 20;
 #[tokio::test]
 #[ignore = "makes a memory cgroup, which only root may"]
 async fn a_node_whose_limit_is_seven_tenths_of_its_cgroup_is_never_killed() {
-    // The other 30 % must hold the node's fixed overhead of about 80 MiB, so a cgroup of 256 MiB would be too small.
+    // The node's memory limit is 70 % of the cgroup's. The other 30 % must hold the node's fixed overhead of about 80
+    // MiB, so a cgroup of 256 MiB would be too small.
     let (limit, times) = if std::env::var_os(LONG).is_some() { (1024 * MIB, 5) } else { (512 * MIB, 1) };
     stays_inside(limit, limit * 7 / 10, 2, times).await;
 }

@@ -6,8 +6,8 @@ use serde_json::json;
 use crate::churn::{Churn, mib};
 
 const MIB: u64 = 1 << 20;
-/// A node's fixed overhead beyond its reported usage: code, threads, buffers and partly used pages. Debug builds leave
-/// out the code, as their measurement does, because it is several times larger than a release's.
+/// A node's fixed overhead beyond its reported usage: code, threads, buffers and partly used pages. In debug builds the
+/// code is several times larger than in release builds, so both this constant and the measurement exclude it.
 const FIXED: u64 = if cfg!(debug_assertions) { 40 * MIB } else { 64 * MIB };
 
 /// The limits for the median and the worst resident memory, in percent of the reported usage.

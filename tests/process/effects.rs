@@ -261,8 +261,8 @@ async fn a_cache_that_is_full_by_its_number_of_items_says_so_wherever_one_looks(
     .await;
 }
 
-/// The cleanup interval of the next test, in seconds; `LATE` is the margin for busy machines. It is the minimum,
-/// because the interval is only an upper bound: nodes clean up about every second anyway.
+/// The cleanup interval of the next test, in seconds. The test uses the smallest allowed value, because the setting is
+/// only an upper bound: nodes clean up about every second anyway. `LATE` is the margin for busy machines.
 const INTERVAL: &str = "1";
 const LATE: Duration = Duration::from_secs(8);
 

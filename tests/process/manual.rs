@@ -28,8 +28,8 @@ async fn the_calls_that_the_manual_shows_are_answered() {
     }
 }
 
-/// Runs the README's block for the second terminal and the commands in its text. CI has separate steps for the blocks
-/// that build, test or start containers.
+/// Runs the README's code block for the second terminal, and the commands that are inline in its prose. CI has separate
+/// steps for the blocks that build, test or start containers.
 #[tokio::test]
 #[cfg_attr(not(has_redis), ignore = "Redis is not installed")]
 async fn the_commands_of_the_readme_work_and_print_what_it_shows() {
@@ -79,8 +79,8 @@ async fn the_commands_of_the_readme_work_and_print_what_it_shows() {
     }
 }
 
-/// The test program for the Python helper. Each language's loader takes a second, fails with the argument `fail`, and
-/// returns a value that is too large for the cache with `large`.
+/// The test program for the Python helper. In each language's program, the loader takes a second. With the argument
+/// `fail` it fails, and with `large` it returns a value that is too large for the cache.
 const PYTHON: &str = r#"
 import sys, time
 def load():

@@ -185,8 +185,8 @@ async fn gather(address: SocketAddr, count: usize) -> JoinSet<(Kind, Duration)> 
         let socket = TcpSocket::new_v4().expect("a socket");
         let from = IpAddr::from([127, 0, 1, (number % 250) as u8 + 1]);
         socket.bind(SocketAddr::new(from, 0)).expect("a port");
-        // A small receive buffer makes a client that does not read block its response early, without using megabytes of
-        // buffers.
+        // With a small receive buffer, the server's write to a client that does not read blocks early, before megabytes
+        // have been buffered.
         socket.set_recv_buffer_size(4_096).expect("a small buffer");
         let stream = socket.connect(address).await.expect("connected");
         clients.spawn(dawdle(stream, KINDS[number % KINDS.len()]));

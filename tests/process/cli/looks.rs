@@ -73,8 +73,8 @@ pub(super) fn bench(cli: &Cli<'_>) {
         // The benchmark ran for one second, plus the time of its last request.
         let least = figure("requests") * per_request / (1.5 + figure("max_us") / 1e6);
         assert!(figure("items_per_second") >= least.floor(), "{told}");
-        // Four callers were busy for a second each, so the requests' total time, at most their count times the maximum,
-        // is about four seconds.
+        // Four callers were busy for a second each, so the requests took about four seconds in total. That total cannot
+        // exceed the number of requests times the maximum latency.
         assert!(figure("max_us") * figure("requests") > 3_900_000.0, "{told}");
         assert!(
             figure("p50_us") > 0.0 && figure("p50_us") <= figure("p99_us") && figure("p99_us") <= figure("max_us"),
