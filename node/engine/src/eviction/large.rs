@@ -16,14 +16,15 @@ use crate::{
 
 /// A record is in use for this long after its last read or write.
 const IN_USE_MS: u64 = 60_000;
-/// A record that is larger than the limit divided by this number always counts as large.
+/// A record that is larger than the memory limit divided by this number always counts as large.
 const ALWAYS_LARGE_PARTS: u64 = 4;
-/// A record that is smaller than the limit divided by this number never counts as large.
+/// A record that is smaller than the memory limit divided by this number never counts as large.
 const NEVER_LARGE_PARTS: u64 = 1_000;
-/// Between those two bounds, a record is large if it has this many times the average size.
+/// A record counts as large if it exceeds this many times the average size, unless `ALWAYS_LARGE_PARTS` or
+/// `NEVER_LARGE_PARTS` decides otherwise.
 const AVERAGES: u64 = 8;
-/// A node asks other primaries for room in the background only if it holds at least this many replicated records. With
-/// this many, most of those records must be small.
+/// A node asks other primaries for room in the background only if it holds at least this many replicated records. If
+/// fewer fill its memory, they may be large records themselves.
 const REPLICAS_MIN: u64 = 64;
 
 /// Recognises the records that are large and in use.
@@ -44,7 +45,8 @@ struct Holdings {
     led_bytes: u64,
     replica_items: u64,
     replica_bytes: u64,
-    /// The replicas that a balanced node holds for each record that it leads. At least 1.
+    /// The number of replicated records that a node holds for each record that it leads, if the cluster is balanced. It
+    /// is at least 1.
     replicas_per_led: u64,
 }
 
@@ -59,7 +61,8 @@ impl LargeInUse {
         Self { bytes_max: max, small_bytes_max, used_since_ms: now.wall_ms.saturating_sub(IN_USE_MS) }
     }
 
-    /// Whether a record of this many bytes is large. One that exceeds a lowered limit is not, because it has to be evicted in any case.
+    /// Whether a record of this many bytes counts as large, and so may be protected from eviction. One that exceeds the
+    /// whole memory limit, after that was lowered, does not count, because it has to be evicted in any case.
     pub(crate) const fn is_large(self, bytes: u64) -> bool {
         self.small_bytes_max < bytes && bytes <= self.bytes_max
     }
@@ -73,9 +76,9 @@ impl LargeInUse {
 }
 
 impl Engine {
-    /// Whether replicated records crowd out the records that this node leads. That is the case if the led records, not
-    /// counting one record of size `bytes`, take less than half of the memory that they would on a balanced node.
-    /// `only` is the pool whose own limit is reached, or `None` for the node's limit.
+    /// Whether replicated records crowd out the records that this node leads. They do if the records that it leads take
+    /// less than half of the memory that they would on a balanced node. The eviction candidate, whose size is `bytes`,
+    /// is not counted. `only` is the pool whose own limit is reached, or `None` for the node's limit.
     pub(crate) fn is_crowded_by_replicas(&self, bytes: u64, only: Option<&Arc<Pool>>) -> bool {
         let held = self.holdings(only);
         2 * held.led_bytes.saturating_sub(bytes) * held.replicas_per_led < held.replica_bytes

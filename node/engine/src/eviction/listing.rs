@@ -14,20 +14,21 @@ use crate::{
 };
 
 impl Engine {
-    /// Updates the lists for one range whose role has changed. Returns false if all ranges are up to date.
+    /// Finds one range in which this node's role has changed, and adds its records to the eviction lists or removes
+    /// them. Returns false if all ranges are up to date.
     pub(crate) fn relist_one(&self) -> bool {
         self.shards.iter().any(|shard| shard.lock().relist_next(&self.shared))
     }
 }
 
 impl Shard {
-    /// Like [`Engine::relist_one`], within this shard. Empty ranges are updated along the way, but do not count as the
-    /// one range.
+    /// Like [`Engine::relist_one`], within this shard. It continues past empty ranges until it has updated one that has
+    /// records.
     fn relist_next(&mut self, shared: &Shared) -> bool {
         (0..self.parts.len()).any(|part| self.relist(shared, part) > 0)
     }
 
-    /// Updates the lists for a range if it has at most `budget` records, and deducts the records that moved from
+    /// Calls [`Shard::relist`] for a range if it has at most `budget` records, and deducts the records that moved from
     /// `budget`.
     pub(crate) fn relist_some(&mut self, shared: &Shared, part: usize, budget: &mut u64) {
         if self.parts[part].range.records() <= *budget {
@@ -35,8 +36,8 @@ impl Shard {
         }
     }
 
-    /// Lists or unlists a range's records if this node's role in it has changed. Returns the number of records that
-    /// moved.
+    /// Adds a range's records to the eviction lists and the expiry wheel if this node has become its primary, or
+    /// removes them if it no longer is. Returns the number of records that were added or removed.
     #[inline]
     pub(crate) fn relist(&mut self, shared: &Shared, part: usize) -> u64 {
         let is_listed = self.parts[part].range.may_order();
@@ -45,14 +46,15 @@ impl Shard {
 
     #[cold]
     fn change_lists(&mut self, shared: &Shared, part: usize, is_listed: bool) -> u64 {
-        // A range that is being wiped loses its records anyway, so they need not move.
+        // A range that is being wiped loses its records anyway, so do not add them to the lists or remove them here.
         if self.parts[part].range.is_wiping() {
             return 0;
         }
         let slots = self.slots_of(shared, part);
         let records = slots.len() as u64;
-        // The range is marked as listed before its records are added, and unmarked after they are removed. The node's
-        // share of a reservation thus always includes every range that has listed records.
+        // This node's share of a reservation grows with the number of ranges that are marked as listed. So set the mark
+        // before adding the records, and clear it after removing them. Otherwise a namespace could briefly appear to
+        // exceed its share.
         if is_listed {
             self.set_listed(shared, part, true);
             self.list(shared, slots);

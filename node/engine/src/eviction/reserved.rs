@@ -22,16 +22,17 @@ use crate::{
     table::{RangeState, Reserved, Shared, View},
 };
 
-/// A namespace may exceed its share by the share divided by this number.
+/// A namespace stays protected while it exceeds this node's share of its reservation by at most one part in this many.
 const SLACK_PARTS: u128 = 10;
-/// A namespace may also exceed its share by this many standard deviations of the random spread of keys over nodes. This
-/// matters when items are few or large.
+/// Keys spread over the nodes at random, so a node's part of a namespace varies. The namespace stays protected while it
+/// exceeds this node's share of its reservation by at most this many standard deviations. This matters when items are
+/// few or large.
 const SLACK_DEVIATIONS: u128 = 4;
 
 /// The namespaces that are currently protected. It allocates nothing if there are no reservations.
 #[derive(Debug, Default)]
 pub(crate) struct Protection<'a> {
-    /// Sorted by pool number.
+    /// The protected namespaces, sorted by pool number for a binary search.
     protected: Vec<&'a Reserved>,
     /// A namespace that is within its reservation but not protected, because the reservations fill half of this node.
     pub crowded_out: Option<&'a Reserved>,
@@ -120,7 +121,8 @@ impl Protection<'_> {
         };
         let shares: u128 = view.reserved.iter().map(share).sum();
         let granted = shares.min(max / 2);
-        // Even if the reservations add up to the full half of the limit, they may still exceed it by their slack.
+        // Protected namespaces normally get at most half of the limit. If their reservations take all or nearly all of
+        // that half, raise the ceiling so that they can still exceed the reservations by the usual tenth.
         let ceiling = (max / 2).max(granted + granted / SLACK_PARTS);
         let excess = |reserved: &Reserved| held(reserved) as i128 - (share(reserved) * granted / shares.max(1)) as i128;
         while sum > ceiling
@@ -133,10 +135,13 @@ impl Protection<'_> {
     }
 }
 
-/// Whether the records that this node leads of a namespace are within its share of the reservation, with slack.
+/// Whether a namespace's records in the ranges that this node leads fit into the node's share of its reservation,
+/// allowing for some slack.
 fn is_within_share(reserved: &Reserved, shared: &Shared) -> bool {
     let ranges = u128::from(shared.listed_ranges.load(Relaxed));
-    // With keys spread at random, the variance of a node's sum is at most the sum of the squares of its terms.
+    // `whole` is the cluster-wide reservation, and `led` is the amount that this node leads. `led` varies because keys
+    // spread over the nodes at random. The sum of the records' squared sizes is an upper bound on that variance; for
+    // the item limit, each size is 1.
     let is_within = |whole: u64, led: u64, variance: u64| {
         let share = (u128::from(whole) * ranges).div_ceil(1 << shared.range_bits);
         let over = u128::from(led).saturating_sub(share);

@@ -14,12 +14,13 @@ use crate::{
 /// The maximum number of slots that are examined per acquisition of a shard's lock.
 const SLOTS_PER_LOCK: u32 = 160;
 
-/// The maximum number of lock acquisitions that one write spends searching for an expired record, which covers about
-/// 250,000 slots. The bound is high because records that merely move down the expiry wheel count too, and one wheel
-/// bucket can hold many.
+/// The maximum number of lock acquisitions that one write spends searching for an expired record. That is enough for
+/// about 250,000 slots. The bound is high because the search may first have to move many unexpired records to a lower
+/// level of the expiry wheel.
 const SEARCH_ROUNDS_MAX: u32 = 1_600;
 
-/// The maximum number of evictions for one shortage of a replica. It exceeds the number of minimum-size items in 1 MiB.
+/// The maximum number of records that are evicted at once to make room for replicated records. It is enough to free 1
+/// MiB even if all items have the minimum size.
 const EVICTIONS_MAX: u32 = 16_384;
 
 /// The limit that has no room left.
@@ -57,8 +58,8 @@ impl Engine {
                 return Err(Fault::TooLarge { bytes: charge, max });
             }
         }
-        // Protected namespaces take at most slightly more than half of the node's memory, so an item of up to a third
-        // of it always fits beside them.
+        // Only a large item needs the check against reservations. Protected namespaces take at most slightly more than
+        // half of the node's memory, so an item of up to a third of that memory always fits beside them.
         let max = self.shared.total.max_bytes();
         if pool.is_in_total && max != 0 && charge > max / 3 {
             let max = max.saturating_sub(self.view.load().protection(&self.shared).bytes_beside(pool));
@@ -113,9 +114,9 @@ impl Engine {
         false
     }
 
-    /// Frees expired records, which count against a quota until they are freed. Returns whether the refused write
-    /// should be attempted again. One last attempt, tracked in `is_last`, is allowed after nothing was found, because
-    /// another thread may have freed the records first.
+    /// Frees expired records after a quota has refused a write, because they count against the quota until they are
+    /// freed. Returns whether the write should be attempted again. If nothing is found, it still allows one last
+    /// attempt and sets `is_last`, because another thread may just have freed the records.
     pub(crate) fn free_for_quota(&self, now_ms: u64, is_last: &mut bool) -> bool {
         self.free_expired(now_ms) || self.shared.next_due.get() <= now_ms || !std::mem::replace(is_last, true)
     }
@@ -153,7 +154,8 @@ impl Engine {
             shortage.space.and_then(|(namespace, backend)| view.space(namespace, backend)).map(|info| &info.pool);
         let (pool, short) = pool.map_or((&view.pools[0], FullLimit::Total), |pool| (pool, FullLimit::Pool));
         let budget = self.budget(pool, short);
-        // A shortage is the amount needed beyond the free room, so add the free room back to get the total.
+        // `shortage` says only how much is lacking beyond the room that is already free. Add that free room to get the
+        // total amount that has to fit.
         let needed =
             |lacking: u64, max: u64, used: u64| if lacking == 0 { 0 } else { lacking + max.saturating_sub(used) };
         let items = needed(shortage.items, budget.max_items(), budget.items());

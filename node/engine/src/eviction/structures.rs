@@ -20,7 +20,7 @@ use crate::{
 /// The number of records at the head of a list that are searched for a substitute victim.
 const EXAMINED_MAX: usize = 64;
 
-/// The facts about a record that decide whether it is evicted in place of another.
+/// The facts about a record that decide whether it is evicted in place of the policy's victim.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Candidate {
     space: u16,
@@ -36,8 +36,9 @@ impl Candidate {
         if self.last_use >= victim.last_use || (self.list == STRUCTURES_LIST) == (victim.list == STRUCTURES_LIST) {
             return false;
         }
-        // Policies that count uses evict new items early, so during a scan their victims are newer than most
-        // structures. Under those policies, a structure replaces the victim only if it has not been read more often.
+        // Policies that count uses evict new items early. When many keys are written once, their victims are therefore
+        // newer than most structures, and idle time alone would evict the structures instead. So under these policies,
+        // a structure replaces the victim only if it has no more reads than the victim.
         let counts_uses = !matches!(LISTS[victim.list].strategy, Strategy::Lru | Strategy::Fifo | Strategy::Ttl);
         victim.list == STRUCTURES_LIST || (self.space != victim.space && (!counts_uses || self.reads <= victim.reads))
     }

@@ -27,11 +27,11 @@ use crate::{
 
 /// The maximum number of records that are moved per acquisition of a shard's lock.
 const MOVES_PER_LOCK: usize = 256;
-/// The number of slots that are examined per lock acquisition. The current index bucket is always finished.
+/// The number of slots that are examined per lock acquisition. It may be exceeded to finish an index bucket.
 const SLOTS_PER_LOCK: usize = 240;
 /// The maximum number of records that are sorted across all shards at once. Their `Move` entries take 20 MiB.
 const TOGETHER_MAX: u64 = 500_000;
-/// The sort key of a record that was in no list when it was collected.
+/// The sort key for a record that is in no eviction list, because this node only replicates it. It sorts last.
 const LAST: (u64, u64) = (u64::MAX, u64::MAX);
 
 /// A record that has to move to another list or pool.
@@ -44,8 +44,7 @@ pub(crate) struct Move {
     list: usize,
     /// The sort key within the target list.
     order: (u64, u64),
-    /// The record's rank. Until the moves are sorted, it is the rank that the record had when it was collected.
-    /// Afterwards it is the rank that the record will get.
+    /// The record's rank in its eviction list: at first its current one, and after `assign_ranks` its new one.
     rank: u64,
     changes_list: bool,
 }
@@ -59,8 +58,9 @@ pub(crate) struct Target<'a> {
 }
 
 impl Engine {
-    /// Switches a space to its new config. Its records move at once if there are at most `may_move` of them, and are
-    /// deducted from `may_move`.
+    /// Switches a space to its new config. If the space has at most `may_move` records, they can move to their new
+    /// eviction lists at once, and their number is deducted from `may_move`. Otherwise they are left to
+    /// [`Engine::finish_switches`].
     pub(crate) fn switch(&self, known: &SpaceInfo, info: &Arc<SpaceInfo>, may_move: &mut u64) {
         for shard in &self.shards {
             shard.lock().space(&self.shared, info).strategy = info.config.strategy;
@@ -96,7 +96,7 @@ impl Engine {
         loop {
             let next = self.switches.lock().pop_front();
             let Some(switch) = next else { return };
-            // The number of a removed space may have been reused.
+            // Skip a space that has been removed, because its number may now belong to another space.
             if !switch.info.is_removed() {
                 self.move_records(&switch);
             }
@@ -123,7 +123,8 @@ impl Engine {
         }
     }
 
-    /// Collects the records in `shards` that have to move, in the order in which they will move.
+    /// Collects the records in `shards` that have to change their eviction list or pool, in the order in which they
+    /// will move.
     pub(crate) fn collect_all(&self, shards: Range<usize>, target: Target<'_>) -> Vec<Move> {
         let mut moves: Vec<Move> = shards.flat_map(|shard| self.collect_moves(shard, target)).collect();
         assign_ranks(&mut moves);
@@ -179,8 +180,8 @@ impl Engine {
     }
 }
 
-/// Sorts the moves by rank. Before that, the records that change lists exchange their ranks among themselves, so that
-/// the ranks follow the order of the new list.
+/// Gives the records that change lists their new ranks, and then sorts all moves by rank. Those records reuse the ranks
+/// that they already have, redistributed among them in the order of the new list.
 fn assign_ranks(moves: &mut [Move]) {
     moves.sort_unstable_by_key(|record| (!record.changes_list, record.list, record.order));
     let changed = moves.partition_point(|record| record.changes_list);
@@ -198,7 +199,7 @@ impl Target<'_> {
         list_for(slot.block(), slot.deadline_ms() != 0, self.info.strategy(slot.block().strategy()))
     }
 
-    /// Whether a listed record has to move.
+    /// Whether a record in an eviction list has to be reinserted, because its list, pool or LFU aging mode changes.
     fn must_move(self, space: &Space, slot: &Slot) -> bool {
         let list = self.list(slot);
         let is_lfu = list == list_of(Strategy::Lfu);
@@ -210,15 +211,15 @@ impl Shard {
     /// Assigns a new pool to a space. Its records count towards the old pool, and are evicted from it, until they are
     /// moved. This happens at most once, when a namespace gets its own config or a reservation.
     pub(crate) fn change_pool(&mut self, shared: &Shared, info: &SpaceInfo) {
-        // Create the space if it is missing. Otherwise a write that started with the old view would create it in the
-        // old pool.
+        // Create the space in this shard if it is missing. Otherwise a write that started with the old view could
+        // create it later, with the old pool.
         let space = self.space(shared, info);
         debug_assert!(space.former_pool.is_none());
         let former = std::mem::replace(&mut space.pool, info.pool.clone());
         space.former_pool = (space.index.len() > 0).then_some(former);
     }
 
-    /// Transfers the charge of an unlisted record to its space's new pool.
+    /// Transfers a record's charge to its space's new pool. The record must not be in an eviction list.
     fn follow_space(&mut self, shared: &Shared, at: u32) {
         let slot = self.slots.get_mut(at);
         let space = self.spaces[usize::from(slot.space)].as_ref().expect("a used slot's space is there");
@@ -243,7 +244,7 @@ impl Shard {
         target: Target<'_>,
         moves: &mut Vec<Move>,
     ) -> Option<u64> {
-        // The number of a removed space may have been reused.
+        // Stop if the space has been removed, because its number may now belong to another space.
         if target.info.is_removed() {
             return None;
         }
@@ -259,8 +260,8 @@ impl Shard {
                 let pool_change =
                     Move { shard: number, at, hash, list, order: LAST, rank: u64::MAX, changes_list: false };
                 if !self.parts[self.part_index(shared, slot.hash)].is_listed {
-                    // Replicated records change pools last, so that records which this node cannot evict do not fill
-                    // the new limit first.
+                    // This node only replicates the record and cannot evict it. Move it to the new pool last, so that
+                    // such records do not fill that pool's limit before the evictable ones arrive.
                     moves.extend(space.is_in_former_pool(slot).then_some(pool_change));
                 } else if target.must_move(space, slot) {
                     let (order, rank) = (entry_order(list, &self.slots, at), self.slots.rank(at));
@@ -278,8 +279,8 @@ impl Shard {
     /// accessed or changed since it was collected.
     fn move_one(&mut self, shared: &Shared, record: &Move, target: Target<'_>) -> bool {
         let Some(list) = self.target_of(shared, record, target) else { return true };
-        // A record that only changes pools is ordered by its current place in the list, so an access invalidates its
-        // sort key too.
+        // Decide whether an access since the record was collected makes its planned position obsolete. It does if the
+        // target list is sorted by last access, or if the record only changes pools and so keeps its place in the list.
         let is_ordered = LISTS[list].enters_by_use || list == self.slots.get(record.at).list();
         let is_collected = list == record.list && record.order != LAST;
         if !is_collected || (is_ordered && entry_order(list, &self.slots, record.at) != record.order) {
@@ -289,8 +290,8 @@ impl Shard {
         true
     }
 
-    /// Returns a record's target list, or `None` if it has been removed or is already in place. An unlisted record only
-    /// has its charge transferred to the new pool.
+    /// Returns a record's target list, or `None` if it has been removed or is already in place. For a record that is in
+    /// no eviction list, it transfers the charge to the new pool and returns `None`.
     fn target_of(&mut self, shared: &Shared, record: &Move, target: Target<'_>) -> Option<usize> {
         let slot = self.slots.live(record.at)?;
         if slot.hash != record.hash || slot.space != target.info.number || target.info.is_removed() {
@@ -304,8 +305,8 @@ impl Shard {
         target.must_move(space, slot).then(|| target.list(slot))
     }
 
-    /// Moves a record into `list`. If a later config change is pending, that switch will move it again in the right
-    /// order.
+    /// Moves a record into `list`, and into its space's new pool if it has one. If another config change is already
+    /// pending, the record may be moved again when that change is processed.
     fn move_to(&mut self, shared: &Shared, at: u32, (list, rank): (usize, u64)) {
         let charge = self.delist(shared, at);
         self.follow_space(shared, at);

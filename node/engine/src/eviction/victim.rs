@@ -43,11 +43,13 @@ struct EvictionContext<'a> {
     now_ms: u64,
     /// The hash of the record for which room is being made, which must not be evicted.
     protected_hash: Option<u64>,
-    /// The pools in which a substitute for the victim may be found. Empty when the victim is a substitute itself.
+    /// The pools that are searched for a record that has been idle longer and should be evicted instead of the policy's
+    /// victim (see `structures.rs`). Empty if no such search is wanted.
     pools: &'a [Arc<Pool>],
-    /// The structure without a TTL that has been idle longest in these pools.
+    /// The structure without a TTL that has been idle longest in `pools`. It may be evicted instead of the victim.
     idlest: Option<Located<'a>>,
-    /// Matches the large records that are skipped while replicas crowd this node.
+    /// Recognises large records that are in use. They are not evicted while replicated records take too much of this
+    /// node's memory (see `large.rs`).
     large: LargeInUse,
     /// The pool whose own limit is reached. `None` stands for the node's limit.
     only: Option<&'a Arc<Pool>>,
@@ -70,8 +72,8 @@ impl Engine {
 
     fn evict_from(&self, pools: &[Arc<Pool>], budget: &Budget, context: EvictionContext<'_>) -> bool {
         let (idlest, is_large_in_use) = self.idlest_structure(pools, context).unzip();
-        // If the least recently used structure is a large one that was used within the last minute, all structures are
-        // in use. Their eviction list is then tried last, even if it is the fullest.
+        // If even the least recently used structure is large and in use, all other structures are in use too. So evict
+        // from the list of structures last, even if it is the fullest.
         let are_structures_last = is_large_in_use == Some(true);
         let context = EvictionContext { pools, idlest: idlest.filter(|_| !are_structures_last), ..context };
         let mut without = [false; POOL_LISTS];
@@ -98,8 +100,8 @@ impl Engine {
         let queue = queues_of(STRUCTURES_LIST).start;
         let (pool, number) = lowest(pools, queue)?;
         let shard = self.shards[number].lock();
-        // A write moves its own record to the end of the list before it evicts. So if that protected record is first,
-        // the list has no other record.
+        // Ignore the record for which room is being made. Its write has already moved it to the end of the list, so if
+        // it is also first, the list has no other candidate.
         let first = shard
             .lists
             .first(pool, (STRUCTURES_LIST, queue))
@@ -124,7 +126,7 @@ impl Engine {
         let mut queue = queue_of(list, items);
         for spared in 0..=SPARED_MAX {
             let Some((pool, number)) = lowest(pools, queue) else {
-                // The queue is empty now: its records were moved to another queue or removed.
+                // The chosen queue has become empty, because its records were moved or removed. Choose a queue again.
                 let next = queue_of(list, items);
                 if next == queue {
                     return Some(false);
@@ -182,7 +184,8 @@ impl Engine {
         Some(false)
     }
 
-    /// Evicts another record because a transaction holds the first one: the next in its shard, or else the first of another shard.
+    /// Evicts another record when a transaction holds the policy's victim. It tries the next record in the same shard,
+    /// and then the first records of the other shards.
     #[cold]
     fn evict_past_held(&self, pool: &Pool, number: usize, queue: (usize, usize), context: EvictionContext<'_>) -> bool {
         (number..self.shards.len()).chain(0..number).any(|number| {
@@ -234,7 +237,8 @@ impl Engine {
         self.evict_first(self.shards[number].lock(), pool, queue, context)
     }
 
-    /// Evicts the first record of a queue that can be removed now, or its substitute. Returns false if there is none.
+    /// Evicts the first record of a queue that can be removed now, or a record that has been idle longer and takes its
+    /// place (see `structures.rs`). Returns false if there is none.
     fn evict_first(
         &self,
         mut shard: MutexGuard<'_, Shard>,
@@ -242,7 +246,7 @@ impl Engine {
         (list, queue): (usize, usize),
         context: EvictionContext<'_>,
     ) -> bool {
-        // Other threads may have emptied the queue since its rank was read, in which case they have made room.
+        // Other threads may have emptied the queue since it was chosen. They have then made room, so report success.
         let Some(first) = shard.lists.first(pool, (list, queue)) else { return true };
         let after = |at: &u32| shard.lists.after(&shard.slots, pool, *at);
         let victims = std::iter::successors(Some(first), after).take(VICTIMS_MAX);
@@ -254,8 +258,8 @@ impl Engine {
         if is_protected(&at) {
             match victims.next() {
                 Some(next) => at = next,
-                // This call is only searching for a substitute victim. It can give up, because the caller can still
-                // evict the original victim.
+                // The only candidate here is the record for which room is being made. An empty `pools` means that this
+                // call is itself trying an alternative victim, so leave further attempts to the caller.
                 None if context.pools.is_empty() => return false,
                 None => {
                     let number = self.shard_number(shard.slots.get(at).hash);

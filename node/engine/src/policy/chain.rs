@@ -8,13 +8,13 @@ use crate::records::{NIL, Slab};
 pub(crate) struct Chain {
     head: u32,
     tail: u32,
-    /// The rank of `head`, cached so that publishing it reads no slot.
+    /// The rank of `head`. It is cached, so that reporting it to the pool after every change needs no slot read.
     head_rank: u64,
     /// An upper bound on all ranks, so that appending a higher rank need not read the rank of `tail`.
     highest: u64,
     len: u64,
-    /// The item that was last inserted in the middle. Records that move between lists arrive in ascending order, so the
-    /// next search for a position starts here.
+    /// The item that was last inserted in the middle of the list, where the next search for a position starts. That
+    /// search is usually short, because records that move between lists arrive in ascending order of rank.
     finger: u32,
 }
 
@@ -49,7 +49,8 @@ impl Chain {
         let is_before = |other: u32| slots.rank(other) <= rank;
         let has_finger = self.finger != NIL && is_before(self.finger);
         let mut next = if has_finger { slots.list_next(self.finger) } else { self.head };
-        // Search from both ends in turn, because items may have been appended since the last search.
+        // Search forwards from `next` and backwards from the tail in turn. The position may be near either, because
+        // items may have been appended since the last search.
         let mut last = self.tail;
         while is_before(next) {
             let before = slots.list_prev(last);
@@ -74,8 +75,9 @@ impl Chain {
         self.len += 1;
     }
 
-    /// Moves an item to the position of its new rank, normally the end. An item that already has a later rank stays,
-    /// which can happen because a batch of reads reserves its ticks before it locks the shards.
+    /// Moves an item to the position of its new rank, normally the end. Does nothing if its current rank is higher.
+    /// That can happen because a batch of reads takes its ticks before it locks the shards, so a later access may get
+    /// there first.
     pub(super) fn move_back(&mut self, slots: &mut Slab, at: u32, rank: u64) {
         if rank < slots.rank(at) {
             return;
@@ -128,7 +130,7 @@ impl Chain {
         self.head_rank
     }
 
-    /// Returns the first item's rank as a [`Rank`], for queues that order by ticks alone.
+    /// Returns the first item's rank as a [`Rank`], for policies whose only sort key is the tick.
     pub(super) fn rank(&self) -> Rank {
         if self.len == 0 { Rank::NONE } else { Rank { major: 0, minor: self.head_rank } }
     }
@@ -146,7 +148,7 @@ mod tests {
     use crate::records::block::Block;
 
     proptest! {
-        /// Ranks arrive in random order, some of them twice, and items are removed in between.
+        /// The list stays sorted when items are inserted with random, sometimes equal ranks, and removed in between.
         #[test]
         fn items_are_in_ascending_order_of_their_ranks(steps in prop::collection::vec((0..60u64, 0..4u8), 0..200)) {
             let (mut slots, mut chain, mut expected) = (Slab::new(), Chain::default(), Vec::<(u64, u32)>::new());

@@ -12,7 +12,7 @@ use super::ghost::Ghosts;
 /// Fields are named for the policies that use them.
 #[derive(Debug, Default)]
 pub(crate) struct Common {
-    /// SIEVE: the hand's current round.
+    /// SIEVE: the number of the pass that the eviction hand is currently making over the pool's items.
     pub round: AtomicU64,
     /// S3-FIFO: the number of items in the small queue, over all shards.
     pub small_items: AtomicU64,
@@ -43,12 +43,14 @@ impl Common {
         }
     }
 
-    /// LFU: returns the age that is added to the priority of an item accessed now.
+    /// LFU: returns the pool's age, which dynamic aging adds to the priority of an item that is accessed now. It is 0
+    /// while aging is off.
     pub(super) fn lfu_age(&self) -> u64 {
         if self.lfu_ages.load(Relaxed) { self.lfu_age.load(Relaxed) } else { 0 }
     }
 
-    /// S3-FIFO: whether the small queue has reached a tenth of the item limit before the first eviction.
+    /// S3-FIFO: whether new items bypass the small queue. They do if it holds a tenth of the item limit and nothing has
+    /// been evicted yet.
     pub(super) fn small_is_full(&self) -> bool {
         let max = self.max_items.load(Relaxed);
         max != 0 && !self.has_evicted.load(Relaxed) && self.small_items.load(Relaxed) >= max / 10

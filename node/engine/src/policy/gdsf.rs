@@ -17,11 +17,12 @@ use super::{
 };
 use crate::records::{Slab, charge};
 
-/// The access count saturates at this value, which is also its bit mask.
+/// The highest access count that is kept for an item. It is also the mask for that count in the slot's mark.
 const USES: u8 = 15;
-/// The mark bit for an item that was accessed since it was last positioned.
+/// The bit in a slot's mark that says that the item was accessed since its priority was last computed.
 const USED: u8 = USES + 1;
-/// The priority of a one-byte item with one access. It is large enough that the largest item's priority is not zero.
+/// The fixed-point scale of priorities: that of a one-byte item with one access. It is large enough that even the
+/// largest item's priority does not round to zero.
 const ONE: u64 = 1 << 26;
 
 /// The GDSF eviction policy.

@@ -8,14 +8,14 @@ use super::column::Column;
 
 /// The number of hash tables that the ghosts are split over, so that a resize copies only a small part of them.
 const TABLES: usize = 256;
-/// The maximum number of ghosts that are set aside for writes that are waiting for room.
+/// The maximum number of hashes that [`Ghosts::expect`] keeps outside the queue at one time.
 const EXPECTED_MAX: usize = 64;
 
 /// A bounded FIFO of hashes, with lookup and removal in constant time.
 #[derive(Debug, Default)]
 pub(crate) struct Ghosts {
-    /// Maps hashes to entry numbers, which start at 1. The hashes themselves are stored only in `by_number`. Allocated
-    /// on first use.
+    /// Maps each hash to its entry's index in `by_number`, starting at 1. To save memory, the tables store only that
+    /// index, not the hash. They are allocated on first use.
     numbers: Vec<HashTable<u32>>,
     by_number: Column<Ghost>,
     /// The entry numbers of the two ends of the list, or 0 if it is empty.
@@ -25,7 +25,8 @@ pub(crate) struct Ghosts {
     /// The highest entry number used so far. `free` is the head of the list of reusable numbers.
     highest: u32,
     free: u32,
-    /// Ghosts that were set aside for writes that are waiting for room.
+    /// Hashes whose keys are about to be written again. They are kept outside the queue, so that the evictions that
+    /// make room for those writes cannot push them out.
     expected: VecDeque<u64>,
 }
 
@@ -34,7 +35,7 @@ pub(crate) struct Ghosts {
 struct Ghost {
     hash: u64,
     older: u32,
-    /// In a free entry, this links to the next free one.
+    /// The number of the next newer entry or, if this entry is free, of the next free one.
     newer: u32,
 }
 
@@ -59,7 +60,8 @@ impl Ghosts {
         self.len += 1;
     }
 
-    /// Sets a ghost aside for an imminent [`Ghosts::take`], so that evictions in the meantime do not displace it.
+    /// If the hash is in the queue, keeps it aside until [`Ghosts::take`] is called for it, so that hashes that are
+    /// added meanwhile cannot push it out.
     pub(super) fn expect(&mut self, hash: u64) {
         if self.remove(hash) {
             self.expected.truncate(EXPECTED_MAX - 1);

@@ -56,8 +56,9 @@ impl Lists {
         }
     }
 
-    /// Prepares an item for a change of its deadline or of its list. `next` is the list that it will be in afterwards,
-    /// and `pool_charge` holds its charge before the change. [`Lists::renew`] must follow.
+    /// Prepares an item for a change of its deadline or of its eviction list. `next` is the list that the item will be
+    /// in afterwards, and `pool_charge` holds the item's charge before the change. Call [`Lists::renew`] after the
+    /// change.
     pub(crate) fn prepare(&mut self, slots: &mut Slab, pool_charge: PoolCharge<'_>, at: u32, next: usize) {
         let list = slots.get(at).list();
         if list == next {
@@ -67,8 +68,8 @@ impl Lists {
         }
     }
 
-    /// Updates an item after its value, deadline or list has changed. It must have been touched and
-    /// [prepared](Lists::prepare). `was` is its previous charge.
+    /// Updates an item's position and byte count after its value, deadline or list has changed. [`Lists::touch`] and
+    /// [`Lists::prepare`] must have been called before the change. `was` is the item's previous charge.
     pub(crate) fn renew(
         &mut self,
         slots: &mut Slab,
@@ -101,8 +102,8 @@ impl Lists {
         pool.publish(shard, list, policy, |held| held - bytes);
         pool.count_listed(list, Some(bytes), None);
         if passes && LISTS[list].has_hand {
-            // SIEVE: the removed item may have been the last one ahead of the hand, in which case the hand's next round
-            // begins.
+            // SIEVE: the removal has moved this shard's hand out of its round. If no other shard has items left in that
+            // round either, advance the pool to the next round.
             let round = pool.lowest(queues_of(list).start).map_or(0, |(_, rank)| rank.major);
             pool.common.round.fetch_max(round, Relaxed);
         }

@@ -58,9 +58,10 @@ pub(crate) struct List {
     queues: usize,
     /// Chooses the queue to evict from, given the length of each.
     next_queue: fn([u64; 3]) -> usize,
-    /// Whether ranks are comparable with those of the same list in other pools.
+    /// Whether this list's ranks can be compared across pools, so that several pools can share one eviction order.
     pub ranks_comparable: bool,
-    /// Whether items that are added in bulk are ordered by last access. Otherwise they are ordered by creation time.
+    /// Whether items that join the list in bulk, after a failover or a config change, are sorted by last access.
+    /// Otherwise they are sorted by creation time.
     pub enters_by_use: bool,
     /// Whether the victim is chosen by a clock hand that sweeps all shards in rounds, as in SIEVE.
     pub has_hand: bool,
@@ -93,10 +94,10 @@ const _: () = assert!(LISTS.len() <= LISTS_MAX, "a slot has no room for the numb
 /// The number of lists in a pool. This and [`QUEUES`] are literals because array types depend on them; deriving them
 /// from [`LISTS`] would cause a cycle in optimised builds.
 pub(crate) const POOL_LISTS: usize = 10;
-/// The list of records without a cached value.
+/// The index in [`LISTS`] of the list for write-through and write-behind records whose value is not cached.
 pub(crate) const UNCACHED: usize = POOL_LISTS - 2;
-/// The list of structures without a TTL. They often index other items, such as those of a tag; see
-/// `eviction/structures.rs`.
+/// The index in [`LISTS`] of the list for structures without a TTL. They are kept apart because they often index other
+/// items and should outlive them; see `eviction/structures.rs`.
 pub(crate) const STRUCTURES_LIST: usize = POOL_LISTS - 1;
 /// The total number of queues in a pool's lists.
 pub(crate) const QUEUES: usize = 13;
@@ -166,7 +167,8 @@ pub(crate) fn queue_of(list: usize, items: impl Fn(usize) -> u64) -> usize {
     queues.start + (LISTS[list].next_queue)([0, 1, 2].map(held))
 }
 
-/// Returns the queue whose first item a [contending](order::Verdict::Contends) item is compared with.
+/// For W-TinyLFU's admission test: returns the queue whose first item is evicted if the
+/// [contending](order::Verdict::Contends) item was used more often.
 pub(crate) fn rival_of(list: usize, items: impl Fn(usize) -> u64) -> usize {
     let first = queues_of(list).start;
     first + w_tinylfu::rival_queue(items(first + 1))

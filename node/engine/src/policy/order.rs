@@ -12,7 +12,8 @@ pub(crate) enum Verdict {
     Victim(u32),
     /// The item was spared, and another one is first now.
     Spared,
-    /// Evict either this item or the first of a rival queue, whichever was used less often.
+    /// The item must pass an admission test: it is compared with the first item of another queue, and whichever was
+    /// used less often is evicted.
     Contends {
         /// The item's estimated recent access count.
         uses: u64,
@@ -33,9 +34,9 @@ pub(crate) trait Policy: Send + std::fmt::Debug {
     /// Called before an item's deadline changes. [`Policy::renew`] follows.
     fn prepare(&mut self, _slots: &mut Slab, _at: u32) {}
 
-    /// Called after a touched item's value or deadline has changed. `is_new` is true for an overwrite, and false for an
-    /// increment or a TTL change. Returns whether this call or [`Policy::prepare`] may have changed a queue's first
-    /// item or length.
+    /// Called after an item's value or deadline has changed; [`Policy::touch`] has already recorded the access.
+    /// `is_new` is true for an overwrite, and false for an increment or a TTL change. Returns whether this call or
+    /// [`Policy::prepare`] may have changed a queue's first item or length.
     fn renew(&mut self, _slots: &mut Slab, _common: &Common, _at: u32, _tick: u64, _is_new: bool) -> bool {
         false
     }
@@ -43,8 +44,8 @@ pub(crate) trait Policy: Send + std::fmt::Debug {
     /// Removes an item.
     fn remove(&mut self, slots: &mut Slab, common: &Common, at: u32);
 
-    /// Returns the queue if it is a plain [`Chain`]. Policies with other data structures override the following methods
-    /// instead.
+    /// Returns the queue if it is a plain [`Chain`]. A policy with another data structure returns `None`, and overrides
+    /// the methods below whose defaults read the chain.
     fn chain(&self, _queue: usize) -> Option<&Chain> {
         None
     }

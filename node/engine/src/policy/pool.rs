@@ -21,19 +21,22 @@ pub(crate) struct Pool {
     pub is_in_total: bool,
     /// The policy state that spans shards.
     pub common: Common,
-    /// The list of the configured strategy. Written when the config changes, and read when a victim is chosen.
+    /// The index of the eviction list that the configured strategy uses. Written when the config changes, and read when
+    /// a victim is chosen.
     list: AtomicUsize,
     /// For each list, the number of shards in which it is not empty. Written under the shard locks.
     open: [AtomicUsize; POOL_LISTS],
-    /// The rank of the first item, by queue and shard, or `Rank::NONE` if there is none. The ranks are contiguous
-    /// because each eviction reads those of all shards, and they rarely change otherwise. Written under the shard's
-    /// lock. A reader may see a torn rank, and then picks a victim that is not quite the first.
+    /// The rank of each queue's first item in each shard, or `Rank::NONE` if there is none. One queue's ranks are
+    /// adjacent in memory, because every eviction reads them all. Each is written under its shard's lock but read
+    /// without it. A torn read only selects a victim that is not quite the first.
     firsts: [Box<[First]>; QUEUES],
     shards: Box<[Published]>,
-    /// False for shared pools, and for a pool that exists only because of a reservation. Written when the config changes.
+    /// Whether a namespace's own config sets this pool's limits. False for pools that namespaces share, and for a pool
+    /// that exists only because of a reservation. Written when the config changes.
     has_own_limits: AtomicBool,
-    /// Maintained only for the pools of single namespaces in memory. Written under the shard locks, so a reader may see
-    /// an inconsistent mix.
+    /// The totals of the records in this pool's lists, for comparing them with a reservation. They are kept only if the
+    /// pool belongs to one namespace and stores its values in memory. They are read without a lock, so they may be from
+    /// slightly different moments.
     listed: Listed<AtomicU64>,
 }
 
@@ -110,8 +113,8 @@ impl Pool {
         self.has_own_limits.load(Relaxed)
     }
 
-    /// Updates the sums over listed records after a record's charge has changed. `before` is `None` if the record is
-    /// entering the list, and `after` is `None` if it is leaving.
+    /// Updates the pool's [`Listed`] totals after a record's charge has changed from `before` to `after`. `before` is
+    /// `None` if the record is entering the list, and `after` is `None` if it is leaving.
     #[inline]
     pub(crate) fn count_listed(&self, list: usize, before: Option<u64>, after: Option<u64>) {
         if self.budget.is_none() || !self.is_in_total {
@@ -168,7 +171,8 @@ impl Pool {
         self.open[list].load(Relaxed) > 0
     }
 
-    /// Publishes a shard's first ranks and queue lengths for a list, and updates its byte count with `bytes`.
+    /// Publishes the length and first rank of each queue in a shard's part of a list, so that victims can be chosen
+    /// without locking every shard. `bytes` maps that part's old byte count to its new one.
     pub(crate) fn publish(&self, shard: usize, list: usize, policy: &dyn Policy, bytes: impl Fn(u64) -> u64) {
         let held = &self.shards[shard].bytes[list];
         held.store(bytes(held.load(Relaxed)), Relaxed);

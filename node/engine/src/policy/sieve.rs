@@ -25,7 +25,7 @@ pub(super) struct Sieve {
     /// The item in this shard that the hand reaches next.
     hand: u32,
     hand_rank: u64,
-    /// The round in which the hand reaches that item.
+    /// The number of the pass over the pool's items in which the hand will reach the item in `hand`.
     round: u64,
 }
 
@@ -57,8 +57,9 @@ impl Policy for Sieve {
         let was_empty = self.items.len() == 0;
         self.items.push(slots, at, tick);
         let round = common.round.load(Relaxed);
-        // An item that comes from another list can be older than the item that the hand would reach next. The hand then
-        // moves to the inserted item.
+        // Point this shard's hand at the new item if that is now the next to be examined. It is if the shard was empty,
+        // if the hand has passed all other items in this round, or if the item comes from another list and is older
+        // than the one at the hand.
         if was_empty || self.round > round || tick < self.hand_rank {
             self.meet(slots, at, round);
         }

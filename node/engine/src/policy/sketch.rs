@@ -25,8 +25,8 @@ impl Sketch {
     /// Grows the table to at least `items` words, keeping all counts.
     pub(super) fn fit(&mut self, items: usize) {
         while self.words.len() < items {
-            // After doubling, a counter's index is either its old one or that plus the old length, so duplicating the
-            // table keeps every count.
+            // Doubling the table adds one bit to each word index, so a hash now maps either to its old word or to the
+            // same word in the new half. Copying the table into that half therefore keeps every count.
             self.words.extend_from_within(..);
         }
     }
@@ -45,7 +45,7 @@ impl Sketch {
         }
     }
 
-    /// Returns the estimated access count. Apart from saturation and halving, it is rarely too low.
+    /// Returns the estimated number of recent accesses, at most 15. Hash collisions can make it too high.
     pub(super) fn uses(&self, hash: u64) -> u64 {
         let counts = places(hash, self.words.len()).map(|(word, shift)| (self.words[word] >> shift) & COUNT_MAX);
         counts.min().unwrap_or(0)

@@ -34,7 +34,8 @@ impl Major for Deadlines {
 pub(super) struct Treap<M> {
     pub(super) major: M,
     root: u32,
-    /// The first item and its rank, cached so that publishing them reads no slot.
+    /// The first item's rank and slot. They are cached, so that reporting the rank to the pool after every change needs
+    /// no slot read.
     first: Option<(Rank, u32)>,
     len: u64,
 }
@@ -77,7 +78,8 @@ impl<M: Major> Treap<M> {
             next = self.get(slots, link);
         }
         self.set(slots, link, at);
-        // Split the displaced subtree by the new item's key, into its left and right children.
+        // The new item has taken the place of the subtree at `next`. Split that subtree: lower keys become the item's
+        // left subtree, and higher keys its right one.
         let (mut lower, mut higher) = (Link::Left(at), Link::Right(at));
         while next != NIL {
             if self.key(slots, next) < mine {

@@ -17,7 +17,7 @@ use super::{
 };
 use crate::records::Slab;
 
-/// The window holds the number of items divided by this.
+/// The window, the queue that new items enter, holds one in this many of all items.
 const WINDOW: u64 = 100;
 const IN_WINDOW: u8 = 0;
 const ON_PROBATION: u8 = 1;
@@ -26,7 +26,7 @@ const PROTECTED: u8 = 2;
 /// The W-TinyLFU eviction policy.
 #[derive(Debug, Default)]
 pub(super) struct WTinyLfu {
-    /// Indexed by the mark in the items' slots: window, probation and protected.
+    /// The window, probation and protected queues, in that order. An item's slot stores its queue's index as its mark.
     queues: [Chain; 3],
     sketch: Sketch,
 }

@@ -122,7 +122,7 @@ impl Block {
         Self::finished(self.head(), [&self.0.bytes()[..self.value_at()], &[], &[]], form, value)
     }
 
-    /// Builds a block from the parts that precede the value, followed by the stub, if any, and the value.
+    /// Builds a block by concatenating the three given parts, the stub if `form` has one, and the value.
     #[inline(always)]
     fn finished(mut head: Head, [key, metadata, more]: [&[u8]; 3], form: Form, value: &[u8]) -> Self {
         head.0[0] &= !(HAS_ROW | IS_SEALED | IS_PACKED);
@@ -371,8 +371,8 @@ impl Block {
     }
 }
 
-/// Derives the form bits of a JSON value from its first byte. Neither a stub nor a sealed value can start like JSON
-/// text.
+/// Derives the `HAS_ROW` and `IS_SEALED` flags from the stored bytes of a JSON value. That is possible because neither
+/// a stub nor a sealed value can start like JSON text.
 #[inline]
 fn form_of_json(value: &[u8]) -> u64 {
     let row = stub::read(value).map_or(0, |_| HAS_ROW);

@@ -90,7 +90,7 @@ impl Budget {
         self.bytes.fetch_add(bytes, Relaxed);
     }
 
-    /// Whether the item limit is proportionally nearer than the byte limit.
+    /// Whether a larger fraction of the item limit is in use than of the byte limit.
     pub(crate) fn is_bound_by_items(&self) -> bool {
         let (items, bytes) = (u128::from(self.max_items()), u128::from(self.max_bytes()));
         items != 0 && (bytes == 0 || u128::from(self.items()) * bytes >= u128::from(self.bytes()) * items)
@@ -103,7 +103,7 @@ impl Budget {
 }
 
 fn add(counter: &AtomicU64, amount: u64, max: u64) -> bool {
-    // A write that does not grow is allowed even over the limit.
+    // A write that needs no additional room is allowed even if usage is already over the limit.
     if amount == 0 {
         return true;
     }

@@ -31,8 +31,8 @@ fn with_parts(block: &Block) -> u64 {
     let tags = block.each_tag().count() as u64;
     let bytes = (BLOCK_HEAD_BYTES + block.own_bytes()) as u64;
     // A value that only an external backend holds is charged as if it were in memory. The limits then bound the backend
-    // too, and a record's charge does not depend on its form. For write-through and write-behind items, only the cached
-    // value is charged.
+    // too, and the charge stays the same when a stub replaces the value. Write-through and write-behind items are the
+    // exception: their value is charged only while it is cached.
     let elsewhere = block.absent().filter(|_| !block.is_in_tiers());
     let whole = elsewhere.map_or(0, |stub| bytes - STUB_BYTES as u64 + stub.size);
     let members = block.tree().map_or(0, |structure| size_class(STRUCTURE_BYTES) + structure.bytes());

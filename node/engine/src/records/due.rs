@@ -9,12 +9,12 @@ use super::atomic::{
     Ordering::{Acquire, Relaxed, Release},
 };
 
-/// The earliest time at which any shard has work due. Most accesses are relaxed, because the shard locks order the
-/// updates for each shard.
+/// The earliest time at which a record may expire in any shard. Most accesses are relaxed, because the shard locks
+/// order the updates for each shard.
 #[derive(Debug)]
 pub(crate) struct NextDue {
     time_ms: AtomicU64,
-    /// The number of sweeps in progress, during which `time_ms` may be too high.
+    /// The number of expiry sweeps in progress. While one runs, `time_ms` may be later than the true next expiry.
     sweeps: AtomicU64,
 }
 
@@ -37,9 +37,10 @@ impl NextDue {
         }
     }
 
-    /// Starts a sweep by resetting the time; the sweep then lowers it to each shard's next deadline. No deadline is
-    /// lost: the sweep sees an insertion that precedes its visit to the shard, and a later insertion lowers the time
-    /// itself.
+    /// Starts an expiry sweep by resetting the time to "never". The sweep then lowers it to each shard's next deadline.
+    ///
+    /// A deadline that is added concurrently is not lost. If it is added before the sweep visits its shard, the sweep
+    /// sees it. If it is added afterwards, its writer lowers the time.
     pub(crate) fn begin_sweep(&self) {
         self.sweeps.fetch_add(1, Relaxed);
         self.time_ms.store(u64::MAX, Release);
@@ -50,8 +51,10 @@ impl NextDue {
         self.sweeps.fetch_sub(1, Release);
     }
 
-    /// Returns false only if nothing is due, even while another thread sweeps. If the first load sees the time that a
-    /// sweep has reset, the later loads see either that the sweep is still running or the time that it has computed.
+    /// Returns whether a record may have expired by `now_ms`. It never misses one, even during another thread's sweep.
+    ///
+    /// A sweep resets the time, so the first load alone could miss an expiry. In that case, either the second load sees
+    /// that the sweep is still running, or the third sees the time that the sweep has computed.
     pub(crate) fn may_be_due(&self, now_ms: u64) -> bool {
         self.time_ms.load(Acquire) <= now_ms || self.sweeps.load(Acquire) > 0 || self.get() <= now_ms
     }

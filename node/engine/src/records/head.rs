@@ -6,16 +6,17 @@ use ringhold_model::{Epoch, Version, config::Strategy, structure::Structure, val
 
 pub(super) const LOW_48: u64 = (1 << 48) - 1;
 const LOW_40: u64 = (1 << 40) - 1;
-/// Flag bits above the epoch in the first word: the record has a stub, and its in-memory value is sealed.
+/// Two flags in the header's first word. `HAS_ROW` says that the record has a stub, and `IS_SEALED` that its in-memory
+/// value is sealed.
 pub(super) const HAS_ROW: u64 = 1 << 40;
 pub(super) const IS_SEALED: u64 = 1 << 41;
-/// The position of the kind's two high bits in the first word.
+/// The bit offset, in the header's first word, of the two high bits of the value's [`Kind`].
 const KIND_AT: u32 = 42;
 /// The item has a stale window, whose length is stored after the tags.
 pub(super) const HAS_STALE_WINDOW: u64 = 1 << 44;
 /// The members of a small structure are packed in place of the value. This bit is never sent to other nodes.
 pub(super) const IS_PACKED: u64 = 1 << 45;
-/// The bits that are clear in every head that nodes exchange.
+/// The bits of the first word that must be zero in a header that is sent to another node.
 pub(super) const FREE: u64 = 0xe << 44;
 /// The size of the encoded stale window. Five bytes of milliseconds last for 34 years.
 pub(super) const STALE_BYTES: usize = 5;
@@ -116,7 +117,8 @@ impl Shape {
     }
 }
 
-/// The header as a block stores it. The enum needs no separate tag, because the `form` byte is never zero.
+/// The header as a block stores it. The enum is no larger than [`Head`]: the `form` byte is never zero, so the compiler
+/// can use zero there as the discriminant of `Structure`.
 #[derive(Clone, Debug)]
 pub(super) enum StoredHead {
     /// The value, or the packed members, are in the block's bytes.
@@ -143,8 +145,8 @@ impl From<Head> for StoredHead {
 }
 
 impl StoredHead {
-    /// Extracts a field with `part`. The closure is inlined into each branch, so that the compiler assembles only the
-    /// words that it reads.
+    /// Calls `part` with the header to extract one field. The closure is inlined into each branch, so that the compiler
+    /// rebuilds only those words of the header that the closure reads.
     #[inline(always)]
     pub(super) fn read<T>(&self, part: impl FnOnce(Head) -> T) -> T {
         match *self {

@@ -22,9 +22,9 @@ const CHUNK_BUCKETS: usize = 512;
 const LOAD_MAX: usize = 9;
 /// Two buckets are merged when there are fewer than this many entries per eight buckets.
 const LOAD_MIN: usize = 7;
-/// The flag in a bucket's head for a slot that has no successor in its chain.
+/// The flag in a bucket's head that says that the bucket has only one slot, so a lookup need not follow its chain.
 const ALONE: u32 = SLOTS_MAX as u32;
-/// The maximum number of merges per removal.
+/// The maximum number of bucket merges that removing one entry may cause.
 const JOINS_MAX: usize = 2;
 
 /// The index of one space's records in one shard.
@@ -34,7 +34,7 @@ pub(crate) struct Index {
     shard_bits: u32,
     /// The base 2 logarithm of the number of buckets in the coarse table.
     bucket_bits: u32,
-    /// The coarse buckets below this index have been split.
+    /// The index of the next bucket of `coarse` to split. The entries of all lower buckets have moved to `fine`.
     split: usize,
     coarse: Table,
     /// Holds two buckets for each coarse bucket that has been split.
@@ -55,7 +55,8 @@ pub(crate) struct Bucket {
 #[derive(Debug, Default)]
 struct Table(Vec<Box<[u32]>>);
 
-/// The progress of a prefetching search for a hash. It is only a hint, because the slots may change between its steps.
+/// The state of a lookup that runs in steps, each of which prefetches the memory for the next. Its result is only a
+/// hint, because the index may change between the steps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Probe {
     /// This slot may have the hash.
@@ -106,7 +107,8 @@ impl Index {
             slots.prefetch_links(at);
             let slot = slots.get(at);
             if slot.hash == hash {
-                // Prefetch the list neighbours while the block loads, because an access will relink them.
+                // Prefetch the item's neighbours in its eviction list while the key is fetched from memory, because
+                // recording the access will relink them.
                 slots.prefetch_neighbours(at);
                 if slot.block().key_bytes() == key {
                     return Some(at);
@@ -122,8 +124,8 @@ impl Index {
         prefetch_line(self.head(self.bucket_of(hash)));
     }
 
-    /// The step after [`Index::prefetch`]: prefetches the bucket's first slot, or only its links if the hash must be
-    /// further down the chain.
+    /// Starts a stepwise lookup, after [`Index::prefetch`] has fetched the bucket. It prefetches the bucket's first
+    /// slot, or only that slot's links if the slot is known to have another hash.
     pub(crate) fn probe(&self, slots: &Slab, hash: u64) -> Probe {
         let head = *self.head(self.bucket_of(hash));
         if may_be(head, hash) {
@@ -309,7 +311,7 @@ impl Table {
     }
 }
 
-/// Returns the marker bit and the seven hash bits that a bucket's head stores.
+/// Returns the top byte of a bucket's head: seven bits of the first slot's hash, and a bit that marks them as valid.
 fn mark(hash: u64) -> u32 {
     (hash as u32 | 1) << 24
 }

@@ -4,8 +4,8 @@
 
 use std::collections::VecDeque;
 
-/// Prefetches the memory after a queue's last element, where the next push usually writes. A store that misses the
-/// cache would stall the next atomic operation.
+/// Prefetches the memory after a queue's last element, where the next push usually writes. Otherwise that write could
+/// miss the CPU cache, and the next atomic operation would have to wait for it.
 pub(crate) fn prefetch_end<T>(queue: &VecDeque<T>) {
     let (first, second) = queue.as_slices();
     let end = if second.is_empty() { first } else { second }.as_ptr_range().end;

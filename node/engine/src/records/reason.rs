@@ -18,8 +18,9 @@ pub enum Reason {
 }
 
 impl Reason {
-    /// Whether the record's row must be deleted to keep the item from coming back after a restart of all nodes. Expired
-    /// and wiped records are safe, because a row stores its deadline and a disk records which ranges its node has lost.
+    /// Whether the record's row must be deleted to keep the item from coming back after a restart of all nodes. The
+    /// rows of expired and wiped records are never restored anyway, because a row stores its deadline and the disk
+    /// stores which ranges its node has lost.
     pub(crate) fn needs_row_deleted(self) -> bool {
         !matches!(self, Self::Expired | Self::Wiped)
     }

@@ -14,8 +14,8 @@ pub(crate) const NIL: u32 = (1 << 24) - 1;
 /// The number of slots per chunk. That makes 10 KiB of slots and 4 KiB of links, both exact size classes of the
 /// allocator. Growing adds one chunk and never copies.
 const CHUNK_SLOTS: usize = 256;
-/// The maximum number of slots per shard. The wheel uses the next bit of a link as a flag. 64 shards hold 500 million
-/// items.
+/// The maximum number of slots per shard, which allows 500 million items in 64 shards. A slot number takes only 23 of a
+/// link's 24 bits, because the expiry wheel uses the top bit as a flag.
 pub(super) const SLOTS_MAX: usize = 1 << 23;
 
 /// An item's mutable state, without its links.
@@ -30,8 +30,8 @@ pub(crate) struct Slot {
     pub access_count: u32,
     /// The number of the item's space.
     pub space: u16,
-    /// The ordinal of the generation in which the item was written (low 12 bits), and the number of its eviction list
-    /// (high 4 bits).
+    /// The low 12 bits identify the generation in which the item was written (see `Space::ordinal`). The high 4 bits
+    /// hold the number of the item's eviction list.
     generation_and_list: u16,
     /// The time of the last access in milliseconds since 1970 (low 42 bits, enough until 2109), then the changed-pool
     /// flag (1 bit) and the policy's mark (5 bits).
@@ -66,7 +66,8 @@ pub(crate) const ORDINAL_MAX: u16 = (1 << 12) - 1;
 /// The number of eviction lists that a slot can distinguish.
 pub(crate) const LISTS_MAX: usize = 1 << 4;
 
-/// A 24-bit slot number, `NIL`, or a wheel list's flagged index.
+/// A 24-bit slot number, or `NIL`. In the first slot of one of the expiry wheel's lists, `wheel_prev` instead holds
+/// that list's index with the top bit set.
 type Link = [u8; 3];
 
 const NO_LINK: Link = pack(NIL as u64);
@@ -119,7 +120,7 @@ links! {
     list_prev set_list_prev;
     /// The next item in the eviction list.
     list_next set_list_next;
-    /// The previous item in the expiry wheel's list, or the list's flagged index for its first item.
+    /// The previous item in the expiry wheel's list. For the first item, it is the list's index with the top bit set.
     wheel_prev set_wheel_prev;
     /// The next item in the expiry wheel's list.
     wheel_next set_wheel_next;
@@ -146,7 +147,7 @@ impl Slot {
         self.generation_and_list = (self.generation_and_list & ORDINAL_MAX) | (list as u16) << 12;
     }
 
-    /// Returns the ordinal of the space's generation in which the item was written.
+    /// Returns the short number of the generation in which the item was written (see `Space::ordinal`).
     pub(crate) fn generation(&self) -> u16 {
         self.generation_and_list & ORDINAL_MAX
     }

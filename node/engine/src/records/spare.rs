@@ -48,7 +48,8 @@ fn take(room: usize) -> Option<Allocation> {
     SPARES.with_borrow_mut(|spares| spares.take(room))
 }
 
-/// Caches an allocation, unless it is still shared, or so large that a cache miss is a small part of writing it.
+/// Keeps an allocation for reuse, unless it is still shared or is large. For a large one, reuse would save little
+/// compared with the cost of copying the value.
 pub(super) fn keep(mut memory: Allocation) {
     if matches!(memory.head_mut(), Some(StoredHead::Value { .. })) && memory.room() <= REUSABLE_BYTES_MAX {
         SPARES.with_borrow_mut(|spares| spares.put(memory));
@@ -68,9 +69,9 @@ impl Spares {
         let room = memory.room();
         if self.bytes + room > BYTES_MAX {
             if self.stacks.get(room / STEP).is_some_and(|stack| stack.len() * room > BYTES_MAX / 2) {
-                // The cache is full, mostly of blocks of this size, so keep its contents and free only this block.
-                // Replaced records are released in bursts once replicas acknowledge them, and the next burst of writes
-                // will need as many blocks.
+                // The cache is full, mostly of blocks of this size, so free only this block and keep the others. They
+                // will be needed: overwritten blocks arrive in bursts, when replicas acknowledge a batch of writes, and
+                // the next batch of writes takes as many again.
                 return;
             }
             // The cache is full, mostly of sizes that are no longer written, so empty it.

@@ -24,8 +24,8 @@ pub(crate) fn clamped(deadline_ms: u64) -> u64 {
 /// The expiry wheel of one shard.
 #[derive(Debug)]
 pub(crate) struct Wheel {
-    /// The wheel's current time. Items with an earlier deadline have been popped or are in the list for exactly this
-    /// time.
+    /// The time up to which the wheel has advanced. An item with an earlier deadline that has not been popped yet is
+    /// filed under this time instead.
     elapsed: u64,
     occupied: [u64; LEVELS],
     heads: Box<[u32; LEVELS * LISTS]>,
@@ -64,7 +64,7 @@ impl Wheel {
     }
 
     /// Unlinks and returns an expired slot, which keeps its deadline. Each slot that is examined is deducted from
-    /// `budget`. `None` with budget left means that nothing has expired.
+    /// `budget`. If it returns `None` and `budget` is still above zero, nothing has expired.
     pub(crate) fn pop_due(&mut self, slots: &mut Slab, now_ms: u64, budget: &mut u32) -> Option<u32> {
         while *budget > 0 {
             let Some((list, start)) = self.first().filter(|(_, start)| *start <= now_ms) else {

@@ -36,13 +36,14 @@ pub enum AssociatedData<'a> {
         /// The member's name.
         member: &'a [u8],
     },
-    /// The data key of a backup file. It belongs to no namespace or cluster, so that any cluster with the encryption key can restore it.
+    /// The data key of a backup file. It is bound to no namespace or cluster, so that any cluster with the encryption
+    /// key can restore the backup.
     DataKey,
 }
 
 impl AssociatedData<'_> {
-    /// Encodes the location after `head`. The encoding is unambiguous, because every part but the last has a fixed
-    /// length or a length prefix.
+    /// Returns `head` followed by the encoded location. The encoding is unambiguous, because every part but the last
+    /// has a fixed length or a length prefix.
     pub(super) fn after(self, head: &[u8]) -> Vec<u8> {
         match self {
             Self::Record { namespace, backend, key } => {

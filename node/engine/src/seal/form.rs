@@ -12,7 +12,8 @@ use super::sealer::Unsealable;
 pub(super) const MARK: u8 = 0x0e;
 /// The size of the header that all sealed values have.
 pub(super) const HEAD_BYTES: usize = 6;
-/// The maximum plaintext length: the largest configurable value, plus the item's attributes in a row.
+/// The maximum plaintext length. It covers the largest value that a config can allow, plus the item's attributes, which
+/// a row stores with the value.
 pub(super) const PLAIN_BYTES_MAX: usize = 65 << 20;
 
 const COMPRESSED: u8 = 1;

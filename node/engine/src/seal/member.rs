@@ -9,7 +9,8 @@ use super::{
     sealer::{Sealer, Unsealable, Wants},
 };
 
-/// The escape byte, which is prefixed to a plain value that starts with `MARK` or with this byte.
+/// The escape byte. It is prefixed to a plain value that starts with `MARK` or with this byte, so that the value is not
+/// mistaken for a sealed or an escaped one.
 const PLAIN: u8 = 0x0f;
 
 impl Sealer {

@@ -11,8 +11,8 @@ use super::{
 /// The largest reply that is kept for a retry, in bytes.
 pub(crate) const KEPT_REPLY_BYTES_MAX: usize = 256 * 1024;
 
-/// Calls `act` with associated data that binds a reply to its operation. It cannot collide with a record's, because no
-/// record has an empty key.
+/// Calls `act` with associated data that binds an encrypted reply to its operation id. The data is that of a
+/// structure's member with an empty key. No record has an empty key, so a reply cannot pass for a stored value.
 fn with_place<T>(namespace: NamespaceId, id: OpId, act: impl FnOnce(AssociatedData<'_>) -> T) -> T {
     let member = [id.router.0.to_le_bytes(), id.n.to_le_bytes()];
     act(AssociatedData::Member { namespace, backend: Backend::Memory, key: "", member: member.as_flattened() })

@@ -228,7 +228,7 @@ impl Sealer {
         }
         let (nonce, associated_data) = (Nonce::assume_unique_for_key(nonce), Aad::from(associated_data.after(&head)));
         let tag = key.seal_in_place_separate_tag(nonce, associated_data, &mut sealed[CIPHER_AT..]);
-        // Encryption fails only for inputs of many gigabytes.
+        // Encryption fails only for inputs of many gigabytes, which the length limit rules out.
         sealed.extend_from_slice(tag.map_err(|_| Unsealable::Damaged)?.as_ref());
         Ok(sealed)
     }
@@ -278,7 +278,8 @@ fn compressed(plain: &[u8]) -> Option<Vec<u8>> {
     (HEAD_BYTES + CHECKSUM_BYTES + length < plain.len()).then_some(body)
 }
 
-/// Decompresses `body`. A claimed length that it cannot expand to is rejected before anything is allocated.
+/// Decompresses `body` to `plain_bytes` bytes. If that is more than LZ4 can produce from `body`, it fails before
+/// allocating anything.
 fn decompressed(body: &[u8], plain_bytes: usize) -> Result<Vec<u8>, Unsealable> {
     if plain_bytes > body.len().saturating_mul(EXPANSION_MAX) {
         return Err(Unsealable::Damaged);

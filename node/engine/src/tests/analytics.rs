@@ -35,7 +35,7 @@ fn the_hottest_keys_are_found_with_their_counts_within_the_bounds() {
     let mut exact = BTreeMap::<String, u64>::new();
     for round in 0..200u64 {
         for rank in 1..=300 {
-            // Each key's frequency is about inversely proportional to its rank.
+            // Access a key in every `rank`th round, so that its frequency is about inversely proportional to its rank.
             if round % rank == 0 {
                 let key = format!("user:{rank}");
                 if round == 0 {

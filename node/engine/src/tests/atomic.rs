@@ -184,7 +184,8 @@ fn a_retried_swap_returns_the_record_that_it_replaced() {
     assert_eq!(send(&rig, 1, b"1", true, 1).0, None, "there was nothing");
     assert_eq!(send(&rig, 2, b"2", true, 1), second);
     assert_eq!(rig.get("a"), None, "a retry stores nothing");
-    // Any request tells the node which responses its router has received, here those up to operation 3.
+    // Every request tells the node which responses its router has received. This read reports all up to operation 3, so
+    // the node must drop the record that it kept for a retry of that swap.
     rig.n = 4;
     rig.get("b");
     assert_eq!(

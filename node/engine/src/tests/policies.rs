@@ -288,7 +288,8 @@ fn the_node_limit_holds_while_a_namespace_is_over_its_own() {
     let version = rig.state.applied + 1;
     rig.state.configs.insert((OTHER, Backend::Memory), ConfigRecord { config, version });
     rig.begin();
-    // The first three records do not count towards the new limit until they have moved to the new pool.
+    // The three records above stay in the old pool for now and do not count towards the limit of 8. So these six writes
+    // all fit, and the namespace exceeds its limit once the three have moved.
     (3..9).for_each(|n| rig.put(&format!("k{n}"), b"1"));
     configure(&mut rig, Strategy::Lru, 1);
     rig.settle();
@@ -309,8 +310,8 @@ enum Step {
     Delete(u64),
     Advance(u64),
     Switch(usize, u64),
-    /// Sets the other namespace's own strategy and item limit. The flag says whether its records move before the next
-    /// step.
+    /// Sets the strategy and item limit of the namespace `OTHER`. The flag says whether its records finish moving to
+    /// their new eviction lists before the next step.
     Own(usize, u64, bool),
 }
 

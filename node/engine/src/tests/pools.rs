@@ -135,7 +135,7 @@ fn a_record_written_during_a_pool_change_outlives_older_ones() {
         rig.begin();
         rig.put("new", b"1");
         if matches!(strategy, Strategy::S3Fifo | Strategy::WTinyLfu) {
-            // These policies quickly evict an item that was used only once.
+            // These policies quickly evict an item that was used only once, so read the new one a few times.
             (0..3).for_each(|_| drop(rig.get("new")));
         }
         rig.engine.finish_switches();

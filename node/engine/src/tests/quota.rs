@@ -91,7 +91,8 @@ fn expired_items_do_not_fill_the_quota_of_a_write_to_a_backend() {
     assert!(matches!(prepare(&rig), Prepared::Go(_)));
 }
 
-/// Returns a rig with 1,000 items in one slot of the timing wheel. The only expired one is the last to be examined.
+/// Returns a rig with 1,000 items in the same list of the expiry wheel. Only one has expired, and the wheel examines
+/// nearly all the others before it.
 fn with_one_expired(config: CacheConfig, quota: Quota) -> Rig {
     let mut rig = Rig::with(Options { shards: 1, ..Options::new(5) }, config);
     allow(&mut rig, quota);
@@ -143,8 +144,8 @@ fn a_quota_counts_what_is_there_and_what_a_clear_leaves() {
     assert_refused(&rig.set("one more", &New::value(b"1")), &ITEMS);
 }
 
-/// When another node leads half of the ranges, this node has half of the quota, and its replicas do not count towards
-/// it.
+/// When another node leads half of the ranges, this node gets half of the quota. The records that it only replicates do
+/// not count towards that half.
 #[test]
 fn a_node_has_the_part_of_the_ranges_that_it_leads() {
     let mut rig = limited(Quota { max_items: 100, ..Quota::default() });
@@ -167,7 +168,7 @@ fn a_node_has_the_part_of_the_ranges_that_it_leads() {
     let names: Vec<String> = (0..60).map(|_| led()).collect();
     let stored = names.iter().filter(|key| matches!(rig.set(key, &New::value(b"1")), Outcome::Stored { .. })).count();
     assert_eq!(rig.stats().items, 50, "{stored} were stored");
-    // Once this node leads all ranges again, all items count.
+    // Give all ranges back to this node. The items that it only replicated then count towards its quota again.
     for record in &mut rig.state.ranges[half..] {
         record.in_sync.truncate(1);
         (record.primary, record.epoch) = (Some(record.in_sync[0].node), epoch);

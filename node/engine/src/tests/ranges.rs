@@ -112,7 +112,8 @@ fn a_removed_namespace_is_unknown_at_once_and_its_memory_is_freed() {
     assert_eq!(rig.stats().misses, 1, "its counts begin anew");
 }
 
-/// Two wipes in one shard must not reset each other's position, or neither would ever finish.
+/// Two ranges of one shard are wiped at the same time, each in many steps. If one wipe reset the other's progress,
+/// neither would ever finish.
 #[test]
 fn large_lost_ranges_of_one_shard_are_wiped_in_bounded_steps() {
     let mut rig = Rig::new(unlimited());
@@ -138,8 +139,8 @@ fn large_lost_ranges_of_one_shard_are_wiped_in_bounded_steps() {
     assert!(matches!(rig.send(op, false, 0), Outcome::Miss), "it serves again, empty");
 }
 
-/// If such a read created the shard's space with the old generation, later writes to that shard would carry that
-/// generation, and the replicas would ignore them.
+/// A read that still uses a view from before a clear may be the first to create the space in a shard. If it used the
+/// old generation, later writes to that shard would carry it too, and the replicas would ignore them.
 #[test]
 fn a_read_from_before_a_clear_does_not_bring_the_former_generation_to_a_shard_that_was_not_used() {
     let mut rig = Rig::new(unlimited());

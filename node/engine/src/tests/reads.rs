@@ -21,10 +21,10 @@ fn hit(outcome: Outcome) -> Option<(Vec<u8>, u64)> {
 
 #[test]
 fn batched_reads_match_single_reads_in_results_and_eviction_order() {
-    // The keys span more than one round. Some occur twice, and some do not exist.
+    // Use more keys than the engine reads in one batch (`ROUND`). Some occur twice, and some do not exist.
     let keys: Vec<String> = (0..2 * ITEMS).map(|n| format!("k{}", n * n % (ITEMS + 50))).collect();
-    // W-TinyLFU is excluded: it rebalances its segments across shards on every access, so the order of the shards
-    // matters.
+    // W-TinyLFU is excluded. Its eviction order depends on the order in which shards are accessed, which differs
+    // between batched and single reads.
     for strategy in LISTS.into_iter().filter(|strategy| *strategy != Strategy::WTinyLfu) {
         let read = |at_once: bool| {
             let mut rig = Rig::new(CacheConfig { strategy, max_items: ITEMS, ..unlimited() });

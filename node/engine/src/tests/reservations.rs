@@ -140,7 +140,7 @@ fn an_item_that_does_not_fit_beside_its_own_protected_namespace_evicts_nothing()
     rig.namespace = DEFAULT;
     assert_eq!(rig.stats().items, 6);
 
-    // The item that a write replaces leaves its room to the new one.
+    // The same value does fit as an overwrite, because the room of the replaced item is reused.
     rig.namespace = OTHER;
     rig.put("session0", &[b'1'; 700]);
 }

@@ -9,7 +9,8 @@ use ringhold_model::{
 use super::rig::{DEFAULT, New, Rig, unlimited};
 use crate::Outcome;
 
-/// Writes without an effect are not replicated, so a new primary knows only the `Set` of each key.
+/// A write that changed nothing is not replicated, so after a failover the new primary does not know that it ran. A
+/// retry must not run it again if a later write of the same key is known to have been applied.
 #[test]
 fn a_write_without_effect_is_not_repeated_after_a_later_write_of_its_key() {
     let rig = Rig::new(unlimited());

@@ -182,7 +182,7 @@ impl Rig {
         PointOp { hash: self.hash(key), epoch: EPOCH, key, action }
     }
 
-    /// Executes one operation, reporting that all earlier responses have been received.
+    /// Executes one operation. The request tells the engine that the responses to all earlier ones were received.
     pub(super) fn run(&self, key: &str, action: Action<'_>) -> Outcome {
         self.send(self.op(key, action), false, self.n)
     }

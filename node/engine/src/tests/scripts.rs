@@ -28,7 +28,7 @@ fn a_retry_gets_the_first_reply_and_never_runs_the_script() {
     assert_eq!(send(&rig, COUNT, first, false), Ok(":2".into()));
     assert_eq!(send(&rig, COUNT, first, true), Ok(":2".into()));
     assert_eq!(send(&rig, COUNT, unseen, true), Err(Fault::RunInRouter));
-    // The first attempt arrives after its retry.
+    // The first attempt arrives after its retry was handed to the router. It must not run here as well.
     assert_eq!(send(&rig, COUNT, unseen, false), Err(Fault::RunInRouter));
     assert_eq!(rig.get("k").as_deref(), Some(&b"2"[..]));
 }

@@ -143,7 +143,8 @@ fn a_stale_record_keeps_its_end_at_a_node_that_started_after_it_expired() {
     let new = NewRecord { ttl, tags: vec!["tag"], ..NewRecord::new(b"1", Kind::Number) };
     let block = Block::build("key", &new, 0).unwrap();
     let mut record = Record { block, deadline_ms: 1_000, accessed_at_ms: 0, access_count: 0 };
-    // The record moves twice, each time with 12 seconds left, to nodes that started a moment ago.
+    // Send the expired record on twice, each time with 12 s of its stale window left. Each pair is the sender's and the
+    // receiver's uptime.
     for (sent_ms, received_ms) in [(9_000, 500), (500, 200)] {
         record = Record::from_ref(&record.to_ref(sent_ms), received_ms).unwrap();
         assert!(record.deadline_ms <= received_ms);

@@ -182,11 +182,11 @@ fn names_say_which_members_of_a_sorted_set_are_meant() {
     for (scores, min, max, expected) in [
         ([0.0; 4], bound("b"), bound("c"), 1..3),
         ([0.0; 4], Bound::Excluded(b"b"), Bound::Open, 2..4),
-        // The scores differ, but they sort the names alphabetically.
+        // With these scores, the members are still in alphabetical order, so ranges of names work as with equal scores.
         ([1.0, 2.0, 3.0, 4.0], bound("b"), bound("c"), 1..3),
         ([1.0, 2.0, 3.0, 4.0], Bound::Open, Bound::Excluded(b"b"), 0..1),
         ([1.0, 2.0, 3.0, 4.0], bound("x"), Bound::Open, 4..4),
-        // The scores sort the names in reverse: d, c, b, a.
+        // With these scores, the members are in the order d, c, b, a, so a range from "b" to "c" finds nothing.
         ([4.0, 3.0, 2.0, 1.0], bound("b"), bound("c"), 0..0),
         ([4.0, 3.0, 2.0, 1.0], Bound::Open, Bound::Open, 0..4),
     ] {
@@ -319,7 +319,7 @@ fn structures_without_a_time_to_live_are_evicted_last() {
         }
         let is_there = |rig: &Rig, key| pick(rig, key, Pick::Count, |found| found.length).is_some();
         assert!(is_there(&rig, "first") && is_there(&rig, "second"), "{strategy}");
-        // W-TinyLFU is exempt, because it may keep the oldest items.
+        // The set with a TTL is evicted like any other item, except that W-TinyLFU may keep the oldest items.
         assert!(strategy == config::Strategy::WTinyLfu || !is_there(&rig, "short"), "{strategy}");
         // Structures without a TTL are still evicted when nothing else is left.
         for at in 0..30 {

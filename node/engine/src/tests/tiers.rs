@@ -15,7 +15,8 @@ use crate::{
 
 pub(super) const TEXT: &str = "\"a value that is longer than the stub that stands for it\"";
 
-/// Returns the stub and value, as text, of a record whose row `n` is in its backend.
+/// Returns the stored form, a stub followed by the cached value, of a record whose row is already in its backend. `n`
+/// is the sequence number in the row's stamp.
 pub(super) fn written(n: u64) -> String {
     with_row(n, Tier::Both)
 }
@@ -117,7 +118,7 @@ fn a_record_that_comes_without_its_value_counts_no_item() {
     assert_eq!((rig.engine.shared.total.items(), rig.engine.shared.total.bytes()), (0, 0));
 }
 
-/// Returns the stub and value, as text, of a write-behind record whose row `n` has not been flushed.
+/// Like [`written`], for a write-behind record that has not been flushed to its backend yet.
 pub(super) fn unwritten(n: u64) -> String {
     with_row(n, Tier::Dirty)
 }

@@ -26,7 +26,7 @@ fn a_cursor_walk_gives_each_stable_key_exactly_once_while_others_come_and_go() {
             *seen.entry(item.block.key().to_string()).or_default() += 1;
         }
         next = page.next_hash;
-        // These inserts and deletes make the index grow and shrink repeatedly.
+        // Between pages, make the index grow and shrink by inserting and deleting other keys.
         for at in 0..1_500 {
             let key = format!("churn{at}");
             if round % 8 == 0 {
@@ -238,7 +238,8 @@ fn a_removal_takes_records_that_are_changed_while_it_runs() {
     let packed = super::holds::packed("incr counter");
     let increment = |n| Action::Run { n, program: super::holds::program(&packed), when: Vec::new() };
     let next = std::cell::Cell::new(rig.next());
-    // The engine calls the stop callback whenever it has released a shard's lock, so the test can write from there.
+    // This is passed as the removal's stop callback. The engine calls that while it holds no shard lock, so the test
+    // can use it to write in the middle of the removal.
     let increment_if_present = || {
         if matches!(rig.send(rig.op("counter", Action::Peek), false, 1), Outcome::Hit(_)) {
             let n = next.replace(next.get() + 1);
@@ -273,7 +274,8 @@ fn a_repeated_purge_returns_the_same_count() {
     assert_eq!(rig.clear(), 1);
 }
 
-/// Runs `walk` and returns its result with the number of index buckets and expiry sweeps that it took.
+/// Runs `walk`, and returns its result and its cost: the number of index buckets that it visited plus the number of
+/// expiry sweeps that it ran.
 fn with_cost<T>(rig: &Rig, walk: impl FnOnce() -> T) -> (T, u32) {
     rig.engine.shards.iter().for_each(|shard| shard.lock().examined = (0, 0));
     (walk(), rig.engine.shards.iter().map(|shard| shard.lock().examined.1).sum())

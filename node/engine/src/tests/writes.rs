@@ -23,7 +23,8 @@ fn a_write_that_is_retried_is_applied_once() {
     let Outcome::Stored { version, .. } = rig.send(rig.op("a", set(b"1")), false, 5) else { panic!("not stored") };
     rig.n = 5;
     rig.put("a", b"2");
-    // The `put` has reported that the response to operation 5 was received, so a late duplicate of it is refused.
+    // The request of that `put` told the engine that the response to operation 5 had been received. A late duplicate of
+    // operation 5 is therefore refused.
     let again = rig.send(rig.op("a", set(b"1")), true, 5);
     assert!(matches!(again, Outcome::Failed(Fault::Unknown)), "below the lowest open: {again:?}");
     let set = |n, value| Action::Set { n, record: New::value(value).record() };

@@ -118,8 +118,8 @@ impl Engine {
         if part.range.is_primary() && part.range.is_open() { records.collect() } else { Vec::new() }
     }
 
-    /// Marks a record as clean after it was flushed, unless it has been overwritten since. Returns `false` if the
-    /// effect cannot be ordered now, so that the caller must retry.
+    /// Marks a record as clean after it was flushed, unless it has been overwritten since. Returns `false` if this node
+    /// cannot replicate that change now, in which case the caller must retry.
     pub fn clean(&self, location: RecordLocation, block: &Block) -> bool {
         let (shared, view) = (&self.shared, self.view.load());
         let Some(info) = view.space(location.namespace, location.backend) else { return true };

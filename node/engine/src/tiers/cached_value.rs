@@ -38,7 +38,7 @@ impl Engine {
         let own = |record: &NewRecord<'_>| record.strategy.map(|strategy| strategy.is_in_tiers());
         request.ops.iter().any(|op| match &op.action {
             Action::Get | Action::Peek | Action::Pick(_) | Action::Latest | Action::Claim { .. } => false,
-            // The engine declines these actions for keys that are stored in a backend.
+            // These actions never change a row, because the engine declines them for keys that are stored in a backend.
             Action::Query(_) | Action::Run { .. } | Action::Transact { .. } => false,
             Action::Set { record, .. } | Action::Swap { record, .. } | Action::Increment { record, .. } => {
                 may_have || own(record) == Some(true)

@@ -38,7 +38,8 @@ impl Engine {
         }
     }
 
-    /// Returns the number that the backend's next orphaned row will get.
+    /// Returns the sequence number that the next row in this deletion queue will get. Pass it to
+    /// [`Engine::are_rows_gone`] to check on the rows that have been queued so far.
     pub fn next_dropped(&self, of: impl Into<Rows>) -> u64 {
         self.shared.dropped.of(of).next
     }
@@ -50,8 +51,8 @@ impl Engine {
         queue.lost == queue.swept && queue.open.first().is_none_or(|first| *first >= before)
     }
 
-    /// Returns the total number of rows that clients have removed and that did not fit into the queue, or `None` if a
-    /// sweep has covered all of them.
+    /// Returns how many rows of items that clients have removed were not queued because the queue was full. Only a
+    /// sweep of the backend deletes such rows. Returns `None` if sweeps have already deleted all of them.
     pub fn lost_rows(&self, of: impl Into<Rows>) -> Option<u64> {
         let queue = self.shared.dropped.of(of);
         (queue.lost != queue.swept).then_some(queue.lost)

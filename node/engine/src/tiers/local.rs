@@ -21,7 +21,7 @@ use crate::{
     table::{Effect, Engine, Now, Record},
 };
 
-/// A whole record whose row has to be written.
+/// A record that has its value in memory and whose row has to be written.
 #[derive(Clone, Debug)]
 pub struct Unwritten {
     /// The record's location.
@@ -30,13 +30,14 @@ pub struct Unwritten {
     pub block: Block,
     /// The remaining TTL in milliseconds, or `None` if the record does not expire.
     pub ttl_ms: Option<u64>,
-    /// The row's stamp. For a purely local row, it is the node's incarnation and a unique number.
+    /// The row's stamp. A write-through or write-behind record has it in its stub. For any other record, it consists of
+    /// the node's incarnation and a unique number.
     pub row: Version,
     /// The generation of the record's space.
     pub generation: Generation,
     /// This node's membership in the record's range.
     pub since: MembershipId,
-    /// Whether it is a two-tier record.
+    /// Whether it is a write-through or write-behind record, whose value is cached in memory as well as stored.
     pub in_tiers: bool,
     /// Whether it is a write-behind record that has not been flushed to its backend.
     pub is_dirty: bool,
@@ -96,11 +97,12 @@ impl Engine {
                 local.add_unwritten(location);
                 continue;
             };
-            // A two-tier record has the same stamp on all nodes.
+            // A write-through or write-behind record brings its stamp in its stub, so that all nodes use the same one.
+            // Any other record gets a new local stamp.
             let row = named.map_or_else(|| local.next_row(), |stub| stub.stamp);
             if named.is_some() {
-                // The location stays unwritten until `settle`, because a cached value must not be dropped before its
-                // row exists.
+                // Keep the location marked as unwritten until `settle` confirms the write. The mark keeps eviction from
+                // dropping the cached value before its row exists.
                 local.add_unwritten(location);
             }
             let (ttl_ms, in_tiers, is_dirty) = (slot.ttl_ms(now.mono_ms), named.is_some(), slot.block().is_dirty());
@@ -129,8 +131,8 @@ impl Engine {
         })
     }
 
-    /// Handles [`Engine::settle`] for a two-tier record, and returns `None` for any other. A replica drops the value
-    /// that it kept only to write the row.
+    /// Handles [`Engine::settle`] for a write-through or write-behind record, and returns `None` for any other. If this
+    /// node is a replica that kept the value only to write the row, the value is dropped from memory.
     fn settle_in_tiers(&self, written: &Unwritten) -> Option<bool> {
         let (location, block) = (written.location, &written.block);
         if !self.shared.has_tiers.load(Relaxed) {
@@ -164,8 +166,8 @@ impl Engine {
         shard.local_stub(&self.shared, slot).map(|_| slot.block().clone())
     }
 
-    /// Restores a record's value in memory because an operation needs it. A purely local record becomes unwritten
-    /// again.
+    /// Restores a record's value in memory because an operation needs it. Unless the record is written through or
+    /// behind, this replaces its stub, so it is queued to be written to disk again.
     pub fn unsettle(&self, location: RecordLocation, whole: &Block, now: Now) {
         if whole.is_in_tiers() {
             return self.cache_value(location, whole, now);
@@ -194,7 +196,8 @@ impl Engine {
         self.find(location, key.as_bytes()).is_some_and(|(shard, at)| {
             match shard.slots.get(at).block().stub() {
                 Some(stub) => stub.stamp == row,
-                // The record's row may have been written but not settled yet.
+                // The record has no stub yet, but may get one for this row when `settle` is called, so the row must
+                // stay.
                 None => self.shared.local.has(location.backend),
             }
         })

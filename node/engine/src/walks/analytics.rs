@@ -10,7 +10,7 @@ use ringhold_model::{
 
 use crate::table::{Engine, Now, Shard, Space, SpaceInfo, Times, Totals};
 
-/// The maximum number of prefixes that a node reports for one space. Each shard tracks its own small set.
+/// The maximum number of key prefixes that a node reports for one space, after merging those of all its shards.
 const ROWS_MAX: usize = 256;
 
 impl Engine {
@@ -80,9 +80,9 @@ impl Engine {
         HotKeys { window_ms: 0, keys: listed.collect(), unlisted_max: space.key_stats.unlisted_max() }
     }
 
-    /// Closes the current timeline interval if it has ended. Otherwise this is nearly free.
+    /// Samples the usage counters into the timelines if the current interval has ended. Otherwise it is nearly free.
     pub(crate) fn note_times(&self, now: Now) {
-        // A thread that holds the lock is updating the timelines already.
+        // If another thread holds the lock, it is already updating the timelines, so there is no need to wait.
         let Some(mut times) = self.timelines.try_lock() else { return };
         if times.lines.is_over(now) {
             self.update_timelines(&mut times, now);

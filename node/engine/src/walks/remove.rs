@@ -61,7 +61,8 @@ pub struct Purge {
 #[derive(Debug, Default)]
 struct Sweep {
     removed: u64,
-    /// The ranges that were skipped because too many effects wait for replicas, or too many rows wait for a backend.
+    /// The ranges in which records were skipped, because too many effects were waiting to be replicated or too many
+    /// rows to be deleted from a backend.
     full: BTreeSet<RangeId>,
     /// The ranges that were skipped because the node had no lease.
     without_lease: BTreeSet<RangeId>,

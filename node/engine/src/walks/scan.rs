@@ -22,8 +22,8 @@ use crate::{
 pub struct Page {
     /// The records, in the order of their hashes.
     pub items: Vec<Item>,
-    /// The hash at which the next page starts, or `None` after the last page. All matching records of the `done` ranges
-    /// below it have been returned.
+    /// The hash at which the next page starts, or `None` after the last page. In the `done` ranges, all matching
+    /// records with a lower hash have been returned.
     pub next_hash: Option<u64>,
     /// The ranges that were served in the requested epoch throughout the page.
     pub done: Vec<RangeId>,
@@ -33,7 +33,8 @@ pub struct Page {
 }
 
 impl Page {
-    /// Drops the ranges, and their items, that this node lost before the commit. `range_bits` must be the engine's.
+    /// Removes from the page the ranges that this node lost before the commit, and their items. `range_bits` must be
+    /// the engine's number of hash bits that select a range.
     pub fn settle(&mut self, outcome: &CommitOutcome, range_bits: u8) {
         let lost = outcome.lost_ranges();
         if !lost.is_empty() {

@@ -17,8 +17,8 @@ use crate::{
 
 /// The number of slots and buckets that are examined per acquisition of a shard's lock.
 pub(crate) const SLOTS_PER_LOCK: usize = 256;
-/// A walk yields its CPU after this many lock acquisitions, which take a fraction of a time slice. Otherwise the
-/// scheduler would preempt the walk while it holds a lock, and the shard would be blocked until the walk runs again.
+/// A walk yields its CPU after this many lock acquisitions, well before its time slice ends. Otherwise the scheduler
+/// could preempt the walk while it holds a lock, which would block the shard until the walk runs again.
 const LOCKS_IN_A_ROW: u32 = 32;
 
 /// Returns true if a walk should stop, because it was cancelled or its deadline has passed. It is called before every
@@ -107,8 +107,8 @@ impl Engine {
         (done, tickets.commit())
     }
 
-    /// Runs a walk whose result must cover exactly the `done` ranges. If a range is lost on the way, the walk is
-    /// repeated without it.
+    /// Runs a walk whose result must cover exactly the ranges that are reported as done. If this node stops serving a
+    /// range during the walk, the walk is repeated without that range.
     pub(crate) fn repeat_until_stable<T>(
         &self,
         selected: &mut Selected<'_>,
@@ -163,8 +163,9 @@ impl Engine {
             let from = from.max(shard.first_hash(&self.shared));
             selected.begin_lock(from)?;
             let held = self.walk_under_lock(selected, &mut shard, from, now, visit);
-            // Hand the lock to a waiting thread. Relocking at once would starve waiters for half a millisecond, and
-            // applying a cluster state takes the lock a thousand times.
+            // Hand the lock directly to a waiting thread. After a normal unlock, the walk could relock at once and keep
+            // that thread waiting for half a millisecond. That adds up for a thread that applies a cluster state, which
+            // takes a shard lock once for every range.
             MutexGuard::unlock_fair(shard);
             if selected.locks.is_multiple_of(LOCKS_IN_A_ROW) {
                 thread::yield_now();
@@ -217,7 +218,8 @@ impl Engine {
         selected.begin_lock(shard.first_hash(&self.shared)).continue_value()?;
         let served = selected.serve(&mut shard);
         let parts = shard.parts.iter().zip(&served.epochs).filter(|(_, epoch)| epoch.is_some());
-        // An unlisted range's records are not in the expiry wheel, so its counter may include expired ones.
+        // If a range's records have not been added to the expiry wheel yet, its counter may include expired ones. The
+        // sum is then `None`, so that the caller walks the records instead.
         parts.map(|(part, _)| part.is_listed.then(|| part.items(Some(space)))).sum()
     }
 
@@ -247,7 +249,8 @@ impl Engine {
                 examined += 1;
                 let slot = shard.slots.get(at);
                 let is_wanted = slot.hash >= from && served.holds(&self.shared, slot.hash);
-                // A removal also selects expired records that are still in their stale window.
+                // A read (`replicas_min` is 0) sees only live records. A removal also selects expired records that are
+                // still in their stale window, because those could still be served.
                 let is_there = match selected.replicas_min {
                     0 => shard.is_live(slot, now.mono_ms),
                     _ => shard.is_kept(slot, now.mono_ms),
@@ -309,8 +312,8 @@ impl Selected<'_> {
         if (self.stop)() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     }
 
-    /// Counts a lock acquisition, or returns `Break` if the walk should stop. The first is always allowed, so that a
-    /// walk makes progress however little time it has.
+    /// Counts a lock acquisition, or returns `Break` if the walk should stop. The first acquisition is always allowed,
+    /// so that a walk makes progress however little time it has.
     fn begin_lock(&mut self, from_hash: u64) -> ControlFlow<()> {
         let flow = if self.locks > 0 { self.check_stop() } else { ControlFlow::Continue(()) };
         self.stopped_at = flow.is_break().then_some(from_hash);
@@ -343,8 +346,8 @@ impl Selected<'_> {
             let Some(part) = shard.parts.get_mut(usize::from(wanted.range.0) - first) else { break };
             let range = &mut part.range;
             let is_served = match self.replicas_min {
-                // While a clear is in progress, a primary that is still taking over serves only the purge, which reads
-                // no records.
+                // A primary may serve a read-only walk while it is still taking over. During a clear that is unsafe, so
+                // it is then allowed only if the walk has read no records (`locks` is 0), as in a purge.
                 0 if !self.info.is_primary_only || self.locks == 0 => range.shows_all(wanted.epoch),
                 replicas_min => range.serves(wanted.epoch) && range.answering() >= replicas_min,
             };
@@ -365,14 +368,15 @@ impl Selected<'_> {
         self.ranges.binary_search_by_key(&range, |wanted| wanted.range).is_ok()
     }
 
-    /// Marks a range as lost: it is not served, or the work in it is incomplete.
+    /// Excludes a range from those that are reported as done, because this node does not serve it or could not finish
+    /// it.
     pub(crate) fn lose(&mut self, range: RangeId) {
         if let Err(place) = self.lost.binary_search(&range) {
             self.lost.insert(place, range);
         }
     }
 
-    /// Marks all ranges of a shard as lost.
+    /// Excludes all ranges of a shard from those that are reported as done.
     pub(crate) fn lose_all(&mut self, shard: &Shard) {
         for part in &shard.parts {
             self.lose(part.range.id());

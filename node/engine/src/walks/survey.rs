@@ -12,7 +12,8 @@ use ringhold_model::{
 use super::selection::{Selected, Stop};
 use crate::table::{Commit, Engine, Now, PREFIXES_MAX, Shard, Shared, prefix_of};
 
-/// The maximum number of distinct prefixes in one survey. Prefixes beyond the first ones found are counted together.
+/// The maximum number of distinct key prefixes in one survey. Once that many are found, all further prefixes are
+/// counted together.
 const ROWS_MAX: usize = PREFIXES_MAX * 4;
 
 /// The result of a survey.
@@ -27,7 +28,7 @@ pub struct Surveyed {
     pub commit: Option<Commit>,
 }
 
-/// The running totals of a survey, before they are scaled.
+/// The totals of the records that a survey has seen, before they are extrapolated to all records.
 #[derive(Default)]
 struct Totals {
     seen: Amount,
@@ -93,7 +94,7 @@ impl Totals {
 
     /// Scales the figures from the records that were seen to `total`.
     fn scaled_to(self, total: Amount) -> Survey {
-        // Records may have been removed since they were seen.
+        // The total cannot be less than what was seen, although the counters may say so if records were removed since.
         let total = Amount { items: total.items.max(self.seen.items), bytes: total.bytes.max(self.seen.bytes) };
         let seen = self.seen;
         let scaled = |amount: Amount| Amount {

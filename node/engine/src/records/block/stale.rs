@@ -5,7 +5,8 @@ use super::Block;
 use crate::records::{allocation::Allocation, head::STALE_BYTES};
 
 impl Block {
-    /// Copies the record, keeping its version, with a stale window that ends `by_ms` earlier. A window keeps at least one millisecond.
+    /// Returns a copy of the record, with the same version, whose stale window ends `by_ms` earlier. The window is
+    /// never shortened below one millisecond.
     pub(crate) fn with_shorter_stale_window(self, by_ms: u64) -> Self {
         let stale_ms = self.stale_ms();
         if stale_ms == 0 {

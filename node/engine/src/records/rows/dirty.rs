@@ -17,8 +17,8 @@ pub(crate) struct Dirty {
     /// A coarse clock, updated when a cluster state is applied and by regular maintenance. It is relaxed because it is
     /// only used for timestamps.
     now_ms: AtomicU64,
-    /// Set when the first record becomes dirty. Relaxed ordering is enough: a reader that does not see the flag yet
-    /// counts as having run before the write that made the record dirty.
+    /// Whether any record has ever been dirty on this node. Relaxed ordering is enough: a reader that misses the update
+    /// behaves as if it had run just before that first write.
     pub is_used: AtomicBool,
 }
 
@@ -28,7 +28,8 @@ impl Dirty {
         self.now_ms.store(now_ms, Relaxed);
     }
 
-    /// Marks a location as dirty. If it already was, it keeps its time, because the backend has been behind since then.
+    /// Marks a location as dirty. If it already is, it keeps its earlier timestamp, because the backend has been out of
+    /// date since then.
     pub(crate) fn add(&self, location: RecordLocation) {
         self.is_used.store(true, Relaxed);
         self.locations.lock().entry(location).or_insert_with(|| self.now_ms.load(Relaxed));

@@ -10,8 +10,8 @@ use crate::records::{block::Block, reason::Reason};
 
 /// The queue length at which bulk removals pause, and at which rows of expired or wiped records are no longer queued.
 const WAITING_MAX: usize = 65_536;
-/// The hard limit on the queue length. It is higher because replicas cannot refuse a removal and single deletes are not
-/// delayed. Rows beyond it are left to a sweep of the backend.
+/// The hard limit on the queue length. It is above `WAITING_MAX`, because single deletes and replicated removals cannot
+/// pause and keep adding rows. Rows that do not fit are left to a sweep of the backend.
 const KEPT_MAX: usize = 4 * WAITING_MAX;
 
 /// Selects a deletion queue.
@@ -41,13 +41,13 @@ impl Rows {
 /// A row that is to be deleted.
 #[derive(Clone, Debug)]
 pub struct DroppedRow {
-    /// The location of its former record.
+    /// The location of the record that referred to the row.
     pub location: RecordLocation,
-    /// The former record, which holds the key.
+    /// The block of the record that referred to the row. It supplies the row's key.
     pub block: Block,
     /// The row's stamp. An older row of the same key is deleted too.
     pub stamp: Version,
-    /// Its sequence number in the deletion queue.
+    /// The row's sequence number in the deletion queue.
     pub number: u64,
     /// Whether the item was a write-through or write-behind item.
     pub in_tiers: bool,
@@ -65,13 +65,16 @@ pub(crate) struct Queue {
     pub rows: VecDeque<DroppedRow>,
     /// The sequence number for the next row.
     pub next: u64,
-    /// The sequence numbers of rows that a client has deleted, but that may still be in the backend.
+    /// The sequence numbers of the rows that are not deleted from the backend yet, although a client has removed their
+    /// items.
     pub open: BTreeSet<u64>,
-    /// The locations and sequence numbers of queued rows that would bring their item back after a restart.
+    /// The locations and sequence numbers of the queued rows that a restart would restore as items if they were not
+    /// deleted first.
     pub locations: BTreeSet<(RecordLocation, u64)>,
-    /// The number of rows that a client has deleted and that did not fit into the queue.
+    /// The number of rows whose items a client has removed, but that were not queued because the queue was full. Only a
+    /// sweep of the backend deletes them.
     pub lost: u64,
-    /// The part of `lost` that a completed sweep has covered.
+    /// The value of `lost` when the last completed sweep of the backend began. That many of those rows are gone.
     pub swept: u64,
 }
 

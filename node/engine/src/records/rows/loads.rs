@@ -10,7 +10,8 @@ use crate::records::block::Block;
 
 /// The maximum number of ranges whose next chunk is loaded at once. Each loaded chunk takes extra memory.
 const RANGES_MAX: usize = 8;
-/// Loaded values are dropped if they are not used for this long, because their replica has probably left the range.
+/// Loaded values are dropped if no chunk uses them for this long, because the replica that was being filled has
+/// probably left the range.
 const KEPT_MS: u64 = 10_000;
 
 /// A record whose value must be read from disk.
@@ -18,7 +19,7 @@ const KEPT_MS: u64 = 10_000;
 pub struct WantedRow {
     /// The record's location.
     pub location: RecordLocation,
-    /// The record, with the stub that refers to the row.
+    /// The stub's block, which identifies the row to read.
     pub block: Block,
 }
 
@@ -29,7 +30,7 @@ pub(crate) struct Loads(Mutex<InProgress>);
 #[derive(Debug, Default)]
 struct InProgress {
     ranges: BTreeMap<RangeId, Load>,
-    /// The nodes whose fills were turned away because `RANGES_MAX` was reached.
+    /// The nodes whose fills must wait, because values are already being loaded for `RANGES_MAX` other ranges.
     waiting: BTreeSet<NodeId>,
 }
 
@@ -37,7 +38,7 @@ struct InProgress {
 struct Load {
     to: NodeId,
     since_ms: u64,
-    /// The rows that no reader has started on yet.
+    /// The rows that the next chunk needs and whose disk reads have not started yet.
     wanted: Vec<WantedRow>,
     is_reading: bool,
     values: Values,
@@ -73,8 +74,8 @@ impl Loads {
         self.0.lock().ranges.get(&range).is_some_and(|load| load.is_reading)
     }
 
-    /// Takes the loaded values for the chunk that is being built. Calls `wake` for each node whose fill was waiting for
-    /// a free place.
+    /// Takes the values that were loaded for a range's next chunk. Another range may then be loaded, so it calls `wake`
+    /// for each node whose fill had to wait.
     pub(crate) fn take(&self, range: RangeId, wake: impl Fn(NodeId)) -> Values {
         let mut open = self.0.lock();
         let load = open.ranges.remove(&range);
@@ -92,7 +93,8 @@ impl Loads {
         Some((*range, std::mem::take(&mut load.wanted)))
     }
 
-    /// Stores the records that were read, and returns the node that they are for.
+    /// Keeps the records that were read from disk for the range's next chunk. Returns the node whose replica is being
+    /// filled, or `None` if the load has been dropped meanwhile.
     pub(crate) fn add(&self, range: RangeId, records: Vec<(Version, Block)>) -> Option<NodeId> {
         let mut open = self.0.lock();
         let load = open.ranges.get_mut(&range)?;

@@ -19,8 +19,8 @@ pub(crate) struct Local {
     /// One bit for each backend whose write-through and write-behind items have their rows on this node's disk.
     tiers: u32,
     run: Epoch,
-    /// The last row number that was assigned. It is relaxed, because one key's numbers are assigned and compared under
-    /// its shard's lock.
+    /// The sequence number in the newest stamp that this node has given a local row. Relaxed ordering is enough,
+    /// because the stamps of one key are assigned and compared under its shard's lock.
     last_row: AtomicU64,
     /// The locations of records that arrived with their value and have not been written to disk yet. There is at most
     /// one entry per record. The lock may be taken while a shard is locked.
@@ -73,8 +73,8 @@ impl Local {
         self.unwritten.lock().contains(&location)
     }
 
-    /// Returns an upper bound on the stamps of existing rows, for deleting the row of a record that has no stub. All
-    /// later rows get higher stamps.
+    /// Returns the newest stamp that has been given to a local row. A record without a stub does not know its row's
+    /// stamp, so its row is deleted up to this one. That spares all later rows, which get higher stamps.
     pub(crate) fn last_row(&self) -> Version {
         Version { epoch: self.run, seq: self.last_row.load(Relaxed) }
     }

@@ -1,7 +1,7 @@
 //! Measures how many writes would be stuck at a full replica if primaries never evicted for their replicas.
 //!
-//! Each node only keeps the records that it leads below its share of the limit, minus some headroom. Decision 16 is
-//! based on these figures.
+//! Instead, each node deletes its oldest records to keep those that it leads below half of its limit, minus some
+//! headroom. The decision in `docs/adr/0016-copies-ask-for-room.md` is based on these figures.
 
 use std::collections::VecDeque;
 
@@ -50,7 +50,8 @@ impl World {
         }
     }
 
-    /// Writes six times the limit. Returns the number of writes, and how many of them failed or were never committed.
+    /// Writes six times as much data as the limit allows. Returns the number of writes, and how many of them failed or
+    /// were never committed.
     fn fill_alone(&mut self, (limit, largest): (u64, usize), headroom: u64) -> (u32, u32) {
         let (mut writes, mut stuck, mut written) = (0, 0, 0);
         let mut led: [(VecDeque<(String, u64)>, u64); 3] = Default::default();

@@ -176,7 +176,8 @@ impl World {
             7..=10 => Operation::Set(value),
             11 => Operation::SetAbsent(value),
             12..=13 => Operation::Delete,
-            // With disks, values are padded to be longer than a stub, so they cannot be incremented.
+            // With disks, values are padded to be longer than a stub, so that they leave memory. A padded value cannot
+            // be incremented, so swap it instead.
             14..=16 if self.has_disks => Operation::Swap(value),
             14..=16 => Operation::Increment(1 + self.rng.below(9) as i64),
             17..=18 => Operation::Swap(value),

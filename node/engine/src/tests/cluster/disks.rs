@@ -113,7 +113,8 @@ impl World {
         (digest, held)
     }
 
-    /// Loads the existing values that the request's swaps and touches need into memory.
+    /// Loads from disk into memory the current values of the keys that the request swaps or touches, because those
+    /// operations need them.
     pub(super) fn bring_values(&self, at: usize, request: &PointRequest<'_>) {
         let needs_value = |op: &&PointOp<'_>| matches!(op.action, Action::Swap { .. } | Action::Touch { .. });
         for op in request.ops.iter().filter(needs_value).filter(|_| self.has_disks) {

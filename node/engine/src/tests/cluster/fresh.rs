@@ -78,7 +78,8 @@ impl World {
     }
 }
 
-/// A full replica makes its primary evict, and the easiest victim would often be the record that was just written.
+/// A full replica asks its primary to evict. The primary must not choose the record that was just written, although
+/// with a tiny limit that is often the most obvious victim.
 #[test]
 fn a_write_can_be_read_back_however_small_the_limit() {
     for seed in super::seeds() {

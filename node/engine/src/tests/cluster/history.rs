@@ -52,10 +52,11 @@ pub(super) enum Fate {
     Stays,
     /// Records may be evicted.
     Evicted,
-    /// Records may also expire, and may then be seen once more (rule E1).
+    /// Records may be evicted or expire. An expired record may be seen once more after it was missed (rule E1).
     ///
-    /// A replica's deadline is later by the effect's transit time. Also, a write is evaluated when it starts but
-    /// becomes visible at its commit, so the record that it was based on may expire in between.
+    /// That has two causes. A replica's deadline is later than the primary's by the effect's transit time. And a write
+    /// reads the old record when it starts but becomes visible only at its commit, so the old record may expire in
+    /// between.
     Expires,
 }
 
@@ -77,9 +78,9 @@ pub(super) fn is_linearizable(events: &[Event], fate: Fate) -> bool {
         };
         let candidates: Vec<_> = left().filter(|(_, event)| event.invoked_at <= first_response).collect();
         let next = |(at, event): &(usize, &Event), value| event.follow(value).map(|value| (done | (1 << at), value));
-        // A completed operation that matches the current value and leaves it unchanged can be linearized at once, which
-        // prunes the search. The exceptions are a wipe, which matches anywhere, and operations on a value that may
-        // expire and reappear.
+        // To prune the search, linearize a completed operation at once if its response fits the current value and it
+        // leaves that value unchanged. Do not do so for a wipe, which may have to remove a later value instead, or
+        // while the value may expire and reappear.
         let idle = |candidate: &(usize, &Event)| {
             let may_wait = candidate.1.operation == Operation::Wipe || (fate == Fate::Expires && value.is_some());
             let is_pinned = candidate.1.response.is_some() && !may_wait;

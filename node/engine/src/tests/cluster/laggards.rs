@@ -23,7 +23,7 @@ fn a_replica_that_keeps_up_does_not_begin_anew_for_a_large_write() {
     world.add_pending(0, 2);
     world.apply_state_on_all();
     for _ in 0..60 {
-        // The two exchanges deliver the write and at least one chunk.
+        // Exchange twice per large write, so that both the write and at least one chunk of the fill are delivered.
         world.exchange((0, 2));
         world.exchange((0, 2));
         if !world.promotions(0).is_empty() {
@@ -34,7 +34,8 @@ fn a_replica_that_keeps_up_does_not_begin_anew_for_a_large_write() {
     panic!("it is never complete");
 }
 
-/// The primary keeps only a bounded tail for an unresponsive pending member.
+/// The primary keeps only a bounded tail for an unresponsive pending member, so large writes must still succeed once
+/// that tail is full.
 #[test]
 fn a_replica_that_is_silent_while_it_is_filled_holds_up_no_large_writes() {
     let mut world = single();
@@ -57,7 +58,7 @@ fn a_replica_that_is_silent_while_it_is_filled_holds_up_no_removal() {
     world.add_pending(0, 2);
     world.apply_state_on_all();
     assert!(world.send((0, 2), WIDE), "the beginning");
-    // The second write takes the tail over its byte limit.
+    // These two writes take the range's tail over its byte limit, which must not block the removal that follows.
     drop(world.set(0, &one, &"1".repeat(4_100_000)));
     drop(world.set(0, &other, &"1".repeat(4_500_000)));
     let removal = world.remove_all(0, &[RangeId(0)]);

@@ -103,7 +103,8 @@ fn a_growing_record_is_never_evicted_for_itself() {
 
 #[test]
 fn a_large_record_in_use_outlives_idle_ones_while_other_keys_are_written() {
-    // With few ranges, victims come from the range that lacks room. With many, they come from other ranges.
+    // Cover both cases of eviction for a full replica. With few ranges, the primary finds victims in the range that is
+    // being written. With many, it has to take them from other ranges.
     for range_bits in [2, 6] {
         for large in [Large::Hash(Ttl::Never), Large::Hash(Ttl::Millis(100_000)), Large::String] {
             let mut world = full_world(Strategy::Lru, range_bits);

@@ -35,7 +35,8 @@ fn a_primary_leaves_a_fiftieth_to_replicas() {
 #[test]
 fn a_full_replica_makes_way_until_it_leads_its_share_and_then_refuses() {
     let mut world = limited(10, 0);
-    // The node at index 1 leads range 1 and replicates range 0, so both ranges use its memory.
+    // Nearly fill the node at index 1 with records of range 1, which it leads. It also replicates range 0, so it will
+    // have to evict some of them when range 0 is written.
     for n in 0..8 {
         let key = world.key_in(1, n);
         world.put(1, &key, "1");
@@ -54,8 +55,9 @@ fn a_full_replica_makes_way_until_it_leads_its_share_and_then_refuses() {
     world.assert_equal(1);
 }
 
-/// Returns a full cluster with a write in flight. One node leads both ranges. The write is in range 0, whose messages
-/// are sent first, and its eviction victim is in range 1.
+/// Returns a full cluster in which one node leads both ranges, and an unreplicated write to range 0 that has evicted a
+/// record of range 1. Range 0's messages are sent first, so the replicas get the write before the eviction that makes
+/// room for it.
 fn full_and_about_to_store() -> (World, Executed) {
     let mut world = World::with(CacheConfig { max_items: 10, ..unlimited() }, 3, false, 300);
     world.deliver_all();
@@ -109,7 +111,7 @@ fn removals_that_follow_make_room_in_one_step() {
     for key in &keys[1..] {
         waiting.push(world.set(0, key, &"1".repeat(200)));
     }
-    // The effects in this batch fit on the replica only if they are applied together.
+    // The writes in this batch fit on the replica only together with the evictions that follow them in the batch.
     assert!(world.send((0, 1), super::calm::WIDE));
     world.deliver((0, 1), true);
     world.check_limits();

@@ -175,7 +175,8 @@ impl World {
         }
     }
 
-    /// Asserts that digests differ only if the two nodes have applied different clears.
+    /// If the response reports that a filled replica's digest differs from its primary's, asserts that the two nodes
+    /// have applied different clears, which is the only valid cause.
     fn check_compared(&self, applied_index: u64, to: usize, reply: &[u8]) {
         let reply: Reply<'_> = decode(reply).expect("it was encoded here");
         if reply.answers.contains(&MessageResponse::Compared { is_equal: false }) {

@@ -38,18 +38,19 @@ fn exchange_one((from, to): (&Engine, &Engine), (from_at, to_at): (usize, usize)
     from.handle_responses(id(to_at), &batch, &decode(&response).expect("it was encoded here"), now);
 }
 
-/// A new primary receives a promise while it is still applying the state that contains a clear.
+/// A new primary receives a promise while it is still applying a cluster state that contains a clear. The promise
+/// carries a write from after the clear, which must survive.
 #[test]
 fn an_early_promise_is_not_lost_to_a_clear_in_the_same_state() {
     let mut world = World::calm();
     let (key, namespace) = (world.key_in(0, 0), world.log.namespaces()[0]);
     world.log.propose(Command::Clear { namespace, backend: World::backend() }).expect("it is there");
     world.apply_state(0, world.log.now().applied);
-    // This write follows the clear. The replica has learned of neither the clear nor the write.
+    // Only the old primary has applied the clear, and it now accepts a write. The replica knows of neither.
     drop(world.set(0, &key, "1"));
     world.hand_over(0, 1);
-    // The new primary must also take over its other range, whose member is another node. That causes a second wake-up,
-    // at which the test pauses it.
+    // Make the new primary take over range 1 as well. It then calls its wake callback twice while it applies the state,
+    // and the test pauses it in the second call.
     world.hand_over(1, 2);
     world.hand_over(1, 1);
     world.apply_state(0, world.log.now().applied);

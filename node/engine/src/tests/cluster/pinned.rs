@@ -59,7 +59,8 @@ fn a_replica_is_not_promoted_before_it_holds_what_was_committed_without_it() {
         }
         world.deliver_response((0, 2));
     }
-    // This write is committed at once, because the pending member does not have to acknowledge yet.
+    // The pending member does not have to acknowledge writes yet, so this one is committed without it. The member must
+    // then not be promoted until it has received the write.
     let set = world.set(0, &key, "2");
     assert!(set.commit.is_none());
     assert!(world.deliver_response((0, 2)), "digests are equal");
@@ -149,8 +150,8 @@ fn a_range_that_is_wiped_takes_nothing_before_the_end() {
     let key = world.key_in(0, 0);
     world.put(0, &key, "1");
     world.nodes[0].set_lease(false);
-    // The range is reset onto another node, and this node becomes its pending member, so it must wipe its old records
-    // first.
+    // Reset the range onto another node, and make the former primary its pending member. That member must wipe its old
+    // records before it accepts new ones.
     world.reset_range(0, 1).unwrap();
     world.plan_for(&[1, 0]);
     world.add_pending(0, 0);
@@ -217,7 +218,8 @@ fn a_range_opens_only_when_all_its_members_hold_its_history() {
     assert!(world.send((0, 1), WIDE) && world.deliver((0, 1), true), "the third member lacks it");
     world.down(0);
     world.apply_state_on_all();
-    // The new primary now has the promise of the remaining member, but that member still lacks the last write.
+    // Get the remaining member's promise to the new primary. That member still lacks the last write, so the primary
+    // must not serve reads yet.
     world.send((1, 2), WIDE);
     world.deliver((1, 2), true);
     world.deliver_response((1, 2));
@@ -259,7 +261,7 @@ fn a_clear_is_counted_once_whoever_leads_a_range_when_its_records_are_freed() {
     };
     world.apply_state(0, cleared_at);
     assert_eq!(removed_at(&mut world, 0), 6);
-    // The next primary applies the clear and the handover in one step.
+    // The new primary applies the clear and the handover in one step. It must not count the cleared records again.
     world.hand_over(0, 1);
     world.apply_state_on_all();
     world.deliver_all();
@@ -289,8 +291,9 @@ fn what_was_there_before_a_clear_is_not_shown_after_it() {
 fn a_replica_is_not_promoted_while_what_it_never_had_is_uncommitted() {
     let mut world = World::calm();
     let key = world.key_in(0, 0);
-    // The other in-sync member does not acknowledge this write. The new member's history starts after it, so that
-    // member could not supply it in a takeover.
+    // This write stays uncommitted, because it is not delivered to the other in-sync member. The pending member joins
+    // afterwards and never gets the write's effect, so it could not supply it in a takeover. It must therefore not be
+    // promoted before the commit.
     let mut set = world.set(0, &key, "1");
     world.plan_for(&[0, 1, 2]);
     world.add_pending(0, 2);
@@ -350,7 +353,7 @@ fn a_chunk_that_comes_late_is_not_taken() {
     world.apply_state_on_all();
     world.exchange((0, 1));
     while world.promotions(0).is_empty() {
-        // Writes to a chunk's records overtake the chunk while it is in flight.
+        // Send a chunk, overwrite its records, and deliver those writes first, so that the chunk arrives outdated.
         world.send((0, 1), GatherLimits { bytes_max: 1, ..WIDE });
         keys.iter().for_each(|key| drop(world.set(0, key, "2")));
         world.send((0, 1), WIDE);

@@ -42,8 +42,8 @@ fn the_writes_of_a_frame_are_replicated_in_one_batch_with_one_wake_up() {
     world.assert_equal(0);
 }
 
-/// A replica must learn of a commit without waiting for the next write. Otherwise it would refuse reads of that key if
-/// the primary died first.
+/// A replica must learn of a commit without waiting for the next write. Otherwise, if the primary died before that
+/// write, the replica would keep refusing reads of the committed key.
 #[test]
 fn a_write_is_acknowledged_and_visible_when_every_replica_holds_it() {
     let mut world = World::calm();
@@ -216,8 +216,8 @@ fn a_replica_is_filled_while_writes_go_on_and_serves_when_it_is_promoted() {
     world.assert_equal(0);
 }
 
-/// A commit notice can reach a replica before its effect. Unless it is resent, the replica refuses reads of the key
-/// until the range's next write.
+/// The notice that an effect is committed can reach a replica before the effect itself. Unless the notice is resent,
+/// the replica refuses reads of the key until the range's next write.
 #[test]
 fn a_commit_notice_that_overtakes_its_effect_is_resent() {
     let mut world = World::calm();

@@ -41,7 +41,8 @@ pub(super) fn number_in(item: &Item) -> i64 {
     number(member.unwrap_or(item.full().value))
 }
 
-/// Returns whether a key stores its number in a hash, so that its writes are replicated as edits.
+/// Returns whether the simulation stores this key's value as a member of a hash, so that its writes are replicated as
+/// changes of members instead of whole records.
 pub(super) fn is_structure(key: &str) -> bool {
     key.ends_with('3')
 }
@@ -66,7 +67,7 @@ pub(super) fn point<'a>(
         tags: if n.is_multiple_of(3) { vec!["red"] } else { vec![] },
         ttl,
         when,
-        // Alternating the type checks that the operations on numbers also work on text.
+        // Store every other value as text, to check that operations on numbers also work on text.
         data_type: if n.is_multiple_of(2) { Kind::Text } else { Kind::Number },
         ..record(value.as_bytes())
     };

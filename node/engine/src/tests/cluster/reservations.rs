@@ -69,7 +69,8 @@ fn held(world: &World, namespace: NamespaceId) -> (u64, u64) {
 
 #[test]
 fn a_full_reservation_survives_on_primaries_and_replicas_under_every_strategy() {
-    // With few ranges, victims come from the range that lacks room. With many, they come from other ranges.
+    // Cover both cases of eviction for a full replica. With few ranges, the primary finds victims in the range that is
+    // being written. With many, it has to take them from other ranges.
     for (strategy, range_bits) in LISTS.into_iter().flat_map(|strategy| [(strategy, 2), (strategy, 5)]) {
         let (mut world, sessions, pages) =
             world(CacheConfig { strategy, max_items: 200, ..unlimited() }, range_bits, 100);
@@ -84,8 +85,8 @@ fn the_excess_is_evicted_down_to_the_reservation_and_its_slack() {
     let (mut world, sessions, pages) = world(CacheConfig { max_items: 600, ..unlimited() }, 5, 150);
     fill(&mut world, sessions, 600, 1);
     fill(&mut world, pages, 1_500, 1);
-    // Each node's share of the reservation is 50 items. With the slack, it keeps n items while n - 4 * sqrt(n) is at
-    // most 50.
+    // Each of the three nodes has a share of 50 reserved items, and may exceed it by four standard deviations. So it
+    // keeps n items while n - 4 * sqrt(n) is at most 50, which gives fewer than 90.
     let (items, replicas) = held(&world, sessions);
     assert!((150..=3 * 90).contains(&items) && replicas == items, "{items} items, {replicas} replicas");
 }
@@ -105,8 +106,8 @@ fn a_reservation_survives_the_loss_of_a_node() {
 
 #[test]
 fn a_node_that_is_full_of_reserved_replicas_gets_room_from_their_primaries() {
-    // The node at index 1 leads nothing and replicates both ranges. Each primary holds only half as much, so its
-    // reserved items stay within half of its memory.
+    // The node at index 1 will replicate both ranges and lead neither, so reserved items fill it. Each primary holds
+    // only half as many. They fit into half of its memory, so it would normally protect them.
     let config = CacheConfig { max_memory: 20_000, ..unlimited() };
     let (mut world, sessions, pages) = world(config, 1, 1_000);
     world.hand_over(1, 2);

@@ -226,7 +226,8 @@ impl World {
         }
     }
 
-    /// Retires a node's replicas, as at shutdown. Half of the time their removal is never proposed.
+    /// Retires a node's replicas, as at shutdown. Half of the time, the node then fails to propose their removal from
+    /// the layout.
     fn retire(&mut self, at: usize) {
         let changes = self.nodes[at].engine.retire_copies();
         if self.rng.one_in(2) {
@@ -354,8 +355,8 @@ impl World {
             self.network();
         }
         if removal.commit.is_some() || by_tag {
-            // The outcome stays unknown if the commit is pending, or if the removal was by tag, which the history does
-            // not track.
+            // Leave the wipes in the keys' histories with an unknown outcome. Either the commit is still pending, or
+            // the removal was by tag and the histories do not record which keys had the tag.
             return;
         }
         for (key, event) in keys.into_iter().zip(events) {

@@ -94,7 +94,7 @@ fn a_replica_that_is_filled_during_edits_holds_them_and_can_take_over() {
     world.apply_state_on_all();
     world.nudge_all();
     world.assert_equal(0);
-    // The last edit reaches only one replica before the primary fails.
+    // The last edit reaches only one replica before the primary fails. The takeover must bring it to the other.
     let lost = add(&mut world, 0, &key, "last");
     world.exchange((0, 2));
     drop(lost);

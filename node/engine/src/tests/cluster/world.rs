@@ -210,7 +210,7 @@ impl World {
         let before = self.log.now().clone();
         self.clients.forget_node(at);
         self.log.start(at, boot);
-        // The disk keeps its rows, but they are orphans now.
+        // The restarted node keeps its disk. The rows on it are orphans now, because their stubs were in memory.
         let disk = self.has_disks.then(|| std::mem::take(&mut self.nodes[at].disk));
         self.nodes[at] = Node::new(at, boot, &self.log, self.chunk_bytes, disk);
         self.cut_off(at);

@@ -43,7 +43,8 @@ fn aging_pays_where_popularity_moves_and_costs_where_it_stays() {
     for (name, trace, expected) in ROWS {
         let trace = trace();
         for (max_items, expected) in CAPACITIES.into_iter().zip(expected) {
-            // Debug builds check only LFU with aging, which no other test covers, because all three would take minutes.
+            // Running all three policies would take minutes in a debug build. So it checks only LFU with aging, which
+            // no other golden test covers.
             let configs = [config(Strategy::Lru), config(Strategy::Lfu), aged()].into_iter().zip(expected);
             for (config, expected) in configs.skip(if cfg!(debug_assertions) { 2 } else { 0 }) {
                 let shards = if max_items == 100 { 1 } else { 16 };

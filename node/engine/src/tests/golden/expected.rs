@@ -110,7 +110,7 @@ pub(super) const S3FIFO: Expected = Expected {
     by_bytes: None,
 };
 
-/// These values come from a second, heap-based implementation of the same rules.
+/// GDSF's expected misses. They come from an independent, heap-based implementation of the policy.
 pub(super) const GDSF: Expected = Expected {
     strategy: Strategy::Gdsf,
     by_items: [

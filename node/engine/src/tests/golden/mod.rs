@@ -112,8 +112,8 @@ fn w_tinylfu_hits_as_often_as_in_a_reference_simulator() {
     }
 }
 
-/// These are this implementation's own miss counts, so a difference means that the policy has changed. For comparison,
-/// LRU misses 29,396, 22,988 and 34,597 times.
+/// Pins W-TinyLFU's miss counts. They come from this implementation and not from a reference, so a failure shows only
+/// that the policy has changed. For comparison, LRU misses 29,396, 22,988 and 34,597 times.
 #[test]
 fn w_tinylfu_keeps_its_numbers() {
     for (kind, at, max_items, expected) in [

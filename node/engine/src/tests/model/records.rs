@@ -21,7 +21,7 @@ pub(super) struct Record {
 /// The fields that determine a record's eviction order.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Order {
-    /// The unique logical time at which the record got its position in its list.
+    /// The logical time at which the record got its position in its eviction list. No two records have the same.
     place: u64,
     /// The use count for LFU.
     uses: u64,
@@ -38,7 +38,8 @@ pub(super) struct Model {
     time: u64,
     config: Setup,
     own_config: Option<Setup>,
-    /// The LFU ages of the default pool and of the other namespace's pool: the highest priority evicted so far.
+    /// The LFU ages of the default pool and of the pool of the namespace `OTHER`. A pool's age is the highest priority
+    /// that it has evicted so far.
     ages: [u64; 2],
     pub(super) evicted: [u64; 2],
     pub(super) expired: [u64; 2],
@@ -111,7 +112,7 @@ impl Model {
         self.records.iter().position(|record| record.namespace == namespace && record.key == key)
     }
 
-    /// Applies the part of an access that reads and writes share.
+    /// Updates a record's eviction state for an access, in the ways that are the same for a read and a write.
     pub(super) fn touch(&mut self, at: usize) -> &mut Record {
         self.time += 1;
         let strategy = self.strategy(&self.records[at]);
@@ -172,7 +173,7 @@ impl Model {
             }
             model.own_config = Some(setup);
         });
-        // Moving to the namespace's own pool recomputes its records' LFU counts.
+        // A namespace's first own config moves its records to a new pool, where the engine recomputes their LFU counts.
         for at in 0..self.records.len() {
             if is_first && self.records[at].namespace == OTHER {
                 self.count_anew(at);
@@ -189,8 +190,8 @@ impl Model {
         order.priority = order.uses + age;
     }
 
-    /// Applies a configuration change. The records of a namespace that change lists are reordered among the positions
-    /// that they had.
+    /// Applies a configuration change. As in the engine, a namespace's records that change eviction lists swap their
+    /// `place` values among themselves, to match the order of the new list.
     fn change(&mut self, change: impl FnOnce(&mut Self)) {
         let how = |model: &Self, record: &Record| (model.strategy(record), model.config_of(record.namespace).ages);
         let before: Vec<_> = self.records.iter().map(|record| how(self, record)).collect();
@@ -208,7 +209,8 @@ impl Model {
             here.retain(|at| of(self.records[*at].namespace) == namespace);
             let mut places: Vec<_> = here.iter().map(|at| self.records[*at].order.place).collect();
             places.sort_unstable();
-            // Ranks are compared only within a list, so the order between different lists is arbitrary.
+            // Sort the moved records as their new list requires. Which list comes first does not matter, because
+            // positions are compared only within a list.
             here.sort_by_key(|at| {
                 let Record { order, .. } = &self.records[*at];
                 let strategy = self.strategy(&self.records[*at]);
@@ -222,13 +224,13 @@ impl Model {
         }
     }
 
-    /// Returns the items and bytes of all records or, with `only_own`, of the other namespace.
+    /// Returns the items and bytes of all records or, with `only_own`, of those in the namespace `OTHER`.
     fn held(&self, only_own: bool) -> (u64, u64) {
         let held = self.records.iter().filter(|record| !only_own || record.namespace == OTHER);
         (held.clone().count() as u64, held.map(Record::charge).sum())
     }
 
-    /// Evicts the first victim among all records or, with `only_own`, among the other namespace's.
+    /// Evicts the next victim among all records or, with `only_own`, among those in the namespace `OTHER`.
     fn evict(&mut self, only_own: bool, spared: Option<(NamespaceId, &str)>) {
         let config = self.own_config.filter(|_| only_own).unwrap_or(self.config);
         let (items, bytes) = self.held(only_own);
@@ -241,7 +243,8 @@ impl Model {
             like.map(|record| if by_items { 1 } else { record.charge() }).sum()
         };
         let may_go = |record: &&Record| spared != Some((record.namespace, &*record.key));
-        // Aged priorities are comparable only within a pool, so the victim comes from the larger pool if that has one.
+        // With LFU aging, priorities are comparable only within a pool. So the victim comes from the larger pool,
+        // unless that pool has no evictable record.
         let ages = [self.config.ages, self.own_config.is_some_and(|own| own.ages)];
         let apart = !only_own && ages[0] | ages[1];
         let in_pool = |pool: usize| {
