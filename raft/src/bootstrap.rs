@@ -164,7 +164,8 @@ pub(crate) fn on_consent(
     match standing {
         Standing::Pristine => ConsentDecision::Grant(consented),
         _ if *standing == consented => ConsentDecision::AlreadyGranted,
-        // The earlier consent to this cluster was given under another seed list, and so possibly for another node id.
+        // This node has already consented to this cluster, but under another seed list that gave it a different node id
+        // or none. Refuse, so that it never has two identities in one cluster.
         _ if standing.cluster() == request.cluster => ConsentDecision::GivenUp,
         _ => ConsentDecision::Supersede(consented),
     }

@@ -46,13 +46,14 @@ pub(crate) async fn serve(shared: &Shared, mut close: impl FnMut(&[RangeId]) -> 
     while let Some(Closing { request, is_ready }) = closings.recv().await {
         let state = shared.view.state();
         let applied = if shared.settings.has_data_plane { *shared.data_plane_index().borrow() } else { state.applied };
-        // An epoch's number is the index of the log entry that began the epoch. Applying that entry reopens a closed
-        // range, so the ranges are not ready until the data plane has applied it.
+        // Report the ranges as ready only if the data plane has applied the log entries that began their epochs.
+        // Applying such an entry later would reopen a range that is closed now. An epoch's number is the index of that
+        // entry.
         let is_current = request.ranges.iter().all(|(_, epoch)| epoch.0 <= applied);
         let unmoved =
             request.ranges.iter().filter(|(range, epoch)| state.range(*range).is_some_and(|it| it.epoch == *epoch));
         let ranges: Vec<RangeId> = unmoved.map(|(range, _)| *range).collect();
-        // The leader may have stopped waiting.
+        // Ignore a failed send: the leader may have stopped waiting for the response.
         let _ = is_ready.send(close(&ranges) && is_current);
     }
 }

@@ -15,7 +15,8 @@ pub(crate) fn raft_config(shared: &Shared) -> Config {
         enable_elect: false,
         election_timeout_min: 1,
         election_timeout_max: 2,
-        // With the default timeout, a peer that is slow to store the first chunk would be sent that chunk forever.
+        // openraft's default timeout is too short for a peer with a slow disk. The first chunk of a snapshot would time
+        // out and be resent forever.
         install_snapshot_timeout: 10_000,
         snapshot_max_chunk_size: 1 << 20,
         max_payload_entries: store::READ_ENTRIES_MAX as u64,

@@ -212,7 +212,7 @@ impl Lifecycle {
     /// Handles a seed's consent request. A granted consent is durable before the response is sent.
     async fn consent(&mut self, call: ConsentCall) -> Result<(), RunError> {
         let reply = self.decide(&call.request).await?;
-        // The requesting seed may have stopped waiting, in which case it retries.
+        // Ignore a failed send: the requesting seed may have stopped waiting, and will then ask again.
         drop(call.done.send(reply));
         Ok(())
     }

@@ -66,8 +66,8 @@ impl Link {
         if !request.entries.is_empty() {
             return self.call(call, request, self.write_timeout()).await;
         }
-        // Only heartbeats measure the round-trip time to a peer, because the other calls include the time that its disk
-        // takes.
+        // This is a heartbeat, so use it to measure the round-trip time to the peer. Appends with entries are not
+        // measured, because they include the time of the peer's fsync.
         let sent_ms = now_ms();
         let response = self.call(call, request, CALL_MAX).await?;
         self.shared.election.record_response(NodeId(self.target), sent_ms);

@@ -143,7 +143,8 @@ impl Node {
         cancel.cancel();
         while serving.join_next().await.is_some() {}
         while tasks.join_next().await.is_some() {}
-        // Handles outlive the node, and must then report that it has neither a leader nor a lease.
+        // A `Handle` can outlive the node. Reset the shared state, so that it reports neither a leader nor a lease from
+        // now on.
         shared.set_published_status(PublishedStatus::default());
         shared.leasing.lease.set_until(0);
         shared.peers.close().await;

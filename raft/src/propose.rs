@@ -76,7 +76,7 @@ pub(crate) async fn serve_handles(shared: Arc<Shared>, mut calls: mpsc::Receiver
                     let shared = Arc::clone(&shared);
                     running.spawn(async move {
                         let result = propose(&shared, &call.proposal, call.deadline, 0).await;
-                        // The handle may have stopped waiting.
+                        // Ignore a failed send: the caller may have stopped waiting for the result.
                         drop(call.done.send(flatten(result)));
                     });
                 }
@@ -132,8 +132,9 @@ pub(crate) async fn propose(shared: &Shared, proposal: &Proposal, deadline: Dead
     loop {
         if let Some(result) = attempt(shared, proposal, deadline, hops).await {
             if let (Command::RemoveNode { node, .. }, Ok((_, Ok(_))), 0) = (proposal.command.plain(), &result, hops) {
-                // The operator may stop the node as soon as this returns. The removal remains valid even if the wait
-                // times out.
+                // Before acknowledging a `RemoveNode`, wait until the removed node has lost its vote. The operator may
+                // stop that node right afterwards, which could cost the cluster its majority. The removal remains valid
+                // even if this wait times out.
                 shared.loses_vote(*node, deadline.earlier(Deadline::after(DEPARTURE_MAX))).await;
             }
             return result;
@@ -174,7 +175,8 @@ async fn attempt(shared: &Shared, proposal: &Proposal, deadline: Deadline, hops:
     match (&me.raft, leader) {
         (Some(raft), Some(leader)) if Some(leader) == me.node => write(shared, raft, proposal, deadline).await,
         (_, Some(leader)) if hops < HOPS_MAX => forward(shared, leader, proposal, deadline, hops + 1).await,
-        // This node is cut off from the leader or was removed, but a random peer may still know the leader.
+        // This node knows no leader, because it is cut off or was removed. Forward the proposal to a random peer, which
+        // may know one.
         (_, None) if hops == 0 => {
             let others = shared.book.list().into_iter().map(|known| known.node).filter(|node| Some(*node) != me.node);
             let other = others.collect::<Vec<_>>().choose(&mut rand::rng()).copied()?;
@@ -235,7 +237,8 @@ async fn append(
     deadline: Deadline,
 ) -> Option<ProposalResult> {
     shared.pace.note_activity();
-    // This enqueues the proposal without yielding, so nothing can happen between the caller's checks and this point.
+    // This call queues the proposal without yielding to other tasks, so the caller's checks of the leadership and the
+    // leases still hold when it is queued.
     let queued = raft.client_write_ff(proposal.clone()).await;
     let Ok(written) = queued else { return Some(Err(Fault::ShuttingDown)) };
     let written = match removal {

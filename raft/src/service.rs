@@ -61,7 +61,8 @@ impl Service for Control {
                 let durability = shared.me().durability.clone();
                 let response = raft.append_entries(request).await?;
                 if let (AppendEntriesResponse::Success, Some(last)) = (&response, last) {
-                    // openraft responds once the entries are queued, but the leader relies on them being on disk.
+                    // openraft reports success as soon as the entries are queued for writing. Hold back the response
+                    // until they are on disk, because the leader counts it towards a commit.
                     durability.reaches(last.index).await.map_err(|_| Fatal::Stopped)?;
                 }
                 Ok(response)

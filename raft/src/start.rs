@@ -46,8 +46,8 @@ pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
             Err(ProposeError::Rejected(rejection)) => {
                 let is_final =
                     matches!(rejection, Rejection::NodeGone(_) | Rejection::UnknownNode(_) | Rejection::OldStart(_));
-                // The proposal is retried, because the cause may be on another node. Each distinct rejection is logged
-                // only once.
+                // Log each distinct rejection only once, because a rejection that is not final is retried. Its cause
+                // may be on another node, and go away without a restart of this one.
                 if last_logged.as_ref() != Some(&rejection) {
                     tracing::error!(node.id = node.0, %rejection, "the cluster refuses this node's start");
                 }
@@ -65,7 +65,8 @@ pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
     while !are_keys_reported(&shared, node) && !shared.cancel.is_cancelled() {
         tokio::select! {
             () = shared.cancel.cancelled() => {}
-            // The async block drops the borrowed state, so that its lock is not held while the keys are reported.
+            // `wait_for` returns a guard that locks the state. The async block drops that guard, so that the lock is
+            // not held while the keys are reported.
             true = async { states.wait_for(|state| state.level >= FeatureLevel::V1).await.is_ok() } => {
                 if !report_keys(&shared, node).await {
                     tokio::time::sleep(PAUSE).await;

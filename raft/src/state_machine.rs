@@ -134,8 +134,8 @@ impl<S: SnapshotStore> RaftStateMachine<TypeConfig> for StateMachine<S> {
         snapshot: Box<Cursor<Vec<u8>>>,
     ) -> Result<(), StorageError> {
         self.install(meta, snapshot.into_inner()).await.map_err(|error| {
-            // Fail the purge that is waiting for this snapshot. openraft would not handle the returned error until that
-            // purge has returned.
+            // openraft may be blocked in a log purge that waits for this snapshot to become durable. Make that purge
+            // fail, or openraft would never get to handle the error that is returned here.
             self.durability.fail(&error);
             failed_write(&error)
         })

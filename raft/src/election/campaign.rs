@@ -89,7 +89,8 @@ impl Campaign {
         let silence = self.shared.election.silence();
         let was_vacant = std::mem::replace(&mut self.is_vacant, silence.is_none());
         if silence.is_none() && !was_vacant {
-            // All voters learn at the same time that there is no leader, so they stagger their candidacies.
+            // The leader has just stepped down, or none is known yet. All voters notice that at about the same time, so
+            // each waits a different time before it stands, to avoid a split vote.
             self.not_before = self.not_before.max(Instant::now() + self.stagger_delay(role));
         }
         silence.is_none_or(|silence| silence >= self.election_timeout(role))
@@ -98,7 +99,8 @@ impl Campaign {
             && !self.is_election_running()
     }
 
-    /// Returns whether the election of the newest term may still be waiting for disks.
+    /// Returns whether the newest term began so recently that its election may still be waiting for the voters' fsyncs.
+    /// Standing now would interrupt that election.
     fn is_election_running(&self) -> bool {
         self.term.1.elapsed() < self.shared.sync_allowance() * ELECTION_SYNCS
     }
@@ -107,12 +109,13 @@ impl Campaign {
     /// election.
     fn election_timeout(&self, role: &RaftRole) -> Duration {
         let timings = &self.shared.settings.timings;
-        // A leader sends no heartbeats while it compacts its log, which takes an fsync.
+        // The timeout includes time for fsyncs, because a healthy leader sends no heartbeats while it syncs a
+        // compaction of its log.
         let timeout =
             timings.election_max + timings.heartbeat + self.shared.sync_allowance() * 2 + self.stagger_delay(role);
         if self.shared.supports_pre_vote() {
-            // Voters delay their pre-vote response until the leader has timed out for them too, so the pre-vote can
-            // start one round trip early.
+            // Start the pre-vote up to one round trip before the timeout, so that the responses are back when it ends.
+            // That is harmless, because each voter holds back its response until the leader has timed out for it too.
             timeout - self.distance().min(timings.election_max * 2 / 3)
         } else {
             // Without a pre-vote, a needless candidacy would depose the leader, so wait longer.

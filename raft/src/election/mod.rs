@@ -308,8 +308,8 @@ impl Shared {
     /// Returns the time until the current leader counts as lost if it sends nothing more. Zero if it is lost already.
     fn time_until_leader_lost(&self) -> Duration {
         let timings = &self.settings.timings;
-        // This is shorter than a candidate's timeout, because the last heartbeat reaches each voter at a different
-        // time.
+        // A voter gives up on the leader one heartbeat interval earlier than `election_max`. It may have received the
+        // leader's last heartbeat later than a candidate did, and should still be ready to vote for that candidate.
         let timeout = timings.election_max.saturating_sub(timings.heartbeat);
         self.election.silence().map_or(Duration::ZERO, |silence| timeout.saturating_sub(silence))
     }
@@ -333,8 +333,8 @@ impl Shared {
     pub(crate) fn is_led_by(&self, leader: NodeId) -> bool {
         let timings = &self.settings.timings;
         let Some(role) = self.raft_role().filter(|role| role.me == leader) else {
-            // A learner is sent each message only after its response to the previous one, so allow for one call's
-            // timeout as well.
+            // This node may be a learner, to which the leader sends a message only after the response to the previous
+            // one. So the allowed silence includes the timeout of one call.
             return self.election.silence().is_some_and(|silence| silence < timings.election_max + CALL_MAX);
         };
         let timeout = timings.election_max * 2;

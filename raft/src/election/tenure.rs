@@ -111,7 +111,8 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         if role.is_committing || tenure.far.is_some() || running_sync >= SYNC_ALLOWANCE_MAX / 2 {
             shared.pace.note_activity();
         }
-        // Followers sync the new leader's vote before they respond to anything else, so allow for one fsync.
+        // Extend the timeout by one fsync. After an election, followers respond to nothing until they have synced their
+        // vote for the new leader.
         let quorum_timeout_ms = QUORUM_TIMEOUT_MS + shared.sync_allowance().as_millis() as u64;
         if unanswered_ms >= quorum_timeout_ms && !FailPoint::LeadUnanswered.is_set() {
             tracing::warn!(term = role.term, unanswered_ms, "no majority answers this leader; it steps down");

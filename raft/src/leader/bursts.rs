@@ -56,8 +56,8 @@ mod tests {
     #[test]
     fn a_long_rebalancing_finishes_its_batch_and_then_leaves_all_ranges_open_for_a_while() {
         let mut bursts = Bursts::default();
-        // Returns the first admitted range and the number of admitted ranges, if the ranges from `first` on have yet to
-        // move.
+        // Requests handovers of the ranges from `first` to 999. Returns the first range that is admitted, and how many
+        // are.
         let mut admit = |first: u16, now_ms| {
             let wanted = (first..1_000).map(|range| Move { range: RangeId(range), epoch: Epoch(1), to: NodeId(2) });
             let admitted = bursts.admit(wanted.collect(), now_ms);

@@ -37,7 +37,7 @@ impl Duties {
         }));
         commands.extend(batches(&evacuation::additions(facts), |moves| Command::AddPending { moves }));
         match plan::new_plan(facts) {
-            // The moves towards the new plan begin at the next tick, once the plan is applied.
+            // Moves towards a new plan are not proposed together with it, but at a later check, once it is applied.
             Some(plan) => commands.push(plan),
             None => {
                 commands.extend(batches(&replicas::additions(facts), |moves| Command::AddPending { moves }));

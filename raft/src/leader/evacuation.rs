@@ -23,8 +23,8 @@ pub(super) fn is_needed(facts: &Facts<'_>, assignment: &Assignment<'_>) -> bool 
         && assignment.record.in_sync.iter().all(|member| is_down_or_stopping(member.node))
 }
 
-/// Returns the pending replicas to add. They do not wait for other moves, so only evacuations count against the limits
-/// on pending replicas.
+/// Returns the pending replicas to add for evacuations. When the limits on pending replicas are checked, only other
+/// evacuations are counted, so that rebalancing cannot delay an evacuation.
 pub(super) fn additions(facts: &Facts<'_>) -> Vec<Move> {
     let mut pending: BTreeMap<NodeId, usize> = BTreeMap::new();
     for member in endangered(facts).filter_map(|assignment| assignment.record.pending) {

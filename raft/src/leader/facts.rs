@@ -73,9 +73,9 @@ impl<'a> Facts<'a> {
         if !self.leases.nodes.get(&node).is_some_and(|standing| standing.is_cut_off) {
             return false;
         }
-        // Removing the victim leaves its shared ranges to the current lease holders. But those holders might have died
-        // at the same time as the other replicas. So another replica counts as lost only if every holder has renewed
-        // its lease since that replica's lease ended.
+        // Excluding the cut-off node leaves its shared ranges to the other lease holders, so they must really be alive.
+        // They could have died together with the replicas that look lost, with leases that have not expired yet. So a
+        // replica counts as lost only if every holder has renewed its lease since that replica's lease ended.
         let holders = self.leases.nodes.values().filter(|standing| standing.holds);
         let unheard_ms = holders.map(|standing| standing.since_ms).max().unwrap_or_default();
         let is_lost = |other: NodeId| self.leases.down_ms(other).is_some_and(|down_ms| down_ms >= unheard_ms);

@@ -3,7 +3,7 @@
 //!
 //! Holds exist only in a primary's memory, so a handover would break the transactions that own them. The leader
 //! therefore first asks the primary to close the ranges to new holds. It never blocks on the response: it leaves those
-//! handovers out of the commands that are due, and reconsiders them at its next tick. A primary without a lease is not
+//! handovers out of the commands that are due, and reconsiders them at its next check. A primary without a lease is not
 //! asked, so failovers are not delayed.
 
 use std::{collections::BTreeMap, future, time::Duration};
@@ -96,7 +96,8 @@ impl Handovers {
             future::pending::<()>().await;
         }
         for preparation in &mut self.preparations {
-            // A task that has ended is replaced at the next tick.
+            // The wait fails if the preparation's task has ended. That can be ignored, because the leader's next check
+            // starts a new task.
             drop(preparation.is_ready.wait_for(|is_ready| *is_ready).await);
         }
         self.has_left_out = false;
@@ -141,8 +142,8 @@ async fn prepare(primary: NodeId, caller: Option<Caller>, request: PrepareHandov
             .ok()
     };
     let mut closed_at = None;
-    // Do not wait for a primary that does not respond. It has failed or stalled, so its transactions have lost their
-    // isolation anyway.
+    // Poll the primary until its holds have ended. If a request fails, stop waiting: the primary has failed or stalled,
+    // so its transactions have lost their isolation anyway.
     while let Some(PrepareHandoverReply { is_ready: false }) = ask().await {
         if closed_at.get_or_insert_with(Instant::now).elapsed() >= HOLDS_WAIT_MAX {
             tracing::warn!(node.id = %primary, "ranges are handed over although transactions may still hold keys in them");

@@ -9,9 +9,9 @@ use ringhold_model::{
 
 use super::facts::{Assignment, Facts};
 
-/// Returns a `NodeDown` for each node that certainly holds no lease and is not just [away](Facts::is_away), if that
-/// would change a range. A node stays a member of a range that has no other live member (rule L7), so such ranges alone
-/// cause no proposal.
+/// Returns a `NodeDown` for each node that certainly holds no lease and is not just [away](Facts::is_away). The command
+/// is left out if it would change no range, which can happen because an in-sync member is never removed from a range
+/// that has no other live member (rule L7).
 pub(super) fn downs(facts: &Facts<'_>) -> Vec<Command> {
     let alive = facts.leases.alive();
     let is_alive = |id: NodeId| alive.iter().any(|(living, _)| *living == id);

@@ -12,8 +12,8 @@ use crate::{leasing::now_ms, propose::propose_as_leader, shared::Shared};
 
 /// The interval at which the loop checks for urgent commands.
 const CHECK_INTERVAL: Duration = Duration::from_millis(25);
-/// The most commands that are in flight, or are being held back after they had no effect. It exceeds the number of
-/// nodes that are likely to fail at once.
+/// The most commands that this loop tracks at once: those in flight, and those that had no effect and must not be
+/// repeated yet. The limit exceeds the number of nodes that are likely to fail together.
 const PROPOSED_MAX: usize = 256;
 
 /// Proposes urgent commands whenever this node is the leader, until cancelled.

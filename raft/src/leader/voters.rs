@@ -94,7 +94,8 @@ fn better_voters(state: &ClusterState, members: &Members) -> Option<BTreeSet<Nod
     } else if available >= now {
         now
     } else if now == 5 && living >= 3 {
-        // The leader stays, and the other two are chosen by zone among the live nodes.
+        // Shrink from five voters to three. The leader keeps its vote, and the other live voters become the first
+        // candidates for the two remaining places, which are chosen by zone.
         let others = staying.extract_if(.., |id| *id != members.leader);
         candidates.splice(0..0, others.filter(|id| members.caught_up.contains(id)));
         3

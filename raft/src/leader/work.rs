@@ -74,7 +74,8 @@ async fn propose_due(shared: &Shared, work: &mut Option<WorkState>, handovers: &
     let work = work.get_or_insert_with(|| WorkState::new(lead));
     let may_plan = may_plan(shared, &state, work.began);
     let mut duties = std::mem::take(&mut work.duties);
-    // Planning for a thousand nodes takes seconds, during which this thread must keep sending heartbeats.
+    // Decide the commands on a blocking thread. Planning for a thousand nodes takes seconds, and the control thread
+    // must keep sending heartbeats meanwhile.
     let seen = Arc::clone(&state);
     let decided = tokio::task::spawn_blocking(move || {
         let due = duties.due(&Facts { state: &seen, leases: &leases, now_ms: now_ms(), may_plan });
@@ -85,7 +86,8 @@ async fn propose_due(shared: &Shared, work: &mut Option<WorkState>, handovers: &
     work.duties = duties;
     let facts = Facts { state: &state, leases: &leases, now_ms: now_ms(), may_plan };
     let due = handovers.admit(due, &facts, |node| shared.control_channel(node));
-    // The feature level is raised first, because routers take the first plan as the sign that the level is settled.
+    // Propose a rise of the feature level before the other commands. Once routers see the first plan, they assume that
+    // a new cluster has reached its feature level.
     let level_max = *shared.leasing.level_max.lock();
     for command in level::rise(&state, &shared.leasing.levels(), level_max).into_iter().chain(due) {
         if !work.propose(shared, command).await {
@@ -160,8 +162,8 @@ fn may_plan(shared: &Shared, state: &ClusterState, since: Instant) -> bool {
         Formation::Seeds(seeds) => seeds.len(),
         Formation::Alone | Formation::Join(_) => 1,
     };
-    // The first plan opens a new cluster to clients. The feature level must be raised by then, or their use of newer
-    // features would be rejected.
+    // The first plan opens a new cluster to clients, so it also waits until the feature level has been raised.
+    // Otherwise early requests that use newer features would be rejected.
     let (levels, level_max) = (shared.leasing.levels(), *shared.leasing.level_max.lock());
     let active = state.nodes.iter().filter(|(id, node)| node.state == NodeState::Active && levels.contains_key(id));
     (active.count() >= expected && level::rise(state, &levels, level_max).is_none())

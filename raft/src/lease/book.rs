@@ -107,8 +107,9 @@ impl LeaseBook {
         self.succession.heard(voter, now_ms, silent_ms);
     }
 
-    /// Records the index of the blank entry with which this leadership began. If the initial log ends with that entry,
-    /// rule L3 does not wait for it: the entry changes nothing, and committing it takes a round trip to a majority.
+    /// Records the index of the blank entry that Raft appends when a leadership begins. A new leader must apply its
+    /// whole initial log before it grants leases (rule L3), but if that log ends with this entry, it need not wait for
+    /// it. The entry changes nothing, and committing it takes a round trip to a majority.
     pub fn begins_with(&mut self, index: u64) {
         if self.beginning.log_end == index {
             self.beginning.log_end = index.saturating_sub(1);
@@ -406,7 +407,9 @@ impl LeaseBook {
             if known == Some(incarnation) {
                 continue;
             }
-            // Incarnations that are older than this leadership are already covered by the wait of rule L6.
+            // A node that started during this leadership is presumed to hold a lease for one lease duration, which
+            // gives it time to request one. A node that started earlier needs no such grace period, because a new
+            // leader removes no node at first anyway (rule L6).
             let is_new = known.is_some() || incarnation.0 > self.beginning.log_end;
             let presumed_until_ms = if is_new { now_ms + leader_duration_ms(self.lease_ms) } else { 0 };
             self.accounts.insert(*id, Account::new(incarnation, presumed_until_ms));

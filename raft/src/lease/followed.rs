@@ -10,8 +10,8 @@ const TERMS_MAX: usize = 4;
 /// lets the leader grant leases.
 #[derive(Clone, Debug)]
 pub struct Followed {
-    /// The time before which nothing is known: the voter's start, or the last message of a term that is no longer
-    /// tracked.
+    /// The voter must assume that it heard from an earlier leader as late as this. It is the time of the voter's start,
+    /// or of the last message of a term that was dropped from `terms`.
     since_ms: u64,
     /// Pairs of a term and the time of its leader's last message, in ascending order of terms.
     terms: Vec<(u64, u64)>,

@@ -36,8 +36,8 @@ impl PartitionArbiter {
     /// victim is released as soon as no report involves it.
     pub(super) fn update(&mut self, accounts: &Accounts, state: &ClusterState, now_ms: u64, lease_ms: u64) {
         let mut reports = self.reports(accounts, state, now_ms);
-        // Reports expire after one lease duration. A victim has no lease, so its last report would otherwise remain
-        // after its crash.
+        // Ignore reports of unreachable peers that are older than one lease duration. A node that is refused its lease
+        // still has its reports counted, so if it crashed, its last report would otherwise count forever.
         reports.retain(|by, _| accounts.get(by).is_some_and(|account| now_ms < account.reported_ms + lease_ms));
         self.victims.retain(|id| reports.iter().any(|(by, of)| of.contains(id) || (by == id && !of.is_empty())));
         let suspects = self.choose(&reports);
@@ -62,8 +62,8 @@ impl PartitionArbiter {
         if from_scratch.len() < kept.len() { from_scratch } else { kept }
     }
 
-    /// Collects the reports between nodes that share a range. A report counts if one of the two holds a lease, and the
-    /// other holds a lease or is a victim.
+    /// Collects the reports of unreachable peers between nodes that share a range. A report counts if one of the two
+    /// nodes holds a lease, and the other either holds one too or is being refused one by this arbiter.
     fn reports(&self, accounts: &Accounts, state: &ClusterState, now_ms: u64) -> Reports {
         let holds = |id: NodeId| accounts.get(&id).is_some_and(|account| account.holds(now_ms));
         let counts = |id: NodeId| holds(id) || self.is_victim(id);

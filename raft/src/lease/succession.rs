@@ -56,9 +56,9 @@ impl Succession {
         ends.max(self.began_ms + self.lease_ms / 2)
     }
 
-    /// Returns the time since which enough other voters of `set` to form a majority have not heard from an earlier
-    /// leader. This node counts towards that majority if it is in `set`. Returns `None` if too few voters have
-    /// reported.
+    /// Finds the majority of `set` that has been out of contact with earlier leaders the longest, and returns the time
+    /// of its last contact. This node counts towards that majority if it is in `set`, but its own time is left to the
+    /// caller. Returns `None` if too few voters have reported.
     fn last_of(&self, set: &BTreeSet<NodeId>) -> Option<u64> {
         let others_needed = set.len() / 2 + 1 - usize::from(set.contains(&self.me));
         let mut others: Vec<u64> =

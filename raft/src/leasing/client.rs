@@ -133,7 +133,8 @@ impl LeaseClient {
             // The lease was refused because this node had not heard from the leader recently. The refusal is itself a
             // message from the leader, so an immediate retry passes that check.
             LeaseRefusal::Unheard => self.next = now,
-            // Retry as soon as the data plane has applied that index.
+            // This node's cluster state is too old for a lease. Retry as soon as the data plane has applied the log up
+            // to `index`.
             LeaseRefusal::Behind(index) => self.needed_index = Some(index),
             LeaseRefusal::Leaving if self.holder.holds(now_ms()) && self.shared.supports_renew_lease() => {
                 self.give_up();

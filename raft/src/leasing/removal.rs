@@ -99,7 +99,8 @@ impl Leasing {
     pub(crate) fn track_removal(&self, removal: PendingRemoval, written: Written) -> Written {
         let (result_sender, waiting) = oneshot::channel();
         if let Err(error) = self.removals.try_send(InFlightRemoval { removal, written, result_sender }) {
-            // The removal is never settled, so its nodes get no lease for the rest of this leadership. That is safe.
+            // The queue is full, so the lease server never learns the removal's outcome. The nodes that it removes then
+            // get no lease for the rest of this leadership, which costs availability but is safe.
             tracing::error!(%error, "too many removals are under way");
         }
         waiting
@@ -112,7 +113,7 @@ impl InFlightRemoval {
     pub(crate) async fn end(self) -> (PendingRemoval, Option<u64>) {
         let Ok(result) = self.written.await else { return (self.removal, None) };
         let index = result.as_ref().ok().map(|written| written.log_id.index);
-        // The proposer may have stopped waiting.
+        // Ignore a failed send: the proposer may have stopped waiting for the result.
         drop(self.result_sender.send(result));
         (self.removal, index)
     }

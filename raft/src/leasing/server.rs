@@ -133,8 +133,8 @@ impl LeaseServer {
         let (pause, timeout) = (timings.renew_every / 4, timings.lease / 2);
         self.next_round = Instant::now() + pause;
         let began_ms = now_ms();
-        // The leader is part of the confirming majority, so the round counts as its own contact with this term's leader
-        // (rule L6).
+        // This node is one of the voters that confirm its leadership in this round. So it records a contact with this
+        // term's leader as a follower would, to be able to report it to a later leader (rule L6).
         self.shared.leasing.record_leader_contact(lead.term);
         // A sole voter is a majority by itself. Asking openraft would only add delay, because it waits for the disk at
         // every commit.
@@ -174,7 +174,7 @@ impl LeaseServer {
     }
 
     /// Asks each voter that has not reported yet how long ago it last heard from an earlier leader (rule L6). A failed
-    /// request is retried at the next tick.
+    /// request is retried at the server's next periodic check.
     fn ask_voters(&mut self, lead: LeadershipId) {
         let unheard =
             self.shared.leasing.leadership.lock().as_ref().map(|leadership| leadership.book.unheard(now_ms()));

@@ -148,7 +148,7 @@ impl<L: RaftLogReader<TypeConfig>> Client<L> {
         self.calls.spawn(async move {
             let response = link.append(&request).await;
             let is_accepted = is_accepted(&response);
-            // The receiver is gone if the peer has rejected an earlier append.
+            // Ignore a failed send. When the peer rejects an append, the receivers of all later appends are dropped.
             drop(done.send(response));
             is_accepted
         });

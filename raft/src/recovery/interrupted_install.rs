@@ -19,7 +19,8 @@ use crate::{
 /// is damage, and still prevents the start. Blocking.
 pub(crate) fn undo_interrupted_install(log: &LogStore, snapshots: &Snapshots, me: NodeId) -> Result<(), StoreError> {
     let Some(purged) = log.purged_by_install()? else { return Ok(()) };
-    // A damaged file may be a snapshot that this node has acknowledged, so rewinding would not be safe.
+    // Leave the log alone if the newest snapshot file is damaged. This node may have acknowledged that snapshot to the
+    // leader, and rewinding the log to before it would not be safe.
     let Ok(covered) = snapshots.last_written() else { return Ok(()) };
     // A former leader's log is not rewound, because openraft would resume its leadership with the shorter log.
     let was_leader = log.vote()?.is_some_and(|vote| vote.committed && vote.leader_id().node_id == me.0);

@@ -59,7 +59,8 @@ impl Survivor {
         for entry in log.entries_from(covered.map_or(0, |id| id.index + 1))? {
             term = term.max(entry.log_id.leader_id.term);
             if let EntryPayload::Normal(proposal) = entry.payload {
-                // The state machine is deterministic, so a rejection here only repeats the original outcome.
+                // Ignore a rejected command. The state machine is deterministic, so the running cluster rejected it
+                // too.
                 let _ = state.apply(entry.log_id.index, &proposal);
             }
         }
@@ -107,7 +108,8 @@ impl Survivor {
                     &request,
                     Deadline::after(RESPONSE_TIMEOUT),
                 );
-                // This probe has no certificate. A peer that demands TLS is assumed to be the member, and alive.
+                // This call is made without TLS, so it fails against a cluster that uses TLS. If the address demands
+                // TLS, assume that the member is running there.
                 (reply.await.is_ok() || speaks_only_tls(&address).await).then_some((id, address))
             });
         }

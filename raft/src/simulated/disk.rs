@@ -212,7 +212,8 @@ impl SnapshotStore for Disk {
     }
 
     async fn write(&self, stored: Stored) -> Result<(), StoreError> {
-        // A node's own snapshot covers only entries that it has committed.
+        // Tell the node's own snapshots from those that the leader sent. Only the leader's can reach beyond this node's
+        // commit position.
         let is_own = stored.meta.last_log_id <= self.0.lock().written.committed;
         let write = if is_own { StoreWrite::OwnSnapshot } else { StoreWrite::LeadersSnapshot };
         // A real snapshot takes two fsyncs: one of the file, and one of its folder.
@@ -239,7 +240,7 @@ impl RaftLogReader<TypeConfig> for Disk {
     }
 }
 
-/// Waits for durability at the same steps as the real store.
+/// The simulated log. Each of its methods waits for a sync exactly where the real store does.
 impl RaftLogStorage<TypeConfig> for Disk {
     type LogReader = Self;
 

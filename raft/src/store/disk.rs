@@ -6,8 +6,8 @@ use super::StoreError;
 /// files, which it never syncs. With this limit and segments of 8 MiB, no page grows that large.
 pub const ENTRY_BYTES_MAX: usize = 64 << 10;
 
-/// The size limit of an encoded membership entry, in bytes. It fits the addresses of thousands of nodes. Such entries
-/// are rare, so no page holds several.
+/// The size limit of an encoded membership entry, in bytes. It fits the addresses of thousands of nodes. It can be
+/// higher than [`ENTRY_BYTES_MAX`] because such entries are rare, so no sled page holds several of them.
 pub const MEMBERSHIP_BYTES_MAX: usize = 512 << 10;
 
 /// One log entry as the engine stores it.

@@ -70,8 +70,8 @@ impl StoreKind {
 
 /// Opens or creates the store in `folder`, and checks its whole log. Blocking.
 pub(crate) fn open(kind: StoreKind, folder: &Path, on_fatal: OnFatal) -> Result<LogStore, StoreError> {
-    // Neither engine can open files whose creation was interrupted. A leftover marker proves that they were never used,
-    // so they can be recreated.
+    // Neither sled nor redb can open a database whose creation was interrupted. The marker file exists only during
+    // creation, so if it is still there, the database was never used and can be created again.
     let marker = folder.with_extension(CREATING_SUFFIX);
     let is_new = !exists(folder)? || exists(&marker)?;
     if is_new {

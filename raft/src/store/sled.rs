@@ -62,7 +62,7 @@ impl SledDisk {
         for entry in entries.flatten() {
             match File::open(entry.path()) {
                 Ok(file) => file.sync_all().map_err(StoreError::io(entry.path()))?,
-                // sled may delete an obsolete blob at any time.
+                // sled may have deleted the file as obsolete since the folder was listed, and then it needs no sync.
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => continue,
                 Err(source) => return Err(StoreError::Io { path: entry.path(), source }),
             }

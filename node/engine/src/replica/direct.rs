@@ -29,8 +29,8 @@ const STORE: u8 = 0;
 const STORED: u8 = 0;
 
 thread_local! {
-    /// The message buffer of the previous request, kept for reuse. The allocator would return such a large buffer to
-    /// the OS, and every new one would cause page faults.
+    /// The message vector of the last request that this thread decoded, kept for the next one. If such a large vector
+    /// were freed, the allocator would return it to the OS, and each new one would cause page faults.
     static SPARE: Cell<Vec<Message<'static>>> = const { Cell::new(Vec::new()) };
 }
 
@@ -134,7 +134,7 @@ impl<'a> Reply<'a> {
     }
 }
 
-/// Empties the vector and changes its lifetime, keeping its allocation.
+/// Empties the vector but keeps its allocation, so that it can hold messages that borrow from another frame.
 fn emptied<'b>(messages: Vec<Message<'_>>) -> Vec<Message<'b>> {
     messages.into_iter().map_while(|_| None).collect()
 }
@@ -232,7 +232,7 @@ mod tests {
             request.messages.iter().try_for_each(|message| message.write(&mut whole)).unwrap();
             prop_assert_eq!(&whole, &encode(&request).unwrap());
             prop_assert_eq!(Request::read(&whole), Ok(request.clone()));
-            // Corrupted and truncated input must also decode as it does with serde.
+            // The fast decoder must also agree with serde on corrupted and truncated input.
             let place = place.index(whole.len());
             whole[place] = byte;
             prop_assert_eq!(Request::read(&whole), decode(&whole));

@@ -54,7 +54,8 @@ pub enum Disposition {
     Known,
     /// Apply the effect to the table, then [`Range::push`] it.
     Apply,
-    /// Only [`Range::push`] the effect. The fill has not reached its key yet, so a later chunk will contain its result.
+    /// Only [`Range::push`] the effect to the tail, and leave the table alone. The fill has not reached the effect's
+    /// key yet, so a later chunk will bring the record with this change included.
     Keep,
 }
 
@@ -75,7 +76,8 @@ impl<E: Keyed> Range<E> {
         if !is_mine || is_fenced || self.role == Role::Primary {
             return Err(Refusal::NotMine);
         }
-        // A wipe frees every record that it finds, so nothing may be stored until it has finished.
+        // A wipe is deleting the range's old records and would delete new ones too, so refuse messages until it has
+        // finished.
         if self.is_wiping() && !FailPoint::AcceptWhileWiping.is_set() { Err(Refusal::Busy) } else { Ok(()) }
     }
 
@@ -87,7 +89,7 @@ impl<E: Keyed> Range<E> {
         if self.role != Role::Pending {
             return Err(Refusal::NotMine);
         }
-        // No real history gets this long, and a larger number could overflow.
+        // A sequence number this large can only come from a damaged message, and counting on from it could overflow.
         if start > SEQ_MAX {
             return Err(Refusal::Damaged);
         }
@@ -121,7 +123,8 @@ impl<E: Keyed> Range<E> {
         if seq > self.applied + 1 {
             return Err(Refusal::Gap { applied: self.applied });
         }
-        // Chunks never split a hash, so the effect's key is either filled already or not at all.
+        // The fill proceeds in hash order. Keys below the cursor have been copied, so their effects must be applied.
+        // The other keys will arrive in a later chunk, with this effect included.
         Ok(if cursor.is_some_and(|cursor| hash >= cursor) { Disposition::Keep } else { Disposition::Apply })
     }
 

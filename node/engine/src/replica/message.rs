@@ -148,7 +148,8 @@ pub enum ChangeRef<'a> {
     },
 }
 
-/// The variants of [`ChangeRef`] that a program can cause. A type of its own keeps messages from being nested without bound.
+/// The variants of [`ChangeRef`] that a program can cause. If `ChangeRef::Replied` contained another `ChangeRef`
+/// instead, a message could be nested to any depth.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RepliedChange<'a> {
     /// The record is replaced.
@@ -269,7 +270,8 @@ pub struct ChunkRecord<'a> {
 pub struct OpRecord {
     /// The operation id.
     pub id: OpId,
-    /// The lowest operation number for which the router still awaits a response. Results below it can be forgotten.
+    /// The lowest operation number for which the router still awaits a response. The router will not retry operations
+    /// with lower numbers, so their results can be forgotten.
     pub lowest_open: u64,
     /// The operation's result.
     pub result: OpResult,
@@ -280,7 +282,8 @@ pub struct OpRecord {
 pub struct Digest {
     /// The number of records of the current generations.
     pub items: u64,
-    /// The wrapping sum of a mix of each record's hash and version. It does not depend on the order of the records.
+    /// The wrapping sum of one 64-bit value per record, which is derived from the record's key hash and version. It
+    /// does not depend on the order of the records.
     pub sum: u64,
 }
 

@@ -174,7 +174,8 @@ impl Router {
             self.results.pop_front();
         }
         if self.results.is_empty() {
-            // `clear` moves the ring buffer's head back to the start, so that fewer cache lines are used.
+            // The queue is empty already, but `clear` also moves its head back to the start of the buffer. The next
+            // results then reuse the same few cache lines.
             self.results.clear();
         }
         before - self.results.len()
@@ -218,8 +219,8 @@ impl Operations {
         if has_response {
             return Admission::Refused(Fault::Unknown);
         }
-        // Even a first attempt can be a duplicate: it may arrive on its old connection after its retry arrived on a new
-        // one.
+        // Look for a stored result even if the request is not marked as a retry. A first attempt can be delayed on an
+        // old connection, and arrive after its retry has been applied.
         if let Some(known) = known.filter(|_| !FailPoint::RepeatOperations.is_set()) {
             return Admission::Known(known);
         }
@@ -276,8 +277,8 @@ impl Operations {
         self.routers.len() - 1
     }
 
-    /// Forgets the routers that have sent no write since `since_ms`. That time must be further back than any request
-    /// timeout, so that none of their writes can still arrive.
+    /// Drops the stored results of routers that have sent no write since `since_ms`. `since_ms` must be longer ago than
+    /// any request timeout, so that no retry of those writes can still arrive.
     pub fn forget_silent(&mut self, since_ms: u64) {
         self.routers.retain(|router| {
             let stays = router.seen_at_ms >= since_ms;

@@ -24,8 +24,8 @@ pub const TAIL_MAX: usize = 1_024;
 
 /// The most bytes of effects in a range's tail.
 ///
-/// A full replica must be sent the whole tail at once, together with the evictions that make room for it, so all of
-/// that has to fit into one message.
+/// A replica that is out of memory must receive the whole tail in one message, together with the evictions that make
+/// room for it. This limit keeps that message small enough.
 pub(super) const TAIL_BYTES_MAX: usize = 8 << 20;
 
 /// A node's role in a range.
@@ -225,9 +225,10 @@ impl<E: Keyed> Range<E> {
 
     /// Returns whether this node, as the primary in `epoch`, may serve scans and counts of the range.
     ///
-    /// That is safe even during a takeover if the node has no uncommitted effects, because no newer write can have been
-    /// acknowledged. While a clear has suspended replica reads, callers must use [`Range::serves`] instead: the former
-    /// primary may keep serving until it applies the state that replaced it.
+    /// That is safe even during a takeover if the node has no uncommitted effects, because no write that is newer than
+    /// its records can have been acknowledged. While a clear has suspended replica reads, callers must use
+    /// [`Range::serves`] instead, because the former primary may keep serving until it applies the cluster state that
+    /// replaced it.
     pub fn shows_all(&self, epoch: Epoch) -> bool {
         self.serves(epoch) || (self.is_primary() && self.epoch == epoch && !self.is_wiping && !self.is_uncommitted())
     }
@@ -399,7 +400,8 @@ impl<E: Keyed> Range<E> {
             effect.discard();
         }
         if self.tail.is_empty() {
-            // `clear` moves the ring buffer's head back to the start, so that fewer cache lines are used.
+            // The tail is empty already, but `clear` also moves its head back to the start of the buffer. The next
+            // effects then reuse the same few cache lines.
             self.tail.clear();
         }
     }

@@ -56,8 +56,8 @@ impl Engine {
         }
     }
 
-    /// Returns the data to prefetch for the message at index `at`. It always belongs to the range that the message
-    /// names.
+    /// Returns the data to prefetch for the message at index `at`. The target always lies in the message's range, even
+    /// if a malformed effect carries a hash from another range.
     fn prefetch_target(&self, view: &View, messages: &[Message<'_>], at: usize) -> PrefetchTarget {
         let Message { range, ref body, .. } = messages[at];
         let (effect, committed) = match *body {
@@ -65,8 +65,8 @@ impl Engine {
             Body::Committed { seq } => (None, seq),
             _ => (None, 0),
         };
-        // A range's messages are adjacent and usually carry the same commit position, so the tail is prefetched only
-        // for the first.
+        // Prefetch the tail entries that are about to be committed only for a range's first message. Its other messages
+        // follow directly, and usually commit the same entries.
         let is_first = at == 0 || messages[at - 1].range != range;
         let effects = if is_first { Effects::Until(committed) } else { Effects::None };
         let inside = effect.filter(|effect| range_of(effect.hash, self.shared.range_bits as u8) == range);

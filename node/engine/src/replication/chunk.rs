@@ -112,11 +112,11 @@ impl Shard {
         found.into_iter().map(|record| self.slots.get(record.slot))
     }
 
-    /// Selects the records of a chunk, and returns them with the first hash of the next chunk. A chunk never splits a
-    /// hash.
+    /// Selects the records of a chunk, and returns them with the first hash of the next chunk. Records with the same
+    /// hash always go into the same chunk.
     ///
-    /// The largest space is searched first, because the hash at which it fills the chunk bounds the search in the other
-    /// spaces.
+    /// The largest space is searched first. It fills a chunk within the shortest interval of hashes, and the other
+    /// spaces then have to be searched only in that interval.
     fn find_chunk(&self, shared: &Shared, (from, last): (u64, u64)) -> (Vec<Selected>, Option<u64>) {
         let bytes_max = shared.chunk_bytes;
         let mut spaces: Vec<usize> = (0..self.spaces.len()).filter(|at| self.spaces[*at].is_some()).collect();
@@ -175,7 +175,8 @@ fn cut(found: &mut Vec<Selected>, end: Option<u64>, bytes_max: usize) -> Option<
         }
         bytes += found[at].bytes;
     }
-    // Records that other spaces contributed at or beyond `end` belong to the next chunk.
+    // The search of some space stopped at `end`, so the chunk must end there too. Drop the records at or beyond `end`
+    // that were found in other spaces; the next chunk includes them.
     found.retain(|record| end.is_none_or(|end| record.hash < end));
     end
 }

@@ -151,8 +151,9 @@ impl Engine {
         Ok(ReceivedEffect { entry: Entry { version, effect }, committed: *committed })
     }
 
-    /// Applies the first effect of `scratch.run`, and as many following ones as are needed for all of them to fit. If
-    /// they do not fit, `scratch.run` is left unchanged.
+    /// Applies the first of the consecutive effects in `scratch.run`. If it does not fit into memory alone, the
+    /// following effects are applied with it, up to the point where their removals have made enough room. If the
+    /// effects still do not fit, `scratch.run` is left unchanged.
     fn apply_run(
         &self,
         scope: &RequestScope<'_>,
@@ -225,14 +226,16 @@ impl Engine {
             let part = shard.part_of(message.range);
             shard.parts[part].range.check_member(message.epoch, message.membership)?
         };
-        // Expired records are freed first, because their pending removals count towards the requested room.
+        // Remove expired records first. The member frees their room too when it applies those removals, so fewer live
+        // records have to be evicted.
         self.free_expired(scope.now.mono_ms);
         let evict_in_range = |large| self.evict_in_range(message.range, shortage, (u64::MAX, large), scope.now);
         let has_made_room = self.make_room_at(member, None, shortage, scope.now)
             || evict_in_range(self.large_in_use(shortage, scope.now));
         if !has_made_room && self.freed_in_flight(member, None, shortage.space) == (0, 0) {
-            // The member sends its request to the primary that leads the most evictable records on that member. If even
-            // this primary has found no victim, only large records in use are left, so those are evicted now.
+            // Nothing could be evicted, and no removal is in flight. The member asked this primary because it leads
+            // most of the member's evictable records, so no other primary would do better. As a last resort, also evict
+            // the large, recently used records that are normally spared.
             evict_in_range(LargeInUse::NONE);
         }
         Ok(OwnedResponse::Plain(MessageResponse::Evicted))
@@ -271,8 +274,8 @@ impl OwnedResponse {
     }
 }
 
-/// Plans the shortest prefix of `run` that fits, reserves its room, and returns its length. Returns 0 if the first
-/// effect is a duplicate.
+/// Adds effects from the start of `run` to `plan` until they fit into memory together, and reserves their room. Returns
+/// the number of those effects, or 0 if the first effect is a duplicate.
 fn fit_run(plan: &mut Plan<'_>, shard: &Shard, part: usize, run: &mut [ReceivedEffect]) -> Result<usize, Refusal> {
     plan.clear();
     let range = &shard.parts[part].range;
@@ -283,8 +286,8 @@ fn fit_run(plan: &mut Plan<'_>, shard: &Shard, part: usize, run: &mut [ReceivedE
         if at > 0 && version.seq != applied + 1 + at as u64 {
             break;
         }
-        // Nothing is applied yet, so later effects are checked as if they were the next one. The fill cursor does not
-        // move during a run.
+        // The earlier effects of `run` are only planned, not applied, so `disposition` would report a gap for a later
+        // effect. Pass it the next expected sequence number instead; the real one was checked above.
         let seq = if at == 0 { version.seq } else { applied + 1 };
         let makes_room = match range.disposition(seq, effect.hash)? {
             Disposition::Known => return Ok(0),
@@ -298,7 +301,8 @@ fn fit_run(plan: &mut Plan<'_>, shard: &Shard, part: usize, run: &mut [ReceivedE
             return Ok(count);
         }
     }
-    // The refusal reports the shortage of the whole run, so that the primary frees enough for all of it.
+    // If the effects still do not fit, report the room that all of them lack together, so that the primary frees enough
+    // in one step.
     plan.reserve(shard).map(|()| count).map_err(|shortage| no_room(applied, shortage))
 }
 
@@ -321,7 +325,8 @@ pub(crate) fn append_to_history(shared: &Shared, shard: &mut Shard, part: usize,
     range.push(entry);
 }
 
-/// Builds a promise with the effects after `asked`, within the `left` bytes that remain for the response.
+/// Builds a member's promise to a new primary, with the effects after the sequence number `asked`. `left` is the number
+/// of bytes that the response can still take.
 fn promise(range: &crate::replica::Range<Effect>, asked: u64, left: &Cell<usize>) -> Result<OwnedResponse, Refusal> {
     let mut room = left.get().min(PROMISE_BYTES);
     let is_in_bounds = |entry: &&Entry<Effect>| {

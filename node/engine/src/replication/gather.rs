@@ -51,8 +51,8 @@ pub struct Batch {
 
 /// The encoded bytes of a batch, preceded by the unused part of the space that was reserved for its header.
 ///
-/// The buffer is reused after it is dropped. The allocator would return such a large buffer to the OS, and every new
-/// one would cause page faults.
+/// When this is dropped, the thread keeps the buffer for its next batch. If such a large buffer were freed, the
+/// allocator would return it to the OS, and each new one would cause page faults.
 #[derive(Clone, Debug, Default)]
 pub struct EncodedBatch {
     bytes: Vec<u8>,
@@ -73,7 +73,8 @@ impl Deref for EncodedBatch {
 
 impl Drop for EncodedBatch {
     fn drop(&mut self) {
-        // A batch whose body has been taken holds an empty buffer, which must not replace the spare one.
+        // Keep the buffer for this thread's next batch unless it is too large. A batch whose bytes were moved out has
+        // no allocation, and must not overwrite the buffer that is kept already.
         if (1..=SPARE_BYTES_MAX).contains(&self.bytes.capacity()) {
             SPARE.set(mem::take(&mut self.bytes));
         }
@@ -136,8 +137,8 @@ impl Engine {
         if let Some(room_request) = outbox.take_room_request(to) {
             builder.add_room_request(&room_request);
         }
-        // The index is read after the ranges, because their messages may already reflect a cluster state that is being
-        // applied.
+        // The receiver catches up to this applied index before it handles the batch. Read the index last, because the
+        // messages above may already reflect a cluster state that is still being applied.
         builder.finish(self.applying_index.load(SeqCst))
     }
 

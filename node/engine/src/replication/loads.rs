@@ -43,7 +43,8 @@ impl Engine {
         self.shared.loads.begin_reading()
     }
 
-    /// Accepts the records that were loaded for a range's chunk, each with its row's stamp, and wakes the sender.
+    /// Stores the records that were read from disk for a range's next chunk, each with its row's stamp. It then wakes
+    /// the task that sends chunks to the replica that is being filled.
     pub fn loaded(&self, range: RangeId, records: Vec<(Version, Block)>) {
         if let Some(to) = self.shared.loads.add(range, records) {
             self.shared.ranges.outbox.wake(to);

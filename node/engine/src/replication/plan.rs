@@ -17,7 +17,7 @@ use crate::{
     table::{Change, Effect, EffectKey, Incoming, Record, Shard, Shared, Shortage, SpaceInfo, View},
 };
 
-/// The most keys that are searched linearly. Larger plans use a hash map.
+/// The most keys in a plan for which a key is looked up by linear search. Larger plans use a hash map.
 const SEARCHED_MAX: usize = 8;
 
 /// Replicated changes that are applied atomically.
@@ -30,7 +30,8 @@ pub(crate) struct Plan<'a> {
     /// The index in `keys` of the last key with each hash. It is used only above `SEARCHED_MAX` keys.
     positions: HashMap<u64, usize>,
     needs: Needs,
-    /// The number of changes so far. Keys are applied in the order of their last changes.
+    /// The number of changes that have been added to the plan. It numbers the changes, so that the keys can be written
+    /// to the table in the order in which they were last changed.
     changes: usize,
 }
 
@@ -43,7 +44,8 @@ struct Planned<'a> {
     record: Option<Record>,
     /// The record's charge after the changes so far, or `None` if the key has no record.
     charge: Option<Need>,
-    /// The number of the key's last change, or 0 if it is unchanged.
+    /// The position of the key's last change among all changes of the plan, counting from 1. It is 0 if the key is
+    /// unchanged.
     last: usize,
     /// The index of the previous key with the same hash.
     before: Option<usize>,
@@ -83,8 +85,8 @@ impl<'a> Plan<'a> {
     pub(crate) fn resolve_edit(&mut self, shard: &Shard, version: Version, effect: &mut Effect) -> bool {
         let Change::Edit(edit) = &effect.change else { return true };
         let Some(info) = self.space(shard, (effect.namespace, effect.backend), effect.generation) else {
-            // The space was cleared or removed, so the edit is replaced by a removal that is a no-op here and on any
-            // replica that receives it later.
+            // The edit's space was cleared or removed, so there is no record to edit. Turn the effect into a removal,
+            // which changes nothing here or on any replica to which this node later sends it.
             let (key, version) = (EffectKey::Key(edit.key.clone()), edit.delta.base);
             effect.change = Change::Remove { key, version, reason: Reason::Deleted };
             return true;
@@ -210,8 +212,8 @@ impl<'a> Plan<'a> {
     fn charge(&mut self, shard: &Shard, at: usize, charge: Option<Need>) -> bool {
         self.changes += 1;
         let planned = &mut self.keys[at];
-        // A replaced record stays in its pool. A record of a cleared generation is removed, and its successor goes into
-        // the space's current pool.
+        // Decide which pool is charged if the space has moved to a new pool. Overwriting a record keeps it in the pool
+        // that it is in. A new key, or one whose old record was cleared, goes into the new pool.
         let has_changed = planned.existing.is_none_or(|existing| existing.is_cleared || existing.has_changed_pool);
         let had_changed = match planned.existing {
             Some(existing) if planned.last == 0 => existing.has_changed_pool,
@@ -220,8 +222,8 @@ impl<'a> Plan<'a> {
         planned.last = self.changes;
         let former = std::mem::replace(&mut planned.charge, charge).unwrap_or_default();
         let change = charge.unwrap_or_default().minus(former);
-        // Use the shard's pool for the space rather than the view's, because the room will later be released to the
-        // shard's pool.
+        // Take the pool from the shard's copy of the space, because the view may name a different one. The room must be
+        // reserved in the same pool to which the shard will later release it.
         let space = shard.space_at(planned.info.number);
         let pool = |has_changed| space.map_or(&planned.info.pool, |space| space.pool_by(has_changed));
         if has_changed == had_changed {
@@ -288,7 +290,8 @@ impl<'a> Plan<'a> {
         })
     }
 
-    /// Takes the plan's room even though that exceeds the limits, and counts the overdraft.
+    /// Charges the plan's room to the budgets even though that exceeds their limits, and adds it to the statistics of
+    /// overdrawn items and bytes.
     pub(crate) fn overdraw(&self) {
         let (items, bytes) = self.needs.overdraw(&self.shared.total);
         self.shared.overdrawn_items.fetch_add(items, Relaxed);
@@ -318,7 +321,8 @@ impl<'a> Plan<'a> {
 }
 
 impl Planned<'_> {
-    /// Applies the key's final state, and returns the block that it displaced. The plan does the accounting of room.
+    /// Writes the key's final state to the table, and returns the block that was replaced or removed. It does not
+    /// update the budgets, because the plan does that for all keys together.
     fn execute(self, shared: &Shared, shard: &mut Shard) -> Option<Block> {
         let mut existing = self.existing;
         let mut to_drop = None;

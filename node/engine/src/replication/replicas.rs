@@ -87,8 +87,8 @@ impl Engine {
             }
         }
         if !silences.is_empty() || !found.is_empty() {
-            // Another pass is needed even if all members have recovered, to reset the counts that the ranges have
-            // copied.
+            // Make the next call scan the ranges again, even if all members have recovered by then. The ranges have
+            // stored the counts of missed responses, and only another scan resets them.
             has_late_members.store(true, Relaxed);
         }
         *silences = found;

@@ -74,8 +74,8 @@ impl Engine {
                 || (!std::mem::replace(&mut has_evicted, true)
                     && self.make_room_for_replica(scope.messages[at].range, shortage, scope.now));
             if !has_made_room {
-                // The primary cannot know that reservations fill half of this node, so the refusal names the namespace
-                // to evict from.
+                // If protected items take up half of this node, a namespace with a reservation must give up room. The
+                // primary cannot see that, so the refusal names that namespace.
                 let crowded_out = || Some(self.view.load().protection(&self.shared).crowded_out?.info.key());
                 return Err(Refusal::NoRoom { applied, space: space.or_else(crowded_out), items, bytes });
             }

@@ -52,8 +52,8 @@ impl Engine {
                 MessageResponse::Promise { applied, committed, ref effects } => {
                     self.handle_promise(sent, (applied, committed), effects, now);
                 }
-                // This runs after the acknowledgements above, because the choice of victims depends on what the member
-                // already has.
+                // The member is full, so evict records for it. The response's acknowledgements have been handled first,
+                // because only records that the member is known to have are useful as victims.
                 MessageResponse::Refused(Refusal::NoRoom { space, items, bytes, .. }) => {
                     self.make_room_for(sent, Shortage { space, items, bytes }, now);
                 }
@@ -80,8 +80,8 @@ impl Engine {
             acked(at + 1).is_some()
                 && matches!(&sent[at..], [one, next, ..] if (one.range, one.to) == (next.range, next.to) && !next.is_commit_notice)
         };
-        // The acknowledgement of a commit notice can be skipped too: nothing waits for it, and each effect is
-        // acknowledged separately.
+        // Also skip the acknowledgements of commit notices. They carry no news, because each effect gets its own
+        // acknowledgement.
         let is_relevant = |at: &usize| acked(*at).is_none() || !(sent[*at].is_commit_notice || is_followed(*at));
         let relevant: SmallVec<[usize; ROUND]> = (0..sent.len()).filter(is_relevant).collect();
         let target = |at: usize| {
@@ -148,15 +148,18 @@ impl Engine {
         });
         let is_sparse = cross_range::is_sparse((items, bytes), shortage) && refusals <= cross_range::REFUSALS_MAX;
         let large = if refusals <= LARGE_REFUSALS_MAX { self.large_in_use(shortage, now) } else { LargeInUse::NONE };
-        // In a sparse range, the record that the member had no room for must not itself be the victim.
+        // If the range has few records, spare those that the member has not acknowledged yet. Otherwise the victim
+        // could be the very record that the member had no room for.
         let newest = if is_sparse { taken } else { u64::MAX };
-        // The range is paused until `retry_full`, so the evictions are queued before the retry. Expired records are
-        // freed first, but only for the first few refusals, because the member may hold none of them.
+        // Make room while sending to the member is still paused, so that the evictions go out with the retried effect.
+        // Removing expired records is tried first, but only for the first few refusals: the member may hold none of
+        // those records, and then gains nothing.
         let has_made_room = (refusals <= cross_range::REFUSALS_MAX && self.free_expired(now.mono_ms))
             || (is_sparse && self.make_room_at(node, Some(sent.range), shortage, now))
             || self.evict_in_range(sent.range, shortage, (newest, large), now);
-        // Even if nothing was freed, the first refusal is retried at once, because a repeated shortage makes the member
-        // evict from its own ranges. Later retries wait for the next timer tick (`Engine::nudge`).
+        // After the first refusal, resend at once even if nothing was freed: a member that lacks room for the same
+        // effect twice evicts from the ranges that it leads. After later refusals, a resend without new room waits for
+        // the next timer tick (`Engine::nudge`).
         if has_made_room || refusals == 1 {
             self.with_part(sent.range, |shard, part, outputs| shard.parts[part].range.retry_full(node, outputs));
         }
@@ -166,9 +169,9 @@ impl Engine {
     fn handle_promise(&self, sent: &Sent, (applied, committed): (u64, u64), effects: &[EffectRef<'_>], now: Now) {
         let view = self.view.load_full();
         if self.applying_index.load(SeqCst) > view.index {
-            // The cluster state that made this node the primary is still being applied. That state's clears would
-            // remove the effects that arrive now, and its new namespaces are still unknown. So the promise is requested
-            // again once the state has been applied.
+            // This node is still applying a new cluster state, so it cannot adopt the promise's effects yet. A clear in
+            // that state could remove their records, or they could belong to a namespace that is not known yet. Request
+            // the promise again once the state has been applied.
             self.with_part(sent.range, |shard, part, outputs| {
                 shard.parts[part].range.ask_again(sent.to, false, outputs);
             });
@@ -192,14 +195,15 @@ impl Engine {
                 false => range.ask_again(sent.to, range.applied() > before, outputs),
             }
         });
-        // If the effects exceeded a limit, evict the excess now that this node may order evictions.
+        // The adopted effects may have taken this node over its limits. Evict the excess now: a new primary cannot
+        // order evictions until it has collected the promises.
         let _ = (0..EVICTIONS_MAX).take_while(|_| self.trim(now)).count();
     }
 
     /// Applies the effects of a promise to the table and the tail, as far as the limits allow.
     ///
-    /// With `overdraw`, the limits are exceeded instead. This last resort lets a takeover finish even if the node has
-    /// nothing that it may evict. The records are in memory anyway, as part of the history.
+    /// With `overdraw`, all effects are applied even if that exceeds the limits. This last resort lets a takeover
+    /// finish when the node has nothing that it may evict.
     fn adopt_effects(
         &self,
         view: &View,

@@ -32,7 +32,7 @@ type Place = (u16, u64);
 pub(crate) struct Claims {
     /// The claims by space number and key hash. No inner map is empty.
     spaces: BTreeMap<u16, HashMap<u64, Claim>>,
-    /// A lower bound on the earliest expiry of a claim, which avoids useless scans of a full table.
+    /// No claim expires before this time. Until then, a full table is not scanned for expired claims.
     first_end_ms: u64,
 }
 
@@ -115,8 +115,8 @@ impl Claims {
         Some((tickets.commit()?, claim.ends_at_ms - now_ms))
     }
 
-    /// Ends a key's claim because the key was written or deleted. If the write is the uncommitted effect `seq`, the
-    /// claim's waiters wait for that commit instead.
+    /// Ends a key's claim because the key was written or deleted. If that change is not committed yet, `seq` is its
+    /// sequence number, and the clients that wait for the claim are woken only when it commits.
     pub(crate) fn end(&mut self, (space, hash): Place, waiters: &mut Waiters, seq: Option<u64>) {
         let Some(claims) = self.spaces.get_mut(&space) else { return };
         let Some(mut claim) = claims.remove(&hash) else { return };

@@ -97,8 +97,9 @@ pub struct Engine {
     pub(crate) switches: Mutex<VecDeque<Switch>>,
     /// Held by the thread that works through `switches`.
     pub(crate) moving: Mutex<()>,
-    /// Whether a promise arrived while a cluster state was being applied. Relaxed ordering is enough: if the flag is
-    /// missed, the next timer tick (`Engine::nudge`) requests the promise again.
+    /// Whether a member's promise for a takeover was put off, because it arrived while a cluster state was being
+    /// applied. The promise must then be requested again. Relaxed ordering is enough, because the next timer tick
+    /// (`Engine::nudge`) repeats the request even if this flag is missed.
     pub(crate) has_early_promise: AtomicBool,
     /// The usage history. This lock is taken before any shard's lock, never after.
     pub(crate) timelines: Mutex<Times>,

@@ -30,7 +30,8 @@ impl Shard {
         if self.is_live(slot, now_ms) {
             return Some(at);
         }
-        // An expired record stays, hidden from reads, while it is in its stale window or its removal cannot be ordered.
+        // Remove a cleared or expired record. An expired one is kept, hidden from reads, while it is in its stale
+        // window or while this node cannot replicate its removal.
         if self.is_cleared(slot) || (slot.end_ms() <= now_ms && self.may_remove(shared, hash)) {
             self.remove(shared, at, Reason::Expired, now_ms);
         }
@@ -53,7 +54,8 @@ impl Shard {
             let slot = self.slots.get(at);
             let (hash, end_ms) = (slot.hash, slot.end_ms());
             if end_ms > now_ms {
-                // The record enters its stale window. It is not removed yet, but ordinary reads miss from now on.
+                // The record has expired, but stays in the table for its stale window. Ordinary reads miss it from now
+                // on, so report the expiry to the change feed now.
                 if shared.ranges.feed.is_recording()
                     && !self.is_cleared(slot)
                     && self.parts[self.part_index(shared, hash)].range.may_order()
@@ -87,7 +89,8 @@ impl Shard {
     pub(crate) fn clear(&mut self, shared: &Shared, number: u16, generation: Generation, now_ms: u64) {
         let Some(Some(space)) = self.spaces.get_mut(usize::from(number)) else { return };
         if space.ordinal == ORDINAL_MAX && space.cleared_records > 0 {
-            // The ordinal is about to wrap around, so all older generations must be freed now, however long that takes.
+            // Slots identify their generation by a small ordinal, which is about to wrap around. Free all cleared
+            // records now, however long that takes, so that none of them can be mistaken for a current one.
             self.purge(shared, number, now_ms, &mut u32::MAX.clone());
         }
         let mut led = vec![0; self.parts.len().div_ceil(64)];

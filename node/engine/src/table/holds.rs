@@ -42,8 +42,8 @@ pub(crate) struct Holds {
 struct Entry {
     hold: Option<Box<Hold>>,
     queue: VecDeque<Waiter>,
-    /// The waiter at the head of the queue, and the time when it was first seen blocking others although the key was
-    /// free.
+    /// The waiter at the head of the queue that has not taken the free key yet, and the time when another request first
+    /// found it in the way. It loses its place [`TURN_MS`] after that time.
     slow_head: Option<(Turn, u64)>,
 }
 
@@ -180,8 +180,9 @@ impl Holds {
     /// Returns the hold on a key. An expired hold is discarded instead.
     pub(crate) fn live(&mut self, total: &Budget, hash: u64, now_ms: u64) -> Option<&Hold> {
         if self.get(hash)?.is_over(now_ms) {
-            // The holder's router may have stalled, and each of its queued transactions would block the key for another
-            // full timeout. So all queued transactions are dropped; those of live routers retry.
+            // The hold has timed out, so its router may have stalled. Each transaction that this router has queued
+            // would then take the key and block it for another full timeout. So drop all queued transactions; those of
+            // working routers will retry.
             self.keys.get_mut(&hash)?.queue.retain(|waiter| !waiter.wants_hold);
             self.take(hash)?.discard(total);
         }
@@ -249,7 +250,8 @@ impl Holds {
         held.into_iter().for_each(|hash| _ = self.live(total, hash, now_ms));
     }
 
-    /// Marks the holds of a space whose keys or staged tags match a clear or an invalidation.
+    /// Sets `is_invalidated` on the space's holds that a clear or an invalidation affects: those whose key `matches`,
+    /// or whose staged record has one of `tags`.
     pub(crate) fn invalidate(&mut self, space: u16, tags: &[&str], matches: impl Fn(&str) -> bool) {
         for hold in self.keys.values_mut().filter_map(|entry| entry.hold.as_mut()).filter(|hold| hold.space == space) {
             let is_tagged = hold.staged.record.iter().any(|record| record.block.tags().any(|tag| tags.contains(&tag)));

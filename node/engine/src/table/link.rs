@@ -207,7 +207,8 @@ impl Shard {
         let part = &mut self.parts[part_index];
         part.range.record_removed();
         if part.range.records() == 0 {
-            // This may have ended a wipe, during which the range could not join or leave the eviction lists.
+            // The range's last record is gone, which ends any wipe. A change of role during the wipe could not update
+            // whether the range's records belong in the eviction lists, so update that now.
             let may_order = part.range.may_order();
             self.set_listed(shared, part_index, may_order);
         }

@@ -90,8 +90,8 @@ impl Shard {
         submitted
     }
 
-    /// Removes a record when no client operation needs a stored result, as for an expiry or an eviction. If this node
-    /// is the primary, the removal is counted and replicated. Returns the block, to be dropped after unlocking.
+    /// Removes a record without storing an operation's result for retries, as for an expiry or an eviction. If this
+    /// node is the primary, the removal is counted and replicated. Returns the block, to be dropped after unlocking.
     pub(crate) fn remove(&mut self, shared: &Shared, at: u32, reason: Reason, now_ms: u64) -> Block {
         self.order_remove(shared, at, reason, None, now_ms).block
     }
@@ -122,8 +122,8 @@ impl Shard {
             space.purged(unlinked.generation, record.deadline_ms, unlinked.part);
         }
         if unlinked.is_cleared || !is_ordered {
-            // A cleared record is treated like an expired one. Its row stores its generation, so the row cannot bring
-            // the item back while it waits to be deleted.
+            // Queue the deletion of a cleared record's backend row as if the record had expired. The deletion is not
+            // urgent: the row carries its old generation, so it cannot bring the item back in the meantime.
             let reason = if unlinked.is_cleared { Reason::Expired } else { reason };
             self.drop_row(shared, (unlinked.space, unlinked.hash), &record.block, (reason, 0));
             return Removed { block: record.block, waits_for: None };
@@ -157,7 +157,8 @@ impl Shard {
             .with_reply(&shared.stored_replies)
         });
         let waits_for = (!submitted.is_committed).then_some(submitted.version.seq);
-        // An operation reports its own removal to the change feed, because only it knows the event names.
+        // Report the removal to the change feed only if there is no `op`. An operation reports its removal itself,
+        // because only it knows which event names to use.
         if op.is_none() && shared.ranges.feed.is_recording() {
             self.report_change(
                 shared,

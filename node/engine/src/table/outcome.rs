@@ -132,9 +132,9 @@ impl Item {
         }
     }
 
-    /// Labels the result of a `Pick` read with the JSON type that corresponds to the record's type, for older routers
-    /// that cannot decode the real type. Such a router then refuses structure commands on the item, but can still read
-    /// the primary's clock, which `Pick::Nothing` returns in the value.
+    /// Relabels the result of a `Pick` read with the closest JSON type, for older routers that cannot decode the
+    /// record's real type. Such a router refuses structure commands on the item. But it can still decode the response
+    /// to `Pick::Nothing`, from whose value it reads the primary's clock.
     pub fn make_kind_json(&mut self) {
         self.block = self.with_json_kind(self.block.value());
     }

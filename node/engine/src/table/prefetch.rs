@@ -99,7 +99,8 @@ impl Engine {
             part.prefetch_blocks(target.effects);
             probes[at] = prefetch_record(shard, target, probes[at]);
         });
-        // Few keys need further probes, so grouping them by shard would not pay off.
+        // Follow the bucket chains of the keys that were not in their first slot. Those keys are few, so each locks its
+        // shard separately.
         for _ in 1..PROBES_MAX {
             for (at, probe) in probes[..count].iter_mut().enumerate().filter(|(_, probe)| **probe != Probe::Over) {
                 let target = target(at);
@@ -191,8 +192,8 @@ impl RangeState {
     fn prefetch_effects(&self, effects: Effects) {
         match effects {
             Effects::None => return,
-            // The unsent effects are the newest ones. Their exact number is in the peer's state, which is not in the
-            // CPU cache yet.
+            // Prefetch the newest effects, among which are the unsent ones. Looking up how many are unsent would itself
+            // cause a CPU cache miss.
             Effects::Unsent(_) => self.range.tail().iter().rev().take(EFFECTS_MAX).for_each(prefetch),
             Effects::Until(seq) => {
                 self.range.tail_until(seq).take(EFFECTS_MAX).for_each(prefetch);

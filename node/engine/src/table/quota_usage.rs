@@ -33,8 +33,8 @@ impl Shard {
 
     /// Updates the quota usage after a space has gained or lost its quota.
     pub(crate) fn change_allowance(&mut self, shared: &Shared, info: &SpaceInfo) {
-        // The shard's space is created if necessary. Otherwise a write that still uses the old view could create it
-        // without the new allowance.
+        // `self.space` creates the space in this shard if it does not exist yet. If that were left to the first write,
+        // a write that still uses the old view could create the space with the old quota.
         let before = std::mem::replace(&mut self.space(shared, info).allowance, info.allowance.clone());
         for part in self.parts.iter().filter(|part| part.range.is_primary()) {
             let held = part.sums.of(info.number);

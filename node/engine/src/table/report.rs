@@ -55,8 +55,8 @@ impl Shard {
         let feed_index_min = version.epoch.0.max(space.generation.0).max(space.namespace.0);
         let unreported = part.unreported.get_or_insert_default();
         unreported.add_change(version.seq, number, Report { namespace, feed_index_min, event });
-        // Mark the effect as awaited, so that an unresponsive replica is excluded even if no client waits, as for an
-        // expiry. Otherwise that replica would delay the event.
+        // The event is published only when its effect commits. Mark the effect as awaited even if no client waits for
+        // it, as with an expiry, so that an unresponsive replica is excluded instead of delaying the event.
         part.range.await_commit(version.seq);
         let committed = if FailPoint::ReportBeforeCommit.is_set() { version.seq } else { part.range.committed() };
         unreported.publish_committed(committed, feed);

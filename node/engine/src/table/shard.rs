@@ -57,9 +57,9 @@ pub(crate) struct Shared {
     pub dropped: Dropped,
     pub local: Local,
     pub dirty: Dirty,
-    /// Set by the first write-through or write-behind record or configuration, so that other workloads skip the tiering
-    /// checks. Relaxed ordering is enough: a thread that does not see the flag yet counts as having run before that
-    /// record was stored.
+    /// Whether this node has ever seen a write-through or write-behind record or configuration. Until then, operations
+    /// skip the checks for such records. Relaxed ordering is enough, because a thread that still reads `false` behaves
+    /// as if it had run before the first such record was stored.
     pub has_tiers: AtomicBool,
     pub loads: Loads,
     pub stored_replies: StoredReplies,
@@ -74,8 +74,8 @@ impl Shared {
     /// Returns the next *tick*, which is a value of the node's logical access clock.
     ///
     /// Callers take the tick under the shard's lock, so that a shard's accesses have ascending ticks. They take it
-    /// before they look up the key, because an atomic operation after the lookup would keep later loads from
-    /// overlapping with the lookup's loads.
+    /// before they look up the key, for speed: an atomic operation after the lookup would make the CPU wait for the
+    /// lookup's cache misses before it starts later loads.
     pub(crate) fn tick(&self) -> u64 {
         self.ticks(1)
     }

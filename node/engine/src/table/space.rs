@@ -75,8 +75,9 @@ impl SpaceInfo {
             Ttl::Millis(ttl) => Some(ttl),
             Ttl::Until(end_ms) => Some(end_ms.saturating_sub(now.wall_ms)),
             Ttl::Copied { until_ms, ttl_ms } => {
-                /// The largest difference at which this node's wall clock counts as agreeing with the clock that
-                /// computed `until_ms`. It exceeds the time needed to copy a record between nodes.
+                /// `until_ms` is an absolute expiry time from another machine's wall clock. It is used only if it is
+                /// within this many milliseconds of this node's time plus `ttl_ms`. The tolerance exceeds the time
+                /// needed to copy a record between nodes.
                 const DIFFERENCE_MAX_MS: u64 = 3_000;
                 let do_clocks_agree = now.wall_ms.saturating_add(ttl_ms).abs_diff(until_ms) <= DIFFERENCE_MAX_MS;
                 Some(if do_clocks_agree { until_ms.saturating_sub(now.wall_ms) } else { ttl_ms })

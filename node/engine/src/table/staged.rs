@@ -33,7 +33,7 @@ pub(crate) struct Staged {
     pub difference: Difference,
     /// The event names of the changes, for the change feed, if programs have given any.
     pub names: EventNames,
-    /// Whether the last write removed a missing key, which is no change.
+    /// Whether the last write deleted a key that did not exist. Such a write adds no event names for the change feed.
     pub is_missed: bool,
 }
 

@@ -158,8 +158,8 @@ impl Registry {
                 }
                 let has_limits = own.is_some() && !is_default;
                 let reservation = state.reservations.get(&namespace).copied().filter(|_| !is_external);
-                // Records can change pools only once, so a space keeps its own pool even after its reservation has
-                // ended.
+                // A space needs its own pool if it has its own limits or a reservation. It keeps that pool when they
+                // end, because a record supports only one move between pools.
                 let pool = if has_limits || reservation.is_some() || known.is_some_and(|known| self.is_own(&known.pool))
                 {
                     let pool = self.own_pool(known, !is_external);

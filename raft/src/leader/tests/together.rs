@@ -241,7 +241,8 @@ proptest! {
         }
         cluster.heal();
         if events.iter().any(|event| matches!(event, Event::CancelsMoves)) {
-            // `CancelMoves` freezes the layout, which may then differ from any plan that the leader would make.
+            // Skip the comparison with the plan. `CancelMoves` freezes the layout, which may then differ from any plan
+            // that the leader would make.
             return Ok(());
         }
         let state = &cluster.state;

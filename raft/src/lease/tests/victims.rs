@@ -5,7 +5,8 @@ use ringhold_model::{NodeId, wire::LeaseRefusal};
 
 use super::world::{LEASE, World};
 
-/// The time until a suspect becomes a victim, plus one tick for the leader to notice.
+/// The time that the partition arbiter waits before it refuses a reported node its lease, plus 50 ms for the leader's
+/// next check.
 const ARBITRATION_MS: u64 = LEASE / 6 + 50;
 
 /// Returns a world in which nodes 2 and 3 share a range and have reported each other as unreachable.
@@ -33,7 +34,8 @@ fn the_last_report_of_a_crashed_node_costs_nobody_a_lease() {
     world.range(&[2, 3]);
     world.renew_reporting(2, &[3]).unwrap();
     world.pass(100);
-    // Node 2 has crashed, but its lease is still valid. Node 3 resumes from a pause and reports node 2 as unreachable.
+    // Node 2 reported node 3 as unreachable and then crashed. Node 3 now reports node 2, and must keep its lease,
+    // because node 2 never repeats its report.
     for _ in 0..15 {
         assert_eq!(world.renew_reporting(3, &[2]), Ok(()));
         world.pass(100);

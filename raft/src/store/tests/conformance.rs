@@ -20,7 +20,8 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for Builder {
         let dir = tempfile::tempdir().unwrap();
         let log = opened(self.0, &dir.path().join("log")).unwrap();
         let snapshots = Snapshots::open(&dir.path().join("snapshots")).unwrap();
-        // The suite purges entries that no snapshot covers, so the log must not wait for this machine's snapshots.
+        // openraft's suite purges entries that no snapshot covers. Give the state machine a `Durability` of its own, so
+        // that the log's purges do not wait for a snapshot.
         let machine = StateMachine::open(snapshots, None, Durability::default(), Arc::default()).unwrap();
         Ok((dir, log, machine))
     }

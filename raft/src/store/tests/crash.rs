@@ -72,7 +72,8 @@ fn a_purge_waits_until_its_snapshot_is_durable() {
         tokio::select! {
             biased;
             _ = &mut purge => panic!("the purge did not wait"),
-            // `get_log_state` returns only after all writes that were queued before it.
+            // `get_log_state` waits for all writes that were queued before it. So if the purge had written its marker
+            // without waiting for the snapshot, the marker would show here.
             state = observer.get_log_state() => assert_eq!(state.unwrap().last_purged_log_id, None),
         }
         durability.note_snapshot(Some(9));

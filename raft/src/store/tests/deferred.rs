@@ -61,8 +61,8 @@ fn an_entry_is_not_sent_acknowledged_or_applied_before_its_sync() {
     let (dir, (permits, gate)) = (tempfile::tempdir().unwrap(), sync_channel(2));
     let disk = Gated(SledDisk::open(dir.path()).unwrap(), Mutex::new(gate));
     let mut store = LogStore::open(Arc::new(disk), panic_on_fatal()).unwrap();
-    // The sender is rebound after the store, so it is dropped first. A failed assertion then unblocks the sync thread
-    // before the store joins it.
+    // Rebind `permits` so that it is dropped before `store`. If an assertion fails, that unblocks the sync thread,
+    // which the store's destructor would otherwise wait for forever.
     let permits = permits;
     block_on(async {
         permits.send(()).unwrap();
@@ -76,7 +76,8 @@ fn an_entry_is_not_sent_acknowledged_or_applied_before_its_sync() {
         assert!(!is_ready(store.try_get_log_entries(..=1)).await, "a leader would send it");
         assert!(!is_ready(store.durability().reaches(1)).await, "a follower would acknowledge it");
         assert!(!is_ready(store.save_committed(Some(log_id(1)))).await, "a sole voter would apply it");
-        // One permit is for the sync that is already waiting, and one is for the group commit of all other appends.
+        // Allow two syncs: the one that is already blocked, and one more that covers all the remaining appends
+        // together.
         (0..2).for_each(|_| permits.send(()).unwrap());
         assert_eq!(store.try_get_log_entries(..).await.unwrap().len(), 51);
     });

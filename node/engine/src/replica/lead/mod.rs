@@ -35,8 +35,8 @@ pub(super) enum Phase {
 pub(super) struct Lead {
     pub(super) phase: Phase,
     peers: Vec<Peer>,
-    /// Whether a client request is blocked until members respond. During the takeover, that can be any request except a
-    /// read. After the takeover, it is a write that found the tail full.
+    /// Whether a client request is blocked until members respond, which allows late members to be excluded. During the
+    /// takeover, any request except a read sets this flag. Afterwards, only a write that finds the tail full does.
     has_blocked_request: bool,
 }
 
@@ -117,8 +117,8 @@ impl<E: Keyed> Range<E> {
                 peer
             })
             .collect();
-        // A member that has been asked to retire will be removed, even if the plan has since assigned the range to it
-        // again.
+        // A member that has been asked to retire will be removed even if the plan now wants it again. So it does not
+        // count as a replica that stays.
         let stays = |peer: &Peer| peer.is_in_sync && matches!(peer.retiring, Retiring::No | Retiring::Wanted);
         let is_member =
             |node: &NodeId| *node == me || lead.peers.iter().any(|peer| peer.member.node == *node && stays(peer));
@@ -142,7 +142,8 @@ impl<E: Keyed> Range<E> {
     ///
     /// The caller must have checked [`Range::may_order`] and [`Range::has_room`].
     pub fn submit(&mut self, effect: impl FnOnce(Version) -> E, outputs: &mut Vec<Output>) -> Submitted {
-        // Lag is measured before the new effect is added, so that a single large effect cannot restart a fill.
+        // Check for lagging fills before the new effect is added. Otherwise one large effect could fill half the tail
+        // and restart a fill that is keeping up.
         self.restart_laggards();
         self.applied += 1;
         let version = Version { epoch: self.epoch, seq: self.applied };
@@ -152,7 +153,8 @@ impl<E: Keyed> Range<E> {
         };
         debug_assert!(lead.phase != Phase::CollectingPromises, "a longer history may be on its way");
         outputs.extend(lead.sends());
-        // During a takeover, earlier effects are still uncommitted, so this one cannot be committed ahead of them.
+        // The effect commits at once if no member has to acknowledge it. That does not hold during a takeover, when
+        // earlier effects are still uncommitted and must commit first.
         let is_committed = lead.phase == Phase::Open && !lead.peers.iter().any(Peer::must_acknowledge);
         self.append_to_tail(Entry { version, effect: effect(version) });
         if is_committed {
@@ -175,13 +177,15 @@ impl<E: Keyed> Range<E> {
         self.tail.len() < TAIL_MAX && self.tail_bytes < TAIL_BYTES_MAX
     }
 
-    /// Returns whether the tail has room for an expiry or eviction. These may use twice the limit for client writes.
+    /// Returns whether the tail has room for an expiry or eviction. For those, the tail may grow to twice the size at
+    /// which client writes are refused.
     pub fn has_spare_room(&self) -> bool {
         self.tail.len() < 2 * TAIL_MAX && self.tail_bytes < 2 * TAIL_BYTES_MAX
     }
 
-    /// Returns whether the tail has room for an eviction that a full replica is waiting for. These evictions have the
-    /// highest limit, because it can take many small victims to make room at the replica for a full tail of writes.
+    /// Returns whether the tail has room for an eviction that frees memory at a full replica. The tail may grow
+    /// furthest for these evictions, because the replica may need many small records evicted before it can accept the
+    /// writes that are already in the tail.
     pub fn has_last_room(&self) -> bool {
         self.tail.len() < 64 * TAIL_MAX && self.tail_bytes < 4 * TAIL_BYTES_MAX
     }
@@ -262,7 +266,8 @@ impl<E: Keyed> Range<E> {
         if lead.phase == Phase::Open && acknowledged >= self.applied {
             lead.has_blocked_request = false;
         }
-        // Replicas refuse reads of these keys until they learn of the commit, so they are notified.
+        // Commit the acknowledged effects and tell the replicas. A replica refuses reads of a changed key until it
+        // learns that the change is committed.
         self.commit(acknowledged, outputs);
         self.announce_commit(outputs);
     }

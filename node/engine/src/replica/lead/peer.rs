@@ -24,7 +24,8 @@ pub(super) struct Peer {
     pub(super) is_paused: bool,
     /// The number of consecutive `NoRoom` refusals.
     pub(super) refusals: u8,
-    /// The sequence number of an edit whose base the member lacks. That effect is resent as a whole record.
+    /// The sequence number of an edit that the member could not apply, because it lacks the record version that the
+    /// edit builds on. That effect is resent as a whole record.
     pub(super) resend_whole: u64,
     /// The number of timer ticks (`Range::nudge`) for which the member has owed a response in this range.
     pub(super) missed_nudges: u8,
@@ -42,8 +43,8 @@ pub(super) struct FillProgress {
     pub(super) is_in_flight: bool,
     /// Whether the digests were equal. From then on, the member must acknowledge every effect.
     pub(super) is_complete: bool,
-    /// The number of consecutive digest mismatches. They can be temporary, while only one of the two nodes has applied
-    /// a clear.
+    /// The number of consecutive times that the member's digest of the range differed from the primary's. A mismatch
+    /// can be temporary, because one of the two nodes may apply a clear before the other.
     pub(super) mismatches: u8,
 }
 

@@ -71,7 +71,8 @@ impl<E: Keyed> Range<E> {
     /// The caller has already [pushed](Range::push) the effects that this primary lacked.
     pub fn on_promise(&mut self, from: Addressee, applied: u64, committed: u64, outputs: &mut Vec<Output>) {
         if applied.saturating_add(1) < self.first_in_tail() {
-            // Effects before the tail are committed, so every in-sync member has them. This response cannot be valid.
+            // The member claims to lack effects that have already left the tail. Those are committed, so every in-sync
+            // member has them, and the response must be damaged.
             return self.on_refusal(from, Refusal::Damaged, outputs);
         }
         let all = self.applied;
@@ -83,8 +84,9 @@ impl<E: Keyed> Range<E> {
         self.advance(outputs);
     }
 
-    /// Requests a member's promise again, because its response did not contain all missing effects. The retry is
-    /// immediate if the response brought any, and otherwise waits for the next [nudge](Range::nudge).
+    /// Requests a member's promise again, because its response held only some of the effects that this primary lacks.
+    /// The request is repeated at once if the response brought any effects, and otherwise at the next [timer
+    /// tick](Range::nudge).
     pub fn ask_again(&mut self, from: Addressee, has_effects: bool, outputs: &mut Vec<Output>) {
         if let Some(peer) = self.peer_of(from).filter(|peer| !peer.has_responded) {
             peer.is_handshake_sent = false;
@@ -125,8 +127,8 @@ impl<E: Keyed> Range<E> {
                 // The member ignored commit notices beyond `applied`. They must be sent again, even if the member has
                 // acknowledged later effects in the meantime.
                 peer.commit_sent = peer.commit_sent.min(applied);
-                // The later effects of the same batch are refused as gaps. Those refusals must not end the pause,
-                // because there is still no room.
+                // After a `NoRoom` refusal, the member refuses the rest of that batch with `Gap`. Those refusals must
+                // not resume the paused sending, because the member still has no room.
                 let has_no_room = matches!(refusal, Refusal::NoRoom { .. });
                 peer.is_paused |= has_no_room;
                 peer.refusals = peer.refusals.saturating_add(has_no_room.into());

@@ -162,8 +162,9 @@ impl<E: Keyed> Range<E> {
         fill.cursor
     }
 
-    /// Returns the number of consecutive `NoRoom` refusals from `node`. If there are any, all unsent effects must go
-    /// into one batch, so that the evictions arrive with the effect that needs the room.
+    /// Returns the number of consecutive `NoRoom` refusals from `node`. If it is not zero, the caller must put all
+    /// unsent effects into one batch, so that `node` receives the refused effect together with the evictions that make
+    /// room for it.
     pub fn refusals(&self, node: NodeId) -> u8 {
         let peers = self.lead.iter().flat_map(|lead| &lead.peers);
         peers.filter(|peer| peer.member.node == node).map(|peer| peer.refusals).max().unwrap_or(0)

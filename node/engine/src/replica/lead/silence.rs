@@ -49,9 +49,9 @@ impl Lead {
 }
 
 impl<E: Keyed> Range<E> {
-    /// Adds this range's late members to `found`. It also copies each member's node-wide count of missed nudges from
-    /// `known`, which is the result of the previous pass over all ranges. An idle range needs those counts, because it
-    /// cannot detect an unresponsive member by itself.
+    /// Shares what the ranges know about unresponsive nodes. Adds this range's late members to `found`, and copies each
+    /// member's count of missed responses from `known`, which is the `found` of the previous pass over all ranges. An
+    /// idle range sends no messages, so only those counts tell it that a member is unresponsive.
     pub fn compare_silences(&mut self, known: &Silences, found: &mut Silences) {
         for peer in self.lead.iter_mut().flat_map(|lead| &mut lead.peers).filter(|peer| peer.is_in_sync) {
             if peer.missed_nudges >= LATE_AFTER {

@@ -16,17 +16,19 @@ use crate::{
     table::{Engine, Now, Shard, Shared, Shortage},
 };
 
-/// The fewest records that a range needs for its first victim to be reasonably old.
+/// The fewest records that a range needs for victims to be chosen from it alone. In a smaller range, even the oldest
+/// record may have been written very recently.
 const RECORDS_MIN: u64 = 32;
-/// As long as other ranges have victims, the evictions for one shortage may take at most a range's bytes divided by
-/// this number.
+/// Victims are chosen from one range alone only if the bytes to free are at most the range's bytes divided by this
+/// number. Larger shortages are spread over all ranges.
 const RANGE_PARTS: u64 = 4;
-/// After this many consecutive refusals of the same record, victims come only from its own range.
+/// After a replica has refused the same record this many times in a row for lack of room, the primary evicts only from
+/// that record's range.
 pub(crate) const REFUSALS_MAX: u8 = 4;
 /// The most records of one shard's list that are examined to find a victim that the replica holds.
 const EXAMINED_MAX: usize = 64;
-/// The most evictions for one refusal that follow the exact order of the policy. Any further evictions are made in
-/// bulk, spread evenly over the shards.
+/// The most victims that are chosen one by one, in the exact order of the eviction policy, after a replica has refused
+/// an effect. If more room is needed, records are evicted in bulk, evenly from all shards.
 const EVICTIONS_MAX: usize = 64;
 /// The most records of a list that bulk eviction examines per acquisition of a shard's lock.
 const BULK_EXAMINED_MAX: usize = 1_024;
@@ -42,9 +44,10 @@ struct VictimFilter {
     member: NodeId,
     /// The number of the space to evict from, or `None` for any space.
     only: Option<u16>,
-    /// Whether only items are short, so that records that are not charged as an item are useless as victims.
+    /// Whether the member has reached only its item limit, not its byte limit. Evicting a record that does not count as
+    /// an item would then not help.
     counts_items: bool,
-    /// The large records in use, which are spared.
+    /// Identifies the large, recently used records, which must not be evicted.
     large: LargeInUse,
 }
 
@@ -63,8 +66,8 @@ impl Engine {
         let (mut without, mut evicted) = ([false; POOL_LISTS], 0);
         let large = self.large_in_use(shortage, now);
         while (items, bytes) != (0, 0) && evicted < EVICTIONS_MAX {
-            // The pools are looked up for each victim, because a namespace may have shrunk to its reservation in the
-            // meantime.
+            // Look up the pools again for each victim. The previous evictions may have shrunk a namespace to its
+            // reservation, which protects its remaining items.
             let Some((only, pools)) = self.pools_for_shortage(&view, shortage.space) else { break };
             let Some(list) = fullest_list(&pools, items > 0, without) else { break };
             let filter = VictimFilter { member, only, counts_items: bytes == 0, large };
@@ -160,7 +163,8 @@ impl Shard {
                 first.sort_unstable();
             }
             for (_, at) in first {
-                // A record may have been evicted already, as the substitute for an earlier one.
+                // An earlier iteration may have evicted this record in place of its own victim, so check that it still
+                // exists.
                 if bytes == 0 || self.slots.live(at).is_none() || !self.is_evictable_for(shared, filter, at) {
                     continue;
                 }

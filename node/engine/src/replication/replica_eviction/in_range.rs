@@ -37,7 +37,7 @@ struct Search<'a> {
     steps_left: usize,
     /// Records with a higher sequence number than this are spared.
     newest: u64,
-    /// The large records in use, which are spared.
+    /// Identifies the large, recently used records, which must not be evicted.
     large: LargeInUse,
 }
 
@@ -77,8 +77,8 @@ impl Engine {
             shard.evict_all(&self.shared, victims, &mut search, &mut to_drop, now.mono_ms);
         }
         if to_drop.is_empty() && !search.is_covered() {
-            // The first victims in the lists all belong to other ranges, so sample this range's records through the
-            // index.
+            // The examined part of the eviction lists held no victim from this range. Fall back on a sample of the
+            // range's records from the hash index.
             let victims = shard.sample(&self.shared, &search);
             search.steps_left = SAMPLE;
             shard.evict_all(&self.shared, victims, &mut search, &mut to_drop, now.mono_ms);
@@ -87,8 +87,9 @@ impl Engine {
         !to_drop.is_empty()
     }
 
-    /// Returns the filter for records that are in use and large relative to the limit that a member has reached. All
-    /// nodes have the same limits.
+    /// Returns the filter that protects large, recently used records from eviction. What counts as large depends on the
+    /// limit that the member has reached. This node's own limit stands in for it, because all nodes have the same
+    /// limits.
     pub(crate) fn large_in_use(&self, shortage: Shortage, now: Now) -> LargeInUse {
         let view = self.view.load();
         let info = shortage.space.and_then(|(namespace, backend)| view.space(namespace, backend));
@@ -109,8 +110,9 @@ impl Engine {
     }
 }
 
-/// Groups the pools for eviction from `list`. They form one group if their ranks are comparable, and otherwise one
-/// group each, in eviction order.
+/// Groups the pools whose victims can be chosen together from the eviction list `list`. If the eviction priorities of
+/// different pools can be compared, all pools form one group. Otherwise each pool is its own group, and the groups are
+/// in the order in which to evict from them.
 pub(crate) fn group_pools(shared: &Shared, pools: &[Arc<Pool>], list: usize) -> Vec<Vec<Arc<Pool>>> {
     if ranks_comparable(pools, list) {
         return vec![pools.to_vec()];
@@ -203,7 +205,8 @@ impl Shard {
                     && !search.large.covers(shared, slot)
                     && search.may_evict_from(shared, slot.space)
             };
-            // The record may have been evicted already, as the substitute for an earlier victim.
+            // An earlier iteration may have evicted this record in place of its own victim, so check that it still
+            // exists.
             if !self.slots.live(at).is_some_and(is_evictable) {
                 continue;
             }

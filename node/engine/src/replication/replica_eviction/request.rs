@@ -23,7 +23,8 @@ use crate::{
 /// are examined to find them.
 const DROPPED_MAX: usize = 4;
 const EXAMINED_MAX: usize = 64;
-/// The records of a range are examined one by one only if it has at most this many.
+/// The most records that a range may have for each of them to be checked for being large and recently used. Such
+/// records do not count as evictable when this node chooses which primary to ask for room.
 const FEW_RECORDS: u64 = 8;
 
 /// The evictable items that this node holds for one primary: their total, and the range with the most.
@@ -71,7 +72,7 @@ impl Engine {
         let only = shortage.space.and_then(|(namespace, backend)| view.space(namespace, backend));
         let protection = view.protection(&self.shared);
         if only.is_none() && shortage.bytes > self.shared.total.bytes().saturating_sub(protection.bytes()) {
-            // The record does not fit beside this node's protected items, so evictions here would be in vain.
+            // Even with every unprotected record evicted, the node would not have freed enough bytes, so evict nothing.
             return false;
         }
         let first = self.start_of(range);
@@ -117,7 +118,8 @@ impl Engine {
     ) -> bool {
         let view = self.view.load();
         let only = view.spaces.iter().find(|info| short == FullLimit::Pool && Arc::ptr_eq(&info.pool, pool));
-        // A primary evicts from a protected namespace only if the eviction request names that namespace.
+        // If reservations fill half of this node, one namespace loses its protection here, so name it in the request.
+        // The primary still considers that namespace protected, and would otherwise not evict from it.
         let protection = view.protection(&self.shared);
         let only = only.or(protection.crowded_out.filter(|_| short == FullLimit::Total).map(|reserved| &reserved.info));
         let large = LargeInUse::of(self.budget(pool, short), now);
@@ -130,8 +132,8 @@ impl Engine {
                 if items == 0 {
                     continue;
                 }
-                // Large records in use are not counted. A primary is thus asked to evict them only if no primary has
-                // any other evictable record on this node.
+                // Do not count large, recently used records as evictable. The request then goes to a primary that has
+                // other records to evict, if there is one.
                 if part.range.records() <= FEW_RECORDS && large.is_large(part.bytes(None)) {
                     let is_large = |slot: &u32| large.covers(&self.shared, shard.slots.get(*slot));
                     items = items

@@ -31,11 +31,12 @@ pub(crate) struct PrefixTable {
     rows: Vec<Row>,
     used: usize,
     other: KeyUse,
-    /// The fast path's prefixes: initially the first ones seen, and later the busiest of the last window.
+    /// The prefixes that are checked before the hash table. At first they are the first ones seen, and later the
+    /// busiest ones of the previous statistics window.
     fast: [FastPrefix; FAST_PREFIXES],
     /// The number of used entries in `fast`.
     fast_len: usize,
-    /// The uses of keys without a prefix that have not been added to their row yet.
+    /// The operations on keys without a prefix that have not been added to `rows` yet.
     plain: KeyUse,
     /// Whether keys without a prefix have a row.
     has_plain: bool,
@@ -49,7 +50,7 @@ struct FastPrefix {
     word: u64,
     /// The fingerprint of the prefix's row.
     fingerprint: u64,
-    /// The uses that have not been added to the row yet.
+    /// The operations on this prefix that have not been added to its entry in the hash table yet.
     keys: KeyUse,
 }
 
@@ -78,7 +79,7 @@ struct Row {
     fingerprint: u64,
     keys: KeyUse,
     name: Option<Box<str>>,
-    /// The row's number of operations at the start of the current window.
+    /// The prefix's total number of operations when the current statistics window began.
     operations_before: u64,
 }
 
@@ -250,7 +251,8 @@ fn before_colon(word: u64) -> Option<(u64, usize)> {
     if found == 0 {
         return None;
     }
-    // `below` has all bits under the colon's marker bit. Shifting it by seven drops the bits of the `:` itself.
+    // The lowest set bit of `found` is the top bit of the first `:`, and `below` masks all bits under it. Shifting that
+    // mask right by seven leaves only the bytes before the `:`.
     let below = (found & found.wrapping_neg()) - 1;
     Some((word & (below >> 7), found.trailing_zeros() as usize / 8))
 }

@@ -13,7 +13,8 @@ use crate::records::prefetch;
 const WAYS: usize = 4;
 /// The most buckets per space and shard. With 64 shards, a space tracks up to 4,096 keys.
 const BUCKETS_MAX: usize = 16;
-/// A table of n buckets is split when a bucket's floor reaches n times this value. It must be a power of two.
+/// A sketch with n buckets doubles its size when the `floor` of one bucket, which is its error bound, reaches n times
+/// this value. It must be a power of two.
 const SPLIT_FLOOR: u32 = 16;
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -40,8 +41,9 @@ impl Sketch {
         let floor = bucket.floor;
         for (known, mark) in bucket.hashes.iter().zip(&mut bucket.marks) {
             if *known == hash {
-                // A counter that the floor has overtaken restarts at the floor. It cannot wrap, because a window never
-                // has billions of uses.
+                // A key's count is its `mark` minus the bucket's `floor`. If the floor has passed the mark, the count
+                // is zero, so continue from the floor. The addition cannot wrap, because a sketch is replaced long
+                // before it has counted billions of uses.
                 *mark = (*mark).max(floor).wrapping_add(1);
                 return;
             }
@@ -62,7 +64,7 @@ impl Sketch {
         self.buckets.get(hash as usize & self.buckets.len().wrapping_sub(1)).into_iter().for_each(prefetch);
     }
 
-    /// Splits a table in which too many keys compete.
+    /// Doubles the number of buckets if a bucket's `floor` shows that too many keys compete for its counters.
     #[cold]
     fn grow(&mut self, floor: u32) {
         let count = self.buckets.len();
@@ -90,7 +92,8 @@ impl Sketch {
         }
     }
 
-    /// Returns an empty sketch for the next window. It keeps this one's size only if many keys competed.
+    /// Returns an empty sketch for the next statistics window. It has as many buckets as this one if many keys competed
+    /// for the counters, and otherwise at most one.
     pub(crate) fn successor(&self) -> Self {
         let count = self.buckets.len();
         let is_used = self.buckets.iter().any(|bucket| bucket.floor >= SPLIT_FLOOR);
@@ -174,7 +177,8 @@ mod tests {
         ranked.sort_unstable_by_key(|(_, uses)| std::cmp::Reverse(*uses));
         let listed: Vec<u64> = sketch.hashes().collect();
         assert!(listed.len() <= WAYS * BUCKETS_MAX);
-        // A key may be missed if it has less than a fifth of its bucket's uses. This threshold is safely above that.
+        // The sketch is only sure to list a key that has over a fifth of its bucket's uses. So check the keys that have
+        // over a third of the average uses of the 16 buckets.
         for (hash, uses) in ranked.iter().filter(|(_, uses)| *uses > 200_000 / 16 / 3) {
             assert!(listed.contains(hash), "a key with {uses} uses of 200,000");
             assert!(sketch.bounds(*hash).1 < uses + 200_000 / 16 / 3);

@@ -13,7 +13,8 @@ pub(crate) struct Times {
 }
 
 impl Times {
-    /// Starts a new window if the current one has ended. Returns `true` if so; the shards must then start theirs.
+    /// Starts a new hot-key window if the current one has ended. Returns `true` if so, and the caller must then start a
+    /// new window in every shard.
     pub(crate) fn start_window(&mut self, now: Now) -> bool {
         let began = *self.window.get_or_insert(now.mono_ms);
         let is_over = now.mono_ms.saturating_sub(began) >= WINDOW_MS;

@@ -34,13 +34,15 @@ type Pending = Mutex<State>;
 
 #[derive(Debug)]
 struct State {
-    /// The number of unresolved tickets. It can be negative until [`Tickets::commit`] adds the number that were taken.
+    /// The number of effects that the response still waits for, one per ticket. Tickets can be resolved before
+    /// [`Tickets::commit`] adds their total, so the number can be negative until then.
     open: isize,
     outcome: CommitOutcome,
     waker: Option<Waker>,
 }
 
-/// Collects the tickets of one response. It allocates only when the first is taken.
+/// Collects the tickets of one response, each of which waits for the commit of one effect. It allocates only when the
+/// first is taken.
 #[derive(Debug, Default)]
 pub(crate) struct Tickets {
     pending: Option<Arc<Pending>>,
@@ -118,7 +120,7 @@ impl Waiters {
         }
     }
 
-    /// Takes over the tickets of `others`, which now wait for effect `seq`.
+    /// Moves the waiters of `others` into this queue, and makes them wait for the commit of effect `seq`.
     pub(crate) fn join(&mut self, others: Self, seq: u64) {
         others.0.into_iter().for_each(|ticket| self.add(Ticket { seq, ..ticket }));
     }

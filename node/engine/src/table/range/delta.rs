@@ -13,7 +13,8 @@ use ringhold_model::{
 use super::record::Record;
 use crate::{records::Block, replica::message::DeltaRef};
 
-/// The estimated bytes that an edited structure does not share with its previous version: the tree path to one member.
+/// The estimated bytes that one edit adds to memory. An edited structure shares its tree with the previous version,
+/// except for the copied nodes on the path to the changed member.
 const PATH_BYTES: usize = 4 * 1_024;
 
 /// An encoded edit, with the version to which it applies.

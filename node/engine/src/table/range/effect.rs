@@ -216,7 +216,8 @@ impl Keyed for Effect {
             Change::Remove { key, .. } => key.bytes().len(),
             Change::DropCachedValue { key, .. } | Change::Clean { key, .. } => key.len(),
         };
-        // The previous record is not sent, but no budget accounts for it, so it counts towards the tail's limit.
+        // Count the previous record too, although it is never sent. The effect keeps it in memory, and only the tail's
+        // byte limit bounds that memory.
         head + payload + self.before.as_ref().map_or(0, |record| record.block.payload_bytes())
     }
 

@@ -18,7 +18,8 @@ use super::shortage::RoomRequest;
 /// The shortest interval between eviction requests to one primary. The evictions for the first request may still be in
 /// flight, and a second one would evict too much.
 const ROOM_REQUEST_INTERVAL_MS: u64 = 100;
-/// After a primary has responded, its removals are about to arrive, and it may be asked again after this many milliseconds.
+/// The milliseconds between a primary's response to an eviction request and the next request to that primary. The pause
+/// lets the removals that the primary has ordered arrive first.
 const ROOM_RETRY_MS: u64 = 10;
 
 /// The callback that wakes the sender for a node.
@@ -123,7 +124,7 @@ impl Outbox {
         }
     }
 
-    /// Notes that a node has made the room that it was asked for, as far as it could.
+    /// Records that the primary `by` has responded to an eviction request, which lets the next request be sent sooner.
     pub(crate) fn note_room_response(&self, by: NodeId, now_ms: u64) {
         self.with_queue(by, |queue| queue.next_request_ms = queue.next_request_ms.min(now_ms + ROOM_RETRY_MS));
     }

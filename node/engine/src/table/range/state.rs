@@ -50,20 +50,20 @@ pub(crate) struct RangeState {
     /// Whether the range's records are in the eviction lists and the timing wheel, which is the case on the primary. It
     /// can lag behind a change of role; see `eviction::listing`.
     pub is_listed: bool,
-    /// Whether this node was the primary in the previous epoch that it has seen.
+    /// Whether this node was the range's primary before the latest change of epoch that it has applied.
     pub led_before: bool,
     /// Whether the plan wants more than one replica of the range.
     pub wants_replicas: bool,
     pub range: Range<Effect>,
     pub sums: Sums,
-    /// Until this monotonic time, a retry without a stored result may nevertheless have been applied, because a reset
-    /// has discarded the range's stored results.
+    /// A reset of the range discards the stored results of its writes. Until this monotonic time, a retry that has no
+    /// stored result may therefore have been applied before, and fails with `Unknown`.
     pub unsure_until_ms: u64,
-    /// At a replica, the range's applied sequence number at the time of the latest refusal for lack of room. If it is
-    /// the same at the next refusal, the same effect has been refused again.
+    /// At a replica, the range's applied sequence number when an effect last did not fit. If the number is unchanged at
+    /// the next shortage, the same effect has failed to fit again.
     pub short_after: Option<u64>,
     pub waiters: Waiters,
-    /// `None` until a change of the range is reported to the change feed.
+    /// The change events that wait for their effects to be committed. It is `None` until the range's first event.
     pub unreported: Option<Box<Unreported>>,
     pub fills: Fills,
     /// The peers in whose send queue the range is.
@@ -134,8 +134,8 @@ impl RangeState {
         outputs.clear();
     }
 
-    /// Orders an effect and queues the range for its peers. This never resolves a ticket, so there are no waiters to
-    /// wake.
+    /// Appends an effect to the range's history as its primary, and queues the range for sending to the other members.
+    /// This never commits an earlier effect, so there are no waiting requests to wake.
     pub(crate) fn submit(&mut self, all: &Ranges, effect: impl FnOnce(Version) -> Effect) -> Submitted {
         if !self.range.has_peers() {
             return self.range.submit(effect, &mut Vec::new());
@@ -160,8 +160,8 @@ impl RangeState {
         self.range.uncommitted(hash, |effect| effect.changes_key(space.0, space.1, key))
     }
 
-    /// Returns the sequence number of the newest transaction commit on a key that the replicas have not acknowledged
-    /// yet.
+    /// Returns the sequence number of the newest effect with which a transaction wrote this key, if the replicas have
+    /// not acknowledged that effect yet.
     #[inline]
     pub(crate) fn uncommitted_transaction(&self, hash: u64) -> Option<u64> {
         if !self.range.is_uncommitted() {

@@ -10,7 +10,8 @@ use crate::table::feed::{Feed, Report};
 pub(crate) struct Unreported {
     /// The changes, each with the sequence number that it waits for and the number of its space.
     changes: VecDeque<(u64, u16, Report)>,
-    /// After a change of primary, the sequence number of the last waiting change from the previous epoch.
+    /// The sequence number of the last change that was still unpublished when the range's primary changed. This node's
+    /// feed index is held back until that change is committed.
     unsettled_until: Option<u64>,
 }
 
@@ -39,8 +40,9 @@ impl Unreported {
         }
     }
 
-    /// Discards the waiting changes, because this node will never learn whether they were committed. If there are any,
-    /// the logs are dropped (rule F3).
+    /// Discards the unpublished changes, because this node will never learn whether they were committed. If there are
+    /// any, the change feed's event logs are dropped too, so that routers notice the gap and reset their listeners
+    /// (rule F3).
     pub(crate) fn abandon_changes(self, feed: &Feed) {
         if !self.changes.is_empty() {
             feed.break_logs();
