@@ -47,8 +47,8 @@ fn plain_len_by_chunks<const N: usize>(bytes: &[u8], plain_of: impl Fn([u8; N]) 
         }
         rest = after;
     }
-    // The last chunk may overlap bytes that were already scanned. That is harmless, because none of them needs
-    // escaping.
+    // Scan the remainder as one full chunk that ends at the end of the input. It may overlap bytes that were already
+    // scanned, which is harmless because none of them needs escaping.
     bytes.last_chunk().map(|last| bytes.len() - N + plain_of(*last))
 }
 

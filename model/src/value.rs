@@ -211,8 +211,8 @@ pub enum Tier {
     /// The backend has the value, and memory caches it until the capacity is needed. The record is charged for the
     /// memory that it uses.
     Both,
-    /// The value is on a non-primary replica that keeps it in memory only until it has been written to this node's
-    /// disk. Otherwise this is like `Both`.
+    /// The value is on a non-primary replica, which keeps it in memory only until it has written the row to its own
+    /// disk. In all other respects this is like `Both`.
     Passing,
     /// Only memory has the value, because write-behind has not written the row yet.
     Dirty,

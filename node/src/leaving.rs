@@ -21,8 +21,8 @@ use crate::{proposals, rpc::Node, tiering::behind::drain};
 
 /// Timeout of the whole handover.
 const LEAVE_MAX: Duration = Duration::from_secs(60);
-/// A stopping node gives up its handover after this long without progress. That is longer than it takes to elect a
-/// leader and to notice a node that is down.
+/// A stopping node gives up handing over its ranges after this long without progress. This is long enough for the
+/// cluster to elect a leader or to notice that a node is down, either of which pauses the handover.
 const STALL_MAX: Duration = Duration::from_secs(5);
 /// Poll interval of the handover, in addition to the wake-up at each state change.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -51,7 +51,8 @@ struct Handover<'a> {
 /// Hands over as many ranges as other nodes can take. Returns early if `end` is cancelled.
 pub(crate) async fn leave(node: &Arc<Node>, end: &CancellationToken) {
     node.set_leaving();
-    // Unflushed write-behind items either move with their ranges or, on the last node, are flushed before it stops.
+    // Flush write-behind items while the ranges are handed over. Unflushed items move with their ranges, but the last
+    // node has no successor and must flush them before it stops.
     let relieved = async { tokio::join!(hand_over(node), drain(node)) };
     if end.run_until_cancelled(relieved).await.is_none() {
         return;
@@ -70,14 +71,15 @@ pub(crate) async fn leave(node: &Arc<Node>, end: &CancellationToken) {
 }
 
 async fn hand_over(node: &Arc<Node>) {
-    // A process without an engine has never held data, even if the state assigns ranges to its node id.
+    // Without an engine, this process has never held data and has nothing to hand over, even if the cluster state
+    // assigns ranges to its node id.
     let (Some(me), Some(_)) = (node.control.node_id(), node.engine()) else { return };
     let mut handover = Handover { node, me, peers: Peers::new(node, me), began: Instant::now() };
     let before = node.control.state();
     match handover.run().await {
         Ok(()) => {
-            // Log a successful handover only if no range was reset meanwhile. A reset also takes a range from this
-            // node, but loses its data.
+            // Log a successful handover only if no range was reset to empty meanwhile. A reset also leaves this node
+            // without the range, but it loses the data instead of moving it.
             if before.primaries_of(me).next().is_some() && resets(&before) == resets(&node.control.state()) {
                 let elapsed_ms = handover.began.elapsed().as_millis() as u64;
                 tracing::info!(elapsed_ms, "all ranges were handed over to other nodes");
@@ -107,8 +109,8 @@ impl Handover<'_> {
             if burden != before && burden != Burden::NONE {
                 tracing::info!("before this node stops: {burden}");
             }
-            // Waiting for another stopping node is not a stall. That node tracks its own progress, and exits if it
-            // stalls.
+            // Time spent waiting for another stopping node to hand over its ranges does not count as a stall. The wait
+            // is bounded, because that node exits if its own handover stalls.
             let waits_for_others = self.peers.has_leader() && burden.depends_on_stopping_nodes_only();
             let filled_now = filled_bytes(self.node);
             if (burden, filled_now) != (before, filled) || waits_for_others {
@@ -120,7 +122,8 @@ impl Handover<'_> {
             if moved_at.elapsed() >= STALL_MAX {
                 return Err(if self.peers.has_leader() { Obstacle::Stalled } else { Obstacle::NoLeader });
             }
-            // The sender lives as long as the node's handle, so only the timeout can fail.
+            // Wait for the next cluster state or for the poll interval, whichever comes first. The result is ignored,
+            // because the loop continues in both cases.
             drop(timeout(POLL_INTERVAL, states.changed()).await);
         }
     }
@@ -131,8 +134,8 @@ impl Handover<'_> {
 
     /// Retires this node's replicas, and returns whether none is left.
     ///
-    /// A replica is retired only after its range's primary has responded. That primary may have just crashed and still
-    /// hold its lease, in which case this node has the last replica.
+    /// Each range's primary must first respond to a call. A lease alone does not prove that the primary is alive, and
+    /// if it has just crashed, this node would be giving up the last replica.
     async fn retire(&self, state: &ClusterState) -> bool {
         if !burden::holds_replicas(state, self.me) {
             return true;
@@ -140,8 +143,8 @@ impl Handover<'_> {
         let retiring = async {
             // Wait until the engine has applied the handovers, because it accepts writes as a primary until then.
             self.node.wait_until_applied(state.applied).await;
-            // Wait for in-flight writes before retiring. Once this node is no longer a member, the new primary would
-            // not tell it that they are committed.
+            // Let this node's in-flight writes finish before it gives up its replicas. The new primary reports commits
+            // only to members, so afterwards those writes would never learn that they are committed.
             self.node.writing.wait_until_idle().await;
             if self.peers.confirm_primaries(state).await && self.burden(&self.node.control.state()) == Burden::NONE {
                 self.propose_retirement().await;
@@ -160,7 +163,7 @@ impl Handover<'_> {
         }
     }
 
-    /// Stays up while other stopping nodes need this node's vote for their own handovers.
+    /// Delays this node's exit while other stopping nodes need its Raft vote to commit their own handovers.
     async fn keep_majority(&mut self) {
         while self.began.elapsed() < LEAVE_MAX && self.peers.need_vote(&self.node.control.state()) {
             sleep(POLL_INTERVAL).await;
@@ -168,7 +171,8 @@ impl Handover<'_> {
         }
     }
 
-    /// Logs what is lost with this node, and retires the replicas that it can.
+    /// Abandons the handover: logs which ranges are lost when this node exits, and still tries to retire its other
+    /// replicas.
     async fn give_up(&self, obstacle: Obstacle) {
         let state = self.node.control.state();
         let last = last_replicas(&state, self.me, |id| self.peers.status(id));
@@ -187,7 +191,8 @@ impl Handover<'_> {
         }
         let stays = |id: &NodeId| self.peers.status(*id) == Status::Staying;
         if self.peers.has_leader() && state.nodes.keys().any(stays) {
-            // If this fails, the other nodes notice that this one is gone when its lease ends.
+            // Retiring the replicas is best effort. If it fails, the leader removes this node from the ranges once its
+            // lease expires.
             drop(timeout(STALL_MAX, self.propose_retirement()).await);
         }
     }

@@ -130,7 +130,7 @@ impl AuditLog {
         list.push_back(Arc::new(entry));
     }
 
-    /// Appends the entry of an action that needs no `admin` scope to the list `clears`. If that list is full, the
+    /// Appends the entry of a tenant action, such as a clear, to the separate list `clears`. If that list is full, the
     /// caller with the most entries loses its oldest entry, so that a busy caller cannot push out the entries of other
     /// callers.
     pub(super) fn append_tenant_action(&mut self, entry: AuditEntry) {
@@ -138,7 +138,8 @@ impl AuditLog {
         if self.clears.len() <= AUDIT_CLEARS_MAX {
             return;
         }
-        // Collect each caller's number of entries, and the position of its oldest entry, which breaks ties.
+        // Find the caller with the most entries. Among callers with equally many, choose the one whose first entry is
+        // oldest.
         let mut callers: Vec<(usize, Reverse<usize>, &str)> = Vec::new();
         for (at, entry) in self.clears.iter().enumerate() {
             match callers.iter_mut().find(|(.., who)| *who == entry.caller.who) {

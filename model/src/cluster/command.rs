@@ -204,7 +204,7 @@ pub enum Command {
     Drain {
         /// The node to drain.
         node: NodeId,
-        /// Whether to cancel the drain instead (`Leaving` → `Active`).
+        /// Whether to cancel a drain instead of starting one, which turns a `Leaving` node `Active` again.
         cancel: bool,
     },
     /// Removes a node permanently, making it `Gone`. If the node holds a range's last replica, the command is rejected
@@ -240,7 +240,8 @@ pub enum Command {
         namespace: NamespaceId,
         /// The backend that was cleared.
         backend: Backend,
-        /// The log index of the `Silence` entry, from [`Reply::Silenced`] or `Namespace::silent`.
+        /// Identifies the suspension to end: the log index of its `Silence` entry, from [`Reply::Silenced`] or
+        /// `Namespace::silent`.
         since: u64,
     },
     /// Changes the API keys.
@@ -277,8 +278,8 @@ pub enum Command {
         /// The command to apply.
         command: PlainCommand,
     },
-    /// Removes unreachable in-sync members because requests in their ranges are waiting for them (rule L9). Proposed by
-    /// the primary. It never removes the primary or the last member.
+    /// Removes unreachable in-sync members from their ranges, so that requests no longer wait for their
+    /// acknowledgements (rule L9). Proposed by the primary. It never removes the primary or the last member.
     Exclude {
         /// The members to remove.
         changes: Vec<Change>,

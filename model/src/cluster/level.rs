@@ -61,9 +61,10 @@ impl FeatureLevel {
 }
 
 impl Command {
-    /// Returns whether the state machine must reject this command itself if the cluster's feature level is too low. A
-    /// leader of level 0 can decode these commands and appends them to the log, even if they use options that its own
-    /// state machine rejects.
+    /// Returns whether the state machine must check the feature level of this command when it applies it.
+    ///
+    /// Normally the leader does that check before it appends a command to the log. A leader of level 0 does not, and it
+    /// can decode these commands even if they use newer options.
     pub(super) const fn needs_level_check(&self) -> bool {
         matches!(self, Self::PutConfig { .. } | Self::PatchConfig { .. } | Self::Clear { .. } | Self::Silence { .. })
     }
@@ -77,8 +78,8 @@ impl Command {
             {
                 strategy.level()
             }
-            // Builds of feature level 0 reject compression, encryption, write-through, write-behind and the `database`
-            // backend.
+            // A configuration needs feature level 1 if it uses compression, encryption, write-through, write-behind or
+            // the `database` backend, because builds of level 0 reject those.
             Self::PutConfig { config, .. }
                 if config.compression_enabled
                     || config.encryption_enabled
@@ -123,14 +124,16 @@ impl Command {
             | Self::EndSilence { .. } => FeatureLevel::V0,
             Self::Access(command) => command.level(),
             Self::NoteValueKeys { .. } | Self::SetQuota { .. } => FeatureLevel::V1,
-            // The audit log came with level 1. A node that cannot decode the inner command cannot decode the entry.
+            // An audited command needs the level of the command that it wraps, and at least level 1, which introduced
+            // the audit log.
             Self::Audited { command, .. } => match command.get().level() {
                 FeatureLevel::V0 => FeatureLevel::V1,
                 level => level,
             },
             Self::SetQuotaAndReservation { .. } | Self::SetNotifications { .. } => FeatureLevel::V3,
             Self::Exclude { .. } => FeatureLevel::V2,
-            // The leader proposes this command only when all nodes can decode it.
+            // `RaiseLevel` must be allowed at level 0, or a cluster could never leave that level. This is safe, because
+            // the leader proposes it only when all nodes can decode it.
             Self::RaiseLevel { .. } => FeatureLevel::V0,
         }
     }
@@ -150,9 +153,8 @@ impl Strategy {
 }
 
 impl ClusterState {
-    /// Returns whether the cluster keeps an unreachable replica as a member until a request has to wait for that
-    /// replica (rule L9). The cluster does so once all nodes can decode `Exclude`, the command that then removes the
-    /// replica.
+    /// Returns whether an unreachable replica stays a member of its range until it holds up a request (rule L9). This
+    /// is so from the feature level at which all nodes can decode `Exclude`, the command that then removes the replica.
     pub fn keeps_members(&self) -> bool {
         self.level >= Command::Exclude { changes: Vec::new() }.level()
     }

@@ -62,9 +62,9 @@ impl ClusterState {
         let counts = || ranges.values().copied().map(u128::from);
         let Some(most) = counts().max() else { return (1, 1) };
         let (replicas, nodes, all) = (counts().sum::<u128>(), ranges.len() as u128, self.ranges.len() as u128);
-        // Ranges seldom divide evenly among equal nodes. If the fullest node is within 3 % of the average, use the
-        // average, so that the limit on reservations is the round number that operators expect. This is safe because
-        // reservations may take only half of a node.
+        // Ranges seldom divide evenly among nodes. If the fullest node is within 3 % of the average load, use the
+        // average, so that the limit on reservations is the round number that operators expect. The small underestimate
+        // is harmless, because reservations may use only half of a node's capacity.
         if most <= replicas.div_ceil(nodes) + replicas / nodes / 32 { (replicas, nodes * all) } else { (most, all) }
     }
 }

@@ -274,8 +274,8 @@ impl ClusterState {
     /// The outcomes can be larger than the rest of the state, and only the state machine needs them. Routers read the
     /// audit log with a separate RPC method.
     pub fn without_memory(&self) -> Self {
-        // The returned struct below names every field, so that adding a field to the state causes a compile error
-        // there.
+        // Name every field here and in the result, so that a new field of the state does not compile until someone has
+        // decided whether routers get it.
         let Self {
             cluster,
             hash_seed,

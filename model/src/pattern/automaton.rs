@@ -16,7 +16,7 @@ pub(super) struct Automaton {
     words: usize,
     /// The accepting state, in which all tokens have matched.
     end: usize,
-    /// The bit set of the states that have a self-loop, because a star follows them.
+    /// The bit set of the states that are followed by a `*` in the pattern, and so stay active on any character.
     loops: Vec<u64>,
     /// The first code point of each equivalence class, ascending from 0. An equivalence class is a run of characters
     /// that no token of the pattern distinguishes.

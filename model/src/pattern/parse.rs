@@ -18,8 +18,8 @@ pub(super) enum Token {
 /// Splits `text` into tokens. It cannot fail, because every string is a valid pattern.
 pub(super) fn tokens(text: &str) -> Vec<Token> {
     let chars: Vec<char> = text.chars().collect();
-    // A `[` after the last `]` cannot be closed, so it is a literal. Not searching for its closing bracket keeps the
-    // parsing time linear.
+    // Find the last `]` once. Any `[` after it is a literal and needs no search for its closing bracket, which keeps
+    // the parsing time linear.
     let last_close = chars.iter().rposition(|c| *c == ']').unwrap_or(0);
     let mut tokens = Vec::with_capacity(chars.len());
     let mut at = 0;

@@ -43,7 +43,8 @@ pub fn quotas(weights: &[u32], ranges: u64, replicas: usize) -> Vec<Quota> {
     weights.iter().zip(&saturated).map(quota).collect()
 }
 
-/// Returns which nodes are so heavy that they hold every range, and the total weight of the other nodes.
+/// Returns, for each node, whether its weight is so high that it holds a replica of every range. Also returns the total
+/// weight of the other nodes.
 fn saturated(weights: &[u32], replicas: usize) -> (Vec<bool>, u64) {
     let mut saturated = vec![false; weights.len()];
     let mut replicas_left = replicas as u64;

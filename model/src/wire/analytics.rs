@@ -49,8 +49,8 @@ pub struct Usage {
     pub operations: Vec<OperationTimes>,
     /// The number of operations that failed with an error that a retry would not fix.
     pub failed: u64,
-    /// The number of operations that a node rejected temporarily. The router then retries such an operation, or runs
-    /// the command itself.
+    /// The number of operations that a node rejected without a final error. The router retries such an operation, or
+    /// executes the Redis command itself instead of sending it to the node.
     pub deferred: u64,
 }
 
@@ -187,9 +187,9 @@ pub struct SurveyRequest<'a> {
 pub struct SurveyReply {
     /// The node's applied index.
     pub view: u64,
-    /// The summary of the records in the `done` ranges.
+    /// The summary of the records in the ranges that `done` lists.
     pub survey: Survey,
-    /// The ranges that the node held in the requested epoch.
+    /// The ranges that were surveyed: those that the node held in the requested epoch.
     pub done: Vec<RangeId>,
 }
 

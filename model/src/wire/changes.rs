@@ -60,8 +60,7 @@ pub struct ChangesRequest {
     pub namespace: String,
     /// A random id of the reader. Before a planned stop, the node waits for each reader to fetch the remaining entries.
     pub reader: u64,
-    /// The feed index up to which the reader is complete: it already has all of this node's entries with a lower feed
-    /// index.
+    /// A feed index below which the reader already has all of this node's entries.
     pub stamp: u64,
     /// The position from which to read.
     pub start: ChangesStart,
@@ -84,6 +83,6 @@ pub struct ChangesPage {
     pub first: LogCursor,
     /// The events, each with its feed index.
     pub entries: Vec<(u64, ChangeEvent)>,
-    /// A feed index that no later entry of this log will be below.
+    /// A lower bound on the feed index of all entries that follow this page, including those that are not logged yet.
     pub stamp: u64,
 }

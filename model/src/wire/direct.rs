@@ -122,7 +122,8 @@ impl PointOp<'_> {
                     }
                     rare => encode_onto(&rare, out)?,
                 }
-                // These bytes encode `history: None` and an empty `when`.
+                // The record's last two fields, `history: None` and an empty list of conditions, each encode as a zero
+                // byte.
                 out.extend_from_slice(&[0, 0]);
             }
             action => encode_onto(action, out)?,

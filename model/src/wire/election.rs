@@ -18,7 +18,7 @@ pub struct PreVoteReply {
 pub struct StepDownRequest {
     /// The term in which the sender leads.
     pub term: u64,
-    /// `None` if the leader has already stepped down. Otherwise the leader keeps leading, and this is its round-trip
-    /// time to a majority in milliseconds. A voter should then take over only if it reaches a majority much faster.
+    /// `None` if the leader has already stepped down. Otherwise the request is conditional, and this is the leader's
+    /// round-trip time to a majority in milliseconds: the receiver should take over only if its own is much shorter.
     pub unless_within_ms: Option<u64>,
 }

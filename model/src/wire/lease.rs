@@ -29,8 +29,8 @@ pub struct RenewRequest {
 pub struct LeaseRequest {
     /// The request for the lease.
     pub renewal: RenewRequest,
-    /// The number of times that this process has given up its lease. After giving one up, the process ignores grants
-    /// for the requests that it sent earlier (rule L10).
+    /// The number of times that this process has given up its lease voluntarily. It tells the leader which grants are
+    /// void: the process ignores grants for requests that it sent before it last gave up (rule L10).
     pub given_up: u64,
     /// The time since the node last heard from this leader, in milliseconds.
     pub unheard_ms: u64,

@@ -114,8 +114,8 @@ pub enum Outcome<I, F = Fault> {
     Ran {
         /// The program's RESP replies, concatenated.
         replies: Bytes,
-        /// Whether the program changed the record. Within a transaction, this instead reports whether the key has a
-        /// staged write, and nodes set it only from feature level 4 on.
+        /// Whether the program changed the record. Within a transaction, it means instead that the transaction has
+        /// staged a write to the key; below feature level 4, nodes leave it false there.
         has_written: bool,
     },
     /// A transaction was committed on this key.

@@ -138,7 +138,8 @@ fn write_long(out: &mut Vec<u8>, value: u64) {
     let word = word & 0x0000_3fff_0000_3fff | (word & 0x0fff_c000_0fff_c000) << 2;
     let word = word & 0x007f_007f_007f_007f | (word & 0x3f80_3f80_3f80_3f80) << 1;
     let more = if length > 8 { CONTINUATION_BITS } else { CONTINUATION_BITS >> (8 * (9 - length)) };
-    // Bit 63 of the value lands on the ninth byte's continuation bit, so it is set exactly when a tenth byte is needed.
+    // The ninth byte is simply the value's top eight bits: bit 63 doubles as its continuation bit, because a tenth byte
+    // is needed exactly when that bit is set. The tenth byte is then always 1, which is the `0x100`.
     let all = u128::from(word | more) | u128::from(value >> 56 | 0x100) << 64;
     let end = out.len() + length;
     out.extend_from_slice(&all.to_le_bytes());
@@ -160,7 +161,7 @@ fn read_long(bytes: &[u8]) -> (u64, usize) {
     if ends != 0 {
         return (value, ends.trailing_zeros() as usize / 8 + 1);
     }
-    // Avoid a branch here: half of all hashes have a tenth byte, so it would be unpredictable.
+    // Half of all 64-bit hashes need ten bytes as a varint, so a branch on `has_tenth` would often be mispredicted.
     let has_tenth = ninth >> 7;
     let top = tenth * has_tenth;
     let length = if top > 1 { usize::MAX } else { 9 + usize::from(has_tenth) };

@@ -35,8 +35,8 @@ pub struct PointFrame<O> {
     pub lowest_open: u64,
     /// Whether this is a retry, so that this node or a former primary may already have executed some of the operations.
     ///
-    /// The node executes an operation only if it has no remembered result for it. If the range may have lost its
-    /// remembered results along with its data, such an operation fails with `Unknown` instead.
+    /// If the node remembers an operation's result, it returns that result. Otherwise it executes the operation, unless
+    /// the range may have lost its data and remembered results, in which case the operation fails with `Unknown`.
     pub retry: bool,
     /// Whether a non-primary in-sync replica may serve the reads. A replica serves a key only if it knows that the
     /// key's last write was acknowledged.

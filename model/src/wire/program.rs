@@ -23,9 +23,9 @@ pub const SCRIPT_BYTES_MAX: usize = 16 * 1024;
 pub const HOLD_MS: u64 = 2_500;
 /// The minimum duration of a newly granted hold, in milliseconds.
 ///
-/// For routers of feature level 4, the time spent waiting for a key is subtracted from the hold's duration, down to
-/// this minimum. Otherwise a router that stalls while it waits would still get a full-length hold, and block the key
-/// for all of it.
+/// If the requesting router is at feature level 4, the time that it has waited for the key is subtracted from the
+/// hold's duration, down to this minimum. Otherwise a router that hung during the wait would still get a full-length
+/// hold, and block the key until that expires.
 pub const GRANT_MIN_MS: u64 = 400;
 
 /// Code that runs on one key in one atomic step.

@@ -130,7 +130,7 @@ pub struct FirstKeysReply<'a> {
     pub keys: Vec<&'a str>,
     /// The total number of matching records in the `done` ranges.
     pub total: u64,
-    /// The ranges that the node held in the requested epoch.
+    /// The ranges that were searched: those that the node held in the requested epoch.
     pub done: Vec<RangeId>,
 }
 
@@ -141,7 +141,7 @@ pub struct CountReply {
     pub view: u64,
     /// The number of matching live records in the `done` ranges.
     pub total: u64,
-    /// The ranges that the node held in the requested epoch.
+    /// The ranges that were counted: those that the node held in the requested epoch.
     pub done: Vec<RangeId>,
 }
 
@@ -181,6 +181,6 @@ pub struct PurgeReply {
     pub removed: u64,
     /// The current generation.
     pub generation: Generation,
-    /// The ranges that the node holds in the requested epoch.
+    /// The ranges that this response covers: those that the node holds in the requested epoch.
     pub done: Vec<RangeId>,
 }

@@ -34,10 +34,10 @@ pub enum Ttl {
     /// The fields are the fallback for a missing key, and [`Ttl::or_keep`] fills them in. They are plain numbers
     /// instead of a nested `Ttl`, which would enlarge every operation.
     Keep {
-        /// The time for which a new record is fresh, in milliseconds. 0 means the configured default TTL, and
-        /// `u64::MAX` means no expiry.
+        /// The TTL in milliseconds if the key is missing, so that there is no expiry to keep. 0 means the configured
+        /// default TTL, and `u64::MAX` means no expiry.
         ttl_ms: u64,
-        /// The time for which a new record is then kept as stale, in milliseconds.
+        /// The stale window in milliseconds if the key is missing, so that there is none to keep.
         stale_ms: u64,
     },
 }

@@ -32,8 +32,8 @@ fn every_file_that_the_manual_names_is_there() {
     for page in files(&root(), &["md"]) {
         let text = fs::read_to_string(&page).expect("a page can be read");
         let is_path = |name: &&str| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-./".contains(&byte));
-        // After splitting at backticks, every second piece is code. This also holds for fenced blocks, because they
-        // open and close with an odd number of backticks.
+        // Splitting at backticks puts the manual's code spans at the odd positions. That also holds for fenced code
+        // blocks, because a fence is an odd number of backticks.
         for name in text.split('`').skip(1).step_by(2).filter(is_path) {
             let folder = name.split_once('/').map(|(folder, _)| folder);
             if folder.is_some_and(|folder| FOLDERS.contains(&folder)) {

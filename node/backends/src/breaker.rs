@@ -61,7 +61,8 @@ impl Breaker {
                 let pause = (pause * 2).min(PAUSE_MAX);
                 Self::Open { until: now + pause, pause }
             }
-            // This call was sent before the breaker opened, so its failure adds no information.
+            // The breaker is already open, so the failed call was sent before it opened. Do not extend the pause for
+            // it.
             open @ Self::Open { .. } => open,
         };
     }

@@ -36,7 +36,8 @@ impl Put {
 /// Returns the per-row results of a batch, or a single error if every row failed with an outage.
 pub(super) fn each<T>(results: Vec<Result<T, Error>>) -> Result<Vec<Result<T, Error>>, Error> {
     let errors = || results.iter().filter_map(|result| result.as_ref().err());
-    // Prefer `Silent`, because a call without a response may have been applied.
+    // If the rows failed with different errors, report `Silent` in preference to the others. It warns the caller that
+    // the call got no response and may have been applied.
     let worst = errors().max_by_key(|error| matches!(error, Error::Silent(_)));
     match worst {
         Some(error) if errors().filter(|error| error.is_outage()).count() == results.len() => Err(error.clone()),

@@ -133,7 +133,7 @@ impl Driver for Files {
         self.run(|files| {
             let path = files.scratch_path("check");
             let written = File::create(&path).and_then(|mut file| file.write_all(MAGIC));
-            // Remove the file even if the write failed after creating it.
+            // Remove the health check's test file even if writing to it failed, because it may have been created.
             let removed = fs::remove_file(&path);
             // A disk that cannot be written is reported as `Refused`, not as an outage, because existing rows can still
             // be read.

@@ -87,15 +87,16 @@ pub struct Envelope<'a> {
     pub value: &'a RawValue,
 }
 
-/// The namespace id and generation that a row belongs to. They reveal rows that are outdated, because their space was
-/// cleared or their namespace was deleted and created again.
+/// The namespace id and generation that a row was written in. If they differ from the current ones, the row is
+/// outdated: its space was cleared, or its namespace was deleted and created again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub struct Home {
     /// The namespace's id.
     pub namespace: NamespaceId,
     /// The generation of the record for which the row was written.
     pub generation: Generation,
-    /// For a row on a node's own disk, the node's membership in the range when it wrote the row. Zero otherwise.
+    /// For a row on a node's own disk, the id of the node's membership in the range when it wrote the row, so that rows
+    /// of ended memberships can be ignored. Zero in a shared backend.
     #[serde(default)]
     pub since: MembershipId,
 }

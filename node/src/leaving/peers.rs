@@ -38,8 +38,8 @@ pub(super) struct Peers<'a> {
     node: &'a Node,
     me: NodeId,
     callers: Option<Callers>,
-    /// The leases that the leader last reported. They are kept if the leader goes away, because it may itself have been
-    /// a stopping node.
+    /// The nodes' leases as the leader last reported them. They are not cleared when the leader stops responding,
+    /// because the leader may simply have been one of the stopping nodes.
     leases: BTreeMap<NodeId, NodeLease>,
     has_leader: bool,
 }
@@ -83,8 +83,8 @@ impl<'a> Peers<'a> {
         })
     }
 
-    /// Returns whether this node's vote is still needed: another stopping node has replicas to hand over, and the
-    /// voters that stay are not a majority.
+    /// Returns whether this node must stay up to keep a Raft majority. That is so if another stopping node still has
+    /// replicas to hand over, and the voters that are not stopping are too few for a majority.
     pub(super) fn need_vote(&self, state: &ClusterState) -> bool {
         let voters = self.node.control.status().voters;
         let staying = voters.iter().filter(|id| self.status(**id) == Status::Staying).count();
@@ -105,8 +105,8 @@ impl<'a> Peers<'a> {
         let asked = primaries(state);
         let views = join_all(asked.iter().map(|id| self.barrier(state, *id))).await;
         let Some(newest) = views.into_iter().try_fold(0, |newest, view| Some(view?.max(newest))) else { return false };
-        // A primary that has restarted responds too, although it has lost its ranges. Catch up with its view, which
-        // shows that.
+        // A response does not prove that a primary still has its data, because it may have restarted. Catch up with the
+        // newest view among the responses, in which a restarted node is no longer the primary.
         self.node.wait_until_applied(newest).await;
         primaries(&self.node.control.state()).is_subset(&asked)
     }

@@ -39,7 +39,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// Bounds of the exponential backoff after a failure.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
 const PAUSE_MAX: Duration = Duration::from_millis(500);
-/// While this node is stopping, a peer that has not responded for this long is probed.
+/// While this node is stopping, it sends an empty request to a peer that has been silent for this long, to learn
+/// whether the peer is still reachable.
 const PROBE_AFTER: Duration = Duration::from_millis(500);
 
 /// A peer's current incarnation and address.
@@ -77,8 +78,8 @@ struct Completed {
     reply: Result<Bytes, CallError>,
 }
 
-/// Returns how many bytes a request of this size counts against [`IN_FLIGHT_BYTES_MAX`]. A request below the target
-/// size counts as a quarter of that limit, so at most four such requests are in flight.
+/// Returns how many bytes a request of this size counts against [`IN_FLIGHT_BYTES_MAX`]. A request smaller than
+/// [`REQUEST_BYTES_MAX`] counts as a quarter of the in-flight limit, so that at most four small requests are in flight.
 fn weight_of(bytes: usize) -> usize {
     let part = IN_FLIGHT_BYTES_MAX / WINDOW;
     if bytes < REQUEST_BYTES_MAX { part } else { bytes.min(part) }

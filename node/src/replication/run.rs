@@ -44,7 +44,7 @@ pub(super) struct Shared {
     bucket: Mutex<Bucket>,
     /// The fill rate in bytes per second, updated with each new cluster state.
     fill_rate: AtomicU64,
-    /// Set when a fill was throttled, so that the next tick wakes the peer tasks.
+    /// Set when the rate limit has held back a fill, so that the replication timer wakes the peer tasks to resume it.
     has_waiting: AtomicBool,
 }
 
@@ -103,7 +103,8 @@ pub(crate) async fn replicate(
     runtimes: &[runtime::Handle],
     cancel: &CancellationToken,
 ) {
-    // A second call would pass the same connector, so the error is ignored.
+    // Share the connector with the rest of the node. If it is already set, it is this same connector, so the error is
+    // ignored.
     let _ = node.connector.set(connector.clone());
     let callers = Callers::new(CallersOptions::default(), connector);
     let shared = Arc::new(Shared {
@@ -128,7 +129,8 @@ async fn follow(shared: &Arc<Shared>, runtimes: &[runtime::Handle], cancel: &Can
             let state = node.control.state();
             shared.fill_rate.store(state.settings.fill_bytes_per_s, Relaxed);
             let me = node.control.node_id();
-            // Only the first call has an effect, because a serving node's cluster and id never change.
+            // Tell the connections which cluster and node they call from. Repeating this for each new state is
+            // harmless, because only the first call has an effect and neither id ever changes.
             shared.callers.identify(CallersOptions { cluster: state.cluster, from: me });
             update_peers(shared, (&state, me), runtimes, &mut peers, &mut tasks);
         }

@@ -59,7 +59,7 @@ async fn check(node: &Node) {
     loop {
         ticks.tick().await;
         for store in node.stores.all().chain(&node.stores.journal) {
-            // The store records the error itself.
+            // The result can be ignored, because `check` itself records a failure in the store's health status.
             let _ = store.check(Deadline::after(CALL_TIMEOUT)).await;
         }
     }
@@ -148,13 +148,14 @@ async fn sweep_rows(node: &Node, store: &Store, folder: Folder<'_>, rows: &[(Box
     };
     let mine = rows.iter().filter(|(_, stamp)| stamp.cluster == cluster);
     let mut mine: Vec<_> = mine.filter_map(|(key, stamp)| Some((key, stamp, op(key)?))).collect();
-    // Skip the ranges whose index is being rebuilt from the backend, because their rows may simply not have stubs yet.
+    // Skip the ranges whose stubs are being rebuilt from the backend. Their valid rows may have no stubs yet, and would
+    // be mistaken for orphans.
     let ranges = mine.iter().map(|(_, _, (hash, _))| state.range_of(*hash));
     let incomplete =
         Index::at(node, engine, backend, state.clone()).map(|index| index.incomplete(ranges)).unwrap_or_default();
     mine.retain(|(_, _, (hash, _))| !incomplete.contains_key(&state.range_of(*hash)));
-    // Lock the keys, so that no write is between storing its row and storing its stub. Such a row would look like an
-    // orphan.
+    // Lock the keys to wait for writes in progress. A write stores its row before its stub, and in between the row
+    // would be mistaken for an orphan.
     let _locks = node.stores.lock(mine.iter().map(|(_, _, (hash, _))| *hash)).await;
     let ops = mine.iter().map(|&(key, _, (hash, epoch))| PointOp { hash, epoch, key, action: Action::Peek });
     let request = node.stores.operations.request(state.applied, (namespace, backend), 0, ops.collect());
@@ -172,8 +173,8 @@ async fn sweep_rows(node: &Node, store: &Store, folder: Folder<'_>, rows: &[(Box
         .collect();
     let keys: Vec<RowKey> = orphans.iter().map(|(key, _)| key.clone()).collect();
     let bodies = store.get_each(&keys, Deadline::after(CALL_TIMEOUT)).await;
-    // Tombstones expire by their own TTL. An unreadable row is kept, because a node with the right encryption key may
-    // be able to read it.
+    // Delete neither tombstones, which expire by their own TTL, nor unreadable rows, which a node with the right
+    // encryption key may be able to read.
     let is_deletable =
         |body: &Result<Option<Bytes>, _>| matches!(body, Ok(body) if !body.as_deref().is_some_and(is_tombstone));
     let orphans = orphans.into_iter().zip(&bodies).filter(|(_, body)| is_deletable(body));

@@ -24,8 +24,9 @@ impl DeferredLedger {
         self.0.lock().await.has_rows
     }
 
-    /// Defers `ledger`, replacing any earlier deferred one. Returns false if the store holds rows, in which case the
-    /// caller must write the ledger now.
+    /// Keeps `ledger` (the record of which rows on the disk are valid) in memory until the disk gets its first row,
+    /// replacing any ledger kept earlier. Returns false if the disk already holds rows, in which case the caller must
+    /// write the ledger now.
     pub(super) async fn defer(&self, ledger: &[Row]) -> bool {
         let mut state = self.0.lock().await;
         if !state.has_rows {
@@ -34,12 +35,13 @@ impl DeferredLedger {
         !state.has_rows
     }
 
-    /// Discards the deferred ledger, because a newer one is being written.
+    /// Discards the ledger that was waiting to be written to the disk, because the caller is writing a newer one.
     pub(super) async fn discard(&self) {
         self.0.lock().await.ledger.clear();
     }
 
-    /// Writes the deferred ledger, if any, with `put`, and then records that the store holds rows.
+    /// Prepares the disk for its first row: writes the postponed ledger (the record of which rows are valid), if any,
+    /// with `put`, and then notes that the disk holds rows.
     ///
     /// # Errors
     /// The ledger could not be written. It stays deferred, and no row may be written.

@@ -65,7 +65,8 @@ pub(crate) struct RowCodec {
 #[derive(Default)]
 struct Sealings {
     by_space: HashMap<(Backend, Box<str>), Sealing>,
-    /// The fallback for rows of unknown namespaces: every option that any config enables.
+    /// The settings for rows whose namespace is unknown. Compression and encryption are each on if any config enables
+    /// them.
     fallback: Wants,
 }
 
@@ -223,7 +224,8 @@ mod tests {
             let body = &encode[0].body;
             assert_eq!(Stamp::of(body), Some(row.stamp), "{format:?} {wants:?}");
             let has_canary = body.windows(6).any(|part| part == b"canary");
-            // Compression may split the canary string, so it need not be visible.
+            // Encryption must hide the marker text `canary`. Without encryption the text must be visible in the row,
+            // unless compression has broken it up.
             assert!(
                 if wants.encryption { !has_canary } else { has_canary || wants.compression },
                 "{format:?} {wants:?}"

@@ -26,12 +26,13 @@ struct Open {
 pub(crate) struct OwnOperation<'a> {
     operations: &'a OwnOperations,
     pub(crate) n: u64,
-    /// The lowest operation number that was in flight when this write began.
+    /// The lowest number among this node's own operations that were in flight when this write began. The engine may
+    /// forget the results of operations with lower numbers.
     pub(crate) lowest_open: u64,
 }
 
 impl OwnOperations {
-    /// Creates the id source. `run` takes the place of a router id and must be random.
+    /// Creates a generator of operation ids. `run` is used as the router part of each id, and must be random.
     pub(crate) fn new(run: RouterId) -> Self {
         Self { run, open: Mutex::default() }
     }
@@ -40,8 +41,8 @@ impl OwnOperations {
         self.run
     }
 
-    /// Builds a request for `ops` against the cluster state with applied index `view`. Reads pass zero as
-    /// `lowest_open`.
+    /// Builds a request for `ops` that this node executes itself. `view` is the applied index of the cluster state that
+    /// it is based on. `lowest_open` is the lowest operation number still in flight, or zero for reads.
     pub(crate) fn request<'a>(
         &self,
         view: u64,

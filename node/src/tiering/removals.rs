@@ -42,8 +42,9 @@ async fn remove(node: &Node, engine: &Engine, (of, store): (Rows, &Store)) {
         if dropped.is_empty() {
             return;
         }
-        // A write-through or write-behind row on a local disk may be in use again: if this node dropped its replica and
-        // was filled again, the new record has the same stamp. Recheck such rows before deleting them.
+        // On a local disk, check that no record refers to a write-through or write-behind row before deleting it. This
+        // node may have dropped its replica and been filled again since the row was queued. The new record then has the
+        // same stamp, and uses the same row.
         let needs_recheck = |row: &&DroppedRow| row.in_tiers && !store.is_shared();
         let to_recheck =
             dropped.iter().filter(needs_recheck).filter_map(|row| Some((row.location, row_key_of(node, of, row)?)));

@@ -222,7 +222,8 @@ impl Store {
 
     fn expects_late_puts(&self) -> bool {
         let state = self.state.lock();
-        // An unresponsive server may execute earlier calls at any time.
+        // During an outage, a shared backend's server may still hold puts that have timed out, and apply them at any
+        // later time. So expect late puts for as long as the outage lasts.
         let is_silent = state.trouble.is_some() && self.is_shared();
         is_silent || state.late_puts_until.is_some_and(|until| until >= Instant::now())
     }
@@ -386,8 +387,8 @@ impl State {
     }
 }
 
-/// A guard for a put in flight. If it is dropped while `Some`, the put may still arrive late, so the store writes
-/// tombstones for a while.
+/// A guard that detects a cancelled put. It is set to `None` when the put completes. If it is dropped before that, the
+/// put may still reach the backend, so for a while the store removes rows by writing tombstones.
 struct AbandonGuard<'a>(Option<&'a Store>);
 
 impl Drop for AbandonGuard<'_> {

@@ -52,12 +52,13 @@ pub(crate) struct Stores {
     pub(crate) operations: OwnOperations,
     /// Cached namespace names. Deleted namespaces stay here, because their rows still have to be removed.
     names: Mutex<HashMap<NamespaceId, Arc<str>>>,
-    /// The applied index at which a range of this primary was last reset, which may have dropped write-through and
-    /// write-behind items of `memory` from the index. Zero once the index is complete. It is set before the engine
+    /// Non-zero while write-through and write-behind items of `memory` may have rows but no stubs, because a range that
+    /// this node leads was reset. It is the applied index of the state with that reset, and is set before the engine
     /// applies that state.
     lacking_since: AtomicU64,
     replicas_lacking_since: AtomicU64,
-    /// Starts a sweep early, when a request waits for the removal of rows that only a sweep can find.
+    /// Wakes the orphan sweep before its next scheduled run. A request uses it when it waits for the removal of rows
+    /// that only a sweep can find.
     pub(super) sweep: Notify,
     /// Whether this node has ever held a write-through or write-behind item of `memory`. The flag is persisted in the
     /// journal before the first such write.
@@ -109,7 +110,8 @@ impl Stores {
         }
         if stores.all().any(Store::is_shared) {
             let journal = Database::new(&DatabaseSettings::Sqlite(settings.journal.clone()))?;
-            // The journal is labelled `Memory`, because its rows back values that are in memory.
+            // A store needs a backend as its label. The journal gets `Memory`, because it persists values that are so
+            // far only in memory.
             stores.journal = Some(new(Backend::Memory, Box::new(journal), &stores.codec));
             stores.behind = Behind::new(settings.behind_max);
         }
@@ -197,8 +199,8 @@ impl Stores {
         self.key_locks.all().await
     }
 
-    /// Returns the stamp number for a new row in `epoch`. Its sequence number is higher than any that this process has
-    /// used.
+    /// Returns the epoch and sequence number for the stamp of a new row. The sequence number is higher than any that
+    /// this process has used.
     pub(crate) fn next_stamp(&self, epoch: Epoch) -> Version {
         Version { epoch, seq: self.last_row.fetch_add(1, Relaxed) + 1 }
     }
@@ -216,8 +218,9 @@ impl Stores {
         if state.primaries_of(me).any(|(_, record)| is_taken_over(record)) {
             self.all().filter(|store| store.is_shared()).for_each(Store::expect_late_puts);
         }
-        // If this node's own restart reset a range, this node was its last member. So if the node has never had
-        // write-through or write-behind items, that range needs no index rebuild.
+        // A range that was reset needs its stubs rebuilt, with one exception. If the reset came from this node's own
+        // restart, this node held the range's last replica. If it also never had write-through or write-behind items,
+        // then the range has no such rows.
         let run = state.nodes.get(&me).and_then(|node| node.incarnation).map_or(0, |run| run.0);
         let is_configured = state
             .configs
@@ -232,7 +235,8 @@ impl Stores {
         if state.primaries_of(me).any(|(_, record)| began_again(record)) {
             self.lacking_since.store(state.applied, Relaxed);
         }
-        // A new replica may be filled from a primary that has not rebuilt its index yet.
+        // Note when this node becomes a replica of a range that has ever been reset. The range's primary may still be
+        // rebuilding its stubs, so the replica may be missing items.
         let is_new_replica = |record: &RangeRecord| {
             let own = record.in_sync.iter().chain(&record.pending).find(|member| member.node == me);
             record.primary != Some(me) && own.is_some_and(|own| record.epoch.0.max(own.membership.0) > applied_index)
@@ -276,7 +280,8 @@ impl Stores {
 
     /// Records that the index of `memory` is complete, unless a state after `since` has reset another range.
     pub(crate) fn mark_complete(&self, since: u64) {
-        // If the exchange fails, the rebuild task sees the newer value at its next poll.
+        // The exchange fails if another range has been reset meanwhile. The index then stays marked as incomplete, and
+        // the rebuild task handles that range at its next poll.
         let _ = self.lacking_since.compare_exchange(since, 0, Relaxed, Relaxed);
     }
 

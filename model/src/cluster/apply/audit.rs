@@ -45,8 +45,8 @@ impl ClusterState {
             refusal: outcome.as_ref().err().map(|rejection| truncated(&rejection.to_string())),
         };
         match command {
-            // All nodes must drop the same entries from a full audit log. So the rule that the busiest caller loses its
-            // entries first applies only once all nodes know it, at feature level 4.
+            // From feature level 4 on, a full audit log drops an entry of the busiest caller instead of the oldest
+            // entry. The new rule waits for that level because all nodes must drop the same entries.
             Command::Clear { .. } | Command::SetNotifications { .. } if self.level >= FeatureLevel::V4 => {
                 self.audit.append_tenant_action(entry);
             }
@@ -157,8 +157,8 @@ fn namespace_fields(state: &ClusterState, id: NamespaceId) -> Fields {
         ("max_operations_per_second", quota.max_operations_per_second.to_string()),
         ("max_value_size", quota.max_value_size.to_string()),
     ];
-    // All nodes must write identical audit entries. So these fields are included only once all nodes know them, at
-    // feature level 3.
+    // Record the following fields only from feature level 3 on. Older nodes do not know them, and all nodes must write
+    // identical audit entries.
     if state.level >= FeatureLevel::V3 {
         let reservation = state.reservations.get(&id).copied().unwrap_or_default();
         fields.push(("reserved_memory", reservation.memory.to_string()));

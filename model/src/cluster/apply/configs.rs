@@ -51,8 +51,8 @@ impl ClusterState {
             let record = ConfigRecord { config: patched.clone(), version: index };
             self.store_config(namespace, record).map(|()| Reply::Config(patched, index))
         };
-        // Nodes below level 4 change the default backend even if the patch is rejected, and all nodes must apply an
-        // entry alike.
+        // Below feature level 4, change the default backend even if the patch was rejected. Older releases do so, and
+        // all nodes must reach the same state.
         if default_backend.is_some() && (outcome.is_ok() || self.level < FeatureLevel::V4) {
             self.default_backend = default_backend;
         }

@@ -130,7 +130,8 @@ impl ClusterState {
     }
 }
 
-/// Returns whether every node must apply this command before it continues to serve.
+/// Returns whether this command changes how requests are served on all nodes, so that a node must apply it before its
+/// lease is renewed.
 fn is_barrier(command: &Command) -> bool {
     matches!(
         command,

@@ -68,8 +68,8 @@ impl ClusterState {
         Ok(Reply::Silenced(index))
     }
 
-    /// Ends the suspension of replica reads that one clear began. Replica reads resume only when no other clear is in
-    /// progress.
+    /// Ends the suspension of reads from non-primary replicas that one clear began. Such reads resume once no other
+    /// clear of the space is in progress.
     pub(super) fn end_silence(&mut self, id: NamespaceId, backend: Backend, since: u64) -> Outcome {
         let namespace = self.namespaces.get_mut(&id).ok_or(Rejection::UnknownNamespace)?;
         if let Some(clears) = namespace.silent.get_mut(&backend) {

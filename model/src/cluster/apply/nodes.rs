@@ -98,8 +98,8 @@ impl ClusterState {
         if old_inputs != plan_inputs(node) {
             self.nodes_changed_at = index;
         }
-        // A node's first start loses no data, so it does not increase any range's count of resets. If the node replaces
-        // a wiped node, that loss was already counted when the new node registered.
+        // The new process starts with empty memory, so end the node's memberships. That counts as data loss only if the
+        // node has run before. If it replaces a wiped node, that loss was already counted at its registration.
         self.end_memberships(index, id, iter::repeat(id), known.1.is_some());
         Ok(Reply::Started(Incarnation(index)))
     }
@@ -120,8 +120,8 @@ impl ClusterState {
     fn replace_wiped(&mut self, index: u64, wiped: NodeId, heir: NodeId) {
         let Some(node) = self.nodes.get_mut(&wiped) else { return };
         let had_data = node.incarnation.is_some();
-        // Request a new plan even if the wiped node was draining, because `CancelMoves` may have left that node in the
-        // plan.
+        // Mark the plan as outdated, so that the leader replaces the wiped node's replicas. Do so for a draining node
+        // too, because `CancelMoves` may have left it in the plan.
         if node.state != NodeState::Joining {
             self.nodes_changed_at = index;
         }

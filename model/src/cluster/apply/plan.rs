@@ -51,15 +51,16 @@ impl ClusterState {
             let owns = |id: &NodeId| owners.iter().any(|owners| owners.contains(id));
             let mut absent = BTreeSet::new();
             absent.extend(plan.absent.into_iter().filter(|id| !owns(id)));
-            // If the plan is already outdated, keep its old id, so that the leader still sees it as outdated and
-            // computes a new plan. The new plan may be needed to replace lost replicas.
+            // The leader computes a new plan when the plan's id is below `nodes_changed_at`. If that is already so,
+            // keep the old id. A new id would suppress the replanning, which may be needed to replace lost replicas.
             let id = if plan.id < self.nodes_changed_at { plan.id } else { index };
             self.plan = Some(Plan { id, owners, absent });
         }
         Reply::Ranges { touched, reset: 0 }
     }
 
-    /// Returns the replicas to plan for a range so that as little data as possible moves.
+    /// Returns the nodes that should hold a range after its moves are cancelled, chosen so that as little data as
+    /// possible moves. `wanted` lists the nodes that were planned for the range so far.
     ///
     /// The order of preference is the primary, members that are in `wanted`, other members, and active nodes from
     /// `wanted`. The result is no longer than `wanted`, so surplus replicas are still removed and missing replicas are

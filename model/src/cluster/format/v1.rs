@@ -168,7 +168,7 @@ impl From<ConfigRecord> for state::ConfigRecord {
     }
 }
 
-/// In version 1 the `lfu` policy had no aging.
+/// Converts a configuration of format version 1. That version had no `lfu_aging` field, so aging is off.
 impl From<CacheConfig> for config::CacheConfig {
     fn from(old: CacheConfig) -> Self {
         Self {

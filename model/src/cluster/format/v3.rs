@@ -9,7 +9,7 @@ use crate::cluster::state::ClusterState;
 /// The version byte of this format.
 pub(super) const VERSION: u8 = 3;
 
-/// Postcard's encoding of three empty maps.
+/// Postcard's encoding of the three maps that format version 4 adds to the state, when they are empty.
 const EMPTY_FIELDS: [u8; 3] = [0; 3];
 
 /// Encodes `state` in this version, with the version byte.
@@ -20,7 +20,7 @@ pub(super) fn encode(state: &ClusterState) -> postcard::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Converts a body of this version to one of the current version.
+/// Converts an encoded state of format version 3, without its version byte, to the encoding of the current version.
 pub(super) fn upgrade(body: &[u8]) -> Vec<u8> {
     [body, &EMPTY_FIELDS].concat()
 }

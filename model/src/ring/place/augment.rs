@@ -16,7 +16,8 @@ pub(super) enum Zones {
     Ignored,
 }
 
-/// Adds a replica to `range` by moving other replicas along an augmenting path. Returns false if there is no such path.
+/// Adds a replica to `range` when all nodes that could take it are full. To make room, each node in a chain passes one
+/// replica to the next, until a node has spare capacity. Returns false if there is no such chain.
 pub(super) fn exchange(assignment: &mut ReplicaAssignment<'_>, range: usize, zones: Zones) -> bool {
     let Some(chain) = Search::new(assignment, zones).run(range) else { return false };
     let mut node = chain.end;
@@ -33,8 +34,8 @@ pub(super) fn exchange(assignment: &mut ReplicaAssignment<'_>, range: usize, zon
     true
 }
 
-/// An augmenting path that is followed backwards from `end`. `given_by[node]` is the node that passes a replica to
-/// `node`, and that replica's range.
+/// A chain of replica moves that frees capacity on its first node and ends at `end`, a node with spare capacity. It is
+/// stored backwards: `given_by[node]` is the node that passes a replica to `node`, and that replica's range.
 struct Chain {
     end: usize,
     given_by: Vec<Option<(usize, usize)>>,

@@ -34,7 +34,7 @@ pub(super) enum Reach {
     Anywhere,
 }
 
-/// One of the two thresholds in a node's quota.
+/// Selects one of a node's two load thresholds: its fair share or its maximum.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Bound {
     /// The node's fair share, rounded down.

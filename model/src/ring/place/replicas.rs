@@ -43,8 +43,9 @@ impl ReplicaAssignment<'_> {
             let primary = self.owners[range][0];
             let others = || self.inputs.previous(range).iter().copied().filter(move |node| *node != primary);
             let all: Vec<_> = [primary].into_iter().chain(others()).collect();
-            // If the previous replicas together span enough zones, keep them all. Checking them one at a time could
-            // reject an early one that shares a zone.
+            // If the previous replicas together span enough zones, keep them all. Checking them one at a time would
+            // reject the second replica of zones (a, a, b), although the three together are valid in a cluster with two
+            // zones.
             let all_fit = self.inputs.is_spread(&all);
             for node in others() {
                 if all_fit || self.inputs.is_spread_with(&self.owners[range], node) {

@@ -39,8 +39,8 @@ const RETRIES_MAX: u32 = 5;
 pub(super) struct Connections {
     pub(super) dialect: Dialect,
     options: AnyConnectOptions,
-    /// Whether each statement runs in an explicit transaction, because a pooler may switch server processes between
-    /// transactions.
+    /// Whether each statement runs in an explicit transaction. This is needed behind a connection pooler such as
+    /// PgBouncer, which keeps a client on the same server process only within a transaction.
     in_transactions: bool,
     /// The idle connections. The most recently used one is last, and is reused first.
     idle: Mutex<Vec<(AnyConnection, Instant)>>,
@@ -80,7 +80,7 @@ impl Connections {
         let open = || async {
             let _free = self.free.acquire().await.map_err(|_| closed())?;
             let mut connection = self.connect().await?;
-            // No row has been touched yet, so any error here is reported as `Down`.
+            // Report any error during this setup as `Down`, which tells the caller that none of its rows was written.
             let version = schema::server_version(&mut connection, self.dialect).await.map_err(down)?;
             self.dialect.check(&version)?;
             schema::prepare(&mut connection, self.dialect).await.map_err(down)?;
@@ -113,7 +113,8 @@ impl Connections {
             let statement = statement();
             let (bytes, max) = (statement.bytes(), self.known_bytes_max());
             if bytes > max {
-                // The server would close the connection if the statement were sent.
+                // Do not send a statement above the server's size limit, because the server would close the connection.
+                // The connection is unused, so return it to the pool.
                 self.keep(connection);
                 return Err(Error::TooLarge { bytes, max });
             }

@@ -159,7 +159,8 @@ impl Driver for Database {
                 match self.delete_some(some).await {
                     Ok(some) => gone.extend(some.into_iter().map(Ok)),
                     Err(error) if gone.is_empty() => return Err(error),
-                    // The earlier chunks are already deleted, so only the remaining rows fail.
+                    // Earlier chunks of the batch are already deleted, so keep their results and report the error only
+                    // for the remaining rows.
                     Err(error) => {
                         gone.resize(rows.len(), Err(error));
                         break;

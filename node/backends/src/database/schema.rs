@@ -86,10 +86,12 @@ pub(super) async fn server_version(connection: &mut AnyConnection, dialect: Dial
 /// Initializes a new connection. Returns the server's size limit for a statement with its parameters, in bytes.
 pub(super) async fn begin(connection: &mut AnyConnection, dialect: Dialect) -> sqlx::Result<u64> {
     if dialect != Dialect::MySql {
-        // This is SQLite's limit for a value, and close to that of PostgreSQL.
+        // Only MySQL has a configurable limit. For the others, use SQLite's maximum size of a value, which is close to
+        // PostgreSQL's.
         return Ok(1_000_000_000);
     }
-    // If the server disables autocommit by default, all writes would be rolled back when the connection closes.
+    // Turn autocommit on explicitly. On a server that has it off by default, all writes would be rolled back when the
+    // connection closes.
     connection.execute("SET autocommit = 1").await?;
     let row = connection.fetch_one("SELECT CAST(@@max_allowed_packet AS SIGNED)").await?;
     let bytes: i64 = row.try_get(0)?;

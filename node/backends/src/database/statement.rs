@@ -165,9 +165,10 @@ impl<'a> Statement<'a> {
         }
     }
 
-    /// Appends a condition that matches each row unless it has a newer stamp of the same cluster. A stamp is
-    /// hexadecimal and starts with the cluster's id, so that id followed by `g` is an upper bound for the cluster's
-    /// stamps.
+    /// Appends a condition that matches each row unless it has a newer stamp of the same cluster.
+    ///
+    /// Stamps are compared as hexadecimal text that starts with the cluster's id. `g` sorts after every hexadecimal
+    /// digit, so the cluster's newer stamps are those between the given stamp and `<cluster id>g`.
     fn not_newer(&mut self, rows: &[(Id, Stamp)]) {
         self.separated(rows, " OR ", |delete, (id, stamp)| {
             delete.text("(id = ").value(Value::Id(*id));

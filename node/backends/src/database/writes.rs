@@ -102,7 +102,8 @@ impl Writes {
     /// Takes the queued puts for the next batch, in order and without duplicate keys. A put that exceeds the limits
     /// forms a batch of its own.
     fn next(&self) -> Vec<QueuedPut> {
-        // The limit is zero until the first connection is open, so the first put runs alone.
+        // The database's statement size limit reads as zero until the first connection is open. Until then, each batch
+        // has only one put.
         let bytes_max = self.connections.known_bytes_max().min(BYTES_MAX);
         let (mut calls, mut ids, mut bytes) = (Vec::new(), HashSet::<Id>::new(), 0);
         let mut waiting = self.waiting.lock();
@@ -134,7 +135,8 @@ impl Writes {
             match self.put_some(some).await {
                 Ok(some) => puts.extend(some),
                 Err(error) if puts.is_empty() => return Err(error),
-                // The earlier rows are already stored, so only the remaining ones fail.
+                // Earlier statements have already stored their rows, so keep those results and report the error only
+                // for the remaining rows.
                 Err(error) => puts.resize(rows.len(), Put::Refused(error)),
             }
         }

@@ -100,8 +100,8 @@ impl Memcached {
     }
 }
 
-/// Makes one attempt at the changes in `open`: reads each current row, and then replaces or deletes it with its CAS
-/// token, or adds the row if none exists.
+/// Makes one attempt at the changes whose indexes are in `open`. For each, it reads the current row, and then replaces
+/// or deletes it using its CAS token, or adds the row if none exists.
 async fn change_once(
     server: &Server,
     items: &[(String, Change<'_>)],
@@ -156,8 +156,8 @@ async fn change_once(
         let is_refused = matches!(response, Response::Refused(_));
         results[*at] = result_of(response);
         if let Some((value, ttl)) = former.as_ref().filter(|_| is_refused) {
-            // When memcached has no room for a new value, it drops the old one too. Put the old one back into the freed
-            // space.
+            // When memcached rejects a value for lack of memory, it also drops the key's old value. Store the old value
+            // again, so that the rejected write leaves the key unchanged.
             connection.set(&items[*at].0, value, &format!("T{} ME", seconds(ttl.map(|ttl| ttl * 1_000))));
             lost.push(*at);
         }

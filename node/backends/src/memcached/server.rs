@@ -48,8 +48,8 @@ struct Pool {
     permits: Arc<Semaphore>,
     /// The idle connections. The most recently used one is last, and is reused first.
     idle: Mutex<Vec<(Connection, Instant)>>,
-    /// The number of permits that are withheld because the server allows no more connections. It is only a counter, so
-    /// relaxed ordering is enough.
+    /// The number of `permits` that were taken out of use to shrink the pool, because the server has reached its
+    /// connection limit. It is only a counter, so relaxed ordering is enough.
     withheld: AtomicUsize,
     /// Cloned into each connection, so that its reference count gives the number of open connections.
     count: Arc<()>,
@@ -160,7 +160,8 @@ impl Server {
 }
 
 impl Pool {
-    /// Releases the withheld permits, so that the pool may grow to its full size again.
+    /// Lets the pool grow to its full size again, after it was shrunk because the server had reached its connection
+    /// limit.
     fn allow_all(&self) {
         self.permits.add_permits(self.withheld.swap(0, Relaxed));
     }

@@ -28,8 +28,8 @@ use crate::{error::Error, version::MinVersion};
 
 /// Timeout for connecting, including the discovery of the servers.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_millis(1_500);
-/// A cancelled call causes a reconnect only if the connection is at least this old. Other calls on it may still
-/// succeed, for example those to other servers of a cluster.
+/// Minimum age at which a connection is replaced because a call on it was cancelled. It limits how often that happens,
+/// since other calls on the connection may still succeed, for example those to other servers of a cluster.
 const REPLACE_AGE_MIN: Duration = Duration::from_secs(3);
 /// The minimum Redis version, as documented in `docs/backends.md`.
 const MIN_VERSION: MinVersion = MinVersion { server: "Redis", version: [4, 0, 0], setting: "REDIS_URL" };
@@ -43,8 +43,8 @@ pub(super) struct Link {
     /// The partial outage that the last health check found: some servers of a cluster are down while others serve their
     /// slots.
     partial: parking_lot::Mutex<Option<String>>,
-    /// A counter that names connections to servers that do not report a `run_id`. Only uniqueness matters, so relaxed
-    /// ordering is enough.
+    /// A counter from which a unique id is made up for a server process that does not report its `run_id`. Only
+    /// uniqueness matters, so relaxed ordering is enough.
     connections: AtomicU64,
 }
 
@@ -123,7 +123,8 @@ impl Link {
         let (pinged, info) = asked.await;
         let silent = || Error::Silent(format!("no answer within {} ms", PING_TIMEOUT.as_millis()));
         let pinged = pinged.map_or_else(|_| Err(silent()), |reply| reply.map_err(failed));
-        // If the user may not run `CLUSTER INFO`, one failed server counts as an outage of the whole cluster.
+        // `CLUSTER INFO` shows whether the cluster still works while a server is down. If the Redis user may not run
+        // it, any failed ping has to count as an outage of the whole cluster.
         let info = info.ok().and_then(Result::ok).and_then(|info| String::from_redis_value(info).ok());
         let serves = info.as_ref().is_some_and(|info| info.contains("cluster_state:ok"));
         let lacks_slots = |info: &String| {
@@ -173,7 +174,8 @@ impl Link {
         let at = Instant::now();
         let established = connected.and_then(|(connection, info)| {
             MIN_VERSION.check(info_of(&info, "redis_version").unwrap_or_default())?;
-            // Without a `run_id`, assume that each connection reaches a different process.
+            // If the server does not report its `run_id`, a restart cannot be detected. So make up a new process id for
+            // each connection, which keeps a scan from reusing a cursor across connections.
             let nameless = || format!("connection-{}", self.connections.fetch_add(1, Relaxed));
             let process = info_of(&info, "run_id").map_or_else(nameless, str::to_owned).into();
             Ok(Established { connection, process, at, is_stale: Arc::default() })
@@ -195,8 +197,9 @@ impl Established {
                     async move { connection.req_packed_command(&command).await.map_err(unwrap_script_error) }
                 };
                 let replies = self.guarded(join_all(commands.into_iter().map(ask))).await;
-                // A certificate error may come from a new server whose host name is not known yet. Host names are
-                // discovered only on connecting, so reconnect.
+                // Reconnect after a certificate error. A server that joined the cluster later is reached by its IP
+                // address, which its certificate may not list, and the servers' host names are looked up only on
+                // connecting.
                 if self.at.elapsed() >= REPLACE_AGE_MIN
                     && replies.iter().flat_map(|reply| reply.as_ref().err()).any(is_certificate_error)
                 {

@@ -125,7 +125,7 @@ fn name(key: &RowKey) -> String {
 fn failed(error: RedisError) -> Error {
     let text = error.to_string();
     match error.kind() {
-        // The server is still loading its data, or currently has no primary.
+        // Redis is still loading its data or has no primary. It has not executed the command, so report it as `Down`.
         ErrorKind::Server(
             ServerErrorKind::BusyLoading | ServerErrorKind::ClusterDown | ServerErrorKind::MasterDown,
         )

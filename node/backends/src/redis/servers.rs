@@ -98,7 +98,8 @@ impl Servers {
             cluster = cluster.certs(certificates.clone());
         }
         for server in servers.iter().filter(|server| matches!(server.addr(), ConnectionAddr::TcpTls { .. })) {
-            // Every server knows the whole cluster, so the first reachable one is enough.
+            // For TLS, look up the host names of the cluster's servers. Every server knows all the others, so ask only
+            // the first one that is reachable.
             let Ok(Ok(mut connection)) = timeout(MEMBER_CONNECT_TIMEOUT, connect(server)).await else { continue };
             cluster = cluster.node_address_map(names(&mut connection, servers).await?);
             break;

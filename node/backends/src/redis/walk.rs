@@ -34,7 +34,8 @@ impl Search<'_> {
     }
 }
 
-/// Returns the `SCAN` cursor to continue with, or `0` if `after` was issued by another process.
+/// Extracts the `SCAN` cursor from the page cursor `after`. Returns `0`, which restarts the scan, if `after` was not
+/// issued by the Redis server process `process`.
 pub(super) fn cursor_for<'a>(process: &str, after: Option<&'a str>) -> &'a str {
     let after = after.and_then(|after| after.split_once(' '));
     after.filter(|(begun_in, _)| *begun_in == process).map_or("0", |(_, cursor)| cursor)
@@ -72,7 +73,8 @@ pub(super) async fn walk(
             open.push(format!("{address}={cursor}"));
         }
     }
-    // Check the layout again, because a server may have been replaced just before it replied.
+    // Restart the scan if the cluster's layout has changed during this page. A server may have been replaced just
+    // before it replied, and would then have misread the cursor.
     let next = if Layout::of(connection).await? != layout {
         Some("1  ".to_owned())
     } else if !open.is_empty() {

@@ -19,7 +19,8 @@ use ringhold_model::{NamespaceId, Version, config::Backend, wire::DeadLetter};
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 
-/// The dead letters by record location and key. The number of dirty records bounds its size.
+/// The write-behind items that a backend has rejected, by record location and key. The map needs no size limit, because
+/// each entry is an unflushed record, and their number is limited.
 #[derive(Debug, Default)]
 pub(crate) struct DeadLetters(Mutex<BTreeMap<(RecordLocation, Box<str>), Rejection>>);
 
@@ -116,7 +117,8 @@ impl DeadLetters {
         self.current(engine).into_keys().filter(is_meant).collect()
     }
 
-    /// Returns the dead letters whose records are still dirty and led by this node, and forgets the others.
+    /// Returns the dead letters (rejected write-behind items) that are still unflushed and whose primary is still this
+    /// node. Removes all others from the list.
     fn current(&self, engine: &Engine) -> BTreeMap<(RecordLocation, Box<str>), Rejection> {
         let letters = self.0.lock().clone();
         let is_current = |(name, letter): (&(RecordLocation, Box<str>), &Rejection)| {

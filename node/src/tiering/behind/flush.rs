@@ -74,7 +74,8 @@ async fn pass(node: &Node, engine: &Engine, (backend, store): (Backend, &Store))
     }
 }
 
-/// Flushes one batch. Returns the number of locations handled, and any outage.
+/// Writes the dirty records at `locations` to the backend, up to the byte limit of one batch. Returns the number of
+/// locations that it handled, and the error if the backend had an outage.
 async fn flush(
     node: &Node,
     engine: &Engine,
@@ -82,7 +83,8 @@ async fn flush(
     locations: &[RecordLocation],
 ) -> (usize, Option<Error>) {
     let behind = &node.stores.behind;
-    // The row locks block removals of these keys, because a put that arrives after a removal would recreate the row.
+    // Lock the rows, so that none of them is deleted during this flush. Otherwise a put could reach the backend after
+    // the delete and recreate the row.
     let _locks = node.stores.lock_rows(locations.iter().map(|location| location.hash)).await;
     let (mut records, mut bytes, mut done) = (Vec::new(), 0, 0);
     for location in locations {
@@ -128,7 +130,8 @@ async fn flush(
     (done, failure)
 }
 
-/// Rewrites a record with a higher stamp, because the backend holds a newer row from a write that was never committed.
+/// Writes a dirty record again with a higher stamp, so that its next flush succeeds. This is needed when the backend
+/// has rejected the flush because it holds a newer row, left by a write that was never committed.
 fn rewrite_with_new_stamp(node: &Node, engine: &Engine, record: &Unwritten) {
     let state = node.control.state();
     let (location, block) = (record.location, &record.block);
@@ -147,7 +150,8 @@ fn rewrite_with_new_stamp(node: &Node, engine: &Engine, record: &Unwritten) {
     let ops = vec![PointOp { hash: location.hash, epoch, key: block.key(), action }];
     let space = (location.namespace, location.backend);
     let request = node.stores.operations.request(state.applied, space, operation.lowest_open, ops);
-    // If this write fails, the next flush retries it.
+    // The result is ignored. If the record does not get its new stamp, its next flush is rejected again and repeats
+    // this call.
     drop(engine.execute(&request, now));
 }
 

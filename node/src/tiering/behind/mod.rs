@@ -40,8 +40,8 @@ use crate::rpc::Node;
 
 #[derive(Debug, Default)]
 pub(crate) struct Behind {
-    /// Maximum number of unflushed write-behind items on this node, as primary or replica. Namespaces with a small
-    /// backlog may exceed it by a tenth.
+    /// Maximum number of unflushed write-behind items on this node, as primary or replica. When it is reached, a
+    /// namespace that has few unflushed items may still write, until the total is 10 % above this limit.
     pub(crate) max: usize,
     pub(crate) dead_letters: DeadLetters,
     /// Counters indexed by [`Backend`]. They are only statistics, so relaxed ordering is enough.

@@ -21,8 +21,8 @@ use crate::tiering::stores::fault_of;
 pub(crate) type Key<'a> = (u64, &'a str);
 
 impl Index<'_> {
-    /// Looks up the unindexed keys of incomplete ranges in the backend, and indexes the rows found. Returns the number
-    /// of new stubs.
+    /// Creates the missing stubs of `keys` from their rows in the backend. Only keys in the `incomplete` ranges, whose
+    /// stubs are still being rebuilt, are looked up. Returns the number of new stubs.
     ///
     /// The keys must be distinct, and the caller must hold their locks.
     ///
@@ -100,7 +100,8 @@ impl Index<'_> {
             match outcome {
                 Outcome::Failed(fault) if fault.is_retryable() || matches!(fault, Fault::Unknown) => return Err(fault),
                 Outcome::Stored { .. } => count += 1,
-                // The item no longer fits, so it is treated as evicted.
+                // No stub was stored, for example because there is no room for it. That is not an error: the item
+                // counts as evicted.
                 _ => {}
             }
         }

@@ -39,7 +39,7 @@ use crate::rpc::Node;
 const REBUILD_WAIT_MAX: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// The ranges whose index may be incomplete, with their epochs.
+/// The ranges whose index may be incomplete, meaning that some of their rows may have no stub yet, with their epochs.
 pub(crate) type IncompleteRanges = BTreeMap<RangeId, Epoch>;
 
 /// The index (the stubs) of one backend on this node, as of one cluster state. For `memory`, it covers only the
@@ -69,16 +69,16 @@ impl<'a> Index<'a> {
 
     /// Returns whether the engine lags behind `self.state` and one of these ranges has ever been reset.
     ///
-    /// The engine may then still serve that range, with an incomplete index, in a role that this node has lost in
-    /// `self.state`. [`incomplete`](Self::incomplete) and [`incomplete_replicas`](Self::incomplete_replicas) would not
-    /// report the range.
+    /// If so, the caller must wait for the engine. [`incomplete`](Self::incomplete) and
+    /// [`incomplete_replicas`](Self::incomplete_replicas) consider only this node's roles in `self.state`, so they
+    /// would overlook a range with missing stubs that the engine still serves in an earlier role.
     fn is_ahead_of_engine(&self, mut ranges: impl Iterator<Item = RangeId>) -> bool {
         self.engine.applied_index() < self.state.applied
             && ranges.any(|range| self.state.range(range).is_some_and(|record| record.resets > 0))
     }
 
-    /// Waits until the engine has caught up with `self.state`, if it may still serve one of these ranges in an outdated
-    /// role.
+    /// Waits until the engine has applied `self.state`, if one of these ranges has ever been reset. Until then, the
+    /// engine might serve such a range from an incomplete index, in a role that this node has already lost.
     ///
     /// # Errors
     /// `Busy` if the deadline passes first.
@@ -114,8 +114,8 @@ impl<'a> Index<'a> {
         (0..=u16::MAX).map(RangeId).take(self.state.ranges.len())
     }
 
-    /// Returns the selected ranges that have ever been reset and have no readable marker, the record that is written
-    /// when a range's index has been rebuilt.
+    /// Returns those of the selected ranges whose index may be incomplete: they have been reset at some time, and have
+    /// no readable marker record, which is written when an index rebuild finishes.
     fn unmarked(
         &self,
         ranges: impl Iterator<Item = RangeId>,
@@ -156,7 +156,8 @@ impl<'a> Index<'a> {
         // Each range deduplicates operation ids separately, so the writes to all ranges can share one id.
         let set = || Action::Set { n: operation.n, record: record.clone() };
         let ops = incomplete.iter().map(|(range, epoch)| self.marker_op(&name, *range, *epoch, set())).collect();
-        // A range whose marker is not committed stays incomplete, and is scanned again.
+        // The commit's result is ignored. If a range's completion marker is not committed, the range still counts as
+        // incomplete and its rows are scanned again.
         if let Some(commit) = self.execute((OWN_NAMESPACE, Backend::Memory), operation.lowest_open, ops).commit {
             commit.await;
         }

@@ -42,24 +42,25 @@ pub(in crate::tiering) async fn run(node: &Node, (backend, store): (Backend, &St
         if backend == Backend::Memory && engine.has_tiers() {
             record_tiers(node).await;
         }
-        // Wait until the engine has applied this state. Otherwise the index could be declared complete while the engine
-        // still serves an incomplete range that this node has just lost.
+        // Skip this round until the engine has applied the newest cluster state. A range that has just moved away no
+        // longer counts as incomplete here, although the engine may still serve it with missing stubs.
         if index.is_ahead_of_engine(index.ranges()) {
             continue;
         }
         if backend == Backend::Memory {
             index.check_replicas(applied_index);
         }
-        // Check a complete index again only for a new cluster state, which may reset a range or move one here, or after
-        // an interval, because the record that marks it complete may be evicted.
+        // Once the index is complete, check it again only when the cluster state changes, which may reset a range or
+        // move one here. Also check it periodically, because the record that marks a range as complete may be evicted.
         if last_complete.is_some_and(|(applied, at)| applied == index.state.applied && at.elapsed() < RECHECK_INTERVAL)
         {
             continue;
         }
         let mut incomplete = index.incomplete(index.ranges());
         if backend == Backend::Memory && !incomplete.is_empty() && !node.stores.may_lack_items() {
-            // `memory` never had write-through or write-behind items, so its index is complete without a scan. That is
-            // known only for epochs that the engine has already applied.
+            // No write-through or write-behind item of `memory` can be missing, so mark the ranges as complete without
+            // scanning the backend. Leave out ranges whose epoch the engine has not applied yet, because that is not
+            // known for them.
             incomplete.retain(|_, epoch| epoch.0 <= applied_index);
             index.mark_complete(&incomplete).await;
             continue;
@@ -99,9 +100,11 @@ pub(crate) async fn record_tiers(node: &Node) -> bool {
 }
 
 impl Index<'_> {
-    /// Records that the index is complete on all of this node's non-primary replicas, if it is, so that reads stop
-    /// checking. `applied_index` is the engine's, because a reset range looks complete until the engine has applied the
-    /// reset.
+    /// Records that no non-primary replica on this node is missing stubs, if that is so. Reads from replicas can then
+    /// skip that check.
+    ///
+    /// `applied_index` must be the engine's, because a range that was reset looks complete until the engine has applied
+    /// the reset.
     fn check_replicas(&self, applied_index: u64) {
         let since = self.node.stores.replicas_lacking_since();
         let is_current = (1..=applied_index.min(self.state.applied)).contains(&since);

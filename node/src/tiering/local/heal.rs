@@ -31,7 +31,7 @@ pub(crate) async fn fetch_from_replicas(
     let (state, me) = (control.state(), control.node_id());
     let record = state.range(state.range_of(hash)).ok_or(Fault::NotFormed)?;
     let connector = key.node.connector.get().ok_or(Fault::Busy)?.clone();
-    // This is rare, so the connections are not kept open.
+    // Open connections just for this fetch. A disk loses a value too rarely to justify keeping them open.
     let callers = Callers::new(CallersOptions { cluster: state.cluster, from: me }, connector);
     let mut unreachable = false;
     let mut found = None;

@@ -23,7 +23,8 @@ pub(super) struct Ledger {
     cluster: ClusterId,
     /// The names of the namespaces that may have rows on this disk.
     pub(super) namespaces: Vec<String>,
-    /// For each range, the oldest membership whose rows are valid. Zero means that no row is valid.
+    /// For each range, the id of this node's oldest membership whose rows on this disk are still valid. Zero means that
+    /// none of the range's rows is valid.
     floors: Vec<u64>,
 }
 
@@ -43,7 +44,8 @@ impl Ledger {
         Ok(row.and_then(|row| serde_json::from_str(row.value.get()).ok()))
     }
 
-    /// Returns the oldest membership whose rows of `range` are valid, or `u64::MAX` if none are.
+    /// Returns the id of this node's oldest membership in `range` whose rows on this disk are still valid, or
+    /// `u64::MAX` if no row is.
     pub(super) fn floor(&self, range: RangeId) -> u64 {
         self.floors.get(usize::from(range.0)).copied().filter(|floor| *floor > 0).unwrap_or(u64::MAX)
     }
@@ -58,7 +60,8 @@ fn keys() -> [RowKey; 2] {
 /// Keeps the ledger on this node's disks in step with the cluster state. The housekeeping task owns it.
 #[derive(Debug)]
 pub(crate) struct Disks {
-    /// The rows of the previous incarnation, until the first cluster state is applied.
+    /// The rows that the previous incarnation left on disk. They are restored when the first cluster state is applied,
+    /// and this is `None` from then on.
     leftovers: Option<Vec<LeftoverRows>>,
     memberships: Vec<u64>,
     ledger: Ledger,
@@ -112,8 +115,8 @@ impl Disks {
             self.memberships[at] = membership;
         }
         if !inherited.is_empty() && !known.is_empty() {
-            // Restored records are not replicated as effects, so hide the pending members from the engine while they
-            // are loaded. Those members receive the records later, in their fill.
+            // Restore the rows under a view in which their ranges have no pending members. Restored records produce no
+            // effects, so a fill that had already begun would miss them. The fills start afterwards and include them.
             let mut alone = state.clone();
             inherited.keys().for_each(|range| alone.ranges[usize::from(range.0)].pending = None);
             engine.apply_view(&alone, me, node.clock.now());
@@ -138,8 +141,8 @@ impl Disks {
         let body = to_raw_value(ledger).and_then(|value| envelope(stamp, &value).to_body());
         let Ok(body) = body else { return };
         let rows = keys().map(|key| Row { key, stamp, ttl_ms: None, body: body.clone() });
-        // The first write after startup is never deferred, because it shows whether the disk works. Nor is a write
-        // after a failure.
+        // A disk without rows may postpone writing the ledger, with two exceptions: the first write after startup,
+        // which tests whether the disk works, and the retry of a failed write.
         let may_defer = self.writes > 1 && self.is_written;
         let mut is_written = true;
         for store in node.stores.disks() {
@@ -156,8 +159,8 @@ impl Disks {
                 tracing::error!(backend = %store.backend(), why, "this node's list of ranges cannot be written to its disk");
             }
             is_written = false;
-            // The outdated ledger would validate rows of an earlier membership, so delete it. Without a ledger, no row
-            // is valid.
+            // The new ledger could not be written, so delete the old one. After a restart, the old one would make rows
+            // of an ended membership count as valid, whereas without a ledger no row does.
             let former = keys().map(|key| (key, stamp));
             if ledger.floors != self.floors && store.delete(&former, Deadline::after(CALL_TIMEOUT)).await.is_err() {
                 tracing::error!(backend = %store.backend(), "this node's outdated list of ranges cannot be removed from its disk either");

@@ -234,7 +234,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let settings = Settings { file: Some(folder.path().into()), ..Settings::default() };
         let stores = Stores::open(&settings, RowCodec::default()).unwrap();
-        // Block the paths of the row folders with plain files.
+        // Make the disk unreadable by putting a plain file in the place of each of the file backend's 256 subfolders.
         let paths: Vec<_> = (0..256).map(|number| folder.path().join(format!("{number:02x}"))).collect();
         paths.iter().for_each(|path| fs::write(path, "in the way").unwrap());
         let why = LeftoverRows::read(&stores).await.unwrap_err();

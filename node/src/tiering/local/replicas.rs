@@ -26,8 +26,8 @@ use crate::{
 
 /// Pause before a failed `Settle` call is retried.
 const PAUSE: Duration = Duration::from_millis(20);
-/// How long a pending member gets to confirm that all its records are on disk, before it is promoted. After a timeout,
-/// it keeps writing and is asked again later.
+/// Timeout for a pending member to confirm that all its records are on disk, which it must do before it is promoted.
+/// After a timeout, it keeps writing and is asked again later.
 const READY_MAX: Duration = Duration::from_secs(1);
 const LOCATIONS_MAX: usize = 1_024;
 
@@ -120,7 +120,8 @@ async fn request_settle(node: &Node, replica: NodeId, request: &[u8], deadline: 
     let callers = node.settle_callers.0.get_or_init(|| Callers::new(options, connector.clone()));
     let caller = callers.to(&record.addresses.rpc, Channel::Data, Some(replica));
     match caller.call(Method::Settle, request, deadline).await {
-        // A node of the previous release does not support `Settle`, which counts as a confirmation.
+        // A node of the previous release does not support `Settle` and could never confirm, so treat its `Unsupported`
+        // as a confirmation.
         Ok(_) | Err(CallError::Fault(Fault::Unsupported(_))) => true,
         Err(_) => false,
     }
@@ -131,7 +132,8 @@ pub(crate) async fn serve(node: &Node, body: &Bytes, deadline: Deadline) -> Resu
     let (engine, backend) = (node.engine().ok_or(Fault::NotFormed)?, request.backend);
     let location = |(namespace, hash)| RecordLocation { namespace, backend, hash };
     let locations: Vec<RecordLocation> = request.locations.into_iter().map(location).collect();
-    // A value that a local backend rejects may stay in memory, but a write-behind value must be in the journal.
+    // A failed disk write fails the request only if a write-behind value is missing from the journal. Any other value
+    // may stay in memory until the disk accepts it.
     if !write(node, engine, &locations, deadline).await
         && locations.iter().any(|location| engine.lacks_journal(*location))
     {
@@ -150,7 +152,8 @@ pub(crate) async fn serve(node: &Node, body: &Bytes, deadline: Deadline) -> Resu
         }
     }
     if request.all {
-        // Other tasks may still be writing some of the rows, so wait for all key locks.
+        // Other tasks may still be writing rows, each under its key's lock. Acquiring all key locks waits for them to
+        // finish.
         drop(node.stores.lock_all().await);
     }
     let is_asked_for = |(served, store): &(Backend, &Store)| !store.is_shared() && (request.all || *served == backend);

@@ -38,8 +38,8 @@ pub(in crate::tiering) async fn sweep_located(
     deadline: Deadline,
 ) -> Option<u64> {
     let (engine, cluster) = (node.engine()?, node.control.cluster_id());
-    // Lock the keys, so that no write is between storing its row and storing its stub. Such a row would look like an
-    // orphan.
+    // Lock the keys to wait for writes in progress. A write stores its row before its stub, and in between the row
+    // would be mistaken for an orphan.
     let _locks = node.stores.lock(rows.iter().map(|(location, _)| location.hash)).await;
     let is_orphan = |(location, (key, stamp)): &&(RecordLocation, (RowKey, Stamp))| {
         let is_named = match of {

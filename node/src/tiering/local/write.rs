@@ -105,8 +105,9 @@ async fn write_batch(node: &Node, engine: &Engine, rows_of: Rows, records: Vec<U
                 refused.push((row.key.clone(), row.stamp));
                 error
             }
-            // The row of a write-through or write-behind item gets its stamp from the primary, not from this node. A
-            // newer row on disk is therefore an orphan from an earlier membership, so delete it and retry.
+            // The disk already has a row with a higher stamp. A write-through or write-behind item gets its stamp from
+            // the primary, so that row can only be an orphan from an earlier membership of this node. Delete it and
+            // retry.
             Put::Outdated if record.in_tiers => {
                 let newest = Stamp { number: Version { epoch: Epoch(u64::MAX), seq: u64::MAX }, ..row.stamp };
                 if store.delete(&[(row.key.clone(), newest)], deadline).await.is_ok() {
@@ -122,8 +123,8 @@ async fn write_batch(node: &Node, engine: &Engine, rows_of: Rows, records: Vec<U
         engine.postpone(record.location);
         refusal = Some(error);
     }
-    // Remove the rows whose records have been removed in the meantime, and the old rows that rejected puts should have
-    // replaced. Otherwise a restart of all nodes would restore those outdated values.
+    // Remove two kinds of outdated rows, which a restart of all nodes would otherwise restore: new rows whose records
+    // were removed during the write, and old rows that a rejected put failed to overwrite.
     orphaned_rows.append(&mut refused);
     if !orphaned_rows.is_empty() && store.remove(&orphaned_rows, deadline).await.is_err() {
         tracing::warn!(?rows_of, "this node's disk fails both writes and removals");

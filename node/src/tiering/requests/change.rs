@@ -43,8 +43,8 @@ impl Serving<'_> {
             Outcome::Miss => None,
             outcome => return Err(outcome),
         };
-        // Check again, because this write may now count as applied. The read above may have found and committed the row
-        // of an earlier attempt, whose primary failed.
+        // Check again whether this write was already applied. An earlier attempt may have stored its row just before
+        // its primary failed, and the read above then completed that attempt.
         let ttl_ms = self.admit(op).await?;
         let stamp = self.node.stores.next_stamp(op.epoch);
         let mut outcomes = [None];
@@ -62,7 +62,8 @@ impl Serving<'_> {
             let (form, value) = write_path.kept(stamp, &value);
             outcomes[0] = self.write_one_stub(op, former.as_ref(), (form, value)).await;
             if write_path == WritePath::Tiers && matches!(outcomes[0], Some(Outcome::Failed(Fault::Overloaded))) {
-                // Memory is full of replicas of other nodes' ranges, so store the item without its cached value.
+                // There is no room to cache the value, because memory is full of replicas that only other primaries can
+                // evict. Retry with only the stub; the value is already in the backend.
                 outcomes[0] = self.write_one_stub(op, former.as_ref(), (form, &[])).await;
             }
         }
@@ -90,8 +91,8 @@ impl Serving<'_> {
             Some(Prepared::Go(ttl_ms)) => Ok(ttl_ms),
             Some(Prepared::Told(outcome)) => Err(outcome),
             Some(Prepared::Known) => Err(match (self.execute_one(op.clone()).await, &op.action) {
-                // The swap was already applied by a primary that has failed, and the old value that the response needs
-                // is lost.
+                // This is a retry of a swap that a failed primary had already applied. The response must contain the
+                // replaced value, which was lost with that primary, so report `Unknown`.
                 (Outcome::Stored { .. }, Action::Swap { .. }) => Outcome::Failed(Fault::Unknown),
                 (outcome, _) => outcome,
             }),
@@ -130,7 +131,7 @@ impl Serving<'_> {
     }
 }
 
-/// Returns a record with the attributes and history of `item`, but with another value.
+/// Returns a record with the attributes, timestamps and access count of `item`, but with another value.
 fn with_value<'a>(item: &'a Item, value: &'a [u8]) -> NewRecord<'a> {
     let Item { block, accessed_at_ms, access_count, .. } = item;
     let (created_at_ms, accessed_at_ms, access_count) = (block.created_at_ms(), *accessed_at_ms, *access_count);

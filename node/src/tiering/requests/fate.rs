@@ -19,7 +19,8 @@ pub(super) fn fate(outcome: &mut Outcome, has_record: impl Fn() -> bool) -> Fate
         Outcome::Stored { .. } | Outcome::Counted { .. } | Outcome::Swapped { .. } | Outcome::Touched { .. } => {
             Fate::Keep
         }
-        // The record from which the row was computed has been removed in the meantime.
+        // The row's value was computed from a record that has since been removed. Discard the row, and return `Busy` so
+        // that the router retries the write.
         Outcome::Failed(fault @ Fault::NotCommitted) => {
             *fault = Fault::Busy;
             Fate::Remove
@@ -31,8 +32,8 @@ pub(super) fn fate(outcome: &mut Outcome, has_record: impl Fn() -> bool) -> Fate
             Fate::Keep
         }
         Outcome::Failed(Fault::Overloaded | Fault::OverQuota(_)) => Fate::Remove,
-        // The primary changed between writing the row and writing the stub. The new primary may still find the row and
-        // create its stub.
+        // The primary changed after the row was written but before its stub was committed. Keep the row and report
+        // `Unknown`, because the new primary may still find the row and create its stub.
         Outcome::Failed(fault) => {
             *fault = Fault::Unknown;
             Fate::Keep

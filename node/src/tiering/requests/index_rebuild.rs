@@ -15,8 +15,9 @@ impl Serving<'_> {
     /// Prepares a request for ranges whose index may be incomplete. Where this node is the primary, it creates stubs
     /// for the request's keys from the backend's rows.
     ///
-    /// Returns the positions of the operations in such ranges of which this node is only a replica; their misses cannot
-    /// be trusted. That must be decided before the reads, because the rebuild may finish just after them.
+    /// A non-primary replica cannot create stubs, so a miss there may be wrong. Returns the positions of the operations
+    /// to which that applies. They must be determined before the reads, because a rebuild that finished just after a
+    /// read would make its miss look reliable.
     ///
     /// # Errors
     /// The backend could not be checked, so none of the operations can be executed.
@@ -39,7 +40,8 @@ impl Serving<'_> {
     /// Indexes the backend's rows for the request's keys, in the incomplete ranges that this node leads.
     async fn adopt_missing(&self, index: &Index<'_>) -> Result<(), Fault> {
         let is_memory = self.request.backend == Backend::Memory;
-        // In `memory`, even a plain set needs the lookup. It writes no row, so it must learn of an old row in order to
+        // Look up only the keys whose operation depends on the existing item, except in `memory`. There, even a plain
+        // set must know whether its key has an old row: it writes no row that would overwrite that one, so it has to
         // remove it.
         let wanted = || self.request.ops.iter().filter(|op| is_memory || depends(op));
         let incomplete = index.incomplete(wanted().map(|op| index.range_of(op.hash)));

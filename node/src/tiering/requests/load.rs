@@ -25,8 +25,8 @@ impl Serving<'_> {
         let loaded = loaded.unwrap_or_else(|fault| positions.iter().map(|_| Outcome::Failed(fault.clone())).collect());
         for (at, loaded) in positions.into_iter().zip(loaded) {
             outcomes[at] = match (&outcomes[at], loaded) {
-                // Keep the access statistics of the original read, because the second lookup did not count as an
-                // access.
+                // Combine the loaded value with the access statistics of the client's original read. The lookup that
+                // loaded the value did not count as an access.
                 (Outcome::Hit(read), Outcome::Hit(item)) if read.block.version() == item.block.version() => {
                     Outcome::Hit(Item { block: item.block, ..read.clone() })
                 }

@@ -29,8 +29,8 @@ impl Serving<'_> {
         if let Some(commit) = commit {
             let (outcome, _) = tokio::join!(commit, writing);
             outcome.settle(&mut outcomes);
-            // Now write the rows that had to wait for the commit. Until then, readers still needed the old rows that
-            // they overwrite.
+            // Write again after the commit. The first pass skipped rows that would overwrite a key's old row, because
+            // readers are served the old value until the new one is committed.
             local::write(self.node, self.engine, &locations, self.deadline).await;
         } else {
             writing.await;
@@ -94,7 +94,8 @@ impl Serving<'_> {
     pub(super) async fn read_again(&self, op: &PointOp<'_>) -> Result<Outcome, Fault> {
         let key = self.local_key(op);
         match key.read(self.store, self.deadline).await? {
-            // Only the primary may fetch a lost value from other replicas.
+            // This node is a non-primary replica, and only the primary may fetch a lost value from other nodes. So fail
+            // the read, with `ValueLost` if this node's disk has lost the value.
             Outcome::Failed(Fault::NotPrimary { .. }) if self.request.any_copy => {
                 let is_lost = key.is_lost(self.store, self.deadline).await?;
                 Err(if is_lost { Fault::ValueLost } else { Fault::NotCommitted })
@@ -119,8 +120,8 @@ fn stores(action: &Action<'_>) -> bool {
     matches!(action, Action::Set { .. } | Action::Swap { .. } | Action::Increment { .. })
 }
 
-/// Returns whether an action needs the current value. An increment does not, because a value that has a stub is too
-/// long to be a number.
+/// Returns whether an action needs the item's value to be loaded from disk first. An increment does not: a value that
+/// is short enough to be a 64-bit integer always stays in memory.
 fn needs_value(action: &Action<'_>) -> bool {
     matches!(action, Action::Swap { .. } | Action::Touch { .. })
 }

@@ -131,7 +131,7 @@ impl Serving<'_> {
         let (n, form, value, ttl) = (maker.n, record.form, record.value, record.ttl);
         let action = match maker.kind {
             WriteKind::Set => Action::Set { n, record },
-            // The row already holds the sum, so add zero.
+            // The interrupted increment has already written its result to the row, so replay it with an amount of zero.
             WriteKind::Increment => Action::Increment { n, by: 0, initial: 0, record },
             WriteKind::Touch => Action::Touch { n, ttl, when: Vec::new() },
         };

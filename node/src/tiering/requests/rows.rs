@@ -83,8 +83,8 @@ pub(super) fn stubs_of(outcomes: &[Outcome]) -> Vec<(usize, Stub)> {
     outcomes.iter().enumerate().filter_map(stub).collect()
 }
 
-/// Returns the operation to pass to the engine. If it is a set, its record refers to the row with this stamp, as
-/// `write_path` requires.
+/// Returns a copy of `op` for the engine to execute. For a set, the record is converted to the form in which
+/// `write_path` keeps it in memory, such as a stub for the row with this `stamp`.
 pub(super) fn staged<'a>(op: &PointOp<'a>, stamp: Version, write_path: WritePath) -> PointOp<'a> {
     let mut staged = op.clone();
     if let Action::Set { record, .. } = &mut staged.action {

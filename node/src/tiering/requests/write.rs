@@ -92,8 +92,8 @@ impl Serving<'_> {
         removals
     }
 
-    /// Retries the write-through sets that failed because memory is full of replicas of other nodes' ranges. The retry
-    /// stores only the stub, without a cached value.
+    /// Retries the write-through sets that found no room in memory, which is full of replicas that only other primaries
+    /// can evict. The retry stores only the stub, without a cached value.
     async fn keep_uncached(&self, ops: &[PointOp<'_>], done: &mut [Outcome]) {
         let uncached = |(at, outcome): (usize, &Outcome)| match (&ops[at].action, outcome) {
             (Action::Set { n, record }, Outcome::Failed(Fault::Overloaded)) => {
@@ -167,7 +167,8 @@ impl Serving<'_> {
                 Put::Stored => {
                     kept.insert(at);
                 }
-                // Another node has become the primary and has written a newer row.
+                // The backend has a newer row, so another node must have become the primary. `Busy` makes the router
+                // retry.
                 Put::Outdated => outcomes[at] = Some(Outcome::Failed(Fault::Busy)),
                 Put::Refused(error) => outcomes[at] = Some(failed(error)),
             }

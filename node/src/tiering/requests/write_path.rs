@@ -32,14 +32,14 @@ pub(super) enum WritePath {
     Behind,
 }
 
-/// The kinds of stale rows that a write leaves behind. They must be removed, because the new record does not overwrite
-/// them.
+/// The kinds of outdated rows that a write leaves behind. They must be removed separately, because the write does not
+/// overwrite them.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct StaleRows {
-    /// Rows in another folder on this node's disk, left when an item's strategy changes. Stale rows in a shared backend
-    /// are not included, because they are removed before the write.
+    /// Whether an old row remains on this node's disk because the item's strategy changed, and with it the folder of
+    /// its row. This never applies to a shared backend, where the old row is removed before the write.
     pub(super) rows: bool,
-    /// Rows in the write-behind journals.
+    /// Whether an old row remains in the write-behind journals.
     pub(super) journal: bool,
 }
 
@@ -139,7 +139,7 @@ impl Serving<'_> {
             && (self.is_in_tiers(op) == Some(true) || self.engine.has_dropped(self.request.backend, self.location(op)))
     }
 
-    /// Returns the kinds of stale rows that these writes leave behind.
+    /// Returns which kinds of outdated rows these writes leave behind for the caller to remove.
     pub(super) fn stale(&self, ops: &[PointOp<'_>], write_path: WritePath) -> StaleRows {
         if !self.engine.has_tiers() {
             return StaleRows::default();

@@ -97,7 +97,8 @@ fn keys_change_one_node_after_the_other_and_all_at_once() {
             assert!(world.start(node, boot).is_ok(), "node {node} with {keys:?}");
         }
     }
-    // All nodes restart with a new key. The first node cannot start until the others have reported the new key too.
+    // Both nodes restart with only a new key, which cannot decrypt the old key's values. So node 1 may not start until
+    // node 2 has reported the new key too.
     world.apply(report_keys(1, 5, &["c3"])).unwrap();
     assert!(world.start(1, 5).is_err());
     world.apply(report_keys(2, 5, &["c3"])).unwrap();

@@ -65,8 +65,8 @@ fn a_drain_is_cancelled_also_when_nobody_else_is_active() {
 
 #[test]
 fn the_wipe_of_a_draining_node_calls_for_a_new_plan() {
-    // After `CancelMoves` the draining node is still in the plan. Without a new plan, its lost replicas would never be
-    // replaced.
+    // `CancelMoves` puts the draining node 2 back into the plan. Wiping that node must then trigger a new plan, or its
+    // lost replicas would never be replaced.
     let mut world = World::replicated(3, 2);
     world.apply(drain(2, false)).unwrap();
     world.plan(vec![vec![NodeId(1), NodeId(3)]; 4]).unwrap();

@@ -37,7 +37,8 @@ fn audited(command: Command) -> Command {
 
 #[test]
 fn together_they_get_half_of_either_limit_of_the_fullest_node() {
-    // Each node holds two thirds of the keys, and at most 10,000 items and 100 MiB.
+    // Each node holds two thirds of the keys and is limited to 10,000 items and 100 MiB. Reservations may use half of a
+    // node, which comes to 7,500 items and 75 MiB across the cluster.
     let mut world = World::replicated(3, 2);
     let (a, b) = (namespace(&mut world, "a"), namespace(&mut world, "b"));
     world.apply(reserve(a, Some(75 << 20), Some(7_000))).unwrap();

@@ -140,7 +140,8 @@ impl Cluster {
         1
     }
 
-    /// Applies `command` to the members that `which` selects.
+    /// Builds one `command` for the range members that `which` selects, at most one per range, and applies it. Returns
+    /// the number of ranges that changed.
     fn changes(
         &mut self,
         which: impl Fn(&RangeRecord, &Member, &[NodeId]) -> bool,
@@ -155,7 +156,8 @@ impl Cluster {
         self.made(command(changes), count)
     }
 
-    /// Applies `command` to the ranges for which `which` returns a node.
+    /// Builds one `command` that gives a role in each range to the node that `which` returns, if any, and applies it.
+    /// Returns the number of ranges that changed.
     fn moves(
         &mut self,
         which: impl Fn(&Self, &RangeRecord, &[NodeId]) -> Option<NodeId>,
@@ -169,8 +171,8 @@ impl Cluster {
         self.made(command(moves), count)
     }
 
-    /// Applies `command` and asserts that it changed all `count` ranges. None of its changes can be outdated, because
-    /// nothing runs concurrently.
+    /// Applies `command`, and asserts that it changed `count` ranges, which is all that it lists. In this test no other
+    /// command can make a change outdated before it is applied.
     fn made(&mut self, command: Command, count: usize) -> usize {
         if count > 0 {
             assert_eq!(self.apply(command.clone()), Ok(Reply::Moved(count as u32)), "{command:?}");

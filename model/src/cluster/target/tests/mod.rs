@@ -136,8 +136,8 @@ proptest! {
             cluster.happen(event);
             (0..*rounds).for_each(|_| _ = cluster.round());
         }
-        // `CancelMoves` may have frozen an unbalanced layout. Changing the replication factor and back forces a new
-        // plan.
+        // Force a new plan by changing the replication factor and changing it back. Otherwise a `CancelMoves` among the
+        // events could have left an unbalanced layout as the plan.
         cluster.happen(&Event::Copies(copies % 3 + 1));
         cluster.happen(&Event::Copies(copies));
         cluster.settle();

@@ -32,7 +32,8 @@ fn figures_of_balance_and_movement_stay_close_to_the_ideal() {
             let fewer: Vec<_> = nodes.iter().filter(|node| node.id != NodeId(2)).cloned().collect();
             let left = place(&fewer, BITS, copies, SEED, Some(&placement.owners));
             assert_sound(&fewer, BITS, copies, &left);
-            // If every node holds every range, no remaining node can take over the leaving node's replicas.
+            // Ideally, a leave moves exactly the leaving node's replicas. If the remaining nodes already hold every
+            // range, it moves none.
             let leave_ideal = if fewer.len() < copies { 0 } else { members(&placement, NodeId(2)) };
             let leave = moved(&placement, &left);
 

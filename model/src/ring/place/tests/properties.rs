@@ -15,9 +15,10 @@ fn nodes() -> impl Strategy<Value = Vec<Candidate>> {
         })
 }
 
-/// Returns whether the nodes' maximum loads allow each range's replicas to be in different zones. A zone can then hold
-/// at most one replica per range, and at most the sum of its nodes' maximum loads. By max-flow, it is enough that these
-/// zone capacities add up to the number of all replicas.
+/// Returns whether the nodes have enough capacity to put each range's replicas into different zones.
+///
+/// A zone's capacity is the sum of its nodes' maximum loads, but at most one replica per range. Such a placement exists
+/// if the zones' capacities add up to the total number of replicas (by the max-flow min-cut theorem).
 fn zones_can_hold(nodes: &[Candidate], bits: u8, copies: usize) -> bool {
     let ranges = 1_u64 << bits;
     let quotas = with_quotas(nodes, bits, copies);
@@ -66,8 +67,8 @@ proptest! {
 
     #[test]
     fn zones_are_kept_apart_whenever_two_replicas_can_be(nodes in nodes(), bits in 4..8_u8, seed: u64) {
-        // Require at least three zones. The primaries are placed first, and with only two zones they could leave too
-        // little capacity to put every second replica into the other zone.
+        // Check the spread across zones only if there are at least three. With two, the primaries, which are placed
+        // first, could use up the capacity that the second replicas need in the opposite zone.
         let zones: std::collections::BTreeSet<_> =
             nodes.iter().filter(|node| node.weight > 0).map(|node| node.zone.as_str()).collect();
         if zones.len() >= 3 && zones_can_hold(&nodes, bits, 2) {

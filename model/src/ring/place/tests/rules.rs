@@ -102,8 +102,8 @@ fn a_wiped_nodes_successor_gets_its_share_at_once() {
 
 #[test]
 fn owners_that_an_exchange_put_in_another_order_of_zones_stay() {
-    // With these nodes and this seed, a range's first two replicas share a zone, and only its third replica is in the
-    // other zone.
+    // With these nodes and this seed, a range's first two replicas share a zone, and only its third is in the other
+    // zone. That is valid, so placing again must not move any of them.
     let nodes = [node(2, 100, "d"), node(3, 100, "c"), node(11, 61, "c"), node(31, 100, "d")];
     let seed = 620_289_527_792_967_407;
     let first = place(&nodes, 2, 3, seed, None);

@@ -57,7 +57,7 @@ fn roles(state: &ClusterState, node: NodeId) -> Vec<(Option<MembershipId>, Optio
     state.ranges.iter().map(role).collect()
 }
 
-/// Returns whether `command` may remove in-sync members. Other commands may only promote the pending member.
+/// Returns whether `command` is of a kind that may remove in-sync members from a range.
 fn ends_memberships(command: &Command) -> bool {
     use Command::{Exclude, NodeDown, NodeStart, Register, RemoveNode, Removed, Reset};
     matches!(
@@ -199,7 +199,8 @@ fn the_sequences_reach_every_command_both_ways() {
     assert!(counted.is_ok(), "{counted:?}");
     let did = mem::take(&mut *did.borrow_mut());
     println!("commands: [refused or void, made]\n{did:#?}");
-    // `CancelMoves` is never rejected, and `Form` always is, because the cluster is already formed.
+    // Every kind of command must have been both accepted and rejected several times, with two exceptions: `CancelMoves`
+    // is never rejected, and `Form` always is, because the cluster is already formed.
     let is_rare = |name: &str, made: usize| [("CancelMoves", 0), ("Form", 1)].contains(&(name, made));
     assert_eq!(did.len(), 24);
     for (name, counts) in &did {
