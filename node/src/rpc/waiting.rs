@@ -65,7 +65,8 @@ impl HoldWaiters {
         Terms { deadline, waits, level }: Terms,
     ) -> Vec<Outcome> {
         let mut later: Vec<(Vec<usize>, Commit)> = Vec::new();
-        // Every request counts as a waiter from here on, and stops counting before it waits for replicas.
+        // Count the request towards `WAITING_MAX` even if it may not wait for a held key. Dropping `waiter` undoes
+        // this, so the later wait for replicas is not counted.
         let may_wait = self.0.fetch_add(1, Relaxed) < WAITING_MAX && waits;
         let (mut waiter, arrived_ms) = (Waiter { all: self, engine, place: None }, clock.now().mono_ms);
         while let Some(first) = outcomes.iter().position(is_held).filter(|_| may_wait) {
