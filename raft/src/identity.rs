@@ -101,7 +101,7 @@ pub enum IdentityError {
     OtherStore {
         /// The engine that the folder was created with.
         found: String,
-        /// The engine that is configured now.
+        /// The kind of Raft log store that the node is now configured to use.
         asked: &'static str,
     },
 }

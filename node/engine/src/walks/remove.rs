@@ -53,7 +53,7 @@ pub struct Purge {
     pub removed: u64,
     /// The space's current generation.
     pub generation: Generation,
-    /// The ranges that this node serves in the requested epoch.
+    /// The requested ranges whose purge has finished, and which this node still serves in the requested epoch.
     pub done: Vec<RangeId>,
 }
 

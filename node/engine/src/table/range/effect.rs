@@ -45,8 +45,9 @@ pub(crate) struct Effect {
 pub(crate) enum Change {
     /// Stores this record.
     Store(Record),
-    /// Edits a structure. An effect keeps this form only until it is resolved to `Store`, or if a later chunk brings
-    /// the result.
+    /// An edit of a structure that this replica has received but not applied. Applying it turns it into a `Store` of
+    /// the resulting record. It stays an `Edit` if the fill has not reached its key yet, because a later chunk will
+    /// bring the record with the edit included.
     Edit(Unapplied),
     /// Removes a record.
     Remove {

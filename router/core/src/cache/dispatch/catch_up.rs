@@ -22,8 +22,11 @@ impl Dispatcher {
     ///
     /// Call this before concluding that a namespace does not exist. A node acknowledges a write only while it holds a
     /// lease and its view contains the write's namespace. So a namespace that is still unknown after this call has no
-    /// acknowledged write. A primary that the router does not know yet is not missed: it was promoted through a known
-    /// node, whose view lists it, and the nodes that a newer view adds are asked too.
+    /// acknowledged write.
+    ///
+    /// The router asks each active node in its view for its applied index, and waits until its own view has reached the
+    /// highest. It repeats this for the nodes that the newer view adds. That also finds a primary that the router did
+    /// not know, because that primary took its ranges over from a known node, whose view therefore lists it.
     ///
     /// # Errors
     /// Fails if no responding node obtains a lease in time, if a node that may hold a lease does not respond, or if the
