@@ -81,7 +81,8 @@ fn a_removed_value_that_returns_is_resurrected() {
     assert_eq!(kind_of(5), Kind::Delete);
     assert_eq!(one.read(&Seen::Miss), None);
     assert_eq!(one.read(&Seen::Value(4)), Some(ViolationKind::Resurrected));
-    // The same holds for a delete that a read has observed before it was acknowledged.
+    // A deleted value also counts as resurrected if the delete is still in flight but an earlier read has already seen
+    // its effect.
     let mut one = One::new().writes(4);
     let write = one.0.begin_write(0).expect("no write is under way");
     assert_eq!(one.read(&Seen::Miss), None);
@@ -108,7 +109,7 @@ fn what_was_surely_not_applied_must_not_be_seen() {
     assert_eq!(one.write(Outcome::NotApplied), 2);
     assert_eq!(one.read(&Seen::Value(1)), None);
     assert_eq!(one.read(&Seen::Value(2)), Some(ViolationKind::Refused));
-    // A rejected delete does not explain a miss either.
+    // Write number 5 is a delete. If it was rejected, the key must still exist, so a miss counts as a lost value.
     let mut one = One::new().writes(4);
     one.write(Outcome::NotApplied);
     assert_eq!(one.read(&Seen::Miss), Some(ViolationKind::Lost));
@@ -244,7 +245,7 @@ fn correct_history(seed: u64) {
     // The writes with an unknown outcome that have not taken effect yet.
     let mut waiting = Vec::new();
     let mut write = None;
-    // The reads in flight, each with its result once it has sampled the value.
+    // The reads in flight, each with the value that it will return, once the simulated register has served it.
     let mut reads = Vec::new();
     let apply = |n: u32| if kind_of(n) == Kind::Set { Seen::Value(n) } else { Seen::Miss };
     for step in 0..60 {

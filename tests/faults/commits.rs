@@ -26,9 +26,9 @@ struct Scene {
     ground: Ground,
     state: ClusterState,
     victim: usize,
-    /// The key whose primary is the victim.
+    /// The key that transactions acquire first. Its primary is the node that will fail.
     first: String,
-    /// A key of which the victim has no replica.
+    /// The key that transactions acquire second. The node that will fail has no replica of it.
     second: String,
 }
 
@@ -104,7 +104,7 @@ impl Scene {
     ) -> T {
         let mut client = self.begin(client).await;
         fail(&mut self.ground, self.victim);
-        // This read completes at a replica once the router has noticed the failure.
+        // Wait until the router has noticed the failure: only then does it send this read to a surviving replica.
         self.query::<Value>(&format!("GET {}", self.first)).await.expect("a single failure fails no read");
         self.step(Step::Release).await;
         client.join_next().await.expect("one task").expect("the client does not panic")
@@ -153,12 +153,13 @@ async fn a_router_that_stalls_in_the_queue_of_a_key_blocks_it_for_three_seconds_
     let mut connection = connect_async(scene.ground.fleet.routers()[0].redis(), 0).await;
     let transfer = redis::pipe().atomic().incr(&scene.first, 1).incr(&scene.second, 1).to_owned();
     let _client = scene.begin(async move { transfer.exec_async(&mut connection).await }).await;
-    // The router queues the transaction for the second key before it sends this read. The read's reply therefore shows
-    // that the transaction is queued.
+    // Wait until the transaction is queued for the second key. The router sends that request to the key's node before
+    // this read, so the read's reply shows that it has arrived.
     scene.query::<Value>(&format!("GET {}", scene.second)).await.expect("a key without a staged write can be read");
     scene.ground.fleet.routers()[0].process.stall();
     let stalled = Instant::now();
-    // This sleep is deliberate: the test needs the router to have waited this long in the queue.
+    // Sleep on purpose: the paused router's transaction must already have waited this long for the second key when the
+    // test releases that key.
     tokio::time::sleep(Duration::from_millis(1_500)).await;
     scene.step(Step::Release).await;
     wait::until("the key to be free", async || (!scene.is_held(&scene.second).await).then_some(())).await;

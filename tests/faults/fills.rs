@@ -160,8 +160,8 @@ async fn what_was_removed_during_a_fill_is_on_no_new_copy() {
     load.report().assert_consistent();
 }
 
-/// On nodes at their item limit, replicas evict only what their primary orders, and the remaining items are correct
-/// after a crash.
+/// When nodes are at their item limit, a replica evicts an item only if its primary tells it to. After a crash, the
+/// items that remain must not be stale.
 #[tokio::test]
 async fn full_copies_keep_their_limits_and_return_nothing_stale() {
     const ITEMS_MAX: u64 = 2_000;

@@ -107,8 +107,8 @@ impl Grey {
         self.load.requests_of(time.saturating_sub(self.elapsed())).await;
     }
 
-    /// Heals the network, waits for full replication, and prints the fault's row, which includes any outage during
-    /// recovery. Returns the number of failed requests.
+    /// Ends the current fault: heals the network, waits for full replication, and prints the fault's measurements as a
+    /// table row. They include any outage during recovery. Returns the number of failed requests.
     pub(crate) async fn end(&mut self, fault: &str, promise: Promise) -> u64 {
         self.ground.fleet.network().heal();
         self.ground.wait_full().await;
@@ -133,7 +133,8 @@ impl Grey {
         unanswered
     }
 
-    /// Records a failed expectation without ending the test, so that all rows are printed.
+    /// Records a failed expectation without ending the test, so that the remaining faults are still measured and
+    /// printed.
     pub(crate) fn expect(&mut self, holds: bool, otherwise: impl FnOnce() -> String) {
         if !holds {
             self.broken.push(otherwise());
@@ -201,8 +202,9 @@ impl Grey {
     }
 }
 
-/// Returns the bound to assert. The long version of the suite uses the documented bound. The short version adds a
-/// second, because it runs a less optimised build on busy machines; that is still shorter than its faults last.
+/// Returns the longest outage that a test accepts, given the documented bound. The short version of the suite adds a
+/// second, because it runs a less optimised build on busy machines. An outage as long as the fault still fails the
+/// test.
 pub(crate) fn bound(promised: Duration) -> Duration {
     if is_long() { promised } else { promised + Duration::from_secs(1) }
 }

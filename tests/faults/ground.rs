@@ -96,8 +96,8 @@ impl Ground {
         }
         fleet.wait_healthy().await;
         let ground = Self { fleet, since, _machine: machine };
-        // This wait also covers nodes that joined too late for the cluster's formation, and are therefore not in the
-        // first plan.
+        // Set the replication factor, and wait until the ranges are placed. That also gives replicas to nodes that
+        // joined too late to be in the cluster's first plan.
         ground.settings(&json!({"replication_factor": plan.replicas})).await;
         ground.wait_settled().await;
         ground

@@ -197,7 +197,8 @@ async fn read(api: &Api, key: &str) -> Option<Value> {
     matches!(response.status, 200 | 404).then(|| response.json()["value"].clone())
 }
 
-/// Stores each key, caches it five rounds later, and overwrites it after another five rounds.
+/// Drives the workload in rounds. Each key is first stored, is read into the local cache five rounds later, and is
+/// overwritten after another five rounds, which must invalidate the cached entry.
 async fn write_and_read(api: Api, shared: Arc<Shared>) {
     let set = async |round: u64, value: u64| {
         let body = json!({"key": format!("k{round}"), "value": value});

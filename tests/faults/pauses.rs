@@ -132,7 +132,8 @@ async fn with_one_of_two_copies_killed_the_other_may_stand_still() {
 #[tokio::test]
 async fn what_a_node_that_stood_still_has_is_served_again_unless_it_was_changed_meanwhile() {
     let mut ground = Ground::start(Plan { nodes: 3, routers: 1, replicas: 2, proxies: false }).await;
-    // A shorter timeout resets the lost ranges sooner, but must still outlast the pause.
+    // Lower `reset_after_s`, so that the test waits less for the lost ranges to be reset. It must stay longer than the
+    // pause, or the paused node's intact ranges would be reset too.
     ground.settings(&json!({"reset_after_s": 6})).await;
     let (api, state) = (ground.fleet.api(), ground.state().await);
     let (shared, [paused, dead]) = ground.range_of_two_followers(&state).await;
@@ -265,8 +266,8 @@ async fn a_leader_that_stands_still_costs_no_read_and_no_acknowledged_write() {
 async fn a_pause_that_ends_just_after_a_crash_loses_no_idle_key() {
     let mut ground = Ground::start(Plan { nodes: 5, routers: 1, replicas: 2, proxies: false }).await;
     let state = ground.state().await;
-    // The node to be killed must share a range with the paused node. On an idle cluster, only a replica that takes over
-    // from the paused node calls it, and so notices that it is unreachable.
+    // Pick two nodes that share a range. In an idle cluster, a node notices that the paused node is unreachable only
+    // when it takes over one of that node's ranges and calls it.
     let (_, [paused, killed]) = ground.range_of_two_followers(&state).await;
     let report = format!("\"node.id\":{}", ground.id_in(&state, paused).0);
     let load = ground.load(options()).await;
@@ -277,7 +278,8 @@ async fn a_pause_that_ends_just_after_a_crash_loses_no_idle_key() {
         log.lines().any(|line| line.contains("was not reached") && line.contains(&report)).then_some(())
     })
     .await;
-    // The report has reached the leader by the time a change is committed.
+    // Commit an unrelated settings change as a way to wait until the report about the unreachable node has reached the
+    // leader.
     ground.settings(&json!({"rehome_after_s": 61})).await;
     ground.fleet.kill(&[killed]);
     ground.fleet.process(paused).signal(Signal::CONT);
@@ -300,7 +302,8 @@ async fn a_router_that_has_not_heard_from_the_cluster_does_not_take_it_for_an_ol
     let number = ground.fleet.add_router(&[], &[("CACHE_REQUEST_TIMEOUT_MS", "30000")]).await;
     let (api, item) = (ground.fleet.api_of(number), stale("new"));
     let resume = async {
-        // Two round trips give the router time to receive the three requests before the nodes resume.
+        // Two calls to `/livez` serve as a short delay, so that the test's three concurrent requests reach the router
+        // while the nodes are still paused.
         api.get("/livez").await.ok();
         api.get("/livez").await.ok();
         (0..3).for_each(|node| ground.fleet.process(node).signal(Signal::CONT));

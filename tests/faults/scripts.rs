@@ -23,7 +23,7 @@ use tokio::task::JoinSet;
 use crate::ground::{Ground, Plan, sized};
 
 const PLAN: Plan = Plan { nodes: 3, routers: 2, replicas: 2, proxies: true };
-/// The number of locks and of counters. With so many, every node owns some.
+/// The number of locks, and also of counters. It is large enough that every node is the primary of some of them.
 const KEYS: usize = 12;
 const CLIENTS_PER_KEY: usize = 2;
 
@@ -116,7 +116,8 @@ async fn lock_repeatedly(router: SocketAddr, key: usize, client: usize, shared: 
     while !shared.is_stopped.load(SeqCst) {
         if until_known(&mut connection, ACQUIRE, &keys, client).await == 1 {
             assert!(!shared.has_owner[key].swap(true, SeqCst), "lock {key} has two owners");
-            // This round trip gives the other client a chance to acquire the lock wrongly.
+            // Check that this client still owns the lock. The round trip also keeps the lock taken for a while, so that
+            // a bug that grants it to the competing client has time to show.
             let is_still_owner =
                 until_known(&mut connection, "return redis.call('GET', KEYS[1]) == ARGV[1] and 1 or 0", &keys, client);
             assert_eq!(is_still_owner.await, 1, "lock {key} was taken from its owner");

@@ -28,7 +28,8 @@ use tokio::task::JoinSet;
 use crate::ground::{Ground, Plan, sized, writes_back_max};
 
 const PLAN: Plan = Plan { nodes: 3, routers: 2, replicas: 2, proxies: true };
-/// The number of keys in each group. With so many, every node owns some.
+/// The size of each group of keys that a transaction updates together. There are enough keys in total that every node
+/// is the primary of some.
 const GROUP_SIZES: [usize; 8] = [1, 1, 1, 1, 3, 3, 4, 6];
 
 /// The results that the clients of one group have received.
@@ -84,7 +85,8 @@ async fn through_kills_and_pauses_each_key_gets_all_of_a_transaction_or_nothing(
     let mut ground = Ground::start(PLAN).await;
     let clients = Clients::start(&ground);
     for node in (0..PLAN.nodes).cycle().take(sized(1, 9)) {
-        // The paused router leaves holds behind, on the same keys that the other router's clients need.
+        // Pause the second router in the middle of its transactions. Its holds block keys that the first router's
+        // clients need, and those clients must still make progress soon.
         clients.progress(20).await;
         ground.fleet.routers()[1].process.stall();
         let paused = Instant::now();

@@ -45,7 +45,7 @@ pub(crate) struct Operation {
 pub(crate) enum Outcome {
     Done,
     WatchLost,
-    /// An error reply other than one that reports an unknown outcome.
+    /// The operation was rejected with this error reply, so it must have had no effect.
     Refused(String),
     Unknown(String),
 }
@@ -57,7 +57,7 @@ pub(crate) struct Bank(Arc<Mutex<Book>>);
 #[derive(Default)]
 struct Book {
     operations: Vec<Operation>,
-    /// The account of each entry that a client has begun to write.
+    /// Maps each amount that a client has tried to append to the index of its account. Amounts are unique in a run.
     accounts: BTreeMap<i64, usize>,
     moments: u64,
 }

@@ -23,7 +23,8 @@ use crate::{
     trace::Trace,
 };
 
-/// The number of tags. Every write of a key uses the same tag.
+/// The number of distinct item tags in the workload. Each key always gets the same tag, so the checks know which keys
+/// an invalidation covers.
 pub(crate) const TAGS: usize = 2;
 /// The duration of a claim. If a client takes longer to load the value, another client can claim the key.
 const CLAIM_MS: u64 = 1_000;
@@ -37,7 +38,8 @@ pub(crate) struct Workload {
     /// The namespace of the counters. It is never cleared, so that their values can be checked.
     pub(crate) counters: NamespaceId,
     pub(crate) keys: usize,
-    /// The number of counters. Their key numbers follow those of the plain keys.
+    /// The number of keys that clients increment. In the history they are numbered after the plain keys, which clients
+    /// set and delete.
     pub(crate) counter_keys: usize,
     pub(crate) history: History,
     pub(crate) places: Places,

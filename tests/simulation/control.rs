@@ -59,8 +59,8 @@ pub(crate) struct Members {
 }
 
 impl Control {
-    /// Creates the control plane. An authority forms the cluster immediately; with Raft, that happens in
-    /// [`World::form`].
+    /// Creates the control plane. If the simulated authority stands in for Raft, the cluster is formed immediately.
+    /// With real Raft, it is formed later, in [`World::form`].
     pub(crate) fn new(scenario: &Scenario, nodes: &[HostId], (hosts, net): (&mut Hosts, &Net), trace: &Trace) -> Self {
         let founder = |(host, id): (&HostId, u64)| Seed {
             id: NodeId(id),
@@ -105,7 +105,7 @@ impl Control {
         }
     }
 
-    /// Returns the authority's host, or `None` if the nodes run Raft.
+    /// Returns the host of the authority (the stand-in for Raft), or `None` if the nodes run real Raft.
     pub(crate) const fn host(&self) -> Option<HostId> {
         match self {
             Self::Authority(_, host) => Some(*host),
@@ -133,7 +133,8 @@ impl World {
         }
     }
 
-    /// Returns the commands that are proposed but not yet committed. They are visible only with an authority.
+    /// Returns the commands that are proposed but not yet committed. Only the simulated authority exposes them, so with
+    /// real Raft the result is empty.
     pub(crate) fn uncommitted(&self) -> Vec<Command> {
         match &self.control {
             Control::Authority(authority, _) => authority.uncommitted(),
@@ -159,7 +160,8 @@ impl World {
         }
     }
 
-    /// Returns the authority's host, or that of the node that claims to lead in the highest term.
+    /// Returns the leader's host. With real Raft, that is the node that claims to lead in the highest term. Otherwise
+    /// it is the host of the simulated authority.
     pub(crate) fn leader_host(&self) -> Option<HostId> {
         self.control.host().or_else(|| {
             let led = self.nodes.iter().filter_map(|machine| {
@@ -172,8 +174,8 @@ impl World {
 
     /// Waits until the nodes have formed a cluster, and applies the scenario's settings.
     pub(crate) fn form(&mut self) {
-        // No scenario uses the default fill rate, so the scenario's rate in the cluster state shows that the settings
-        // were applied.
+        // Use the fill rate to detect that the settings have been applied. This works because every scenario's rate
+        // differs from the default.
         let fill_rate = self.scenario.fill_rate;
         let is_done = |state: &ClusterState| {
             state.namespace_id(COUNTERS).is_some() && state.settings.fill_bytes_per_s == fill_rate

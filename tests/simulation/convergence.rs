@@ -30,7 +30,8 @@ pub(crate) fn convergence_problems(world: &World, are_equal: bool) -> Vec<String
             why.push(format!("{:?} has no lease", machine.id));
         }
         let engine = machine.process.as_ref().and_then(|process| process.node.engine());
-        // A clear whose client has timed out may not have reached every node yet.
+        // Require the node to have applied the whole log before comparing replicas: a clear whose client has timed out
+        // may not have reached every node yet.
         if are_equal && engine.is_some_and(|engine| engine.applied_index() < state.applied) {
             why.push(format!("{:?} does not act by the newest state", machine.id));
         }

@@ -26,13 +26,15 @@ const LONG_MS: (u64, u64) = (500, 5_000);
 /// The duration of the leader's pause in [`Trouble::Standstill`]. It is longer than the `reset_after_s` of most
 /// scenarios.
 const STANDSTILL_MS: (u64, u64) = (2_500, 4_000);
-/// How long some nodes keep following a deposed leader. It is shorter than the timeout after which ranges are reset.
+/// How long some nodes keep sending lease renewals to a deposed leader. It is shorter than `reset_after_s`, so that
+/// their ranges are not reset to empty meanwhile.
 const DEPOSED_MS: (u64, u64) = (200, 1_400);
 /// The delay before a [`Victim::Unheard`] strike restarts the new replica. It is long enough for the replica to be
 /// filled first. `DOWN_MS` is the restart's duration.
 const RESTART_MS: (u64, u64) = (200, 600);
 const DOWN_MS: (u64, u64) = (10, 60);
-/// The pause between healing a strike's partition and the next strike, in which held-back messages arrive.
+/// The pause between healing a strike (a fault timed to a step of a range move) and injecting the next one. It lets the
+/// messages that the partition held back arrive.
 const RECOVERY_MS: u64 = 500;
 
 /// The delay of the first fault in multi-region runs, so that the nodes have measured their latencies.
@@ -46,10 +48,11 @@ enum Ending {
     RestoreLink(HostId, HostId),
     /// Restores a host's normal processor speed.
     RestoreProcessor(HostId),
-    /// Ends the stall of a node's disk, or of the authority's disk for `None`.
+    /// Ends the stall of the disk of the node at this index. `None` stands for the disk of the authority, which
+    /// replaces Raft in some runs.
     UnstallDisk(Option<usize>),
     Start(usize),
-    /// The second fault of [`Trouble::Overlap`].
+    /// Crashes the node at this index, as the second fault of [`Trouble::Overlap`].
     Crash(usize),
     Resume(HostId),
     ChangeLeader,
@@ -71,12 +74,15 @@ pub(crate) struct Director {
     /// Whether each fault must end before the next one begins.
     is_one_by_one: bool,
     next_ms: u64,
-    /// Whether a strike is waiting for a range move to reach the scenario's step.
+    /// Whether a [`Trouble::Strike`] is pending. It is injected as soon as a range move reaches the step that the
+    /// scenario has selected.
     is_armed: bool,
-    /// The earliest time of the next strike, shortly after the last strike's partition has healed.
+    /// The earliest time of the next [`Trouble::Strike`], which is shortly after the partition that the previous one
+    /// caused has healed.
     struck_until_ms: u64,
     endings: Vec<(u64, Ending)>,
-    /// The host and birth id of a node that will be started once it is registered.
+    /// The host of a joining node, and the unique id (`birth`) in its registration. The node is started once that
+    /// registration appears in the cluster state.
     joining: Option<(HostId, u64)>,
     /// Whether [`Trouble::RemoveLeader`] has happened.
     has_removed: bool,
@@ -192,7 +198,8 @@ impl Director {
         of[self.random.random_range(0..of.len())]
     }
 
-    /// Partitions the hosts into two random groups. The group with the authority, or with most nodes, keeps serving.
+    /// Partitions the hosts into two random groups. The group that contains the control plane (a majority of the Raft
+    /// nodes, or the authority that replaces Raft) keeps serving.
     fn split(&mut self, world: &World) {
         let (here, there): (Vec<HostId>, Vec<HostId>) =
             world.all_hosts().into_iter().partition(|_| self.random.random_bool(0.6));
@@ -312,7 +319,8 @@ impl Director {
         self.later(range_ms, Ending::Resume(leader));
     }
 
-    /// Injects the scenario's strike, if a range move has reached the step that it waits for.
+    /// Injects the scenario's [`Trouble::Strike`], a fault that is timed to one step of a range move, if some move is
+    /// now at that step.
     fn strike(&mut self, world: &mut World) {
         let (step, victim) = world.scenario.strike;
         let Some((source, target)) = step.find(world) else { return };

@@ -87,7 +87,8 @@ fn of(seed: u64, point: FailPoint) -> Scenario {
     // Most fail points are detected fastest when clients use only plain keys.
     scenario.commands = 0.0;
     if point == OverwriteUnseen {
-        // The bank's transactions exercise conditional writes, because `WATCH` on a single key becomes one.
+        // Detecting this fail point needs conditional writes. Enable the bank workload, because its transactions that
+        // `WATCH` a single key are executed as conditional writes.
         (scenario.transactions, scenario.max_items) = (0.9, 0);
     }
     let troubles: &[Trouble] = match point.about().0 {
@@ -97,7 +98,8 @@ fn of(seed: u64, point: FailPoint) -> Scenario {
         _ if point == DemoteBeforeCommit => return Scenario::removal(seed),
         "slow" => {
             scenario = Scenario::grey(seed);
-            // For `StandUnasked`, the leader cannot reach one node but still reaches a majority.
+            // Only `StandUnasked` needs the check that the leader never changes. Its fault is a one-way cut, which
+            // leaves the leader a majority, so any new term is a violation.
             scenario.keeps_leader = point == StandUnasked;
             if scenario.keeps_leader { &[CutOneWay] } else { &[Deaf] }
         }
@@ -170,8 +172,8 @@ fn of_data(point: FailPoint, scenario: &mut Scenario) -> &'static [Trouble] {
     scenario.pause_ms = (100, 800);
     match point {
         AcceptOtherEpochs => {
-            // The deposed primary's last effects must arrive before its successor's next effect. That needs few writes
-            // per range, and partitions that heal just after the other members have made their promises.
+            // The bug shows only if a deposed primary's last effects reach a replica before the new primary's next
+            // effect. That needs few writes per range, and partitions that heal just after the takeover's promises.
             (scenario.nodes, scenario.replication_factor, scenario.range_bits) = (4, 3, 6);
             (scenario.routers, scenario.clients, scenario.keys) = (2, 4, 80);
             (scenario.lease_ms, scenario.latency_ms, scenario.commit_ms) = (500, (3, 40), (1, 5));
@@ -180,8 +182,8 @@ fn of_data(point: FailPoint, scenario: &mut Scenario) -> &'static [Trouble] {
             &[Split]
         }
         IgnoreMembershipIds => {
-            // A new replica restarts while the primary that has just filled it cannot reach the leader. The primary's
-            // proposal to promote it then arrives when the node is a new, empty member.
+            // Provoke an outdated promotion: a newly filled replica restarts while its primary cannot reach the leader.
+            // The proposal to promote it then arrives after the node has become an empty member again.
             few_keys(scenario);
             (scenario.late_ms, scenario.commit_ms, scenario.lease_ms) = (20, (1, 5), 2_000);
             (scenario.pause_ms, scenario.lasts_ms) = ((2_000, 2_600), Some((1_300, 1_800)));
@@ -206,8 +208,8 @@ fn of_data(point: FailPoint, scenario: &mut Scenario) -> &'static [Trouble] {
             &[Crash, Weights, Slow]
         }
         ServeBeforeResending => {
-            // At a change of primary, one replica must have effects that another still lacks, and reads must arrive
-            // before that replica catches up.
+            // The bug shows only if, at a change of primary, one replica lacks effects that another has, and is read
+            // before it catches up. Three replicas and widely varying latencies make that likely.
             few_keys(scenario);
             (scenario.replication_factor, scenario.latency_ms) = (3, (5, 150));
             (scenario.lease_ms, scenario.late_ms, scenario.commit_ms) = (2_000, 50, (1, 5));
@@ -237,8 +239,8 @@ fn of_data(point: FailPoint, scenario: &mut Scenario) -> &'static [Trouble] {
 fn of_filling(point: FailPoint, scenario: &mut Scenario) -> &'static [Trouble] {
     match point {
         CommitWithoutFilledCopy => {
-            // With a single replica, only the former primary has the writes that were made while the new member was
-            // being promoted.
+            // Use a replication factor of 1 and crash the old primary after a promotion. Any write that it committed
+            // without the newly filled member is then lost.
             few_keys(scenario);
             (scenario.replication_factor, scenario.commit_ms, scenario.lease_ms) = (1, (300, 900), 500);
             (scenario.pause_ms, scenario.lasts_ms) = ((20, 300), Some((1_000, 1_800)));
@@ -251,21 +253,22 @@ fn of_filling(point: FailPoint, scenario: &mut Scenario) -> &'static [Trouble] {
             &[Isolate, Weights]
         }
         AcceptWhileWiping => {
-            // A node must learn from a single state update that its replica was removed and then added again.
+            // The bug shows only if a node learns from a single state update that its replica was removed and added
+            // again. So change the weights often, and deliver new states late.
             few_keys(scenario);
             (scenario.lease_ms, scenario.commit_ms, scenario.late_ms) = (2_000, (1, 5), 300);
             scenario.pause_ms = (20, 200);
             &[Weights]
         }
         ApplyMisplacedChunks => {
-            // A chunk that a partition has held back must arrive after later effects. Effects are resent immediately,
-            // while the low fill rate delays the resending of the chunk. The leader never learns that the replica was
-            // unreachable.
+            // The bug shows only if a chunk that a partition has held back arrives after later effects. The low fill
+            // rate ensures that the effects are resent before the chunk is. The primary is also cut off from the
+            // leader, so it cannot have the unreachable replica removed.
             (scenario.routers, scenario.clients, scenario.keys, scenario.range_bits) = (2, 4, 60, 1);
             (scenario.replication_factor, scenario.fill_rate, scenario.lease_ms) = (2, 600, 3_000);
             (scenario.tags, scenario.clears, scenario.chaos_ms) = (0, 0, 15_000);
-            // At this fill rate, a node at its item limit would never be filled: new records would arrive before it has
-            // made room and received the old records again.
+            // Remove the item limit. With a limit and such a low fill rate, a fill would never finish, because new
+            // writes would use up the node's room faster than the chunks arrive.
             scenario.max_items = 0;
             (scenario.latency_ms, scenario.late_ms, scenario.commit_ms) = ((1, 5), 20, (1, 5));
             (scenario.pause_ms, scenario.lasts_ms) = ((2_600, 3_200), Some((2_010, 2_300)));

@@ -13,7 +13,8 @@ use tokio::{
 
 use crate::determinism::set_wall_ahead_ms;
 
-/// The length of a host's turn. Messages take at least this long, so the order of turns is not observable.
+/// The simulated time for which one host runs before the next host does. Messages take at least this long, so the order
+/// in which hosts run cannot affect the result.
 pub(crate) const TURN_MS: u64 = 1;
 
 thread_local! {

@@ -45,7 +45,7 @@ pub(crate) struct NodeMachine {
     pub(crate) id: NodeId,
     pub(crate) birth: u64,
     pub(crate) boot: u64,
-    /// The disk for the node's Raft log. It is unused in runs with an authority.
+    /// The disk for the node's Raft log. It is unused in runs where the simulated authority replaces Raft.
     pub(crate) disk: Disk,
     /// The node's process, or `None` while the node is down.
     pub(crate) process: Option<Process>,

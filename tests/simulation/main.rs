@@ -116,8 +116,8 @@ fn a_node_that_is_killed_at_any_write_of_its_raft_store_starts_again() {
     all_serve(runner::CRASH_POINTS);
 }
 
-/// The only remaining voter becomes the leader, whichever node first receives the Raft membership entry that the
-/// removed leader wrote.
+/// The leader of three nodes is removed and dies during the change of voters, which leaves one voter. That voter must
+/// become the leader, whichever of the two survivors received the new Raft membership first.
 #[test]
 fn a_removed_leader_that_dies_while_the_voters_change_has_a_successor() {
     all_serve(runner::REMOVAL);

@@ -127,7 +127,8 @@ impl Mirror {
             let (Some(key), Answer::Stored(version)) = (write.key.map(name), &write.response) else { continue };
             let Some(period) = state.periods.iter().rfind(|period| period.began_ms < write.began_ms) else { continue };
             let Some(heard) = period.versions.get(&key) else { continue };
-            // A write's event may be missing if a later clear overtook it, because the clear's event replaces it.
+            // Report a write whose event is missing although a later version's event arrived. Excuse it if a clear
+            // followed the write, because the clear's event may replace the write's.
             if !heard.contains(version) && heard.last() > Some(version) && period.cleared_ms < Some(write.began_ms) {
                 found.push(format!("the change feed has skipped version {version} of {key} without a reset"));
             }

@@ -41,7 +41,7 @@ struct State {
     listeners: BTreeMap<String, Listening>,
     dials: Vec<Dial>,
     pipes: BTreeMap<u64, Pipe>,
-    /// The ids of the pipes with data in flight.
+    /// The ids of the pipes (one direction of a connection each) that have data in flight.
     busy: BTreeSet<u64>,
     pipes_made: u64,
     /// The hosts that stopped without closing their connections.

@@ -16,7 +16,7 @@ use crate::{client::Workload, determinism::now_ms};
 /// A [`Place`] (a structure member, lock or counter) and the history of its operations.
 type Asked = (Place, Vec<Operation>);
 
-/// The histories of all places.
+/// The operation histories of all structure members, locks and counters that the Redis clients use.
 #[derive(Clone)]
 pub(crate) struct Places(Arc<Mutex<Vec<Asked>>>);
 
@@ -31,7 +31,8 @@ impl Places {
         self.0.lock().clone()
     }
 
-    /// Picks a random place. Returns `None` if its history is already close to the length that the checker can handle.
+    /// Picks a random structure member, lock or counter. Returns `None` if its history is already close to the longest
+    /// that the linearizability checker can handle.
     fn any(&self, random: &mut StdRng) -> Option<Place> {
         let all = self.0.lock();
         let (place, operations) = &all[random.random_range(0..all.len())];
@@ -45,7 +46,7 @@ impl Places {
     }
 }
 
-/// Performs a random operation on a random place.
+/// Performs a random operation on a random structure member, lock or counter.
 pub(crate) async fn perform_random(router: &Router, work: &Workload, client: usize, random: &mut StdRng) {
     let Some(place) = work.places.any(random) else { return };
     // Values are far apart, so that increments cannot turn one written value into another.
@@ -62,7 +63,8 @@ pub(crate) async fn perform(router: &Router, work: &Workload, place: &Place, inp
     let reply = router.say(&format!("SELECT 1\r\n{command}\r\n")).await;
     let (ended_ms, reply) = (now_ms(), reply.strip_prefix("+OK\r\n").unwrap_or(&reply));
     work.trace.log(ended_ms, "hears", &(&command, reply, began_ms));
-    // An operation that ends in the millisecond in which another begins counts as concurrent with it.
+    // Double the times and round the end up, so that an operation that ends in the millisecond in which another begins
+    // counts as concurrent with it.
     let (begin, end) = (2 * began_ms, 2 * ended_ms + 1);
     let output = match place.outcome(input, reply) {
         Outcome::Known(output) => Some(output),
@@ -74,7 +76,8 @@ pub(crate) async fn perform(router: &Router, work: &Workload, place: &Place, inp
     output.is_none().then(|| reply.to_owned())
 }
 
-/// Reads every place once the cluster has converged. Returns a violation for each read that fails.
+/// Reads every structure member, lock and counter once the cluster has converged. Returns a violation for each read
+/// that fails.
 pub(crate) async fn read(router: &Router, work: &Workload) -> Vec<String> {
     let mut found = Vec::new();
     for (place, _) in work.places.all() {

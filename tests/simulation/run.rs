@@ -24,7 +24,8 @@ use crate::{
 
 /// The time within which a newly started cluster must converge.
 const BEGIN_MAX_MS: u64 = 20_000;
-/// In an idle run, clients first write for this long. Their last writes then get the same time to complete.
+/// In a run whose clients only read during the faults, they first write for this long. The run then waits equally long
+/// for their last writes to complete.
 const SETTLE_MS: u64 = 1_500;
 /// The longest time for which a range may be unavailable after healing.
 const SERVED_MAX_MS: u64 = 8_000;
@@ -83,7 +84,8 @@ impl Run {
         let (violations, outage_ms) = invariants::judge(&self.world);
         self.outcome.violations.extend(violations);
         for (at, mirror) in self.world.mirrors.iter().enumerate() {
-            // Only the first mirror stays connected. The others reconnect, which may reset their change feed.
+            // Each mirror is a client that follows the change feed. All but the first reconnect at random, which may
+            // reset their feed. The first may see a reset only in a run with faults.
             let allows_resets = at > 0 || !self.world.scenario.is_faultless;
             self.outcome.violations.extend(mirror.judge(&self.world.work.history.events(), allows_resets));
         }
@@ -111,7 +113,8 @@ impl Run {
             self.director.act(&mut self.world);
             self.world.step();
         }
-        // Healing would crash a node that is still handing its ranges over.
+        // In a run without faults, let graceful shutdowns finish first, because healing would crash a node that is
+        // still handing its ranges over.
         while self.world.scenario.is_faultless && self.director.has_leaving_node() {
             self.director.finish_leaving(&mut self.world);
             self.world.step();

@@ -34,7 +34,8 @@ pub(crate) enum Trouble {
     Slow,
     /// A host's processor becomes slow.
     Lag,
-    /// A node's disk stops completing fsyncs. In runs with an authority, the authority stops committing.
+    /// A node's disk stops completing fsyncs. In runs where a simulated authority stands in for Raft, that authority
+    /// stops committing log entries instead.
     Stall,
     /// All messages to a host, or all messages from it, are held back.
     Deaf,
@@ -116,13 +117,15 @@ pub(crate) struct Scenario {
     /// A fixed latency between nodes that overrides `latency_ms`, to simulate regions.
     pub(crate) apart_ms: Option<u64>,
     pub(crate) commit_ms: (u64, u64),
-    /// The time that the authority takes to confirm its leadership. `None` selects a fraction of the lease duration.
+    /// The duration of a heartbeat round in the authority, which stands in for Raft. `None` selects a fraction of the
+    /// lease duration.
     pub(crate) round_ms: Option<(u64, u64)>,
-    /// The maximum delay with which a node receives a new state from the authority.
+    /// The maximum delay with which a node receives a new cluster state, in runs where the simulated authority stands
+    /// in for Raft.
     pub(crate) late_ms: u64,
     pub(crate) troubles: BTreeSet<Trouble>,
-    /// The probabilities that a link fault is between a router and a node, and between two nodes. Otherwise it is
-    /// between any two hosts.
+    /// How the two ends of a link fault are chosen: the probability of a router and a node, and the probability of two
+    /// nodes. In the remaining cases they are any two hosts.
     pub(crate) pairs: (f64, f64),
     /// The pause between two faults.
     pub(crate) pause_ms: (u64, u64),
@@ -260,8 +263,8 @@ impl Scenario {
             chaos_ms: 20_000,
             max_items: 0,
             clears: 0,
-            // A range looks unavailable until its next request, so all calls go to the keys whose availability is
-            // measured.
+            // Disable Redis commands, so that all calls go to the keys whose availability is measured. An outage is
+            // measured until the range's next successful request, so sparse requests would exaggerate it.
             commands: 0.0,
             sync_ms: FAST_SYNC_MS,
             ..drawn
@@ -310,7 +313,8 @@ impl Scenario {
     /// Returns a scenario in which clients run transactions under random faults.
     pub(crate) fn transactions(seed: u64) -> Self {
         let mut drawn = Self::drawn(seed, seed % 2 == 1);
-        // Fewer replicas would lose most accounts early, and leave little to check.
+        // Keep the replication factor fixed, and at least 2. With one replica, crashes would lose most accounts early
+        // and leave little to check.
         drawn.troubles.remove(&Trouble::Settings);
         let replication_factor = drawn.replication_factor.max(2);
         Self { transactions: 0.6, commands: 0.0, routers: 2, replication_factor, max_items: 0, ..drawn }
@@ -355,7 +359,8 @@ impl Scenario {
         Self {
             nodes: 5,
             nodes_max: 5,
-            // Many clients use few ranges, because a range looks unavailable until its next request.
+            // Use many clients and few ranges. An outage is measured until the range's next successful request, so
+            // sparse requests would exaggerate it.
             routers: 2,
             clients: 6,
             keys: 4,

@@ -8,7 +8,8 @@ use ringhold_model::{
 
 use crate::{hosts::HostId, world::World};
 
-/// If this many bytes are in flight to a pending member, they include a chunk. Single effects are smaller.
+/// The number of bytes in flight to a pending member from which the simulation assumes that a fill's chunk is on its
+/// way. Single effects are smaller than this.
 const CHUNK_BYTES_MIN: usize = 600;
 
 /// A step of a range move.
@@ -41,8 +42,8 @@ pub(crate) enum Victim {
     Target,
     /// The leader is replaced.
     Leader,
-    /// The source's messages to the leader are held back for a while. Meanwhile the target restarts, and from then on
-    /// receives nothing from the source either.
+    /// The messages from the move's source node to the leader are held back for a while. Meanwhile the target node
+    /// restarts, and from then on receives nothing from the source either.
     Unheard,
     /// The source's messages to both the leader and the target are held back for a while.
     Muffled,

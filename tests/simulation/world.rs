@@ -129,12 +129,13 @@ impl World {
         self.monitor.violations()
     }
 
-    /// Returns the values that were sampled directly from the nodes, as reads.
+    /// Returns the values that were sampled directly from the nodes, in the form of read events, so that they can be
+    /// checked like the clients' reads.
     pub(crate) fn shown(&self) -> impl Iterator<Item = Event> + '_ {
         self.monitor.shown()
     }
 
-    /// Returns the hosts of all nodes and routers, and of the authority.
+    /// Returns the hosts of all nodes and routers, and that of the authority in runs where it stands in for Raft.
     pub(crate) fn all_hosts(&self) -> Vec<HostId> {
         let nodes = self.nodes.iter().map(|node| node.host);
         let routers = self.routers.iter().map(|router| router.host);
@@ -202,7 +203,8 @@ impl World {
 
     fn timings(&self) -> Timings {
         let lease = Duration::from_millis(self.scenario.lease_ms);
-        // Leases are renewed at the same fraction of their duration as with the default timings.
+        // Scale the renewal interval with the scenario's lease duration. By default, a lease of 1,500 ms is renewed
+        // every 200 ms.
         Timings { lease, renew_every: lease * 2 / 15, ..Timings::default() }
     }
 }

@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 use super::{Grey, INTERRUPTED, PLAN, Promise, bound, lasting, late};
 use crate::ground::sized;
 
-/// The bounds for a distant follower. They allow two round trips for a write at a distant primary, and one more for
-/// messages in flight when the delay begins.
+/// The longest outages that are allowed while one follower's links are slow. They allow two round trips for a write
+/// whose primary is that follower, and one more for messages in flight when the delay begins.
 const SERVED: Promise = Promise { at_rest: Duration::from_millis(500), others: Duration::from_millis(2_000) };
 /// Like [`SERVED`], for links with a shorter round trip.
 const NO_GAP: Promise = Promise { at_rest: Duration::from_millis(500), others: Duration::from_millis(1_000) };
@@ -50,7 +50,8 @@ async fn a_leader_that_is_far_away_is_succeeded_in_time() {
     grey.finish().await;
 }
 
-/// The removal in each backend waits for the writes that are in flight to the distant replica.
+/// An invalidation must succeed although one follower's links are slow. That is at risk because it waits, in each
+/// backend, for the writes that are in flight to that follower.
 #[tokio::test]
 async fn invalidation_by_tag_works_while_a_follower_is_far_away() {
     let mut grey = Grey::start().await;

@@ -4,7 +4,7 @@ use redis::aio::MultiplexedConnection;
 
 use super::redis_load::PACE;
 
-/// The queue's lists. With so many, every node is the primary of some.
+/// The keys of the lists that form the queue. There are enough that every node is the primary of some.
 const LISTS: [&str; 6] = ["queue:a", "queue:b", "queue:c", "queue:d", "queue:e", "queue:f"];
 
 /// Blocks on all lists, pushes one element meanwhile, and returns the element that it got, which may be another

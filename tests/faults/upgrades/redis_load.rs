@@ -129,8 +129,8 @@ async fn connect(router: SocketAddr) -> MultiplexedConnection {
     connection
 }
 
-/// Runs one round of writes to each data type. Each reply depends on all earlier rounds, which reveals a write that was
-/// lost or applied twice.
+/// Runs one round of writes to each data type. The expected replies are running totals over all rounds, so a write that
+/// was lost or applied twice causes a mismatch.
 async fn write_items(connection: &mut MultiplexedConnection, client: usize, round: u64) {
     let key = |name: &str| [format!("{client}:{name}:").as_bytes(), b"\xff"].concat();
     let value = |round: u64| [b"\x00\xfe", &round.to_be_bytes()[..]].concat();
@@ -146,7 +146,8 @@ async fn write_items(connection: &mut MultiplexedConnection, client: usize, roun
         .unwrap_or_else(|error| panic!("client {client}, round {round}: {error}"));
     assert_eq!(replies, ((round > 1).then(|| value(round - 1)), round, round, round, round), "client {client}");
 
-    // All clients share these keys, so that an old router's writes conflict with a new router's holds.
+    // All clients use the same two `shared:` keys. This tests writes from a router of the old release against keys on
+    // which a router of the new release has a hold.
     let mut transaction = redis::pipe();
     transaction.atomic().hincr("shared:hash", client, 1).zincr("shared:sorted", client, 1).incr(key("second"), 1);
     let replies: (u64, f64, u64) = transaction

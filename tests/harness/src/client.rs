@@ -176,8 +176,8 @@ impl Api {
         self.send(request.body(body)).await
     }
 
-    /// Imports raw values with various first bytes under binary keys. Returns each percent-encoded key with the JSON
-    /// value that a GET should return for it.
+    /// Imports test items whose keys and values are binary, with values of various first bytes and lengths. Returns a
+    /// map from each percent-encoded key to the JSON value that a GET should return for it.
     pub async fn import_bytes(&self, backend: &str) -> BTreeMap<String, Value> {
         let (mut data, mut shown) = (Map::new(), BTreeMap::new());
         for first in [0, 1, 2, 3, 0x0e, b'"', b'7', b'{', 0x80, 0xff] {

@@ -102,7 +102,8 @@ impl Direct {
         })
     }
 
-    /// Sends `action` on a key of the default namespace as a retry from `router`, and passes the result to the closure.
+    /// Sends `action` on a key of the default namespace, marked as a retry by the router with the id `router`. Returns
+    /// what `inspect` makes of the node's result.
     ///
     /// # Errors
     /// Fails if no response arrives.

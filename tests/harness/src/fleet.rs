@@ -370,8 +370,8 @@ impl Fleet {
         logs.flat_map(|log| errors_in(&log)).collect()
     }
 
-    /// Returns at least `each` keys for each node, by node index, of which that node is the primary. The default
-    /// namespace must be empty.
+    /// Returns one list of keys per node, in node order. Each list has at least `each` keys whose primary is that node.
+    /// The default namespace must be empty.
     pub async fn keys_by_owner(&self, each: usize) -> Vec<Vec<String>> {
         let mut owned: Vec<Vec<String>> = vec![Vec::new(); self.members.len()];
         let (api, cluster) = (self.api(), self.cluster().await);

@@ -164,7 +164,7 @@ fn read(server: &mut Connection, keys: &[Vec<u8>]) -> Vec<Stored> {
         let mut entries: Vec<Vec<_>> = parts.chunks(width).map(|entry| entry.iter().map(bytes).collect()).collect();
         match kind.as_str() {
             "hash" | "set" => entries.sort(),
-            // Servers print the same score with different digits.
+            // Compare scores as floats, because different servers print the same score with different digits.
             "zset" => entries.iter_mut().for_each(|entry| {
                 let score: f64 = String::from_utf8_lossy(&entry[1]).parse().expect("a score");
                 entry[1] = score.to_be_bytes().into();

@@ -1,4 +1,5 @@
-//! Runs the leader's duties, and proposes the resulting commands one at a time.
+//! Runs the leader's periodic duties in the authority (the stand-in for Raft), and proposes the cluster commands that
+//! they produce, one at a time.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 

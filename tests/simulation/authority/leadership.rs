@@ -1,4 +1,5 @@
-//! The state of the authority's current leader, and of a deposed leader that still believes that it leads.
+//! The leader's state in the authority, which stands in for Raft. It covers the current leader, and a deposed leader
+//! that does not yet know that it has been replaced.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -20,7 +21,7 @@ pub(super) struct Leadership {
     pub(super) handovers: Handovers,
     /// The start of the last heartbeat round that a majority confirmed, on the lease clock.
     pub(super) confirmed_ms: u64,
-    /// The previous leader's final `confirmed_ms`.
+    /// The time at which the previous leader's last confirmed heartbeat round started, on the lease clock.
     predecessor_ms: u64,
     /// While the leader lags behind the log: the time at which it catches up, and the outdated state that it sees until
     /// then.
@@ -61,7 +62,8 @@ impl Leadership {
         }
     }
 
-    /// Records the new leader's own report of how long ago it last followed an earlier leader (rule L6).
+    /// Tells the new leader's lease book how long ago a majority last confirmed the previous leader. The book needs
+    /// this to know when that leader's leases have expired (rule L6).
     pub(super) fn hear_itself(&mut self, now: u64) {
         self.book.heard(AUTHORITY, now, now.saturating_sub(self.predecessor_ms));
     }

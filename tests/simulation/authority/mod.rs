@@ -35,7 +35,7 @@ use crate::{
     trace::Trace,
 };
 
-/// The authority's node id, which no real node gets.
+/// The node id under which the authority acts as the leader. It is so high that no simulated node is given the same id.
 pub(crate) const AUTHORITY: NodeId = NodeId(1_000_000);
 /// The id of the simulated cluster.
 pub(crate) const CLUSTER: ClusterId = ClusterId(0x51);
@@ -133,7 +133,7 @@ impl Authority {
         core.last_index += 1;
         let index = core.last_index;
         let outcome = core.apply(index, &Proposal { request: RequestId::default(), command });
-        // All simulated nodes run the current release.
+        // All simulated nodes run the current release, so enable all of its features from the start.
         Arc::make_mut(&mut core.state).level = FeatureLevel::CURRENT;
         self.publish(&mut core);
         outcome

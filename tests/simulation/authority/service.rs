@@ -86,7 +86,8 @@ impl Authority {
                 Err(refusal) => return RenewReply::Refused(refusal),
             }
         };
-        // The heartbeat round starts shortly after the request has arrived.
+        // Simulate the heartbeat round that confirms the leadership. A third of the delay passes before the round
+        // starts, and the rest while it runs.
         sleep(Duration::from_millis(round / 3)).await;
         let round_ms = lease_clock_ms();
         sleep(Duration::from_millis(round - round / 3)).await;
@@ -99,7 +100,8 @@ impl Authority {
             return core.leadership.book.renew(renewal, admission, (round_ms, clock), &state);
         }
         match &mut core.deposed {
-            // No majority follows a deposed leader, so it can only use its last confirmed round.
+            // A deposed leader cannot get a new heartbeat round confirmed, so it handles the renewal on the basis of
+            // the last round that a majority did confirm.
             Some(deposed) if deposed.leadership.term == term => {
                 let (state, confirmed_ms) = (deposed.state(), deposed.leadership.confirmed_ms);
                 deposed.leadership.book.renew(renewal, admission, (confirmed_ms, clock), &state)

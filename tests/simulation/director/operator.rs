@@ -61,7 +61,8 @@ impl Director {
         let at = self.random.random_range(0..world.nodes.len());
         let machine = &world.nodes[at];
         let Some(process) = machine.process.clone() else { return };
-        // A careful operator restarts one node at a time, and only in a healthy cluster.
+        // In a scenario without faults, behave like a careful operator: skip the restart if another node is still
+        // shutting down or the cluster has not converged.
         let is_careless =
             world.scenario.is_faultless && (self.has_leaving_node() || !convergence_problems(world, false).is_empty());
         if is_careless || self.leaving.iter().any(|(leaving, _)| *leaving == at) {

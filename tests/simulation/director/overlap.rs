@@ -9,7 +9,8 @@ use crate::{convergence::convergence_problems, strike::both_ways, world::World};
 /// The duration of the pause. Long pauses outlast both the lease and the two seconds after which peers report a node as
 /// unreachable.
 const PAUSE_MS: (u64, u64) = (1_000, 7_000);
-/// In half of the cases, the two nodes cannot reach each other for this long after the pause.
+/// How long the link between the paused node and the node that will crash stays cut after the pause. It is cut in only
+/// half of the cases.
 const CUT_MS: (u64, u64) = (0, 3_000);
 /// The crash happens within this time before or after the first fault ends.
 const CRASH_WITHIN_MS: u64 = 800;

@@ -6,8 +6,8 @@ use ringhold_model::cluster::{Command, NodeState};
 use super::{Director, Ending};
 use crate::{machines::NodeMachine, world::World};
 
-/// The latency from the leader to one of the two other nodes. That node therefore receives each Raft membership change
-/// later than the third node does.
+/// The latency of the slowed link from the leader to one of its two followers. It makes that follower receive each Raft
+/// membership change later than the other follower.
 const LATE_MS: (u64, u64) = (100, 200);
 /// How long the link stays slow, which is longer than the change of voters takes.
 const SLOW_MS: (u64, u64) = (3_000, 4_000);

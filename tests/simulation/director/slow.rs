@@ -12,8 +12,8 @@ const FAR_LINK_MS: (u64, u64) = (TOLERATED_MS, 800);
 const LATE_MS: (u64, u64) = (5, 200);
 /// The duration of a stall of a node's disk.
 const SYNC_MS: (u64, u64) = (200, 10_000);
-/// The duration of a stall of the authority's disk. It is short, because with real Raft a longer stall would make the
-/// nodes elect another leader.
+/// The duration of a disk stall in the authority, which stands in for Raft. It is short, because with real Raft a
+/// longer stall would make the nodes elect another leader.
 const COMMIT_MS: (u64, u64) = (200, 1_500);
 
 impl Director {

@@ -15,7 +15,7 @@ pub(super) fn check(histories: &Histories<'_>) -> Vec<String> {
 }
 
 fn of_one(histories: &Histories<'_>, key: usize) -> Vec<String> {
-    // A loss or an eviction resets the counter, so its values cannot be checked.
+    // Skip this counter if it may have been evicted or its range has lost its data. Either resets it to zero.
     if histories.has_evictions || histories.losses.any_between(range_of(histories.world, key), 0, u64::MAX) {
         return Vec::new();
     }

@@ -13,7 +13,7 @@ use crate::{
 
 pub(super) const BLOCKED_MAX_MS: u64 = 3_000;
 
-/// One attempt's hold on an account.
+/// The hold that one attempt of a transaction has on the key of a bank account.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Hold {
     node: NodeId,

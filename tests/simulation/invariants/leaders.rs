@@ -11,7 +11,7 @@ use crate::{determinism::now_ms, world::World};
 pub(super) struct Invariant {
     /// For each term, the followers of each leader.
     followed: BTreeMap<u64, BTreeMap<NodeId, BTreeSet<NodeId>>>,
-    /// The term that must last until the end of the run.
+    /// In scenarios whose leader must never change, that leader's Raft term. Any later term is a violation.
     lasting: Option<u64>,
 }
 
@@ -24,7 +24,8 @@ impl Invariant {
         let statuses =
             world.nodes.iter().filter_map(|machine| Some((machine.id, machine.process.as_ref()?.control.status())));
         let statuses: Vec<(NodeId, NodeStatus)> = statuses.collect();
-        // A node can learn of a leader before it has entered that leader's term, so check the leader's own status.
+        // A follower's status may already name a new leader but still show the old term. So count a follower only if
+        // the named leader itself reports that it leads in that term.
         let leads = |id: NodeId, term| {
             statuses.iter().any(|(of, status)| (*of, status.leader, status.term) == (id, Some(id), term))
         };

@@ -1,6 +1,6 @@
-//! Records when a range lost its data because no running process was left among its members. The other invariants
-//! excuse such a loss. In an idle run it is a violation: only one node crashes at a time, and without writes the other
-//! replica must stay a member.
+//! Records the times at which a range lost its data because none of its members was still running. The other invariants
+//! excuse values that are missing after such a loss. In a run whose clients only read, the loss itself is a violation:
+//! only one node crashes at a time, so the range's other replica must survive.
 
 use std::collections::BTreeMap;
 

@@ -100,7 +100,8 @@ impl Monitor {
         &self.violations
     }
 
-    /// Returns the values that were sampled directly from the nodes, as reads.
+    /// Returns the values that were sampled directly from the nodes, in the form of read events, so that they can be
+    /// checked like the clients' reads.
     pub(crate) fn shown(&self) -> impl Iterator<Item = Event> + '_ {
         self.shown.events()
     }

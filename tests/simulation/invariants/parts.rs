@@ -17,7 +17,8 @@ pub(super) fn check(world: &World, running: &[Running<'_>]) -> Option<String> {
     }
     let shown: Vec<Option<String>> = (0..ACCOUNTS).map(|account| shown(world, running, account)).collect();
     for (account, entries) in shown.iter().enumerate() {
-        // Only the last entry is checked, because each earlier entry was checked while it was the last.
+        // Each transfer appends an amount to one account and its negative to another. Look only for the counterpart of
+        // the newest amount, because earlier checks have covered the older ones.
         let last = entries.as_ref().and_then(|entries| entries.split_terminator(',').next_back()?.parse::<i64>().ok());
         let Some((entry, other)) = last.and_then(|entry| Some((entry, world.work.bank.account_of(-entry)?))) else {
             continue;

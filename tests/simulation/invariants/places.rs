@@ -8,7 +8,8 @@ pub(super) fn check(histories: &Histories<'_>) -> Vec<String> {
     let (world, mut found) = (histories.world, Vec::new());
     for (place, operations) in world.work.places.all() {
         let range = range_of_name(world, world.work.counters, &place.key);
-        // A loss or an eviction resets the value, so its history cannot be checked.
+        // Skip this key if it may have been evicted or its range has lost its data. Either removes the value without an
+        // operation in the history.
         if histories.has_evictions || histories.losses.any_between(range, 0, u64::MAX) {
             continue;
         }

@@ -7,7 +7,8 @@ pub(super) fn check(histories: &Histories<'_>) -> Vec<String> {
     for history in &histories.keys {
         for read in &history.observations {
             let Some(write) = read.value.and_then(|value| history.writes.get(&value)) else { continue };
-            // Find the earliest time by which the value is known to have been stored, without using this read.
+            // Find the earliest time by which the write had certainly been applied: its acknowledgement, or an earlier
+            // read of its value. Only a removal that began after that time must have removed it.
             let others =
                 history.observations.iter().filter(|other| other.value == read.value && other.ended_ms < read.began_ms);
             let acknowledged = write.done_ms.filter(|_| write.is_acknowledged);

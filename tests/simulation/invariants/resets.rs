@@ -19,11 +19,13 @@ pub(super) struct Invariant {
     applied: u64,
 }
 
-/// A running node that can reach the authority or, with Raft, all other nodes.
+/// A running node that can reach the control plane: all other nodes with real Raft, or else the simulated authority.
 struct Reached {
-    /// The committed index at the time when the node became reachable.
+    /// The last committed log index at the time when the node became reachable. The node must catch up to this index
+    /// before it can get a lease.
     missed: u64,
-    /// The time at which the node had applied `missed`. It cannot be granted a lease before that (rule L5).
+    /// The time at which the node had caught up with the log entries that it missed while unreachable, or `None` if it
+    /// has not yet. It cannot be granted a lease before that (rule L5).
     well_since_ms: Option<u64>,
 }
 
@@ -40,8 +42,8 @@ impl Invariant {
             let acts = process.node.engine().is_some_and(|engine| engine.applied_index() >= reached.missed);
             reached.well_since_ms = reached.well_since_ms.or_else(|| acts.then(now_ms));
         }
-        // Check every state, because two entries that commit at the same instant can each remove one of a range's two
-        // replicas.
+        // Check every state since the last check, not only the newest. Two entries that commit at the same instant can
+        // each remove one of a range's two replicas, and the newest state would hide which was last.
         let states = world.states_since(self.applied);
         self.applied = states.last().map_or(self.applied, |state| state.applied);
         let timeout_ms = u64::from(world.scenario.reset_after_s) * 1_000;
@@ -70,8 +72,8 @@ impl Invariant {
     }
 }
 
-/// Returns whether a node is healthy and reachable. With Raft, tolerably slow links count as reachable; with an
-/// authority they do not, because its leases are shorter.
+/// Returns whether a node is healthy and reachable. With real Raft, moderately slow links count as reachable. With the
+/// simulated authority they do not, because those runs use shorter leases.
 fn is_heard(world: &World, machine: &NodeMachine) -> bool {
     let (near, net) = (machine.host, &world.net);
     let is_fine = match world.control.host() {

@@ -29,8 +29,8 @@ pub(super) fn check(histories: &Histories<'_>, worst: Option<&Gap>) -> Vec<Strin
     told.into_iter().collect()
 }
 
-/// Returns the longest outage of any range. An outage begins at the start of a request. It ends at the first success of
-/// that request, of a request that began later, or of a request that ended later.
+/// Returns the longest outage of any range. Each request that needs the primary starts a possible outage. That outage
+/// lasts until the range's first successful response to this request, or to one that began or ended after it.
 pub(super) fn worst(histories: &Histories<'_>) -> Option<Gap> {
     let (since_ms, _) = histories.world.serves_since?;
     let mut asked: BTreeMap<RangeId, Vec<&Event>> = BTreeMap::new();
@@ -51,8 +51,9 @@ pub(super) fn worst(histories: &Histories<'_>) -> Option<Gap> {
     gaps.max_by_key(|gap| gap.longest_ms)
 }
 
-/// Returns the start of an outage. Between regions, even a healthy write takes up to two round trips, so if a node
-/// crashes within that time, the outage starts at the crash.
+/// Returns the time from which a request that began at `began_ms` counts as an outage. That is normally `began_ms`.
+/// Between regions a healthy write takes up to two round trips, so if a node crashes during those, it is the crash's
+/// time.
 fn outage_start(world: &World, began_ms: u64) -> u64 {
     let usual_ms = began_ms..began_ms + 4 * world.scenario.apart_ms.unwrap_or(0);
     world.crashes_ms.iter().copied().find(|at_ms| usual_ms.contains(at_ms)).unwrap_or(began_ms)

@@ -16,7 +16,8 @@ use crate::{
 
 /// The interval between samples.
 const SAMPLE_INTERVAL_MS: u64 = 12;
-/// The base of the client ids of samples, which no real client uses.
+/// Values sampled directly from nodes are recorded as reads by imaginary clients, whose ids start at this number. No
+/// real client has such a high id.
 const SAMPLER_ID: usize = 2_000;
 
 /// One key on one incarnation of a node.

@@ -81,7 +81,8 @@ fn order_of(account: usize, operations: &[Operation]) -> Result<Order, String> {
         let stored: Vec<i64> = places.iter().map(|place| log[*place]).collect();
         let is_right = match operation.outcome {
             Outcome::Done => stored == own || (stored.is_empty() && last_read < operation.end),
-            // A transaction that writes only one key can report a lost hold only before it has written that key.
+            // The error "lost its hold" normally leaves the outcome unknown. But a transaction that writes only this
+            // account can report it only before writing, so none of its entries may be stored.
             Outcome::Unknown(ref error) if own.len() == operation.writes.len() && error.contains("lost its hold") => {
                 stored.is_empty()
             }

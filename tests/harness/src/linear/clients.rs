@@ -133,7 +133,8 @@ impl Drop for Clients {
 
 struct Client {
     key: String,
-    /// The target of a Redis client, or `None` for a REST client.
+    /// The structure member, lock or counter that this client uses over the Redis protocol, or `None` for a REST
+    /// client.
     place: Option<Place>,
     /// The router's REST and Redis addresses.
     router: (SocketAddr, SocketAddr),
@@ -152,7 +153,8 @@ impl Client {
             let token = claim.take();
             let input = match (&self.place, &token, random.random_range(0..12)) {
                 (Some(place), ..) => place.draw(&mut random, (self.number as i64, value)),
-                // The client holds a claim from its last operation, so it now stores the value that it has "computed".
+                // The client's previous operation acquired a claim on the missing key, so it now stores a value with
+                // that claim's token.
                 (None, Some(token), _) => Input::Load { token: number_of(token), value },
                 (.., 0..5) => Input::Get,
                 (.., 5..7) => Input::Set(value),

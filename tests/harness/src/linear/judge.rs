@@ -110,15 +110,16 @@ struct Search {
     known: Vec<Operation>,
     /// The operations that may or may not have taken effect.
     unknown: Vec<Operation>,
-    /// The visited configurations: for each [`Reached`], the minimal sets of unknown operations with which it was
-    /// reached. A superset need not be searched, because it leaves fewer options.
+    /// The search states that were already visited. Each [`Reached`] maps to the bit sets of operations with an unknown
+    /// outcome that were used to get there. Using a superset of one of them leaves fewer options, so it is not
+    /// searched.
     seen: HashMap<Reached, Vec<u64>>,
 }
 
 /// A key's value, and the token of its claim if that is still valid.
 type State = (Option<i64>, Option<i64>);
 
-/// The set of known operations that have been linearized, and the key's state after them.
+/// The set of operations with a known result that have been linearized so far, and the key's state after them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Reached {
     done: [u64; WORDS],
@@ -129,7 +130,7 @@ struct Reached {
 #[derive(Clone, Copy, Debug)]
 struct Configuration {
     reached: Reached,
-    /// A bit set of the unknown operations that have been linearized.
+    /// A bit set of the operations with an unknown outcome that have been linearized so far.
     used: u64,
 }
 
@@ -184,8 +185,8 @@ impl Search {
         Verdict::Violated
     }
 
-    /// Returns the known operations that can be linearized next, and the earliest end time among the remaining ones. An
-    /// operation qualifies if it began before that time.
+    /// Returns the indexes of the completed operations that can be linearized next, and the earliest end time of all
+    /// that are not linearized yet. An operation can be next only if it began before that time.
     fn candidates(&self, configuration: &Configuration) -> (Vec<usize>, u64) {
         let (mut found, mut first_end) = (Vec::new(), u64::MAX);
         for at in configuration.first_open()..self.known.len() {
@@ -212,7 +213,8 @@ impl Search {
         true
     }
 
-    /// Pushes the successors of a configuration. Known operations are pushed last, so that they are tried first.
+    /// Pushes the search states that follow from `from` onto the stack. Those that linearize an operation with a known
+    /// result are pushed last, so that they are tried first.
     fn push_next(&self, from: &Configuration, known: &[usize], horizon: u64, open: &mut Vec<Configuration>) {
         for (at, op) in self.unknown.iter().enumerate() {
             let is_open = from.used & (1 << at) == 0 && op.begin < horizon;
@@ -240,7 +242,7 @@ fn apply(op: &Operation, (value, claim): State) -> Option<State> {
             Some(Output::Claimed(token)) => return value.is_none().then_some((None, Some(token))),
             _ => (Output::Value(value), value),
         },
-        // A claim can end for many reasons, so a rejected load is valid in any state.
+        // A claim can expire or be lost without any operation in the history, so accept a rejected `Load` in any state.
         Input::Load { .. } if op.output == Some(Output::Changed(false)) => return Some((value, claim)),
         Input::Load { token, value } => return (claim == Some(token)).then_some((Some(value), None)),
         Input::Get => (Output::Value(value), value),

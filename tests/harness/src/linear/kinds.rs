@@ -52,7 +52,8 @@ pub enum Outcome {
 }
 
 impl Place {
-    /// Returns the places to test: two hash fields, two sorted set members, and one place of each other kind.
+    /// Returns the values that the Redis clients work on: two hash fields, two sorted set members, a set member, a lock
+    /// and a counter.
     pub fn all(prefix: &str) -> Vec<Self> {
         let of = |(kind, key, member)| Self { kind, key: format!("{prefix}{key}"), member };
         let all = [
@@ -75,7 +76,8 @@ impl Place {
                 &[Get, Get, Set(number), SetIfAbsent(number), Delete, Increment, Increment, Increment]
             }
             Kind::Member => &[Get, SetIfAbsent(1), Delete],
-            // `client ^ 1` makes pairs of clients release each other's locks.
+            // `client ^ 1` is a neighbouring client's number, so that a lock is sometimes released on behalf of another
+            // owner.
             Kind::Lock => &[Get, SetIfAbsent(client), SetIfAbsent(client), DeleteIf(client), DeleteIf(client ^ 1)],
             Kind::Counter => &[Get, Increment, Increment, Increment, Delete],
         };

@@ -61,7 +61,7 @@ impl Book {
 pub struct Names(pub &'static str);
 
 impl Names {
-    /// Returns the key of a register.
+    /// Returns the key name of the register with this number. A register is a key with one writer at a time.
     pub fn register(self, key: u32) -> String {
         format!("{}r-{key}", self.0)
     }
@@ -71,7 +71,7 @@ impl Names {
         format!("{}c-{key}", self.0)
     }
 
-    /// Returns the name of a contested key.
+    /// Returns the name of the key with this number among those that clients race to create with `if_absent`.
     pub fn race(self, key: u32) -> String {
         format!("{}a-{key}", self.0)
     }

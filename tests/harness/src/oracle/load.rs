@@ -31,7 +31,7 @@ const TICK: Duration = Duration::from_millis(2);
 const LATE: Duration = Duration::from_millis(50);
 /// The number of `if_absent` writes that race for each contested key.
 const CONTENDERS: u32 = 3;
-/// Reads of contested keys pick among this many of the most recent keys.
+/// Reads of the keys that clients race to create pick among this many of the most recent ones.
 const RECENT_RACES: u32 = 100;
 
 /// A load that is sent through a cluster's routers, and the oracle that checks its responses.
@@ -129,7 +129,8 @@ impl Load {
         self.shared.book().stats.unavailable_ranges(class, least)
     }
 
-    /// Forgets the longest gaps measured so far.
+    /// Forgets the longest periods of unavailability (gaps) measured so far, so that the next fault is measured on its
+    /// own.
     pub fn restart_gaps(&self) {
         self.shared.book().stats.restart_gaps();
     }
@@ -201,8 +202,8 @@ struct Chooser<'o> {
 }
 
 impl<'o> Chooser<'o> {
-    /// Creates a generator for a load that has already issued `before` requests. It skips the contested keys that those
-    /// may have used.
+    /// Creates a generator for a load that has already issued `before` requests. Its `if_absent` races start at a key
+    /// that those requests cannot have used.
     fn new(options: &'o Options, before: u64) -> Self {
         let attempts = (before as u32).next_multiple_of(CONTENDERS);
         Self { options, random: StdRng::seed_from_u64(options.seed ^ before), attempts }

@@ -41,7 +41,8 @@ pub struct Mix {
     pub reads: u32,
     /// Increments and reads of counters, half each.
     pub counts: u32,
-    /// `if_absent` writes (three per key) and reads of contested keys, half each.
+    /// The percentage of requests for keys that clients race to create. Half are `if_absent` writes, three per key, and
+    /// half are reads.
     pub races: u32,
 }
 

@@ -40,7 +40,8 @@ impl Load {
         Probed::Served
     }
 
-    /// Returns the hot registers that belong to the given ranges.
+    /// Returns the numbers of the hot registers (the keys that get a large share of the load) that lie in the given
+    /// ranges.
     pub fn hot_in(&self, ranges: &BTreeSet<usize>) -> Vec<u32> {
         let place = |key: &u32| self.shared.placement.range_of(&self.shared.names.register(*key));
         (0..self.shared.options.hot as u32).filter(|key| ranges.contains(&place(key))).collect()

@@ -14,13 +14,15 @@ pub struct Races {
 
 #[derive(Debug, Default)]
 struct Race {
-    /// The tokens of attempts that have begun and were not rejected.
+    /// The unique values (tokens) of the `if_absent` writes that have begun and were not rejected. The key may hold any
+    /// one of them.
     possible: HashSet<u32>,
-    /// The tokens of attempts that were rejected with a conflict or `not_applied`.
+    /// The unique values (tokens) of the `if_absent` writes that were rejected with a conflict or `not_applied`. No
+    /// read may return them.
     refused: HashSet<u32>,
-    /// The token whose attempt was acknowledged.
+    /// The unique value (token) of the `if_absent` write that was acknowledged as having created the key.
     winner: Option<u32>,
-    /// The token that a read returned.
+    /// The unique value (token) that a read of the key has returned. Later reads must return the same one.
     seen: Option<u32>,
     /// Whether an attempt was rejected with a conflict.
     is_contested: bool,
@@ -31,7 +33,8 @@ impl Race {
         self.winner.or(self.seen)
     }
 
-    /// Checks that if an attempt was rejected with a conflict, some other attempt can have won.
+    /// Checks that a conflict has an explanation: if a write was rejected because the key existed, there must be
+    /// another write that may have created it.
     fn check_contest(&self) -> Result<(), Violation> {
         if self.is_contested && self.possible.is_empty() {
             return Err(Violation::new(
@@ -67,7 +70,7 @@ pub struct RaceTicket {
 }
 
 impl Races {
-    /// Records the start of an attempt and returns its token.
+    /// Records the start of an `if_absent` write, and returns the unique value (token) that it must store.
     pub fn begin(&mut self, key: u32) -> u32 {
         self.next_token += 1;
         self.races.entry(key).or_default().possible.insert(self.next_token);

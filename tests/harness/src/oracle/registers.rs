@@ -232,8 +232,8 @@ impl Registers {
         Ok(())
     }
 
-    /// Treats write `n` as acknowledged if no other write can take effect after it. The write's outcome was unknown,
-    /// but a read has observed it.
+    /// Called when a read has observed write `n`, whose outcome was unknown. Treats that write as acknowledged, unless
+    /// another write of the key may still take effect after it.
     fn settle(&mut self, key: u32, n: u32) {
         let register = &mut self.keys[key as usize];
         let Some(writes) = self.unacknowledged.get_mut(&key) else { return };
@@ -263,7 +263,8 @@ impl Registers {
             mark_overwritten(writes, read.began, 0, now);
         }
         match removal {
-            // The miss proves that delete `n` took effect only if nothing else can explain the miss.
+            // Record delete `n` as observed only if the miss has no other explanation: another delete with an unknown
+            // outcome, a key that was empty anyway, or an eviction.
             Some(n) if !is_removed_late && !is_empty && !self.evicts => {
                 let register = &mut self.keys[read.key as usize];
                 register.seen = register.seen.max(n);
@@ -299,7 +300,8 @@ impl Registers {
     }
 }
 
-/// Marks as overwritten each unknown write that was observed before this read began, unless this read returned it too.
+/// Records that writes with an unknown outcome have been overwritten. That is certain for a write if an earlier read
+/// returned it before this read `began`, and this read returned something else.
 fn mark_overwritten(writes: &mut Unacknowledged, began: u64, returned: u32, now: u64) {
     for unknown in &mut writes.unknown {
         if unknown.n != returned && unknown.seen.is_some_and(|seen| seen < began) {

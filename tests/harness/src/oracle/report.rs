@@ -16,13 +16,15 @@ use super::{
     violation::{Violation, ViolationKind},
 };
 
-/// The fraction of a load's duration for which its thread may be starved before failed requests are excused.
+/// If a busy machine kept the load's thread from running for more than this fraction of the time, failed requests do
+/// not fail the test.
 const STARVED_SHARE: f64 = 0.02;
 
 /// The environment variable that selects the larger and longer version of the fault suite.
 pub const LONG: &str = "RINGHOLD_LONG";
 
-/// The environment variable that names a file of verdicts, from which `.ci/run` counts the excused tests.
+/// The environment variable that names a file to which tests append the results of their availability checks. From it,
+/// `.ci/run` counts the failures that were excused because the machine was too busy.
 const VERDICTS: &str = "RINGHOLD_VERDICTS";
 
 /// A snapshot of a load's statistics and violations.
@@ -50,7 +52,7 @@ pub struct Report {
     pub violations: Vec<Violation>,
     /// The p50 and p99 latency of successful requests, by class.
     pub latencies: [(Duration, Duration); 3],
-    /// The longest gaps, indexed by class and then by range.
+    /// The longest time for which each range was unavailable, indexed by request class and then by range.
     gaps: [Vec<Duration>; 3],
 }
 

@@ -47,7 +47,7 @@ pub enum Failure {
 #[derive(Debug)]
 pub struct Stats {
     begun: Option<Instant>,
-    /// When the load was stopped; gaps do not grow afterwards.
+    /// The time at which the load was stopped. An ongoing period of unavailability is measured only up to this time.
     stopped: Option<Instant>,
     /// The number of completed requests, by class.
     pub requests: [u64; 3],
@@ -60,7 +60,7 @@ pub struct Stats {
     /// The total time for which the load's thread was due to run but was not scheduled.
     pub starved: Duration,
     latencies: [Latencies; 3],
-    /// The gaps, indexed by range and then by class.
+    /// The periods of unavailability, indexed by range and then by request class.
     gaps: Vec<[Gap; 3]>,
 }
 
@@ -141,7 +141,8 @@ impl Stats {
         }
     }
 
-    /// Forgets the longest gaps measured so far.
+    /// Forgets the longest periods of unavailability (gaps) measured so far, so that the next fault is measured on its
+    /// own.
     pub fn restart_gaps(&mut self) {
         self.gaps.iter_mut().flatten().for_each(|gap| gap.longest = Duration::ZERO);
     }

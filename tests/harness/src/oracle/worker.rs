@@ -23,7 +23,8 @@ pub(super) enum Op {
         key: u32,
         is_strict: bool,
     },
-    /// A write whose start is already recorded, because a register allows only one write at a time.
+    /// A write to a register. It is recorded as begun when it is chosen, so that no second write to that register can
+    /// be chosen before it is sent.
     Write(WriteTicket),
     Count(usize),
     ReadCount(usize),

@@ -44,7 +44,7 @@ pub struct Network {
 
 #[derive(Debug, Default)]
 struct Shared {
-    /// The party that each process id belongs to.
+    /// Maps the id of each registered process to the node or router that it runs.
     processes: Mutex<HashMap<u32, Party>>,
     /// The address that each node listens on behind its proxy.
     behind: Mutex<HashMap<Party, SocketAddr>>,

@@ -83,7 +83,8 @@ fn delay(rule: &watch::Receiver<Rule>) -> Duration {
     if let Rule::Delay { by, .. } = *rule.borrow() { by } else { Duration::ZERO }
 }
 
-/// Reads chunks from a socket and queues each with its delivery time. No delay starts before `opened`.
+/// Reads chunks from a socket and queues each with its delivery time. `opened` is the end of the simulated TCP
+/// handshake; a chunk that is read earlier is delayed as if it had been sent then.
 async fn read_chunks(
     mut read: ReadHalf<'_>,
     send: mpsc::Sender<Chunk>,

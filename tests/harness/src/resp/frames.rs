@@ -17,7 +17,8 @@ pub(super) struct Frames {
     buffer: Vec<u8>,
     /// The length of the part of the first frame that has been scanned, so that a long frame is scanned only once.
     scanned: usize,
-    /// The number of elements that the first frame has announced and that have not been scanned yet.
+    /// The number of RESP values that must still be scanned to complete the first frame. The header of an array or map
+    /// adds its elements to this count.
     missing: usize,
 }
 

@@ -227,7 +227,8 @@ pub fn database_at(url: String) -> Settings {
 fn command(program: &Path, folder: &Path, owner: Option<Owner>) -> Command {
     let mut command = Command::new(program);
     command.current_dir(folder).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-    // A starting MariaDB deletes the temporary tables of all servers that share its `TMPDIR`.
+    // Give each server its own `TMPDIR`, because a starting MariaDB deletes the temporary tables of all servers that
+    // share that folder.
     command.env("TMPDIR", folder);
     if let Some((user, group)) = owner {
         command.uid(user).gid(group);
