@@ -40,7 +40,8 @@ pub enum Entry {
         to: NodeId,
         /// The epoch in which the reset was proposed. In any other epoch, the entry is void.
         epoch: Epoch,
-        /// The in-sync memberships that had no lease. If the in-sync set has changed since, the entry is void.
+        /// The memberships that were in sync, all without a lease, when the reset was proposed. If the in-sync set has
+        /// changed since, the entry has no effect.
         members: [MembershipId; NODES_MAX],
     },
     /// Removes an unreachable member that the range is waiting for (rule L9).
@@ -50,7 +51,7 @@ pub enum Entry {
         /// The membership to end. A later membership of the same node is not affected.
         membership: MembershipId,
     },
-    /// An entry that will have no effect, because its node has restarted.
+    /// A proposed removal that will have no effect, because the node to remove has restarted since.
     Void,
 }
 

@@ -71,7 +71,8 @@ pub struct Scenario {
 pub enum LeaseEnd {
     /// The node loses its membership, and is filled again when it returns (rule L7).
     TakesMembership,
-    /// The node loses only the primary role. It stays a member until the range has to wait for it (rule L9).
+    /// The node loses only the primary role. It stays a member until the primary is blocked waiting for its
+    /// acknowledgement or promise (rule L9).
     TakesLead,
 }
 

@@ -142,17 +142,17 @@ caught {
     EvictionShownAtOnce: "L9, E2", "pause, eviction, crash", "A primary shows an eviction before all members have it.";
 }
 harmless {
-    // This weakens only rule L9 (keeping members whose lease has expired), so leaders of the old and the new release
-    // can alternate in one cluster.
+    // This is harmless because it only gives up the benefit of rule L9, which keeps members whose lease has expired.
+    // Leaders of releases with and without that rule can therefore alternate in one cluster.
     FormerRuleBesides: "L9", "pause, cut off", "A leader takes memberships at the end of a lease in between, as those of the last release do.";
-    // This is harmless because the node gets no lease for an outdated role, and its acknowledgements belong to a
-    // membership that has ended.
+    // `ActsOnReplay` is harmless: the restarted node gets no lease for its outdated role, so it serves nothing, and its
+    // acknowledgements belong to a membership that has ended.
     ActsOnReplay: "L7", "restart", "A restarted node takes a role from entries before its own start.";
-    // This is harmless only in the model, where all replicas have equal records at equal positions. Real replicas
-    // differ in clocks and limits (see `CopyDropsAlone`).
+    // `CopiesExpand` lets each replica find an invalidation's keys itself. That is harmless only in the model, where
+    // replicas have equal records at equal positions. Real ones differ in clocks and limits (see `CopyDropsAlone`).
     CopiesExpand: "S2, O2", "invalidate, join", "The stream carries the command, and every copy expands it on what it has.";
-    // This is harmless because a key's chunk, which arrives later, includes the result of those effects. Skipping them
-    // only saves work.
+    // `AppliesAheadOfChunks` applies effects to a key whose chunk has not arrived yet. That is harmless, because the
+    // chunk includes the result of those effects. Skipping them only saves work.
     AppliesAheadOfChunks: "C1", "join", "A copy that is filled applies effects on what no chunk has brought.";
 }
 }

@@ -39,8 +39,8 @@ pub struct Node {
     pub retired_in: Epoch,
     /// The node's state as a primary.
     pub primary: Primary,
-    /// Set only by a mutation (a deliberate bug) of rule L8, in which a read checks the role and lease first and reads
-    /// later. Holds the oldest result that this pending read may return.
+    /// Set while a read has passed its role and lease check but has not read the record yet, which only a mutation (a
+    /// deliberate bug) of rule L8 allows. The value is the oldest result that this read may return.
     pub permit: Option<Observed>,
 }
 

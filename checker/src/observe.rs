@@ -99,7 +99,7 @@ fn histories_agree(state: &State, model: &Model) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Returns a violation if no node serves some key although an in-sync member is running.
+/// Returns a violation if there is a key that no node serves, although an in-sync member is running.
 pub(crate) fn unserved(state: &State, model: &Model) -> Option<Violation> {
     let range = state.log.last();
     let node = range.in_sync.iter().find(|member| state.node(*member).up)?;

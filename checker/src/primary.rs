@@ -43,7 +43,8 @@ pub struct Sweep {
     pub generation: Generation,
     /// The keys whose removal has not been sent yet.
     pub to_remove: KeySet,
-    /// For each key, the newest version that must not stay visible. Zero if the key had no value.
+    /// For each key, the newest version that the invalidation covers. Once it is acknowledged, no read may return that
+    /// version or an older one. Zero if the key had no value.
     pub named: [Version; KEYS_MAX],
     /// The position that must be committed before the invalidation is acknowledged.
     pub until: Position,

@@ -81,8 +81,8 @@ fn is_proposal_alive(state: &State, model: &Model, proposal: &Proposal) -> bool 
     range.epoch == proposal.epoch && (is_same || model.breaks(Mutation::ProposalsWithoutMembership))
 }
 
-/// Returns whether the message would tell its receiver anything new, or its response would tell the sender. It does not
-/// check whether the receiver would reject the message.
+/// Returns whether delivering the message could give new information to its receiver or, through the response, to its
+/// sender. It does not check whether the receiver would reject the message.
 fn is_awaited(state: &State, model: &Model, letter: &Letter) -> bool {
     let Letter { from, to, epoch, body, .. } = *letter;
     let (node, role) = (state.node(to), &state.node(to).primary);

@@ -66,7 +66,8 @@ impl Range {
         self.epoch == other.epoch && self.role_of(node) == other.role_of(node) && !cleared
     }
 
-    /// Returns the node's role. An entry that changes this role *touches* the node (rule L5).
+    /// Returns the node's role. A node must apply every log entry that changes its role before it gets a lease (rule
+    /// L5).
     fn role_of(&self, node: NodeId) -> Role {
         Role {
             member: self.has_member(node).then(|| self.membership(node)),
@@ -85,7 +86,7 @@ struct Role {
 }
 
 impl Role {
-    /// Returns the role without its membership id and epoch.
+    /// Returns whether the node is a member, whether it is in sync, and whether it is the primary.
     fn without_ids(&self) -> (bool, bool, bool) {
         (self.member.is_some(), self.is_in_sync, self.leads.is_some())
     }

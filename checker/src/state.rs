@@ -134,7 +134,8 @@ impl Ghost {
         Ok(())
     }
 
-    /// Records that the key is empty as of `rank`, so that later reads must return a miss or a newer value.
+    /// Records that the key was emptied at `rank`, a place in the order of its states. Later reads must return a miss
+    /// or a newer value.
     pub fn promise_empty(&mut self, key: Key, rank: Rank) {
         if rank > self.floors[key.at()].rank {
             self.floors[key.at()] = Observed { rank, op: OpId(0) };

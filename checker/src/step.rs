@@ -159,7 +159,7 @@ pub enum Violation {
     LostUpdate {
         /// The operation that reported the outdated value.
         op: OpId,
-        /// The operation whose effect was skipped.
+        /// The operation that had already replaced that value, and whose update is therefore lost.
         passed: OpId,
     },
     /// An operation was applied although it was reported as rejected.

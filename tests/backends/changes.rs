@@ -53,7 +53,8 @@ pub async fn change_items(api: &Api, backend: &str) {
     assert_eq!(load().await["cache_item"]["value"], "loaded");
     call("set", json!({"key": "dear", "value": "late", "if_version": token})).await.refused(409, "condition_not_met");
 
-    // If the touch did not extend the row's own TTL, the row would disappear after two seconds.
+    // `touch` must also extend the TTL of the backend's row, or the row would disappear after two seconds. Retry if the
+    // machine is so slow that the item expires before the touch.
     let touched = wait::until("a touch in time", async || {
         let begin = Instant::now();
         set(api, backend, json!({"key": "brief", "value": {"kept": true}, "ttl": 2})).await;
@@ -101,7 +102,8 @@ async fn an_increment_whose_node_was_lost_before_the_table_had_it_is_counted_onc
     }
 }
 
-/// Writes the row that router 99's operation `n` would leave after incrementing the key to 42.
+/// Simulates an increment that reached the backend but was never replicated: overwrites the key's row with the value
+/// 42, marked as written by operation `n` of router 99.
 async fn lose_increment(driver: &dyn Driver, key: &str, n: u64) {
     let key = RowKey { namespace: "default".into(), key: key.into() };
     let body: Bytes = driver.get(std::slice::from_ref(&key)).await.unwrap().remove(0).expect("a row");

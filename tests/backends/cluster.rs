@@ -37,7 +37,8 @@ async fn redis_serves_the_api() {
     let there = server.ask("GET ringhold:default:seen\r\n").unwrap();
     assert!(there.contains("\"value\":\"by a person\""), "{there}");
     api.delete("/api/cache/delete/seen?backend=redis").await.ok();
-    // The row may be a tombstone rather than absent, if a call to the backend timed out shortly before.
+    // Check only that the value is gone. If a backend call timed out shortly before, the delete leaves a tombstone
+    // instead of removing the row.
     let there = server.ask("GET ringhold:default:seen\r\n").unwrap();
     assert!(!there.contains("by a person"), "{there}");
     set(&api, "redis", json!({"key": "brief", "value": 1, "ttl": 1_000})).await;

@@ -154,7 +154,8 @@ async fn a_write_that_the_only_disk_refuses_is_not_acknowledged() {
     set(&api, "file", json!({"key": "other", "value": 1})).await;
     let others = rows(&disk);
     set(&api, "file", json!({"key": "k", "value": 1})).await;
-    // Block only this row's folder, so that the disk's health check does not notice the problem before the write does.
+    // Make the next write fail by replacing its row's folder with a file. The rest of the disk keeps working, so the
+    // disk's health check does not notice the problem before the write does.
     let row = rows(&disk).into_iter().find(|path| !others.contains(path)).expect("its row");
     let (folder, aside) = (row.parent().unwrap(), disk.join("aside"));
     fs::rename(folder, &aside).unwrap();
@@ -175,7 +176,7 @@ async fn rows_without_an_item_are_swept_and_those_of_a_former_run_count() {
     for n in 0..20 {
         set(&api, "file", json!({"key": format!("k{n}"), "value": "from before the restart, and long enough"})).await;
     }
-    // Two additional rows are the ledger, which lists the node's ranges.
+    // Expect 22 rows: the 20 items, and two rows in which the node records its ranges.
     let disk = disk(&cluster, 0);
     assert_eq!(rows(&disk).len(), 22, "a write is on the disk when it is answered");
     cluster.nodes[0].kill();

@@ -51,8 +51,8 @@ pub async fn walks_on_after_a_restart(driver: &dyn Driver, server: &mut Server) 
     assert!(missing.is_empty(), "{} of {} are missing: {missing:?}", missing.len(), rows.len());
 }
 
-/// Lua compares strings by the server's locale: in Danish, `aa` sorts after `z`. The test uses a small locale with
-/// reversed letters, which is faster to build.
+/// Lua in Redis compares strings by the server's locale (in Danish, `aa` sorts after `z`), which must not affect the
+/// driver's scripts. The test uses a tiny locale with reversed letters, which is faster to build than a real one.
 #[tokio::test]
 #[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
 async fn redis_compares_rows_alike_in_every_language() {
@@ -183,7 +183,8 @@ fn is_refused(put: &Put) -> bool {
 #[tokio::test]
 #[cfg_attr(not(has_memcached), ignore = "memcached is not installed")]
 async fn memcached_may_allow_few_connections() {
-    // Apart from memcached's own descriptors, this limit allows about half of the connections that a node would open.
+    // memcached counts its own file descriptors against `-c`. What is left of 20 allows about half of the connections
+    // that a node would open.
     let server = Server::memcached_with(&["-c", "20"]).await;
     let (driver, rows) = (server.driver(), rows("default", 0..200, 1_000));
     let puts = rows.iter().map(|row| driver.put(std::slice::from_ref(row)));

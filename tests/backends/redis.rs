@@ -191,8 +191,8 @@ async fn a_server_of_a_redis_cluster_that_dies_takes_only_its_own_items_along() 
         join_all(keys.iter().map(|key| read(key))).await.into_iter().all(|answered| answered == status)
     };
     wait::until("it to be known who is away", async || all(&there, 200).await.then_some(())).await;
-    // These failures would be enough to open the circuit breaker of a single server, but the other servers must stay
-    // usable.
+    // Reads of the dead server's keys fail often enough to open a circuit breaker. That must not block the keys on the
+    // other servers.
     assert!(all(&lost, 503).await && all(&there, 200).await);
 }
 
@@ -200,7 +200,8 @@ async fn a_server_of_a_redis_cluster_that_dies_takes_only_its_own_items_along() 
 fn member(more: &[&str]) -> (Server, u16) {
     let bus = free_address().port();
     let mut server = Server::redis_with(&["--cluster-enabled", "yes", "--cluster-port", &bus.to_string()]);
-    // Redis abandons a handshake that takes longer than this timeout, so it is long while the cluster forms.
+    // Redis abandons a handshake between cluster members after the node timeout, so use a long one while the cluster
+    // forms.
     server.arguments(&["--cluster-node-timeout", "15000"]);
     server.arguments(more);
     server.start();

@@ -137,8 +137,8 @@ async fn memory_that_never_had_anything_in_its_store_does_without_it_after_a_res
     let response = api.post("/api/cache/invalidate", &json!({"pattern": "other"})).await;
     let refused = response.refused(503, "incomplete");
     assert!(refused["detail"].as_str().is_some_and(|detail| detail.contains("redis")), "{refused}");
-    // For some seconds after a restart, delayed rows could still reach the store, so the invalidation has to be
-    // retried.
+    // Retry, because a restarted node fails invalidations for some seconds, while writes from before the restart could
+    // still reach the backend.
     wait::until("memory alone to do it", async || {
         let response = api.post("/api/cache/invalidate", &json!({"pattern": "other", "backend": "memory"})).await;
         (response.status == 200).then_some(())

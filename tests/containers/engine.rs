@@ -14,7 +14,7 @@ use tokio::sync::{Mutex, MutexGuard};
 
 use crate::gateway;
 
-/// The base image and, below, the load balancer's image. `deploy/base` builds both.
+/// The name of the base image. `deploy/base` builds it and the load balancer's image, [`BALANCER`].
 pub(crate) const BASE: &str = "ringhold-base:local";
 pub(crate) const BALANCER: &str = "ringhold-haproxy:local";
 /// The name and tag of the image under test, which contains this build's binary.
@@ -87,7 +87,8 @@ pub(crate) fn run(command: &mut Command) -> String {
     stdout.into_owned()
 }
 
-/// Builds a command that talks to the container engine directly. The gateway supports only plain HTTP requests.
+/// Builds a command with the original `DOCKER_HOST`, so that it talks to the container engine directly. The proxy in
+/// `gateway.rs`, which `testcontainers` uses, supports only plain HTTP requests.
 pub(crate) fn program(name: &str) -> Command {
     static HOST: OnceLock<Option<OsString>> = OnceLock::new();
     let mut command = Command::new(name);
@@ -103,7 +104,7 @@ pub(crate) fn docker(arguments: &[&str]) -> String {
     run(program("docker").args(arguments))
 }
 
-/// Starts the gateway and points `testcontainers` at it through `DOCKER_HOST`.
+/// Starts the proxy to the container engine (`gateway.rs`), and points `testcontainers` at it through `DOCKER_HOST`.
 fn open_gateway() {
     let host = docker(&["context", "inspect", "--format", "{{.Endpoints.docker.Host}}"]);
     let socket =

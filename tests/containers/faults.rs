@@ -77,7 +77,8 @@ async fn containers_that_are_killed_paused_and_cut_off_lose_nothing_and_show_not
     for number in cut {
         cluster.nodes[number].disconnect().await;
     }
-    // A node without a majority rejects writes, whichever replicas it has.
+    // The remaining node cannot reach a Raft majority, so it must reject writes even for ranges that it has replicas
+    // of.
     let api = cluster.api().await;
     wait::until("the last node to refuse", async || {
         (!Cluster::takes_writes(&api, "during-the-cut").await).then_some(())

@@ -13,7 +13,7 @@ use crate::cgroup::Cgroup;
 const MIB: u64 = 1 << 20;
 /// The environment variable that overrides the number of cores that a process detects.
 pub(crate) const CORES: &str = "RINGHOLD_TEST_CORES";
-/// The size of the values in one batch request, at which the batch is sent.
+/// A batch request is sent once its values add up to this many bytes.
 const REQUEST_BYTES: usize = 256 * 1024;
 const ITEMS_MAX: usize = 100;
 

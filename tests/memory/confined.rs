@@ -29,7 +29,7 @@ async fn nor_is_one_that_sees_many_cores() {
 async fn stays_inside(limit: u64, max_memory: u64, cores: usize, times: u64) {
     let cgroup = Cgroup::make("ringhold-memory", limit).expect("a memory cgroup can be made");
     let mut churn = Churn::start_in(&cgroup, cores, max_memory).await;
-    // 32 router workers are enough, because a node never has that many workers.
+    // The router's workers only have to keep all of the node's workers busy, and a node has fewer than 32.
     churn.spread(cores.min(32)).await;
     churn.run(times).await;
     println!(

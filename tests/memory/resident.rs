@@ -12,7 +12,8 @@ const FIXED: u64 = if cfg!(debug_assertions) { 40 * MIB } else { 64 * MIB };
 
 /// The limits for the median and the worst resident memory, in percent of the reported usage.
 const EXACT: (u64, u64) = (115, 125);
-/// The same limits for policies that evict items scattered among surviving ones, which frees fewer pages.
+/// The limits for the median and the worst resident memory, in percent of the reported usage, under eviction policies
+/// that leave surviving items scattered over the pages, so that fewer pages are freed.
 const SCATTERED: (u64, u64) = (130, 140);
 
 #[tokio::test]

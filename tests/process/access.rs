@@ -12,7 +12,7 @@ use crate::dev::Dev;
 /// The bootstrap API key. Like the constants below, it is a unique text that the test can search for.
 const FIRST_KEY: &str = "canary-of-the-first-key";
 const JWT_SECRET: &str = "canary-of-the-secret-that-signs-tokens";
-/// An invalid credential and, below, the value of an item.
+/// An invalid API key, which must not appear in any log or data file.
 const GUESS: &str = "rh_0123456789abcdef_canary-of-a-guess";
 const VALUE: &str = "canary-of-a-value";
 

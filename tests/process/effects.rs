@@ -150,7 +150,8 @@ async fn memory(api: &Api, config: &Value) -> Value {
     json!([config["max_memory"], stats["max_memory"], used > 2_000])
 }
 
-/// For each request limit, returns the responses to a request exactly at the changed limit and to one just above it.
+/// For each limit on requests (key size, TTL and so on), sends one request exactly at the test's non-default limit and
+/// one just above it. Returns the responses.
 async fn limits(api: &Api) -> Vec<(&'static str, Value)> {
     let set = async |body: Value| api.post("/api/cache/set", &body).await;
     let key = async |bytes: usize| set(json!({"key": "k".repeat(bytes), "value": 1})).await;
@@ -291,7 +292,8 @@ async fn records(node: &Api) -> u64 {
     line.expect("the node tells it").parse().expect("a number")
 }
 
-/// The request timeout of the next test. Both it and `ANSWERED_MAX` are below the default of 5 seconds.
+/// The request timeout of the next test. It and `ANSWERED_MAX` are below the default of 5 seconds, so the test fails if
+/// the setting is ignored.
 const TIMEOUT_MS: &str = "400";
 const TIMEOUT: Duration = Duration::from_millis(400);
 const ANSWERED_MAX: Duration = Duration::from_secs(4);

@@ -63,7 +63,8 @@ async fn a_list_of_a_caller_that_has_gone_costs_no_processor_time() {
     let start = ticks(node);
     let gone = join_all((0..CALLERS).map(|n| timeout(Duration::from_millis(20), list(&api, n)))).await;
     assert!(gone.iter().filter(|response| response.is_err()).count() > CALLERS / 2, "they do not wait");
-    // Any work for the disconnected callers is done before this listing ends.
+    // This listing ends only after any work for the disconnected callers, so the CPU time measured below includes that
+    // work.
     assert_eq!(list(&api, CALLERS + 1).await, 200);
     let all = ticks(node) - start;
     assert!(all < 10 * one.max(1), "{CALLERS} callers that had gone, and one that waited: {all}; one alone: {one}");

@@ -22,7 +22,7 @@ use crate::dev::Dev;
 
 /// The number of slow connections that are open at once.
 const CROWD: usize = 5_000;
-/// The number of rounds with the disturbing clients, and also of those without them.
+/// The number of rounds that are measured with the slow or greedy clients running. As many are measured without them.
 const ROUNDS: usize = 5;
 /// The duration of each round.
 const ROUND: Duration = Duration::from_secs(4);
@@ -209,7 +209,8 @@ async fn dawdle(mut stream: TcpStream, kind: Kind) -> (Kind, Duration) {
     let _ = stream.write_all(begin.as_bytes()).await;
     if matches!(kind, Kind::Deaf) {
         let _ = stream.write_all(&bare("GET", "/api/cache/get/large")).await;
-        // Writing to a closed connection causes a reset, which the next write reports.
+        // This client must not read, so it detects the server's close by writing: the first write after the close
+        // causes a TCP reset, and the next one fails.
         while !matches!(stream.try_write(b" "), Err(error) if error.kind() != ErrorKind::WouldBlock) {
             tokio::time::sleep(Duration::from_millis(500)).await;
         }

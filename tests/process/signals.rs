@@ -36,7 +36,8 @@ async fn a_request_whose_body_comes_slowly_is_answered_while_the_process_drains(
 async fn an_export_that_is_being_read_comes_to_its_end_while_the_process_drains() {
     let mut dev = Dev::start(&[]).await;
     let api = dev.api();
-    // The export must be larger than the socket buffers between the server and the reader.
+    // The export must be larger than the socket buffers, so that the server is still sending it when the signal
+    // arrives.
     let value = "x".repeat(1_000_000);
     for n in 0..40 {
         api.set(&format!("k{n}"), value.as_str().into()).await;

@@ -116,7 +116,8 @@ async fn every_panel_has_data_and_every_alert_fires_on_its_fault() {
 
     let node = fleet.members[0].health;
     assert_eq!(prometheus.fallen("ringhold_", node).await, BTreeSet::new(), "this node has run all the time");
-    // A node that restarts alone knows less about the cluster than before, but its cluster counters must not decrease.
+    // A node that restarts without its peers has an incomplete view of the cluster. Its `ringhold_cluster_*` counters
+    // must still not decrease.
     fleet.kill(&[0, 1, 2]);
     fleet.start_nodes(&[0]);
     let is_alone = format!(r#"ringhold_node_ready{{instance="{node}"}} == 0"#);
@@ -207,7 +208,7 @@ impl Prometheus {
                 {"job_name": "ringhold-router", "static_configs": [{"targets": routers}]},
             ],
         });
-        // JSON is valid YAML.
+        // Prometheus expects YAML, but JSON is valid YAML and can be written as it is.
         std::fs::write(folder.join("prometheus.yml"), config.to_string()).expect("the file can be written");
         let address = free_address();
         let log = std::fs::File::create(folder.join("log")).expect("the file can be made");
@@ -247,7 +248,7 @@ impl Prometheus {
         self.wait_for(traffic, &query, |found| !found.is_empty()).await;
     }
 
-    /// Returns the counters of an instance whose name begins with `start` and that have ever decreased.
+    /// Returns the counters of `instance` that have ever decreased, among those whose names begin with `start`.
     async fn fallen(&self, start: &str, instance: SocketAddr) -> BTreeSet<String> {
         let known = self.api.get("/api/v1/label/__name__/values").await.ok();
         let known = known["data"].as_array().expect("a list of names").iter().filter_map(Value::as_str);

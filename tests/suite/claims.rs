@@ -109,8 +109,8 @@ async fn what_was_removed_meanwhile_does_not_come_back() {
         }
         assert_eq!(set(&api, "a:1", &token).await, 409, "{change}");
         if change == "tag" {
-            // Invalidating a tag rejects only values that carry the tag, so the token can still store an untagged
-            // value.
+            // Invalidating a tag makes the claim's token invalid only for values with that tag, so it can still store
+            // an untagged value.
             let body = json!({"key": "a:1", "value": 1, "if_version": token});
             api.post("/api/cache/set", &body).await.ok();
         }

@@ -157,7 +157,8 @@ async fn a_get_with_the_version_it_has_is_304_without_a_body() {
 async fn the_tag_of_a_read_is_weak_and_guards_a_write_all_the_same() {
     let api = shared::api();
     let written = version(&api.set("k", json!(1)).await);
-    // The ETag stays strong while routers of the previous release may still be running.
+    // Wait until reads return a weak ETag. A new cluster returns strong ones until it has reached this release's
+    // feature level, because routers of the previous release may still be running.
     let read = wait::until("the feature level of this release", async || {
         let read = api.get("/api/cache/get/k?consistency=strict").await;
         read.header("etag").is_some_and(|tag| tag.starts_with("W/")).then_some(read)

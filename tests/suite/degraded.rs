@@ -157,8 +157,8 @@ async fn removals_are_503_until_every_range_did_it_and_a_whole_clear_holds_for_w
     let answer = api.post("/api/cache/clear?pattern=k1*", &Value::Null).await;
     let body = answer.refused(503, "incomplete");
     assert_eq!((&body["deleted_count"], answer.header("x-cache-coverage")), (&json!(starting("k1")), Some("2/3")));
-    // A clear without a pattern is a Raft log entry, which the stopped node applies before it serves again. The count
-    // cannot include that node's items.
+    // A clear without a pattern is a Raft log entry, so it also takes effect on the stopped node when that returns. The
+    // response is still `incomplete`, because `deleted_count` lacks that node's items.
     let answer = api.post("/api/cache/clear", &Value::Null).await;
     let body = answer.refused(503, "incomplete");
     assert_eq!(

@@ -40,7 +40,7 @@ async fn a_token_for_another_audience_opens_nothing_and_the_refusal_names_the_se
         (json!({"aud": "billing"}), false, false),
     ] {
         for (cluster, is_taken) in [(&named, by_name), (&nameless, by_none)] {
-            // The second request hits the router's token cache.
+            // Send the request twice, so that the second one tests the router's cache of verified tokens.
             for _ in 0..2 {
                 let response = cluster.api().with_key(token(claims.clone())).get("/api/cache/keys").await;
                 if is_taken {

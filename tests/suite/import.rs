@@ -169,8 +169,8 @@ async fn what_expired_since_the_export_stays_away() {
     let ttl = api.get("/api/cache/get/long").await.ok()["cache_item"]["ttl"].as_u64();
     assert!(ttl.is_some_and(|ttl| ttl < 200_000_000), "{ttl:?}");
 
-    // An export from the first release has its timestamp either before its items or in its last line, which a client
-    // may send first.
+    // TTLs in an export from the first release count from its `exported_at`. Test both places for that field: before
+    // the items of a JSON document, and in an NDJSON summary line, which a client may move to the front.
     let document = r#"{"exported_at": "2020-01-01T00:00:00Z", "data": {"old": {"value": 1, "ttl": 60}}}"#;
     assert_eq!(import(&api, document).await.ok()["expired_count"], 1);
     let end = r#"{"success":true,"exported_at":"2020-01-01T00:00:00Z","total_items":1,"coverage":{}}"#;

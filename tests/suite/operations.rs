@@ -68,7 +68,7 @@ async fn settings_are_changed_one_by_one_and_shown() {
         let settings = node.handle().state().settings.clone();
         assert_eq!((settings.rehome_after_s, settings.moves_paused), (5, true), "every node acts by it");
     }
-    // The value is valid on its own, but with the current replication factor it would make every write fail.
+    // A `min_in_sync` of 3 is valid on its own, but exceeds the current replication factor, so every write would fail.
     let response = api.patch("/api/cluster/settings", &json!({"min_in_sync": 3})).await;
     assert!(response.refused(409, "conflict")["detail"].as_str().is_some_and(|text| text.contains("min_in_sync 3")));
     assert_eq!(status(&api).await["settings"], expected, "a refusal changes nothing");

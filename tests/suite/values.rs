@@ -88,7 +88,7 @@ async fn a_value_of_the_largest_size_is_kept_and_one_more_byte_is_413() {
     response.refused(413, "too_large");
     assert!(response.text.contains("CACHE_MAX_VALUE_SIZE"), "{}", response.text);
     assert_eq!(api.value("big").await, Some(json!(text)));
-    // Insignificant whitespace does not count.
+    // Whitespace around a JSON value does not count towards the value's size limit.
     let spaced = format!("{{\"key\":\"big\",\"value\":{}\"{text}\"}}", " ".repeat(1_000));
     api.post_raw("/api/cache/set", spaced).await.ok();
 }

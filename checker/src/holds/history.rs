@@ -70,7 +70,8 @@ enum Status {
 #[derive(Clone, Copy, Debug, Default, Hash)]
 struct Operation {
     status: Status,
-    /// One bit for each operation that had ended, with a known outcome, when this one began.
+    /// The bit set of the operations that had ended with a known outcome when this one began. A valid order must place
+    /// them before this one.
     after: u8,
     /// The values that the operation read.
     seen: Values,

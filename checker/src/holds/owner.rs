@@ -13,7 +13,7 @@ use super::{
 };
 
 impl Owner {
-    /// Returns the value that writes are evaluated on.
+    /// Returns the key's newest value, including uncommitted effects. A new write builds on this value.
     pub(super) fn newest(&self) -> Value {
         self.tail.last().map_or(self.committed, |effect| effect.value)
     }
@@ -71,7 +71,7 @@ impl State {
         owner.write(INVALIDATOR, ABSENT);
     }
 
-    /// Handles a request. Unless `is_awaited`, its response is lost.
+    /// Handles a router's request at the key's primary. If `is_awaited` is false, the response is lost.
     pub(super) fn receive(&mut self, model: &Model, Request { key, body }: Request, is_awaited: bool) {
         let response = match body {
             Body::Acquire { id, waits } => self.acquire(model, key, id, waits, is_awaited),
@@ -125,12 +125,13 @@ impl State {
             Some(hold) if model.has(Mutation::InvalidationSparesNewItems) => hold.base != newest,
             Some(hold) => hold.base != newest || hold.is_invalidated,
             None if model.has(Mutation::CommitWithoutHold) => false,
-            // The hold is gone. A duplicate of a read-only commit also ends up here, because such a commit stores no
-            // result.
+            // The hold no longer exists, so report it as lost. A duplicate of a read-only commit gets this response
+            // too, because the original ended the hold and stored no result to repeat.
             None => return Some(Slot::Lost),
         };
         let Some(staged) = value else { return Some(Slot::Committed { has_written: false }) };
-        // If the record was removed under the hold, the commit is ordered before the removal and stores nothing.
+        // If the record was removed while the key was held, treat the commit as if it came before the removal: its
+        // effect leaves the key's current value unchanged.
         let value = if !is_removed || model.has(Mutation::CommitWithoutVersionCheck) { staged } else { newest };
         owner.tail.push(Effect { value, client, attempt, is_awaited });
         None

@@ -55,7 +55,7 @@ impl Model {
 pub(super) struct State {
     pub(super) owners: [Owner; KEYS],
     pub(super) routers: [Router; TRANSACTIONS],
-    /// The requests in flight. They are sorted, because they may arrive in any order.
+    /// The requests in flight. Their order has no meaning, so they are kept sorted to make equivalent states equal.
     pub(super) network: Vec<Request>,
     pub(super) handover: Handover,
     pub(super) history: History,
@@ -101,8 +101,8 @@ pub(super) struct Owner {
     pub(super) committed: Value,
     /// The effects that are not acknowledged yet, oldest first.
     pub(super) tail: Vec<Effect>,
-    /// For each transaction, the attempt whose effect is committed. This models the replicated results with which
-    /// retries are deduplicated.
+    /// For each transaction, the attempt whose effect on this key is committed. A primary uses it to recognise a
+    /// retried commit, as a real one does with the replicated results of operations.
     pub(super) results: [Option<u8>; TRANSACTIONS],
     pub(super) hold: Option<Hold>,
     pub(super) queue: Vec<AcquireId>,
@@ -121,7 +121,7 @@ pub(super) struct Owner {
 pub(super) enum Removal {
     #[default]
     NotBegun,
-    /// No hold is granted while the key has a value.
+    /// The invalidation has raised its fence, so no hold is granted while the key has a value.
     Fenced,
     Done,
 }
@@ -132,7 +132,7 @@ pub(super) struct Effect {
     /// The client and its attempt form the operation id.
     pub(super) client: Client,
     pub(super) attempt: u8,
-    /// False if the response will be lost.
+    /// Whether the response that is sent once this effect commits will reach the router. If false, it is lost.
     pub(super) is_awaited: bool,
 }
 
@@ -187,7 +187,7 @@ pub(super) struct Commit {
     pub(super) client: Client,
     pub(super) attempt: u8,
     pub(super) ticket: Ticket,
-    /// `None` for a key that the transaction only reads.
+    /// The value to write, or `None` for a key that the transaction only reads.
     pub(super) value: Option<Value>,
 }
 

@@ -77,8 +77,8 @@ impl State {
     }
 
     fn client_steps(&self, model: &Model, steps: &mut Vec<Step>) {
-        // A real router pauses before it retries. Retries that a closed range or a fence would reject again are left
-        // out, because their number is unbounded.
+        // Do not retry a transaction while a handover or a fence blocks new holds. It could be rejected and retried any
+        // number of times, which would make the state space infinite.
         let is_closed = self.owners.iter().any(|owner| owner.is_closed || owner.is_fenced());
         for (client, router) in self.routers.iter().enumerate().take(model.scenario.transactions.len()) {
             if router.phase == Phase::Idle && (router.attempt == 0 || !is_closed) {

@@ -90,7 +90,8 @@ fn commit_next(state: &mut State, id: NodeId) -> Result<(), Violation> {
     let node = state.node_mut(id);
     let next = node.committed.next();
     let Some(effect) = node.tail.first().copied().filter(|effect| effect.version.position == next) else {
-        // This happens only under a mutation, which has dropped an uncommitted effect from the tail.
+        // The next effect is missing from the tail, which only a mutation (a deliberate bug) can cause. Advance the
+        // commit position past it.
         node.committed = next;
         return Ok(());
     };

@@ -156,8 +156,9 @@ fn add_to_ack_set(state: &mut State, model: &Model, primary: NodeId, feed: Fill)
     }
 }
 
-/// Proposes the replica's promotion once two conditions hold. The replica has every committed effect. And all effects
-/// from before the fill are committed, because the replica got them in chunks and would serve them as if they were.
+/// Proposes the filled replica's promotion once it has every committed effect, and all effects from before the fill are
+/// committed. The second condition is needed because chunks can contain uncommitted writes, which the replica would
+/// serve as if they were committed.
 pub(super) fn propose_promotion(state: &mut State, model: &Model, primary: NodeId) {
     let node = state.node_mut(primary);
     let role = &mut node.primary;

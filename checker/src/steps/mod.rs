@@ -82,8 +82,8 @@ pub fn successors(state: &State, model: &Model, found: &mut Vec<(Step, Outcome)>
     rest_step(&mut all);
 }
 
-/// Checks for a dead end (rule L9). If nothing can happen except restarts of crashed nodes, some node must serve the
-/// data that the running members have.
+/// Reports a violation if the range is stuck (rule L9): the only possible steps are restarts of crashed nodes, and no
+/// node serves a key although an in-sync member is running.
 fn rest_step(all: &mut Successors<'_>) {
     let is_at_rest = all.found.iter().all(|(step, _)| matches!(step, Step::StartNode { .. }));
     let is_judged = is_at_rest && all.model.keeps_members();

@@ -70,11 +70,12 @@ pub(super) fn bench(cli: &Cli<'_>) {
         let figure = |name: &str| result[name].as_f64().expect("a number");
         let per_request =
             if result["request"].as_str().is_some_and(|name| name.ends_with("batch")) { 10.0 } else { 1.0 };
-        // The benchmark ran for one second, plus the time of its last request.
+        // Compute a lower bound for the throughput. The benchmark ran for one second plus its last request, and another
+        // half second is allowed as a margin.
         let least = figure("requests") * per_request / (1.5 + figure("max_us") / 1e6);
         assert!(figure("items_per_second") >= least.floor(), "{told}");
-        // Four callers were busy for a second each, so the requests took about four seconds in total. That total cannot
-        // exceed the number of requests times the maximum latency.
+        // Check that the maximum latency is plausible. Four callers were busy for a second each, so the latencies add
+        // up to about four seconds, and the maximum times the number of requests must be at least that sum.
         assert!(figure("max_us") * figure("requests") > 3_900_000.0, "{told}");
         assert!(
             figure("p50_us") > 0.0 && figure("p50_us") <= figure("p99_us") && figure("p99_us") <= figure("max_us"),

@@ -30,7 +30,7 @@ async fn a_token_opens_what_its_claims_say() {
         api.send(request).await
     };
     let good = token(JWT_SECRET, &claims);
-    // The second request hits the router's token cache.
+    // Send the request twice, so that the second one tests the router's cache of verified tokens.
     for _ in 0..2 {
         assert_eq!(bearer("/api/cache/get/user:1", &good).await.ok()["found"], true);
     }

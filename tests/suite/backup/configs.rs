@@ -47,8 +47,8 @@ async fn evictions_in_a_namespace_that_the_backup_lacks_fail_the_restore() {
     fill(&source.api(), 200).await;
     shell.run(&source.api(), "backup all", 0).await;
 
-    // The restore will evict the oldest items. Its estimate of the room needed cannot foresee that, because it cannot
-    // know that the keys in `default` differ from the backup's.
+    // Make the restore overflow the cache and evict items. Its check for room passes, because it cannot know that the
+    // keys already in `default` will be kept in addition to the backup's instead of overlapping with them.
     let api = target.api();
     fill(&api.in_namespace("other"), 200).await;
     let own: Vec<Value> = (0..150).map(|number| json!({"key": format!("own{number}"), "value": 1})).collect();

@@ -27,7 +27,8 @@ async fn both_commands_outlast_the_death_of_the_leader() {
     let (mut source, mut target, shell) = (Cluster::start().await, Cluster::start().await, Shell::new());
     source.settled().await;
     fill(&source.api(), ITEMS).await;
-    // The first export is also cut off after a block has been written. The retry must not write that block again.
+    // Besides killing the leader, cut off the first export response after the backup has written one block of items.
+    // The retried export must not write that block again.
     let hold = Hold { then: Then::CutResponse, ..EXPORT };
     for (cluster, line, hold) in [(&mut source, "backup all", hold), (&mut target, "restore all", SECOND_IMPORT)] {
         cluster.settled().await;
@@ -56,7 +57,8 @@ async fn a_backup_that_lacks_a_node_is_not_written_and_deletes_no_older_one() {
     let gate = Gate::start(&api, EXPORT).await;
     let backup = shell.start(&gate.url, "backup backups --keep 1");
     gate.reached().await;
-    // After the restart the export is complete again, but the node's ranges are empty.
+    // Restart a node while the backup waits. The export then covers all ranges, but that node's ranges have been reset
+    // to empty, so the backup must fail.
     cluster.nodes[victim].kill();
     cluster.restart(victim);
     wait::until("a reset", async || cluster.state().ranges.iter().any(|range| range.resets > 0).then_some(())).await;
@@ -105,7 +107,7 @@ async fn an_interrupted_restore_can_be_repeated() {
 async fn an_export_that_makes_progress_is_retried_beyond_the_timeout() {
     let (source, shell) = (Cluster::start_with(one_node()).await, Shell::new());
     fill(&source.api(), ITEMS).await;
-    // The pauses between these attempts alone take longer than the timeout.
+    // Cut off the first 12 export responses. The pauses between that many retries add up to more than `--timeout 5`.
     let gate = Gate::start(&source.api(), Hold { numbers: (1, 12), then: Then::CutResponse, ..EXPORT }).await;
     gate.open();
     assert_says(&finish(shell.start(&gate.url, "backup all --timeout 5"), 0).await, &["Saved 2500 items"]);

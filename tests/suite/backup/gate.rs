@@ -32,9 +32,10 @@ pub(super) enum Then {
     Forward,
     /// Forwards the request and drops the last lines of its response.
     CutResponse,
-    /// Forwards an export request and removes the fields that release `1168c6a` does not write.
+    /// Forwards an export request, and removes from the response the fields that the first release (`1168c6a`) does not
+    /// write.
     AsFirstRelease,
-    /// Responds with 429, because a real rate limit's window would make the test take a minute.
+    /// Responds with 429 to simulate a rate limit. Waiting for a real limit's window would make the test take a minute.
     RateLimit,
 }
 

@@ -143,7 +143,8 @@ async fn the_items_are_saved_when_the_terminal_closes() {
     let api = Api::new(format!("http://{address}")).with_key(KEY);
     until_serving(&api).await;
     api.set("k", json!(1)).await;
-    // A closing session sends both signals, and the shell repeats SIGHUP.
+    // Simulate the end of a login session, which sends SIGHUP and SIGTERM, after which the shell sends SIGHUP again.
+    // The repeated signals must not abort the graceful shutdown.
     for signal in [Signal::HUP, Signal::TERM, Signal::HUP] {
         dev.signal(signal);
     }

@@ -33,7 +33,8 @@ async fn a_damaged_backup_and_a_cluster_with_items_are_refused() {
     set_quota(&source.api(), "shop", json!({"max_items": 5})).await;
     shell.run(&source.api(), "backup good", 0).await;
 
-    // Both kinds of damage are in the last block, after two intact blocks of items.
+    // Make a truncated and a corrupted copy of the backup. The damage is in the last block, so the restore must notice
+    // it before it imports the two intact blocks of items.
     let mut bytes = fs::read(shell.path("good")).unwrap();
     fs::write(shell.path("cut"), &bytes[..bytes.len() - 1]).unwrap();
     *bytes.iter_mut().nth_back(40).unwrap() ^= 1;

@@ -40,7 +40,8 @@ async fn a_value_that_is_written_back_with_keep_kind_stays_what_it_was() {
         }
         stock.check().await;
     }
-    // Despite `keep_kind`, a value of another JSON type replaces raw bytes, and the new TTL applies.
+    // `keep_kind` cannot keep an item as raw bytes when the new value is a JSON array. The array replaces the bytes,
+    // and the new TTL applies.
     let replacement = json!({"key": "Redis:raw-digits", "value": [1], "ttl": 0});
     let stored = stock.clients.api.post("/api/cache/set?keep_kind=true", &replacement).await.ok();
     assert_eq!(stored["ttl"], json!(null));

@@ -42,7 +42,8 @@ async fn a_replica_is_trusted_only_while_it_follows_its_primary() {
     call::<()>(&mut source, documented_user());
     let overflow = format!("SET k0 {}; ", "v".repeat(20_000)).repeat(4);
 
-    // Writes that overflow the replication backlog do not make the replica an unreliable source.
+    // Overflow the primary's replication backlog during each `SCAN`. The replica stays in sync, so migrating from it
+    // must still succeed.
     let (mut writer, writes) = (connect(primary.address), format!("{overflow} WAIT 1 0"));
     let busy = relay::start(at, move |command, _| {
         if command.starts_with("SCAN") {

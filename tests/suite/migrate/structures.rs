@@ -26,7 +26,8 @@ async fn a_list_in_use_arrives_as_it_was_at_one_moment_or_is_named() {
     for key in ["history", "capped", "log"] {
         push(&mut source, key, numbers());
     }
-    // This list's neighbouring elements are equal, so comparing pages cannot show that it has shifted.
+    // This list consists of long runs of equal elements, so `migrate` cannot tell from comparing pages that a push has
+    // shifted it during the copy.
     push(&mut source, "runs", (0..2_500).map(|number| (number / 1_250).to_string()));
     push(&mut source, "huge", (0..100).map(|number| format!("{number}{}", "x".repeat(100_000))));
     let mut has_shifted_runs = false;

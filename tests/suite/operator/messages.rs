@@ -25,7 +25,8 @@ async fn a_seed_that_is_missing_or_has_another_list_is_named() {
     order.sort_by_key(|number| &addresses[*number]);
     let [first, second, missing] = order;
     fleet.start_nodes(&[first, second]);
-    // The router learns of the missing seed only through a node.
+    // Give the router only one node's address, so that it can learn of the seed that is not running only from that
+    // node.
     let port = free_address().port().to_string();
     let _router = Process::start("router", fleet.folder(), &["router", "--port", &port, "--nodes", &addresses[first]]);
     let url = format!("http://127.0.0.1:{port}");

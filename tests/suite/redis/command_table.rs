@@ -42,7 +42,8 @@ fn is_without_data(name: &str) -> bool {
     WITHOUT_DATA.split_whitespace().any(|listed| listed == name)
 }
 
-/// Stores one key of each type. Only the content depends on `secret`.
+/// Stores one key of each type, with `secret` as its content. The keys' names and types are the same for every
+/// `secret`.
 async fn fill(root: &mut Client, secret: u32) {
     let commands = format!(
         "DEL text hash set sorted list\nRPUSH list {secret}\nSET text {secret}\nHSET hash field {secret}\nSADD set {secret}\nZADD sorted {secret} {secret}"
@@ -114,7 +115,7 @@ async fn every_command_counts_against_the_rate_limit() {
         let mut client = Client::logged_in(&cluster, &key).await;
         let mut reply = client.call(call).await;
         if call == "multi" {
-            // A transaction is counted when it is executed.
+            // A transaction counts against the rate limit only at `EXEC`, so that is where the rejection appears.
             reply = client.call("EXEC").await;
         }
         assert!(reply.contains("may make 1 requests"), "{call}: {reply}");

@@ -165,8 +165,8 @@ async fn a_transaction_of_more_than_a_thousand_keys_is_applied() {
     assert_eq!(client.pipeline("GET wide:1199\nSCARD wide:index").await, ["1199", "1200"]);
 }
 
-/// The primary declines a reply above 4 MiB, so the router runs the command, and later commands in the pipeline must
-/// wait for it.
+/// A primary does not run a command whose reply would exceed 4 MiB, so the router runs it instead. Later commands in
+/// the pipeline must still wait for it.
 #[tokio::test]
 async fn a_command_that_is_too_large_for_its_owner_keeps_its_place_and_is_atomic() {
     let mut client = client(0).await;

@@ -81,7 +81,7 @@ async fn a_tenant_may_use_every_connection_slot_until_others_need_their_share() 
     for namespace in ["greedy", "greedy", "calm"] {
         keys.push(made(&admin(&cluster), tenant(namespace)).await.1);
     }
-    // Connections that are blocked on a lock do not count as idle.
+    // Fill every connection slot with a client that is blocked in `BLPOP`. Such connections cannot be closed as idle.
     let mut held = Vec::new();
     for _ in 0..SLOTS {
         let mut client = Client::logged_in(&cluster, &keys[0]).await;
@@ -89,7 +89,7 @@ async fn a_tenant_may_use_every_connection_slot_until_others_need_their_share() 
         client.send("BLPOP lock-signal:job 600").await;
         held.push(client);
     }
-    // More connections of the same tenant queue up ahead of the other tenants.
+    // Open more connections of the greedy tenant, which wait for a slot ahead of the other clients' connections.
     for _ in 0..SLOTS {
         let mut client = Client::connect(cluster.redis_addresses()[0]).await;
         client.send(&format!("AUTH {}\nBLPOP lock-signal:job 600", keys[0])).await;

@@ -52,7 +52,7 @@ async fn a_transaction_that_cannot_fit_evicts_nothing_and_invites_no_retry() {
     assert_eq!(rewrites, format!("[{}]", ["OK"; TOO_MANY].join(" ")));
     assert_eq!(client.call("STRLEN new:9").await, VALUE_BYTES.to_string());
 
-    // The size of these values is not known before the commands run.
+    // A transaction that is too large must also be rejected if its size shows only when it runs, as with `SETRANGE`.
     let grown = exec(&mut client, (0..TOO_MANY).map(|at| format!("SETRANGE new:{at} {VALUE_BYTES} x"))).await;
     assert!(grown.starts_with("-ERR the transaction"), "{grown}");
 }

@@ -69,7 +69,8 @@ async fn an_operations_quota_admits_or_refuses_a_transaction_as_a_whole() {
     let api = admin(&cluster);
     let quota = api.request(Method::PUT, "/api/namespaces/default/quota");
     api.send(quota.json(&json!({"max_operations_per_second": 3}))).await.ok();
-    // `APPEND` counts as two operations, which `EXEC` cannot know in advance.
+    // `APPEND` counts as two operations, which `EXEC` cannot know in advance. The quota must still admit or reject the
+    // transaction as a whole.
     let transaction = "MULTI\nINCR k\nAPPEND log x\nEXEC";
     let mut admitted = 0;
     while admitted < 2 {

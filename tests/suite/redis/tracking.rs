@@ -36,7 +36,8 @@ async fn pair(database: u8, options: &str) -> (Client, Client) {
 async fn invalidations(reader: &mut Client, writer: &mut Client, count: usize) -> Vec<String> {
     let mut keys = Vec::new();
     loop {
-        // A flush discards the invalidations that have not been sent yet.
+        // Flush only after the expected invalidations have arrived, because a flush discards those that are not sent
+        // yet.
         if keys.len() == count {
             assert_eq!(writer.call("FLUSHDB").await, "OK");
         }

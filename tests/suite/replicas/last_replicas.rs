@@ -38,8 +38,8 @@ async fn two_of_three_nodes_that_stop_together_lose_nothing() {
     stop_and_restart(filled(3, 2).await, &[0, 1], 2).await;
 }
 
-/// Raft loses its majority when the first of the two nodes exits, so that node has to wait for the other one's
-/// handover.
+/// Only three of the five nodes run, so Raft loses its majority as soon as one of the two stopping nodes exits. Neither
+/// may therefore exit before the other has handed over its ranges.
 #[tokio::test]
 async fn two_of_five_nodes_that_stop_while_two_are_down_lose_nothing() {
     let mut cluster = filled(5, 3).await;

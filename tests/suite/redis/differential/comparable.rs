@@ -18,7 +18,8 @@ pub fn is_comparable(command: &Command) -> bool {
         && !is_extended_later(command)
 }
 
-/// Returns whether any expiry in the command is immediate, long after the test, or invalid.
+/// Returns whether every expiry in the command is immediate, long after the test, or invalid, so that the outcome does
+/// not depend on timing.
 fn has_safe_expiry(command: &Command) -> bool {
     (2..command.0.len()).all(|position| {
         let unit = match (&command.name()[..], position) {
@@ -70,7 +71,8 @@ fn has_plain_cursor(command: &Command) -> bool {
     !command.is("SCAN HSCAN SSCAN ZSCAN") || cursor.starts_with(|first: char| first.is_ascii_alphanumeric())
 }
 
-/// Returns whether the command uses the third argument that `ZRANK` got in Redis 7.2. The recorded cases cover that.
+/// Returns whether the command uses the third argument that `ZRANK` got in Redis 7.2, which Redis 7.0 would reject. The
+/// cases in `recorded/` test that argument instead.
 fn is_extended_later(command: &Command) -> bool {
     command.is("ZRANK ZREVRANK") && command.0.len() > 3
 }

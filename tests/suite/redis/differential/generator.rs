@@ -24,7 +24,7 @@ pub fn sequence(seed: u64, is_available: &dyn Fn(&str, &str) -> bool) -> Vec<Ste
     let mut random = StdRng::seed_from_u64(seed);
     let types: Vec<&str> =
         TYPES.into_iter().filter(|name| is_available(name, family(name).templates[0].name)).collect();
-    // Types with more templates get more sequences.
+    // Weight each data type by its number of command templates, so that types with more commands are tested more often.
     let mut choose = || *types.choose_weighted(&mut random, |name| family(name).templates.len()).expect("a type");
     let focus = [choose(), choose()];
     let mut generator = Generator { random, is_available, keys: Keys { types, focus, pinned: None }, ttls: 0 };

@@ -34,9 +34,11 @@ pub struct Transcript {
 /// How far the expiry times of the two servers can be apart.
 #[derive(Clone, Copy, Default)]
 pub struct Slack {
-    /// The slack for a key with a relative TTL, which is the time that both servers took to play the sequence.
+    /// The allowed difference for a key with a relative TTL. It is the time that both servers took to play the
+    /// sequence.
     pub relative: Duration,
-    /// The slack for a key with an absolute expiry time, which is usually zero.
+    /// The allowed difference for a key with an absolute expiry time. It is zero, unless the sequence copies or renames
+    /// a key at the previous feature level. That delays the key's expiry slightly, so `relative` is allowed.
     pub absolute: Duration,
 }
 
@@ -146,8 +148,8 @@ fn listing(kind: &[u8], key: &[u8]) -> Command {
 /// `SPOP` is also followed by a listing of the remaining members, and by a `DEL` that makes both servers equal again. A
 /// command with a lexicographic range is preceded by a listing too, which shows whether all scores are equal.
 fn with_listings(step: &Step) -> Step {
-    // These commands may write the value that is already stored, which a cluster's `WATCH` does not notice. The
-    // listings show whether they did.
+    // List the key's content before and after a write that may store the value that is already there. A cluster's
+    // `WATCH` does not notice such a write, unlike that of Redis, so the comparison must know whether it happened.
     if let [write] = &step.commands[..]
         && let Some(key) = write.0.get(1)
         && let Some(kind) = rewritten_type(write)

@@ -156,7 +156,8 @@ async fn python_redis_lock_works_with_a_key_that_opens_only_the_locks() {
     assert_eq!(holder.call(&format!("{unlock} lock:a lock-signal:a me 1000")).await, "0");
     assert_eq!(waiter.reply().await, "[lock-signal:a 1]");
 
-    // The API key still has no direct access to the signal list.
+    // Apart from releasing and awaiting its lock, the API key must have no access to `lock-signal:a`, the list that
+    // wakes the lock's waiters.
     let any = root.load("return redis.call('DEL', KEYS[2])").await;
     for command in [
         "LPOP lock-signal:a".to_owned(),

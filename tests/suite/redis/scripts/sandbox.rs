@@ -110,7 +110,7 @@ async fn the_stored_scripts_of_a_tenant_are_bounded_in_bytes() {
     for n in 0..30 {
         hashes.push(client.load(&format!("return {n} --{}", "x".repeat(200_000))).await);
     }
-    // A new router has no script cached.
+    // Ask a new router, whose script cache is empty, so that the reply shows which scripts the cluster has stored.
     cluster.start_router().await;
     let mut client = Client::connect(cluster.redis_addresses()[1]).await;
     client.call(&format!("AUTH {FIRST_KEY}")).await;
@@ -135,10 +135,11 @@ async fn only_a_writer_evicts_the_stored_scripts_of_a_writer() {
     for n in 0..30 {
         last = reader.load(&format!("return {n} --{}", "x".repeat(250_000))).await;
     }
-    // The reader's scripts must also leave space for the writer's next script.
+    // The scripts that the read-only client has loaded must leave room for one more script of the client that may
+    // write.
     hashes.extend([last, writer.load(&format!("return 'next' --{}", "x".repeat(250_000))).await]);
 
-    // A new router has no script cached.
+    // Ask a new router, whose script cache is empty, so that the reply shows which scripts the cluster has stored.
     cluster.start_router().await;
     let mut client = Client::connect(cluster.redis_addresses()[1]).await;
     client.call(&format!("AUTH {FIRST_KEY}")).await;
