@@ -40,8 +40,8 @@ impl Bounds {
         let is_unwanted = CancellationToken::new();
         let wanted = is_unwanted.clone().drop_guard();
         let walk = move || {
-            // The `longest` limit starts at the walk's first call of the stop check. If that first call returned true,
-            // the whole request would fail, so a preempted thread must not use up the limit before it.
+            // Start the `longest` time limit only when the walk first asks whether to stop. A walk that is stopped
+            // before it has done anything fails its request, so time spent waiting for a CPU must not count.
             let limit = OnceCell::new();
             walk(&|| {
                 let is_spent = limit.get().copied().is_some_and(Deadline::has_passed);

@@ -23,8 +23,8 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     })
 }
 
-/// Returns the position at the end of the change log. It first waits for the writes that are already in flight to
-/// commit, because they may not appear in the log.
+/// Returns the position at the end of the change log, from which a new listener starts. Writes that are already in
+/// flight may never be logged, so this first waits until they are committed and visible to reads.
 async fn end(engine: &Engine, request: &ChangesRequest, deadline: Deadline) -> Result<ChangesPage, Fault> {
     if let Some(commit) = engine.earlier_writes()?
         && !timeout(deadline.remaining(), commit).await.is_ok_and(|outcome| outcome.lost.is_empty())

@@ -102,7 +102,8 @@ mod tests {
     const SPACE: (NamespaceId, Backend) = (NamespaceId(1), Backend::Memory);
 
     fn sample(minute: u64) -> Sample {
-        // Each minute adds one operation and one item.
+        // The cumulative count in the first bucket and the number of items both equal `minute`, so each minute appears
+        // to add one operation and one item.
         let times_us = HistogramParts(vec![(40, minute), (90, 7)]);
         Sample { minute, ranges: 4, items: vec![(SPACE, minute)], held: (minute * 100, 9_000), times_us }
     }

@@ -123,8 +123,9 @@ async fn respond(node: &Arc<Node>, request: Request, turn: Option<Turn>, deadlin
                 rows_gone(node, backend, deadline).await?;
                 let has_journal = node.engine().is_some_and(Engine::has_behind);
                 let has_rows = backend != Backend::Memory || node.engine().is_some_and(Engine::has_tiers);
-                // Wait for the replicas' disks only if this node's disk has ever held a row. Otherwise theirs have no
-                // rows to delete either, and a replica that is down would delay the response for nothing.
+                // A removal waits until the replicas have deleted the rows from their local disks. Skip that if this
+                // node's disk has never held a row: theirs then have none either, and a replica that is down would
+                // delay the response for nothing.
                 let is_local = match node.stores.get(backend) {
                     Some(store) if !store.is_shared() => store.ledger.has_rows().await,
                     _ => false,
@@ -243,7 +244,7 @@ fn subject(method: Method, body: &Bytes) -> Result<Option<Subject>, Fault> {
 
 /// Serves a statistics call, which needs no walk.
 fn serve_stats(node: &Node, method: Method, body: &Bytes, deadline: Deadline) -> Result<Vec<u8>, Fault> {
-    // The call may have waited a long time for a blocking thread.
+    // The call may have waited a long time for a blocking thread, so skip the work if its deadline has passed.
     if deadline.has_passed() {
         return Err(Fault::DeadlinePassed);
     }
@@ -266,7 +267,7 @@ fn serve_stats(node: &Node, method: Method, body: &Bytes, deadline: Deadline) ->
 }
 
 fn walk(node: &Node, method: Method, body: &Bytes, stop: Stop<'_>) -> Result<Walked, Fault> {
-    // The call may have waited a long time for a blocking thread.
+    // The call may have waited a long time for a blocking thread, so check that it is still wanted before starting.
     if stop() {
         return Err(Fault::DeadlinePassed);
     }

@@ -16,7 +16,7 @@ use ringhold_rpc::{Call, Deadline, Handled, ReplyBuffer};
 use super::{Node, times::Job, waiting::is_held};
 use crate::tiering::requests;
 
-/// The sender's parameters for serving a request.
+/// The per-request settings that come from the router: its deadline and what its release supports.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Terms {
     pub(crate) deadline: Deadline,
@@ -71,7 +71,8 @@ async fn late(node: Arc<Node>, view: u64, body: Bytes, terms: Terms) -> Result<V
     let executed = {
         let engine = node.caught_up(view, terms.deadline).await?;
         let request = PointRequest::read(&body).map_err(|_| Fault::Malformed)?;
-        // Check `needs_backend` again below, because the newer state may have changed its result.
+        // The caller has checked `needs_backend` already, but with the older cluster state, so it is checked again
+        // below.
         let job = Job::of(&request, terms.level);
         (!needs_backend(&node, engine, &request)).then(|| (job, engine.execute(&request, node.clock.at(job.start))))
     };
@@ -157,7 +158,9 @@ fn open(engine: &Engine, job: Job, outcomes: &mut [Outcome]) {
             }
         }
         if job.level < item.data_type().level() {
-            // Routers below feature level 2 never send a `Pick`.
+            // A router that does not know this value type gets JSON. The result of a `Pick` (a read of selected
+            // members) only has its type changed. Routers below feature level 2 never send a `Pick`, so their values
+            // are always converted.
             if is_picked && job.level >= FeatureLevel::V2 { item.make_kind_json() } else { item.make_json() }
         }
     }

@@ -50,7 +50,8 @@ struct State {
     recent: HashMap<(RouterId, u64), u64>,
     /// The keys of `recent`, oldest first.
     order: VecDeque<(RouterId, u64)>,
-    /// The time up to which the lease is known to be uninterrupted, on the lease clock.
+    /// The expiry of this node's lease when it was last checked, in milliseconds on the lease clock. If the next check
+    /// comes later than that, the lease may have lapsed in between, and all mailboxes are closed.
     covered_until_ms: u64,
 }
 

@@ -51,8 +51,9 @@ pub(super) struct Turn {
     _own: OwnedSemaphorePermit,
 }
 
-/// The permits for one kind of walk, with a queue that is fair to namespaces. A namespace may use all the permits. Once
-/// it has that many calls running or in the shared queue, its further calls wait in a queue of its own.
+/// The permits for one kind of walk over many records, shared fairly among namespaces. A namespace may have at most as
+/// many calls running or in the `shared` queue as there are permits. Its further calls wait in its `own` queue, so that
+/// they cannot crowd out other namespaces.
 struct Queue {
     turns: usize,
     shared: Arc<Semaphore>,
@@ -182,7 +183,8 @@ impl Turns {
         let (entry, begun) = (Entry { turns: self.clone(), request: request.clone() }, has_begun.clone());
         let response = async move {
             let turn = entry.turns.lists.take(namespace).await;
-            // From here on, no other request can join this walk.
+            // The walk is about to start, so remove it from the waiting list. A request that joined it later could miss
+            // writes that were acknowledged before that request.
             drop(entry);
             begun.store(true, SeqCst);
             walk(turn).await.map(Bytes::from)

@@ -65,8 +65,8 @@ impl HoldWaiters {
         Terms { deadline, waits, level }: Terms,
     ) -> Vec<Outcome> {
         let mut later: Vec<(Vec<usize>, Commit)> = Vec::new();
-        // Count the request towards `WAITING_MAX` even if it may not wait for a held key. Dropping `waiter` undoes
-        // this, so the later wait for replicas is not counted.
+        // Count the request towards `WAITING_MAX`, even if it turns out not to be allowed to wait. The count is
+        // decremented when `waiter` is dropped, which happens before the request waits for its replicas.
         let may_wait = self.0.fetch_add(1, Relaxed) < WAITING_MAX && waits;
         let (mut waiter, arrived_ms) = (Waiter { all: self, engine, place: None }, clock.now().mono_ms);
         while let Some(first) = outcomes.iter().position(is_held).filter(|_| may_wait) {

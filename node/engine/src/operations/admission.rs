@@ -127,8 +127,9 @@ impl RequestContext<'_> {
         }
     }
 
-    /// Checks the role and epoch. A takeover may be blocked by an unreachable member, so this also records that a
-    /// request is waiting, which allows the member to be excluded (rule L9).
+    /// Checks that this node is the range's primary in the operation's epoch and has finished its takeover. If an
+    /// unreachable member blocks the takeover, the fact that a request is waiting allows that member to be excluded, so
+    /// this records it (rule L9).
     #[inline(always)]
     fn check_taken_over(&self, range: &mut Range<Effect>, op: &PointOp<'_>) -> Result<(), Fault> {
         let checked = range.check(op.epoch, self.view);

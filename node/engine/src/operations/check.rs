@@ -87,8 +87,8 @@ fn check_member(info: &SpaceInfo, member: &Member<'_>) -> Result<(), Fault> {
 
 /// Checks a record's sizes, and that it uses no feature above the cluster's feature `level`.
 fn check_record(key: &str, record: &NewRecord<'_>, level: FeatureLevel) -> Result<(), Fault> {
-    // Replicas on an older release could not decode the strategy. Level 1 strategies are checked by the tiering code
-    // instead.
+    // Reject a per-item write strategy that replicas on an older release could not decode. The strategies of feature
+    // level 1 pass here, because the tiering code checks them.
     if let Some(own) = record.strategy.filter(|own| own.level() > level.max(FeatureLevel::V1)) {
         return Err(Fault::Unsupported(format!("{own} works when all nodes are upgraded")));
     }
@@ -109,7 +109,8 @@ pub(crate) fn check_conditions(when: &[Condition]) -> Result<(), Fault> {
     if when.len() <= CONDITIONS_MAX { Ok(()) } else { Err(Fault::Malformed) }
 }
 
-/// Returns the first condition that the live record fails. A condition that names the claim's `token` counts as met.
+/// Returns the first write condition that the key's live record does not meet. `token` is the token of the key's claim,
+/// if it has one; a condition that names it counts as met.
 pub(crate) fn unmet(when: &[Condition], current: Option<&Slot>, token: Option<Version>) -> Option<Conflict> {
     if when.is_empty() {
         return None;

@@ -35,8 +35,8 @@ pub(crate) struct RequestContext<'a> {
     pub(crate) level: FeatureLevel,
     /// The request's place in the queue of a held key, if it has waited.
     pub(crate) turn: Option<Turn>,
-    /// How many milliseconds earlier the holds that this request acquires will end, because the request has spent that
-    /// time waiting.
+    /// The time that this request has spent waiting for held keys, in milliseconds. It is deducted from the lifetime of
+    /// the holds that the request acquires.
     pub(crate) waited_ms: u64,
     /// The total size of the replies that the request's programs have produced so far.
     pub(crate) reply_bytes: Cell<usize>,
@@ -93,7 +93,8 @@ impl<'a> RequestContext<'a> {
         }
     }
 
-    /// Returns the token of the key's claim, if that claim still allows storing a value with this write's tags.
+    /// Returns the token of the key's claim, if the write may use it. This depends on the write's tags, because a claim
+    /// does not allow storing an item with a tag that has been invalidated since the claim was granted.
     pub(crate) fn token(&self, shard: &Shard, op: &PointOp<'_>) -> Option<Version> {
         let tags = match &op.action {
             Action::Set { record, .. } | Action::Swap { record, .. } | Action::Increment { record, .. } => {

@@ -26,7 +26,8 @@ impl Deferred {
     #[inline]
     pub fn fault_behind(outcome: &Outcome) -> Option<Fault> {
         match outcome {
-            // The router treats all operations of the key alike: they wait together, or it runs them all.
+            // Fail the key's later operations with the same fault, so that the router handles them together with this
+            // one: they all wait for the hold, or the router runs them all itself.
             Outcome::Failed(fault) if *fault == Fault::Held || fault.is_declined() => Some(fault.clone()),
             Outcome::Failed(fault) if fault.is_retryable() => Some(Fault::Busy),
             _ => None,

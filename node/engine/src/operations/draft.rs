@@ -18,7 +18,7 @@ pub(crate) struct Draft {
     pub(crate) ttl_ms: Option<u64>,
     pub(crate) accessed_at_ms: u64,
     pub(crate) access_count: u64,
-    /// Extra data for the response.
+    /// The part of the write's result that was computed from the existing record, such as an increment's sum.
     pub(crate) derived: Derived,
 }
 

@@ -51,7 +51,8 @@ impl Engine {
     }
 }
 
-/// Applies an edit to a copy of a structure, or to an empty one. The result has no block if no member is left.
+/// Applies an edit to a copy of the structure `current`, or to an empty structure if the key is missing. If no member
+/// is left, the result contains no record to store.
 #[inline]
 pub(crate) fn apply_edit(
     key: &str,

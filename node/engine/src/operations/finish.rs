@@ -17,8 +17,9 @@ use crate::{
 };
 
 impl Engine {
-    /// Orders a versioned record as an effect, inserts it into the table and remembers the result. Returns the block
-    /// that it replaced. If an `edit` produced the record, replicas are sent the edit instead of the whole structure.
+    /// Makes a record that already has its version the range's next effect, inserts it into the table, and remembers
+    /// the result for retries. Returns the block that it replaced. If an `edit` produced the record, replicas are sent
+    /// the edit instead of the whole structure.
     #[inline(always)]
     pub(crate) fn apply_put(
         &self,
@@ -97,8 +98,8 @@ impl Engine {
         Ok(part.range.copies())
     }
 
-    /// Orders the deletion of the record in slot `at` and remembers the result. Drop the returned record after
-    /// unlocking the shard.
+    /// Makes the deletion of the record in slot `at` the range's next effect, and remembers the result for retries.
+    /// Drop the returned record after unlocking the shard.
     pub(crate) fn apply_delete(
         &self,
         context: &RequestContext<'_>,
@@ -134,8 +135,8 @@ impl Engine {
             OpResult::Counted { value, version, ttl_ms } => Outcome::Counted { value, version, ttl_ms, copies },
             OpResult::Swapped { version, ttl_ms, strategy, found } => {
                 let previous = if found { self.shared.stored_replies.replaced_by(id).map(Box::new) } else { None };
-                // The swap was applied, but the previous value has been discarded because its router had stopped
-                // waiting for it.
+                // A swap's previous value is kept for retries only while its router waits for it. If the value is gone,
+                // the response cannot be rebuilt, so report the outcome as unknown.
                 if found && previous.is_none() {
                     return Outcome::Failed(Fault::Unknown);
                 }

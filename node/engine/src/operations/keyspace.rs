@@ -49,7 +49,7 @@ pub(super) struct OneKey<'a> {
     pub(super) stage: Stage<'a>,
     /// The decrypted or decompressed value that the last `get` returned.
     opened: Option<Block>,
-    /// The reason for [`Error::INTERRUPTED`].
+    /// The fault that aborted the current command. The command itself sees only [`Error::INTERRUPTED`].
     fault: Option<Fault>,
 }
 
@@ -79,7 +79,7 @@ impl OneKey<'_> {
         environment: Environment,
         reply: &mut Reply,
     ) -> Result<(), Fault> {
-        // A router of a later release may know more commands.
+        // A router of a later release may send a command that this node does not know. Let the router run it.
         let spec = ringhold_commands::find(name).ok_or(Fault::RunInRouter)?;
         let (op, own) = (self.stage.op, key_bytes(self.stage.op.key));
         if spec.keys.of(args).any(|key| **key != *own) || (spec.is_write() && op.action.is_read()) {

@@ -10,7 +10,8 @@ use ringhold_model::{
 
 use crate::{replica::OpResult, table::report::ChangeDescription};
 
-/// Describes a write that stores a record. `given` are the names from its program, if it has one.
+/// Builds the change feed's description of a write that stores a record. `given` holds the event names that a program
+/// chose for the write; if it is empty, the names are derived from the result.
 pub(super) fn describe_put(
     given: EventNames,
     (id, result): (OpId, OpResult),

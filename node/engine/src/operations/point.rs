@@ -17,7 +17,8 @@ use super::{
 };
 use crate::table::{Access, Engine, Executed, Now, Outcome, PrefetchTarget, ROUND, Tickets, Turn};
 
-/// The special ways in which a request can be executed; [`RequestContext`] describes the fields.
+/// The options in which the variants of `Engine::execute` differ. They are copied into the [`RequestContext`], which
+/// documents each of them.
 #[derive(Default)]
 struct Mode<'a> {
     stub_write: Option<&'a StubWrite<'a>>,
@@ -35,7 +36,7 @@ impl Engine {
         self.run(request, Mode::default(), now)
     }
 
-    /// Like [`Engine::execute`], for a request that has waited for a held key.
+    /// Like [`Engine::execute`], for a request that has waited for a held key. `turn` is its place in that key's queue.
     pub fn execute_in_turn(&self, request: &PointRequest<'_>, turn: Turn, now: Now) -> Executed {
         self.execute_after_wait(request, turn, 0, now)
     }
@@ -53,9 +54,9 @@ impl Engine {
         self.run(request, Mode { stub_write: Some(stub_write), ..Mode::default() }, now)
     }
 
-    /// Executes writes that rebuild the index, without checking the lease or the replica count, because no client can
-    /// see them yet. The caller must ensure that their ranges have no other member, so that the writes need no
-    /// replication.
+    /// Executes the writes that rebuild the in-memory records of a backend's rows, without checking the lease or the
+    /// replica count, because no client can see them yet. The caller must ensure that their ranges have no other
+    /// member, so that the writes need no replication.
     pub fn restore(&self, request: &PointRequest<'_>, now: Now) -> Vec<Outcome> {
         self.run(request, Mode { is_restored: true, ..Mode::default() }, now).outcomes
     }

@@ -62,7 +62,8 @@ impl Engine {
         Some((shard.generation(info), member.map_or(MembershipId(0), |member| member.membership)))
     }
 
-    /// Prepares one operation. Expired records are freed before a quota refuses it.
+    /// Checks whether one write may be sent to its backend. If it would exceed the namespace's quota, this frees
+    /// expired records and checks again.
     fn prepare_with_room(&self, context: &RequestContext<'_>, op: &PointOp<'_>) -> Result<Prepared, Fault> {
         let mut is_last = false;
         for _ in 0..ATTEMPTS_MAX {
@@ -99,7 +100,8 @@ impl Engine {
         let mut draft = None;
         if let Some(record) = record {
             check_write(context, op, record)?;
-            // Building the record also checks that it can fit at all.
+            // Build the record now, so that one that is too large even for an empty node is rejected before it reaches
+            // the backend.
             draft = Some(self.draft(context, op, record, Derived::None)?);
         }
         let mut shard = self.shard_of(op.hash).lock();

@@ -82,8 +82,8 @@ impl Engine {
             Ok(()) => {
                 self.check_not_held(context, shard, part, op)?;
                 if shard.relist(&self.shared, part) > 0 {
-                    // The records that were just added to the eviction lists got later ticks than those reserved for
-                    // this batch of reads, so reserve new ticks.
+                    // `relist` has put records on the eviction lists with ticks that are later than those reserved for
+                    // this batch of reads. Reserve new ticks, so that the reads count as the more recent accesses.
                     *first_tick = self.shared.ticks(ROUND as u64);
                 }
                 Ok(self.read_at_primary(context, shard, part, op, *first_tick + at))

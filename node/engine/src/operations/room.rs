@@ -26,12 +26,14 @@ const FRUITLESS_ATTEMPTS_MAX: u32 = 64;
 pub(crate) struct Growth {
     /// 1 if the write creates its key, which takes a slot and counts against the quota on items.
     pub keys: u64,
-    /// The increase towards `max_items`. It differs from `keys` for a value that only a backend holds.
+    /// The increase in the number of items that count against `max_items`. Unlike `keys`, it leaves out an item whose
+    /// value is only in a backend.
     pub items: u64,
     pub bytes: u64,
     /// The pool to charge, if an earlier step of the write's transaction has already reserved room in it.
     reserved_in: Option<Arc<Pool>>,
-    /// False while the replaced record is still charged to its space's former pool.
+    /// False if the space has moved to another pool but the record being replaced is still charged to the former one.
+    /// The growth is then charged to the former pool too.
     has_changed_pool: bool,
 }
 
@@ -51,14 +53,14 @@ impl Growth {
     }
 }
 
-/// The limit that an attempt ran into.
+/// Describes why a write found no room: which limit of which pool is full, and how much the write needs.
 pub(crate) struct Shortfall {
     pub pool: Arc<Pool>,
     pub short: FullLimit,
     /// The bytes that the write needs in addition to the record that it replaces.
     pub charge: u64,
-    /// Set for a write that is expensive to repeat: the items and bytes that it needs, which are all freed before its
-    /// next attempt.
+    /// The items and bytes that the write needs, if it is expensive to attempt again. All of that room is then freed
+    /// before the next attempt, instead of one record per attempt.
     pub needs: Option<(u64, u64)>,
 }
 
@@ -106,8 +108,8 @@ impl Engine {
         }))
     }
 
-    /// Calls `attempt` until it finds room, evicting in between. The argument of `attempt` is the margin that it must
-    /// leave free for replicas.
+    /// Calls `attempt` until the write finds room, evicting records in between. The argument of `attempt` says whether
+    /// it must leave part of the limit free for the records that other primaries replicate to this node.
     #[inline(always)]
     pub(crate) fn with_room(
         &self,
@@ -140,12 +142,12 @@ impl Engine {
             while is_freed && left > 0 && needs.is_some_and(is_short) && evict() {
                 left -= 1;
             }
-            // After one eviction, the write may use the margin that is kept free for replicated records. Further
-            // evictions would only restore that margin, and replicated records would then take the room and keep it.
+            // From now on, let the write use the margin that is normally kept free for replicated records. If it had to
+            // evict until that margin was free again, incoming replicated records could keep taking the freed room.
             margin = Margin::None;
             if !is_freed {
-                // Nothing is evictable: the records are led by other nodes, or their writes have reserved room but are
-                // not in the table yet.
+                // This node could evict nothing: the pool's records have their primary on another node, or are still
+                // being written. Retry a few times, and then ask the other nodes to evict.
                 attempts_left -= if needs.is_some() { FRUITLESS_ATTEMPTS_MAX / 4 } else { 1 };
                 if attempts_left == 0 {
                     // Ask only for the resource that is short, so that other nodes evict nothing that would not help.

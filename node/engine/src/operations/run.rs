@@ -114,8 +114,8 @@ impl Engine {
         Ok(Ok(Outcome::Ran { replies: Bytes::from(replies), has_written }))
     }
 
-    /// Keeps a reply for retries. Short replies are kept inline, unless encryption is on: then they are sealed and
-    /// stored separately like long ones.
+    /// Keeps a program's replies, so that a retry gets the same ones. Short replies are embedded in the returned value.
+    /// Long ones, and all that must be encrypted, are sealed and put into `stored_replies`.
     fn keep_reply(&self, context: &RequestContext<'_>, id: OpId, replies: &[u8]) -> KeptReply {
         let wants = context.info.sealing.wants;
         KeptReply::inline(replies).filter(|_| !wants.encryption).unwrap_or_else(|| {

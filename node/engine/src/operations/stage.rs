@@ -55,7 +55,8 @@ impl Stage<'_> {
         let Some(Record { block, deadline_ms, .. }) = &self.staged.record else {
             return self.set(&NewRecord { ttl: record.ttl.for_new_item(), ..record.clone() });
         };
-        // The draft needs only the stale window, so the TTL here is a placeholder.
+        // Only the stale window of this TTL is used. Its duration is a placeholder, because the record keeps its
+        // existing deadline.
         let (deadline_ms, ttl) = (*deadline_ms, self.context.kept_ttl(record, Some(1), block.stale_ms()));
         self.set(&NewRecord { ttl, ..record.clone() })?;
         self.staged.record.iter_mut().for_each(|record| record.deadline_ms = deadline_ms);

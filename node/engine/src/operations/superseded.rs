@@ -31,7 +31,8 @@ impl Engine {
             } else if written.contains(&(op.hash, op.key)) {
                 let outcome = match &op.action {
                     Action::Delete { when, .. } if when.is_empty() => Outcome::Deleted { found: false },
-                    // The write had no effect, but only the former primary knew why.
+                    // This write has no stored result although a later one on its key does, so it had no effect. Only
+                    // the former primary knew its exact outcome, such as which condition failed.
                     _ => Outcome::Failed(Fault::Unknown),
                 };
                 outcomes.insert(at, outcome);

@@ -39,8 +39,8 @@ impl Engine {
         let Some(at) = found else { return self.finish_without_effect(&mut shard, op, (id, OpResult::Missed), waits) };
         let slot = shard.slots.get(at);
         if context.stub_write.is_none() && (shard.lacks_value(shared, slot) || slot.block().is_in_tiers()) {
-            // The tiering code must handle this write: it has to load the value, which replicas cannot read from this
-            // node's disk, or update the backend.
+            // `Busy` hands this write to the tiering code. Either the value is not in memory and must be loaded so that
+            // it can be sent to the replicas, or the backend's row needs the new TTL too.
             return Err(Fault::Busy);
         }
         let mut block = match context.stub_write {

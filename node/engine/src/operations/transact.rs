@@ -153,7 +153,8 @@ impl Engine {
                 reserved: None,
             };
             shard.holds.insert(op.hash, hold);
-            // The staged record may show writes that the replicas have not acknowledged yet.
+            // The staged record may include earlier writes that the replicas have not acknowledged yet, so delay the
+            // response until they have.
             waits.on_key(&mut shard.parts[part], op.hash);
         }
         let hold = shard.holds.get_mut(op.hash).ok_or(Fault::HoldLost)?;
@@ -183,8 +184,8 @@ impl Engine {
         let is_closed = shard.holds.is_closed(shard.part_index(shared, op.hash), now_ms);
         let own = shard.holds.live(&shared.total, op.hash, now_ms).filter(|hold| step.continues(hold, op));
         if !step.acquires {
-            // An invalidated hold accepts no further steps. Its commit stores nothing, which is correct only for writes
-            // that were staged before the invalidation.
+            // Refuse further steps once a clear or an invalidation has hit the held key. The commit will then store
+            // nothing, which is correct only for writes that were staged before that removal.
             let is_refused =
                 |hold: &Hold| hold.is_invalidated || (*step.step == Step::Hold && (is_closed || hold.is_fenced));
             return own.filter(|hold| !is_refused(hold)).map(|hold| hold.staged.clone()).ok_or(Fault::HoldLost);
@@ -226,8 +227,8 @@ impl Engine {
         let found = shard.find_current(context.info.number, op.hash, op.key.as_bytes());
         let existing =
             found.filter(|at| staged.base.is_some() || shard.is_live(shard.slots.get(*at), context.now.mono_ms));
-        // The transaction is ordered before a clear or an invalidation that began during its hold. That removal
-        // therefore also deletes the staged record, unless it is a new item that does not match.
+        // A clear or an invalidation hit this key while it was held. The transaction counts as having run before that
+        // removal, so the record that it staged is deleted instead of stored.
         if is_invalidated && staged.has_effect() && staged.record.is_some() {
             staged.replace(None);
             staged.names = EventNames::default();

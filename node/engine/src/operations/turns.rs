@@ -4,8 +4,8 @@ use ringhold_model::{RangeId, RouterId};
 
 use crate::table::{Commit, Engine, Now, TURN_MS, Tickets, Turn};
 
-/// How long a range stays closed after the leader's last request, in milliseconds. The leader repeats the request until
-/// the handover is applied, so this bounds the delay to transactions if the handover is cancelled.
+/// How long a range refuses new holds after the leader last asked for that, in milliseconds. The leader keeps asking
+/// until the range has its new primary, so this bounds the delay to transactions if the move is cancelled.
 const CLOSED_MS: u64 = 1_000;
 
 /// The state of an operation that waits for a held key.

@@ -50,7 +50,7 @@ struct Write<'a> {
     kind: WriteKind<'a>,
     /// The record to store. If it depends on the existing record, it is rebuilt in every attempt.
     draft: Option<Draft>,
-    /// The part of the limits that this attempt must leave free for replicas.
+    /// Whether this attempt must leave part of the limits free for records that other primaries replicate to this node.
     margin: Margin,
     /// Whether the eviction policy has already counted this write as an access.
     is_counted: bool,
@@ -101,7 +101,8 @@ impl Engine {
             None => {}
             Some(Decision::Store(draft)) => write.draft = Some(draft),
             Some(Decision::Unchanged(result)) => {
-                // The edit removes members from a missing key. Like any deletion, that ends the key's claim.
+                // `Missed` means that an edit tried to remove members from a missing key. That counts as a deletion,
+                // and a deletion ends any claim on the key.
                 if matches!(result, OpResult::Missed) {
                     shard.claims.end((context.info.number, op.hash), &mut Default::default(), None);
                 }
@@ -119,7 +120,8 @@ impl Engine {
         let growth = self.growth(current, Some((&draft.block, draft.charge)));
         if let (WriteKind::Swap, Some(slot)) = (write.kind, current) {
             if context.stub_write.is_none() && shard.lacks_value(shared, slot) {
-                // The response needs the previous value, which the tiering code must load first.
+                // A swap returns the previous value, which is not in memory. `Busy` hands the write to the tiering
+                // code, which loads that value first.
                 return Err(Fault::Busy);
             }
             let former = context.stub_write.and_then(|stub_write| stub_write.former);
@@ -212,7 +214,8 @@ impl Engine {
             return Ok(Decision::Unchanged(OpResult::Conflict(conflict)));
         }
         if context.stub_write.is_none() && current.is_some_and(|slot| slot.block().is_in_tiers()) {
-            // The tiering code must write the new value to the backend first.
+            // The item is also stored in a backend, which must get the new value first. `Busy` hands the increment to
+            // the tiering code, which does that.
             return Err(Fault::Busy);
         }
         let former = match (context.stub_write.and_then(|stub_write| stub_write.former), current) {

@@ -66,7 +66,7 @@ impl Mailbox {
             None => _ = own.channels.insert(topic.name, clients),
             Some(Ok(pattern)) if clients == 0 => own.patterns.remove(&pattern, &topic),
             Some(Ok(pattern)) => own.patterns.insert(pattern, topic, clients),
-            // Routers send only patterns that they have parsed.
+            // An invalid pattern can be ignored, because routers validate patterns before they send them.
             Some(Err(_)) => {}
         }
         if own.channels.is_empty() && own.patterns.is_empty() {

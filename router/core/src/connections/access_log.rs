@@ -131,7 +131,7 @@ impl AccessLog {
         let wakes = before == 0 || (before < BATCH_BYTES && buffer.len() >= BATCH_BYTES);
         drop(buffer);
         if wakes {
-            // If the channel is full, the writer is going to wake anyway.
+            // If the channel is full, a wake-up is already pending for the writer thread, so the error can be ignored.
             let _ = self.wake_writer.try_send(());
         }
     }

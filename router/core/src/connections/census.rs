@@ -31,8 +31,8 @@ pub(super) struct Census {
     taken_at: Instant,
     groups: HashMap<Option<u64>, Group>,
     largest_group: Option<u64>,
-    /// For each size of a tenant group, the longest-idle connection in any group of that size: the time since which it
-    /// is idle, and its id. Unauthenticated connections are listed under `usize::MAX`.
+    /// Maps a number of connections to the longest-idle connection among the tenant groups that have that many: the
+    /// time since which it is idle, and its id. Unauthenticated connections are listed under `usize::MAX`.
     idle: BTreeMap<usize, (Instant, u64)>,
 }
 

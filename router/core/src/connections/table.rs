@@ -94,7 +94,8 @@ impl ConnectionTable {
         let oldest = overflow.min_by_key(|entry| entry.since).ok_or(LAST_CALL)?;
         check_last_call(oldest.since)?;
         oldest.activity.abort();
-        // Reset the time, so that another worker that needs a slot picks a different connection.
+        // The aborted connection stays in the table until its task ends. Make it look new, so that another worker that
+        // needs a slot picks a different connection.
         oldest.since = Instant::now();
         Ok(())
     }

@@ -245,11 +245,13 @@ fn structure_bytes(head: u64, record: &NewRecord<'_>, seal: u64) -> u64 {
         // Encrypted values may be too large for the packed form, so assume the larger tree form.
         _ => Structure::read(kind, record.value).unwrap_or_default(),
     };
-    // The allocator rounds up by at most a quarter.
+    // `seal` is the encryption overhead per value. Add a quarter to it, which is the most that the allocator rounds up
+    // by.
     size_class(head) + PART_BYTES + tree.bytes() + tree.len() * seal * 5 / 4
 }
 
-/// Returns a function that computes how much of a limit is used by a write to the key with this hash.
+/// Returns a function that, given one node's limit, computes how many of its items or bytes a write to the key with
+/// this hash would use.
 fn shares(view: &View, hash: u64, footprint: Footprint) -> impl Fn(&Limit) -> u64 {
     let range = view.state.range(view.state.range_of(hash));
     move |limit| {

@@ -97,8 +97,8 @@ impl Listener {
                 }
                 Err(RecvError::Lagged(_) | RecvError::Closed) => {
                     (self.updates, self.live) = self.feed.subscribe();
-                    // The listener lagged and missed the notice that the shared feed was reset. That feed may take long
-                    // to restart, so report the reset now.
+                    // This listener fell behind and missed some notices. If the shared feed has no position now, one of
+                    // them was a reset. Report it at once, because the feed may take long to restart.
                     if self.live.is_none() && self.is_ready {
                         return self.reset(ResetCause::Unreachable);
                     }

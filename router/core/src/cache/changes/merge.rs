@@ -54,7 +54,7 @@ pub(super) struct Merge {
 #[derive(Default)]
 struct Horizon {
     view_index: u64,
-    /// The state's feed index. The merge cannot advance beyond it without a newer state.
+    /// The feed index of this cluster state. The merge delivers no event beyond it until a newer state arrives.
     feed_index: u64,
     /// The nodes whose change logs are read, each with the feed index up to which the merge must wait for that node.
     /// For a current primary this is `u64::MAX`.

@@ -19,7 +19,7 @@ const BYTES_MAX: usize = 750;
 /// position's cursor in its node's log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Position {
-    /// Identifies the cluster and the namespace.
+    /// A fingerprint of the cluster and the namespace, by which a position from another change feed is recognised.
     pub(super) feed: u32,
     #[serde(rename = "stamp")]
     pub(super) feed_index: u64,

@@ -16,7 +16,8 @@ impl Cache {
         if let Some(id) = self.dispatcher.view.load().namespace(name) {
             return Ok(Some(id));
         }
-        // Another router may have just created the namespace and acknowledged a write to it.
+        // Update the view before concluding that the namespace does not exist. Another router may have just created it
+        // and acknowledged a write to it.
         self.dispatcher.catch_up(deadline).await?;
         Ok(self.dispatcher.view.load().namespace(name))
     }

@@ -18,7 +18,7 @@ pub(super) struct Batch<'b> {
     pub(super) dispatcher: &'b Dispatcher,
     pub(super) scope: Scope,
     pub(super) ops: &'b dyn Operations,
-    /// The operation ids. An operation's id is the first id plus its index in the batch.
+    /// The operation ids that are reserved for this batch. An operation's id is the first of them plus its index.
     pub(super) ids: OpenIds<'b>,
 }
 

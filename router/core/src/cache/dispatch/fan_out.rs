@@ -217,7 +217,8 @@ struct Gather {
 impl Gather {
     /// Handles a failed call to a node. The node's ranges stay open if a retry may succeed.
     fn handle_error(&mut self, view: &View, node: NodeId, ranges: &[RangeRef], error: &CallError) {
-        // An overloaded node is not retried, because that would prolong the overload.
+        // Ranges that failed with a transient fault are retried, unless the node is overloaded: a retry would prolong
+        // the overload.
         if matches!(error, CallError::Fault(fault) if fault.is_retryable() && *fault != Fault::Overloaded) {
             return;
         }

@@ -153,7 +153,8 @@ mod tests {
         }
         let (deadline, removal) = (Deadline::after(HOLDS_WAIT_MAX), sleep(RENEWAL_PAUSE * 3 / 2));
         mock.dispatcher.behind_fence(vec![SPACE.0], (Some("*"), &[]), deadline, removal).await;
-        // Paused time advances only when the nodes have nothing left to do.
+        // Let the mock nodes receive the calls that lift the fence. With the clock paused, this sleep ends only when
+        // all other tasks are idle.
         sleep(POLL_PAUSE).await;
         for node in [1, 2] {
             let asked = mock.asked(node, Method::Fence);

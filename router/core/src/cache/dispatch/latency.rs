@@ -87,7 +87,7 @@ impl Counts {
 fn bucket(latency: Duration) -> usize {
     let micros = (latency.as_micros() as u64).max(1);
     let power = micros.ilog2() as usize;
-    // The two bits below the highest set bit select the quarter.
+    // Each power of two has four buckets. The two bits below the highest set bit select one of them.
     let quarter = ((micros << 2 >> power) & 3) as usize;
     (power * 4 + quarter).min(BUCKETS - 1)
 }

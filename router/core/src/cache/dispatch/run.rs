@@ -248,8 +248,8 @@ impl<'b> RetryLoop<'b> {
         for at in 0..self.ops.len() {
             let op = &mut self.ops[at];
             match op.phase {
-                // An earlier attempt is still in flight. Wait for that call to end, which it does at once, because it
-                // has the same deadline.
+                // The deadline has passed, but an earlier attempt is still in flight and may yet deliver a result. Wait
+                // for it instead of giving up; it has the same deadline, so it ends at once.
                 Phase::BackingOff | Phase::AwaitingView(_) if is_late && op.calls > 0 => op.phase = Phase::InFlight,
                 Phase::BackingOff | Phase::AwaitingView(_) if is_late => self.give_up(at),
                 Phase::BackingOff => self.make_ready(at),

@@ -56,7 +56,8 @@ impl Verdict {
             // The node lost the range while the operation was in flight. The new primary can report the result if the
             // next attempt is marked as a retry.
             Fault::Unknown if !is_retry => Self { may_be_applied: true, ..unavailable(Next::NotReady) },
-            // This attempt changed nothing, but the previous attempt may have.
+            // The backend is down, so this attempt changed nothing. But it is a retry, and an earlier attempt may have
+            // been applied.
             Fault::BackendDown { backend, reason } if is_retry => {
                 Self::of_fault(&Fault::BackendSilent { backend: *backend, reason: reason.clone() }, is_retry)
             }

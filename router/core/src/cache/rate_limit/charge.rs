@@ -82,8 +82,8 @@ impl Cache {
         let mut paid = HashMap::new();
         for (name, Demand { commands, operations }) in demands {
             let Some((id, limit)) = self.operations_quota(&name) else { continue };
-            // `charge` caps a price at the limit instead of rejecting it. Compare the number of commands with the limit
-            // here, or one large transaction could bypass the quota.
+            // `charge` reduces a cost above the limit to the limit, so it would admit a transaction of any size. Reject
+            // one with more commands than the quota allows per second here.
             if commands > limit
                 || self.charge(&Payer::Namespace(id), per_second(limit), operations as u64).await.is_err()
             {
@@ -118,8 +118,8 @@ impl Cache {
             charged.map_err(|status| Failure::not_applied(Reason::RateLimited(status)))?;
         }
         match self.operations_quota(namespace).filter(|_| keys > 0) {
-            // The first command of a script (`is_request` is false) was paid for by the surrounding transaction, if
-            // there is one. Pass the caller only for that command, so that the prepayment covers it.
+            // `caller` carries the prepayment of the surrounding transaction, if there is one. That prepayment covers
+            // only a script's first command (`is_request` is false), so pass `caller` to `charge_whole` only then.
             Some(quota) => self.charge_whole(quota, keys, Some(caller).filter(|_| !is_request)).await,
             None => Ok(()),
         }

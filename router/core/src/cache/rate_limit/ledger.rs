@@ -17,7 +17,7 @@ const ACCOUNTS_MAX: usize = 100_000;
 /// window ends during the first call.
 const COUNTER_CALLS_MAX: usize = 2;
 
-/// A counter's response: its total, and the time until it expires.
+/// A response of the cluster-wide counter: the payer's total in this window, and the time until the window ends.
 pub(crate) type CounterState = (u64, Duration);
 
 /// The accounts of all payers at one router.
@@ -116,8 +116,8 @@ impl Account {
         }
         match step {
             Step::Reject => Err(status),
-            // `CallCounter` is left over only if the window ended during every call, because the counter responds too
-            // slowly. Admit the request instead of calling forever.
+            // The step is still `CallCounter` only if the cluster-wide counter is so slow that the rate limit window
+            // ended during every call to it. Admit the request instead of calling forever.
             Step::Admit | Step::CallCounter(_) => Ok(status),
         }
     }

@@ -50,7 +50,7 @@ pub(super) struct Window {
     /// The amount that was admitted while the cluster-wide counter was unreachable. The next call adds it to the
     /// counter.
     owed: u64,
-    /// The earliest time at which the counter may be called again.
+    /// After a failed call to the cluster-wide counter, the earliest time at which it may be called again.
     ask_at: Instant,
 }
 
@@ -61,7 +61,7 @@ pub(super) enum Step {
     Admit,
     /// The request is rejected.
     Reject,
-    /// This amount must be added to the counter before the request can be decided.
+    /// This amount must be added to the cluster-wide counter, whose response then decides on the request.
     CallCounter(u64),
 }
 
@@ -109,8 +109,8 @@ impl Window {
     /// number.
     pub(super) fn spend_rest(&mut self, rate_limit: RateLimit, count: u64) -> u64 {
         let allowance = self.allowance.min(count);
-        // The counter has handed out the whole limit, unless it is unreachable. Only in that case can more than the
-        // reserved `allowance` be admitted.
+        // Beyond its reserved `allowance`, this router may admit the part of the limit that is not known to be spent.
+        // That part is zero unless the cluster-wide counter is unreachable, and is reported to it later as `owed`.
         let borrowed = rate_limit.limit.saturating_sub(self.spent).min(count - allowance);
         self.allowance -= allowance;
         self.spent += borrowed;

@@ -61,7 +61,7 @@ impl Cache {
     /// must first catch up with this router's view. Otherwise a range that has just moved might be in no node's report.
     pub async fn node_behind(&self, request: &BehindRequest, deadline: Deadline) -> PerNode<BehindReply> {
         let view = self.dispatcher.view.load_full();
-        // Write-behind is not used until all nodes support it.
+        // At feature level 0, some nodes lack this call and write-behind is not in use, so return empty reports.
         let (is_first, index) = (view.state.level == FeatureLevel::V0, view.state.applied);
         let ask = |node| async move {
             if is_first {

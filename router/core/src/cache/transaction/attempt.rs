@@ -235,7 +235,8 @@ impl<'a> Transaction<'a> {
             }
             let is_needed = self.keys.namespaces[self.resolved].is_needed
                 || (self.isolation == Isolation::Required && self.is_write);
-            // The keys of a namespace that does not exist are missing, and need no holds to be read.
+            // Create a missing namespace only if the transaction needs holds in it in order to write. For reading, all
+            // its keys simply count as missing.
             if id.is_none() && is_needed && self.method != Method::Conditional {
                 id = Some(cache.make_namespace(&name, deadline).await.map_err(Abort::Failed)?);
             }

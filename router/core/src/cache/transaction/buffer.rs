@@ -32,7 +32,7 @@ const PARTIAL_FETCHES_MAX: usize = 6;
 /// they reach this size.
 pub(super) const BYTES_MAX: usize = 256 << 20;
 
-/// A read that a command waits for.
+/// A request for a key's data that the buffer lacks. The command that needs it runs again once it has arrived.
 #[derive(Clone, Debug)]
 pub(super) struct Fetch {
     pub(super) key: KeyIndex,

@@ -30,7 +30,7 @@ pub(super) enum Need {
 #[derive(Clone, Debug)]
 pub(super) struct Fetched {
     need: Need,
-    /// The record without its content, its version, and the bytes that were asked for. `None` if the key is missing.
+    /// The record's metadata, its version, and the value or members that were fetched. `None` if the key is missing.
     found: Option<(Record, Version, Bytes)>,
 }
 
@@ -146,13 +146,14 @@ pub(super) enum Change {
 
 #[derive(Debug, Default)]
 pub(super) struct Entry {
-    /// The version that the owner had, or `Some(None)` if the key was missing. `None` if nothing has been read.
+    /// The key's version when it was read from its primary, or `Some(None)` if the key was missing. `None` if it has
+    /// not been read.
     pub(super) base: Option<Option<Version>>,
     /// The record with this transaction's changes, or `Some(None)` if the key is missing. `None` if that is not known.
     pub(super) record: Option<Option<Record>>,
-    /// The responses so far, from which the state before the transaction can be restored.
+    /// The data that has been fetched for this key so far. It is kept so that the transaction's changes can be undone.
     pub(super) fetched: Vec<Fetched>,
-    /// Whether a response was cut short, so that the structure has to be fetched whole.
+    /// Whether a fetch of selected members returned only some of them, so that the structure has to be fetched whole.
     pub(super) needs_whole: bool,
     /// The event names of the changes, for the change feed.
     pub(super) names: EventNames,

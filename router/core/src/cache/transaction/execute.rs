@@ -50,7 +50,8 @@ impl Cache {
                 }
                 Outcome::Conflict(Conflict::Unmet { .. }) => Some(Ok(false)),
                 Outcome::Failed(failure) if !failure.is_declined() => Some(Err(failure)),
-                // The node has declined, or the namespace does not exist yet.
+                // The node has declined the program, or the namespace does not exist yet. Fall back to a full
+                // transaction.
                 _ => None,
             };
             if let Some(result) = self.one(call, &op, on_outcome).await? {

@@ -195,7 +195,8 @@ impl Transaction<'_> {
     }
 
     fn note_outcomes(&mut self, ops: &[Op<'_>], outcomes: &[OwnedOutcome]) {
-        // Older nodes do not report whether a program has staged a write.
+        // Only from feature level 4 do nodes report whether a program has staged a write. Below that level, assume that
+        // every program of a writing transaction has staged one.
         let is_reported = self.cache.dispatcher.view.load().state.level >= FeatureLevel::V4;
         let now = Instant::now();
         for ((key, _), outcome) in ops.iter().zip(outcomes) {
@@ -277,7 +278,7 @@ enum Purpose {
     Hold,
     /// The step checks that the key has this version.
     Watch(Option<Version>),
-    /// The caller's step with this index.
+    /// The step at this index in the list that was passed to `acquire`.
     Step(usize),
 }
 

@@ -13,7 +13,8 @@ const CHUNK: (usize, usize) = (4_096, 4 << 20);
 /// An operation on a key of the transaction.
 pub(super) type Op<'a> = (KeyIndex, Action<'a>);
 
-/// The operations of one namespace. They keep their indexes, and those of other namespaces are skipped.
+/// The part of a transaction's operations that belongs to one namespace. Operations of other namespaces are skipped
+/// rather than removed, so that all indexes stay the same.
 struct InNamespace<'a> {
     transaction: &'a Transaction<'a>,
     namespace: usize,

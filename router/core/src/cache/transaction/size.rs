@@ -30,7 +30,7 @@ impl Transaction<'_> {
             (config.max_memory != 0 && bytes as u64 > config.max_memory / LARGE_DIVISOR)
                 || (may_lack_items && self.keys.all.len() as u64 > (config.max_items / LARGE_DIVISOR).max(2))
         };
-        // The limits of the default namespace bound the whole node.
+        // Check the default namespace too, because its limits apply to the whole node.
         let mut namespaces =
             self.keys.namespaces.iter().filter_map(|it| it.id).chain(view.namespace(DEFAULT_NAMESPACE));
         self.is_write && namespaces.any(is_large_for)

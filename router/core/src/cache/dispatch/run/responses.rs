@@ -67,8 +67,9 @@ impl RetryLoop<'_> {
         self.refuse_reads_together(flight, &mut results);
         let mut refused = Vec::new();
         for (place, (at, result)) in flight.at.iter().zip(&results).enumerate() {
-            // A write that had no effect is final if a later write of the same key in this frame was committed.
-            // Retrying it at the new primary would reorder the two writes.
+            // A former primary's report that a write had no effect is normally ignored, and the write is retried. But
+            // accept the report if a later write to the same key in this frame was committed, because a retry would
+            // reorder the two.
             let is_final = || {
                 let mut later = flight.at.iter().zip(&results).skip(place + 1);
                 !matches!(result, Outcome::Failed(_))

@@ -215,7 +215,7 @@ async fn catching_up_fails_without_a_reachable_lease_holder() {
     let no_lease = |_: &Asked| now(&ProgressReply { view: 9, has_lease: false, ..ProgressReply::default() });
     (1..=NODES).for_each(|node| mock.script(node, no_lease));
     assert_eq!(mock.dispatcher.catch_up(soon()).await.unwrap_err().reason, Reason::NoLease);
-    // An unreachable node that holds a lease may have a newer view.
+    // Node 2 holds a lease but is unreachable. It may have a newer view than the others, so catching up must fail.
     accept_everything(&mock, &[2], without_replicas);
     mock.kill(2);
     let deadline = Deadline::after(Duration::from_secs(1));

@@ -33,7 +33,8 @@ async fn a_hedged_read_does_not_see_the_write_that_follows_it() {
     let mock = MockCluster::start(alike(9, 3, &[1, 2]));
     let is_deleted = Arc::new(AtomicBool::new(false));
     let at_primary = is_deleted.clone();
-    // The primary replicates the removal at once, but its response is late.
+    // Node 1, the primary, makes a delete visible on node 2 at once, but responds late. If the delete were sent
+    // together with the read, the hedged read on node 2 would miss.
     mock.script(1, move |asked| {
         at_primary.fetch_or(asked.point().ops.iter().any(|op| !op.action.is_read()), SeqCst);
         Answer::After(PAUSE, each(asked, success))
@@ -96,7 +97,8 @@ async fn a_retried_read_does_not_see_a_newer_value_than_the_read_after_it() {
 async fn a_write_without_effect_is_not_repeated_after_a_later_write_of_its_key() {
     let mock = MockCluster::start(alike(9, 3, &[1, 2]));
     mock.script(1, |asked| Answer::After(15 * PAUSE, each(asked, |op| PointResult::Deleted { found: id(op) == 2 })));
-    // The new primary is still taking over when the former one responds.
+    // Node 2, the new primary, responds `Busy` to the retry of both deletes, as if it were still taking over. So the
+    // former primary's late response is the first to have results.
     mock.script(2, |asked| match asked.point().ops.len() {
         2 => Answer::Now(each(asked, |_| PointResult::Failed(Fault::Busy))),
         _ => Answer::Now(each(asked, success)),

@@ -281,7 +281,8 @@ async fn a_write_that_nobody_answers_is_unknown_and_one_that_was_never_sent_is_n
     assert_eq!(*failure(&mock.delete(0).await), Failure::not_applied(Reason::Unavailable));
 }
 
-/// The second attempt may have been executed, so `not_applied` would be wrong.
+/// The first attempt is rejected, but the second gets no response and may have been executed. So the write must not be
+/// reported as not applied.
 #[tokio::test(start_paused = true)]
 async fn a_write_that_was_refused_first_and_not_answered_then_is_unknown() {
     let (mock, mut is_first) = (two(), true);
