@@ -48,7 +48,8 @@ async fn compose_passes_settings_on_and_serves_redis_clients_while_either_router
         project.compose(&["kill", router]);
         let mut broken = 0;
         for connection in &mut pool {
-            // A client notices the loss on its next command, and its first attempt to reconnect succeeds.
+            // A connection to the killed router fails on its next command. Reconnecting must succeed at the first
+            // attempt.
             if cmd("PING").exec_async(connection).await.is_err() {
                 (*connection, broken) = (connect_async(address, 0).await, broken + 1);
             }

@@ -41,7 +41,7 @@ pub struct PointFrame<O> {
     /// Whether a non-primary in-sync replica may serve the reads. A replica serves a key only if it knows that the
     /// key's last write was acknowledged.
     pub any_copy: bool,
-    /// The operations, or their number in a frame header.
+    /// The list of operations. In a `PointFrame<usize>`, which encodes only the frame's header, this is their count.
     pub ops: O,
 }
 

@@ -132,8 +132,9 @@ impl Engine {
         self.first_of(&mut selected, request.keys_max, |selected, add| self.walk_each(selected, now, add))
     }
 
-    /// Like [`Engine::first_keys`], for the records that carry any of the tags. It uses the tag index; only a union
-    /// with a pattern scans all records.
+    /// Like [`Engine::first_keys`], for the records that carry any of the tags, found through the tag index. If
+    /// `is_union` is set and there is a pattern, records that match only the pattern count too, so all records are
+    /// scanned.
     pub fn tagged_keys(&self, request: &TaggedKeysRequest<'_>, now: Now, stop: Stop<'_>) -> Result<FirstKeys, Fault> {
         let TaggedKeysRequest { selection, tags, is_union, keys_max } = request;
         let Some(pattern) = selection.pattern.filter(|_| *is_union) else {

@@ -31,7 +31,7 @@ pub async fn start_reference(program: impl Into<PathBuf>) -> Server {
 /// Where a cluster runs data commands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Runner {
-    /// At the nodes that own the keys.
+    /// Data commands run at the nodes that own their keys.
     Owner,
     /// In the router, with conditional writes, because the cluster is at the feature level of the previous release.
     OlderLevel,

@@ -124,8 +124,8 @@ impl Splitter {
         Self { window: Window::default(), mode, item_bytes_max, large_bytes_max: item_bytes_max }
     }
 
-    /// Raises the size limit of item objects to `bytes_max`. The values in an object of keys and values keep the
-    /// original limit.
+    /// Raises the size limit to `bytes_max` for items that are written as objects, as in an export, where an item may
+    /// be a large structure. Bare values, as in `{"key": value}`, keep the limit given to `new`.
     #[must_use]
     pub fn with_large_items(self, bytes_max: usize) -> Self {
         Self { large_bytes_max: bytes_max, ..self }
