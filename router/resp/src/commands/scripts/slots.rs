@@ -1,39 +1,75 @@
 //! Limits how many scripts run in the router at once, because each may use its whole memory budget.
 
+use std::{
+    collections::HashMap,
+    sync::{Arc, Weak},
+};
+
+use parking_lot::Mutex;
 use ringhold_commands::Error;
 use ringhold_rpc::Deadline;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 
 /// The maximum number of concurrent scripts over all tenants.
 const RUNS_MAX: usize = 64;
 /// The maximum number of concurrent scripts of one tenant, so that it cannot starve the others.
 const TENANT_RUNS_MAX: usize = 16;
-/// The number of semaphores that enforce `TENANT_RUNS_MAX`. Each tenant is hashed to one of them.
-const QUEUES: usize = 256;
+
+/// The permits of one running script: one of its tenant's, and one of the router's.
+type Slot<'a> = (OwnedSemaphorePermit, SemaphorePermit<'a>);
 
 #[derive(Debug)]
 pub(super) struct Slots {
     all: Semaphore,
-    tenants: Vec<Semaphore>,
+    /// The slots of each tenant that runs a script or waits to.
+    tenants: Mutex<HashMap<u64, Weak<Semaphore>>>,
 }
 
 impl Default for Slots {
     fn default() -> Self {
-        Self { all: Semaphore::new(RUNS_MAX), tenants: (0..QUEUES).map(|_| Semaphore::new(TENANT_RUNS_MAX)).collect() }
+        Self { all: Semaphore::new(RUNS_MAX), tenants: Mutex::default() }
     }
 }
 
 impl Slots {
     /// Waits until another script may run. The caller must not hold any key, because the running scripts may be waiting
     /// for that key, which would be a deadlock.
-    pub(super) async fn take(&self, tenant: u64, deadline: Deadline) -> Result<[SemaphorePermit<'_>; 2], Error> {
-        let both = async {
-            Some([self.tenants[tenant as usize % QUEUES].acquire().await.ok()?, self.all.acquire().await.ok()?])
-        };
+    pub(super) async fn take(&self, tenant: u64, deadline: Deadline) -> Result<Slot<'_>, Error> {
+        let both = async { Some((self.of(tenant).acquire_owned().await.ok()?, self.all.acquire().await.ok()?)) };
         let permits = tokio::time::timeout(deadline.remaining(), both).await;
         permits
             .ok()
             .flatten()
             .ok_or(Error::of("LOADING too many scripts are running; this one has not started, try again"))
+    }
+
+    fn of(&self, tenant: u64) -> Arc<Semaphore> {
+        let mut tenants = self.tenants.lock();
+        tenants.get(&tenant).and_then(Weak::upgrade).unwrap_or_else(|| {
+            tenants.retain(|_, slots| slots.strong_count() > 0);
+            let slots = Arc::new(Semaphore::new(TENANT_RUNS_MAX));
+            tenants.insert(tenant, Arc::downgrade(&slots));
+            slots
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_tenant_that_uses_all_its_slots_takes_none_from_another() {
+        let (slots, soon) = (Slots::default(), || Deadline::after(Duration::from_secs(1)));
+        let mut running = Vec::new();
+        for _ in 0..TENANT_RUNS_MAX {
+            running.push(slots.take(0, soon()).await.unwrap());
+        }
+        assert!(slots.take(0, soon()).await.is_err());
+        for other in 1..1_000 {
+            assert!(slots.take(other, soon()).await.is_ok(), "tenant {other}");
+        }
     }
 }
