@@ -57,6 +57,24 @@ fn a_flood_costs_only_the_slow_readers_of_its_own_namespace() {
 }
 
 #[test]
+fn listeners_to_namespaces_that_do_not_exist_shut_out_no_real_one() {
+    let mut rig = Rig::new(unlimited());
+    let open = |rig: &Rig, name: &str| rig.engine.open_changes(&request(rig, name), rig.now);
+    let opened = (0..5_000).take_while(|n| open(&rig, &format!("absent-{n}")).is_ok()).count();
+    assert_eq!(opened, 4_096);
+    let start = listen(&rig, "default");
+    rig.put("heard", b"1");
+
+    rig.advance(2_000);
+    let still_read = listen(&rig, "absent-0");
+    rig.advance(2_000);
+    open(&rig, "new").unwrap();
+    assert_eq!(rig.engine.change_log_sizes().0, 3, "only the abandoned logs have made way");
+    assert_eq!(read(&rig, "absent-0", still_read), Some(Vec::new()));
+    assert_eq!(read(&rig, "default", start).unwrap(), ["heard"]);
+}
+
+#[test]
 fn a_range_that_loses_its_items_breaks_the_log() {
     let mut rig = Rig::new(unlimited());
     let start = listen(&rig, "default");

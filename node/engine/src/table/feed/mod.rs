@@ -13,7 +13,7 @@
 mod log;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering::Relaxed},
@@ -34,8 +34,11 @@ use self::log::{Log, entry_bytes};
 const LOG_BYTES_MAX: usize = if cfg!(test) { 64 * 1024 } else { 8 << 20 };
 /// The most bytes of all logs together. Beyond that, the largest log loses its oldest entries.
 const TOTAL_BYTES_MAX: usize = 4 * LOG_BYTES_MAX;
-/// The most logs on a node. A limit is needed because listeners may name namespaces that do not exist.
+/// The number of logs from which a namespace that does not exist gets no new one. A namespace that exists always does,
+/// and the cluster limits the number of those.
 const LOGS_MAX: usize = 4_096;
+/// The time without a read after which the log of a namespace that does not exist makes way for another one.
+const ABANDONED_MS: u64 = 3_000;
 /// How long a log is kept after its last read.
 const KEPT_MS: u64 = 30_000;
 /// A node that joins a cluster logs all namespaces for this long, because it may become a primary before the routers
@@ -152,7 +155,7 @@ impl Feed {
     pub(crate) fn open_log(&self, request: &ChangesRequest, now_ms: u64) -> Result<(), Fault> {
         let mut logs = self.logs.lock();
         if !logs.by_name.contains_key(&*request.namespace) {
-            if logs.by_name.len() >= LOGS_MAX {
+            if logs.by_name.len() >= LOGS_MAX && !logs.make_room_for(&request.namespace, now_ms) {
                 return Err(Fault::Overloaded);
             }
             logs.start_log(request.namespace.as_str().into());
@@ -225,6 +228,14 @@ impl Feed {
 }
 
 impl Logs {
+    /// Drops the abandoned logs of namespaces that do not exist. Returns whether `name` may then have a log.
+    fn make_room_for(&mut self, name: &str, now_ms: u64) -> bool {
+        let existing: BTreeSet<&str> = self.names.values().map(|name| &**name).collect();
+        let is_read = |log: &Log| log.kept_until_ms + ABANDONED_MS > now_ms + KEPT_MS;
+        self.by_name.retain(|name, log| is_read(log) || log.bytes > 0 || existing.contains(&**name));
+        self.by_name.len() < LOGS_MAX || existing.contains(name)
+    }
+
     fn start_log(&mut self, name: Arc<str>) {
         let (kept_until_ms, complete_from) = match self.joining {
             Some(joining) => joining,
