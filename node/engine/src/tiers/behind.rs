@@ -44,9 +44,6 @@ impl Engine {
     /// Returns whether a namespace may add a dirty (not yet flushed) record. Any namespace may while the node holds
     /// fewer than `max`. Beyond that, a reserve of 10 % of `max` is open only to namespaces that hold less than 1 % of
     /// `max`, so that one namespace's backlog does not block the others.
-    ///
-    /// The node accepts `max` dirty records, and one namespace may use them all. It accepts another tenth of `max` from
-    /// namespaces that have less than a hundredth of `max`, so that one namespace's backlog does not block the others.
     pub fn has_room_behind(&self, namespace: NamespaceId, max: usize) -> bool {
         let locations = self.shared.dirty.locations.lock();
         let is_small = || {
