@@ -1,6 +1,6 @@
 //! Explains to operators why a node is not in the cluster that its settings name.
 //!
-//! The same facts are logged, but operators check `/health` and `ringhold doctor` before they read logs.
+//! The diagnosis appears in `/health` and `ringhold doctor`, because operators check those before they read the log.
 
 use parking_lot::Mutex;
 

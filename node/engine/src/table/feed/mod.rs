@@ -229,6 +229,8 @@ impl Feed {
 
 impl Logs {
     /// Drops the abandoned logs of namespaces that do not exist. Returns whether `name` may then have a log.
+    ///
+    /// A removed namespace keeps a log that has entries, because its listeners may still resume and read them.
     fn make_room_for(&mut self, name: &str, now_ms: u64) -> bool {
         let existing: BTreeSet<&str> = self.names.values().map(|name| &**name).collect();
         let is_read = |log: &Log| log.kept_until_ms + ABANDONED_MS > now_ms + KEPT_MS;
