@@ -35,6 +35,8 @@ struct WaitingCall {
     waker: Option<Waker>,
     /// Whether the request may have been sent.
     is_sent: bool,
+    /// Whether the peer has reported that the call waits for its turn or is expensive.
+    is_delayed: bool,
 }
 
 impl WaitingCall {
@@ -65,6 +67,8 @@ pub(crate) struct Calls {
     waiting: usize,
     /// The number of calls that may have been sent and have no response yet.
     sent: usize,
+    /// The number of sent calls that the peer has reported as delayed.
+    delayed: usize,
     /// The total number of responses that have arrived.
     responses: u64,
 }
@@ -73,6 +77,23 @@ impl Calls {
     /// Returns the number of calls without a response, including unsent ones.
     pub(crate) const fn waiting(&self) -> usize {
         self.waiting
+    }
+
+    /// Returns the number of calls that a new call would wait behind. The peer queues delayed calls by tenant, so they
+    /// are not in the way of other tenants.
+    pub(crate) const fn ahead(&self) -> usize {
+        self.waiting - self.delayed
+    }
+
+    /// Records the peer's notice that a call is delayed.
+    pub(crate) fn mark_delayed(&mut self, id: u64) {
+        let is_new = self.waiting_mut(id).is_some_and(|waiting| !mem::replace(&mut waiting.is_delayed, true));
+        self.delayed += usize::from(is_new);
+    }
+
+    /// Returns whether the call is still waiting, and the peer has reported it as delayed.
+    pub(crate) fn is_delayed(&mut self, id: u64) -> bool {
+        self.waiting_mut(id).is_some_and(|waiting| waiting.is_delayed)
     }
 
     /// Returns the number of calls that may have been sent and have no response yet.
@@ -88,7 +109,14 @@ impl Calls {
     /// Adds a call, and returns its id. The caller is notified at `slow_at` if there is no response by then.
     pub(crate) fn open(&mut self, deadline: Deadline, slow_at: Option<Instant>) -> u64 {
         self.waiting += 1;
-        let slot = Slot::Waiting(WaitingCall { deadline, slow_at, is_slow: false, waker: None, is_sent: false });
+        let slot = Slot::Waiting(WaitingCall {
+            deadline,
+            slow_at,
+            is_slow: false,
+            waker: None,
+            is_sent: false,
+            is_delayed: false,
+        });
         let index = match self.free {
             Some(index) => {
                 let entry = &mut self.entries[index as usize];
@@ -124,6 +152,7 @@ impl Calls {
         };
         self.waiting -= 1;
         self.sent -= usize::from(waiting.is_sent);
+        self.delayed -= usize::from(waiting.is_delayed);
         waiting.waker
     }
 
@@ -159,6 +188,7 @@ impl Calls {
         let Slot::Waiting(waiting) = self.free_slot(id) else { return None };
         self.waiting -= 1;
         self.sent -= usize::from(waiting.is_sent);
+        self.delayed -= usize::from(waiting.is_delayed);
         waiting.waker
     }
 
@@ -192,6 +222,7 @@ impl Calls {
             };
             self.waiting -= 1;
             self.sent -= usize::from(waiting.is_sent);
+            self.delayed -= usize::from(waiting.is_delayed);
             wakers.extend(waiting.waker.take());
             entry.slot = Slot::Finished(Err(error));
         }

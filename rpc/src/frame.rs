@@ -4,6 +4,7 @@
 //! frame     length u32 BE │ payload
 //! request   call id u64 LE │ method u8 │ timeout_ms u32 LE │ body
 //! response  call id u64 LE │ status u8 │ body          status: 0 done │ 1 error (body: encoded Fault) │ 2 goodbye
+//!                                                      │ 3 delayed
 //! ```
 //!
 //! - A request with timeout 0 is not executed. A sender uses that to void a cancelled request that is already in its
@@ -14,6 +15,8 @@
 //! - If the method's highest bit is set, the body begins with a trace context. Only peers with feature level 1 or
 //!   higher understand that.
 //! - A goodbye (call id 0) asks the caller to send no more requests on this connection, and to close it.
+//! - "Delayed" is a notice that precedes a call's response: the server is working, but this call waits for its turn or
+//!   is expensive. Only callers with feature level 4 or higher get it.
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use ringhold_model::wire::{Fault, Method};
@@ -79,6 +82,7 @@ pub(crate) enum Status {
     Done = 0,
     Fault = 1,
     Goodbye = 2,
+    Delayed = 3,
 }
 
 /// Removes the next frame from the front of `inbox`, and returns its payload. Returns `None` if the frame is
@@ -142,6 +146,7 @@ pub(crate) fn split_response(mut payload: Bytes) -> Result<(u64, Status, Bytes),
         0 => Status::Done,
         1 => Status::Fault,
         2 => Status::Goodbye,
+        3 => Status::Delayed,
         other => return Err(FrameError::UnknownStatus(other)),
     };
     Ok((id, status, payload))

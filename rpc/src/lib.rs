@@ -16,7 +16,7 @@
 //! - The meaning of each call is defined elsewhere, in `ringhold_model::wire`.
 //!
 //! Reading order: `deadline` → `error` → `frame` → `hello` → `transport` → `caller` → `link` → `connection` → `pool` →
-//! `serve` → `session` → `later` → `listen` → `tls` → `trace` → `memory`.
+//! `serve` → `session` → `later` → `listen` → `tls` → `trace` → `memory` → `fair`.
 
 mod alarm;
 mod backoff;
@@ -26,6 +26,7 @@ mod connection;
 mod cpu_time;
 mod deadline;
 mod error;
+pub mod fair;
 mod frame;
 mod hello;
 mod later;

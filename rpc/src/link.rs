@@ -164,6 +164,10 @@ impl Link {
             let (id, outcome): (u64, Outcome) = match frame::split_response(payload) {
                 Ok((id, Status::Done, body)) => (id, Ok(body)),
                 Ok((id, Status::Fault, body)) => (id, Err(fault_in(&body))),
+                Ok((id, Status::Delayed, _)) => {
+                    state.calls.mark_delayed(id);
+                    continue;
+                }
                 Ok((_, Status::Goodbye, _)) => {
                     is_goodbye = true;
                     continue;
@@ -264,6 +268,12 @@ pub enum Progress {
 }
 
 impl PendingCall {
+    /// Returns whether the peer has reported that the call waits for its tenant's turn or is expensive. Its being slow
+    /// then says nothing about the peer's health.
+    pub fn is_delayed(&self) -> bool {
+        self.link.state.lock().calls.is_delayed(self.id)
+    }
+
     /// Polls the call. It becomes ready when the call finishes, and once before that if the call becomes slow.
     pub fn poll_progress(&mut self, cx: &mut Context<'_>) -> Poll<Progress> {
         let mut old = None;

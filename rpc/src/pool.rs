@@ -64,6 +64,16 @@ impl Callers {
         caller.clone()
     }
 
+    /// Returns a new caller with a data connection of its own, for any number of calls that mostly wait. Such calls
+    /// would fill the queue of the pooled connection. The pool does not keep the caller, so dropping it closes it.
+    pub fn for_waiting(&self, address: &str, target: NodeId) -> Caller {
+        let CallersOptions { cluster, from } = self.0.state.lock().options;
+        let hello = Hello { channel: Channel::Data, cluster, from, target: Some(target), level: FeatureLevel::CURRENT };
+        let options = CallerOptions::new(address, hello);
+        let options = CallerOptions { queue_calls_max: usize::MAX, shed_calls_min: usize::MAX, ..options };
+        Caller::new(options, Arc::clone(&self.0.connector))
+    }
+
     /// Changes the identity for new handshakes, for example after the node has got its id. If the identity differs, all
     /// existing callers are closed.
     pub fn identify(&self, options: CallersOptions) {

@@ -48,6 +48,9 @@ pub enum Handled {
     Failed(Fault),
     /// The future will produce the response. The connection handles other calls meanwhile.
     Later(LaterReply),
+    /// Like `Later`, for a call that waits for its tenant's turn or is expensive. The caller is told at once, so that
+    /// it does not take the delay for a sign of failure.
+    Delayed(LaterReply),
 }
 
 impl fmt::Debug for Handled {
@@ -56,6 +59,7 @@ impl fmt::Debug for Handled {
             Self::Replied => f.write_str("Replied"),
             Self::Failed(fault) => f.debug_tuple("Failed").field(fault).finish(),
             Self::Later(_) => f.write_str("Later"),
+            Self::Delayed(_) => f.write_str("Delayed"),
         }
     }
 }
@@ -64,6 +68,11 @@ impl Handled {
     /// Defers the response until `future` completes.
     pub fn later(future: impl Future<Output = Result<Vec<u8>, Fault>> + Send + 'static) -> Self {
         Self::Later(Box::pin(future))
+    }
+
+    /// Defers the response until `future` completes, and tells the caller that it is [delayed](Self::Delayed).
+    pub fn delayed(future: impl Future<Output = Result<Vec<u8>, Fault>> + Send + 'static) -> Self {
+        Self::Delayed(Box::pin(future))
     }
 }
 

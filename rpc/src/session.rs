@@ -10,7 +10,10 @@ use std::{
 };
 
 use bytes::Bytes;
-use ringhold_model::wire::{Fault, Method, encode_onto};
+use ringhold_model::{
+    FeatureLevel,
+    wire::{Fault, Method, encode_onto},
+};
 use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, WaitForCancellationFuture};
 
@@ -195,7 +198,7 @@ impl<S: Stream> Session<S> {
         let mut outbox = reply.into_bytes();
         let finished = match &handled {
             Handled::Replied => frame::finish(&mut outbox, start),
-            Handled::Failed(_) | Handled::Later(_) => {
+            Handled::Failed(_) | Handled::Later(_) | Handled::Delayed(_) => {
                 outbox.truncate(start);
                 Ok(())
             }
@@ -204,12 +207,16 @@ impl<S: Stream> Session<S> {
         match handled {
             Handled::Replied => finished.or_else(|error| self.fail(id, &error.as_fault())),
             Handled::Failed(fault) => self.fail(id, &fault),
-            Handled::Later(_) if self.deferred.len() >= self.limits.in_flight_max => {
+            Handled::Later(_) | Handled::Delayed(_) if self.deferred.len() >= self.limits.in_flight_max => {
                 self.fail(id, if method.writes_at_once() { &Fault::Unknown } else { &Fault::Overloaded })
             }
             Handled::Later(reply) => {
                 self.deferred.add(id, deadline, reply, method.may_take_long());
                 Ok(())
+            }
+            Handled::Delayed(reply) => {
+                self.deferred.add(id, deadline, reply, method.may_take_long());
+                if self.hello.level >= FeatureLevel::V4 { self.notify(id, Status::Delayed) } else { Ok(()) }
             }
         }
     }
@@ -232,8 +239,13 @@ impl<S: Stream> Session<S> {
     fn begin_draining(&mut self) -> io::Result<()> {
         self.drain_deadline = Some(Instant::now() + self.limits.drain_grace);
         self.next_check = Instant::now();
+        self.notify(0, Status::Goodbye)
+    }
+
+    /// Sends a frame that has no body.
+    fn notify(&mut self, id: u64, status: Status) -> io::Result<()> {
         let outbox = self.pipe.outbox();
-        let start = frame::begin_response(outbox, 0, Status::Goodbye);
+        let start = frame::begin_response(outbox, id, status);
         frame::finish(outbox, start).map_err(protocol_error)
     }
 

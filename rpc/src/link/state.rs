@@ -79,11 +79,11 @@ impl State {
             Phase::Draining => return Err(CallError::Fault(Fault::ShuttingDown)),
             Phase::Closed => return Err(closed()),
         };
-        if self.calls.waiting() >= options.queue_calls_max || self.queue.len() >= options.queue_bytes_max {
+        if self.calls.ahead() >= options.queue_calls_max || self.queue.len() >= options.queue_bytes_max {
             return Err(CallError::Overloaded);
         }
-        if self.calls.waiting() >= options.shed_calls_min {
-            let wait = self.response_rate.expected_wait(self.calls.waiting(), self.calls.responses(), Instant::now());
+        if self.calls.ahead() >= options.shed_calls_min {
+            let wait = self.response_rate.expected_wait(self.calls.ahead(), self.calls.responses(), Instant::now());
             if wait.is_some_and(|wait| wait > deadline.remaining()) {
                 return Err(CallError::Overloaded);
             }

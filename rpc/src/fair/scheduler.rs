@@ -1,0 +1,241 @@
+//! The state of one worker's fair queue. It does no IO and wakes no task, but returns the wakers to its caller.
+//!
+//! This is start-time fair queueing. Each share has a virtual clock, which advances by the time that its work takes. A
+//! share may start work until its clock passes the *horizon*. Each round moves the horizon one quantum beyond the waiting
+//! share that has used the least, so a share that overshot sits out until the others have caught up.
+
+use std::{
+    collections::BTreeMap,
+    mem,
+    task::{Context, Poll, Waker},
+    time::Duration,
+};
+
+use tokio::time::Instant;
+
+use super::{Share, Shed, congestion::Congestion};
+
+/// The time, in nanoseconds, that one round divides among the waiting shares. It bounds how long a request of another
+/// tenant stays unread.
+const ROUND_NS: u64 = 500_000;
+/// The length of a round while only one share is active. Longer rounds let it send larger batches.
+const LONE_ROUND_NS: u64 = 4_000_000;
+/// The time after the last sign of a second share for which rounds stay short.
+const SHARED_FOR: Duration = Duration::from_secs(1);
+/// The time, in nanoseconds, that a share which was idle may use at once in addition to a round.
+const IDLE_CREDIT_NS: u64 = 1_000_000;
+/// The interval at which the queues are searched for work to shed.
+const SWEEP_INTERVAL: Duration = Duration::from_millis(10);
+
+/// A place in a share's queue. Tickets are ordered by their arrival.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Ticket {
+    number: u64,
+    since: Instant,
+}
+
+#[derive(Debug)]
+struct Waiter {
+    waker: Waker,
+    may_shed: bool,
+}
+
+#[derive(Debug, Default)]
+struct Queue {
+    /// The share's virtual clock, in nanoseconds.
+    used_ns: u64,
+    /// The time that has been charged since the last [`Scheduler::take_usage`], in nanoseconds.
+    unreported_ns: u64,
+    /// The work that waits. A waiter is removed when it is woken, and returns to its place if the share's time has run
+    /// out before it is polled. So a task that stops polling its turn cannot block the queue.
+    waiters: BTreeMap<Ticket, Waiter>,
+    /// The number of waiters that this round has woken and that have not been polled yet.
+    woken: usize,
+    /// The number of waiters that have got a turn in this round.
+    granted: usize,
+    congestion: Congestion,
+}
+
+impl Queue {
+    /// Wakes the first `count` waiters. Waking several at once lets their messages share a write.
+    fn wake(&mut self, count: usize, wakers: &mut Vec<Waker>) {
+        self.woken = count.min(self.waiters.len());
+        wakers.extend((0..self.woken).filter_map(|_| self.waiters.pop_first()).map(|(_, waiter)| waiter.waker));
+    }
+
+    /// Wakes the waiters that are to be shed.
+    fn wake_late(&mut self, now: Instant, wakers: &mut Vec<Waker>) {
+        let is_late = |(ticket, _): &(&Ticket, &Waiter)| self.congestion.is_too_late(now - ticket.since);
+        let late = self.waiters.iter().take_while(is_late).filter(|(_, waiter)| waiter.may_shed);
+        let late: Vec<Ticket> = late.map(|(ticket, _)| *ticket).collect();
+        wakers.extend(late.iter().filter_map(|ticket| self.waiters.remove(ticket)).map(|waiter| waiter.waker));
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Scheduler {
+    queues: BTreeMap<Share, Queue>,
+    horizon_ns: u64,
+    /// The current length of a round.
+    round_ns: u64,
+    /// The highest virtual clock of any share.
+    most_used_ns: u64,
+    /// The total time that has been charged to all shares, in nanoseconds.
+    charged_ns: u64,
+    tickets: u64,
+    /// The waker of the task that starts the rounds, while that task is idle.
+    driver: Option<Waker>,
+    /// The share that was charged last, and whether another one has been charged since the previous round.
+    last_charged: (Share, bool),
+    shared_until: Instant,
+    swept_at: Instant,
+}
+
+impl Scheduler {
+    pub(super) const fn new(now: Instant) -> Self {
+        Self {
+            queues: BTreeMap::new(),
+            horizon_ns: ROUND_NS,
+            round_ns: ROUND_NS,
+            most_used_ns: 0,
+            charged_ns: 0,
+            tickets: 0,
+            driver: None,
+            last_charged: (Share::NO_NAMESPACE, false),
+            shared_until: now,
+            swept_at: now,
+        }
+    }
+
+    #[inline]
+    pub(super) fn may_start(&self, share: Share) -> bool {
+        self.queues.get(&share).is_none_or(|queue| queue.waiters.is_empty() && queue.used_ns <= self.horizon_ns)
+    }
+
+    #[inline]
+    pub(super) fn charge(&mut self, share: Share, time: Duration) {
+        let (time_ns, floor_ns) = (time.as_nanos() as u64, self.floor_ns());
+        let queue = match self.queues.get_mut(&share) {
+            Some(queue) => queue,
+            None => self.queues.entry(share).or_default(),
+        };
+        queue.used_ns = queue.used_ns.max(floor_ns) + time_ns;
+        queue.unreported_ns += time_ns;
+        self.charged_ns += time_ns;
+        self.most_used_ns = self.most_used_ns.max(queue.used_ns);
+        if self.last_charged.0 != share {
+            self.last_charged = (share, true);
+        }
+    }
+
+    /// Returns the total time that has been charged to all shares.
+    pub(super) const fn charged(&self) -> Duration {
+        Duration::from_nanos(self.charged_ns)
+    }
+
+    /// Returns the lowest value of a virtual clock. It keeps an idle share from saving up time.
+    const fn floor_ns(&self) -> u64 {
+        self.horizon_ns.saturating_sub(self.round_ns + IDLE_CREDIT_NS)
+    }
+
+    /// Cancels all debts after the thread has been idle, because no share was then in the way of another.
+    #[inline]
+    pub(super) fn forgive(&mut self) {
+        self.horizon_ns = self.horizon_ns.max(self.most_used_ns + self.round_ns);
+    }
+
+    /// Grants a turn, refuses it, or queues the work. Adds the tasks that are to be woken to `wakers`.
+    pub(super) fn poll_turn(
+        &mut self,
+        share: Share,
+        may_shed: bool,
+        ticket: &mut Option<Ticket>,
+        cx: &Context<'_>,
+        wakers: &mut Vec<Waker>,
+    ) -> Poll<Result<(), Shed>> {
+        if ticket.is_none() && self.may_start(share) {
+            return Poll::Ready(Ok(()));
+        }
+        let queue = self.queues.entry(share).or_default();
+        let place = match *ticket {
+            None if may_shed && queue.congestion.is_full(queue.waiters.len()) => return Poll::Ready(Err(Shed)),
+            None => {
+                self.tickets += 1;
+                Ticket { number: self.tickets, since: Instant::now() }
+            }
+            Some(place) if queue.waiters.contains_key(&place) => place,
+            Some(place) if may_shed && queue.congestion.is_too_late(place.since.elapsed()) => {
+                *ticket = None;
+                return Poll::Ready(Err(Shed));
+            }
+            Some(place) if queue.used_ns > self.horizon_ns => place,
+            Some(_) => {
+                *ticket = None;
+                queue.congestion.note_turn();
+                (queue.granted, queue.woken) = (queue.granted + 1, queue.woken.saturating_sub(1));
+                if queue.woken == 0 {
+                    queue.wake(queue.granted.div_ceil(2), wakers);
+                }
+                return Poll::Ready(Ok(()));
+            }
+        };
+        *ticket = Some(place);
+        // The waker that this replaces belongs to the running task, so dropping it here drops no task.
+        queue.waiters.insert(place, Waiter { waker: cx.waker().clone(), may_shed });
+        wakers.extend(self.driver.take());
+        Poll::Pending
+    }
+
+    /// Removes work from its queue. Returns its waker, which must be dropped after the scheduler has been released.
+    pub(super) fn leave(&mut self, share: Share, ticket: Ticket) -> Option<Waker> {
+        Some(self.queues.get_mut(&share)?.waiters.remove(&ticket)?.waker)
+    }
+
+    /// Becomes ready when some work waits for the next round.
+    pub(super) fn poll_waiting(&mut self, cx: &Context<'_>) -> Poll<()> {
+        if self.queues.values().any(|queue| !queue.waiters.is_empty()) {
+            return Poll::Ready(());
+        }
+        self.driver = Some(cx.waker().clone());
+        Poll::Pending
+    }
+
+    /// Starts a round, and returns the tasks to wake.
+    pub(super) fn next_round(&mut self, now: Instant) -> Vec<Waker> {
+        if mem::take(&mut self.last_charged.1) {
+            self.shared_until = now + SHARED_FOR;
+        }
+        self.round_ns = if now < self.shared_until { ROUND_NS } else { LONE_ROUND_NS };
+        let mut wakers = Vec::new();
+        if now - self.swept_at >= SWEEP_INTERVAL {
+            self.sweep(now, &mut wakers);
+        }
+        let waiting = || self.queues.values().filter(|queue| !queue.waiters.is_empty());
+        if let Some(least_ns) = waiting().map(|queue| queue.used_ns).min() {
+            self.horizon_ns = self.horizon_ns.max(least_ns + self.round_ns / waiting().count() as u64);
+        }
+        for queue in self.queues.values_mut().filter(|queue| queue.used_ns <= self.horizon_ns) {
+            let expected = mem::take(&mut queue.granted).max(1);
+            queue.wake(expected, &mut wakers);
+        }
+        wakers
+    }
+
+    fn sweep(&mut self, now: Instant, wakers: &mut Vec<Waker>) {
+        self.swept_at = now;
+        for queue in self.queues.values_mut() {
+            let delay = queue.waiters.first_key_value().map_or(Duration::ZERO, |(ticket, _)| now - ticket.since);
+            queue.congestion.observe(delay, now);
+            queue.wake_late(now, wakers);
+        }
+    }
+
+    /// Returns the time that each share has used since the last call, and forgets the shares that have been idle.
+    pub(super) fn take_usage(&mut self) -> Vec<(Share, Duration)> {
+        let horizon_ns = self.horizon_ns;
+        self.queues
+            .retain(|_, queue| queue.unreported_ns > 0 || !queue.waiters.is_empty() || queue.used_ns > horizon_ns);
+        let usage = self.queues.iter_mut().map(|(share, queue)| (*share, mem::take(&mut queue.unreported_ns)));
+        usage.map(|(share, time_ns)| (share, Duration::from_nanos(time_ns))).collect()
+    }
+}

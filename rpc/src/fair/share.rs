@@ -1,0 +1,93 @@
+//! A tenant's share of the current worker, and the future with which its work waits for a turn.
+
+use std::{
+    future::poll_fn,
+    pin::{Pin, pin},
+    task::{Context, Poll, Waker},
+    time::Duration,
+};
+
+use ringhold_model::NamespaceId;
+use tokio::time::Instant;
+
+use super::{scheduler::Ticket, with_scheduler};
+
+/// Names a tenant's share of the current thread. The work of one share takes its turns in the order of its arrival.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Share(pub u64);
+
+/// The work was refused before it began, because its share has been overloaded for a while.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Shed;
+
+impl From<NamespaceId> for Share {
+    #[inline]
+    fn from(namespace: NamespaceId) -> Self {
+        Self(namespace.0)
+    }
+}
+
+impl Share {
+    /// The share of work that belongs to no existing namespace.
+    pub const NO_NAMESPACE: Self = Self(u64::MAX);
+
+    /// Returns whether new work may start at once, without waiting for a [turn](Self::turn).
+    #[inline]
+    pub fn may_start(self) -> bool {
+        with_scheduler(|scheduler| scheduler.may_start(self)).unwrap_or(true)
+    }
+
+    /// Charges the time that some work has taken.
+    #[inline]
+    pub fn charge(self, time: Duration) {
+        with_scheduler(|scheduler| scheduler.charge(self, time));
+    }
+
+    /// Waits until new work may start. It fails only if `may_shed` is set and the share is overloaded.
+    pub const fn turn(self, may_shed: bool) -> Turn {
+        Turn { share: self, may_shed, ticket: None }
+    }
+
+    /// Runs a future and charges the time of each poll, apart from what the future has charged itself.
+    pub async fn measure<T>(self, future: impl Future<Output = T>) -> T {
+        let mut future = pin!(future);
+        poll_fn(|cx| {
+            let charged = || with_scheduler(|scheduler| scheduler.charged()).unwrap_or_default();
+            let (start, before) = (Instant::now(), charged());
+            let polled = future.as_mut().poll(cx);
+            self.charge(start.elapsed().saturating_sub(charged().saturating_sub(before)));
+            polled
+        })
+        .await
+    }
+}
+
+/// The future of [`Share::turn`]. Dropping it gives up its place in the queue.
+#[derive(Debug)]
+#[must_use = "a turn is taken only when the future is awaited"]
+pub struct Turn {
+    share: Share,
+    may_shed: bool,
+    /// The place in the share's queue, once the work has had to wait.
+    ticket: Option<Ticket>,
+}
+
+impl Future for Turn {
+    type Output = Result<(), Shed>;
+
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        let Self { share, may_shed, ticket } = self.get_mut();
+        let mut wakers = Vec::new();
+        let polled = with_scheduler(|scheduler| scheduler.poll_turn(*share, *may_shed, ticket, cx, &mut wakers));
+        wakers.into_iter().for_each(Waker::wake);
+        polled.unwrap_or(Poll::Ready(Ok(())))
+    }
+}
+
+impl Drop for Turn {
+    fn drop(&mut self) {
+        if let Some(ticket) = self.ticket {
+            drop(with_scheduler(|scheduler| scheduler.leave(self.share, ticket)));
+        }
+    }
+}
