@@ -112,6 +112,16 @@ pub(crate) fn render(node: &Node, holders: Option<&BTreeSet<NodeId>>) -> Result<
     cluster::register_release(&mut registry, node.release);
     register_replication(&mut registry, node);
     backends::register(&mut registry, node);
+    let busy = Family::<[(&str, String); 1], Counter<f64, AtomicU64>>::default();
+    for (namespace, time) in node.accounts.report(&node.control.state()) {
+        busy.get_or_create(&[("namespace", namespace)]).inc_by(time.as_secs_f64());
+    }
+    registry.register_with_unit(
+        "ringhold_node_namespace_busy",
+        "Time that the node has worked for a namespace",
+        Unit::Seconds,
+        busy,
+    );
     let unreadable = Counter::<u64>::default();
     unreadable.inc_by(node.sealer.unsealable());
     let help = "Values that could not be decrypted or were damaged, each time one was wanted";

@@ -25,6 +25,9 @@ use crate::{
 
 /// Maximum number of accepted data connections that wait for a worker.
 const CONNECTIONS_WAITING_MAX: usize = 1_024;
+/// Maximum number of unanswered calls on one data connection. All tenants of a router share that connection, so the
+/// limit must be out of reach for one of them. The router's memory budget is the limit that normally applies.
+const IN_FLIGHT_MAX: usize = 1 << 20;
 
 /// Why a node could not be built or ended early.
 #[derive(Debug, Error)]
@@ -170,9 +173,14 @@ impl Node {
         // The token is also cancelled if the control plane ends on its own, because the node must not serve requests
         // without a control plane.
         let cancel = CancellationToken::new();
-        let limits = ServeLimits { drain_grace: self.grace, ..ServeLimits::default() };
-        let mut workers =
-            spawn_workers(self.workers, self.connections, (Arc::new(DataService(node.clone())), limits), &cancel)?;
+        let limits = ServeLimits { drain_grace: self.grace, in_flight_max: IN_FLIGHT_MAX, ..ServeLimits::default() };
+        let mut workers = spawn_workers(
+            self.workers,
+            self.connections,
+            (Arc::new(DataService(node.clone())), limits),
+            &node.accounts,
+            &cancel,
+        )?;
         let replication = ReplicationTasks::spawn(node.clone(), self.tls.clone(), workers.runtimes());
         let keeper_cancel = CancellationToken::new();
         let keeping = {

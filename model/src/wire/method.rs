@@ -129,6 +129,9 @@ methods! {
     JoinObstacle = 17,
     /// Raises or lifts the fence around a clear or an invalidation. Needs feature level 4 (data channel).
     Fence = 56,
+    /// Like `Point`, with one byte of [`PointOptions`](super::PointOptions) before the request. Needs feature level 4
+    /// (data channel).
+    PointWith = 57,
 }
 
 impl Method {
@@ -154,7 +157,7 @@ impl Method {
     /// Returns whether the node may apply writes as soon as it receives this call, before it knows whether it has to
     /// wait to respond. If the node then cannot wait, it must not return an error that means "not applied".
     pub const fn writes_at_once(self) -> bool {
-        matches!(self, Self::Point | Self::PointWait)
+        matches!(self, Self::Point | Self::PointWait | Self::PointWith)
     }
 
     /// Returns whether only nodes may call this method, and routers may not.
@@ -201,6 +204,7 @@ impl Method {
             | Self::ForeignRows
             | Self::Changes
             | Self::Fence
+            | Self::PointWith
             | Self::Survey => false,
         }
     }

@@ -27,6 +27,7 @@ mod method;
 mod outcome;
 pub mod parts;
 mod point;
+mod point_options;
 mod program;
 mod progress;
 mod pubsub;
@@ -65,6 +66,7 @@ pub use outcome::{Item, ItemRef, Outcome, PointAnswer, PointReply, PointResult, 
 pub use point::{
     Action, CONDITIONS_MAX, ClaimEndRequest, Condition, Conflict, History, NewRecord, PointFrame, PointOp, PointRequest,
 };
+pub use point_options::PointOptions;
 pub use program::{
     Code, GRANT_MIN_MS, HOLD_MS, PROGRAM_COMMANDS_MAX, PROGRAM_REPLY_BYTES_MAX, Program, SCRIPT_BYTES_MAX, ScriptCode,
     Step, append_command, take_command,
@@ -76,5 +78,5 @@ pub use scan::{
     ScanEntry, ScanReply, ScanRequest, Selection, TaggedKeysRequest,
 };
 pub use stats::{BackendState, HistogramParts, NodeStats, SpaceStats, StatsReply, StatsRequest};
-pub use structure::{Bound, Edit, Found, KEY_WAIT_MS, KeyWaitRequest, Pick, Span};
+pub use structure::{Bound, Edit, Found, KEY_WAIT_MARGIN_MS, KEY_WAIT_MS, KeyWaitRequest, Pick, Span};
 pub use ttl::Ttl;

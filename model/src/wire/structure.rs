@@ -78,11 +78,13 @@ pub enum Pick<'a> {
     Nothing,
 }
 
-/// The longest time for which a node keeps a [`KeyWaitRequest`] open, in milliseconds.
+/// The longest time for which a node below feature level 4 keeps a [`KeyWaitRequest`] open, in milliseconds.
 pub const KEY_WAIT_MS: u64 = 20_000;
+/// Newer nodes keep a [`KeyWaitRequest`] open until this many milliseconds before the call's deadline.
+pub const KEY_WAIT_MARGIN_MS: u64 = 5_000;
 
 /// Asks a key's primary to respond as soon as the key holds a structure of the given kind in memory. The response is a
-/// `bool`, which is false if [`KEY_WAIT_MS`] have passed first.
+/// `bool`, which is false if the wait has timed out first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyWaitRequest<'a> {
     /// The applied index of the state that the router used for routing.

@@ -53,8 +53,10 @@ pub use self::{
     operations::{
         deferred::Deferred,
         prepare::Prepared,
+        slices::{Execution, Slice},
         stub_write::{StubWrite, incremented, incremented_value},
         turns::Queued,
+        work::Place,
     },
     records::{Block, DroppedRow, Reason, RecordLocation, Rows, STUB_BYTES, WantedRow, charge, free_spare_blocks},
     replication::gather::{Batch, EncodedBatch, GatherLimits},

@@ -4,7 +4,7 @@ use std::{future::poll_fn, sync::Arc, time::Duration};
 
 use ringhold_engine::Engine;
 use ringhold_model::wire::{CHANGES_WAIT_MS, ChangesPage, ChangesRequest, ChangesStart, Fault, LogCursor};
-use ringhold_rpc::{Call, Deadline, Handled};
+use ringhold_rpc::{Call, Deadline, Handled, fair::Share};
 use tokio::time::timeout;
 
 use super::{Node, many::read, walk_result::write};
@@ -16,10 +16,16 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
         let request = request?;
         let engine = node.caught_up(request.stamp, deadline).await?;
         engine.open_changes(&request, node.clock.now())?;
-        match request.start {
-            ChangesStart::End => write(&Some(end(engine, &request, deadline).await?)),
-            ChangesStart::From(cursor) => write(&next_page(&node, engine, &request, cursor).await?),
-        }
+        let namespace = node.control.state().namespace_id(&request.namespace);
+        let share = namespace.map_or(Share::NO_NAMESPACE, Share::from);
+        let _ = share.turn(false).await;
+        let reading = async {
+            match request.start {
+                ChangesStart::End => write(&Some(end(engine, &request, deadline).await?)),
+                ChangesStart::From(cursor) => write(&next_page(&node, engine, &request, cursor).await?),
+            }
+        };
+        share.measure(reading).await
     })
 }
 

@@ -2,9 +2,9 @@
 
 use std::{sync::Arc, time::Duration};
 
-use ringhold_model::wire::{KEY_WAIT_MS, KeyWaitRequest};
-use ringhold_rpc::{Call, Handled};
-use tokio::time::{Instant, timeout_at};
+use ringhold_model::wire::{KEY_WAIT_MARGIN_MS, KeyWaitRequest};
+use ringhold_rpc::{Call, Handled, fair::Share};
+use tokio::time::timeout_at;
 
 use super::{Node, many::read, walk_result::write};
 
@@ -14,13 +14,18 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     let (node, body, deadline) = (node.clone(), bytes::Bytes::copy_from_slice(&call.body), call.deadline);
     Handled::later(async move {
         let request: KeyWaitRequest<'_> = read(&body)?;
-        let engine = node.caught_up(request.view, deadline).await?;
-        let end = Instant::now() + Duration::from_millis(KEY_WAIT_MS);
-        while let Some(written) = engine.key_wait(&request, node.clock.now())? {
-            if timeout_at(end, written).await.is_err() {
-                return write(&false);
+        let share = Share::from(request.namespace);
+        let _ = share.turn(false).await;
+        let waiting = async {
+            let engine = node.caught_up(request.view, deadline).await?;
+            let end = deadline.instant() - Duration::from_millis(KEY_WAIT_MARGIN_MS).min(deadline.remaining() / 2);
+            while let Some(written) = engine.key_wait(&request, node.clock.now())? {
+                if timeout_at(end, written).await.is_err() {
+                    return write(&false);
+                }
             }
-        }
-        write(&true)
+            write(&true)
+        };
+        share.measure(waiting).await
     })
 }

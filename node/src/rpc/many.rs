@@ -13,14 +13,14 @@ use ringhold_model::{
         ScanReply, ScanRequest, Selection, StatsReply, StatsRequest, SurveyRequest, TaggedKeysRequest, decode,
     },
 };
-use ringhold_rpc::{Call, Deadline, Handled};
+use ringhold_rpc::{Call, Deadline, Handled, fair::ThreadPermit};
 use tokio::time::Instant;
 
 use super::{
     Node,
     bounds::Bounds,
+    threads::{blocking, charged},
     times::Job,
-    turns::Turn,
     walk_result::{ExternalPage, WalkResult, write},
 };
 use crate::tiering::{index_rebuild, local, removals, requests};
@@ -90,20 +90,26 @@ async fn run(node: &Arc<Node>, request: Request, view: u64, deadline: Deadline) 
     if matches!(method, Method::FirstKeys | Method::TaggedKeys | Method::Count) {
         let (shared, list) = (node.clone(), (method, request.body.clone()));
         let walk = async move |turn| respond(&shared, request, turn, deadline).await;
-        return node.turns.share(list, namespace, deadline, walk).await;
+        return node.walks.share(list, namespace, deadline, walk).await;
     }
-    let turn = node.turns.take(method, namespace, deadline).await?;
+    let turn = node.walks.take(method, namespace, deadline).await?;
     respond(node, request, turn, deadline).await
 }
 
 /// Walks the records while holding the permit `turn`. Then waits for the commits and backend calls that the result
 /// depends on, and encodes the response.
-async fn respond(node: &Arc<Node>, request: Request, turn: Option<Turn>, deadline: Deadline) -> Result<Vec<u8>, Fault> {
-    let (method, backend, body) = (request.method, request.backend, request.body.clone());
+async fn respond(
+    node: &Arc<Node>,
+    request: Request,
+    turn: Option<ThreadPermit>,
+    deadline: Deadline,
+) -> Result<Vec<u8>, Fault> {
+    let Request { method, namespace, backend, .. } = request;
+    let body = request.body.clone();
     let bounds = Bounds::of(method, deadline);
     let walked = {
         let body = body.clone();
-        run_walk(node, bounds, move |node, stop| walk(node, method, &body, stop)).await?
+        run_walk(node, namespace, bounds, move |node, stop| walk(node, method, &body, stop)).await?
     };
     drop(turn);
     match walked {
@@ -134,11 +140,7 @@ async fn respond(node: &Arc<Node>, request: Request, turn: Option<Turn>, deadlin
                     local::settled(node, backend, &[], true, deadline).await?;
                 }
             }
-            let encoding = {
-                let node = node.clone();
-                move || encode_response(&node, found, &body, view)
-            };
-            blocking(node, encoding).await
+            charged(node, namespace.into(), move |node| encode_response(node, found, &body, view)).await
         }
     }
 }
@@ -147,12 +149,13 @@ async fn respond(node: &Arc<Node>, request: Request, turn: Option<Turn>, deadlin
 /// disconnects, cancels or times out.
 async fn run_walk<T: Send + 'static>(
     node: &Arc<Node>,
+    namespace: NamespaceId,
     bounds: Bounds,
     walk: impl FnOnce(&Node, Stop<'_>) -> Result<T, Fault> + Send + 'static,
 ) -> Result<T, Fault> {
     let walking = node.clone();
     let (walk, _wanted) = bounds.wrap(move |stop| walk(&walking, stop));
-    blocking(node, walk).await
+    charged(node, namespace.into(), |_| walk()).await
 }
 
 /// Resumes a removal by tag or pattern in the ranges where backpressure from replicas or a backend had paused it.
@@ -167,9 +170,10 @@ async fn resume_removal(
     let &Request { ref body, namespace, backend, .. } = request;
     while !removal.unfinished.is_empty() && !bounds.until.has_passed() {
         rows_gone(node, backend, deadline).await?;
-        let Ok(turn) = node.turns.take(Method::Remove, namespace, bounds.until).await else { break };
+        let Ok(turn) = node.walks.take(Method::Remove, namespace, bounds.until).await else { break };
         let (ranges, body) = (std::mem::take(&mut removal.unfinished), body.clone());
-        let mut more = run_walk(node, bounds, move |node, stop| remove_from(node, &body, &ranges, stop)).await?;
+        let mut more =
+            run_walk(node, namespace, bounds, move |node, stop| remove_from(node, &body, &ranges, stop)).await?;
         drop(turn);
         if let Some(commit) = more.commit.take() {
             let written = node.writing.begin();
@@ -206,17 +210,6 @@ enum Walked {
     Done(Vec<u8>),
     /// The call must still wait for a commit, or for a backend to load or delete rows.
     Waits { view: u64, found: WalkResult, commit: Option<Commit> },
-}
-
-pub(crate) async fn blocking<T: Send + 'static>(
-    node: &Node,
-    work: impl FnOnce() -> Result<T, Fault> + Send + 'static,
-) -> Result<T, Fault> {
-    if node.is_single_threaded {
-        return work();
-    }
-    // A blocking task fails only on a panic, which has already been reported.
-    tokio::task::spawn_blocking(work).await.unwrap_or(Err(Fault::Unknown))
 }
 
 /// The space and operation that a multi-key call addresses.

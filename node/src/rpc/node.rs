@@ -19,14 +19,15 @@ use ringhold_model::{
 };
 use ringhold_raft::Handle;
 use ringhold_rpc::{
-    Call, Connector, Deadline, Handled, Pace, Service,
+    Call, Connector, Deadline, Handled, LaterReply, Pace, Service,
+    fair::Threads,
     trace::{Kind, Span, TraceContext},
 };
 use tokio::sync::watch;
 
 use super::{
-    PubSub, behind, claims, history::History, many, point, pubsub, replicate, times::Times, turns::Turns,
-    waiting::HoldWaiters, writing::PendingWrites,
+    PubSub, accounts::Accounts, behind, claims, history::History, many, point, pubsub, replicate, replicate::Lanes,
+    threads, times::Times, waiting::HoldWaiters, walks::WalkQueue, writing::PendingWrites,
 };
 use crate::{
     clock::Clock,
@@ -60,7 +61,13 @@ pub(crate) struct Node {
     pub(crate) pace: Pace,
     pub(crate) times: Times,
     pub(crate) history: History,
-    pub(crate) turns: Arc<Turns>,
+    /// The time spent on each namespace.
+    pub(crate) accounts: Arc<Accounts>,
+    /// The permits for expensive work on blocking threads.
+    pub(super) threads: Threads,
+    pub(super) walks: Arc<WalkQueue>,
+    /// The order of each peer's replication requests, while one of them is applied on a blocking thread.
+    pub(super) lanes: Lanes,
     /// The routers' pub/sub mailboxes.
     pub(crate) pubsub: PubSub,
     /// The round-trip times of replication messages.
@@ -111,6 +118,7 @@ impl Node {
         tracking: bool,
         metrics_enabled: bool,
     ) -> Self {
+        let threads = threads::new();
         Self {
             engine: OnceLock::new(),
             applied_index: watch::Sender::new(0),
@@ -118,7 +126,10 @@ impl Node {
             pace: Pace::new(IDLE_AFTER, IDLE_PERIOD),
             times: Times::new(tracking),
             history: History::default(),
-            turns: Arc::default(),
+            accounts: Arc::default(),
+            walks: Arc::new(WalkQueue::new(threads.clone())),
+            threads,
+            lanes: Lanes::default(),
             pubsub: PubSub::default(),
             replication: metrics::replication(),
             metrics_enabled,
@@ -174,6 +185,7 @@ impl Node {
     /// Publishes that the engine has applied the state at `index`.
     pub(crate) fn set_applied_index(&self, index: u64) {
         self.pace.note_activity();
+        self.accounts.retain(&self.control.state());
         self.applied_index.send_replace(index);
         self.control.set_data_plane_index(index);
     }
@@ -288,8 +300,12 @@ impl Service for DataService {
 
     fn prefetch(&self, calls: &mut dyn Iterator<Item = (Method, &[u8])>) {
         if let Some(engine) = self.0.engine() {
-            let frames = calls.filter(|(method, _)| *method == Method::Point);
-            engine.prefetch(frames.filter_map(|(_, body)| Glimpse::of(body)));
+            let glimpse = |(method, body): (Method, _)| match method {
+                Method::Point => Glimpse::of(body),
+                Method::PointWith => Glimpse::of(<[u8]>::get(body, 1..)?),
+                _ => None,
+            };
+            engine.prefetch(calls.filter_map(glimpse));
         }
     }
 }
@@ -299,11 +315,13 @@ impl DataService {
     fn traced(&self, caller: TraceContext, call: Call<'_>) -> Handled {
         let name = format!("{:?}", call.method);
         let Some(mut span) = Span::begin(Kind::Server, name, Some(caller)) else { return self.dispatch(call) };
+        let within = async |mut span: Span, reply: LaterReply| {
+            let reply = span.run(reply).await;
+            reply.inspect_err(|fault| span.fail(fault))
+        };
         match self.dispatch(call) {
-            Handled::Later(reply) => Handled::later(async move {
-                let reply = span.run(reply).await;
-                reply.inspect_err(|fault| span.fail(fault))
-            }),
+            Handled::Later(reply) => Handled::later(async move { within(span, reply).await }),
+            Handled::Delayed(reply) => Handled::delayed(async move { within(span, reply).await }),
             Handled::Failed(fault) => {
                 span.fail(&fault);
                 Handled::Failed(fault)
@@ -314,7 +332,7 @@ impl DataService {
 
     fn dispatch(&self, call: Call<'_>) -> Handled {
         match call.method {
-            Method::Point | Method::PointWait => point::call(&self.0, call),
+            Method::Point | Method::PointWith | Method::PointWait => point::call(&self.0, call),
             Method::Scan
             | Method::FirstKeys
             | Method::TaggedKeys

@@ -1,44 +1,104 @@
-//! Handles replication calls from other nodes. A primary's messages are applied immediately, on the connection's task.
+//! Handles replication calls from other nodes. A primary's messages are charged to their namespaces, but
+//! never wait for a turn. They are applied on the connection's task, unless they contain a large structure.
 
-use std::sync::Arc;
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Weak},
+    time::Duration,
+};
 
 use bytes::Bytes;
-use ringhold_engine::replica::message::{Reply, Request};
-use ringhold_model::{ClusterId, wire::Fault};
-use ringhold_rpc::{Call, Handled, Hello, ReplyBuffer};
+use parking_lot::Mutex;
+use ringhold_engine::replica::message::{Body, Message, Reply, Request};
+use ringhold_model::{ClusterId, NodeId, wire::Fault};
+use ringhold_rpc::{Call, Handled, Hello, ReplyBuffer, fair::Share};
+use tokio::{sync::Mutex as FairMutex, time::Instant};
 
-use super::Node;
+use super::{Node, threads::charged};
 use crate::tiering::local;
+
+/// The size in bytes of the structures in one request above which building them would block a worker for milliseconds.
+const WORKER_STRUCTURE_BYTES_MAX: usize = 256 << 10;
+
+/// A queue for each peer that has a request on a blocking thread. The peer's later requests wait in it, because effects
+/// must be applied in order (rule S1).
+#[derive(Debug, Default)]
+pub(super) struct Lanes(Mutex<BTreeMap<Option<NodeId>, Weak<FairMutex<()>>>>);
+
+impl Lanes {
+    /// Returns the peer's queue if it has one, or if `is_needed` is set.
+    fn of(&self, peer: Option<NodeId>, is_needed: bool) -> Option<Arc<FairMutex<()>>> {
+        let mut lanes = self.0.lock();
+        lanes.get(&peer).and_then(Weak::upgrade).or_else(|| {
+            let lane = is_needed.then(Arc::<FairMutex<()>>::default)?;
+            lanes.retain(|_, lane| lane.strong_count() > 0);
+            lanes.insert(peer, Arc::downgrade(&lane));
+            Some(lane)
+        })
+    }
+}
 
 /// Handles `Method::Replicate`.
 pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     if !is_peer(call.hello, node.control.cluster_id()) {
         return Handled::Failed(Fault::WrongPeer);
     }
+    let start = Instant::now();
     let Ok(request) = Request::read(&call.body) else { return Handled::Failed(Fault::Malformed) };
-    match node.engine() {
-        Some(engine) if request.view <= engine.applied_index() => {
-            let written = engine.follow(&request, node.clock.now(), |reply| reply.write(call.reply.end()));
+    let is_large =
+        call.body.len() > WORKER_STRUCTURE_BYTES_MAX && request.structure_bytes() > WORKER_STRUCTURE_BYTES_MAX;
+    match (node.engine(), node.lanes.of(call.hello.from, is_large)) {
+        (Some(engine), None) if request.view <= engine.applied_index() => {
+            let written = engine.follow(&request, node.clock.at(start), |reply| reply.write(call.reply.end()));
+            charge(&request, start.elapsed());
             request.recycle();
             written.map_or(Handled::Failed(Fault::Malformed), |()| Handled::Replied)
         }
-        _ => late(node.clone(), request.view, call.body.clone()),
+        (_, lane) => Handled::later(late(node.clone(), call.body.clone(), lane, is_large)),
     }
 }
 
-/// Applies a request from a primary with a newer view, once this node has caught up with it. Later calls on the
-/// connection may overtake this one; the engine rejects out-of-order effects, and the primary sends them again (rule
-/// S1).
-fn late(node: Arc<Node>, view: u64, body: Bytes) -> Handled {
-    Handled::later(async move {
-        node.wait_until_applied(view).await;
+/// Divides the time of a request among the namespaces of its effects.
+fn charge(request: &Request<'_>, time: Duration) {
+    let each = time / request.messages.len().max(1) as u32;
+    for run in request.messages.chunk_by(|one, other| share_of(one) == share_of(other)) {
+        share_of(&run[0]).into_iter().for_each(|share| share.charge(each * run.len() as u32));
+    }
+}
+
+fn share_of(message: &Message<'_>) -> Option<Share> {
+    if let Body::Append { effect, .. } = &message.body { Some(effect.namespace.into()) } else { None }
+}
+
+/// Applies a request once this node has caught up with the primary's view, and after the earlier requests in its lane.
+/// Without a lane, later calls on the connection may overtake this one; the engine rejects out-of-order effects, and the
+/// primary sends them again (rule S1).
+async fn late(
+    node: Arc<Node>,
+    body: Bytes,
+    lane: Option<Arc<FairMutex<()>>>,
+    is_large: bool,
+) -> Result<Vec<u8>, Fault> {
+    let head = match lane {
+        Some(lane) => Some(lane.lock_owned().await),
+        None => None,
+    };
+    let (view, share) = {
+        let request = Request::read(&body).map_err(|_| Fault::Malformed)?;
+        (request.view, request.messages.iter().rev().find_map(share_of).unwrap_or(Share::NO_NAMESPACE))
+    };
+    node.wait_until_applied(view).await;
+    let apply = move |node: &Node| {
+        // The lane stays locked until the request is applied, even if the call times out first.
+        let _head = head;
         let engine = node.engine().ok_or(Fault::NotFormed)?;
         let request = Request::read(&body).map_err(|_| Fault::Malformed)?;
         let mut encoded = Vec::new();
         let write = |reply: &Reply<'_>| reply.write(&mut encoded);
         engine.follow(&request, node.clock.now(), write).map_err(|_| Fault::Malformed)?;
         Ok(encoded)
-    })
+    };
+    if is_large { charged(&node, share, apply).await } else { share.measure(async { apply(&node) }).await }
 }
 
 /// Handles `Method::Settle`.

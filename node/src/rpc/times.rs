@@ -64,8 +64,8 @@ pub(crate) struct Job {
 }
 
 impl Job {
-    /// Starts timing a point request.
-    pub(crate) fn of(request: &PointRequest<'_>, level: FeatureLevel) -> Self {
+    /// Describes a point request that arrived at `start`.
+    pub(crate) fn of(request: &PointRequest<'_>, level: FeatureLevel, start: Instant) -> Self {
         let operation = match &*request.ops {
             [op] => match op.action {
                 Action::Get
@@ -83,7 +83,7 @@ impl Job {
             },
             _ => Operation::Batch,
         };
-        Self { start: Instant::now(), key: (request.namespace, request.backend), operation, level }
+        Self { start, key: (request.namespace, request.backend), operation, level }
     }
 }
 

@@ -1,18 +1,24 @@
 //! Lets operations wait for keys that transactions hold (rule S6).
 
 use std::{
-    sync::atomic::{AtomicUsize, Ordering::Relaxed},
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
-use ringhold_engine::{Commit, Engine, Executed, Outcome, Turn};
+use ringhold_engine::{Commit, Engine, Execution, Outcome, Turn};
 use ringhold_model::{
     FeatureLevel,
     wire::{Action, Fault, PointOp, PointRequest},
 };
 
-use super::point::Terms;
-use crate::clock::Clock;
+use super::{
+    Node,
+    point::Terms,
+    slices::{self, Uncommitted},
+};
 
 /// Maximum number of requests that wait for held keys on a node. Further requests get `Held`, and their routers retry
 /// after a pause.
@@ -21,7 +27,7 @@ use crate::clock::Clock;
 /// connection and block the commit that would release their keys.
 const WAITING_MAX: usize = 512;
 /// A wait ends this long before the request's deadline, so that the router still learns that nothing was applied.
-const RESPONSE_TIME: Duration = Duration::from_millis(100);
+pub(super) const RESPONSE_TIME: Duration = Duration::from_millis(100);
 
 /// The number of requests that are waiting for held keys.
 #[derive(Debug, Default)]
@@ -58,12 +64,13 @@ impl HoldWaiters {
     /// a time. Returns the outcomes of the whole request once the replicas have acknowledged its writes.
     pub(crate) async fn finish(
         &self,
+        node: &Arc<Node>,
         engine: &Engine,
-        clock: &Clock,
         request: &PointRequest<'_>,
-        Executed { mut outcomes, commit }: Executed,
-        Terms { deadline, waits, level }: Terms,
+        Uncommitted { mut outcomes, commits }: Uncommitted,
+        Terms { deadline, waits, level, .. }: Terms,
     ) -> Vec<Outcome> {
+        let clock = &node.clock;
         let mut later: Vec<(Vec<usize>, Commit)> = Vec::new();
         // Count the request towards `WAITING_MAX`, even if it turns out not to be allowed to wait. The count is
         // decremented when `waiter` is dropped, which happens before the request waits for its replicas.
@@ -92,12 +99,14 @@ impl HoldWaiters {
             // The time spent waiting is deducted from a new hold's duration. Routers of older releases are exempt,
             // because they expect the full duration to start at the response.
             let waited_ms = if level >= FeatureLevel::V4 { now.mono_ms.saturating_sub(arrived_ms) } else { 0 };
-            let executed = engine.execute_after_wait(&request.with_ops(ops), queued.turn, waited_ms, now);
+            let executed =
+                slices::execute(node, engine, &request.with_ops(ops), Execution::after_wait(queued.turn, waited_ms))
+                    .await;
             indexes.iter().zip(executed.outcomes).for_each(|(at, outcome)| outcomes[*at] = outcome);
-            later.extend(executed.commit.map(|commit| (indexes, commit)));
+            later.extend(executed.commits.into_iter().map(|commit| (indexes.clone(), commit)));
         }
         drop(waiter);
-        if let Some(commit) = commit {
+        for commit in commits {
             commit.await.settle(&mut outcomes);
         }
         for (indexes, commit) in later {

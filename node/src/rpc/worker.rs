@@ -4,22 +4,23 @@ use std::{io, sync::Arc, thread, time::Duration};
 
 use ringhold_engine::free_spare_blocks;
 use ringhold_raft::DataConnection;
-use ringhold_rpc::{ServeLimits, Service, for_role, serve_connection};
+use ringhold_rpc::{ServeLimits, Service, fair, for_role, serve_connection};
 use tokio::{
     runtime,
     sync::{Mutex, mpsc},
 };
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-use super::turns::TURNS_MAX;
+use super::{accounts::Accounts, threads::THREADS_MAX};
 use crate::housekeeping::END_MAX;
 
-/// Interval at which a worker frees the spare buffers that it keeps from overwritten records.
+/// Interval at which a worker frees the spare buffers that it keeps from overwritten records, and reports the
+/// time that it has spent on each namespace.
 const SPARES_KEPT: Duration = Duration::from_secs(1);
 
-/// Maximum number of blocking threads per worker: one for each concurrent walk, plus a few for disk access and large
-/// responses.
-const BLOCKING_THREADS_MAX: usize = TURNS_MAX + 4;
+/// Maximum number of blocking threads per worker: one for each permit for expensive work, plus a few for disk access,
+/// short walks and large replication requests.
+const BLOCKING_THREADS_MAX: usize = THREADS_MAX + 6;
 
 /// Accepted connections that wait for a worker. The lock is fair, so the workers take connections in turn.
 type Queue = Arc<Mutex<mpsc::Receiver<DataConnection>>>;
@@ -60,22 +61,24 @@ pub(crate) fn spawn_workers(
     count: usize,
     connections: mpsc::Receiver<DataConnection>,
     (service, limits): (Arc<dyn Service>, ServeLimits),
+    accounts: &Arc<Accounts>,
     cancel: &CancellationToken,
 ) -> io::Result<Workers> {
     let queue: Queue = Arc::new(Mutex::new(connections));
     let (drained, draining) = mpsc::channel(1);
     let mut workers = Workers { threads: Vec::new(), runtimes: Vec::new(), draining, end: CancellationToken::new() };
     for at in 0..count.max(1) {
-        let runtime =
-            runtime::Builder::new_current_thread().enable_all().max_blocking_threads(BLOCKING_THREADS_MAX).build()?;
+        let runtime = fair::worker_runtime(
+            runtime::Builder::new_current_thread().enable_all().max_blocking_threads(BLOCKING_THREADS_MAX),
+        )?;
         workers.runtimes.push(runtime.handle().clone());
         let (queue, service, cancel) = (queue.clone(), service.clone(), cancel.clone());
-        let (drained, end) = (drained.clone(), workers.end.clone());
+        let (drained, end, accounts) = (drained.clone(), workers.end.clone(), accounts.clone());
         workers.threads.push(thread::Builder::new().name(format!("data-{at}")).spawn(move || {
             runtime.block_on(end.run_until_cancelled(async {
                 tokio::select! {
                     () = work(&queue, (&service, limits), &cancel) => {}
-                    () = free_spares() => {}
+                    () = tidy(&accounts) => {}
                 }
                 drop(drained);
                 std::future::pending::<()>().await;
@@ -110,10 +113,11 @@ async fn work(queue: &Queue, (service, limits): (&Arc<dyn Service>, ServeLimits)
     tracker.wait().await;
 }
 
-async fn free_spares() {
+async fn tidy(accounts: &Accounts) {
     loop {
         tokio::time::sleep(SPARES_KEPT).await;
         free_spare_blocks();
+        fair::take_usage(|share, time| accounts.add(share, time));
     }
 }
 
@@ -137,7 +141,7 @@ mod tests {
     async fn a_quiet_worker_gives_its_spare_blocks_back() {
         let (_open, connections) = mpsc::channel(1);
         let served = (Arc::new(Unasked) as _, ServeLimits::default());
-        let workers = spawn_workers(1, connections, served, &CancellationToken::new()).unwrap();
+        let workers = spawn_workers(1, connections, served, &Arc::default(), &CancellationToken::new()).unwrap();
         let freed = workers.runtimes()[0].spawn(async {
             Block::build("key", &NewRecord::new(b"1", Kind::Number), 0).unwrap().recycle();
             assert!(kept_bytes() > 0);

@@ -9,7 +9,10 @@ use ringhold_model::{
     wire::{Action, PointOp, PointRequest},
 };
 
-use super::stub_write::StubWrite;
+use super::{
+    stub_write::StubWrite,
+    work::{Place, Work},
+};
 use crate::{
     replica::{OpResult, message::OpRecord},
     table::{Now, RangeState, Shard, SpaceInfo, Tickets, Turn, View},
@@ -44,6 +47,8 @@ pub(crate) struct RequestContext<'a> {
     pub(crate) script_time: Cell<Duration>,
     /// The keyspace event names for the staged record that is being applied, as its program set them.
     pub(crate) event_names: Cell<EventNames>,
+    /// The work of the current operation.
+    pub(crate) work: Work,
 }
 
 /// Registers the commits that one operation's response must wait for.
@@ -90,6 +95,7 @@ impl<'a> RequestContext<'a> {
             script_time: Cell::default(),
             event_names: Cell::default(),
             reply_bytes: Cell::new(0),
+            work: Work::at(Place::Thread),
         }
     }
 

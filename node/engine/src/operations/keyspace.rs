@@ -118,6 +118,7 @@ impl Keyspace for OneKey<'_> {
             return Ok(Members::default());
         };
         let structure = block.structure().filter(|_| block.data_type() == kind).ok_or(Error::WRONG_TYPE)?;
+        self.stage.context.work.visit(structure, pick).map_err(|fault| interrupt(&mut self.fault, fault))?;
         let found = match *pick {
             Pick::Ordered { ref span, is_reverse, skip, members_max } if members_max > PICKED_MEMBERS_MAX => {
                 let bounded = Pick::Ordered { span: span.clone(), is_reverse, skip, members_max: PICKED_MEMBERS_MAX };

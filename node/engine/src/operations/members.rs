@@ -97,10 +97,14 @@ impl Engine {
             item.block = item.block.with_value(words.as_flattened());
             return;
         }
-        let Some(mut found) = item.block.structure().map(|structure| structure.pick(pick, RESPONSE_BYTES_MAX)) else {
+        let Some(structure) = item.block.structure() else {
             item.block = item.block.with_value(&[]);
             return;
         };
+        if context.work.visit(structure, pick).is_err() && context.work.needs_thread() {
+            return;
+        }
+        let mut found = structure.pick(pick, RESPONSE_BYTES_MAX);
         let opened =
             found.members.iter().map(|member| member.map(|one| self.open_member(space, &item.block, one)).transpose());
         match opened.collect::<Result<Vec<_>, _>>() {

@@ -11,7 +11,7 @@
 //! - A write is evaluated against all earlier writes, but reads see only committed ones (S5).
 //! - Operations on a key that a transaction holds wait for the hold to end (S6).
 //!
-//! Reading order: `point` (the entry point), `reads`, the three shared steps above, then the direct writes `write`,
+//! Reading order: `point` (the entry point), `slices`, `work`, `reads`, the three shared steps above, then the direct writes `write`,
 //! `delete`, `touch` and `edit`. Redis commands and transactions work on a staged copy of the record instead: `stage`,
 //! `keyspace`, `run`, `transact` and `commit`. `prepare` and `stub_write` are the two halves of a write to an external
 //! backend.
@@ -37,6 +37,7 @@ mod reads;
 mod room;
 mod run;
 mod script;
+pub(super) mod slices;
 mod stage;
 pub(super) mod stub_write;
 mod superseded;
@@ -44,4 +45,5 @@ mod touch;
 mod transact;
 pub(super) mod turns;
 pub(super) mod values;
+pub(super) mod work;
 pub(super) mod write;

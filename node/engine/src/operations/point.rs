@@ -1,21 +1,19 @@
 //! The entry point for requests on single keys. It dispatches each operation to `reads`, `write`, `delete`, `touch`,
 //! `run` or `transact`.
 
-use std::iter;
-
 use ringhold_model::{
     OpId,
-    wire::{Action, Fault, NewRecord, PointOp, PointRequest, Step},
+    wire::{Action, Fault, NewRecord, PointOp, PointRequest},
 };
 
 use super::{
     context::{RequestContext, Waits},
-    deferred::Deferred,
+    slices::Execution,
     stub_write::StubWrite,
     transact::TransactionStep,
     write::WriteKind,
 };
-use crate::table::{Access, Engine, Executed, Now, Outcome, PrefetchTarget, ROUND, Tickets, Turn};
+use crate::table::{Engine, Executed, Now, Outcome, Turn};
 
 /// The options in which the variants of `Engine::execute` differ. They are copied into the [`RequestContext`], which
 /// documents each of them.
@@ -75,53 +73,12 @@ impl Engine {
             waited_ms,
             ..RequestContext::of(request, &view, info, now)
         };
-        self.shared.stored_replies.drop_received(request.router, request.lowest_open);
-        let mut executed = match request.ops.len() > 1 && request.ops.iter().all(|op| op.action.is_read()) {
-            true => Executed { outcomes: self.read_all(&context, &request.ops), commit: None },
-            false => self.run_in_order(&context, request),
-        };
-        for (op, outcome) in iter::zip(&request.ops, &mut executed.outcomes) {
-            match &op.action {
-                Action::Pick(pick) => self.pick_members(&context, pick, outcome),
-                Action::Query(program) => self.finish_query(&context, op, program, outcome),
-                Action::Transact { step, .. } => {
-                    if let Step::Read { pick: Some(pick), .. } = &**step {
-                        self.pick_members(&context, pick, outcome);
-                    }
-                }
-                _ => {}
-            }
-        }
-        executed
+        let mut execution = Execution::default();
+        let commit = self.continue_request(&context, request, &mut execution, &|| false).commit;
+        Executed { outcomes: execution.outcomes, commit }
     }
 
-    #[inline(always)]
-    fn run_in_order(&self, context: &RequestContext<'_>, request: &PointRequest<'_>) -> Executed {
-        let (mut deferred, mut tickets) = (Deferred::default(), Tickets::default());
-        let mut superseded = request.retry.then(|| self.superseded(request));
-        let mut ordered = |(at, op): (usize, &PointOp<'_>)| {
-            if at % ROUND == 0 && request.ops.len() > 1 {
-                let target = |later: usize| {
-                    PrefetchTarget::key(Access::Write, context.info.number, request.ops[at + later].hash)
-                };
-                self.prefetch_round(ROUND.min(request.ops.len() - at), target);
-            }
-            if let Some(outcome) = superseded.as_mut().and_then(|outcomes| outcomes.remove(&at)) {
-                return outcome;
-            }
-            if let Some(fault) = deferred.behind(op.hash) {
-                return Outcome::Failed(fault);
-            }
-            let outcome = self.execute_one(context, op, &mut Waits { tickets: &mut tickets, at: at as u32 });
-            let outcome = outcome.unwrap_or_else(Outcome::Failed);
-            deferred.note(op.hash, &outcome);
-            outcome
-        };
-        let outcomes = request.ops.iter().enumerate().map(&mut ordered).collect();
-        Executed { outcomes, commit: tickets.commit() }
-    }
-
-    fn execute_one(
+    pub(super) fn execute_one(
         &self,
         context: &RequestContext<'_>,
         op: &PointOp<'_>,

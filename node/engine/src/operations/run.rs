@@ -47,6 +47,9 @@ impl Engine {
             _ => return,
         };
         let replies = Stage { engine: self, context, op, staged: &mut Staged::of(record) }.run(program);
+        if context.work.needs_thread() {
+            return;
+        }
         *outcome = replies
             .map_or_else(Outcome::Failed, |replies| Outcome::Ran { replies: replies.into(), has_written: false });
     }

@@ -158,6 +158,11 @@ impl Block {
         Self(Allocation::new(self.0.head().clone(), [self.0.bytes()]))
     }
 
+    /// Returns whether the result of [`Block::head_words`] belongs to a structure.
+    pub(crate) fn is_structure_head(head: [u64; 3]) -> bool {
+        Head(head).kind().is_some_and(Kind::is_structure)
+    }
+
     /// Rebuilds a block from the results of [`Block::head_words`] and [`Block::payload`]. The input is untrusted;
     /// returns `None` if the head does not match the bytes.
     pub(crate) fn from_parts(head: [u64; 3], bytes: &[u8]) -> Option<Self> {

@@ -15,9 +15,12 @@ use ringhold_model::{
 };
 
 use super::{
-    message::{Body, ChangeRef, EffectRef, Message, MessageResponse, OpRecord, RecordRef, Reply, Request},
+    message::{
+        Body, ChangeRef, EffectRef, Message, MessageResponse, OpRecord, RecordRef, RepliedChange, Reply, Request,
+    },
     operations::OpResult,
 };
+use crate::records::Block;
 
 /// The most messages to preallocate for, because the count in a frame is untrusted.
 const PREALLOCATED_MAX: usize = 1_024;
@@ -35,6 +38,25 @@ thread_local! {
 }
 
 impl<'a> Request<'a> {
+    /// Returns the total size of the structures and member changes that a replica must build for this request.
+    pub fn structure_bytes(&self) -> usize {
+        let of_record =
+            |record: &RecordRef<'_>| if Block::is_structure_head(record.head) { record.bytes.len() } else { 0 };
+        let of_change = |change: &ChangeRef<'_>| match change {
+            ChangeRef::Store(record) | ChangeRef::Replied { change: RepliedChange::Store(record), .. } => {
+                of_record(record)
+            }
+            ChangeRef::Edit(delta) | ChangeRef::Replied { change: RepliedChange::Edit(delta), .. } => delta.edit.len(),
+            _ => 0,
+        };
+        let of_message = |message: &Message<'_>| match &message.body {
+            Body::Append { effect, .. } => of_change(&effect.change),
+            Body::Chunk(chunk) => chunk.records.iter().map(|entry| of_record(&entry.record)).sum(),
+            _ => 0,
+        };
+        self.messages.iter().map(of_message).sum()
+    }
+
     /// Decodes a request. Trailing bytes are an error.
     pub fn read(bytes: &'a [u8]) -> Result<Self, WireError> {
         let ((view, count), mut rest) = decode_next::<(u64, usize)>(bytes)?;

@@ -123,6 +123,21 @@ impl Item {
         self.size().saturating_sub(self.block.value().len() as u64)
     }
 
+    /// Replaces the members of a structure with an empty value, for a reader that only needs to see its type.
+    pub fn omit_members(&mut self) {
+        if self.block.structure().is_some() {
+            self.block = self.block.with_value(&[]);
+        }
+    }
+
+    /// Estimates the cost of opening and encoding the value, as the number of bytes that could be copied in that time.
+    #[inline]
+    pub fn encoding_cost(&self) -> u64 {
+        /// Decompressing a value, or collecting the members of a structure, is about this much slower than copying.
+        const OPENING_FACTOR: u64 = 16;
+        if self.block.is_apart() { self.size() * OPENING_FACTOR } else { self.block.value().len() as u64 }
+    }
+
     /// Converts a binary value or a structure to JSON text, for older routers that support only JSON.
     #[inline]
     pub fn make_json(&mut self) {

@@ -16,13 +16,12 @@ use std::{
     sync::Arc,
 };
 
-use bytes::Bytes;
 use ringhold_backends::{RowKey, Stamp};
-use ringhold_engine::{Deferred, Engine, Executed, Outcome};
+use ringhold_engine::{Deferred, Engine, Executed, Execution, Outcome};
 use ringhold_model::{
     ClusterId, Version,
     config::{Backend, Strategy},
-    wire::{Action, Fault, PointOp, PointRequest, decode},
+    wire::{Action, Fault, PointOp, PointRequest},
 };
 use ringhold_rpc::Deadline;
 use tokio::sync::MutexGuard;
@@ -40,17 +39,13 @@ mod write_path;
 pub(crate) use self::rows::fill;
 use self::write_path::{StaleRows, WritePath};
 use crate::{
-    rpc::{
-        Node,
-        point::{self, Terms},
-        times::Job,
-    },
+    rpc::{Node, point::Terms, response, slices, times::Job},
     tiering::Store,
 };
 
 /// The context of a point request that is being served.
 struct Serving<'a> {
-    node: &'a Node,
+    node: &'a Arc<Node>,
     engine: &'a Engine,
     store: &'a Store,
     request: &'a PointRequest<'a>,
@@ -85,29 +80,30 @@ impl Class {
 }
 
 /// Serves a point request that involves an external backend, and returns the encoded response.
-pub(crate) async fn call(node: Arc<Node>, body: Bytes, terms: Terms) -> Result<Vec<u8>, Fault> {
-    let Terms { deadline, level, .. } = terms;
-    let mut request: PointRequest<'_> = decode(&body).map_err(|_| Fault::Malformed)?;
-    let engine = node.caught_up(request.view, deadline).await?;
-    let (job, written) = (Job::of(&request, level), node.writing.begin());
+pub(crate) async fn call(
+    node: &Arc<Node>,
+    engine: &Engine,
+    mut request: PointRequest<'_>,
+    job: Job,
+    terms: Terms,
+) -> Result<Vec<u8>, Fault> {
+    let _written = node.writing.begin();
     // The strategy is stored with each item, so that a write-through or write-behind item keeps it when the config
     // changes.
     let strategy = engine.config_strategy(request.namespace, request.backend).filter(|own| own.is_in_tiers());
     if let Some(strategy) = strategy {
         request.ops.iter_mut().for_each(|op| name_strategy(&mut op.action, strategy));
     }
-    let mut outcomes = match serving(&node, engine, &request, terms) {
+    let outcomes = match serving(node, engine, &request, terms) {
         Ok(serving) => serving.run().await,
         Err(fault) => request.ops.iter().map(|_| Outcome::Failed(fault.clone())).collect(),
     };
-    let reply = point::encoded(&node, job, &mut outcomes);
-    drop(written);
-    reply
+    response::encode(node, job, outcomes, terms.options).await
 }
 
 /// Completes the outcomes of in-memory reads by loading evicted cached values from the backend.
 pub(crate) async fn load(
-    node: &Node,
+    node: &Arc<Node>,
     engine: &Engine,
     request: &PointRequest<'_>,
     outcomes: &mut [Outcome],
@@ -124,7 +120,7 @@ fn name_strategy(action: &mut Action<'_>, strategy: Strategy) {
 }
 
 fn serving<'a>(
-    node: &'a Node,
+    node: &'a Arc<Node>,
     engine: &'a Engine,
     request: &'a PointRequest<'a>,
     terms: Terms,
@@ -242,14 +238,14 @@ impl Serving<'_> {
 
     /// Executes a request in the engine and waits until its writes are committed.
     async fn execute(&self, request: &PointRequest<'_>) -> Vec<Outcome> {
-        self.settled(self.engine.execute(request, self.node.clock.now())).await
+        slices::execute(self.node, self.engine, request, Execution::default()).await.settled().await
     }
 
     /// Executes operations that may wait for held keys. The caller must not hold the keys' locks.
     async fn execute_in_turn(&self, ops: &[PointOp<'_>]) -> Vec<Outcome> {
         let request = self.request_with(ops.to_vec());
-        let executed = self.engine.execute(&request, self.node.clock.now());
-        self.node.waiting.finish(self.engine, &self.node.clock, &request, executed, self.terms).await
+        let executed = slices::execute(self.node, self.engine, &request, Execution::default()).await;
+        self.node.waiting.finish(self.node, self.engine, &request, executed, self.terms).await
     }
 
     async fn settled(&self, Executed { mut outcomes, commit }: Executed) -> Vec<Outcome> {

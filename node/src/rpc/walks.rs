@@ -1,21 +1,12 @@
-//! Limits the number of concurrent walks over many records, so that CPU time is left for reads, writes and lease
-//! renewals. A *turn* is the permit to run one walk.
+//! Queues the walks over many records for the node's [blocking threads](super::threads).
 //!
-//! ```text
-//! lists, counts ──► equal ones together ─┐
-//! surveys ───────────────────────────────┴► LISTS_MAX ──┐
-//! pages of scans ─────────────────────────► PAGES_MAX ──┼──► blocking threads
-//! removals by tag or pattern ─────────────► REMOVALS_MAX┘
-//! ```
-//!
-//! The queues are separate, so lists delay neither removals nor cursor-based scans. Identical lists share one walk, but
-//! only if it has not started yet, because a caller must see every write that was acknowledged before its call. The
-//! connections' `in_flight_max` bounds the number of waiting calls.
+//! Identical lists share one walk, but only if it has not started yet, because a caller must see every write that was
+//! acknowledged before its call. The connections' `in_flight_max` bounds the number of waiting calls.
 
 use std::{
     collections::HashMap,
     sync::{
-        Arc, Weak,
+        Arc,
         atomic::{AtomicBool, Ordering::SeqCst},
     },
 };
@@ -30,57 +21,13 @@ use ringhold_model::{
     NamespaceId,
     wire::{Fault, Method},
 };
-use ringhold_rpc::Deadline;
-use tokio::{
-    sync::{OwnedSemaphorePermit, Semaphore},
-    time::timeout_at,
+use ringhold_rpc::{
+    Deadline,
+    fair::{ThreadPermit, Threads},
 };
+use tokio::time::timeout_at;
 
-/// Maximum number of key listings, counts and surveys that run concurrently.
-const LISTS_MAX: usize = 2;
-/// Maximum number of scan and export pages that are gathered concurrently.
-const PAGES_MAX: usize = 2;
-/// Maximum number of concurrent removals by tag or pattern.
-const REMOVALS_MAX: usize = 2;
-/// Maximum number of concurrent walks of all kinds.
-pub(super) const TURNS_MAX: usize = LISTS_MAX + PAGES_MAX + REMOVALS_MAX;
-
-/// The permit to run one walk. It is released on drop.
-pub(super) struct Turn {
-    _shared: OwnedSemaphorePermit,
-    _own: OwnedSemaphorePermit,
-}
-
-/// The permits for one kind of walk over many records, shared fairly among namespaces. A namespace may have at most as
-/// many calls running or in the `shared` queue as there are permits. Its further calls wait in its `own` queue, so that
-/// they cannot crowd out other namespaces.
-struct Queue {
-    turns: usize,
-    shared: Arc<Semaphore>,
-    own: Mutex<HashMap<NamespaceId, Weak<Semaphore>>>,
-}
-
-impl Queue {
-    fn new(turns: usize) -> Self {
-        Self { turns, shared: Arc::new(Semaphore::new(turns)), own: Mutex::default() }
-    }
-
-    async fn take(&self, namespace: NamespaceId) -> Option<Turn> {
-        let own = self.queue_of(namespace).acquire_owned().await.ok()?;
-        Some(Turn { _shared: self.shared.clone().acquire_owned().await.ok()?, _own: own })
-    }
-
-    fn queue_of(&self, namespace: NamespaceId) -> Arc<Semaphore> {
-        let mut queues = self.own.lock();
-        if let Some(queue) = queues.get(&namespace).and_then(Weak::upgrade) {
-            return queue;
-        }
-        queues.retain(|_, queue| queue.strong_count() > 0);
-        let queue = Arc::new(Semaphore::new(self.turns));
-        queues.insert(namespace, Arc::downgrade(&queue));
-        queue
-    }
-}
+use super::threads::Lane;
 
 /// A method and its encoded request.
 pub(super) type ListRequest = (Method, Bytes);
@@ -88,10 +35,8 @@ pub(super) type ListRequest = (Method, Bytes);
 type ResponseFuture = BoxFuture<'static, Result<Bytes, Fault>>;
 
 /// The queues in which walks over many records wait for a permit to run.
-pub(crate) struct Turns {
-    lists: Queue,
-    pages: Queue,
-    removals: Queue,
+pub(crate) struct WalkQueue {
+    threads: Threads,
     /// The key listings and counts that have not started yet, which identical requests can still join.
     waiting: Mutex<HashMap<ListRequest, QueuedList>>,
 }
@@ -107,18 +52,11 @@ struct SharedWalk {
     has_begun: Arc<AtomicBool>,
 }
 
-impl Default for Turns {
-    fn default() -> Self {
-        Self {
-            lists: Queue::new(LISTS_MAX),
-            pages: Queue::new(PAGES_MAX),
-            removals: Queue::new(REMOVALS_MAX),
-            waiting: Mutex::default(),
-        }
+impl WalkQueue {
+    pub(super) fn new(threads: Threads) -> Self {
+        Self { threads, waiting: Mutex::default() }
     }
-}
 
-impl Turns {
     /// Waits for a permit to run a walk. Returns `None` if the method needs none.
     ///
     /// # Errors
@@ -129,28 +67,28 @@ impl Turns {
         method: Method,
         namespace: NamespaceId,
         deadline: Deadline,
-    ) -> Result<Option<Turn>, Fault> {
-        let turns = match method {
-            Method::Scan => &self.pages,
-            Method::Remove => &self.removals,
-            Method::FirstKeys | Method::TaggedKeys | Method::Count | Method::Survey => &self.lists,
+    ) -> Result<Option<ThreadPermit>, Fault> {
+        let lane = match method {
+            Method::Scan => Lane::Pages,
+            Method::Remove => Lane::Removals,
+            Method::FirstKeys | Method::TaggedKeys | Method::Count | Method::Survey => Lane::Lists,
             _ => return Ok(None),
         };
-        let turn = timeout_at(half(deadline).instant(), turns.take(namespace)).await;
-        turn.map_err(|_| Fault::Overloaded)
+        let turn = timeout_at(half(deadline).instant(), self.threads.take(namespace.into(), lane as u8)).await;
+        turn.map(Some).map_err(|_| Fault::Overloaded)
     }
 
     /// Serves a key listing or count. Identical requests that wait at the same time share one walk over the records,
     /// which `walk` starts.
     ///
     /// # Errors
-    /// `Overloaded`, as for [`Turns::take`].
+    /// `Overloaded`, as for [`WalkQueue::take`].
     pub(super) async fn share<F>(
         self: &Arc<Self>,
         request: ListRequest,
         namespace: NamespaceId,
         deadline: Deadline,
-        walk: impl FnOnce(Option<Turn>) -> F + Send + 'static,
+        walk: impl FnOnce(Option<ThreadPermit>) -> F + Send + 'static,
     ) -> Result<Vec<u8>, Fault>
     where
         F: Future<Output = Result<Vec<u8>, Fault>> + Send,
@@ -168,7 +106,7 @@ impl Turns {
         self: &Arc<Self>,
         request: ListRequest,
         namespace: NamespaceId,
-        walk: impl FnOnce(Option<Turn>) -> F + Send + 'static,
+        walk: impl FnOnce(Option<ThreadPermit>) -> F + Send + 'static,
     ) -> SharedWalk
     where
         F: Future<Output = Result<Vec<u8>, Fault>> + Send,
@@ -182,7 +120,7 @@ impl Turns {
         let has_begun = Arc::<AtomicBool>::default();
         let (entry, begun) = (Entry { turns: self.clone(), request: request.clone() }, has_begun.clone());
         let response = async move {
-            let turn = entry.turns.lists.take(namespace).await;
+            let turn = Some(entry.turns.threads.take(namespace.into(), Lane::Lists as u8).await);
             // The walk is about to start, so remove it from the waiting list. A request that joined it later could miss
             // writes that were acknowledged before that request.
             drop(entry);
@@ -197,9 +135,9 @@ impl Turns {
     }
 }
 
-/// A guard that removes a request from `Turns::waiting` when its walk starts or is cancelled.
+/// A guard that removes a request from `WalkQueue::waiting` when its walk starts or is cancelled.
 struct Entry {
-    turns: Arc<Turns>,
+    turns: Arc<WalkQueue>,
     request: ListRequest,
 }
 
@@ -220,19 +158,23 @@ mod tests {
 
     use tokio::{join, sync::watch, time::Instant};
 
-    use super::*;
+    use super::{super::threads, *};
 
     /// A fake node whose walks are counted, and block until a gate opens.
     #[derive(Clone)]
     struct Lister {
-        turns: Arc<Turns>,
+        turns: Arc<WalkQueue>,
         walks: Arc<AtomicUsize>,
         gate: Arc<watch::Sender<bool>>,
     }
 
     impl Lister {
         fn new() -> Self {
-            Self { turns: Arc::default(), walks: Arc::default(), gate: Arc::new(watch::Sender::new(false)) }
+            Self {
+                turns: Arc::new(WalkQueue::new(threads::new())),
+                walks: Arc::default(),
+                gate: Arc::new(watch::Sender::new(false)),
+            }
         }
 
         /// Requests a list. The response is the number of the walk that served it.
@@ -302,12 +244,12 @@ mod tests {
         let wait = Duration::from_millis(50);
         let first = tokio::time::timeout(wait, node.list("a", 1_000)).await;
         assert!(first.is_err());
-        assert_eq!(node.turns.lists.shared.available_permits(), LISTS_MAX, "its turn is free again");
+        assert_eq!(node.turns.threads.free(), threads::THREADS_MAX, "its turn is free again");
     }
 
     #[tokio::test(start_paused = true)]
     async fn the_queue_of_one_namespace_does_not_hold_up_another() {
-        let (turns, work) = (Turns::default(), Duration::from_millis(100));
+        let (turns, work) = (WalkQueue::new(threads::new()), Duration::from_millis(100));
         for method in [Method::Remove, Method::Scan, Method::Survey] {
             let start = Instant::now();
             let waited = async |namespace| {
@@ -317,8 +259,8 @@ mod tests {
                 turn.map(|_| waited)
             };
             let (busy, calm) = join!(futures_util::future::join_all([1; 20].map(&waited)), waited(2));
-            assert_eq!(busy[..2], [Ok(Duration::ZERO), Ok(Duration::ZERO)], "one namespace may use all turns");
-            assert_eq!(calm, Ok(work));
+            assert_eq!(busy[..2], [Ok(Duration::ZERO), Ok(Duration::ZERO)], "one namespace may use two threads");
+            assert_eq!(calm, Ok(Duration::ZERO));
         }
     }
 }

@@ -1,0 +1,27 @@
+//! The options of a [`Method::PointWith`](super::Method::PointWith) call.
+
+/// What the client of a request allows the node to leave out. With the default, the call equals `Method::Point`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct PointOptions {
+    /// An overloaded node may refuse the request before it begins, with `Fault::Overloaded`.
+    pub may_shed: bool,
+    /// The operations are separate commands of a pipeline. A node that runs short of time may decline those that it
+    /// has not begun, and the router sends them again with a new deadline.
+    pub is_pipeline: bool,
+    /// The reads want strings. A structure is returned with an empty value, because only its type matters.
+    pub omits_members: bool,
+}
+
+impl PointOptions {
+    /// Returns the encoded options, which are 0 for the default.
+    #[inline]
+    pub const fn to_byte(self) -> u8 {
+        self.may_shed as u8 | (self.is_pipeline as u8) << 1 | (self.omits_members as u8) << 2
+    }
+
+    /// Decodes the options. Unknown bits are ignored, because every option only permits something.
+    #[inline]
+    pub const fn from_byte(byte: u8) -> Self {
+        Self { may_shed: byte & 1 != 0, is_pipeline: byte & 2 != 0, omits_members: byte & 4 != 0 }
+    }
+}

@@ -1,0 +1,155 @@
+//! Encodes the outcomes of a single-key call into its response.
+
+use std::{borrow::Cow, sync::Arc};
+
+use ringhold_engine::{Engine, Item, Outcome};
+use ringhold_model::{
+    FeatureLevel,
+    wire::{Fault, PointAnswer, PointOptions, PointResult, REPLY_BYTES_MAX},
+};
+use ringhold_rpc::ReplyBuffer;
+
+use super::{Node, threads::off_worker, times::Job};
+
+/// The highest [encoding cost](Item::encoding_cost) of a response that a worker encodes, which takes about a
+/// millisecond.
+const WORKER_COST_MAX: u64 = 4 << 20;
+
+/// Drops the members that the client does not want. Returns whether the response is too expensive for a worker.
+#[inline]
+pub(super) fn prepare(outcomes: &mut [Outcome], options: PointOptions) -> bool {
+    let mut cost = 0;
+    for outcome in outcomes {
+        match outcome {
+            Outcome::Hit(item) => {
+                if options.omits_members {
+                    item.omit_members();
+                }
+                cost += item.encoding_cost();
+            }
+            Outcome::Swapped { previous: Some(item), .. } => cost += item.encoding_cost(),
+            _ => {}
+        }
+    }
+    cost > WORKER_COST_MAX
+}
+
+/// Encodes a response, on a blocking thread if it is expensive.
+pub(crate) async fn encode(
+    node: &Arc<Node>,
+    job: Job,
+    mut outcomes: Vec<Outcome>,
+    options: PointOptions,
+) -> Result<Vec<u8>, Fault> {
+    match prepare(&mut outcomes, options) {
+        true => off_worker(node, job.key.0.into(), move |node| encoded(node, job, &mut outcomes)).await,
+        false => encoded(node, job, &mut outcomes),
+    }
+}
+
+pub(super) fn encoded(node: &Node, job: Job, outcomes: &mut [Outcome]) -> Result<Vec<u8>, Fault> {
+    let engine = node.engine().ok_or(Fault::NotFormed)?;
+    let mut reply = ReplyBuffer::default();
+    put(node, engine, job, outcomes, &mut reply)?;
+    Ok(reply.into_bytes())
+}
+
+pub(super) fn put(
+    node: &Node,
+    engine: &Engine,
+    job: Job,
+    outcomes: &mut [Outcome],
+    reply: &mut ReplyBuffer,
+) -> Result<(), Fault> {
+    open(engine, job, outcomes);
+    if job.level < FeatureLevel::V4 {
+        downgrade_faults(outcomes, job.level);
+    }
+    let head = PointAnswer { view: engine.applied_index(), results: outcomes.len() };
+    let written = reply.write(&head).and_then(|()| bounded(outcomes).try_for_each(|result| result.write(reply.end())));
+    written.map_err(|_| Fault::Malformed)?;
+    node.times.note(engine, job, outcomes);
+    Ok(())
+}
+
+/// Replaces faults with equivalents that a router at feature level `level` can decode.
+fn downgrade_faults(outcomes: &mut [Outcome], level: FeatureLevel) {
+    for outcome in outcomes {
+        if let Outcome::Failed(fault) = outcome
+            && let Cow::Owned(known) = fault.for_level(level)
+        {
+            *fault = known;
+        }
+    }
+}
+
+/// Decompresses and decrypts the values in `outcomes`, and fails those that no longer fit into the response. Values
+/// whose type an older router does not know are converted to JSON.
+fn open(engine: &Engine, job: Job, outcomes: &mut [Outcome]) {
+    let mut room = REPLY_BYTES_MAX as u64;
+    for outcome in outcomes {
+        let (item, otherwise) = match outcome {
+            Outcome::Hit(item) => (item, None),
+            // The swap has been applied, so if its previous value cannot be returned, the outcome is reported as
+            // unknown.
+            Outcome::Swapped { previous: Some(item), .. } => (&mut **item, Some(Fault::Unknown)),
+            _ => continue,
+        };
+        // A stored structure keeps its members separately. So if a read returns a structure as plain bytes, it is the
+        // result of a `Pick` (a read of selected members).
+        let is_picked = otherwise.is_none() && item.data_type().is_structure() && !item.block.is_apart();
+        if item.block.is_apart() {
+            let left = room.checked_sub(item.info().size).ok_or(Fault::ReplyFull { max: REPLY_BYTES_MAX as u64 });
+            let opened = left.and_then(|left| {
+                room = left;
+                engine.open(job.key, item)
+            });
+            if let Err(fault) = opened {
+                *outcome = Outcome::Failed(otherwise.unwrap_or(fault));
+                continue;
+            }
+        }
+        if job.level < item.data_type().level() {
+            // A router that does not know this value type gets JSON. The result of a `Pick` (a read of selected
+            // members) only has its type changed. Routers below feature level 2 never send a `Pick`, so their values
+            // are always converted.
+            if is_picked && job.level >= FeatureLevel::V2 { item.make_kind_json() } else { item.make_json() }
+        }
+    }
+}
+
+/// Converts outcomes into wire results, failing those whose values no longer fit into the response.
+fn bounded(outcomes: &[Outcome]) -> impl Iterator<Item = PointResult<'_>> {
+    // The replies of programs cannot be omitted, so their space is reserved first. The engine has already limited their
+    // size.
+    let replies =
+        outcomes.iter().map(|outcome| if let Outcome::Ran { replies, .. } = outcome { replies.len() } else { 0 });
+    let mut room = REPLY_BYTES_MAX.saturating_sub(replies.sum());
+    // If the engine executed the request in several parts, its programs' replies together can exceed `REPLY_BYTES_MAX`.
+    // They must still fit into one RPC frame.
+    let mut replies_room = REPLY_BYTES_MAX + REPLY_BYTES_MAX / 2;
+    outcomes.iter().map(move |outcome| {
+        let result = outcome.map(Item::full, Fault::clone);
+        let (item, otherwise) = match &result {
+            PointResult::Ran { replies, .. } if replies.len() > replies_room => {
+                return PointResult::Failed(Fault::ReplyLost);
+            }
+            PointResult::Ran { replies, .. } => {
+                replies_room -= replies.len();
+                return result;
+            }
+            PointResult::Hit(item) => (item, Fault::ReplyFull { max: REPLY_BYTES_MAX as u64 }),
+            // The swap has been applied, so if its previous value cannot be returned, the outcome is reported as
+            // unknown.
+            PointResult::Swapped { previous: Some(item), .. } => (&**item, Fault::Unknown),
+            _ => return result,
+        };
+        match room.checked_sub(item.value.len() + item.metadata.map_or(0, <[u8]>::len)) {
+            Some(left) => {
+                room = left;
+                result
+            }
+            None => PointResult::Failed(otherwise),
+        }
+    })
+}

@@ -1,0 +1,74 @@
+//! Runs the work that would block a worker on a few threads, which the namespaces share by time.
+
+use std::sync::Arc;
+
+use ringhold_model::wire::Fault;
+use ringhold_rpc::fair::{Share, Threads};
+use tokio::time::Instant;
+
+use super::Node;
+
+/// Maximum number of threads that do expensive work at once. The rest of the CPU is left to the workers and to Raft.
+pub(super) const THREADS_MAX: usize = 4;
+/// Maximum number of those threads that one namespace uses for one kind of work.
+const LANE_THREADS_MAX: usize = 2;
+
+/// The kinds of work. Each has its own queue within a namespace, so that listings delay neither removals nor cursors.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Lane {
+    /// Expensive operations on single keys, and their responses.
+    Operations,
+    /// Key listings, counts and surveys.
+    Lists,
+    /// Pages of scans and exports.
+    Pages,
+    /// Removals by tag or pattern.
+    Removals,
+}
+
+/// Creates the permits of a node.
+pub(super) fn new() -> Threads {
+    Threads::new(THREADS_MAX, LANE_THREADS_MAX)
+}
+
+/// Runs an expensive part of a single-key request on a blocking thread, once it is its namespace's turn.
+pub(super) async fn off_worker<T: Send + 'static>(
+    node: &Arc<Node>,
+    share: Share,
+    work: impl FnOnce(&Node) -> Result<T, Fault> + Send + 'static,
+) -> Result<T, Fault> {
+    let permit = node.threads.take(share, Lane::Operations as u8).await;
+    charged(node, share, move |node| {
+        let _permit = permit;
+        work(node)
+    })
+    .await
+}
+
+/// Runs work on a blocking thread without waiting for a permit, and adds its time to the namespace's account.
+pub(super) async fn charged<T: Send + 'static>(
+    node: &Arc<Node>,
+    share: Share,
+    work: impl FnOnce(&Node) -> Result<T, Fault> + Send + 'static,
+) -> Result<T, Fault> {
+    let working = node.clone();
+    blocking(node, move || {
+        let start = Instant::now();
+        let result = work(&working);
+        working.accounts.add(share, start.elapsed());
+        result
+    })
+    .await
+}
+
+/// Runs work on a blocking thread, or inline in a simulation.
+pub(crate) async fn blocking<T: Send + 'static>(
+    node: &Node,
+    work: impl FnOnce() -> Result<T, Fault> + Send + 'static,
+) -> Result<T, Fault> {
+    if node.is_single_threaded {
+        return work();
+    }
+    // A blocking task fails only on a panic, which has already been reported.
+    tokio::task::spawn_blocking(work).await.unwrap_or(Err(Fault::Unknown))
+}
