@@ -1,5 +1,5 @@
-//! Decides when a share's queue sheds work. As in CoDel, a burst is queued however long it is, and only a delay that
-//! stays high counts as overload.
+//! Decides when a share's queue sheds work. As in CoDel, only a delay that stays high counts as overload. A queue that
+//! is draining sheds nothing, however large its burst was.
 
 use std::{mem, time::Duration};
 
@@ -12,18 +12,22 @@ pub(super) const DELAY_MAX: Duration = Duration::from_millis(400);
 pub(super) const PATIENCE: Duration = Duration::from_secs(1);
 /// The queueing delay that shedding aims for. It is also the window in which turns are counted.
 const DELAY_WANTED: Duration = Duration::from_millis(250);
-/// The queueing delay below which an overload is over.
+/// The queueing delay below which earlier high delays are forgotten.
 const DELAY_NORMAL: Duration = Duration::from_millis(50);
 
 #[derive(Debug, Default)]
 pub(super) struct Congestion {
-    /// The instant at which the delay exceeded [`DELAY_MAX`], unless it has been back to normal since.
-    high_since: Option<Instant>,
-    is_shedding: bool,
+    /// The instant at which the delay exceeded [`DELAY_MAX`] and the queue's length at that time, unless the delay has
+    /// been back to normal since.
+    high_since: Option<(Instant, usize)>,
+    /// The end of the overload, which each refusal postpones. The delay cannot show that end, because shedding itself
+    /// keeps the delay low.
+    sheds_until: Option<Instant>,
+    /// The start of the current window, in which the queue has never been empty.
     window_start: Option<Instant>,
     /// The number of turns that were granted in the current window.
     turns: usize,
-    /// The number of turns that the share gets in [`DELAY_WANTED`], as measured in the previous window.
+    /// The number of turns that the share gets in [`DELAY_WANTED`], as measured in the last complete window.
     capacity: usize,
 }
 
@@ -32,17 +36,29 @@ impl Congestion {
         self.turns += 1;
     }
 
-    /// Records how long the oldest work in the queue has waited.
-    pub(super) fn observe(&mut self, delay: Duration, now: Instant) {
+    pub(super) fn note_shed(&mut self, now: Instant) {
+        self.sheds_until = Some(now + PATIENCE);
+    }
+
+    /// Records how long the oldest work in the queue has waited, and how long the queue is.
+    pub(super) fn observe(&mut self, delay: Duration, waiting: usize, now: Instant) {
+        self.sheds_until.take_if(|until| *until <= now);
         if delay < DELAY_NORMAL {
-            *self = Self::default();
-            return;
-        }
-        if delay > DELAY_MAX {
-            self.is_shedding = now - *self.high_since.get_or_insert(now) >= PATIENCE;
+            self.high_since = None;
+        } else if delay > DELAY_MAX {
+            let (since, before) = *self.high_since.get_or_insert((now, waiting));
+            if now - since >= PATIENCE {
+                self.high_since = Some((now, waiting));
+                let is_draining = waiting < before - before / 16;
+                if !is_draining {
+                    self.note_shed(now);
+                }
+            }
         }
         let window = now - *self.window_start.get_or_insert(now);
-        if window >= DELAY_WANTED {
+        if waiting == 0 {
+            (self.window_start, self.turns) = (None, 0);
+        } else if window >= DELAY_WANTED {
             self.capacity = (mem::take(&mut self.turns) as f64 * DELAY_WANTED.div_duration_f64(window)) as usize;
             self.window_start = Some(now);
         }
@@ -50,11 +66,11 @@ impl Congestion {
 
     /// Returns whether new work is shed at once, because this much work is ahead of it.
     pub(super) const fn is_full(&self, waiting: usize) -> bool {
-        self.is_shedding && waiting > self.capacity
+        self.sheds_until.is_some() && waiting > self.capacity
     }
 
     /// Returns whether work that has waited this long is shed.
     pub(super) fn is_too_late(&self, delay: Duration) -> bool {
-        self.is_shedding && delay > DELAY_MAX
+        self.sheds_until.is_some() && delay > DELAY_MAX
     }
 }

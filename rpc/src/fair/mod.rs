@@ -46,6 +46,13 @@ fn with_scheduler<T>(act: impl FnOnce(&mut Scheduler) -> T) -> Option<T> {
     SCHEDULER.try_with(|scheduler| scheduler.borrow_mut().as_mut().map(act)).ok().flatten()
 }
 
+/// Reads a monotonic clock in nanoseconds. Differences of these readings cost far less than those of `Instant`s.
+#[inline]
+pub fn now_ns() -> u64 {
+    let now = rustix::time::clock_gettime(rustix::time::ClockId::Monotonic);
+    now.tv_sec as u64 * 1_000_000_000 + now.tv_nsec as u64
+}
+
 /// Builds the runtime of a worker that shares its time fairly. `builder` must be one for a current-thread runtime.
 ///
 /// # Errors

@@ -72,21 +72,31 @@ impl Queue {
     }
 }
 
+/// The charges to the share that was charged last, which its queue does not have yet. Most requests follow one of the
+/// same share, and so need no lookup.
+#[derive(Debug)]
+struct Recent {
+    share: Share,
+    used_ns: u64,
+    unreported_ns: u64,
+}
+
 #[derive(Debug)]
 pub(super) struct Scheduler {
     queues: BTreeMap<Share, Queue>,
     horizon_ns: u64,
     /// The current length of a round.
     round_ns: u64,
-    /// The highest virtual clock of any share.
+    /// An upper bound on the virtual clocks of all shares, including the recent charges.
     most_used_ns: u64,
     /// The total time that has been charged to all shares, in nanoseconds.
     charged_ns: u64,
     tickets: u64,
     /// The waker of the task that starts the rounds, while that task is idle.
     driver: Option<Waker>,
-    /// The share that was charged last, and whether another one has been charged since the previous round.
-    last_charged: (Share, bool),
+    recent: Recent,
+    /// Whether more than one share has been charged since the previous round.
+    has_switched: bool,
     shared_until: Instant,
     swept_at: Instant,
 }
@@ -101,30 +111,47 @@ impl Scheduler {
             charged_ns: 0,
             tickets: 0,
             driver: None,
-            last_charged: (Share::NO_NAMESPACE, false),
+            recent: Recent { share: Share::NO_NAMESPACE, used_ns: 0, unreported_ns: 0 },
+            has_switched: false,
             shared_until: now,
             swept_at: now,
         }
     }
 
     #[inline]
-    pub(super) fn may_start(&self, share: Share) -> bool {
+    pub(super) fn may_start(&mut self, share: Share) -> bool {
+        // The driver is idle only while no work waits.
+        (self.driver.is_some() && self.most_used_ns <= self.horizon_ns) || self.has_time_left(share)
+    }
+
+    #[inline(never)]
+    fn has_time_left(&mut self, share: Share) -> bool {
+        self.book();
         self.queues.get(&share).is_none_or(|queue| queue.waiters.is_empty() && queue.used_ns <= self.horizon_ns)
     }
 
     #[inline]
-    pub(super) fn charge(&mut self, share: Share, time: Duration) {
-        let (time_ns, floor_ns) = (time.as_nanos() as u64, self.floor_ns());
-        let queue = match self.queues.get_mut(&share) {
-            Some(queue) => queue,
-            None => self.queues.entry(share).or_default(),
-        };
-        queue.used_ns = queue.used_ns.max(floor_ns) + time_ns;
-        queue.unreported_ns += time_ns;
+    pub(super) fn charge(&mut self, share: Share, time_ns: u64) {
+        if self.recent.share != share {
+            self.book();
+            (self.recent.share, self.has_switched) = (share, true);
+        }
+        self.recent.used_ns += time_ns;
+        self.recent.unreported_ns += time_ns;
+        self.most_used_ns += time_ns;
         self.charged_ns += time_ns;
-        self.most_used_ns = self.most_used_ns.max(queue.used_ns);
-        if self.last_charged.0 != share {
-            self.last_charged = (share, true);
+    }
+
+    /// Moves the recent charges to their share's queue.
+    #[inline(never)]
+    fn book(&mut self) {
+        if self.recent.unreported_ns > 0 {
+            let floor_ns = self.floor_ns();
+            let queue = self.queues.entry(self.recent.share).or_default();
+            let used_ns = mem::take(&mut self.recent.used_ns);
+            queue.used_ns = queue.used_ns.max(floor_ns) + used_ns;
+            queue.unreported_ns += mem::take(&mut self.recent.unreported_ns);
+            self.most_used_ns = (self.most_used_ns - used_ns).max(queue.used_ns);
         }
     }
 
@@ -141,7 +168,8 @@ impl Scheduler {
     /// Cancels all debts after the thread has been idle, because no share was then in the way of another.
     #[inline]
     pub(super) fn forgive(&mut self) {
-        self.horizon_ns = self.horizon_ns.max(self.most_used_ns + self.round_ns);
+        self.most_used_ns = self.most_used_ns.max(self.horizon_ns.saturating_sub(self.round_ns));
+        (self.horizon_ns, self.recent.used_ns) = (self.most_used_ns + self.round_ns, 0);
     }
 
     /// Grants a turn, refuses it, or queues the work. Adds the tasks that are to be woken to `wakers`.
@@ -156,18 +184,29 @@ impl Scheduler {
         if ticket.is_none() && self.may_start(share) {
             return Poll::Ready(Ok(()));
         }
+        self.book();
         let queue = self.queues.entry(share).or_default();
+        let now = Instant::now();
+        if ticket.is_none() && queue.waiters.is_empty() {
+            // No round has looked at this queue while nothing was waiting.
+            queue.congestion.observe(Duration::ZERO, 0, now);
+        }
+        let is_shed = may_shed
+            && match *ticket {
+                None => queue.congestion.is_full(queue.waiters.len()),
+                Some(place) => !queue.waiters.contains_key(&place) && queue.congestion.is_too_late(now - place.since),
+            };
+        if is_shed {
+            queue.congestion.note_shed(now);
+            *ticket = None;
+            return Poll::Ready(Err(Shed));
+        }
         let place = match *ticket {
-            None if may_shed && queue.congestion.is_full(queue.waiters.len()) => return Poll::Ready(Err(Shed)),
             None => {
                 self.tickets += 1;
-                Ticket { number: self.tickets, since: Instant::now() }
+                Ticket { number: self.tickets, since: now }
             }
             Some(place) if queue.waiters.contains_key(&place) => place,
-            Some(place) if may_shed && queue.congestion.is_too_late(place.since.elapsed()) => {
-                *ticket = None;
-                return Poll::Ready(Err(Shed));
-            }
             Some(place) if queue.used_ns > self.horizon_ns => place,
             Some(_) => {
                 *ticket = None;
@@ -202,7 +241,8 @@ impl Scheduler {
 
     /// Starts a round, and returns the tasks to wake.
     pub(super) fn next_round(&mut self, now: Instant) -> Vec<Waker> {
-        if mem::take(&mut self.last_charged.1) {
+        self.book();
+        if mem::take(&mut self.has_switched) {
             self.shared_until = now + SHARED_FOR;
         }
         self.round_ns = if now < self.shared_until { ROUND_NS } else { LONE_ROUND_NS };
@@ -213,6 +253,8 @@ impl Scheduler {
         let waiting = || self.queues.values().filter(|queue| !queue.waiters.is_empty());
         if let Some(least_ns) = waiting().map(|queue| queue.used_ns).min() {
             self.horizon_ns = self.horizon_ns.max(least_ns + self.round_ns / waiting().count() as u64);
+            // The floor has risen, and with it the clock of every idle share.
+            self.most_used_ns = self.most_used_ns.max(self.floor_ns());
         }
         for queue in self.queues.values_mut().filter(|queue| queue.used_ns <= self.horizon_ns) {
             let expected = mem::take(&mut queue.granted).max(1);
@@ -225,13 +267,14 @@ impl Scheduler {
         self.swept_at = now;
         for queue in self.queues.values_mut() {
             let delay = queue.waiters.first_key_value().map_or(Duration::ZERO, |(ticket, _)| now - ticket.since);
-            queue.congestion.observe(delay, now);
+            queue.congestion.observe(delay, queue.waiters.len(), now);
             queue.wake_late(now, wakers);
         }
     }
 
     /// Returns the time that each share has used since the last call, and forgets the shares that have been idle.
     pub(super) fn take_usage(&mut self) -> Vec<(Share, Duration)> {
+        self.book();
         let horizon_ns = self.horizon_ns;
         self.queues
             .retain(|_, queue| queue.unreported_ns > 0 || !queue.waiters.is_empty() || queue.used_ns > horizon_ns);

@@ -40,7 +40,13 @@ impl Share {
     /// Charges the time that some work has taken.
     #[inline]
     pub fn charge(self, time: Duration) {
-        with_scheduler(|scheduler| scheduler.charge(self, time));
+        self.charge_ns(time.as_nanos() as u64);
+    }
+
+    /// Like [`Share::charge`], with the time in nanoseconds.
+    #[inline]
+    pub fn charge_ns(self, time_ns: u64) {
+        with_scheduler(|scheduler| scheduler.charge(self, time_ns));
     }
 
     /// Waits until new work may start. It fails only if `may_shed` is set and the share is overloaded.

@@ -72,8 +72,8 @@ fn a_turn_that_is_no_longer_polled_blocks_nobody() {
     });
 }
 
-/// Offers one job of 5 ms each millisecond. Returns for each whether it was served, and how long it waited.
-async fn overload(jobs: u32, may_shed: bool) -> Vec<(bool, Duration)> {
+/// Offers `per_ms` jobs of 5 ms each millisecond. Returns for each whether it was served, and how long it waited.
+async fn overload(jobs: u32, per_ms: u128, may_shed: bool) -> Vec<(bool, Duration)> {
     let job = move || async move {
         let start = Instant::now();
         let is_served = NOISY.turn(may_shed).await.is_ok();
@@ -87,7 +87,7 @@ async fn overload(jobs: u32, may_shed: bool) -> Vec<(bool, Duration)> {
     };
     let (start, mut tasks) = (Instant::now(), Vec::new());
     while tasks.len() < jobs as usize {
-        while tasks.len() < jobs as usize && tasks.len() as u128 <= start.elapsed().as_millis() {
+        while tasks.len() < jobs as usize && tasks.len() as u128 / per_ms <= start.elapsed().as_millis() {
             tasks.push(tokio::spawn(job()));
         }
         yield_now().await;
@@ -97,7 +97,7 @@ async fn overload(jobs: u32, may_shed: bool) -> Vec<(bool, Duration)> {
 
 #[test]
 fn lasting_overload_is_shed_and_the_rest_is_served_promptly() {
-    let results = on_worker(overload(6_000, true));
+    let results = on_worker(overload(6_000, 1, true));
     let settled = &results[(DELAY_MAX * 2 + PATIENCE).as_millis() as usize..];
     let served: Vec<_> = settled.iter().filter(|(is_served, _)| *is_served).collect();
     assert!(served.len() >= settled.len() / 5 * 9 / 10, "the worker stays busy: {}", served.len());
@@ -108,8 +108,8 @@ fn lasting_overload_is_shed_and_the_rest_is_served_promptly() {
 
 #[test]
 fn neither_a_burst_nor_patient_work_is_shed() {
-    assert!(on_worker(overload(250, true)).iter().all(|(is_served, _)| *is_served));
-    assert!(on_worker(overload(3_000, false)).iter().all(|(is_served, _)| *is_served));
+    assert!(on_worker(overload(1_000, 1_000, true)).iter().all(|(is_served, _)| *is_served));
+    assert!(on_worker(overload(3_000, 1, false)).iter().all(|(is_served, _)| *is_served));
 }
 
 #[test]
