@@ -43,7 +43,8 @@ impl FeatureLevel {
     /// primary.
     pub const V3: Self = Self(3);
     /// Level 4 (release 0.3.0). It adds fences around clears and invalidations. Also, nodes report whether a held key
-    /// has a staged write, and a full audit log drops the entries of the busiest tenant first.
+    /// has a staged write, and a full audit log drops the entries of the busiest tenant first. Single-key calls may
+    /// carry options, and a router may wait for any number of keys at a node.
     pub const V4: Self = Self(4);
     /// The level that this build supports and announces to its peers. It changes with each release, so a feature gate
     /// must compare with the level that introduced the feature, never with this constant.

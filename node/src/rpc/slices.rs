@@ -34,7 +34,7 @@ pub(crate) struct Uncommitted {
 
 impl Slices {
     /// Executes the first slice of a request on this worker, counting its time from `start`. The caller charges it.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn begin(
         node: &Node,
         engine: &Engine,
@@ -47,7 +47,7 @@ impl Slices {
         slices
     }
 
-    #[inline]
+    #[inline(always)]
     fn run(&mut self, node: &Node, engine: &Engine, request: &PointRequest<'_>, place: Place, start: Instant) {
         let is_over = || start.elapsed() >= if place == Place::Worker { WORKER_SLICE } else { THREAD_SLICE };
         let slice = engine.execute_slice(request, &mut self.execution, (place, &is_over), node.clock.at(start));

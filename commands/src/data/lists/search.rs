@@ -22,6 +22,9 @@ pub(in crate::data) const COMMANDS: &[CommandSpec] = &[
 
 /// The number of elements that a search reads first. Each further read is eight times as large, so an early match is cheap.
 const FIRST_PAGE: u64 = 128;
+/// The most elements, and roughly the most bytes, that one read takes. Small pages stay in the CPU cache, and within what
+/// a node lets one read select.
+const PAGE_MAX: (u64, u64) = (8_192, 512 << 10);
 
 struct Search<'a> {
     element: &'a [u8],
@@ -42,7 +45,7 @@ impl Search<'_> {
     /// Returns the matches in the order of the search, and the length of the list.
     fn run(&self, cx: &mut Context<'_>, key: &[u8]) -> Result<(Vec<Match>, u64), Error> {
         let (mut matches, mut skip, is_reverse) = (Vec::new(), 0, self.from == End::Last);
-        let mut page = if self.matches_max == u64::MAX { u64::MAX } else { FIRST_PAGE };
+        let mut page = FIRST_PAGE;
         loop {
             let members_max = page.min(self.compared_max - skip);
             let pick = Pick::Ordered { span: Span::Positions(0, -1), is_reverse, skip, members_max };
@@ -55,7 +58,10 @@ impl Search<'_> {
                     return Ok((matches, found.length));
                 }
             }
-            (skip, page) = (skip + members_max, page.saturating_mul(8));
+            let bytes: usize =
+                found.members.iter().flatten().map(|member| member.name.len() + member.value.len()).sum();
+            let fitting = members_max * PAGE_MAX.1 / bytes.max(1) as u64;
+            (skip, page) = (skip + members_max, (page * 8).min(PAGE_MAX.0).min(fitting).max(1));
             if skip >= found.length.min(self.compared_max) {
                 return Ok((matches, found.length));
             }

@@ -9,10 +9,7 @@ use ringhold_model::{
     wire::{Action, PointOp, PointRequest},
 };
 
-use super::{
-    stub_write::StubWrite,
-    work::{Place, Work},
-};
+use super::{stub_write::StubWrite, work::Work};
 use crate::{
     replica::{OpResult, message::OpRecord},
     table::{Now, RangeState, Shard, SpaceInfo, Tickets, Turn, View},
@@ -95,7 +92,7 @@ impl<'a> RequestContext<'a> {
             script_time: Cell::default(),
             event_names: Cell::default(),
             reply_bytes: Cell::new(0),
-            work: Work::at(Place::Thread),
+            work: Work::at(None),
         }
     }
 

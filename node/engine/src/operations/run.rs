@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use ringhold_model::{
-    FeatureLevel, OpId,
+    FeatureLevel, OpId, Version,
     config::Backend,
     wire::{Condition, Fault, PointOp, Program},
 };
@@ -21,6 +21,19 @@ use crate::{
     replica::{KeptReply, OpResult},
     table::{Engine, Outcome, Record, Staged},
 };
+
+/// The result of a program that has run before its write was admitted.
+struct RunAhead {
+    /// The [`identity`] of the record that it ran on.
+    input: Option<(Version, u64)>,
+    staged: Staged,
+    replies: Result<Vec<u8>, Fault>,
+}
+
+/// Returns the version and the deadline of a record that has just been staged, or `None` if the key is missing.
+fn identity(staged: &Staged) -> Option<(Version, u64)> {
+    staged.record.as_ref().map(|record| (record.block.version(), record.deadline_ms))
+}
 
 impl Engine {
     /// Runs a query's program on the record that was read, and replaces the outcome with the replies. Records are
@@ -82,6 +95,7 @@ impl Engine {
         (program, when): (&Program<'_>, &[Condition]),
         waits: &mut Waits<'_>,
     ) -> Result<Result<Outcome, Shortfall>, Fault> {
+        let ahead = context.work.is_on_thread().then(|| self.run_unlocked(context, op, program)).flatten();
         let shard = &mut *self.shard_of(op.hash).lock();
         if let Some(known) = self.admit(context, shard, op, (id, WriteSource::Standalone), Some(waits))? {
             return Ok(Ok(known));
@@ -90,7 +104,16 @@ impl Engine {
             if let Some(conflict) = unmet(when, existing.map(|at| shard.slots.get(at)), None) {
                 return Ok(Err(conflict));
             }
-            let replies = Stage { engine: self, context, op, staged: &mut staged }.run(program)?;
+            let replies = match ahead.filter(|ahead| ahead.input == identity(&staged)) {
+                Some(ahead) => {
+                    staged = ahead.staged;
+                    ahead.replies?
+                }
+                None => {
+                    context.work.begin(false);
+                    Stage { engine: self, context, op, staged: &mut staged }.run(program)?
+                }
+            };
             Ok(Ok((staged, existing, replies)))
         });
         let (staged, existing, replies) = match ran {
@@ -115,6 +138,20 @@ impl Engine {
         let result = OpResult::Ran { reply: self.keep_reply(context, id, &replies), has_written };
         self.apply_staged(context, shard, op, ReadyToApply { staged, existing, id, result }, waits)?;
         Ok(Ok(Outcome::Ran { replies: Bytes::from(replies), has_written }))
+    }
+
+    /// Runs an expensive program on a copy of its record, without the shard's lock, which workers need. The result is
+    /// used only if the record is still the same when the write is ordered.
+    #[cold]
+    fn run_unlocked(&self, context: &RequestContext<'_>, op: &PointOp<'_>, program: &Program<'_>) -> Option<RunAhead> {
+        let (mut staged, _) = {
+            let shard = &mut *self.shard_of(op.hash).lock();
+            context.check_serves(self, shard, op).and_then(|_| self.stage(context, shard, op)).ok()?
+        };
+        context.work.begin(false);
+        let input = identity(&staged);
+        let replies = Stage { engine: self, context, op, staged: &mut staged }.run(program);
+        Some(RunAhead { input, staged, replies })
     }
 
     /// Keeps a program's replies, so that a retry gets the same ones. Short replies are embedded in the returned value.

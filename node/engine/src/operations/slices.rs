@@ -78,8 +78,12 @@ impl Engine {
             return Slice { commit: None, next: None };
         };
         let (turn, waited_ms) = execution.waited.map_or((None, 0), |(turn, waited_ms)| (Some(turn), waited_ms));
-        let context =
-            RequestContext { turn, waited_ms, work: Work::at(place), ..RequestContext::of(request, &view, info, now) };
+        let context = RequestContext {
+            turn,
+            waited_ms,
+            work: Work::at(Some(place)),
+            ..RequestContext::of(request, &view, info, now)
+        };
         self.continue_request(&context, request, execution, is_over)
     }
 
@@ -117,7 +121,9 @@ impl Engine {
         let mut superseded = request.retry.then(|| self.superseded(request));
         let mut unfinished = outcomes.pop_if(|_| std::mem::take(is_unfinished));
         let first = outcomes.len();
-        outcomes.reserve_exact(ops.len() - first);
+        if outcomes.capacity() == 0 {
+            *outcomes = Vec::with_capacity(ops.len());
+        }
         for (at, op) in ops.iter().enumerate().skip(first) {
             if (at - first) % ROUND == 0 && ops.len() > 1 {
                 let target =

@@ -9,8 +9,8 @@ use crate::records::ContentsRef;
 
 /// The most members that one operation visits on a worker, which takes about half a millisecond.
 const WORKER_MEMBERS_MAX: u64 = 16_384;
-/// The most members that a program may visit in addition to one pass over its structure. A program that writes holds
-/// its shard's lock meanwhile, so a longer one is left to the router.
+/// The most members that a program may visit in addition to one pass over its structure. A program that writes may
+/// hold its shard's lock meanwhile, so a longer one is left to the router.
 const PROGRAM_MEMBERS_MAX: u64 = 1_000_000;
 /// The size in bytes above which the members or commands of an operation are too many to process on a worker.
 const WORKER_BYTES_MAX: usize = 128 << 10;
@@ -27,20 +27,26 @@ pub enum Place {
 /// The work of the operation that is being executed.
 #[derive(Debug)]
 pub(crate) struct Work {
-    place: Place,
+    /// `None` if the caller does not execute in slices, and so cannot move to another thread.
+    place: Option<Place>,
     members: Cell<u64>,
     needs_thread: Cell<bool>,
 }
 
 impl Work {
-    pub(crate) const fn at(place: Place) -> Self {
+    pub(crate) const fn at(place: Option<Place>) -> Self {
         Self { place, members: Cell::new(0), needs_thread: Cell::new(false) }
     }
 
     /// Starts counting for the next operation. Returns false if it is expensive and must not run here.
     pub(super) fn begin(&self, is_expensive: bool) -> bool {
         self.members.set(0);
-        !is_expensive || self.place == Place::Thread
+        !is_expensive || self.place != Some(Place::Worker)
+    }
+
+    /// Returns whether the slice runs on a thread, where operations are expected to be expensive.
+    pub(super) fn is_on_thread(&self) -> bool {
+        self.place == Some(Place::Thread)
     }
 
     /// Returns whether the operation was stopped, without any effect, so that it can run again on a thread.
@@ -57,7 +63,7 @@ impl Work {
         self.members.set(members);
         if members <= WORKER_MEMBERS_MAX {
             Ok(())
-        } else if self.place == Place::Worker {
+        } else if self.place == Some(Place::Worker) {
             self.needs_thread.set(true);
             Err(Fault::Busy)
         } else if members > PROGRAM_MEMBERS_MAX + structure.len() {

@@ -26,6 +26,7 @@ mod retries;
 pub(super) mod rig;
 mod scripts;
 mod sharing;
+mod slices;
 mod stale;
 mod structures;
 mod tiers;
