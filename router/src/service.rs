@@ -13,7 +13,7 @@ use ringhold_router_core::{
     metrics::Metrics,
 };
 use ringhold_rpc::{
-    Callers, CallersOptions,
+    Callers, CallersOptions, fair,
     tls::{self, connector},
 };
 use thiserror::Error;
@@ -184,7 +184,7 @@ fn run_worker(
     cancel: CancellationToken,
 ) -> io::Result<()> {
     let shared = common.shared;
-    let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
+    let runtime = fair::worker_runtime(runtime::Builder::new_current_thread().enable_all())?;
     runtime.block_on(async {
         let [rest, redis] = [listeners.rest, listeners.redis]
             .map(|listeners| listeners.into_iter().map(TcpListener::from_std).collect::<io::Result<Vec<_>>>());
@@ -212,6 +212,7 @@ fn run_worker(
             tokio::select! {
                 _ = async { tokio::join!(join_all(rest), join_all(redis), stopping) } => {}
                 () = subscriptions => {}
+                () = forget_idle_shares() => {}
             }
             api.finish_transactions().await;
         };
@@ -228,6 +229,15 @@ fn run_worker(
         }
         Ok(())
     })
+}
+
+/// Lets the worker's scheduler forget the namespaces that have been idle for a while. It never completes.
+async fn forget_idle_shares() {
+    loop {
+        tokio::time::sleep(Duration::from_secs(10)).await;
+        // The meters keep the router's accounts, so the scheduler's figures are not needed.
+        fair::take_usage(|_, _| {});
+    }
 }
 
 /// Runs a certificate reload task if there is one, and otherwise never completes.

@@ -14,7 +14,7 @@ use ringhold_node::{Founding, StoreKind, backend::Settings as Backends, seal::Se
 use ringhold_router::{ClientTimeouts, Limits, Options};
 use tracing_subscriber::EnvFilter;
 
-use crate::{build_info, descriptors};
+use crate::{build_info, descriptors, units::parse_size};
 
 use super::{
     authentication::{authentication, health_tls, internal_tls, tls},
@@ -200,6 +200,9 @@ fn router(reader: &mut Reader<'_>, machine: Machine, limits: Limits, warnings: &
         requests_per_minute: reader.integer("RATE_LIMIT_PER_MINUTE", 0..=u64::from(u32::MAX)) as u32,
         connections_max: reader.count("RINGHOLD_MAX_CONNECTIONS", 1..=1_000_000),
         connections_per_address_max: reader.count("RINGHOLD_MAX_CONNECTIONS_PER_ADDRESS", 0..=u64::MAX),
+        memory_bytes: reader
+            .optional("RINGHOLD_ROUTER_MEMORY", |text| usize::try_from(parse_size(text)?).ok())
+            .unwrap_or_else(|| machine.router_memory()),
         open_files_max: descriptors::limit(),
         authentication: authentication(reader, warnings),
         tls: tls(reader),

@@ -51,6 +51,11 @@ impl Machine {
         self.workers(8 * MIB).min(ROUTER_WORKERS_MAX)
     }
 
+    /// Returns the default memory budget of a router. The rest is for the program and its connections to the nodes.
+    pub(super) fn router_memory(self) -> usize {
+        usize::try_from(self.memory / 10 * 9).unwrap_or(usize::MAX)
+    }
+
     /// Returns warnings if the memory is too small for `nodes` nodes with `max_memory` bytes of items each (0 means no
     /// limit), or if the disk of `folder` is nearly full.
     pub(crate) fn warnings(self, nodes: usize, max_memory: u64, folder: &Path) -> Vec<String> {

@@ -174,6 +174,7 @@ pub(crate) const VARIABLES: &[Variable] = &[
     open(["RINGHOLD_HEALTH_TLS", "health-tls", "false"], NODE, "Serve health and metrics over https, with the internal certificate", BOOLEAN),
     open(["RINGHOLD_MAX_CONNECTIONS", "max-connections", "10000"], ROUTER_ROLES, "Maximum number of client connections", "a whole number from 1 to 1000000"),
     open(["RINGHOLD_MAX_CONNECTIONS_PER_ADDRESS", "max-connections-per-address", "0"], ROUTER_ROLES, "Maximum number of connections from one IP address; further ones are closed; 0: no limit", COUNT),
+    open(["RINGHOLD_ROUTER_MEMORY", "router-memory", ""], ROUTER_ROLES, "Memory that clients may make a router hold; 0: no limit; if unset, 90 % of the container's or machine's", "bytes, or a size such as 512mb or 1GiB (0: no limit)"),
     open(["CACHE_REQUEST_TIMEOUT_MS", "cache-request-timeout-ms", "5000"], ROUTER_ROLES, "Timeout of a request", "milliseconds, or a time such as 5s, from 1ms to 1h"),
     open(["RINGHOLD_IDLE_TIMEOUT_MS", "idle-timeout-ms", "620000"], ROUTER_ROLES, "How long a client's connection may be idle; must be longer than the idle timeout of any proxy", "milliseconds, or a time such as 10m, from 1s to 1d"),
     open(["RINGHOLD_SHUTDOWN_DELAY_MS", "shutdown-delay-ms", "0"], &[Role::Router, Role::Show], "How long a stopping router keeps serving while /readyz returns 503", "milliseconds, or a time such as 5s, from 0 to 10m"),

@@ -21,6 +21,7 @@ mod degraded;
 mod docs;
 mod events;
 mod export;
+mod fairness;
 mod health;
 mod hostile;
 mod hostile_tokens;

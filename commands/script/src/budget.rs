@@ -20,6 +20,9 @@ pub struct Budget {
     /// The time slice after which the script pauses, so that the caller can let other tasks use the thread. With
     /// `Duration::MAX` the script never pauses.
     pub slice: Duration,
+    /// The running time without a pause after which the run ends with [`Limit::Stall`]. A script cannot pause inside a
+    /// library function, such as `table.sort`, even while that calls back into Lua.
+    pub stall_max: Duration,
     /// The maximum number of instructions. This limit ends a run even if the clock does not advance, as in a
     /// simulation.
     pub instructions_max: u64,
@@ -38,6 +41,8 @@ pub enum Limit {
     Memory,
     /// The limit on the size of the reply.
     Reply,
+    /// The limit on running time without a pause. The script can be run again on a thread that may be blocked.
+    Stall,
 }
 
 /// The number of bytes that a script may process between two readings of the clock, for each nanosecond of its time
@@ -172,8 +177,11 @@ impl Meter {
     /// time limit, this ends the run.
     pub(crate) fn afford(&self, bytes: f64) -> mlua::Result<()> {
         let budget = self.account.lock().budget;
-        if budget.is_some_and(|budget| bytes > full_credit(&budget) as f64) {
+        if budget.is_some_and(|budget| bytes > credit_for(budget.time_max) as f64) {
             return Err(self.exceed(Limit::Time));
+        }
+        if budget.is_some_and(|budget| bytes > credit_for(budget.stall_max) as f64) {
+            return Err(self.exceed(Limit::Stall));
         }
         self.check().then_some(()).ok_or_else(stopped)
     }
@@ -212,9 +220,12 @@ impl Meter {
         {
             account.exceeded.get_or_insert(Limit::Time);
         }
+        if account.spent - account.slice_start > budget.stall_max {
+            account.exceeded.get_or_insert(Limit::Stall);
+        }
         self.is_slice_over.store(account.spent - account.slice_start > budget.slice, Relaxed);
         let may_continue = account.exceeded.is_none();
-        self.credit.store(if may_continue { full_credit(&budget) } else { -1 }, Relaxed);
+        self.credit.store(if may_continue { credit_for(budget.time_max.min(budget.stall_max)) } else { -1 }, Relaxed);
         may_continue
     }
 }
@@ -225,8 +236,9 @@ fn stack_address() -> usize {
     std::ptr::from_ref(std::hint::black_box(&marker)).addr()
 }
 
-fn full_credit(budget: &Budget) -> i64 {
-    i64::try_from(budget.time_max.as_nanos() * BYTES_PER_NANOSECOND).unwrap_or(i64::MAX)
+/// Returns the number of bytes that a script may process in this time.
+fn credit_for(time: Duration) -> i64 {
+    i64::try_from(time.as_nanos() * BYTES_PER_NANOSECOND).unwrap_or(i64::MAX)
 }
 
 fn stopped() -> mlua::Error {

@@ -136,6 +136,11 @@ impl Run {
         })
     }
 
+    /// Returns the size of the interpreter's heap, in bytes.
+    pub fn memory_bytes(&self) -> usize {
+        self.0.guard.interpreter.as_ref().map_or(0, |interpreter| interpreter.lua.used_memory())
+    }
+
     /// Raises the run's limits on time and instructions beyond its budget.
     pub fn extend(&self, time: Duration, instructions: u64) {
         self.0.guard.interpreter.iter().for_each(|interpreter| interpreter.host.meter.extend(time, instructions));

@@ -2,10 +2,14 @@
 //!
 //! Label cardinality is bounded: routes and commands come from fixed lists, and statuses are grouped by class.
 
-use std::{fmt, sync::atomic::Ordering::Relaxed, time::Duration};
+use std::{
+    fmt,
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
 
 use prometheus_client::{
-    encoding::text::encode,
+    encoding::text::{encode_eof, encode_registry},
     metrics::{
         counter::Counter,
         family::Family,
@@ -16,7 +20,7 @@ use prometheus_client::{
 };
 use ringhold_rpc::tls::certificate_ends;
 
-use crate::cache::Counters;
+use crate::{cache::Counters, usage::Usage};
 
 /// The content type of the metrics response.
 pub const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
@@ -53,6 +57,7 @@ pub struct Metrics {
     ready: Gauge,
     build: Family<Version, Gauge>,
     certificate_ends: Family<Timed, Gauge>,
+    usage: Option<Arc<Usage>>,
 }
 
 impl fmt::Debug for Metrics {
@@ -117,7 +122,13 @@ impl Metrics {
             ready,
             build,
             certificate_ends,
+            usage: None,
         }
+    }
+
+    /// Also reports what each namespace uses.
+    pub(crate) fn with_usage(self, usage: Arc<Usage>) -> Self {
+        Self { usage: Some(usage), ..self }
     }
 
     /// Reports `release` in `ringhold_router_build_info`, instead of the version of this crate.
@@ -178,7 +189,11 @@ impl Metrics {
             self.certificate_ends.get_or_create(&[("certificate", name)]).set(end);
         }
         let mut text = String::new();
-        encode(&mut text, &self.registry)?;
+        let mut by_namespace = Registry::default();
+        self.usage.iter().for_each(|usage| usage.register(&mut by_namespace));
+        encode_registry(&mut text, &self.registry)?;
+        encode_registry(&mut text, &by_namespace)?;
+        encode_eof(&mut text)?;
         Ok(text)
     }
 }

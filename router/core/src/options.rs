@@ -56,6 +56,8 @@ pub struct Options {
     pub grace: Duration,
     /// The maximum number of client connections over all workers. Further connections wait to be accepted.
     pub connections_max: usize,
+    /// The memory that clients may make the router hold, in bytes. 0 means unlimited.
+    pub memory_bytes: usize,
     /// The process's limit on open file descriptors.
     pub open_files_max: usize,
     /// The timeouts for slow clients.
@@ -163,6 +165,7 @@ impl Default for Options {
             grace: Duration::from_secs(10),
             connections_max: 10_000,
             connections_per_address_max: 0,
+            memory_bytes: 0,
             requests_per_minute: 0,
             counter_wait: Duration::from_millis(500),
             open_files_max: usize::MAX,

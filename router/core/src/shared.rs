@@ -10,6 +10,7 @@ use crate::{
     cache::{Admission, ViewCell},
     connections::AccessLog,
     metrics::Metrics,
+    usage::Usage,
 };
 
 /// The state that all workers and front ends of a router share.
@@ -27,6 +28,8 @@ pub struct Shared {
     pub leaving: CancellationToken,
     /// Authenticates callers and keeps their rate limits.
     pub admission: Arc<Admission>,
+    /// The time and the memory that clients use.
+    pub usage: Arc<Usage>,
     started: Instant,
 }
 
@@ -41,7 +44,9 @@ impl Shared {
     ) -> Self {
         let authentication = options.authentication.as_ref();
         let admission = Arc::new(Admission::new(authentication, options.requests_per_minute, options.counter_wait));
-        Self { options, view, metrics, access, leaving, admission, started: Instant::now() }
+        let usage = Usage::new(view.clone(), options.memory_bytes);
+        let metrics = metrics.with_usage(usage.clone());
+        Self { options, view, metrics, access, leaving, admission, usage, started: Instant::now() }
     }
 
     /// Returns the time since the router started.

@@ -13,7 +13,9 @@ use std::{borrow::Cow, collections::HashMap};
 use futures_util::future::{join, join_all};
 use ringhold_commands::{CommandSpec, Error, Reply};
 use ringhold_model::wire::Action;
-use ringhold_router_core::cache::{Access, CommandProgram, Independent, Operation, Outcome, Reads, Subject};
+use ringhold_router_core::cache::{
+    Access, CommandProgram, Failure, Independent, Operation, Outcome, Reads, Reason, Subject,
+};
 use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -195,9 +197,19 @@ pub(super) async fn run(
     // Replies are appended directly as long as the outcomes arrive in order. The others wait in the backlog.
     let mut backlog: Vec<Option<Backlog>> = Vec::new();
     let (mut replied, mut is_namespace_missing, protocol) = (0, false, reply.protocol);
+    let mut is_short_of_memory = false;
     let mut on_outcome = |at: usize, outcome: Outcome<'_>| {
         let part = &parts[at];
         let again = match (&part.route, &outcome) {
+            // Sending the earlier replies frees memory, so the rest of a batch of reads is tried again after that. All
+            // later reads are repeated too, so that none of them returns an older value than an earlier one.
+            _ if is_short_of_memory => Some(Backlog::RetryInBatch),
+            (_, Outcome::Failed(Failure { reason: Reason::OutOfMemory(_), .. }))
+                if at > 0 && parts.iter().all(|part| part.key_use() == Use::Read) =>
+            {
+                is_short_of_memory = true;
+                Some(Backlog::RetryInBatch)
+            }
             // An earlier command found no namespace and may create it when it is retried. This command was not executed
             // either, so retry it afterwards.
             _ if is_namespace_missing && !matches!(outcome, Outcome::Failed(_)) => Some(Backlog::RetryInBatch),

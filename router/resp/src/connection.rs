@@ -6,13 +6,14 @@
 
 mod send;
 
-use std::{future::poll_fn, io, net::SocketAddr, time::Duration};
+use std::{future::poll_fn, io, net::SocketAddr, pin::pin, time::Duration};
 
 use futures_util::future::OptionFuture;
 use ringhold_commands::{Error, Protocol, Reply};
 use ringhold_router_core::{
     cache::Permission,
     connections::{BUFFER_BYTES, Front, Phase, Stream, TimedIo},
+    usage::{self, OutOfMemory, Reservation},
 };
 use ringhold_rpc::Deadline;
 use tokio::{io::AsyncWriteExt, time::Instant};
@@ -40,16 +41,37 @@ const REQUESTS_EXPECTED: usize = 16;
 /// in the middle of a command.
 const PAUSE_HEAD_TIMEOUTS: u32 = 9;
 
+/// A request is held twice: in the inbox, and in the frames that are sent to the nodes.
+const REQUEST_COPIES: usize = 2;
+/// The memory that parsing and planning need for each argument of a request, in bytes.
+const ARGUMENT_BYTES: usize = 96;
+
 impl Front for Redis {
     async fn serve<S: Stream>(&self, io: TimedIo<S>, peer: SocketAddr) {
+        self.shared.usage.meter(pin!(self.serve_metered(io, peer))).await;
+    }
+}
+
+impl Redis {
+    async fn serve_metered<S: Stream>(&self, io: TimedIo<S>, peer: SocketAddr) {
         self.await_level().await;
         let clients = &self.common.clients;
         let registration = clients.register();
         let session = Session::begin(registration.id, peer, &self.cache).await;
         clients.update(&session);
         let (parser, reply) = (Parser::default(), Reply::default());
-        let mut connection =
-            Connection { front: self, io, parser, reply, session, begun: None, is_closed: false, refused: None };
+        let mut connection = Connection {
+            front: self,
+            io,
+            parser,
+            reply,
+            session,
+            begun: None,
+            is_closed: false,
+            refused: None,
+            memory: Reservation::default(),
+            shortage: None,
+        };
         let ended = connection.run().await;
         (connection.session.subscriptions, connection.session.tracking) = (None, None);
         drop(registration);
@@ -73,6 +95,10 @@ struct Connection<'f, S> {
     /// The number of requests that were discarded because the pipeline was too long and that still need an error reply.
     /// `None` while the pipeline is within its limit.
     refused: Option<usize>,
+    /// The memory of the requests that have been received and not answered yet.
+    memory: Reservation,
+    /// The reason why the inbox stopped growing below its limit, if it did.
+    shortage: Option<OutOfMemory>,
 }
 
 impl<S: Stream> Connection<'_, S> {
@@ -80,6 +106,9 @@ impl<S: Stream> Connection<'_, S> {
         loop {
             self.io.activity.enter(Phase::Answering);
             self.run_and_send_all().await?;
+            if self.session.is_listening() {
+                usage::turn().await;
+            }
             if !self.append_messages() {
                 return Ok(());
             }
@@ -119,6 +148,11 @@ impl<S: Stream> Connection<'_, S> {
             if self.refused.is_some() {
                 return Box::pin(self.refuse_rest()).await;
             }
+            if self.io.inbox.is_empty() {
+                break;
+            }
+            usage::assign(self.session.namespace(), &self.session.caller);
+            usage::turn().await;
             let (requests, protocol_error) = self.parse_requests();
             // Parsing stops at a limit, so the inbox may hold more requests. Only an empty result or a protocol error
             // ends the loop.
@@ -155,9 +189,6 @@ impl<S: Stream> Connection<'_, S> {
     /// Parses as many requests from the inbox as the limits allow. Also returns the protocol error that follows them,
     /// if any.
     fn parse_requests(&mut self) -> (Vec<Request>, Option<Error>) {
-        if self.io.inbox.is_empty() {
-            return (Vec::new(), None);
-        }
         let bounds = self.bounds();
         // An unauthenticated client's requests are parsed one at a time, because `AUTH` raises the size limits for the
         // next one.
@@ -165,7 +196,12 @@ impl<S: Stream> Connection<'_, S> {
         let mut requests = Vec::with_capacity(count_max.min(REQUESTS_EXPECTED));
         while requests.len() < count_max && before - self.io.inbox.len() < REQUESTS_BYTES {
             match self.parser.next(&mut self.io.inbox, bounds) {
-                Ok(Some(request)) => requests.push(request),
+                Ok(Some(request)) => {
+                    if request.args.spilled() {
+                        usage::hold_anyway(request.args.len() * ARGUMENT_BYTES);
+                    }
+                    requests.push(request);
+                }
                 Ok(None) => break,
                 Err(error) => return (requests, Some(error)),
             }
@@ -239,6 +275,10 @@ impl<S: Stream> Connection<'_, S> {
         // The inbox grows with the bytes received, not with the announced length. It grows in large steps, because each
         // step copies it.
         let room = self.parser.capacity_needed().min(BUFFER_BYTES.max(self.io.inbox.len() * INBOX_GROWTH));
+        let bytes = REQUEST_COPIES * room.max(self.io.inbox.len());
+        if bytes != self.memory.bytes() && !Box::pin(self.reserve_inbox(bytes)).await? {
+            return Ok(false);
+        }
         let (cache, session) = (&self.front.cache, &self.session);
         let notified = async {
             // Only a subscriber or a RESP3 connection can receive push messages.
@@ -274,6 +314,18 @@ impl<S: Stream> Connection<'_, S> {
             *bytes += read as u64;
         }
         Ok(read > 0)
+    }
+
+    /// Reserves memory for a request that is still arriving. While the budget is short, the connection stops reading.
+    /// Returns false if that lasts too long, and the connection must close because it cannot skip the request.
+    async fn reserve_inbox(&mut self, bytes: usize) -> io::Result<bool> {
+        self.memory.reassign();
+        let deadline = Deadline::after(self.front.shared.options.request_timeout);
+        let Err(error) = self.memory.resize_by(bytes, deadline).await else { return Ok(true) };
+        self.reply.error(&error.into());
+        (self.session.is_closing, self.io.inbox) = (true, Default::default());
+        self.io.activity.enter(Phase::Answering);
+        self.send().await.map(|_| false)
     }
 
     /// Returns whether the connection is between requests, with no partial request buffered.

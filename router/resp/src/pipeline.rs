@@ -4,7 +4,7 @@ use std::panic::AssertUnwindSafe;
 
 use futures_util::FutureExt;
 use ringhold_commands::{Error, Reply};
-use ringhold_router_core::connections::REFUSAL_PAUSE;
+use ringhold_router_core::{connections::REFUSAL_PAUSE, usage};
 use ringhold_rpc::Deadline;
 use tokio::time::Instant;
 
@@ -40,6 +40,11 @@ pub(super) async fn run<'r>(
             None if cx.session.queue.is_some() => 0,
             None => rest.len(),
         };
+        if rest.len() < requests.len() {
+            // The previous command may have been `SELECT` or `AUTH`.
+            usage::assign(cx.session.namespace(), &cx.session.caller);
+            Box::pin(usage::pause()).await;
+        }
         let start = Instant::now();
         cx.deadline = Deadline::since(start, cx.front.shared.options.request_timeout);
         cx.cache.revalidate(&mut cx.session.caller);
@@ -130,6 +135,8 @@ pub(super) async fn one(cx: &mut Context<'_>, request: &Request, is_paid: bool, 
         reply.truncate(mark);
         reply.error(&error);
     }
+    // A command may have built its reply in the router, from nothing that was counted.
+    usage::hold_anyway(reply.out.len() - mark);
     if cx.session.blocked.is_none() {
         cx.record(commands::find(&request.args[0]), request, &reply.out[mark..], start);
     }

@@ -13,7 +13,10 @@ use ringhold_model::{
     key::{DEFAULT_NAMESPACE, key_text},
     wire::Topic,
 };
-use ringhold_router_core::cache::{Cache, Caller, Permission, Reach, Scope};
+use ringhold_router_core::{
+    cache::{Cache, Caller, Permission, Reach, Scope},
+    usage::Reservation,
+};
 
 use super::{pubsub::Subscriptions, request::Request};
 use crate::{
@@ -65,8 +68,8 @@ pub(super) struct Session {
     pub(super) library: [Bytes; 2],
     /// The commands queued since `MULTI`, or `None` outside a transaction.
     pub(super) queue: Option<Queue>,
-    /// The watched keys by namespace and key, with the version that each must still have at `EXEC`.
-    pub(super) watched: BTreeMap<(String, String), Option<Version>>,
+    /// The keys of `WATCH`.
+    pub(super) watched: Watches,
     /// The pub/sub subscriptions, or `None` if there are none.
     pub(super) subscriptions: Option<Subscriptions>,
     /// The `CLIENT TRACKING` state, or `None` if tracking is off.
@@ -94,10 +97,24 @@ pub(super) enum Backlog {
 pub(super) struct Queue {
     /// The queued commands, in order.
     pub(super) requests: Vec<Request>,
-    /// The total size of the queued commands, in bytes.
-    pub(super) bytes: usize,
+    /// The memory of the queued commands.
+    pub(super) memory: Reservation,
     /// Whether a command was rejected while being queued, so that `EXEC` will abort.
     pub(super) is_broken: bool,
+}
+
+/// The keys that a connection watches.
+#[derive(Debug, Default)]
+pub(super) struct Watches {
+    /// The keys by namespace and key, with the version that each must still have at `EXEC`.
+    pub(super) versions: BTreeMap<(String, String), Option<Version>>,
+    pub(super) memory: Reservation,
+}
+
+impl Watches {
+    pub(super) fn clear(&mut self) {
+        *self = Self::default();
+    }
 }
 
 impl Session {
@@ -114,7 +131,7 @@ impl Session {
             name: Bytes::new(),
             library: Default::default(),
             queue: None,
-            watched: BTreeMap::new(),
+            watched: Watches::default(),
             subscriptions: None,
             tracking: None,
             invalidations: Arc::default(),

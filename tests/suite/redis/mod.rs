@@ -8,7 +8,7 @@ mod differential;
 mod isolation;
 mod large_keys;
 mod loads;
-mod login;
+pub mod login;
 mod logins;
 mod long_pipelines;
 mod messages;

@@ -74,6 +74,26 @@ fn the_time_of_calls_counts_only_if_the_budget_says_so() {
 }
 
 #[test]
+fn a_run_stalls_only_where_it_cannot_pause() {
+    thread_local!(static NOW: Cell<Duration> = const { Cell::new(Duration::ZERO) });
+    let clock = || NOW.replace(NOW.get() + Duration::from_micros(100));
+    let (slice, stall_max) = (Duration::from_millis(1), Duration::from_millis(4));
+    let budget = Budget { clock, time_max: Duration::from_secs(1_000), slice, stall_max, ..invocation(&[]).budget };
+    let stalls = |text: &str| {
+        let script =
+            Script::compile(format!("local t = {{}} for i = 1, 5000 do t[i] = i * 7919 % 5003 end {text}").as_bytes());
+        let mut step = Pool::default().start(0, &script.unwrap(), &Invocation { budget, ..invocation(&[]) });
+        while let Step::Paused(run) = step {
+            step = run.proceed();
+        }
+        matches!(step, Step::Exceeded(Limit::Stall))
+    };
+    assert!(!stalls("for i = 1, 50000 do t[1] = t[1] + 1 end"));
+    assert!(stalls("table.sort(t, function(a, b) return a < b end)"));
+    assert!(stalls("return string.gsub(string.rep('x', 5000), '.', function(c) return c end)"));
+}
+
+#[test]
 fn a_long_run_pauses_without_changing_its_result() {
     // This fake clock advances by one millisecond each time it is read.
     thread_local!(static NOW: Cell<Duration> = const { Cell::new(Duration::ZERO) });

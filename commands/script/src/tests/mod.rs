@@ -26,6 +26,7 @@ pub(crate) fn invocation<'a>(args: &'a [&'a [u8]]) -> Invocation<'a, &'a [u8]> {
         clock: wall_clock,
         counts_calls: false,
         slice: Duration::MAX,
+        stall_max: Duration::MAX,
         instructions_max: u64::MAX,
         memory_bytes_max: 8 << 20,
         reply_bytes_max: 1 << 20,

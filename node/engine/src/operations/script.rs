@@ -56,6 +56,7 @@ impl OneKey<'_> {
             clock: shared.cpu_clock,
             counts_calls: true,
             slice: Duration::MAX,
+            stall_max: Duration::MAX,
             instructions_max: INSTRUCTIONS_MAX,
             memory_bytes_max: MEMORY_BYTES_MAX,
             reply_bytes_max: reply.bytes_max,

@@ -55,11 +55,11 @@ pub use cluster::{ViewCell, poll_state};
 pub use dispatch::mock_cluster;
 pub use dispatch::{Afterwards, Counters, Coverage, Entry, Filter, OwnWrites, Page, PageRequest, Reads, Tagged};
 pub use pubsub::{Feed, Mailbox, MessageId};
-pub(crate) use rate_limit::network_of;
 pub use rate_limit::{Demand, RateLimit, RateLimitStatus};
+pub(crate) use rate_limit::{Payer, network_of};
 pub use request::{
     Access, Applied, Cache, Call, Failure, Independent, Item, Loading, NO_AUTH, One, Operation, Operations, Outcome,
-    OwnedOutcome, REPLY_TOO_LARGE, Reason, Sink, Subject, WhenHeld, held,
+    OwnedOutcome, REPLY_TOO_LARGE, Reason, Sink, StringReads, Subject, WhenHeld, held,
 };
 pub use transaction::{
     Abort, Attempt, Command, CommandProgram, ISOLATED_KEYS_MAX, Isolation, KeyIndex, Terms, Transaction, Watched,

@@ -12,7 +12,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use ringhold_commands::Reply;
 use ringhold_model::wire::{Action, Pick};
-use ringhold_router_core::cache::{Cache, Call, Caller, One, Outcome, Reads};
+use ringhold_router_core::{
+    cache::{Cache, Call, Caller, One, Outcome, Reads},
+    usage,
+};
 use ringhold_rpc::Deadline;
 
 use crate::context::cache_key;
@@ -47,6 +50,7 @@ pub(crate) fn only_polls_lock(caller: &Caller, name: &str, args: &[Bytes]) -> bo
 pub(super) async fn freed(cache: &Cache, caller: &Caller, namespace: &str, lock: &str, timeout: Duration) {
     let (probe, mut pause) = (One { key: lock, backend: None, action: Action::Pick(Pick::Nothing) }, PAUSES.0);
     loop {
+        let _step = usage::scope();
         let call = Call { caller, namespace, reads: Reads::Strict, deadline: Deadline::after(timeout) };
         if matches!(cache.one(call, &probe, |outcome| matches!(outcome, Outcome::Miss)).await, Ok(true)) {
             return;

@@ -25,6 +25,7 @@ use ringhold_model::value::Kind;
 use ringhold_router_core::{
     cache::{Applied, Failure, ISOLATED_KEYS_MAX, Reason, wall_ms},
     connections::{Stream, TimedIo},
+    usage::{self, Reservation},
 };
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -38,6 +39,8 @@ use crate::{
 /// The maximum number of bytes that a blocked client may pipeline after its command. A client that sends more is
 /// treated as disconnected, because the router would have to stop reading and could no longer detect a disconnect.
 const BACKLOG_BYTES_MAX: usize = 64 * 1024 * 1024;
+/// The memory of waiting for one key, in the router and at the key's primary, apart from copies of its name.
+const AWAITED_KEY_BYTES: usize = 2 << 10;
 /// The pause before retrying an attempt that failed with a transient error.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
@@ -54,6 +57,7 @@ pub(crate) struct Blocked {
     lock: Option<String>,
     /// Whether the initial attempt to pop was skipped, because other clients were already waiting for one of the keys.
     is_untried: bool,
+    _memory: Reservation,
 }
 
 /// The event that wakes a blocked command.
@@ -94,7 +98,9 @@ pub(crate) async fn start(
         false => awaited(cx.session.namespace(), blocking.keys.of(&words).copied().collect(), kind)?,
     };
     let is_untried = cx.front.common.blocked.has_any(&keys);
-    let blocked = Blocked { known, spec, request: request.clone(), keys, end, lock, is_untried };
+    let mut memory = Reservation::default();
+    memory.resize(keys.iter().map(|awaited| AWAITED_KEY_BYTES + 4 * awaited.key.len()).sum())?;
+    let blocked = Blocked { known, spec, request: request.clone(), keys, end, lock, is_untried, _memory: memory };
     if is_untried || blocked.keys.is_empty() || !blocked.attempt(cx, reply).await? {
         cx.session.blocked = Some(Box::new(blocked));
     }
@@ -197,7 +203,7 @@ impl Blocked {
 
     /// Runs the command once. Returns whether it has appended a reply.
     async fn attempt(&self, cx: &Context<'_>, reply: &mut Reply) -> Result<bool, Failure> {
-        let mark = reply.out.len();
+        let (mark, _step) = (reply.out.len(), usage::scope());
         let command = data::command(cx.session, cx.session.database(), self.spec, &self.request.args[1..]);
         let mut terms = cx.terms();
         terms.deadline = ringhold_rpc::Deadline::after(terms.timeout);
@@ -223,8 +229,12 @@ impl Blocked {
 /// Completes when the client disconnects or sends too much. Meanwhile it buffers the requests that follow the blocked
 /// command.
 async fn disconnected<S: Stream>(io: &mut TimedIo<S>) {
+    let mut memory = Reservation::default();
     poll_fn(|context| {
-        while io.inbox.len() < BACKLOG_BYTES_MAX && matches!(ready!(io.poll_fill(0, context)), Ok(1..)) {}
+        while io.inbox.len() < BACKLOG_BYTES_MAX
+            && memory.resize(io.inbox.len()).is_ok()
+            && matches!(ready!(io.poll_fill(0, context)), Ok(1..))
+        {}
         Poll::Ready(())
     })
     .await;

@@ -7,7 +7,8 @@ use std::{
 
 use parking_lot::Mutex;
 use ringhold_model::events::{EventKind, NotifyFlags};
-use ringhold_router_core::cache::{Batch, Cache, Notice, ViewCell};
+use ringhold_router_core::cache::{Cache, Event, Notice, ViewCell};
+use ringhold_router_core::usage;
 use ringhold_rpc::Deadline;
 use tokio::{
     sync::{Notify, watch},
@@ -16,6 +17,9 @@ use tokio::{
 
 use super::{audiences::Audiences, tracked::Tracked};
 use crate::pubsub::Hub;
+
+/// The number of events that are delivered before other connections may use the worker.
+const EVENTS_PER_STEP: usize = 16;
 
 /// The change feed listeners of one worker, by namespace.
 #[derive(Debug)]
@@ -61,7 +65,7 @@ impl Listeners {
         let (tracked, audiences, wanted, is_ready) = Default::default();
         let (view, hub) = (self.view.clone(), self.hub.clone());
         let state = Arc::new(State { namespace: namespace.into(), view, hub, tracked, audiences, wanted, is_ready });
-        let task = JoinSet::from_iter([state.clone().run(self.cache.clone())]);
+        let task = JoinSet::from_iter([usage::inherit(state.clone().run(self.cache.clone()))]);
         let listener = Arc::new(Listener { state, _task: task });
         running.insert(namespace.into(), Arc::downgrade(&listener));
         listener
@@ -119,7 +123,12 @@ impl State {
                         self.tracked.lock().invalidate_broadcasts();
                     }
                 }
-                Notice::Events(batch) => self.deliver(&batch),
+                Notice::Events(batch) => {
+                    for events in batch.events.chunks(EVENTS_PER_STEP) {
+                        self.deliver(events);
+                        usage::pause().await;
+                    }
+                }
                 // The listener was not ready, so no client relies on it and there is nothing to reset.
                 Notice::Reset(_) if !self.is_ready.send_replace(false) => {}
                 Notice::Reset(_) => {
@@ -132,11 +141,11 @@ impl State {
         }
     }
 
-    fn deliver(&self, batch: &Batch) {
+    fn deliver(&self, events: &[Event]) {
         let (backend, flags) = (self.view.load().default_backend(), self.flags());
         let (mut tracked, audiences) = (self.tracked.lock(), self.audiences.lock());
         // Redis clients see only the default backend.
-        for change in batch.events.iter().map(|event| &event.change).filter(|change| change.backend == backend) {
+        for change in events.iter().map(|event| &event.change).filter(|change| change.backend == backend) {
             match change.kind {
                 EventKind::Clear => tracked.invalidate_all(),
                 _ => tracked.invalidate(&change.key, change.origin),

@@ -8,6 +8,7 @@ use std::{
 use bytes::Bytes;
 use ringhold_model::{OpId, key::key_bytes};
 use ringhold_router_core::cache::{Caller, OwnWrites};
+use ringhold_router_core::usage::Reservation;
 
 use super::InvalidationQueue;
 
@@ -79,7 +80,10 @@ pub(super) struct Tracked {
     readers: HashMap<Arc<str>, Vec<u64>>,
     /// The ids of the trackers in broadcast mode.
     broadcast: BTreeSet<u64>,
+    /// The same ids by prefix, and the number of prefixes of each length. A key is looked up once for each length.
+    by_prefix: (HashMap<Bytes, BTreeSet<u64>>, BTreeMap<usize, usize>),
     bytes: usize,
+    memory: Reservation,
 }
 
 /// Returns the approximate number of bytes needed to track one key for one connection.
@@ -90,16 +94,41 @@ fn cost(key: &str) -> usize {
 impl Tracked {
     /// Adds a tracker, or replaces its options.
     pub(super) fn add(&mut self, id: u64, tracker: &Arc<Tracker>) {
+        self.forget_prefixes_of(id);
         self.trackers.entry(id).or_insert_with(|| (tracker.clone(), BTreeSet::new())).0 = tracker.clone();
         if tracker.options.mode == Mode::Broadcast {
             self.broadcast.insert(id);
+            let (ids, lengths) = &mut self.by_prefix;
+            for prefix in &tracker.options.prefixes {
+                *lengths.entry(prefix.len()).or_default() +=
+                    usize::from(ids.entry(prefix.clone()).or_default().insert(id));
+            }
         }
     }
 
     pub(super) fn remove(&mut self, id: u64) {
         self.forget_keys_of(id);
+        self.forget_prefixes_of(id);
         self.trackers.remove(&id);
         self.broadcast.remove(&id);
+    }
+
+    fn forget_prefixes_of(&mut self, id: u64) {
+        let (ids, lengths) = &mut self.by_prefix;
+        for prefix in self.trackers.get(&id).into_iter().flat_map(|(tracker, _)| &tracker.options.prefixes) {
+            let Some(own) = ids.get_mut(prefix) else { continue };
+            *lengths.entry(prefix.len()).or_default() -= usize::from(own.remove(&id));
+            if own.is_empty() {
+                ids.remove(prefix);
+            }
+        }
+        lengths.retain(|_, count| *count > 0);
+    }
+
+    /// Returns the ids of the trackers in broadcast mode that have a prefix of this key.
+    fn with_prefix_of(&self, key: &[u8]) -> BTreeSet<u64> {
+        let (ids, lengths) = &self.by_prefix;
+        lengths.range(..=key.len()).filter_map(|(length, _)| ids.get(&key[..*length])).flatten().copied().collect()
     }
 
     /// Records that a connection is about to read a key.
@@ -109,7 +138,7 @@ impl Tracked {
         self.bytes += cost(&key);
         keys.insert(key.clone());
         self.readers.entry(key).or_default().push(id);
-        if self.bytes > BYTES_MAX
+        if (self.bytes > BYTES_MAX || self.memory.resize(self.bytes).is_err())
             && let Some((&largest, _)) = self.trackers.iter().max_by_key(|(_, (_, keys))| keys.len())
         {
             self.invalidate_all_of(largest);
@@ -124,11 +153,8 @@ impl Tracked {
     pub(super) fn invalidate(&mut self, key: &str, origin: Option<OpId>) {
         if !self.broadcast.is_empty() {
             let (bytes, mut shared) = (key_bytes(key), None);
-            for (tracker, _) in self.broadcast.iter().filter_map(|id| self.trackers.get(id)) {
-                if tracker.has_prefix_of(&bytes)
-                    && !tracker.has_written(origin)
-                    && tracker.caller.check_key(key).is_ok()
-                {
+            for (tracker, _) in self.with_prefix_of(&bytes).iter().filter_map(|id| self.trackers.get(id)) {
+                if !tracker.has_written(origin) && tracker.caller.check_key(key).is_ok() {
                     tracker
                         .recipient()
                         .into_iter()
@@ -160,11 +186,13 @@ impl Tracked {
         if !readers.is_empty() {
             self.readers.insert(key, readers);
         }
+        self.memory.resize_anyway(self.bytes);
     }
 
     /// Tells all connections to drop their whole cache.
     pub(super) fn invalidate_all(&mut self) {
         (self.readers, self.bytes) = Default::default();
+        self.memory.resize_anyway(0);
         for (tracker, keys) in self.trackers.values_mut() {
             keys.clear();
             tracker.recipient().into_iter().for_each(InvalidationQueue::invalidate_all);
@@ -195,6 +223,7 @@ impl Tracked {
                 self.readers.remove(&key);
             }
         }
+        self.memory.resize_anyway(self.bytes);
     }
 }
 

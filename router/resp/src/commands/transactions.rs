@@ -30,6 +30,8 @@ pub(super) const COMMANDS: &[Command] = &[
 
 /// The maximum number of keys that one connection may watch.
 const WATCHED_MAX: usize = 10_000;
+/// The memory of one watched key apart from its name, in bytes.
+const WATCHED_KEY_BYTES: usize = 128;
 /// The maximum memory used by a transaction's queued commands in bytes, including their overhead.
 const QUEUE_BYTES_MAX: usize = 256 * 1024 * 1024;
 
@@ -46,8 +48,10 @@ pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply:
         "watch" => watch(cx, args).await?,
         "exec" => {
             let queue = cx.session.queue.take().ok_or_else(|| Error::new("EXEC without MULTI"))?;
-            let watched = std::mem::take(&mut cx.session.watched).into_iter();
-            let watched = watched.map(|((namespace, key), version)| Watched { namespace, key, version }).collect();
+            let watched = std::mem::take(&mut cx.session.watched.versions);
+            cx.session.watched.clear();
+            let watched =
+                watched.into_iter().map(|((namespace, key), version)| Watched { namespace, key, version }).collect();
             return Box::pin(exec(cx, queue, watched, reply)).await;
         }
         _ => return Err(Error::arity(name)),
@@ -73,12 +77,21 @@ pub(crate) fn end_refused(session: &mut Session, request: &Request) {
 /// Queues a command for `EXEC`.
 pub(crate) fn queue(session: &mut Session, request: &Request, reply: &mut Reply) -> Result<(), Error> {
     let Some(queue) = &mut session.queue else { return Ok(()) };
-    queue.bytes += request.args.iter().map(|arg| arg.len() + size_of::<Bytes>()).sum::<usize>() + size_of::<Request>();
-    if queue.bytes > QUEUE_BYTES_MAX {
-        (queue.requests, queue.is_broken) = (Vec::new(), true);
-        return Err(Error::new(format!("a transaction may have {QUEUE_BYTES_MAX} bytes of commands")));
+    let own = request.args.iter().map(|arg| arg.len() + size_of::<Bytes>()).sum::<usize>() + size_of::<Request>();
+    let bytes = queue.memory.bytes() + own;
+    let reserved = match bytes > QUEUE_BYTES_MAX {
+        true => Err(Error::new(format!("a transaction may have {QUEUE_BYTES_MAX} bytes of commands"))),
+        false => queue.memory.resize(bytes).map_err(Error::from),
+    };
+    if reserved.is_err() {
+        *queue = Queue { is_broken: true, ..Queue::default() };
     }
-    queue.requests.push(request.clone());
+    reserved?;
+    // The commands of a transaction that will abort need not be kept.
+    match queue.is_broken {
+        true => queue.memory.resize_anyway(0),
+        false => queue.requests.push(request.clone()),
+    }
     reply.status("QUEUED");
     Ok(())
 }
@@ -89,10 +102,10 @@ async fn watch(cx: &mut Context<'_>, keys: &[Bytes]) -> Result<(), Error> {
         let text = cache_key(key)?;
         cx.session.caller.check_key(&text)?;
         let place = (namespace.clone(), text.into_owned());
-        if !cx.session.watched.contains_key(&place) {
+        if !cx.session.watched.versions.contains_key(&place) {
             new.insert(place, &key[..]);
         }
-        if cx.session.watched.len() + new.len() > WATCHED_MAX {
+        if cx.session.watched.versions.len() + new.len() > WATCHED_MAX {
             return Err(Error::new(format!("a connection may watch {WATCHED_MAX} keys")));
         }
     }
@@ -106,6 +119,10 @@ async fn watch(cx: &mut Context<'_>, keys: &[Bytes]) -> Result<(), Error> {
         other => Err(unexpected(&other)),
     };
     multi_key::each(cx, new.values().copied().collect(), &|_| Action::Pick(Pick::Nothing), &mut on_outcome).await?;
-    cx.session.watched.extend(new.into_keys().zip(versions));
+    let watched = &mut cx.session.watched;
+    let bytes: usize = new.keys().map(|(namespace, key)| namespace.len() + key.len() + WATCHED_KEY_BYTES).sum();
+    watched.memory.reassign();
+    watched.memory.resize(watched.memory.bytes() + bytes)?;
+    watched.versions.extend(new.into_keys().zip(versions));
     Ok(())
 }

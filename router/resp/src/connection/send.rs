@@ -13,7 +13,10 @@ use std::{
 };
 
 use ringhold_commands::Error;
-use ringhold_router_core::connections::Stream;
+use ringhold_router_core::{
+    connections::Stream,
+    usage::{self, OutOfMemory, Reservation},
+};
 use tokio::{
     io::{AsyncWrite, AsyncWriteExt},
     time::{Instant, timeout, timeout_at},
@@ -45,6 +48,7 @@ impl<S: Stream> Connection<'_, S> {
             Box::pin(self.handle_full_inbox(&mut sent)).await?;
         }
         self.reply.out.clear();
+        usage::end_request();
         if self.reply.out.capacity() > OUT_BYTES {
             // Free the oversized buffer. Shrinking it would copy it, and so would growing it again.
             self.reply.out = Vec::new();
@@ -62,6 +66,7 @@ impl<S: Stream> Connection<'_, S> {
     async fn write_from(&mut self, sent: &mut usize, reads_ahead: bool) -> io::Result<bool> {
         let inbox_max = self.inbox_bytes_max();
         let (io, is_closed, out) = (&mut self.io, &mut self.is_closed, &self.reply.out);
+        let (memory, shortage) = (&mut self.memory, &mut self.shortage);
         let mut progress_at = io.inbox.len() + PROGRESS_BYTES;
         let sending = poll_fn(|context| {
             while *sent < out.len() {
@@ -73,6 +78,10 @@ impl<S: Stream> Connection<'_, S> {
                 } else if *is_closed || !reads_ahead {
                     return Poll::Pending;
                 } else if io.inbox.len() >= inbox_max {
+                    *shortage = None;
+                    return Poll::Ready(Ok(false));
+                } else if let Err(error) = reserve_ahead(memory, io.inbox.len()) {
+                    *shortage = Some(error);
                     return Poll::Ready(Ok(false));
                 } else {
                     *is_closed = ready!(io.poll_fill(0, context))? == 0;
@@ -109,7 +118,10 @@ impl<S: Stream> Connection<'_, S> {
             }
         }
         self.discard_requests().await?;
-        match self.io.inbox.len() < self.inbox_bytes_max() {
+        self.memory.resize_anyway(0);
+        match self.io.inbox.len() < self.inbox_bytes_max()
+            && reserve_ahead(&mut self.memory, self.io.inbox.len()).is_ok()
+        {
             true => Ok(()),
             false => Err(io::Error::other("one request fills the inbox of a client that does not read")),
         }
@@ -121,7 +133,7 @@ impl<S: Stream> Connection<'_, S> {
         while self.parser.next(&mut self.io.inbox, bounds).map_err(|_| io::ErrorKind::InvalidData)?.is_some() {
             *refused += 1;
             if refused.is_multiple_of(REQUESTS_MAX) {
-                tokio::task::yield_now().await;
+                usage::pause().await;
             }
         }
         Ok(())
@@ -130,10 +142,13 @@ impl<S: Stream> Connection<'_, S> {
     /// Replies to every discarded request with an error, and closes the connection. It cannot continue, because a
     /// discarded command may have been a `SELECT` or an `EXEC`.
     pub(super) async fn refuse_rest(&mut self) -> io::Result<()> {
-        let error = Error::new(format!(
-            "not executed: more than {} bytes of commands were sent without reading any reply; use shorter pipelines",
-            self.inbox_bytes_max()
-        ));
+        let error = match self.shortage {
+            Some(error) => error.into(),
+            None => Error::new(format!(
+                "not executed: more than {} bytes of commands were sent without reading any reply; use shorter pipelines",
+                self.inbox_bytes_max()
+            )),
+        };
         self.session.is_closing = true;
         let mut end = None;
         loop {
@@ -159,4 +174,10 @@ impl<S: Stream> Connection<'_, S> {
             }
         }
     }
+}
+
+/// Reserves memory for an inbox that grows while earlier requests are still being answered.
+fn reserve_ahead(memory: &mut Reservation, inbox_bytes: usize) -> Result<(), OutOfMemory> {
+    memory.reassign();
+    memory.resize(memory.bytes().max(inbox_bytes))
 }

@@ -14,8 +14,10 @@ use ringhold_model::{
     pattern::{Pattern, PatternMap},
     wire::{Message, Topic},
 };
+use ringhold_router_core::usage::Reservation;
 use ringhold_rpc::Deadline;
 use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
 
 use super::outbox::{Backlog, Delivery, Outbox, Published};
 
@@ -58,7 +60,7 @@ struct Namespace {
     /// The namespace's pattern subscriptions.
     patterns: PatternMap<Topic, ()>,
     pattern_weight: usize,
-    subscription_bytes: usize,
+    memory: Reservation,
     backlog: Backlog,
 }
 
@@ -71,7 +73,8 @@ impl Hub {
     ) -> Result<(), Error> {
         let state = self.state.lock();
         let own = state.namespaces.get(namespace);
-        let (mut bytes, mut weights) = own.map_or((0, 0), |own| (own.subscription_bytes, own.pattern_weight));
+        let (mut bytes, mut weights) = own.map_or((0, 0), |own| (own.memory.bytes(), own.pattern_weight));
+        let before = bytes;
         for topic in topics {
             bytes += cost(topic);
             weights += if state.topics.contains_key(topic) { 0 } else { weight(topic) };
@@ -87,7 +90,7 @@ impl Hub {
                 "this namespace may have {PATTERN_WEIGHT_MAX} short patterns on a router worker, not counting those of the form prefix*"
             )));
         }
-        Ok(())
+        Ok(Reservation::default().resize(bytes - before)?)
     }
 
     /// Adds a subscription of a connection. Returns the sequence number of the change.
@@ -95,7 +98,7 @@ impl Hub {
         let state = &mut *self.state.lock();
         let own = state.namespaces.entry(topic.namespace.clone()).or_default();
         own.outboxes.entry(id).or_insert_with(|| outbox.clone());
-        own.subscription_bytes += cost(topic);
+        own.memory.resize_anyway(own.memory.bytes() + cost(topic));
         let subscribers = state.topics.entry(topic.clone()).or_default();
         if subscribers.is_empty()
             && let Some(pattern) = compiled(topic)
@@ -115,7 +118,7 @@ impl Hub {
             (state.topics.get_mut(topic), state.namespaces.get_mut(&topic.namespace))
         {
             subscribers.remove(&id);
-            own.subscription_bytes -= cost(topic);
+            own.memory.resize_anyway(own.memory.bytes() - cost(topic));
             if subscribers.is_empty() {
                 state.topics.remove(topic);
                 if let Some(pattern) = compiled(topic) {
@@ -194,7 +197,12 @@ impl Hub {
 
     /// Delivers a message to all matching subscribers.
     pub(super) fn deliver(&self, message: &Message<'_>) {
+        let start = Instant::now();
         self.deliver_to(message, |_| true);
+        // One task delivers the messages of all namespaces, so it has no meter.
+        if let Some(own) = self.state.lock().namespaces.get(&*message.namespace) {
+            own.memory.charge_time(start.elapsed());
+        }
     }
 
     /// Delivers a message to the matching subscribers whose connection id passes `is_allowed`.
@@ -218,7 +226,7 @@ impl Hub {
             }
         }
         drop(published);
-        while own.backlog.bytes() > BACKLOG_BYTES_MAX {
+        while own.backlog.exceeds(BACKLOG_BYTES_MAX) {
             let behind = own.outboxes.values().filter(|outbox| outbox.bytes() > 0);
             let Some(slowest) = behind.max_by_key(|outbox| outbox.bytes()) else { break };
             slowest.close();

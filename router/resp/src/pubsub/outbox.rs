@@ -1,31 +1,36 @@
 //! The queue of undelivered pub/sub messages of one client.
 
-use std::{
-    collections::VecDeque,
-    sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering::Relaxed},
-    },
-};
+use std::{collections::VecDeque, sync::Arc};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 use ringhold_commands::Reply;
 use ringhold_model::wire::Message;
+use ringhold_router_core::usage::Reservation;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 /// The maximum size of one client's queue, in bytes. Beyond that the client is disconnected, so that a slow reader
 /// never blocks others.
 const BYTES_MAX: usize = 32 * 1024 * 1024;
+/// The size of a backlog, in bytes, that costs no subscriber its connection even if the router is short of memory.
+const KEPT_BYTES: usize = 1024 * 1024;
 
-/// A shared counter of the bytes of all undelivered messages in one namespace.
+/// The memory of all undelivered messages in one namespace.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Backlog(Arc<AtomicUsize>);
+pub(super) struct Backlog(pub(super) Arc<Mutex<Reservation>>);
 
 impl Backlog {
-    pub(super) fn bytes(&self) -> usize {
-        self.0.load(Relaxed)
+    fn change(&self, change: impl FnOnce(usize) -> usize) {
+        let mut memory = self.0.lock();
+        let bytes = change(memory.bytes());
+        memory.resize_anyway(bytes);
+    }
+
+    /// Returns whether the messages take more than `bytes_max`, or more than the router's budget allows.
+    pub(super) fn exceeds(&self, bytes_max: usize) -> bool {
+        let memory = self.0.lock();
+        memory.bytes() > bytes_max || (memory.bytes() > KEPT_BYTES && memory.check().is_err())
     }
 }
 
@@ -43,7 +48,7 @@ impl Published {
     pub(super) fn new(message: &Message<'_>, receivers: usize, backlog: &Backlog) -> Self {
         let charged_bytes =
             size_of::<Self>() + message.channel.len() + message.payload.len() + receivers * size_of::<Delivery>();
-        backlog.0.fetch_add(charged_bytes, Relaxed);
+        backlog.change(|bytes| bytes + charged_bytes);
         let (channel, payload) = (Box::from(&*message.channel), Box::from(&*message.payload));
         Self { channel, payload, backlog: backlog.clone(), charged_bytes }
     }
@@ -51,7 +56,7 @@ impl Published {
 
 impl Drop for Published {
     fn drop(&mut self) {
-        self.backlog.0.fetch_sub(self.charged_bytes, Relaxed);
+        self.backlog.change(|bytes| bytes - self.charged_bytes);
     }
 }
 

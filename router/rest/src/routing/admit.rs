@@ -8,6 +8,7 @@ use axum::{
     middleware::Next,
     response::Response,
 };
+use http::Method;
 use ringhold_model::wire::Fault;
 use ringhold_rest_core::{
     context::{origin::Origin, parsed_headers::ParsedHeaders, state::ApiState},
@@ -15,8 +16,9 @@ use ringhold_rest_core::{
     respond,
 };
 use ringhold_router_core::{
-    cache::{ADMIN, Cache, Caller, Failure, Permission, RateLimitStatus, Reach, Reason},
+    cache::{ADMIN, Cache, Caller, Failure, Permission, RateLimitStatus, Reach, Reason, Scope},
     connections::Peer,
+    usage,
 };
 
 use super::{revocable::RevocableBody, table::permission_for};
@@ -32,7 +34,7 @@ pub(super) async fn admit(
     let (method, uri) = (request.method(), request.uri());
     let parsed = ParsedHeaders::new(&api, method, uri.authority(), request.headers());
     let permission = permission_for(method, uri.path());
-    let (caller, limit_status) = check(&api, permission, &parsed, &peer).await?;
+    let (caller, limit_status) = check(&api, (method, permission), &parsed, &peer, false).await?;
     request.extensions_mut().insert(caller.clone());
     let response = match caller.grant() {
         None => next.run(request).await,
@@ -69,26 +71,39 @@ async fn run_while_valid(
 
 /// Authenticates the caller, charges its rate limit and checks its permissions. Returns the caller, and its rate
 /// limit status if it has a limit.
+///
+/// A request for a namespace's data then waits for its turn, and is shed under overload. Health checks and administration
+/// never wait. Only item requests may also be shed by the nodes, because they have no earlier steps that would be wasted.
 pub(super) async fn check(
     api: &ApiState,
-    permission: Permission,
+    (method, permission): (&Method, Permission),
     parsed: &ParsedHeaders,
     peer: &Peer,
+    is_item_request: bool,
 ) -> Result<(Caller, Option<RateLimitStatus>), ApiError> {
     if let Err(error) = &parsed.site_check {
         return Err(error.clone());
     }
     if permission == Permission::Public {
-        return Ok((Caller::anyone(peer.address), None));
+        let caller = Caller::anyone(peer.address);
+        usage::assign("", &caller);
+        return Ok((caller, None));
     }
     let caller = api.cache.identify(parsed.credential.as_deref(), peer.address).await;
     if !peer.activity.is_assigned(caller.tenant()) {
         api.to_api_error(Box::pin(await_slot(api, &caller, peer)).await, CallKind::Read)?;
     }
-    // The request is charged before permissions are checked, so that guessing API keys is rate limited too.
-    let limit_status = api.to_api_error(api.cache.charge_request(&caller).await, CallKind::Read)?;
     // An invalid namespace name is reported later, by the handler.
     let namespace = parsed.namespace().ok();
+    let is_administration =
+        matches!(permission, Permission::Granted(Scope::Admin, _) | Permission::Granted(_, Reach::Cluster));
+    usage::assign(namespace.filter(|_| !is_administration).unwrap_or_default(), &caller);
+    if !is_administration {
+        let kind = if *method == Method::GET || *method == Method::HEAD { CallKind::Read } else { CallKind::Write };
+        api.to_api_error(usage::admit(is_item_request).await, kind)?;
+    }
+    // The request is charged before permissions are checked, so that guessing API keys is rate limited too.
+    let limit_status = api.to_api_error(api.cache.charge_request(&caller).await, CallKind::Read)?;
     api.to_api_error(caller.check(permission, namespace), CallKind::Read)?;
     if let (Permission::Granted(_, Reach::Keys), Some(name)) = (permission, namespace) {
         api.to_api_error(api.cache.check_operations(name), CallKind::Read)?;

@@ -22,11 +22,8 @@ use ringhold_model::RouterId;
 use ringhold_rest_admin::openapi::openapi;
 use ringhold_rest_core::{
     context::{
-        item_request::ItemRequest,
-        origin::Origin,
-        parsed_headers::ParsedHeaders,
-        site::check_host_field,
-        state::{ApiState, Budgets},
+        item_request::ItemRequest, origin::Origin, parsed_headers::ParsedHeaders, site::check_host_field,
+        state::ApiState,
     },
     definition::ItemEndpoint,
     error::ApiError,
@@ -36,6 +33,7 @@ use ringhold_router_core::{
     Shared,
     cache::{Cache, Permission},
     connections::Peer,
+    usage::{self, Usage},
 };
 use tokio::time::Instant;
 use tower::ServiceExt;
@@ -45,7 +43,6 @@ use self::table::hot_endpoint;
 /// The REST state that all workers of a router share.
 #[derive(Debug)]
 pub struct Common {
-    budgets: Arc<Budgets>,
     /// The routes, without a worker's state. They are built once, because building the endpoint definitions permanently
     /// grows the calling thread's heap by megabytes.
     routes: axum::Router<Arc<ApiState>>,
@@ -59,7 +56,7 @@ impl Common {
         let document = openapi(limits, shared.admission.is_on).to_json().unwrap_or_default();
         let definitions = table::definitions(limits, document.into());
         let routes = definitions.into_iter().fold(axum::Router::new(), |routes, endpoint| endpoint.route(routes));
-        Self { budgets: Arc::default(), routes }
+        Self { routes }
     }
 }
 
@@ -73,9 +70,14 @@ pub struct Api {
 impl Api {
     /// Creates the front end for the worker that owns `cache`.
     pub fn new(shared: Arc<Shared>, cache: Cache, common: Arc<Common>, router: RouterId) -> Self {
-        let state = Arc::new(ApiState::new(shared, cache, common.budgets.clone(), router));
+        let state = Arc::new(ApiState::new(shared, cache, router));
         let routes = routes::routes(common.routes.clone(), state.clone());
         Self { state, routes }
+    }
+
+    /// Returns the router's accounts.
+    pub(crate) fn usage(&self) -> &Arc<Usage> {
+        &self.state.shared.usage
     }
 
     /// Returns whether the router is shutting down.
@@ -85,6 +87,8 @@ impl Api {
 
     /// Handles one request that hyper has parsed. Errors and panics become error responses.
     pub(crate) async fn handle(&self, request: Request<Body>, peer: &Peer) -> Response<Body> {
+        // hyper asks for a response only after it has written the previous one.
+        usage::end_request();
         let start = Instant::now();
         let endpoint = hot_endpoint(request.method(), request.uri().path());
         if let Some(endpoint) =
@@ -157,7 +161,7 @@ impl Api {
     ) -> CompletedRequest {
         let ItemRequest { method, path, parsed, start, .. } = request;
         let handler = pin!(async {
-            let (caller, limit_status) = admit::check(&self.state, permission, parsed, peer).await?;
+            let (caller, limit_status) = admit::check(&self.state, (method, permission), parsed, peer, true).await?;
             Ok((endpoint.handle(&self.state, &caller, request).await, limit_status))
         });
         let (result, limit_status) = catch_panic(handler).await.unwrap_or_else(|error| (Err(error), None));

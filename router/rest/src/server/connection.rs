@@ -1,8 +1,11 @@
 //! Serves one connection, switching between the fast path and hyper as its requests require.
 
-use std::net::SocketAddr;
+use std::{net::SocketAddr, pin::pin};
 
-use ringhold_router_core::connections::{Front, Peer, Stream, TimedIo};
+use ringhold_router_core::{
+    connections::{Front, Peer, Stream, TimedIo},
+    usage,
+};
 use tokio::io::AsyncWriteExt;
 
 use super::{
@@ -12,9 +15,15 @@ use super::{
 use crate::routing::Api;
 
 impl Front for Api {
+    async fn serve<S: Stream>(&self, io: TimedIo<S>, peer: SocketAddr) {
+        self.usage().meter(pin!(self.serve_metered(io, peer))).await;
+    }
+}
+
+impl Api {
     /// Serves requests on the fast path, and hands the connection to hyper for each request that the fast path
     /// declines.
-    async fn serve<S: Stream>(&self, mut io: TimedIo<S>, peer: SocketAddr) {
+    async fn serve_metered<S: Stream>(&self, mut io: TimedIo<S>, peer: SocketAddr) {
         let peer = Peer { address: peer.ip(), activity: io.activity.clone() };
         let mut fast_path = FastPath::default();
         loop {
@@ -31,6 +40,7 @@ impl Front for Api {
                 Some(between) => io = between,
                 None => return,
             }
+            usage::end_request();
         }
     }
 }

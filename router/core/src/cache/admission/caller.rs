@@ -13,7 +13,7 @@ use ringhold_model::{
 use super::{grant::Grant, keys::Keys, permission::Permission};
 use crate::cache::{
     Failure, Reason,
-    rate_limit::{Payer, Prepaid},
+    rate_limit::{Payer, Prepaid, network_of},
     wall_ms,
 };
 
@@ -87,6 +87,21 @@ impl Caller {
     #[inline]
     pub fn payer(&self) -> Payer {
         self.grant().map_or_else(|| Payer::from_address(self.address), |grant| Payer::Holder(grant.holder.clone()))
+    }
+
+    /// Returns whether `payer` is the caller's [payer](Self::payer), without building it.
+    #[inline]
+    pub(crate) fn is(&self, payer: &Payer) -> bool {
+        match (self.grant(), payer) {
+            (Some(grant), Payer::Holder(holder)) => grant.holder == *holder,
+            (None, Payer::Address(address)) => *address == self.address || *address == network_of(self.address),
+            _ => false,
+        }
+    }
+
+    /// Returns whether the caller is authenticated, if that is required, and has some access to this namespace.
+    pub(crate) fn may_use(&self, namespace: &str) -> bool {
+        self.check(Permission::Known, None).is_ok() && self.sees(namespace)
     }
 
     /// Returns the permissions of the caller's API key or token, or `None` if it has no valid one or authentication is

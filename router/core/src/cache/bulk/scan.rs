@@ -1,8 +1,15 @@
 //! Scans and counts the records of a namespace.
 
+use ringhold_model::wire::ScanContent;
 use ringhold_rpc::Deadline;
 
-use crate::cache::{Cache, Failure, Filter, Page, PageRequest, Reason, Tagged, dispatch::Total};
+use crate::{
+    cache::{
+        Cache, Failure, Filter, Page, PageRequest, Reason, Tagged,
+        dispatch::{PAGE_BYTES_MAX, Total},
+    },
+    usage::{self, Reservation},
+};
 
 impl Cache {
     /// Returns a filter for the keys of a namespace that match `pattern`, on the default backend. Returns `None` if the
@@ -20,6 +27,11 @@ impl Cache {
 
     /// Returns one page of a scan in hash order. The page lacks the records of nodes that do not respond.
     pub async fn page(&self, request: PageRequest<'_>, deadline: Deadline) -> Result<Page, Failure> {
+        usage::pause().await;
+        let mut memory = Reservation::default();
+        let has_values = matches!(request.content, ScanContent::Full | ScanContent::Exported);
+        let nodes = self.dispatcher.view.load().holders();
+        memory.resize_by(if has_values { nodes * PAGE_BYTES_MAX as usize } else { 0 }, deadline).await?;
         self.dispatcher.page(request, deadline).await
     }
 

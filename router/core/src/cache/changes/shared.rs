@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::{sync::broadcast, task::JoinSet};
 
 use super::{Batch, Position, ResetCause, merge::Merge, source::RETRY_PAUSE};
-use crate::cache::dispatch::Dispatcher;
+use crate::{cache::dispatch::Dispatcher, usage};
 
 /// The maximum number of batches that are buffered for the slowest listener. A listener that is further behind replays
 /// from the nodes' logs.
@@ -52,7 +52,7 @@ impl SharedFeeds {
         feeds.retain(|_, feed| feed.strong_count() > 0);
         let output = Arc::new(Output { position: Mutex::new(None), updates: broadcast::Sender::new(BACKLOG_MAX) });
         let namespace: Arc<str> = namespace.into();
-        let task = JoinSet::from_iter([run(dispatcher.clone(), namespace.clone(), output.clone())]);
+        let task = JoinSet::from_iter([usage::inherit(run(dispatcher.clone(), namespace.clone(), output.clone()))]);
         let feed = Arc::new(SharedFeed { namespace: namespace.clone(), output, _task: task });
         feeds.insert(namespace, Arc::downgrade(&feed));
         feed

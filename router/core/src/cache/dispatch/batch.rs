@@ -1,8 +1,9 @@
 //! Encodes a request's operations into frames, directly from the front end's buffers.
 
 use ringhold_model::{
+    FeatureLevel,
     config::Backend,
-    wire::{Action, Method, PointFrame, PointOp},
+    wire::{Action, Method, PointFrame, PointOp, PointOptions},
 };
 use ringhold_rpc::{CallError, PendingCall};
 use tokio::time::Instant;
@@ -12,7 +13,10 @@ use super::{
     nodes::NodeConnection,
     op_window::OpenIds,
 };
-use crate::cache::{Operations, cluster::View};
+use crate::{
+    cache::{Operations, cluster::View},
+    usage,
+};
 
 pub(super) struct Batch<'b> {
     pub(super) dispatcher: &'b Dispatcher,
@@ -65,8 +69,16 @@ impl Batch<'_> {
             any_copy,
             ops: count,
         };
-        let method = if waits { Method::PointWait } else { Method::Point };
+        let options = PointOptions { may_shed: !retry && usage::may_shed(), ..self.ops.options() }.to_byte();
+        let method = match waits {
+            true => Method::PointWait,
+            false if options != 0 && view.state.level >= FeatureLevel::V4 => Method::PointWith,
+            false => Method::Point,
+        };
         connection.data.start(method, (self.scope.deadline, Some(slow_at)), |out| {
+            if method == Method::PointWith {
+                out.push(options);
+            }
             head.write(out);
             ops.try_for_each(|(at, hash, is_in_flight)| {
                 let (Some(subject), Some(action)) = (self.ops.subject(at), self.ops.action(at)) else { return Ok(()) };

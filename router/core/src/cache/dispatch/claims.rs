@@ -9,7 +9,7 @@ use futures_util::{
 };
 use parking_lot::Mutex;
 use ringhold_model::{
-    NamespaceId, Version,
+    FeatureLevel, NamespaceId, Version,
     config::Backend,
     wire::{ClaimEndRequest, Method, encode_onto},
 };
@@ -18,8 +18,9 @@ use ringhold_rpc::{CallError, Deadline};
 use super::dispatcher::Dispatcher;
 use crate::cache::cluster::View;
 
-/// The maximum number of claims that one worker waits for at a time. Further requests poll instead.
-const WAITS_MAX: usize = 256;
+/// The maximum number of claims that one worker waits for at a time while some nodes are below feature level 4.
+/// Further requests poll instead.
+const OLD_NODE_WAITS_MAX: usize = 256;
 /// The poll interval of a request that cannot wait at the node.
 const PAUSE: Duration = Duration::from_millis(100);
 /// The timeout of the call that waits for a claim to end. The node normally responds much earlier.
@@ -49,8 +50,11 @@ impl Dispatcher {
         if let Some(end) = known.get(&place).and_then(WeakShared::upgrade) {
             return Some(end);
         }
-        known.retain(|_, end| end.upgrade().is_some());
-        if known.len() >= WAITS_MAX {
+        let is_limited = view.state.level < FeatureLevel::V4;
+        if is_limited || known.len() == known.capacity() {
+            known.retain(|_, end| end.upgrade().is_some());
+        }
+        if is_limited && known.len() >= OLD_NODE_WAITS_MAX {
             return None;
         }
         let end = self.begin_wait(view, request).ok()?.shared();
@@ -65,7 +69,7 @@ impl Dispatcher {
         let primary = route.primary.ok_or(CallError::Lost)?;
         let (deadline, epoch, views) = (Deadline::after(WAIT_MAX), route.epoch, self.view.clone());
         let connection = self.nodes.connection(view, primary)?;
-        let call = connection.data.start(Method::ClaimEnd, (deadline, None), |out| encode_onto(&request, out))?;
+        let call = connection.waits.start(Method::ClaimEnd, (deadline, None), |out| encode_onto(&request, out))?;
         let has_moved = async move {
             loop {
                 let view = views.load_full();

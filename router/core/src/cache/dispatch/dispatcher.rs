@@ -11,7 +11,6 @@ use super::{
     claims::ClaimEnds,
     counters::Counters,
     fence::Unawaited,
-    key_wait::KeyWaits,
     latency::Latencies,
     nodes::{Avoidance, NodeConnection, Nodes},
     op_window::OpWindow,
@@ -38,7 +37,6 @@ pub(crate) struct Dispatcher {
     pub(super) budget: Budget,
     pub(in crate::cache) counters: Counters,
     pub(super) claim_ends: ClaimEnds,
-    pub(super) key_waits: KeyWaits,
     pub(super) fence_calls: Unawaited,
     pub(in crate::cache) key_locks: KeyLocks,
     /// The recent latencies of calls with a single read, and of calls with several reads.
@@ -71,7 +69,6 @@ impl Dispatcher {
             budget,
             counters,
             claim_ends,
-            key_waits: KeyWaits::default(),
             fence_calls: Unawaited::default(),
             key_locks: KeyLocks::default(),
             latencies,

@@ -28,7 +28,8 @@ pub(super) struct Flight {
     pub(super) is_retry: bool,
     /// Whether the call was sent to a replica instead of the primary.
     pub(super) any_copy: bool,
-    /// Whether the call waits at the node for held keys. A late response then does not mean that the node is unhealthy.
+    /// Whether the call waits at the node for held keys, or the node has reported it as delayed. A late response then
+    /// does not mean that the node is unhealthy.
     pub(super) waits: bool,
     /// Whether all operations are reads.
     pub(super) is_read: bool,

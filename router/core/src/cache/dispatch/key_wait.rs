@@ -1,50 +1,35 @@
 //! Waits at a key's primary until the key contains a structure, such as a list for `BLPOP`. The wait continues when the
 //! key's range fails over or moves.
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::time::Duration;
 
-use parking_lot::Mutex;
 use ringhold_model::{
-    NodeId,
+    FeatureLevel,
     value::Kind,
-    wire::{KEY_WAIT_MS, KeyWaitRequest, Method},
+    wire::{KeyWaitRequest, Method},
 };
 use ringhold_rpc::{CallError, Deadline};
-use tokio::{
-    sync::{OwnedSemaphorePermit, Semaphore},
-    time::sleep,
-};
+use tokio::time::sleep;
 
 use super::dispatcher::Dispatcher;
 use crate::cache::{Cache, cluster::View};
 
-/// The maximum number of calls with which one worker waits for keys at one node. A connection allows 1,024 open calls.
-/// These waits, plus those for holds and claims, must stay below that, or they could block the write that they wait
-/// for.
-const WAITS_MAX: usize = 192;
+/// The maximum number of calls with which one worker waits at a node below feature level 4. Such a node allows 1,024 open
+/// calls on a connection, which also carries the waits for claims. For newer nodes, only the memory budget limits the waits.
+const OLD_NODE_WAITS_MAX: usize = 750;
 /// The interval at which a caller polls the key if it cannot wait at a node.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The pause after a failed call, unless the key gets another primary earlier.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
-/// The timeout of one call. A healthy node responds earlier.
-const CALL_TIME: Duration = Duration::from_millis(KEY_WAIT_MS + 5_000);
-
-/// Counts the open waits of a worker at each node.
-#[derive(Debug, Default)]
-pub(super) struct KeyWaits(Mutex<HashMap<NodeId, Arc<Semaphore>>>);
-
-impl KeyWaits {
-    fn enter(&self, node: NodeId) -> Option<OwnedSemaphorePermit> {
-        let slots = self.0.lock().entry(node).or_insert_with(|| Arc::new(Semaphore::new(WAITS_MAX))).clone();
-        slots.try_acquire_owned().ok()
-    }
-}
+/// The timeout of one call. A healthy node responds shortly before it, and the call is then repeated. A dead node is
+/// noticed much earlier, because the key's range gets a new epoch.
+const CALL_TIME: Duration = Duration::from_secs(300);
 
 /// The result of asking a primary once.
 enum Waited {
     Found,
     NotYet,
-    /// The worker has too many waits at this node.
+    /// The worker has too many waits at a node of an older release.
     NoSlot,
 }
 
@@ -86,9 +71,11 @@ impl Cache {
 impl Dispatcher {
     async fn wait_at_primary(&self, view: &View, request: &KeyWaitRequest<'_>) -> Result<Waited, CallError> {
         let primary = view.route(request.hash).primary.ok_or(CallError::Lost)?;
-        let Some(_slot) = self.key_waits.enter(primary) else { return Ok(Waited::NoSlot) };
         let connection = self.nodes.connection(view, primary)?;
-        let is_there = connection.data.call_typed(Method::KeyWait, request, Deadline::after(CALL_TIME)).await?;
+        if view.state.level < FeatureLevel::V4 && connection.waits.waiting() >= OLD_NODE_WAITS_MAX {
+            return Ok(Waited::NoSlot);
+        }
+        let is_there = connection.waits.call_typed(Method::KeyWait, request, Deadline::after(CALL_TIME)).await?;
         Ok(if is_there { Waited::Found } else { Waited::NotYet })
     }
 

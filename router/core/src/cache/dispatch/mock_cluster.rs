@@ -86,6 +86,8 @@ fn address(node: u64) -> String {
 pub enum Answer {
     Now(Vec<u8>),
     After(Duration, Vec<u8>),
+    /// Like `After`, but the node reports the call as delayed.
+    Delayed(Duration, Vec<u8>),
     Fault(Fault),
     Never,
 }
@@ -115,7 +117,10 @@ struct Actor {
 
 impl Service for Actor {
     fn call(&self, call: Call<'_>) -> Handled {
-        let asked = Asked { method: call.method, body: call.body };
+        let asked = match call.method {
+            Method::PointWith => Asked { method: Method::Point, body: call.body.slice(1..) },
+            method => Asked { method, body: call.body },
+        };
         self.asked.lock().push(asked.clone());
         match (self.script.lock())(&asked) {
             Answer::Now(bytes) => {
@@ -123,6 +128,10 @@ impl Service for Actor {
                 Handled::Replied
             }
             Answer::After(pause, bytes) => Handled::later(async move {
+                tokio::time::sleep(pause).await;
+                Ok(bytes)
+            }),
+            Answer::Delayed(pause, bytes) => Handled::delayed(async move {
                 tokio::time::sleep(pause).await;
                 Ok(bytes)
             }),

@@ -69,5 +69,6 @@ pub(crate) use nodes::Nodes;
 pub use own_writes::OwnWrites;
 pub use pending::Reads;
 pub(super) use recent_holds::RecentHolds;
+pub(crate) use scan::PAGE_BYTES_MAX;
 pub use scan::{Entry, Page, PageRequest, Tagged};
 pub(crate) use scan::{FirstKeys, Total};

@@ -36,6 +36,8 @@ pub(super) struct NodeConnection {
     pub(super) node: NodeId,
     /// The data connection.
     pub(super) data: Caller,
+    /// A second data connection, for the calls that wait for keys or claims. It is opened on first use.
+    pub(super) waits: Caller,
     /// The node's health, as this worker has observed it.
     pub(super) health: Health,
     incarnation: Option<Incarnation>,
@@ -80,7 +82,8 @@ impl Nodes {
                 // previous incarnation, whose reconnect backoff would only delay the first call.
                 former.into_iter().for_each(|former| self.callers.forget(former.data.address()));
                 let data = self.callers.to(address, Channel::Data, Some(node));
-                let connection = Arc::new(NodeConnection { node, data, health: Health::default(), incarnation });
+                let waits = self.callers.for_waiting(address, node);
+                let connection = Arc::new(NodeConnection { node, data, waits, health: Health::default(), incarnation });
                 known.data.insert(node, Arc::clone(&connection));
                 Ok(connection)
             }

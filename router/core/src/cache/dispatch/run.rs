@@ -148,8 +148,10 @@ impl<'b> RetryLoop<'b> {
                 self.on_response(flight, outcome);
             }
             Event::Slow(at) => {
-                self.flights[at].is_slow = true;
-                if !self.flights[at].waits {
+                let flight = &mut self.flights[at];
+                // Hedging a call that is slow because of its own cost would only make a second node repeat the work.
+                (flight.is_slow, flight.waits) = (true, flight.waits || flight.call.is_delayed());
+                if !flight.waits {
                     self.hedge(at);
                 }
                 self.retry_moved();

@@ -18,7 +18,7 @@ use super::{
 use crate::cache::{Failure, Item};
 
 /// The maximum number of bytes of records that one node returns for one page.
-const PAGE_BYTES_MAX: u32 = 4 * 1024 * 1024;
+pub(crate) const PAGE_BYTES_MAX: u32 = 4 * 1024 * 1024;
 
 /// A request for one page of a scan in hash order.
 #[derive(Clone, Copy, Debug)]

@@ -39,6 +39,14 @@ impl From<&Failure> for Error {
             Reason::TooManyOperations(limit) => {
                 return Self::new(format!("quota exceeded: the namespace may have {limit} operations per second"));
             }
+            Reason::OutOfMemory(error) if failure.applied == Applied::No => {
+                return Self::coded("OOM", format!("{error}; nothing was changed"));
+            }
+            Reason::OutOfMemory(error) => error.to_string().into(),
+            Reason::ReplyDropped(error) => {
+                return Self::new(format!("the command was applied, but its reply was dropped: {error}"));
+            }
+            Reason::Shed => "this namespace overloads the router".into(),
             Reason::Refused(fault) => match fault {
                 Fault::OverQuota(Allotted::Items | Allotted::Memory) => return Self::coded("OOM", fault.to_string()),
                 Fault::ReplyFull { .. } if failure.applied == Applied::No => return REPLY_TOO_LARGE,

@@ -2,7 +2,7 @@
 
 use ringhold_model::wire::Fault;
 
-use crate::cache::rate_limit::RateLimitStatus;
+use crate::{cache::rate_limit::RateLimitStatus, usage::OutOfMemory};
 
 /// Whether a failed write was applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,6 +46,12 @@ pub enum Reason {
     RateLimited(RateLimitStatus),
     /// The namespace has exhausted its quota, which is this many operations per second.
     TooManyOperations(u64),
+    /// The namespace has been overloading the router, which refused the request before it began.
+    Shed,
+    /// The router's memory budget is short.
+    OutOfMemory(OutOfMemory),
+    /// The write *was applied*, but the router's whole memory budget is used up, so it had to drop a large reply.
+    ReplyDropped(OutOfMemory),
 }
 
 /// A failed request or operation.

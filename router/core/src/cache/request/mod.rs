@@ -6,6 +6,7 @@
 mod claims;
 mod error_reply;
 mod failure;
+mod memory;
 mod operations;
 mod service;
 
@@ -14,6 +15,7 @@ pub use error_reply::{NO_AUTH, REPLY_TOO_LARGE};
 pub use failure::{Applied, Failure, Reason};
 pub(super) use operations::Selected;
 pub use operations::{
-    Access, Independent, Item, One, Operation, Operations, Outcome, OwnedOutcome, Sink, Subject, WhenHeld, held,
+    Access, Independent, Item, One, Operation, Operations, Outcome, OwnedOutcome, Sink, StringReads, Subject, WhenHeld,
+    held,
 };
 pub use service::{Cache, Call};

@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use ringhold_model::{
     config::Backend,
-    wire::{self, Action, ItemRef},
+    wire::{self, Action, ItemRef, PointOptions},
 };
 
 use crate::cache::Failure;
@@ -96,6 +96,11 @@ pub trait Operations: Sync {
     fn when_held(&self) -> WhenHeld {
         WhenHeld::Wait
     }
+
+    /// Returns what the nodes may leave out.
+    fn options(&self) -> PointOptions {
+        PointOptions::default()
+    }
 }
 
 /// The reaction of an operation when a transaction holds its key.
@@ -109,7 +114,7 @@ pub enum WhenHeld {
     Fail,
 }
 
-/// Marks operations as [independent](Operations::are_independent).
+/// Marks operations as the [independent](Operations::are_independent) commands of a Redis pipeline.
 pub struct Independent<'a>(pub &'a dyn Operations);
 
 impl Operations for Independent<'_> {
@@ -127,6 +132,31 @@ impl Operations for Independent<'_> {
 
     fn are_independent(&self) -> bool {
         true
+    }
+
+    fn options(&self) -> PointOptions {
+        PointOptions { is_pipeline: true, omits_members: true, ..PointOptions::default() }
+    }
+}
+
+/// Marks operations whose reads want only strings, so that a structure is returned without its members.
+pub struct StringReads<'a>(pub &'a dyn Operations);
+
+impl Operations for StringReads<'_> {
+    fn places(&self) -> usize {
+        self.0.places()
+    }
+
+    fn subject(&self, at: usize) -> Option<Subject<'_>> {
+        self.0.subject(at)
+    }
+
+    fn action(&self, at: usize) -> Option<Action<'_>> {
+        self.0.action(at)
+    }
+
+    fn options(&self) -> PointOptions {
+        PointOptions { omits_members: true, ..PointOptions::default() }
     }
 }
 
@@ -207,6 +237,10 @@ impl Operations for Selected<'_> {
 
     fn are_independent(&self) -> bool {
         self.ops.are_independent()
+    }
+
+    fn options(&self) -> PointOptions {
+        self.ops.options()
     }
 }
 

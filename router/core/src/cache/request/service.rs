@@ -9,6 +9,7 @@ use ringhold_model::{
 };
 use ringhold_rpc::{Callers, Deadline};
 
+use super::memory;
 use crate::cache::{
     Failure, Reason,
     admission::{Admission, Caller},
@@ -17,6 +18,7 @@ use crate::cache::{
     dispatch::{Counters, Coverage, Dispatcher, Nodes, OwnWrites, Reads, Scope},
     request::{Access, Item, One, Operations, Outcome, OwnedOutcome, Selected, Sink, held},
 };
+use crate::usage;
 
 /// The maximum number of times that one request resolves its namespace again because the namespace was removed
 /// meanwhile.
@@ -163,12 +165,18 @@ impl Cache {
         ops: &dyn Operations,
         on_outcome: &mut Sink<'_>,
     ) -> Coverage {
+        if usage::begin_round_trip() && !memory::continues_holds(ops) {
+            Box::pin(usage::pause()).await;
+        }
         let mut lost = Vec::new();
         let mut deliver = |at: usize, outcome: Outcome<'_>| {
             if matches!(&outcome, Outcome::Failed(failure) if !matches!(failure.reason, Reason::Refused(_))) {
                 lost.push(at);
             }
-            on_outcome(at, outcome);
+            match memory::hold(ops, at, &outcome) {
+                Ok(()) => on_outcome(at, outcome),
+                Err(failure) => on_outcome(at, Outcome::Failed(failure)),
+            }
         };
         self.dispatcher.execute(Scope { namespace, reads, deadline }, ops, &mut deliver).await;
         if lost.is_empty() {

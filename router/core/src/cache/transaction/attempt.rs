@@ -15,7 +15,10 @@ use ringhold_rpc::Backoff;
 use super::{
     ISOLATED_KEYS_MAX, KeyIndex, Terms, Watched, buffer::Buffer, conditional::Conditional, holds::Holds, keys::Keys,
 };
-use crate::cache::{Applied, Cache, Failure, Reason, wall_ms};
+use crate::{
+    cache::{Applied, Cache, Failure, Reason, wall_ms},
+    usage::Reservation,
+};
 
 /// The minimum and maximum backoff before a transaction is retried.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(50));
@@ -78,6 +81,8 @@ pub struct Transaction<'a> {
     resolved: usize,
     pub(super) holds: Holds,
     pub(super) buffer: Buffer,
+    /// The memory of the records that commands have built in the buffer.
+    pub(super) memory: Reservation,
     /// An estimate of the bytes that this attempt has written. It counts the arguments of write commands, and the
     /// records that commands in the router have produced. It is reset when a large transaction sends its buffered
     /// writes to the owners before the commit.
@@ -110,6 +115,7 @@ impl<'a> Transaction<'a> {
             resolved: 0,
             holds: Holds::new(),
             buffer: Buffer::default(),
+            memory: Reservation::default(),
             written_bytes: 0,
             conditional: Conditional::default(),
             first_environment: environment,

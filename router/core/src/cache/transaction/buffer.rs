@@ -66,7 +66,10 @@ impl Fetch {
 #[derive(Debug, Default)]
 pub(super) struct Buffer {
     entries: BTreeMap<KeyIndex, Entry>,
+    /// The size of the fetched data.
     bytes: usize,
+    /// The size of each record that a command has replaced, and their total.
+    built: (BTreeMap<KeyIndex, usize>, usize),
 }
 
 impl Buffer {
@@ -88,7 +91,23 @@ impl Buffer {
     }
 
     pub(super) fn apply(&mut self, changes: Vec<(KeyIndex, Change)>) {
-        changes.into_iter().for_each(|(key, change)| self.entries.entry(key).or_default().apply(change));
+        for (key, change) in changes {
+            if let Change::Replace(record) = &change {
+                let bytes = record.as_ref().map_or(0, |record| record.meta.size as usize);
+                self.built.1 = self.built.1 + bytes - self.built.0.insert(key, bytes).unwrap_or(0);
+            }
+            self.entries.entry(key).or_default().apply(change);
+        }
+    }
+
+    /// Returns the keys whose records commands have replaced, each with the size of its new record.
+    pub(super) fn built(&self) -> impl Iterator<Item = (KeyIndex, usize)> {
+        self.built.0.iter().map(|(key, bytes)| (*key, *bytes))
+    }
+
+    /// Returns the total size of the records that commands have built.
+    pub(super) const fn built_bytes(&self) -> usize {
+        self.built.1
     }
 
     pub(super) fn absorb(&mut self, key: KeyIndex, fetched: Fetched) -> Result<(), Abort> {

@@ -9,7 +9,7 @@
 //! ```
 //!
 //! Decision 22 explains the protocol, and rules S6 and S7 apply. Reading order: `command` → `execute` → `retry` →
-//! `attempt`, `keys` → `runner` → `holds`, `commit`, `conditional` → `buffer`, `entry`, `write` → `size`, `send`.
+//! `attempt`, `keys` → `runner` → `holds`, `commit`, `conditional` → `buffer`, `entry`, `write` → `size`, `memory`, `send`.
 
 mod attempt;
 mod buffer;
@@ -20,6 +20,7 @@ mod entry;
 mod execute;
 mod holds;
 mod keys;
+mod memory;
 mod retry;
 mod runner;
 mod send;

@@ -1,6 +1,7 @@
 //! The retry loop that every transaction runs in. It releases the holds however an attempt ends.
 
 use super::{Abort, Transaction};
+use crate::usage;
 
 /// The work of a transaction, which [`Transaction::retry`] runs once per attempt.
 ///
@@ -25,10 +26,15 @@ impl Transaction<'_> {
     /// [`Abort::WatchLost`] or [`Abort::Failed`], but never [`Abort::Retry`].
     pub async fn retry<A: Attempt>(&mut self, mut attempt: A) -> Result<A::Output, Abort> {
         let output = loop {
+            let step = usage::scope();
             let abort = match attempt.run(self).await {
-                Ok(output) => break output,
+                Ok(output) => {
+                    step.keep();
+                    break output;
+                }
                 Err(abort) => abort,
             };
+            drop(step);
             self.restart(abort).await?;
         };
         if !self.holds.is_empty() {

@@ -22,7 +22,10 @@ use super::{
     entry::{Change, Fetched},
     write::Write,
 };
-use crate::cache::{Failure, OwnedOutcome};
+use crate::{
+    cache::{Failure, OwnedOutcome},
+    usage,
+};
 
 /// Work that waits for the next round trip.
 #[derive(Default)]
@@ -124,6 +127,7 @@ impl Transaction<'_> {
         }
         if !queue.work.is_empty() {
             self.flush(&mut queue, &[], &mut replies).await?;
+            self.check_memory()?;
         }
         reply.out.reserve(replies.bytes);
         replies.each.into_iter().for_each(|bytes| reply.out.extend_from_slice(&bytes));
@@ -182,6 +186,7 @@ impl Transaction<'_> {
                 self.buffer.try_run(&self.keys, command, self.environment, &mut discarded).err().into_iter().flatten(),
             );
             discarded.truncate(0);
+            usage::pause().await;
         }
         fetches.retain(|fetch| !self.is_pinned(fetch.key));
         fetches.sort_by_key(|fetch| fetch.key);
@@ -211,13 +216,17 @@ impl Transaction<'_> {
                 Err(fetches) => fetches,
             };
             self.fetch(queue, &fetches, replies).await?;
+            self.check_memory()?;
         };
         self.environment = self.environment.next();
+        usage::hold(reply.out.len()).map_err(|error| Abort::Failed(error.into()))?;
         replies.set(at, reply.out.into())?;
         let size =
             |change: &Change| if let Change::Replace(Some(record)) = change { record.meta.size as usize } else { 0 };
         self.note_written(changes.iter().map(|(_, change)| size(change)).sum());
         self.buffer.apply(changes);
+        self.check_memory()?;
+        usage::pause().await;
         match self.method {
             Method::AtOwners => self.queue_buffer(queue),
             Method::InRouter if self.written_bytes > BYTES_MAX => {

@@ -30,6 +30,10 @@ const MESSAGE_BYTES_MAX: usize = 32 * 1024 * 1024;
 pub(super) struct Calls {
     /// Whether this attempt has sent any command to the transaction.
     pub(super) has_used_keys: bool,
+    /// Whether a script has run too long without a pause, so that further attempts must run off the worker.
+    pub(super) has_stalled: bool,
+    /// The operations that were charged to the quota in advance, and that no command has used yet.
+    prepaid: usize,
     /// The database that the current script has selected.
     database: usize,
     /// The result of `TIME` in microseconds, fixed by the first call.
@@ -50,6 +54,8 @@ impl Calls {
     pub(super) fn new() -> Self {
         Self {
             has_used_keys: false,
+            has_stalled: false,
+            prepaid: 0,
             database: 0,
             now_us: None,
             seed: rand::random(),
@@ -66,7 +72,14 @@ impl Calls {
     /// the script makes the same choices.
     pub(super) fn restart(&mut self, has_written: bool) {
         let now_us = self.now_us.filter(|_| has_written);
-        *self = Self { now_us, seed: self.seed, charged: self.charged, has_used_keys: has_written, ..Self::new() };
+        let Self { seed, charged, has_stalled, prepaid, .. } = *self;
+        *self = Self { now_us, seed, charged, has_stalled, prepaid, has_used_keys: has_written, ..Self::new() };
+    }
+
+    /// Charges the first operation of a script before it starts, so that a script which calls nothing counts too.
+    pub(super) async fn prepay(&mut self, cx: &Context<'_>) -> Result<(), Error> {
+        self.prepaid = 1;
+        Ok(cx.cache.charge_script_call(&cx.session.caller, cx.session.namespace(), false, 1).await?)
     }
 
     /// Starts a script, and returns its seed.
@@ -164,8 +177,11 @@ impl Calls {
         self.charged = self.count;
         // Outside a transaction, a command charges its own operations.
         let keys = if is_isolated { known.keys().of(args).count() } else { 0 };
+        let covered = keys.min(self.prepaid);
+        self.prepaid -= covered;
         let namespace = cx.session.namespace_of(self.database).unwrap_or_default();
-        let Err(failure) = cx.cache.charge_script_call(&cx.session.caller, namespace, self.count > 1, keys).await
+        let Err(failure) =
+            cx.cache.charge_script_call(&cx.session.caller, namespace, self.count > 1, keys - covered).await
         else {
             return Ok(());
         };

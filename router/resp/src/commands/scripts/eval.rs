@@ -5,6 +5,7 @@ use std::{borrow::Cow, sync::Arc};
 use bytes::Bytes;
 use ringhold_commands::{Error, Protocol, number};
 use ringhold_model::wire::{Action, Code, Program, SCRIPT_BYTES_MAX, ScriptCode, append_command};
+use ringhold_router_core::usage;
 use ringhold_script::{Script, Sha1};
 
 use super::{builtin, check_enabled, imitations, store, tenant};
@@ -85,8 +86,8 @@ pub(super) fn cached(cx: &Context<'_>, sha1: Sha1) -> Option<Arc<Script>> {
 /// Compiles and caches a script.
 pub(super) async fn compile(cx: &Context<'_>, text: &[u8]) -> Result<Arc<Script>, Error> {
     let script = cx.front.common.scripts.pool.compile(tenant(cx), text);
-    // Yield, because compiling can take milliseconds and a pipeline may have thousands of scripts.
-    tokio::task::yield_now().await;
+    // Pause, because compiling can take milliseconds and a pipeline may have thousands of scripts.
+    usage::pause().await;
     script
 }
 

@@ -1,12 +1,13 @@
 //! `EVAL`, `EVALSHA` and `SCRIPT`.
 //!
 //! A cached script that declares one key is sent to that key's owner in a batch, like any command (`eval`). Every other
-//! script, and any script that its owner has declined, runs in the router (`runner`, `calls` and `slots`). Loaded
+//! script, and any script that its owner has declined, runs in the router (`runner`, `driver`, `calls` and `slots`). Loaded
 //! scripts are stored in the cluster (`store`). `builtin` and `imitations` keep the clients of an earlier release
 //! working.
 
 mod builtin;
 mod calls;
+mod driver;
 mod eval;
 mod imitations;
 mod runner;

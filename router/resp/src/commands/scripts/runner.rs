@@ -3,36 +3,15 @@
 //! A script first runs inside a transaction, alone or with the other commands of its `MULTI`. If it turns out to walk the keyspace, which no
 //! transaction can isolate, its writes are discarded and it runs again with each command on its own.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 use ringhold_commands::{CommandSpec, Error, Reply};
 use ringhold_router_core::cache::{Abort, Attempt, Isolation, Terms, Transaction, Watched};
-use ringhold_rpc::thread_cpu_time;
-use ringhold_script::{Budget, Invocation, Limit, Step};
-use xxhash_rust::xxh3::xxh3_64;
 
-use super::{Eval, calls::Calls, tenant};
+use super::{Eval, calls::Calls, driver::drive, tenant};
 use crate::{
     commands::data,
     context::{Context, cache_key},
 };
-
-const MIB: usize = 1024 * 1024;
-const BUDGET: Budget = Budget {
-    time_max: Duration::from_millis(100),
-    clock: thread_cpu_time,
-    counts_calls: false,
-    // A script yields after running for this long, so that the worker can serve its other connections.
-    slice: Duration::from_millis(1),
-    // This is more than can run within `time_max`, so the time limit normally applies first.
-    instructions_max: 20_000_000,
-    memory_bytes_max: 32 * MIB,
-    reply_bytes_max: 32 * MIB,
-};
-/// The extra CPU time and instructions that a script is granted each time that it advances a `SCAN` or deletes keys
-/// while it walks the keyspace. This lets it delete any number of keys.
-const WALK_REWARD: (Duration, u64) = (Duration::from_micros(200), 10_000);
 
 /// One command or script of a transaction that contains scripts.
 #[derive(Debug)]
@@ -75,6 +54,7 @@ pub(super) async fn run(cx: &mut Context<'_>, eval: Eval<'_>, reply: &mut Reply)
     let (front, database) = (cx.front, cx.session.database());
     let _slot = front.common.scripts.slots.take(tenant(cx), cx.deadline).await?;
     let (items, mut calls) = ([Item::Script { database, eval }], Calls::new());
+    calls.prepay(cx).await?;
     if let (Ending::Walks, [Item::Script { eval, .. }]) = (isolate(cx, &items, &[], &mut calls, reply).await?, &items) {
         calls.restart(false);
         let result = drive(cx, None, &mut calls, (database, eval), reply).await;
@@ -207,55 +187,4 @@ async fn run_items(
         }
     }
     Ok(())
-}
-
-/// Runs one script to its end, and appends its reply. Without a transaction, each command is applied at once.
-async fn drive(
-    cx: &mut Context<'_>,
-    mut transaction: Option<&mut Transaction<'_>>,
-    calls: &mut Calls,
-    (database, eval): (usize, &Eval<'_>),
-    reply: &mut Reply,
-) -> Result<(), Stop> {
-    let namespace = xxh3_64(cx.session.namespace_of(database).unwrap_or_default().as_bytes());
-    let seed = calls.begin_script(database);
-    let invocation = Invocation { keys: eval.keys, args: eval.args, protocol: reply.protocol, seed, budget: BUDGET };
-    let mut step = cx.front.common.scripts.pool.start(namespace, &eval.script, &invocation);
-    loop {
-        step = match step {
-            Step::Done(out) => {
-                reply.out.extend_from_slice(&out);
-                // Yield, so that a long pipeline or transaction of scripts that never await anything cannot monopolise
-                // the worker.
-                tokio::task::yield_now().await;
-                return Ok(());
-            }
-            Step::Exceeded(limit) => return Err(Stop::Refused(exceeded(limit))),
-            Step::Paused(run) => {
-                tokio::task::yield_now().await;
-                run.proceed()
-            }
-            Step::Call(call, run) => {
-                let mut result = Reply::new(call.protocol, BUDGET.memory_bytes_max);
-                let args: Vec<Bytes> = call.args.into_iter().map(Bytes::from).collect();
-                if calls.run(cx, transaction.as_deref_mut(), eval, &args, &mut result).await? {
-                    run.extend(WALK_REWARD.0, WALK_REWARD.1);
-                }
-                run.resume(&result.out)
-            }
-        };
-        if cx.deadline.has_passed() && !matches!(step, Step::Done(_)) {
-            return Err(Stop::Refused(Error::new(
-                "the script has exceeded the time limit of a request (CACHE_REQUEST_TIMEOUT_MS)",
-            )));
-        }
-    }
-}
-
-fn exceeded(limit: Limit) -> Error {
-    Error::new(match limit {
-        Limit::Time => format!("the script has exceeded its time limit of {} ms of CPU", BUDGET.time_max.as_millis()),
-        Limit::Memory => format!("the script has exceeded its memory limit of {} MiB", BUDGET.memory_bytes_max / MIB),
-        Limit::Reply => format!("the script has exceeded its reply size limit of {} MiB", BUDGET.reply_bytes_max / MIB),
-    })
 }

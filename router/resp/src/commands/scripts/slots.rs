@@ -1,4 +1,5 @@
-//! Limits how many scripts run in the router at once, because each may use its whole memory budget.
+//! Limits how many scripts of one tenant run in the router at once. Each needs an interpreter of its own, and scripts
+//! on the same keys would only abort each other's transactions.
 
 use std::{
     collections::HashMap,
@@ -8,38 +9,25 @@ use std::{
 use parking_lot::Mutex;
 use ringhold_commands::Error;
 use ringhold_rpc::Deadline;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// The maximum number of concurrent scripts over all tenants.
-const RUNS_MAX: usize = 64;
-/// The maximum number of concurrent scripts of one tenant, so that it cannot starve the others.
+/// The maximum number of concurrent scripts of one tenant.
 const TENANT_RUNS_MAX: usize = 16;
 
-/// The permits of one running script: one of its tenant's, and one of the router's.
-type Slot<'a> = (OwnedSemaphorePermit, SemaphorePermit<'a>);
-
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Slots {
-    all: Semaphore,
     /// The slots of each tenant that runs a script or waits to.
     tenants: Mutex<HashMap<u64, Weak<Semaphore>>>,
-}
-
-impl Default for Slots {
-    fn default() -> Self {
-        Self { all: Semaphore::new(RUNS_MAX), tenants: Mutex::default() }
-    }
 }
 
 impl Slots {
     /// Waits until another script may run. The caller must not hold any key, because the running scripts may be waiting
     /// for that key, which would be a deadlock.
-    pub(super) async fn take(&self, tenant: u64, deadline: Deadline) -> Result<Slot<'_>, Error> {
-        let both = async { Some((self.of(tenant).acquire_owned().await.ok()?, self.all.acquire().await.ok()?)) };
-        let permits = tokio::time::timeout(deadline.remaining(), both).await;
-        permits
+    pub(super) async fn take(&self, tenant: u64, deadline: Deadline) -> Result<OwnedSemaphorePermit, Error> {
+        let permit = tokio::time::timeout(deadline.remaining(), self.of(tenant).acquire_owned()).await;
+        permit
             .ok()
-            .flatten()
+            .and_then(Result::ok)
             .ok_or(Error::of("LOADING too many scripts are running; this one has not started, try again"))
     }
 

@@ -4,11 +4,14 @@ use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
 use http_body_util::BodyExt;
 use hyper::body::Body;
-use ringhold_router_core::ClientTimeouts;
+use ringhold_router_core::{ClientTimeouts, usage};
 use tokio::time::Instant;
 
-use crate::error::ApiError;
+use super::failure::out_of_memory;
+use crate::error::{ApiError, CallKind};
 
+/// A body is held twice: as it has arrived, and in the frames that are sent to the nodes.
+const COPIES: usize = 2;
 /// The maximum number of bytes to preallocate for a body, because `Content-Length` cannot be trusted.
 const RESERVE_MAX: usize = 256 * 1024;
 
@@ -27,7 +30,9 @@ pub(crate) async fn read_body(
     }
     let mut timeout = BodyTimeout { duration: timeouts.for_body(declared.unwrap_or(bytes_max as u64)), end: None };
     let Some(first) = timeout.next_chunk(body).await? else { return Ok(Bytes::new()) };
+    let hold = |bytes: &Bytes| usage::hold(COPIES * bytes.len()).map_err(|error| out_of_memory(error, CallKind::Write));
     if declared == Some(first.len() as u64) {
+        hold(&first)?;
         return Ok(first);
     }
     let mut whole = BytesMut::with_capacity(declared.map_or(first.len(), |length| length as usize).min(RESERVE_MAX));
@@ -36,6 +41,7 @@ pub(crate) async fn read_body(
         if whole.len() + bytes.len() > bytes_max {
             return Err(too_large(bytes_max));
         }
+        hold(&bytes)?;
         whole.extend_from_slice(&bytes);
         chunk = timeout.next_chunk(body).await?;
     }

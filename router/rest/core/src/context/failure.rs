@@ -1,7 +1,10 @@
 //! Converts failures of the cache layer into API errors.
 
 use ringhold_model::wire::Fault;
-use ringhold_router_core::cache::{Applied, Failure, Reason};
+use ringhold_router_core::{
+    cache::{Applied, Failure, Reason},
+    usage::OutOfMemory,
+};
 
 use super::state::ApiState;
 use crate::{
@@ -45,6 +48,12 @@ impl ApiState {
             Reason::Forbidden(detail) => return ApiError::Forbidden(detail.clone()),
             Reason::RateLimited(limit_status) => return ApiError::RateLimited(*limit_status),
             Reason::TooManyOperations(limit) => return ApiError::TooManyOperations(*limit),
+            Reason::OutOfMemory(error) if failure.applied == Applied::No => return out_of_memory(*error, kind),
+            Reason::OutOfMemory(error) => return ApiError::unknown(format!("The request was stopped: {error}"), kind),
+            Reason::ReplyDropped(error) => {
+                return ApiError::unknown(format!("The write was applied, but its result was dropped: {error}"), kind);
+            }
+            Reason::Shed => "This namespace sends more requests than the router can serve; try again shortly",
             Reason::DeadlinePassed => {
                 let outcome = match failure.applied {
                     Applied::Unknown => error::Outcome::Unknown,
@@ -70,6 +79,11 @@ impl ApiState {
             Applied::Unknown => ApiError::unknown(detail, kind),
         }
     }
+}
+
+/// Returns the error for a request that is refused memory before it has changed anything.
+pub(crate) fn out_of_memory(error: OutOfMemory, kind: CallKind) -> ApiError {
+    ApiError::unavailable(format!("The request was refused: {error}"), kind)
 }
 
 /// Converts a node's fault. If an earlier attempt may have been applied, the outcome stays `unknown` even though the

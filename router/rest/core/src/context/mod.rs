@@ -1,13 +1,12 @@
 //! The context in which a handler runs: its worker's state, and the headers, body and caller of its request.
 //!
 //! Reading order: `state` → `failure` (cache failures become API errors) → `item_request`, `parsed_headers`, `origin`,
-//! `body` (one request) → `credential`, `site`, `host` (single headers) → `transactions`, `import_budget` (limits).
+//! `body` (one request) → `credential`, `site`, `host` (single headers) → `transactions`.
 
 pub mod body;
 mod credential;
 pub mod failure;
 pub mod host;
-pub(crate) mod import_budget;
 pub mod item_request;
 pub mod origin;
 pub mod parsed_headers;

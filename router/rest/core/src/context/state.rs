@@ -17,12 +17,10 @@ use ringhold_router_core::{
     cache::{Cache, Coverage, Failure, Removed},
 };
 use ringhold_rpc::Deadline;
-use tokio::sync::Semaphore;
 
 use super::{
     body::{RequestBody, read_body},
     failure::NO_NODE_RESPONDED,
-    import_budget::LargeItemBudget,
     transactions::RunningTransactions,
 };
 use crate::{
@@ -32,31 +30,13 @@ use crate::{
     respond::{RequestId, RequestIds},
 };
 
-/// The maximum number of concurrent key listings with a large offset. Each may buffer 100,000 keys per node.
-const DEEP_PAGES_MAX: usize = 4;
 /// The maximum number of bytes that are read from a body sent to an endpoint that accepts none.
 const UNWANTED_BYTES_MAX: usize = 16 * 1024;
-
-/// The limits on expensive requests that all workers of a router share.
-#[derive(Debug)]
-pub struct Budgets {
-    /// Limits the concurrent key listings with a large offset, for which every node returns many keys.
-    pub(crate) deep_pages: Semaphore,
-    /// The memory that imports may use for large items.
-    pub(crate) large_items: LargeItemBudget,
-}
-
-impl Default for Budgets {
-    fn default() -> Self {
-        Self { deep_pages: Semaphore::new(DEEP_PAGES_MAX), large_items: LargeItemBudget::default() }
-    }
-}
 
 /// The state of one worker, which every handler receives.
 pub struct ApiState {
     /// The state that all workers and both front ends share.
     pub shared: Arc<Shared>,
-    pub(crate) budgets: Arc<Budgets>,
     /// The worker's access to the nodes.
     pub cache: Cache,
     /// The generator of request ids.
@@ -73,8 +53,8 @@ impl fmt::Debug for ApiState {
 
 impl ApiState {
     /// Creates the state of one worker. `router` is the prefix of its request ids.
-    pub fn new(shared: Arc<Shared>, cache: Cache, budgets: Arc<Budgets>, router: RouterId) -> Self {
-        Self { shared, budgets, cache, ids: RequestIds::new(router.0), transactions: RunningTransactions::new() }
+    pub fn new(shared: Arc<Shared>, cache: Cache, router: RouterId) -> Self {
+        Self { shared, cache, ids: RequestIds::new(router.0), transactions: RunningTransactions::new() }
     }
 
     /// Records a completed request in the metrics and the access log.

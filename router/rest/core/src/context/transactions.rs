@@ -1,19 +1,16 @@
-//! Runs each transaction in its own task, and limits the memory that a worker's transactions use.
+//! Runs each transaction in its own task, so that a client that disconnects does not cut off a commit.
 
-use std::sync::Arc;
-
+use ringhold_router_core::usage::{self, Reservation};
 use ringhold_rpc::Deadline;
-use tokio::sync::Semaphore;
 use tokio_util::task::TaskTracker;
 use tracing::Instrument;
 
+use super::failure::out_of_memory;
 use crate::{
     error::{ApiError, CallKind},
     respond::ItemResponse,
 };
 
-/// The limit on the total request size of one worker's running transactions, in bytes. Further transactions wait.
-const RUNNING_BYTES_MAX: usize = 256 * 1024 * 1024;
 /// The minimum number of bytes that a transaction is charged, which also limits the number of running transactions.
 const TRANSACTION_BYTES_MIN: usize = 32 * 1024;
 
@@ -21,15 +18,14 @@ const TRANSACTION_BYTES_MIN: usize = 32 * 1024;
 #[derive(Debug)]
 pub struct RunningTransactions {
     tasks: TaskTracker,
-    bytes: Arc<Semaphore>,
 }
 
 impl RunningTransactions {
     pub(crate) fn new() -> Self {
-        Self { tasks: TaskTracker::new(), bytes: Arc::new(Semaphore::new(RUNNING_BYTES_MAX)) }
+        Self { tasks: TaskTracker::new() }
     }
 
-    /// Waits until `bytes`, the size of the request, fit within the limit, and then runs `transaction` in its own task.
+    /// Waits until `bytes`, the size of the request, fit into the router's memory budget, and then runs `transaction` in its own task.
     pub(crate) async fn run(
         &self,
         bytes: usize,
@@ -37,16 +33,13 @@ impl RunningTransactions {
         kind: CallKind,
         transaction: impl Future<Output = Result<ItemResponse, ApiError>> + Send + 'static,
     ) -> Result<ItemResponse, ApiError> {
-        let bytes = bytes.clamp(TRANSACTION_BYTES_MIN, RUNNING_BYTES_MAX) as u32;
-        let room = tokio::time::timeout_at(deadline.instant(), self.bytes.clone().acquire_many_owned(bytes)).await;
-        let Ok(Ok(room)) = room else {
-            return Err(ApiError::unavailable("The router runs too many transactions; try again shortly", kind));
-        };
+        let mut room = Reservation::default();
+        room.resize_by(bytes.max(TRANSACTION_BYTES_MIN), deadline).await.map_err(|error| out_of_memory(error, kind))?;
         let task = async move {
             let _room = room;
             transaction.await
         };
-        let result = self.tasks.spawn(task.in_current_span()).await;
+        let result = self.tasks.spawn(usage::inherit(Box::pin(task.in_current_span()))).await;
         result
             .unwrap_or_else(|_| Err(ApiError::unknown("The router failed on this transaction; please report it", kind)))
     }

@@ -19,11 +19,13 @@ use ringhold_model::{
 use ringhold_router_core::cache::{
     Batch, Caller, Failure, Listener, Notice, Permission, Position, Reach, Reason, Scope,
 };
+use ringhold_router_core::usage::{self, Reservation};
 use serde::Deserialize;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::{
     context::{
+        failure::out_of_memory,
         origin::admitted_caller,
         state::{ApiState, namespace_name},
     },
@@ -43,6 +45,8 @@ const EVENT_STREAM: &str = "text/event-stream";
 /// dead router.
 const HEARTBEAT_PERIOD: Duration = Duration::from_secs(3);
 
+/// The memory of one stream apart from its events, in bytes. Most of it is the buffers of its connection.
+const STREAM_BYTES: usize = 32 << 10;
 const EXAMPLE: &str = "event: ready\nid: 8cGv2gUJAQEDBA\ndata: {}\n\nevent: set\nid: 8cGv2gUJAQEDBQ\n\
     data: {\"kind\":\"set\",\"key\":\"user:1\",\"event\":\"set\",\"version\":\"9-1\",\"backend\":\"memory\"}\n\n";
 
@@ -125,6 +129,8 @@ async fn events(api: Arc<ApiState>, input: Input<Nothing, EventsParams>) -> Resu
         let fault = Fault::Unsupported("change events work when all nodes are upgraded".into());
         return Err(api.error(&Failure::not_applied(Reason::Refused(fault)), CallKind::Read));
     }
+    let mut memory = Reservation::default();
+    memory.resize(STREAM_BYTES).map_err(|error| out_of_memory(error, CallKind::Read))?;
     let id = headers.get(LAST_EVENT_ID).filter(|id| !id.is_empty());
     let mut listener = api.cache.changes(namespace, id.map(|id| Position::from_text(id.to_str().unwrap_or_default())));
     // Wait for the first notice before sending the headers, so that an unreachable cluster results in a 503.
@@ -132,7 +138,7 @@ async fn events(api: Arc<ApiState>, input: Input<Nothing, EventsParams>) -> Resu
     let first = first.map_err(|_| {
         ApiError::unavailable("Change events need all primaries, and one cannot be reached", CallKind::Read)
     })?;
-    let events = EventStream { api, listener, filter };
+    let events = EventStream { api, listener, filter, memory };
     let first = events.render(&first);
     let rest = stream::unfold(events, async |mut events| Some((events.next_chunk().await?, events)));
     let chunks = stream::iter([first]).chain(rest).map(|chunk| Ok::<_, Infallible>(Bytes::from(chunk)));
@@ -145,6 +151,8 @@ struct EventStream {
     api: Arc<ApiState>,
     listener: Listener,
     filter: Filter,
+    /// The memory of the stream and of the chunk that the client has yet to read.
+    memory: Reservation,
 }
 
 impl EventStream {
@@ -159,8 +167,11 @@ impl EventStream {
                 () = sleep_until(heartbeat_at) => break,
                 () = self.api.shared.leaving.cancelled() => break,
             };
+            usage::turn().await;
             let chunk = self.render(&notice);
             if !chunk.is_empty() {
+                // If the budget is short, the stream ends, and the client resumes it from its last event.
+                self.memory.resize(STREAM_BYTES + chunk.len()).ok()?;
                 return Some(chunk);
             }
         }

@@ -19,6 +19,9 @@ use crate::{
     respond::ItemResponse,
 };
 
+/// The size in bytes above which a value is converted from or to JSON on a blocking thread, because that would keep the
+/// worker for milliseconds.
+pub(super) const ON_WORKER_BYTES_MAX: usize = 256 << 10;
 /// The initial buffer capacity for a small response, in bytes, not counting the key.
 pub(super) const RESPONSE_BYTES: usize = 256;
 /// The initial buffer capacity for an item's JSON, in bytes, not counting the key, value and metadata.

@@ -23,7 +23,10 @@ use ringhold_rest_core::{
     context::{item_request::ItemRequest, parsed_headers::ParsedHeaders},
     respond::{CompletedRequest, HeaderSink},
 };
-use ringhold_router_core::connections::{BUFFER_BYTES, Peer, Phase, REFUSAL_PAUSE, TimedIo};
+use ringhold_router_core::{
+    connections::{BUFFER_BYTES, Peer, Phase, REFUSAL_PAUSE, TimedIo},
+    usage,
+};
 use tokio::{
     io::{AsyncRead, AsyncWrite, AsyncWriteExt},
     time::Instant,
@@ -99,6 +102,7 @@ impl FastPath {
                 return Ok(Exit::Close);
             }
             io.tidy();
+            usage::end_request();
         }
     }
 

@@ -43,6 +43,16 @@ async fn a_slow_read_is_hedged_to_a_replica() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_read_that_its_node_reports_as_delayed_is_not_hedged() {
+    let mock = three();
+    mock.script(1, |asked| Answer::Delayed(2_000 * MILLI, each(asked, success)));
+    for _ in 0..2 {
+        assert_eq!(value(&mock.get(0, Reads::Fresh).await), "1");
+    }
+    assert_eq!((mock.points(1), mock.points(2), mock.points(3), hedges(&mock)), (2, 0, 0, 0));
+}
+
+#[tokio::test(start_paused = true)]
 async fn no_read_is_hedged_when_the_primary_responds_in_time() {
     let mock = three();
     mock.script(1, |asked| Answer::After(3 * MILLI, each(asked, success)));

@@ -21,11 +21,13 @@ use http::{
 };
 use ringhold_model::{FeatureLevel, NamespaceId, config::Backend, wire::ScanContent};
 use ringhold_router_core::cache::{Coverage, Failure, Filter, PageRequest, Permission, Reach, Scope, wall_ms};
+use ringhold_router_core::usage;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use utoipa::openapi::Content;
 
 use self::response::{Source, Tail};
+use super::items::ON_WORKER_BYTES_MAX;
 use crate::{
     context::state::{ApiState, coverage_counts, namespace_name},
     definition::{Endpoint, EndpointBuilder, Input, Nothing, word},
@@ -176,6 +178,9 @@ impl Export {
                 Stage::Done => break,
             }
         }
+        // The chunk is held until the client has read it and asks for the next one.
+        usage::end_request();
+        usage::hold_anyway(out.len());
         Ok((!out.is_empty()).then_some(out.into()))
     }
 
@@ -196,15 +201,22 @@ impl Export {
         let page = self.api.cache.page(request, self.api.deadline()).await?;
         let configured = self.api.shared.view.load().state.config_of(namespace, self.backend).0.strategy;
         let source = Source { backend: self.backend, strategy: configured, now_ms };
-        for entry in &page.entries {
-            let item = entry.item.borrow();
-            match self.format {
-                Format::Json => response::json_entry(out, self.items == 0, entry.key(), &item, source),
-                Format::Ndjson => response::ndjson_entry(out, entry.key(), &item, source),
+        let (format, entries, before) = (self.format, page.entries, self.items);
+        self.items += entries.len() as u64;
+        let is_large = entries.iter().any(|entry| entry.item.value.len() > ON_WORKER_BYTES_MAX);
+        let mut text = std::mem::take(out);
+        let render = move || {
+            for (entry, number) in entries.iter().zip(before..) {
+                let item = entry.item.borrow();
+                match format {
+                    Format::Json => response::json_entry(&mut text, number == 0, entry.key(), &item, source),
+                    Format::Ndjson => response::ndjson_entry(&mut text, entry.key(), &item, source),
+                }
+                response::add_stale_ttl(&mut text, entry.stale_ms);
             }
-            response::add_stale_ttl(out, entry.stale_ms);
-            self.items += 1;
-        }
+            text
+        };
+        *out = if is_large { usage::off_worker(render).await } else { render() };
         self.coverage.join(&page.coverage);
         self.stage = page.next_hash.map_or(Stage::Tail, Stage::From);
         Ok(())

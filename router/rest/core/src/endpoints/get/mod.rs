@@ -6,14 +6,19 @@ pub mod response;
 pub(super) mod route;
 pub(super) mod schemas;
 
+use bytes::Bytes;
 use ringhold_model::{
     Version,
-    wire::{Condition, Conflict},
+    config::Backend,
+    wire::{Condition, Conflict, ItemRef},
 };
-use ringhold_router_core::cache::{Call, Caller, One, Outcome, wall_ms};
+use ringhold_router_core::{
+    cache::{Call, Caller, Item, One, Outcome, wall_ms},
+    usage,
+};
 
 use self::response::Loader;
-use super::items::{ITEM_BYTES, RESPONSE_BYTES, path_key, reads};
+use super::items::{ITEM_BYTES, ON_WORKER_BYTES_MAX, RESPONSE_BYTES, path_key, reads};
 use crate::{
     context::{item_request::ItemRequest, state::ApiState},
     error::{ApiError, CallKind},
@@ -34,9 +39,7 @@ pub(crate) async fn get(api: &ApiState, caller: &Caller, request: ItemRequest<'_
     let respond = |outcome: Outcome<'_>, loader: Loader| match outcome {
         Outcome::Hit(item) => {
             let tag = EntityTag::of_item(item.version, api.shared.view.load().state.level);
-            let read_ms = response::read_at_ms(&item, sent_ms);
-            let age_s = read_ms.saturating_sub(item.created_at_ms) / 1_000;
-            let status = CacheStatus::Hit { age_s, ttl_s: item.ttl_ms.map(seconds) };
+            let (status, read_ms) = status_of(&item, sent_ms);
             if let Some(at) = Condition::first_unmet(when, Some(item.version)) {
                 return unmet(when, at, (item.version, tag)).map(|response| response.with_status(status));
             }
@@ -57,8 +60,20 @@ pub(crate) async fn get(api: &ApiState, caller: &Caller, request: ItemRequest<'_
     let call = Call { caller, namespace, reads: reads(query.consistency), deadline: request.deadline(api) };
     match api.loading(call, &query)? {
         None => {
-            let respond = |outcome: Outcome<'_>| respond(outcome, Loader::Anybody);
-            api.to_api_error(api.cache.one(call, &op, respond).await, CallKind::Read)?
+            let respond = |outcome: Outcome<'_>| match &outcome {
+                Outcome::Hit(item)
+                    if item.value.len() > ON_WORKER_BYTES_MAX && item.data_type.is_structure() && when.is_empty() =>
+                {
+                    Err(Box::new(item.map(|bytes| Bytes::copy_from_slice(bytes))))
+                }
+                _ => Ok(respond(outcome, Loader::Anybody)),
+            };
+            match api.to_api_error(api.cache.one(call, &op, respond).await, CallKind::Read)? {
+                Ok(response) => response,
+                Err(item) => {
+                    Ok(Box::pin(large_hit(api, key.to_string(), *item, api.backend_now(query.backend), sent_ms)).await)
+                }
+            }
         }
         // Boxed, so that this rare branch does not enlarge the hot path's future.
         Some(loading) => Box::pin(claim::get(api, call, &op, loading, respond)).await,
@@ -74,4 +89,24 @@ fn unmet(when: &[Condition], at: u8, (version, tag): (Version, EntityTag)) -> Re
             Err(ApiError::from_conflict(Conflict::Unmet { at, version: Some(version) }, when.len()))
         }
     }
+}
+
+/// Returns the cache status of a hit, and the Unix time in milliseconds at which it was read.
+#[inline]
+fn status_of(item: &ItemRef<'_>, sent_ms: u64) -> (CacheStatus, u64) {
+    let read_ms = response::read_at_ms(item, sent_ms);
+    let age_s = read_ms.saturating_sub(item.created_at_ms) / 1_000;
+    (CacheStatus::Hit { age_s, ttl_s: item.ttl_ms.map(seconds) }, read_ms)
+}
+
+/// Converts a large structure to JSON on a blocking thread.
+async fn large_hit(api: &ApiState, key: String, item: Item, backend: Backend, sent_ms: u64) -> ItemResponse {
+    let tag = EntityTag::of_item(item.version, api.shared.view.load().state.level);
+    let render = move || {
+        let item = item.borrow();
+        let (status, read_ms) = status_of(&item, sent_ms);
+        let write = |out: &mut Vec<u8>| response::hit(out, &key, &item, (backend, read_ms), Loader::Anybody);
+        ItemResponse::tagged(tag, 2 * item.value.len(), write).with_status(status)
+    };
+    usage::off_worker(render).await
 }

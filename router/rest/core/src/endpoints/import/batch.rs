@@ -1,21 +1,28 @@
 //! Parses and stores one batch of an import.
 
-use ringhold_model::{Generation, config::Backend, wire::Action};
+use std::borrow::Cow;
+
+use ringhold_model::{Generation, config::Backend, limits::Limits, wire::Action};
 use ringhold_router_core::cache::{One, Outcome, Reads, wall_ms};
+use ringhold_router_core::usage;
 
 use super::{
     Import, Mode,
     capacity::Prediction,
-    request::{self, ImportItem, ImportPiece},
+    request::{self, ImportItem, ImportPiece, Terms},
 };
 use crate::{
-    endpoints::set::request::ItemFault,
+    endpoints::{
+        items::ON_WORKER_BYTES_MAX,
+        set::request::{ItemFault, SetRequest},
+    },
     error::{ApiError, CallKind},
     json::Piece,
     parse,
 };
 
 /// An unparsed item that is buffered until its batch is full.
+#[derive(Default)]
 pub(super) struct BufferedItem {
     at: u64,
     name: Option<Vec<u8>>,
@@ -56,13 +63,18 @@ impl BufferedItem {
 impl Import<'_> {
     /// Parses and stores the buffered items. In a preview, it only predicts their outcomes.
     pub(super) async fn flush(&mut self) -> Result<(), ApiError> {
-        let buffered = std::mem::take(&mut self.buffered);
+        let mut buffered = std::mem::take(&mut self.buffered);
         self.buffered_bytes = 0;
         self.terms.now_ms = wall_ms();
         let mut valid = Vec::with_capacity(buffered.len());
-        for buffered in &buffered {
-            let piece = self.parse(buffered);
-            let at = buffered.at.saturating_sub(self.prepended_lines);
+        for buffered in &mut buffered {
+            let (at, limits) = (buffered.at, &self.api.options().limits);
+            let parsed = match buffered.bytes() > ON_WORKER_BYTES_MAX {
+                true => parse_off_worker(std::mem::take(buffered), *limits, self.terms).await,
+                false => request::parse(&buffered.piece(), limits, self.terms),
+            };
+            let piece = parsed.and_then(|piece| self.accept(piece, at));
+            let at = at.saturating_sub(self.prepended_lines);
             match piece {
                 Ok(ImportPiece::Item(item)) => valid.push((at, item)),
                 Ok(ImportPiece::Expired) => self.summary.expired += 1,
@@ -90,11 +102,10 @@ impl Import<'_> {
         self.store(&places, &items).await
     }
 
-    /// Parses one buffered item. `ringhold import` sends an export's closing line first, so that the export time is
+    /// Checks a parsed piece. `ringhold import` sends an export's closing line first, so that the export time is
     /// known before the items arrive.
-    fn parse<'h>(&mut self, buffered: &'h BufferedItem) -> Result<ImportPiece<'h>, ItemFault<'h>> {
+    fn accept<'h>(&mut self, mut piece: ImportPiece<'h>, at: u64) -> Result<ImportPiece<'h>, ItemFault<'h>> {
         let limits = &self.api.options().limits;
-        let mut piece = request::parse(&buffered.piece(), limits, self.terms)?;
         // Until all nodes support this data type, such as a list, the value is stored as plain JSON.
         if let ImportPiece::Item(item) = &mut piece
             && item.set.data_type.level() > self.api.shared.view.load().state.level
@@ -106,7 +117,7 @@ impl Import<'_> {
         }
         match &piece {
             ImportPiece::Tail { exported_at_ms } => {
-                if buffered.at == 1 {
+                if at == 1 {
                     self.terms.exported_at_ms = *exported_at_ms;
                     self.prepended_lines = 1;
                 }
@@ -164,4 +175,29 @@ impl Import<'_> {
         }
         Ok(())
     }
+}
+
+/// Parses a large item on a blocking thread.
+async fn parse_off_worker(
+    item: BufferedItem,
+    limits: Limits,
+    terms: Terms,
+) -> Result<ImportPiece<'static>, ItemFault<'static>> {
+    fn owned<T: ToOwned + ?Sized>(text: Cow<'_, T>) -> Cow<'static, T> {
+        Cow::Owned(text.into_owned())
+    }
+    let parse = move || match request::parse(&item.piece(), &limits, terms) {
+        Ok(ImportPiece::Item(item)) => {
+            let ImportItem { set, history, is_exported } = *item;
+            let SetRequest { key, value, data_type, ttl, backend, strategy, metadata, tags, when } = set;
+            let (key, value, metadata) = (owned(key), owned(value), metadata.map(owned));
+            let tags = tags.into_iter().map(owned).collect();
+            let set = SetRequest { key, value, data_type, ttl, backend, strategy, metadata, tags, when };
+            Ok(ImportPiece::Item(Box::new(ImportItem { set, history, is_exported })))
+        }
+        Ok(ImportPiece::Expired) => Ok(ImportPiece::Expired),
+        Ok(ImportPiece::Tail { exported_at_ms }) => Ok(ImportPiece::Tail { exported_at_ms }),
+        Err(ItemFault { key, error }) => Err(ItemFault { key: key.map(owned), error }),
+    };
+    usage::off_worker(parse).await
 }

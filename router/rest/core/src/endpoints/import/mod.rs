@@ -23,6 +23,7 @@ use http::{HeaderMap, Method, header::CONTENT_TYPE};
 use http_body_util::BodyExt;
 use ringhold_model::{FeatureLevel, Generation, NamespaceId, config::Backend, text::Decoder};
 use ringhold_router_core::cache::{self, Evicted, Evictions, Permission, Reach, Scope, wall_ms};
+use ringhold_router_core::usage::{self, Reservation};
 use serde::Deserialize;
 use serde_json::json;
 use utoipa::openapi::{request_body::RequestBodyBuilder, schema::ObjectBuilder};
@@ -35,10 +36,7 @@ use self::{
 };
 use super::export::document;
 use crate::{
-    context::{
-        import_budget::Share,
-        state::{ApiState, check_coding, coverage_counts},
-    },
+    context::state::{ApiState, check_coding, coverage_counts},
     definition::{Covered, Endpoint, EndpointBuilder, Input, Raw},
     error::{ApiError, CallKind, FieldFault},
     json::{Format, Layout, Splitter},
@@ -53,6 +51,8 @@ use crate::{
 const BATCH_ITEMS: usize = 500;
 /// The bytes of JSON at which a batch is stored. A batch may exceed this size by one item.
 const BATCH_BYTES: usize = 1024 * 1024;
+/// An item is held twice: as JSON, and in the form in which it is sent to the nodes.
+const COPIES: usize = 2;
 /// The factor by which an import's body timeout exceeds the usual one, because the client often produces the items
 /// while it sends them.
 const BODY_TIMEOUT_FACTOR: u32 = 3;
@@ -204,7 +204,7 @@ impl<'c> Import<'c> {
     async fn read(&mut self, mut body: Body, format: Format) -> Result<(), ApiError> {
         let limits = &self.api.options().limits;
         let mut splitter = Splitter::new(format, limits.item_bytes()).with_large_items(exported_bytes_max(limits));
-        let mut share = Share::of(&self.api.budgets.large_items);
+        let mut memory = Reservation::default();
         let mut decoder = Decoder::default();
         // Only the time spent waiting for the client counts against the timeout, not the time spent storing items.
         let (mut received, mut waited) = (0_u64, Duration::ZERO);
@@ -234,7 +234,11 @@ impl<'c> Import<'c> {
                 }
             }
             self.take(&mut splitter).await?;
-            share.resize(splitter.unfinished_bytes().saturating_sub(limits.item_bytes()), self.api.deadline()).await?;
+            let bytes = COPIES * (splitter.buffered_bytes() + self.buffered_bytes);
+            memory.resize_by(bytes, self.api.deadline()).await.map_err(|error| {
+                ApiError::unknown(format!("The import was stopped, and can be repeated: {error}"), CallKind::Write)
+            })?;
+            usage::pause().await;
         }
     }
 

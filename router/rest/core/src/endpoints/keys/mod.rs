@@ -11,11 +11,13 @@ use ringhold_model::{
     wire::{ItemRef, ScanContent},
 };
 use ringhold_router_core::cache::{self, Filter, PageRequest, Permission, Reach, Scope};
+use ringhold_router_core::usage::Reservation;
 use ringhold_rpc::Deadline;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use self::cursor::{Cursor, Walk};
+use crate::context::failure::out_of_memory;
 use crate::{
     context::state::{ApiState, coverage_counts},
     definition::{Covered, Endpoint, EndpointBuilder, Input, Nothing, word},
@@ -28,8 +30,8 @@ use crate::{
     respond::splice::{key_base64, seconds, time},
 };
 
-/// The offset above which a listing needs a permit, because every node must return that many keys.
-const DEEP_OFFSET: u32 = 5_000;
+/// The memory of one key that a node returns for a listing, in bytes. Every node returns all keys up to the offset.
+const LISTED_KEY_BYTES: usize = 256;
 
 pub(super) fn definitions() -> [Endpoint; 1] {
     let about = "Without `cursor`, keys are listed in key order from `offset`, and the next page begins at `next_offset`. With \
@@ -168,16 +170,9 @@ async fn sorted(
     (offset, limit): (u32, u32),
     deadline: Deadline,
 ) -> Result<(Page, cache::Coverage), ApiError> {
-    let turn = match offset {
-        ..=DEEP_OFFSET => None,
-        _ => Some(tokio::time::timeout(deadline.remaining(), api.budgets.deep_pages.acquire()).await),
-    };
-    if matches!(turn, Some(Err(_))) {
-        return Err(ApiError::unavailable(
-            "Too many listings with a large offset are running; use a cursor, or try again",
-            CallKind::Read,
-        ));
-    }
+    let mut memory = Reservation::default();
+    let bytes = (offset as usize + limit as usize) * api.shared.view.load().holders() * LISTED_KEY_BYTES;
+    memory.resize_by(bytes, deadline).await.map_err(|error| out_of_memory(error, CallKind::Read))?;
     let listing = api.cache.list(filter, tag, (offset as usize, limit as usize), deadline).await;
     let listing = api.to_api_error(listing, CallKind::Read)?;
     let end = u64::from(offset) + u64::from(limit);

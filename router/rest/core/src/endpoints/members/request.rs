@@ -146,8 +146,11 @@ impl<'a> Changes<'a> {
             // Redis has no command that removes by index. The element is therefore overwritten with a unique marker,
             // which is then removed by value.
             let marker = rand::random::<[u8; 16]>();
+            // The search starts at the end from which the index counts, so it stops after that many elements.
+            let count: &[u8] =
+                if command.args.first().is_some_and(|index| index.starts_with(b"-")) { b"-1" } else { b"1" };
             command.args.push(marker.to_vec().into());
-            self.commands.extend([command, KeyCommand::new("lrem", &[b"1", &marker])]);
+            self.commands.extend([command, KeyCommand::new("lrem", &[count, &marker])]);
         } else {
             self.commands.push(command);
         }

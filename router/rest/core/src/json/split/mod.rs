@@ -136,6 +136,11 @@ impl Splitter {
         self.window.marked()
     }
 
+    /// Returns the number of bytes in the buffer, including those that were read ahead to detect the layout.
+    pub(crate) fn buffered_bytes(&self) -> usize {
+        self.window.buffered()
+    }
+
     /// Frees the buffer space of the pieces already returned, if the buffer has grown large.
     pub fn release(&mut self) {
         self.window.shrink(self.item_bytes_max);

@@ -82,6 +82,11 @@ impl Window {
         self.mark = Some(self.at);
     }
 
+    /// Returns the number of bytes in the buffer.
+    pub(super) const fn buffered(&self) -> usize {
+        self.bytes.len()
+    }
+
     /// Returns the length of the marked token so far.
     pub(super) fn marked(&self) -> usize {
         self.mark.map_or(0, |mark| self.at - mark)

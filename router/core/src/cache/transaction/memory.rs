@@ -1,0 +1,37 @@
+//! Counts the records that a transaction builds in the router. A few bytes of commands, such as `SETBIT` with a high
+//! offset, can build megabytes.
+
+use ringhold_model::wire::{Allotted, Fault};
+
+use super::{Abort, Transaction, buffer::BYTES_MAX};
+use crate::cache::{Capacity, Failure};
+
+impl Transaction<'_> {
+    /// Counts the buffer against the router's budget. Nothing has been committed, so a refusal changes nothing.
+    pub(super) fn check_memory(&mut self) -> Result<(), Abort> {
+        let bytes = self.buffer.built_bytes();
+        self.memory.resize(bytes).and_then(|()| self.memory.check()).map_err(|error| Abort::Failed(error.into()))?;
+        if bytes > BYTES_MAX { self.check_quotas() } else { Ok(()) }
+    }
+
+    /// Fails if the buffered records exceed their namespace's quota by themselves. A transaction under holds learns that
+    /// from the owners when its buffer is full, but one without holds would go on buffering until its commit.
+    fn check_quotas(&self) -> Result<(), Abort> {
+        let view = self.cache.dispatcher.view.load_full();
+        for (at, namespace) in self.keys.namespaces.iter().enumerate() {
+            let Some((id, stored)) = namespace.id.and_then(|id| Some((id, view.state.namespaces.get(&id)?))) else {
+                continue;
+            };
+            let quota = stored.quota.max_memory;
+            let bytes =
+                || self.buffer.built().filter(|(key, _)| self.keys.get(*key).namespace == at).map(|(_, bytes)| bytes);
+            if quota != 0
+                && bytes().sum::<usize>() as u64 > quota
+                && !Capacity::of_empty_nodes(view.clone(), id).is_compressed()
+            {
+                return Err(Abort::Failed(Failure::refused(Fault::OverQuota(Allotted::Memory))));
+            }
+        }
+        Ok(())
+    }
+}

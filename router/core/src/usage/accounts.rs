@@ -1,0 +1,137 @@
+//! The accounts of a router: the time and memory of each namespace, and of each caller within it.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::{
+        Arc,
+        atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use parking_lot::Mutex;
+use ringhold_rpc::fair::{Share, Threads};
+
+use super::budget::Budget;
+use crate::cache::{Payer, ViewCell};
+
+/// The number of accounts above which those without a connection are dropped. Their namespaces keep their totals.
+const ACCOUNTS_MAX: usize = 16_384;
+/// The number of blocking threads for work that is too long for a worker, and how many of them one namespace may use.
+const THREADS: (usize, usize) = (4, 2);
+
+/// The accounts and the memory budget of one router, which all its workers share.
+#[derive(Debug)]
+pub struct Usage {
+    pub(super) view: ViewCell,
+    pub(super) budget: Budget,
+    pub(super) threads: Threads,
+    pub(super) tenants: Mutex<BTreeMap<Share, Arc<Tenant>>>,
+    accounts: Mutex<HashMap<(Share, Option<Payer>), Arc<Account>>>,
+}
+
+/// A namespace. All names that do not exist count as one, so that inventing names gains a client nothing.
+#[derive(Debug)]
+pub(super) struct Tenant {
+    pub(super) share: Share,
+    pub(super) name: String,
+    pub(super) totals: Totals,
+    /// The number of turns that the namespace's connections have asked for.
+    pub(super) turns: AtomicU64,
+    /// The sum of all memory that has been reserved, in bytes, including what has been released since.
+    pub(super) reserved: AtomicU64,
+    /// The number of requests that were refused because of overload.
+    pub(super) shed: AtomicU64,
+    /// The number of times that memory was refused.
+    pub(super) refused: AtomicU64,
+}
+
+/// One caller in one namespace.
+#[derive(Debug)]
+pub(super) struct Account {
+    pub(super) tenant: Arc<Tenant>,
+    /// `None` for connections that have not made a request yet.
+    pub(super) caller: Option<Payer>,
+    pub(super) totals: Totals,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Totals {
+    pub(super) busy_ns: AtomicU64,
+    pub(super) bytes: AtomicUsize,
+}
+
+/// What one caller has used in one namespace.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Used {
+    /// The namespace, or an empty string for work outside any existing namespace.
+    pub namespace: String,
+    /// The caller as the audit log names it, or an empty string for connections that have not made a request yet.
+    pub caller: String,
+    /// The time that the router has worked for the caller.
+    pub busy: Duration,
+    /// The memory that the caller holds, in bytes.
+    pub bytes: usize,
+}
+
+impl Account {
+    #[inline]
+    pub(super) fn add_time(&self, time_ns: u64) {
+        self.totals.busy_ns.fetch_add(time_ns, Relaxed);
+        self.tenant.totals.busy_ns.fetch_add(time_ns, Relaxed);
+    }
+}
+
+impl Usage {
+    /// Creates the accounts of a router whose clients may make it hold `memory_bytes`. 0 means unlimited.
+    pub fn new(view: ViewCell, memory_bytes: usize) -> Arc<Self> {
+        let (budget, threads) = (Budget::new(memory_bytes), Threads::new(THREADS.0, THREADS.1));
+        Arc::new(Self { view, budget, threads, tenants: Mutex::default(), accounts: Mutex::default() })
+    }
+
+    /// Returns the accounts of all recent callers.
+    pub fn report(&self) -> Vec<Used> {
+        let used = |account: &Arc<Account>| Used {
+            namespace: account.tenant.name.clone(),
+            caller: account.caller.as_ref().map(Payer::to_string).unwrap_or_default(),
+            busy: Duration::from_nanos(account.totals.busy_ns.load(Relaxed)),
+            bytes: account.totals.bytes.load(Relaxed),
+        };
+        self.accounts.lock().values().map(used).collect()
+    }
+
+    /// Returns the account of a caller in the namespace with this share and name, and opens it if necessary.
+    pub(super) fn account(&self, (share, name): (Share, &str), caller: Option<Payer>) -> Arc<Account> {
+        let mut accounts = self.accounts.lock();
+        if let Some(account) = accounts.get(&(share, caller.clone())) {
+            return account.clone();
+        }
+        if accounts.len() >= ACCOUNTS_MAX {
+            accounts.retain(|_, account| Arc::strong_count(account) > 1);
+        }
+        let account =
+            Arc::new(Account { tenant: self.tenant(share, name), caller: caller.clone(), totals: Totals::default() });
+        accounts.insert((share, caller), account.clone());
+        account
+    }
+
+    fn tenant(&self, share: Share, name: &str) -> Arc<Tenant> {
+        let mut tenants = self.tenants.lock();
+        if let Some(tenant) = tenants.get(&share) {
+            return tenant.clone();
+        }
+        tenants.retain(|_, tenant| self.exists(tenant) || tenant.totals.bytes.load(Relaxed) > 0);
+        let name = if share == Share::NO_NAMESPACE { String::new() } else { name.to_owned() };
+        let (totals, turns, reserved, shed, refused) = Default::default();
+        tenants.entry(share).or_insert(Arc::new(Tenant { share, name, totals, turns, reserved, shed, refused })).clone()
+    }
+
+    /// Returns whether a tenant's namespace has not been removed.
+    pub(super) fn exists(&self, tenant: &Tenant) -> bool {
+        self.share_of(&tenant.name) == tenant.share
+    }
+
+    pub(super) fn share_of(&self, namespace: &str) -> Share {
+        self.view.load().namespace(namespace).map_or(Share::NO_NAMESPACE, Share::from)
+    }
+}

@@ -1,0 +1,114 @@
+//! The router's memory budget, and the rule that decides who is refused when it is short.
+//!
+//! | memory in use | who gets more |
+//! | --- | --- |
+//! | up to two thirds of the budget | everyone |
+//! | up to fifteen sixteenths | everyone but the namespace that holds the most, and a connection that is nearly alone |
+//! | up to the budget | namespaces that hold little, and the replies of writes that have been applied |
+
+use std::{
+    fmt,
+    sync::atomic::{
+        AtomicUsize,
+        Ordering::{Relaxed, SeqCst},
+    },
+};
+
+use tokio::sync::Notify;
+
+use super::accounts::{Tenant, Usage};
+use crate::cache::{Failure, Reason};
+
+/// A namespace holds little if it has at most the budget divided by this.
+const LITTLE_DIVISOR: usize = 64;
+/// The part of the budget that is kept for namespaces that hold little, as a divisor.
+const RESERVE_DIVISOR: usize = 16;
+
+#[derive(Debug)]
+pub(super) struct Budget {
+    /// The limit in bytes, or `usize::MAX` if there is none.
+    pub(super) limit: usize,
+    pub(super) used: AtomicUsize,
+    /// The number of tasks that wait for `released`.
+    pub(super) waiters: AtomicUsize,
+    pub(super) released: Notify,
+}
+
+/// Counts a task that waits for memory, until it is dropped.
+pub(super) struct Waiter<'a>(&'a Budget);
+
+impl<'a> Waiter<'a> {
+    pub(super) fn enter(budget: &'a Budget) -> Self {
+        budget.waiters.fetch_add(1, SeqCst);
+        Self(budget)
+    }
+}
+
+impl Drop for Waiter<'_> {
+    fn drop(&mut self) {
+        self.0.waiters.fetch_sub(1, SeqCst);
+    }
+}
+
+/// The router's memory budget is short, and the caller's namespace gets no more of it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct OutOfMemory {
+    /// The budget, in bytes.
+    pub limit: usize,
+}
+
+impl fmt::Display for OutOfMemory {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "the router's memory budget of {} bytes (RINGHOLD_ROUTER_MEMORY) is nearly used up, and this namespace holds too much of it",
+            self.limit
+        )
+    }
+}
+
+impl From<OutOfMemory> for Failure {
+    fn from(error: OutOfMemory) -> Self {
+        Self::not_applied(Reason::OutOfMemory(error))
+    }
+}
+
+impl From<OutOfMemory> for ringhold_commands::Error {
+    fn from(error: OutOfMemory) -> Self {
+        Failure::from(error).into()
+    }
+}
+
+impl Budget {
+    pub(super) fn new(limit: usize) -> Self {
+        Self {
+            limit: if limit == 0 { usize::MAX } else { limit },
+            used: AtomicUsize::new(0),
+            waiters: AtomicUsize::new(0),
+            released: Notify::new(),
+        }
+    }
+
+    const fn is_short(&self, used: usize) -> bool {
+        used > self.limit / 3 * 2
+    }
+}
+
+impl Usage {
+    /// Returns whether a connection that holds `own` bytes may take `more`.
+    pub(super) fn allows(&self, tenant: &Tenant, own: usize, more: usize) -> bool {
+        let Budget { limit, used, .. } = &self.budget;
+        let (used, held) =
+            (used.load(SeqCst).saturating_add(more), tenant.totals.bytes.load(Relaxed).saturating_add(more));
+        if !self.budget.is_short(used) {
+            return true;
+        }
+        if held <= limit / LITTLE_DIVISOR {
+            return used <= *limit;
+        }
+        let reserve = limit / RESERVE_DIVISOR;
+        let is_alone = used.saturating_sub(own.saturating_add(more)) <= reserve;
+        let is_largest = || self.tenants.lock().values().all(|other| other.totals.bytes.load(Relaxed) <= held);
+        used <= limit - reserve && (is_alone || !is_largest())
+    }
+}

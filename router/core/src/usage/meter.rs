@@ -1,0 +1,193 @@
+//! The meter of a connection: it times every poll of the connection's task, and counts the memory of its current
+//! request.
+
+use std::{
+    cell::RefCell,
+    future::poll_fn,
+    pin::pin,
+    sync::{Arc, atomic::Ordering::Relaxed},
+};
+
+use ringhold_rpc::fair::{Share, now_ns};
+
+use super::{OutOfMemory, Reservation, Usage, reservation::Holder};
+use crate::cache::Caller;
+
+thread_local! {
+    /// The meter of the task that is being polled.
+    static METER: RefCell<Option<Box<Meter>>> = const { RefCell::new(None) };
+}
+
+#[derive(Debug)]
+pub(super) struct Meter {
+    pub(super) holder: Arc<Holder>,
+    pub(super) share: Share,
+    /// The memory of the current request, including the values that it has received from the nodes.
+    request: Reservation,
+    /// The start of the time that has not been charged yet, as a reading of [`now_ns`].
+    since_ns: u64,
+    /// The time that the task has used since its last turn, in nanoseconds.
+    pub(super) since_turn_ns: u64,
+    /// Whether the current poll has asked for a turn or a pause already.
+    pub(super) has_asked: bool,
+    /// Whether an overloaded node may refuse the current request.
+    pub(super) may_shed: bool,
+    /// Whether the current request has started a round trip to the nodes.
+    pub(super) has_begun: bool,
+}
+
+impl Meter {
+    fn new(holder: Arc<Holder>) -> Box<Self> {
+        let (share, request) = (holder.account.tenant.share, Reservation::of(Some(holder.clone())));
+        Box::new(Self {
+            holder,
+            share,
+            request,
+            since_ns: 0,
+            since_turn_ns: 0,
+            has_asked: false,
+            may_shed: false,
+            has_begun: false,
+        })
+    }
+
+    /// Charges the time since the poll began or this was last called.
+    #[inline]
+    pub(super) fn charge(&mut self) {
+        let now_ns = now_ns();
+        let time_ns = now_ns - std::mem::replace(&mut self.since_ns, now_ns);
+        self.since_turn_ns += time_ns;
+        self.share.charge_ns(time_ns);
+        self.holder.account.add_time(time_ns);
+    }
+
+    #[cold]
+    fn switch(&mut self, namespace: &str, caller: &Caller) {
+        let usage = &self.holder.usage;
+        let (share, caller) = (usage.share_of(namespace), Some(caller.payer()));
+        if share != self.share || caller != self.holder.account.caller {
+            self.holder = Holder::new(usage.clone(), usage.account((share, namespace), caller));
+            self.share = share;
+            self.request.move_to(Some(self.holder.clone()));
+        }
+    }
+}
+
+/// Calls `act` with the current task's meter. Returns `None` if the task has none.
+#[inline]
+pub(super) fn with_meter<T>(act: impl FnOnce(&mut Meter) -> T) -> Option<T> {
+    METER.try_with(|meter| meter.borrow_mut().as_deref_mut().map(act)).ok().flatten()
+}
+
+/// Runs a future under a meter, or without one.
+async fn run<T>(mut meter: Option<Box<Meter>>, future: impl Future<Output = T>) -> T {
+    /// Takes the meter out of the thread-local variable again, also after a panic.
+    struct Polling<'a>(&'a mut Option<Box<Meter>>);
+
+    impl Drop for Polling<'_> {
+        #[inline]
+        fn drop(&mut self) {
+            METER.with_borrow_mut(|current| std::mem::swap(current, self.0));
+            self.0.iter_mut().for_each(|meter| meter.charge());
+        }
+    }
+
+    let mut future = pin!(future);
+    poll_fn(|cx| {
+        meter.iter_mut().for_each(|meter| (meter.since_ns, meter.has_asked) = (now_ns(), false));
+        METER.with_borrow_mut(|current| std::mem::swap(current, &mut meter));
+        let _polling = Polling(&mut meter);
+        future.as_mut().poll(cx)
+    })
+    .await
+}
+
+impl Usage {
+    /// Runs a connection under a new meter. It is charged to no namespace until it is [assigned](assign).
+    pub fn meter<F: Future>(self: &Arc<Self>, connection: F) -> impl Future<Output = F::Output> + use<F> {
+        let account = self.account((Share::NO_NAMESPACE, ""), None);
+        run(Some(Meter::new(Holder::new(self.clone(), account))), connection)
+    }
+}
+
+/// Charges a task that the current connection is about to spawn to the connection's account.
+pub fn inherit<F: Future>(task: F) -> impl Future<Output = F::Output> {
+    run(with_meter(|meter| Meter::new(meter.holder.clone())), task)
+}
+
+/// Charges the current connection to a caller in a namespace from now on. If the caller has no access to the namespace,
+/// it is charged to none.
+#[inline]
+pub fn assign(namespace: &str, caller: &Caller) {
+    with_meter(|meter| {
+        meter.may_shed = false;
+        let account = &meter.holder.account;
+        let is_same = account.tenant.name == namespace && account.caller.as_ref().is_some_and(|payer| caller.is(payer));
+        if !is_same {
+            meter.switch(if caller.may_use(namespace) { namespace } else { "" }, caller);
+        }
+    });
+}
+
+/// Counts memory that the current request is about to use, until the request or its [`scope`] ends.
+///
+/// # Errors
+/// The budget is short.
+#[inline]
+pub fn hold(bytes: usize) -> Result<(), OutOfMemory> {
+    with_meter(|meter| meter.request.resize(meter.request.bytes() + bytes)).unwrap_or(Ok(()))
+}
+
+/// Like [`hold`], for memory that cannot be refused any more.
+#[inline]
+pub fn hold_anyway(bytes: usize) {
+    with_meter(|meter| meter.request.resize_anyway(meter.request.bytes() + bytes));
+}
+
+/// Like [`hold`], for the reply of a write that has been applied. It fails only if the whole budget is used up.
+pub(crate) fn hold_applied(bytes: usize) -> Result<(), OutOfMemory> {
+    /// A reply up to this size is always delivered.
+    const SMALL_BYTES: usize = 4 << 10;
+    let check = |meter: &mut Meter| {
+        let budget = &meter.holder.usage.budget;
+        let fits = bytes <= SMALL_BYTES || budget.used.load(Relaxed).saturating_add(bytes) <= budget.limit;
+        fits.then(|| meter.request.resize_anyway(meter.request.bytes() + bytes))
+            .ok_or(OutOfMemory { limit: budget.limit })
+    };
+    with_meter(check).unwrap_or(Ok(()))
+}
+
+/// Releases the memory of the current request, whose response has been sent.
+#[inline]
+pub fn end_request() {
+    with_meter(|meter| meter.request.resize_anyway(0));
+}
+
+/// Returns whether an overloaded node may refuse the current request.
+#[inline]
+pub(crate) fn may_shed() -> bool {
+    with_meter(|meter| meter.may_shed).unwrap_or(false)
+}
+
+/// A step of a long request. Dropping it releases what the step has [held](hold).
+#[derive(Debug)]
+#[must_use = "the step ends when this is dropped"]
+pub struct Scope(usize);
+
+/// Starts a step of the current request.
+pub fn scope() -> Scope {
+    Scope(with_meter(|meter| meter.request.bytes()).unwrap_or(0))
+}
+
+impl Scope {
+    /// Ends the step, but keeps its memory until the request ends.
+    pub const fn keep(self) {
+        std::mem::forget(self);
+    }
+}
+
+impl Drop for Scope {
+    fn drop(&mut self) {
+        with_meter(|meter| meter.request.resize_anyway(meter.request.bytes().min(self.0)));
+    }
+}

@@ -1,0 +1,87 @@
+use std::{sync::Arc, time::Duration};
+
+use ringhold_rpc::{Deadline, fair::Share};
+
+use super::{reservation::Holder, *};
+use crate::cache::{Caller, ViewCell};
+
+const MIB: usize = 1 << 20;
+
+fn usage() -> Arc<Usage> {
+    Usage::new(ViewCell::new(), 96 * MIB)
+}
+
+/// Returns a reservation of a new connection in the namespace with this id.
+fn connection(usage: &Arc<Usage>, namespace: u64, mebibytes: usize) -> Result<Reservation, OutOfMemory> {
+    let account = usage.account((Share(namespace), "name"), None);
+    let mut reservation = Reservation::of(Some(Holder::new(usage.clone(), account)));
+    reservation.resize(mebibytes * MIB).map(|()| reservation)
+}
+
+#[test]
+fn when_the_budget_is_short_only_the_largest_namespace_is_refused() {
+    let usage = usage();
+    let _large = [connection(&usage, 1, 30).unwrap(), connection(&usage, 1, 30).unwrap()];
+    assert_eq!(connection(&usage, 1, 10).unwrap_err(), OutOfMemory { limit: 96 * MIB });
+    let _other = connection(&usage, 2, 29).unwrap();
+    // The rest of the budget is kept for namespaces that hold little.
+    assert!(connection(&usage, 2, 2).is_err());
+    let little: Vec<_> = (3..20).map_while(|namespace| connection(&usage, namespace, 1).ok()).collect();
+    assert_eq!(little.len(), 7);
+}
+
+#[test]
+fn a_connection_that_is_alone_may_use_nearly_everything() {
+    let usage = usage();
+    let mut alone = connection(&usage, 1, 60).unwrap();
+    assert_eq!(alone.resize(90 * MIB), Ok(()));
+    assert!(alone.resize(91 * MIB).is_err());
+    assert_eq!(alone.bytes(), 90 * MIB);
+    drop(alone);
+    assert!(usage.report().iter().all(|used| used.bytes == 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reservation_can_wait_for_memory() {
+    let usage = usage();
+    let (large, mut waiting) = (connection(&usage, 1, 60).unwrap(), connection(&usage, 1, 0).unwrap());
+    let second = Duration::from_secs(1);
+    assert!(waiting.resize_by(20 * MIB, Deadline::after(second)).await.is_err());
+    let release = async {
+        tokio::time::sleep(second).await;
+        drop(large);
+    };
+    let (resized, ()) = tokio::join!(waiting.resize_by(20 * MIB, Deadline::after(2 * second)), release);
+    assert_eq!(resized, Ok(()));
+}
+
+#[tokio::test]
+async fn a_request_holds_memory_until_it_or_its_step_ends() {
+    let usage = usage();
+    let held = || usage.report().iter().map(|used| used.bytes).sum::<usize>() / MIB;
+    let request = async {
+        hold(2 * MIB).unwrap();
+        let step = scope();
+        hold(3 * MIB).unwrap();
+        assert!(hold(90 * MIB).is_err());
+        assert_eq!(held(), 5);
+        drop(step);
+        assert_eq!(held(), 2);
+        end_request();
+        assert_eq!(held(), 0);
+        hold(MIB).unwrap();
+    };
+    usage.meter(request).await;
+    assert_eq!(held(), 0, "a connection that ends releases everything");
+}
+
+#[tokio::test]
+async fn namespaces_that_do_not_exist_share_one_account() {
+    let (usage, caller) = (usage(), Caller::anyone([192, 0, 2, 1].into()));
+    for name in ["one", "two"] {
+        usage.meter(async { assign(name, &caller) }).await;
+    }
+    let mut accounts: Vec<_> = usage.report().into_iter().map(|used| (used.namespace, used.caller)).collect();
+    accounts.sort();
+    assert_eq!(accounts, [(String::new(), String::new()), (String::new(), "address 192.0.2.1".into())]);
+}

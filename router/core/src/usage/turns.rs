@@ -1,0 +1,91 @@
+//! The points at which a connection waits for its namespace's turn on the worker, or leaves the worker.
+
+use std::{mem, sync::atomic::Ordering::Relaxed};
+
+use ringhold_rpc::fair::{Share, Shed, now_ns};
+
+use super::meter::with_meter;
+use crate::cache::{Failure, Reason};
+
+/// The time, in nanoseconds, that a request may use before a [`pause`] sends it to the back of its namespace's queue.
+const SLICE_NS: u64 = 500_000;
+
+/// Returns the share in whose queue new work must wait, or `None` if it may start at once.
+#[inline]
+fn queue(may_shed: bool) -> Option<Share> {
+    with_meter(|meter| {
+        // Little has happened in a poll before it first asks, so the clock is read only from the second time on.
+        if mem::replace(&mut meter.has_asked, true) {
+            meter.charge();
+        }
+        meter.holder.account.tenant.turns.fetch_add(1, Relaxed);
+        (meter.since_turn_ns, meter.may_shed, meter.has_begun) = (0, may_shed, false);
+        Some(meter.share).filter(|share| !share.may_start())
+    })?
+}
+
+/// Waits until the connection may begin new work. It is never refused, so an overloaded namespace only slows down.
+pub async fn turn() {
+    if let Some(share) = queue(false) {
+        let _ = share.turn(false).await;
+    }
+}
+
+/// Waits until the connection may begin a request that can be refused. If `nodes_may_shed` is set, the nodes may refuse
+/// its operations too.
+///
+/// # Errors
+/// The namespace has been overloading this worker for a while.
+pub async fn admit(nodes_may_shed: bool) -> Result<(), Failure> {
+    let Some(share) = queue(nodes_may_shed) else { return Ok(()) };
+    share.turn(true).await.map_err(|Shed| {
+        with_meter(|meter| meter.holder.account.tenant.shed.fetch_add(1, Relaxed));
+        Failure::not_applied(Reason::Shed)
+    })
+}
+
+/// Notes that the current request starts a round trip to the nodes. They may shed only its first one.
+///
+/// Returns whether a [`pause`] is due. That does not count the current poll, and so needs no clock.
+#[inline]
+pub(crate) fn begin_round_trip() -> bool {
+    let begin = with_meter(|meter| {
+        meter.may_shed &= !mem::replace(&mut meter.has_begun, true);
+        meter.since_turn_ns >= SLICE_NS
+    });
+    begin.unwrap_or(false)
+}
+
+/// Lets others use the worker if the current request has run for a whole slice. Call it between the steps of anything
+/// long.
+pub async fn pause() {
+    let due = with_meter(|meter| {
+        meter.charge();
+        (meter.since_turn_ns >= SLICE_NS).then(|| {
+            meter.since_turn_ns = 0;
+            meter.share
+        })
+    });
+    if let Some(share) = due.flatten() {
+        let _ = share.turn(false).await;
+    }
+}
+
+/// Runs work that cannot be split on a blocking thread, once it is the namespace's turn there. Without a meter, it runs
+/// at once on this thread.
+pub async fn off_worker<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    let Some(holder) = with_meter(|meter| meter.holder.clone()) else { return work() };
+    let permit = holder.usage.threads.take(holder.account.tenant.share, 0).await;
+    let timed = move || {
+        let (start, _permit) = (now_ns(), permit);
+        let result = work();
+        holder.account.add_time(now_ns() - start);
+        result
+    };
+    match tokio::task::spawn_blocking(timed).await {
+        Ok(result) => result,
+        Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+        // The runtime is shutting down, and is about to drop this task too.
+        Err(_) => std::future::pending().await,
+    }
+}

@@ -1,0 +1,101 @@
+//! Tests the router's memory budget: who is refused, and that a refusal changes nothing.
+
+use futures_util::future::join_all;
+use reqwest::Method;
+use ringhold_harness::{resp::Client, wait};
+use serde_json::json;
+
+use super::{cluster, figures, tenant};
+use crate::{access::admin, redis::login::Login};
+
+const BUDGET: usize = 48 << 20;
+
+fn is_out_of_memory(reply: &str) -> bool {
+    reply.starts_with("-OOM") && reply.contains("RINGHOLD_ROUTER_MEMORY") && reply.contains("nothing was changed")
+}
+
+/// Returns a transaction of more keys than can be held, each of which builds a bitmap of 1 MB.
+fn bitmaps() -> String {
+    format!("MULTI\n{}EXEC", (0..1_100).map(|n| format!("SETBIT seen:{n} 8000000 1\n")).collect::<String>())
+}
+
+#[tokio::test]
+async fn a_small_transaction_that_builds_too_much_is_refused_whole() {
+    let cluster = cluster::<BUDGET>().await;
+    let mut team = tenant(&cluster, "team").await;
+    let reply = team.redis.pipeline(&bitmaps()).await.pop().unwrap();
+    assert!(is_out_of_memory(&reply), "{reply:.200}");
+    assert_eq!(team.redis.call("DBSIZE").await, "1");
+}
+
+#[tokio::test]
+async fn a_transaction_stops_building_when_it_exceeds_its_quota() {
+    let cluster = cluster::<0>().await;
+    let mut team = tenant(&cluster, "team").await;
+    let quota =
+        admin(&cluster).request(Method::PUT, "/api/namespaces/team/quota").json(&json!({"max_memory": 10_000_000}));
+    admin(&cluster).send(quota).await.ok();
+    let reply = team.redis.pipeline(&bitmaps()).await.pop().unwrap();
+    assert!(reply.starts_with("-OOM") && reply.contains("quota"), "{reply:.200}");
+    assert!(figures(&cluster, ["reserved_bytes_total"]).await[0] < 300 << 20);
+    assert_eq!(team.redis.call("DBSIZE").await, "1");
+}
+
+#[tokio::test]
+async fn the_tenant_that_holds_the_most_is_refused_and_others_are_not() {
+    let cluster = cluster::<BUDGET>().await;
+    let (mut team, mut other) = (tenant(&cluster, "team").await, tenant(&cluster, "other").await);
+    let value = "v".repeat(1_000_000);
+    assert_eq!(team.redis.call(&format!("SET large {value}")).await, "OK");
+    // Open transactions hold their commands. These are small, so that the connections are refused while they queue.
+    let mut holders = join_all((0..8).map(|_| Client::logged_in(&cluster, &team.key))).await;
+    let queued = format!("MULTI{}", format!("\nSET queued {}", &value[..2_000]).repeat(2_500));
+    let mut refused = Vec::new();
+    for holder in &mut holders {
+        holder.call("MULTI").await;
+        for command in queued.lines().skip(1) {
+            let reply = holder.call(command).await;
+            if reply != "QUEUED" {
+                refused.push((reply, holder.call("EXEC").await));
+                break;
+            }
+        }
+    }
+    assert!(!refused.is_empty());
+    assert!(
+        refused.iter().all(|(reply, exec)| is_out_of_memory(reply) && exec.starts_with("-EXECABORT")),
+        "{refused:?}"
+    );
+    assert!(figures(&cluster, ["memory_bytes"]).await[0] <= BUDGET);
+
+    let reply = team.redis.call("MGET large large large").await;
+    assert!(is_out_of_memory(&reply), "{reply:.200}");
+    let body = json!({"items": (0..3).map(|n| json!({"key": format!("k{n}"), "value": value})).collect::<Vec<_>>()});
+    let response = team.api.post("/api/cache/set-batch", &body).await;
+    assert_eq!((response.status, response.header("retry-after")), (503, Some("1")));
+    assert!(response.json().to_string().contains("not_applied"), "{}", response.json());
+    assert_eq!(
+        team.redis.call("EXISTS first k0 queued").await,
+        "1",
+        "small requests still work, and nothing was applied"
+    );
+
+    assert_eq!(other.redis.call(&format!("SET large {value}")).await, "OK");
+    assert_eq!(other.redis.call("MGET large large large").await.len(), 3_000_004);
+
+    drop(holders);
+    wait::until("the memory to be released", async || {
+        (figures(&cluster, ["memory_bytes"]).await[0] < 1 << 20).then_some(())
+    })
+    .await;
+    assert_eq!(team.redis.call("MGET large large large").await.len(), 3_000_004);
+}
+
+#[tokio::test]
+async fn a_pipeline_may_return_more_than_the_budget() {
+    let cluster = cluster::<BUDGET>().await;
+    let (mut team, value) = (tenant(&cluster, "team").await, "v".repeat(100_000));
+    team.redis.call(&format!("SET large {value}")).await;
+    let replies = team.redis.pipeline("GET large\n".repeat(1_000).trim_end()).await;
+    assert_eq!(replies.iter().find(|reply| **reply != value), None);
+}
