@@ -7,8 +7,10 @@ use std::{
 
 use parking_lot::Mutex;
 use ringhold_model::events::{EventKind, NotifyFlags};
-use ringhold_router_core::cache::{Cache, Event, Notice, ViewCell};
-use ringhold_router_core::usage;
+use ringhold_router_core::{
+    cache::{Cache, Event, Notice, ViewCell},
+    usage,
+};
 use ringhold_rpc::Deadline;
 use tokio::{
     sync::{Notify, watch},

@@ -7,8 +7,10 @@ use std::{
 
 use bytes::Bytes;
 use ringhold_model::{OpId, key::key_bytes};
-use ringhold_router_core::cache::{Caller, OwnWrites};
-use ringhold_router_core::usage::Reservation;
+use ringhold_router_core::{
+    cache::{Caller, OwnWrites},
+    usage::Reservation,
+};
 
 use super::InvalidationQueue;
 

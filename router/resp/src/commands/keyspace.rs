@@ -8,7 +8,10 @@ use bytes::Bytes;
 use ringhold_commands::glob::{pattern, prefix_of};
 use ringhold_commands::{Error, Reply, ScanOptions, ScanTarget, type_name};
 use ringhold_model::{key::key_bytes, pattern::Pattern, wire::ScanContent};
-use ringhold_router_core::cache::{Afterwards, Cache, Entry, Filter, PageRequest, Permission, Reach, Scope};
+use ringhold_router_core::{
+    cache::{Afterwards, Cache, Entry, Filter, PageRequest, Permission, Reach, Scope},
+    usage,
+};
 use ringhold_rpc::Deadline;
 
 use super::table::{Command, NO_KEYS, command};
@@ -110,6 +113,7 @@ async fn all(cx: &Context<'_>, glob: &[u8]) -> Result<Vec<Vec<u8>>, Error> {
         // Each page gets a full request timeout.
         let request = PageRequest { filter, from_hash: from, records_max: PAGE_KEYS, content: ScanContent::Info };
         let page = cx.cache.complete_page(request, deadline()).await?;
+        usage::hold(page.entries.iter().map(|entry| size_of::<Vec<u8>>() + entry.key().len()).sum())?;
         cx.cache.confirm(&cx.session.caller)?;
         let found = page.entries.iter().filter_map(|entry| matching(entry, glob));
         keys.extend(found.inspect(|key| bytes += key.len()));

@@ -10,15 +10,17 @@ use ringhold_model::{
 use ringhold_rpc::{Callers, Deadline};
 
 use super::memory;
-use crate::cache::{
-    Failure, Reason,
-    admission::{Admission, Caller},
-    changes::SharedFeeds,
-    cluster::ViewCell,
-    dispatch::{Counters, Coverage, Dispatcher, Nodes, OwnWrites, Reads, Scope},
-    request::{Access, Item, One, Operations, Outcome, OwnedOutcome, Selected, Sink, held},
+use crate::{
+    cache::{
+        Failure, Reason,
+        admission::{Admission, Caller},
+        changes::SharedFeeds,
+        cluster::ViewCell,
+        dispatch::{Counters, Coverage, Dispatcher, Nodes, OwnWrites, Reads, Scope},
+        request::{Access, Item, One, Operations, Outcome, OwnedOutcome, Selected, Sink, held},
+    },
+    usage,
 };
-use crate::usage;
 
 /// The maximum number of times that one request resolves its namespace again because the namespace was removed
 /// meanwhile.

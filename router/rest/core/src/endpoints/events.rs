@@ -16,10 +16,10 @@ use ringhold_model::{
     pattern::Pattern,
     wire::{ChangeEvent, Fault},
 };
-use ringhold_router_core::cache::{
-    Batch, Caller, Failure, Listener, Notice, Permission, Position, Reach, Reason, Scope,
+use ringhold_router_core::{
+    cache::{Batch, Caller, Failure, Listener, Notice, Permission, Position, Reach, Reason, Scope},
+    usage::{self, Reservation},
 };
-use ringhold_router_core::usage::{self, Reservation};
 use serde::Deserialize;
 use tokio::time::{Instant, sleep_until, timeout};
 

@@ -20,8 +20,10 @@ use http::{
     header::{CONTENT_DISPOSITION, CONTENT_TYPE},
 };
 use ringhold_model::{FeatureLevel, NamespaceId, config::Backend, wire::ScanContent};
-use ringhold_router_core::cache::{Coverage, Failure, Filter, PageRequest, Permission, Reach, Scope, wall_ms};
-use ringhold_router_core::usage;
+use ringhold_router_core::{
+    cache::{Coverage, Failure, Filter, PageRequest, Permission, Reach, Scope, wall_ms},
+    usage,
+};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use utoipa::openapi::Content;

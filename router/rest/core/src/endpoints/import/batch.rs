@@ -3,8 +3,10 @@
 use std::borrow::Cow;
 
 use ringhold_model::{Generation, config::Backend, limits::Limits, wire::Action};
-use ringhold_router_core::cache::{One, Outcome, Reads, wall_ms};
-use ringhold_router_core::usage;
+use ringhold_router_core::{
+    cache::{One, Outcome, Reads, wall_ms},
+    usage,
+};
 
 use super::{
     Import, Mode,
@@ -63,6 +65,7 @@ impl BufferedItem {
 impl Import<'_> {
     /// Parses and stores the buffered items. In a preview, it only predicts their outcomes.
     pub(super) async fn flush(&mut self) -> Result<(), ApiError> {
+        let _step = usage::scope();
         let mut buffered = std::mem::take(&mut self.buffered);
         self.buffered_bytes = 0;
         self.terms.now_ms = wall_ms();

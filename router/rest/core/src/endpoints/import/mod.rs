@@ -22,8 +22,10 @@ use axum::body::Body;
 use http::{HeaderMap, Method, header::CONTENT_TYPE};
 use http_body_util::BodyExt;
 use ringhold_model::{FeatureLevel, Generation, NamespaceId, config::Backend, text::Decoder};
-use ringhold_router_core::cache::{self, Evicted, Evictions, Permission, Reach, Scope, wall_ms};
-use ringhold_router_core::usage::{self, Reservation};
+use ringhold_router_core::{
+    cache::{self, Evicted, Evictions, Permission, Reach, Scope, wall_ms},
+    usage::{self, Reservation},
+};
 use serde::Deserialize;
 use serde_json::json;
 use utoipa::openapi::{request_body::RequestBodyBuilder, schema::ObjectBuilder};

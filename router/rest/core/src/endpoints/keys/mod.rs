@@ -10,16 +10,20 @@ use ringhold_model::{
     config::Backend,
     wire::{ItemRef, ScanContent},
 };
-use ringhold_router_core::cache::{self, Filter, PageRequest, Permission, Reach, Scope};
-use ringhold_router_core::usage::Reservation;
+use ringhold_router_core::{
+    cache::{self, Filter, PageRequest, Permission, Reach, Scope},
+    usage::Reservation,
+};
 use ringhold_rpc::Deadline;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use self::cursor::{Cursor, Walk};
-use crate::context::failure::out_of_memory;
 use crate::{
-    context::state::{ApiState, coverage_counts},
+    context::{
+        failure::out_of_memory,
+        state::{ApiState, coverage_counts},
+    },
     definition::{Covered, Endpoint, EndpointBuilder, Input, Nothing, word},
     error::{ApiError, CallKind, FieldFault},
     openapi::{
