@@ -96,6 +96,10 @@ impl FastPath {
             let parsed = self.parsed.get_or_insert_with(|| api.parse_headers(method, headers));
             let request = ItemRequest { method, path, query, headers, parsed, body: &mut body, start };
             let completed = api.handle_item(plain.endpoint, request, peer).await;
+            // Skip the body of a shed request if it has arrived, because reconnecting would add to the overload.
+            if completed.status() == StatusCode::SERVICE_UNAVAILABLE && body.left <= body.io.inbox.len() {
+                body.io.inbox.advance(mem::take(&mut body.left));
+            }
             let is_read = body.left == 0;
             drop(line);
             if !self.send(io, api, completed, is_read).await? {
