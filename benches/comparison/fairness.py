@@ -79,7 +79,7 @@ def neighbours() -> None:
 
 def overload() -> None:
     """Prints the throughput above the capacity, as a share of the peak in the same run."""
-    body = json.dumps({"keys": KEYS}).encode()
+    body = json.dumps(KEYS).encode()
     head = f"POST /api/cache/get-batch HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: {len(body)}\r\n\r\n"
     batch, pipeline = head.encode() + body, b"".join(encode("SET", key, "v") for key in KEYS)
     print(

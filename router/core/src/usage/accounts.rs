@@ -20,6 +20,9 @@ const ACCOUNTS_MAX: usize = 16_384;
 /// The number of blocking threads for work that is too long for a worker, and how many of them one namespace may use.
 const THREADS: (usize, usize) = (4, 2);
 
+/// A namespace's share, and a caller in it.
+type AccountKey = (Share, Option<Payer>);
+
 /// The accounts and the memory budget of one router, which all its workers share.
 #[derive(Debug)]
 pub struct Usage {
@@ -27,7 +30,7 @@ pub struct Usage {
     pub(super) budget: Budget,
     pub(super) threads: Threads,
     pub(super) tenants: Mutex<BTreeMap<Share, Arc<Tenant>>>,
-    accounts: Mutex<HashMap<(Share, Option<Payer>), Arc<Account>>>,
+    accounts: Mutex<HashMap<AccountKey, Arc<Account>>>,
 }
 
 /// A namespace. All names that do not exist count as one, so that inventing names gains a client nothing.
