@@ -39,7 +39,7 @@ async fn set(api: &Api, key: &str, token: &str) -> u16 {
 async fn call_until_admitted(connection: &mut http::Connection, request: &[u8]) -> Value {
     loop {
         let response = connection.call(request).await.expect("an answer");
-        let body: Value = serde_json::from_slice(&response.body).unwrap();
+        let body: Value = serde_json::from_slice(&response.body).expect("the body is JSON");
         let is_shed =
             |detail: &str| detail.contains("more requests than the router can serve") || detail.contains("overloaded");
         if response.status == 200 {

@@ -2,7 +2,10 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use parking_lot::Mutex;
-use tokio::time::{advance, sleep, timeout};
+use tokio::{
+    task::JoinSet,
+    time::{advance, sleep, timeout},
+};
 
 use super::{
     congestion::{DELAY_MAX, PATIENCE},
@@ -32,9 +35,9 @@ async fn work(share: Share, jobs: usize, cost: Duration, order: Arc<Mutex<Vec<Sh
 fn saturating_shares_get_equal_time_however_many_tasks_they_have() {
     let order = on_worker(async {
         let order = Arc::<Mutex<Vec<Share>>>::default();
-        let mut tasks: Vec<_> = (0..50).map(|_| tokio::spawn(work(NOISY, 10, 4 * MS, order.clone()))).collect();
-        tasks.push(tokio::spawn(work(QUIET, 4_000, MS / 10, order.clone())));
-        join_all(tasks).await;
+        let mut tasks: JoinSet<_> = (0..50).map(|_| work(NOISY, 10, 4 * MS, order.clone())).collect();
+        tasks.spawn(work(QUIET, 4_000, MS / 10, order.clone()));
+        tasks.join_all().await;
         std::mem::take(&mut *order.lock())
     });
     assert_eq!(order.len(), 4_500);
@@ -48,13 +51,13 @@ fn saturating_shares_get_equal_time_however_many_tasks_they_have() {
 fn a_quiet_share_does_not_wait_behind_a_long_queue() {
     on_worker(async {
         let order = Arc::<Mutex<Vec<Share>>>::default();
-        let noisy: Vec<_> = (0..1_000).map(|_| tokio::spawn(work(NOISY, 1, MS, order.clone()))).collect();
+        let noisy: JoinSet<_> = (0..1_000).map(|_| work(NOISY, 1, MS, order.clone())).collect();
         while order.lock().len() < 100 {
             yield_now().await;
         }
         assert!(!NOISY.may_start());
         assert!(QUIET.may_start());
-        join_all(noisy).await;
+        noisy.join_all().await;
     });
 }
 
@@ -85,14 +88,17 @@ async fn overload(jobs: u32, per_ms: u128, may_shed: bool) -> Vec<(bool, Duratio
         }
         (is_served, waited)
     };
-    let (start, mut tasks) = (Instant::now(), Vec::new());
+    let (start, mut tasks) = (Instant::now(), JoinSet::new());
     while tasks.len() < jobs as usize {
         while tasks.len() < jobs as usize && tasks.len() as u128 / per_ms <= start.elapsed().as_millis() {
-            tasks.push(tokio::spawn(job()));
+            let (number, job) = (tasks.len(), job());
+            tasks.spawn(async move { (number, job.await) });
         }
         yield_now().await;
     }
-    join_all(tasks).await.into_iter().map(Result::unwrap).collect()
+    let mut results = tasks.join_all().await;
+    results.sort_unstable();
+    results.into_iter().map(|(_, result)| result).collect()
 }
 
 #[test]

@@ -45,8 +45,8 @@ async fn tenant(cluster: &Cluster, namespace: &str) -> Tenant {
 
 /// Returns the values of some of the router's metrics for the namespace `team`.
 async fn figures<const N: usize>(cluster: &Cluster, names: [&str; N]) -> [usize; N] {
-    let response = admin(cluster).request(reqwest::Method::GET, "/metrics").send().await.unwrap();
-    let text = response.text().await.unwrap();
+    let response = admin(cluster).request(reqwest::Method::GET, "/metrics").send().await.expect("the router responds");
+    let text = response.text().await.expect("the metrics are text");
     names.map(|name| {
         let series = format!("ringhold_router_namespace_{name}{{namespace=\"team\"}} ");
         text.lines().find_map(|line| line.strip_prefix(&series)?.parse().ok()).unwrap_or(0)
