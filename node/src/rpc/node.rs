@@ -313,7 +313,8 @@ impl Service for DataService {
 impl DataService {
     /// Handles a call inside a server span, if the trace is sampled.
     fn traced(&self, caller: TraceContext, call: Call<'_>) -> Handled {
-        let name = format!("{:?}", call.method);
+        // The options of a single-key call do not change the name of its span.
+        let name = format!("{:?}", if call.method == Method::PointWith { Method::Point } else { call.method });
         let Some(mut span) = Span::begin(Kind::Server, name, Some(caller)) else { return self.dispatch(call) };
         let within = async |mut span: Span, reply: LaterReply| {
             let reply = span.run(reply).await;
