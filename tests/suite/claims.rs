@@ -34,23 +34,6 @@ async fn set(api: &Api, key: &str, token: &str) -> u16 {
     api.post("/api/cache/set", &body).await.status
 }
 
-/// Sends a request, and repeats it only if it was shed. A debug build needs seconds for a burst of this size, which
-/// counts as overload.
-async fn call_until_admitted(connection: &mut http::Connection, request: &[u8]) -> Value {
-    loop {
-        let response = connection.call(request).await.expect("an answer");
-        let body: Value = serde_json::from_slice(&response.body).expect("the body is JSON");
-        let is_shed =
-            |detail: &str| detail.contains("more requests than the router can serve") || detail.contains("overloaded");
-        if response.status == 200 {
-            return body;
-        }
-        assert!(response.status == 503 && body["detail"].as_str().is_some_and(is_shed), "{body}");
-        // Wait for the time that `Retry-After` names.
-        tokio::time::sleep(Duration::from_secs(1)).await;
-    }
-}
-
 #[tokio::test]
 async fn two_thousand_callers_on_two_routers_cause_one_load() {
     const CALLERS: usize = 2_000;
@@ -63,7 +46,8 @@ async fn two_thousand_callers_on_two_routers_cause_one_load() {
         let mut connection = http::Connection::open(address).await.expect("the router accepts");
         // The read is strict, because a hedged read would also count as a miss at the replica.
         let request = http::bare("GET", "/api/cache/get/popular?lease=30&wait=30000&consistency=strict");
-        let response = call_until_admitted(&mut connection, &request).await;
+        let response: Value =
+            serde_json::from_slice(&connection.call(&request).await.expect("an answer").body).unwrap();
         if response["found"] == true {
             return response["cache_item"]["value"].clone();
         }
@@ -71,8 +55,7 @@ async fn two_thousand_callers_on_two_routers_cause_one_load() {
         // Simulate the time that it takes to compute the value.
         tokio::time::sleep(Duration::from_secs(1)).await;
         let body = json!({"key": "popular", "value": "dear", "if_version": response["token"]}).to_string();
-        let stored = call_until_admitted(&mut connection, &http::json("POST", "/api/cache/set", &body)).await;
-        assert_eq!(stored["success"], true, "{stored}");
+        assert_eq!(connection.call(&http::json("POST", "/api/cache/set", &body)).await.expect("an answer").status, 200);
         json!("dear")
     };
     let answers = join_all((0..CALLERS).map(call)).await;

@@ -8,8 +8,9 @@ use tokio::time::Instant;
 /// The queueing delay above which an overloaded share sheds work. A request can wait this long both in a router and in
 /// a node, and still succeed within a second.
 pub(super) const DELAY_MAX: Duration = Duration::from_millis(400);
-/// How long the delay must stay high before any work is shed.
-pub(super) const PATIENCE: Duration = Duration::from_secs(1);
+/// How long the delay must stay high before any work is shed. A debug build is about thirty times slower, so it needs
+/// that much longer for the same burst.
+pub(super) const PATIENCE: Duration = Duration::from_secs(if cfg!(all(debug_assertions, not(test))) { 30 } else { 1 });
 /// The queueing delay that shedding aims for. It is also the window in which turns are counted.
 const DELAY_WANTED: Duration = Duration::from_millis(250);
 /// The queueing delay below which earlier high delays are forgotten.
