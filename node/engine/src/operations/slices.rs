@@ -3,7 +3,7 @@
 //! A slice ends between two operations when its time is over, or before an operation that is too expensive for a worker.
 //! Each slice is atomic only per operation, like a whole request. Operations on one key stay in order across slices.
 
-use ringhold_model::wire::{Action, Fault, PointOp, PointRequest, Step};
+use ringhold_model::wire::{Action, Fault, Pick, PointOp, PointRequest, Step};
 
 use super::{
     context::{RequestContext, Waits},
@@ -157,7 +157,11 @@ impl Engine {
             if *is_unfinished {
                 return Some(Place::Thread);
             }
-            if (!is_cheap || (at + 1) % ROUND == 0) && at + 1 < ops.len() && is_over() {
+            if (!is_cheap || (at + 1) % ROUND == 0)
+                && at + 1 < ops.len()
+                && !is_clock_for(op, &ops[at + 1])
+                && is_over()
+            {
                 return Some(Place::Worker);
             }
         }
@@ -188,4 +192,14 @@ fn is_cheap(action: &Action<'_>) -> bool {
         Action::Set { record, .. } => record.value.len() <= CHEAP_VALUE_BYTES_MAX && !record.data_type.is_structure(),
         _ => false,
     }
+}
+
+/// Returns whether `op` reads the clock for the read that follows it. The router adds that read's TTL to the clock to get
+/// the exact deadline, so both must run in one slice, at the same instant.
+fn is_clock_for(op: &PointOp<'_>, next: &PointOp<'_>) -> bool {
+    let is_clock = |action: &Action<'_>| match action {
+        Action::Transact { step, .. } => matches!(**step, Step::Read { pick: Some(Pick::Nothing), .. }),
+        action => matches!(action, Action::Pick(Pick::Nothing)),
+    };
+    op.hash == next.hash && is_clock(&op.action) && !is_clock(&next.action)
 }

@@ -111,3 +111,12 @@ fn an_expensive_write_loses_no_write_that_is_ordered_while_it_runs() {
     });
     assert_eq!(replies(rig.run("long", Action::Query(program(&packed("llen long"))))).unwrap(), ":120300");
 }
+
+#[test]
+fn a_slice_does_not_end_between_reading_the_clock_and_reading_the_record() {
+    let rig = Rig::new(unlimited());
+    let slices = |second| {
+        drive(&rig, &request(&rig, vec![("k", Action::Pick(Pick::Nothing)), (second, Action::Get)]), true).0.len()
+    };
+    assert_eq!((slices("k"), slices("other")), (1, 2));
+}
