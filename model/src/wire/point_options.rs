@@ -1,6 +1,6 @@
 //! The options of a [`Method::PointWith`](super::Method::PointWith) call.
 
-/// What the client of a request allows the node to leave out. With the default, the call equals `Method::Point`.
+/// Flags that let a node skip work for a single-key call. With none set, the call equals `Method::Point`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PointOptions {
     /// An overloaded node may refuse the request before it begins, with `Fault::Overloaded`.

@@ -49,7 +49,7 @@ pub(super) struct Tenant {
     pub(super) refused: AtomicU64,
 }
 
-/// One caller in one namespace.
+/// The account of one caller in one namespace.
 #[derive(Debug)]
 pub(super) struct Account {
     pub(super) tenant: Arc<Tenant>,
@@ -64,7 +64,7 @@ pub(super) struct Totals {
     pub(super) bytes: AtomicUsize,
 }
 
-/// What one caller has used in one namespace.
+/// The time and memory that one caller has used in one namespace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Used {
     /// The namespace, or an empty string for work outside any existing namespace.

@@ -82,7 +82,8 @@ pub(super) struct Tracked {
     readers: HashMap<Arc<str>, Vec<u64>>,
     /// The ids of the trackers in broadcast mode.
     broadcast: BTreeSet<u64>,
-    /// The same ids by prefix, and the number of prefixes of each length. A key is looked up once for each length.
+    /// An index of the broadcast trackers' ids by prefix, and the number of prefixes of each length. A key is looked up
+    /// once for each length.
     by_prefix: (HashMap<Bytes, BTreeSet<u64>>, BTreeMap<usize, usize>),
     bytes: usize,
     memory: Reservation,

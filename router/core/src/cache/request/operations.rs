@@ -97,7 +97,7 @@ pub trait Operations: Sync {
         WhenHeld::Wait
     }
 
-    /// Returns what the nodes may leave out.
+    /// Returns the flags that let the nodes skip work for these operations.
     fn options(&self) -> PointOptions {
         PointOptions::default()
     }
