@@ -11,11 +11,12 @@
 //! - A write is evaluated against all earlier writes, but reads see only committed ones (S5).
 //! - Operations on a key that a transaction holds wait for the hold to end (S6).
 //!
-//! Reading order: `point` (the entry point), `slices`, `work`, `reads`, the three shared steps above, then the direct writes `write`,
-//! `delete`, `touch` and `edit`. Redis commands and transactions work on a staged copy of the record instead: `stage`,
-//! `keyspace`, `run`, `transact` and `commit`. `prepare` and `stub_write` are the two halves of a write to an external
-//! backend.
+//! Reading order: `point` and `slices` (the entry points), `work`, `actions`, `reads`, the three shared steps above, then
+//! the direct writes `write`, `delete`, `touch` and `edit`. Redis commands and transactions work on a staged copy of the
+//! record instead: `stage`, `keyspace`, `run`, `transact` and `commit`. `prepare` and `stub_write` are the two halves of a
+//! write to an external backend.
 
+mod actions;
 mod admission;
 pub(super) mod check;
 mod claim;

@@ -39,7 +39,8 @@ pub struct Slice {
 }
 
 impl Execution {
-    /// Starts a request that has waited for a held key; see [`Engine::execute_after_wait`].
+    /// Starts a request that has waited for a held key. `turn` is its place in that key's queue, and the holds that it
+    /// acquires end `waited_ms` earlier.
     pub fn after_wait(turn: Turn, waited_ms: u64) -> Self {
         Self { waited: Some((turn, waited_ms)), ..Self::default() }
     }

@@ -14,7 +14,7 @@ use ringhold_model::{
 };
 
 use super::rig::{DEFAULT, EPOCH, New, Rig, unlimited};
-use crate::{Commit, Outcome};
+use crate::{Commit, Execution, Outcome, Place};
 
 /// Encodes semicolon-separated commands as a program.
 pub(super) fn packed(commands: &str) -> Vec<u8> {
@@ -316,7 +316,9 @@ fn the_wait_for_a_hold_counts_against_its_time() {
         let mut rig = Rig::new(unlimited());
         let turn = rig.engine.queue_for(rig.hash("k"), None, true, rig.now).turn;
         let acquire = Action::Transact { n: rig.next(), transaction: 2, acquires: true, step: Box::new(Step::Hold) };
-        rig.engine.execute_after_wait(&rig.request(rig.op("k", acquire), false, 1), turn, waited_ms, rig.now);
+        let (request, execution) =
+            (rig.request(rig.op("k", acquire), false, 1), &mut Execution::after_wait(turn, waited_ms));
+        rig.engine.execute_slice(&request, execution, (Place::Worker, &|| false), rig.now);
         rig.advance(left_ms - 1);
         assert!(rig.engine.holder(rig.hash("k"), rig.now).is_some());
         rig.advance(1);
