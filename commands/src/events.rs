@@ -62,6 +62,8 @@ impl Naming<'_> {
             "linsert" => LInsert,
             "lset" => LSet,
             "lrem" => LRem,
+            // Redis clients remove by index with `LSET` and `LREM`, so listeners expect both notifications.
+            "lremat" => return Some(EventNames::from(LSet).and(LRem)),
             "ltrim" => LTrim,
             "rpoplpush" | "brpoplpush" => return Some(self.move_names(key, RPop, LPush)),
             "lmove" | "blmove" => {

@@ -221,3 +221,8 @@ pub fn find(name: &[u8]) -> Option<&'static CommandSpec> {
     lower.make_ascii_lowercase();
     BY_NAME.get(&*lower).copied()
 }
+
+/// Like [`find`], but also finds the commands that only routers use, which clients and scripts cannot call.
+pub fn find_internal(name: &[u8]) -> Option<&'static CommandSpec> {
+    find(name).or_else(|| (name == data::REMOVE_AT.name.as_bytes()).then_some(&data::REMOVE_AT))
+}

@@ -11,7 +11,7 @@ use ringhold_model::{
     wire::{Edit, Pick},
 };
 
-use crate::{Error, Expiry, Keyspace, Members, MemoryKeyspace, Meta, Protocol, Put, Reply, Value, all, find};
+use crate::{Error, Expiry, Keyspace, Members, MemoryKeyspace, Meta, Protocol, Put, Reply, Value, all, find_internal};
 
 /// A keyspace that records which keys the last command read and wrote.
 pub(crate) struct Session {
@@ -43,7 +43,7 @@ impl Session {
     /// Runs one command and returns its reply in the notation of transcripts.
     pub(crate) fn run(&mut self, command: &str) -> String {
         let words: Vec<_> = command.split(' ').map(|word| if word == "''" { "" } else { word }.as_bytes()).collect();
-        let (spec, args) = (find(words[0]).unwrap(), &words[1..]);
+        let (spec, args) = (find_internal(words[0]).unwrap(), &words[1..]);
         (self.reads, self.writes, self.seed) = (Vec::new(), Vec::new(), self.seed + 1);
         let environment = crate::Environment { seed: self.seed, ..self.keyspace.environment() };
         let mut reply = Reply::new(self.protocol, usize::MAX);

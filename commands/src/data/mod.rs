@@ -22,6 +22,7 @@ mod sorted;
 mod strings;
 
 pub use keys::copy_database;
+pub(crate) use lists::REMOVE_AT;
 pub use set_options::{SetCondition, SetOptions};
 
 use crate::CommandSpec;

@@ -27,6 +27,9 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
     command("rpushx", -3, Write, Keys::FIRST, |cx, args, reply| push_existing(cx, args, End::Last, reply)),
 ];
 
+/// `LREMAT key index` removes the element at an index. Redis has no such command, so only the REST API uses it.
+pub(crate) const REMOVE_AT: CommandSpec = command("lremat", 3, Write, Keys::FIRST, lremat);
+
 /// The error for a list whose positions are exhausted, which takes 2^63 pushes at one end without the list ever
 /// becoming empty.
 const NO_POSITION: Error = Error::of("ERR the list has run out of positions; delete it and create it again");
@@ -108,13 +111,24 @@ fn lindex(cx: &mut Context<'_>, args: &Args<'_>, reply: &mut Reply) -> Result<()
     Ok(())
 }
 
-fn lset(cx: &mut Context<'_>, args: &Args<'_>, reply: &mut Reply) -> Result<(), Error> {
+/// Returns the member name of the element at the index in `args[1]`, and the length of the list.
+fn name_at_index(cx: &mut Context<'_>, args: &Args<'_>) -> Result<(Vec<u8>, u64), Error> {
     let mut found = at_index(cx, args)?;
     let error = Error::of(if found.length == 0 { "ERR no such key" } else { "ERR index out of range" });
-    let name = found.members.pop().flatten().ok_or(error)?.name.to_vec();
+    Ok((found.members.pop().flatten().ok_or(error)?.name.to_vec(), found.length))
+}
+
+fn lset(cx: &mut Context<'_>, args: &Args<'_>, reply: &mut Reply) -> Result<(), Error> {
+    let (name, _) = name_at_index(cx, args)?;
     members::put(cx, args[0], Sequence, vec![Member { name: &name, value: args[2] }])?;
     reply.ok();
     Ok(())
+}
+
+fn lremat(cx: &mut Context<'_>, args: &Args<'_>, reply: &mut Reply) -> Result<(), Error> {
+    let (name, length) = name_at_index(cx, args)?;
+    reply.integer(1);
+    if length == 1 { cx.keyspace.remove(args[0]) } else { remove_named(cx, args[0], &[name]) }
 }
 
 fn ltrim(cx: &mut Context<'_>, args: &Args<'_>, reply: &mut Reply) -> Result<(), Error> {
@@ -136,6 +150,23 @@ fn ltrim(cx: &mut Context<'_>, args: &Args<'_>, reply: &mut Reply) -> Result<(),
 #[cfg(test)]
 mod tests {
     use crate::transcript::play;
+
+    #[test]
+    fn only_routers_remove_by_index() {
+        assert!(crate::find(b"lremat").is_none());
+        play(
+            "
+            lremat l 0 => -ERR no such key
+            RPUSH l a b a => 3
+            lremat l 3 => -ERR index out of range
+            lremat l -1 => 1
+            lremat l 0 => 1
+            LRANGE l 0 -1 => ['b']
+            lremat l 0 => 1
+            EXISTS l => 0
+            ",
+        );
+    }
 
     #[test]
     fn elements_are_pushed_and_found_by_index() {

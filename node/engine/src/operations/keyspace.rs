@@ -80,7 +80,7 @@ impl OneKey<'_> {
         reply: &mut Reply,
     ) -> Result<(), Fault> {
         // A router of a later release may send a command that this node does not know. Let the router run it.
-        let spec = ringhold_commands::find(name).ok_or(Fault::RunInRouter)?;
+        let spec = ringhold_commands::find_internal(name).ok_or(Fault::RunInRouter)?;
         let (op, own) = (self.stage.op, key_bytes(self.stage.op.key));
         if spec.keys.of(args).any(|key| **key != *own) || (spec.is_write() && op.action.is_read()) {
             return Err(Fault::RunInRouter);

@@ -56,7 +56,7 @@ async fn apply(api: &ApiState, target: &Target, body: &[u8], deadline: Deadline)
 }
 
 fn response(key: &str, structure: Structure, forms: &[&Form], replies: &[Value<'_>]) -> Result<Vec<u8>, ApiError> {
-    let (mut replies, [found, size]) = replies.split_last_chunk().ok_or_else(unexpected)?;
+    let (replies, [found, size]) = replies.split_last_chunk().ok_or_else(unexpected)?;
     if let Value::Error(_) = size {
         return Err(wrong_type(found.bytes()?, &format!("a {}", structure.as_str())));
     }
@@ -66,12 +66,12 @@ fn response(key: &str, structure: Structure, forms: &[&Form], replies: &[Value<'
     number(&mut out, ",\"size\":", size.count()?);
     raw(&mut out, ",\"results\":[");
     for (index, form) in forms.iter().enumerate() {
-        let own = replies.split_off(..form.command_count()).ok_or_else(unexpected)?;
-        if let Some(Value::Error(text)) = own.iter().find(|reply| matches!(reply, Value::Error(_))) {
+        let reply = replies.get(index).ok_or_else(unexpected)?;
+        if let Value::Error(text) = reply {
             return Err(refusal(form, index, text));
         }
         raw(&mut out, if index == 0 { "" } else { "," });
-        match (form.op, own.last().ok_or_else(unexpected)?) {
+        match (form.op, reply) {
             ("increment", sum) => write_score(&mut out, sum.bytes()?),
             ("push", size) => number(&mut out, "", size.count()?),
             ("pop", Value::Null) => raw(&mut out, "null"),

@@ -46,7 +46,7 @@ pub(super) static FORMS: [Form; 12] = [
     Form { structure: SortedSet, op: "remove", fields: &["member"], commands: &["zrem"], name: "ZsetRemoveChange" },
     Form { structure: SortedSet, op: "increment", fields: &["by", "member"], commands: &["zincrby"], name: "ZsetIncrementChange" },
     Form { structure: List, op: "set", fields: &["index", "value"], commands: &["lset"], name: "ListSetChange" },
-    Form { structure: List, op: "remove", fields: &["index"], commands: &["lset"], name: "ListRemoveChange" },
+    Form { structure: List, op: "remove", fields: &["index"], commands: &["lremat"], name: "ListRemoveChange" },
     Form { structure: List, op: "push", fields: &["side", "value"], commands: &["lpush", "rpush"], name: "ListPushChange" },
     Form { structure: List, op: "pop", fields: &["side"], commands: &["lpop", "rpop"], name: "ListPopChange" },
 ];
@@ -63,11 +63,6 @@ impl Form {
     /// Returns whether the change can fail on a structure of the right type.
     pub(super) fn may_fail(&self) -> bool {
         self.op == "increment" || self.fields.contains(&"index")
-    }
-
-    /// Returns the number of Redis commands that implement the change.
-    pub(super) fn command_count(&self) -> usize {
-        if self.structure == List && self.op == "remove" { 2 } else { 1 }
     }
 }
 
@@ -142,18 +137,7 @@ impl<'a> Changes<'a> {
             return Err(ApiError::Invalid(faults));
         }
         self.forms.push(form);
-        if form.command_count() == 2 {
-            // Redis has no command that removes by index. The element is therefore overwritten with a unique marker,
-            // which is then removed by value.
-            let marker = rand::random::<[u8; 16]>();
-            // The search starts at the end from which the index counts, so it stops after that many elements.
-            let count: &[u8] =
-                if command.args.first().is_some_and(|index| index.starts_with(b"-")) { b"-1" } else { b"1" };
-            command.args.push(marker.to_vec().into());
-            self.commands.extend([command, KeyCommand::new("lrem", &[count, &marker])]);
-        } else {
-            self.commands.push(command);
-        }
+        self.commands.push(command);
         Ok(())
     }
 }

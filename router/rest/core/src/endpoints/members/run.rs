@@ -73,7 +73,7 @@ pub(super) async fn run(
     let (key, namespace, options) = (key_bytes(&target.key), &*target.namespace, api.options());
     let mut resolved = Vec::with_capacity(commands.len());
     for command in commands {
-        let spec = ringhold_commands::find(command.name.as_bytes()).ok_or_else(replies::unexpected)?;
+        let spec = ringhold_commands::find_internal(command.name.as_bytes()).ok_or_else(replies::unexpected)?;
         let args = std::iter::once(&*key).chain(command.args.iter().map(AsRef::as_ref)).collect();
         resolved.push(Command { spec, args, namespace, copy_namespace: None });
     }
