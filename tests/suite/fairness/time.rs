@@ -100,3 +100,17 @@ async fn a_small_answer_does_not_bring_a_large_structure_to_the_router() {
     let [after] = figures(&cluster, ["reserved_bytes_total"]).await;
     assert!(after - before < 100_000, "{}", after - before);
 }
+
+#[tokio::test]
+async fn a_connection_is_charged_to_a_namespace_that_was_created_again() {
+    let cluster = cluster::<0>().await;
+    let mut team = tenant(&cluster, "team").await;
+    team.redis.call("GET first").await;
+    admin(&cluster).delete("/api/namespaces/team").await.ok();
+    let charged = async {
+        while figures(&cluster, ["turns_total"]).await == [0] {
+            team.redis.call("SET k v").await;
+        }
+    };
+    tokio::time::timeout(wait::TIMEOUT, charged).await.expect("the old connection is charged to the new namespace");
+}

@@ -13,6 +13,10 @@ use ringhold_rpc::fair::{Share, now_ns};
 use super::{OutOfMemory, Reservation, Usage, reservation::Holder};
 use crate::cache::Caller;
 
+/// The interval at which a connection looks its namespace up again, in nanoseconds. A namespace that is removed and
+/// created again has the same name, but another share.
+const LOOKUP_INTERVAL_NS: u64 = 100_000_000;
+
 thread_local! {
     /// The meter of the task that is being polled.
     static METER: RefCell<Option<Box<Meter>>> = const { RefCell::new(None) };
@@ -26,6 +30,8 @@ pub(super) struct Meter {
     request: Reservation,
     /// The start of the time that has not been charged yet, as a reading of [`now_ns`].
     since_ns: u64,
+    /// The reading of [`now_ns`] from which on the namespace must be looked up again.
+    next_lookup_ns: u64,
     /// The time that the task has used since its last turn, in nanoseconds.
     pub(super) since_turn_ns: u64,
     /// Whether the current poll has asked for a turn or a pause already.
@@ -44,6 +50,7 @@ impl Meter {
             share,
             request,
             since_ns: 0,
+            next_lookup_ns: 0,
             since_turn_ns: 0,
             has_asked: false,
             may_shed: false,
@@ -63,6 +70,7 @@ impl Meter {
 
     #[cold]
     fn switch(&mut self, namespace: &str, caller: &Caller) {
+        self.next_lookup_ns = self.since_ns + LOOKUP_INTERVAL_NS;
         let usage = &self.holder.usage;
         let (share, caller) = (usage.share_of(namespace), Some(caller.payer()));
         if share != self.share || caller != self.holder.account.caller {
@@ -123,7 +131,7 @@ pub fn assign(namespace: &str, caller: &Caller) {
         meter.may_shed = false;
         let account = &meter.holder.account;
         let is_same = account.tenant.name == namespace && account.caller.as_ref().is_some_and(|payer| caller.is(payer));
-        if !is_same {
+        if !is_same || meter.since_ns >= meter.next_lookup_ns {
             meter.switch(if caller.may_use(namespace) { namespace } else { "" }, caller);
         }
     });
