@@ -101,6 +101,22 @@ async fn filters_and_namespaces_apply_and_wrong_filters_are_refused() {
 }
 
 #[tokio::test]
+async fn a_heartbeat_advances_a_stream_past_the_keys_that_it_does_not_want() {
+    let api = shared::api();
+    let (mut users, mut all) = (Events::ready(&api, "?pattern=user:*").await, Events::ready(&api, "").await);
+    set_all(&api, (0..100).map(|n| format!("page:{n}"))).await;
+    all.take(100).await;
+    // The first heartbeat may have been sent before the writes.
+    users.next().await;
+    let heartbeat = users.next().await.unwrap();
+    assert_eq!(heartbeat.name, "heartbeat");
+    api.set("user:1", json!(1)).await;
+    assert_eq!(users.summaries(1).await, ["set user:1"]);
+    let mut resumed = Events::open(&api, "", &heartbeat.id).await.unwrap();
+    assert!(resumed.summaries(2).await.contains(&"set user:1".to_owned()), "the pages were replayed");
+}
+
+#[tokio::test]
 async fn a_stream_resumes_at_another_router_exactly_after_any_event() {
     let mut cluster = Cluster::start().await;
     cluster.settled().await;

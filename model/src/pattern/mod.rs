@@ -99,6 +99,12 @@ impl Pattern {
         self.prefix.is_empty() && matches!(self.rest, Rest::Anything)
     }
 
+    /// Returns the pattern for all keys that start with this pattern's literal prefix, or `None` if it has no prefix.
+    pub fn prefix_only(&self) -> Option<Self> {
+        let text = self.prefix.replace('[', "[[]").replace('*', "[*]").replace('?', "[?]") + "*";
+        (!self.prefix.is_empty()).then(|| Self { text, prefix: self.prefix.clone(), rest: Rest::Anything })
+    }
+
     /// Returns the source text of the pattern.
     pub fn as_str(&self) -> &str {
         &self.text

@@ -3,16 +3,17 @@
 
 use std::{fmt, sync::Arc};
 
-use ringhold_model::fail_point::FailPoint;
+use ringhold_model::{fail_point::FailPoint, pattern::Pattern};
 use tokio::{
-    sync::broadcast::{Receiver, error::RecvError},
+    sync::broadcast::error::RecvError,
     time::{Instant, timeout_at},
 };
 
 use super::{
     Batch, Notice, Position, ResetCause,
     merge::{Merge, SILENCE_MAX},
-    shared::{SharedFeed, Update},
+    output::{Subscription, Update},
+    shared::SharedFeed,
 };
 use crate::cache::{Cache, dispatch::Dispatcher};
 
@@ -21,7 +22,9 @@ use crate::cache::{Cache, dispatch::Dispatcher};
 pub struct Listener {
     dispatcher: Arc<Dispatcher>,
     feed: Arc<SharedFeed>,
-    updates: Receiver<Update>,
+    updates: Subscription,
+    /// The literal prefix of the keys that the listener wants, if it does not want all.
+    prefix: Option<Pattern>,
     /// The current position of the live feed that all listeners share, or `None` while that feed is starting.
     live: Option<Position>,
     /// The position after the last event that was returned; `None` before the start and after a reset.
@@ -45,11 +48,12 @@ impl Cache {
     /// Listens to the changes of a namespace, which need not exist, from now on or from an earlier position.
     pub fn changes(&self, namespace: &str, position: Option<Position>) -> Listener {
         let feed = self.feeds.get_or_start(&self.dispatcher, namespace);
-        let (updates, live) = feed.subscribe();
+        let (updates, live) = feed.output.subscribe();
         Listener {
             dispatcher: self.dispatcher.clone(),
             feed,
             updates,
+            prefix: None,
             live,
             position,
             replay: None,
@@ -63,6 +67,23 @@ impl Listener {
     /// Returns the position from which to resume after all events returned so far.
     pub const fn position(&self) -> Option<&Position> {
         self.position.as_ref()
+    }
+
+    /// Allows the listener to skip batches in which no key can match `pattern`. It may still return other keys.
+    pub fn narrow_to(&mut self, pattern: &Pattern) {
+        self.prefix = pattern.prefix_only();
+    }
+
+    /// Advances the [position](Self::position) past the batches that have been skipped since the last notice.
+    pub fn pass_skipped(&mut self) {
+        if let Some(position) = self.updates.skipped() {
+            self.skip_to(position);
+        }
+    }
+
+    fn skip_to(&mut self, live: Position) {
+        self.position.iter_mut().for_each(|own| own.join(&live));
+        self.live = Some(live);
     }
 
     /// Waits for the next notice. This method is cancel safe.
@@ -84,19 +105,20 @@ impl Listener {
                 }
             }
             let update = match self.ahead_since {
-                Some(since) => timeout_at(since + SILENCE_MAX, self.updates.recv()).await,
-                None => Ok(self.updates.recv().await),
+                Some(since) => timeout_at(since + SILENCE_MAX, self.updates.next(None)).await,
+                None => Ok(self.updates.next(self.prefix.as_ref().filter(|_| self.is_ready)).await),
             };
             let Ok(update) = update else { return self.reset(ResetCause::UnknownPosition) };
             match update {
                 Ok(Update::Started(position)) => self.live = Some(position),
+                Ok(Update::Skipped(position)) => self.skip_to(position),
                 Ok(Update::Events(batch)) => return self.pass_on(batch),
                 Ok(Update::Broken(cause)) => {
                     self.live = None;
                     return self.reset(cause);
                 }
                 Err(RecvError::Lagged(_) | RecvError::Closed) => {
-                    (self.updates, self.live) = self.feed.subscribe();
+                    (self.updates, self.live) = self.feed.output.subscribe();
                     // This listener fell behind and missed some notices. If the shared feed has no position now, one of
                     // them was a reset. Report it at once, because the feed may take long to restart.
                     if self.live.is_none() && self.is_ready {

@@ -13,10 +13,11 @@
 //! - A new primary's events are delivered only after those of the former primary (rule F2).
 //! - Every listener receives every event at least once, or else a reset (rule F3).
 //!
-//! Reading order: `position` → `source` → `merge` → `shared` → `listener`.
+//! Reading order: `position` → `source` → `merge` → `output` → `shared` → `listener`.
 
 mod listener;
 mod merge;
+mod output;
 mod position;
 mod shared;
 mod source;

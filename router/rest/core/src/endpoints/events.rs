@@ -133,6 +133,7 @@ async fn events(api: Arc<ApiState>, input: Input<Nothing, EventsParams>) -> Resu
     memory.resize(STREAM_BYTES).map_err(|error| out_of_memory(error, CallKind::Read))?;
     let id = headers.get(LAST_EVENT_ID).filter(|id| !id.is_empty());
     let mut listener = api.cache.changes(namespace, id.map(|id| Position::from_text(id.to_str().unwrap_or_default())));
+    filter.pattern.iter().for_each(|pattern| listener.narrow_to(pattern));
     // Wait for the first notice before sending the headers, so that an unreachable cluster results in a 503.
     let first = timeout(deadline.remaining(), listener.next()).await;
     let first = first.map_err(|_| {
@@ -175,6 +176,7 @@ impl EventStream {
                 return Some(chunk);
             }
         }
+        self.listener.pass_skipped();
         (!self.api.shared.is_leaving()).then(|| self.signal("heartbeat"))
     }
 
