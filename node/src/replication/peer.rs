@@ -1,15 +1,14 @@
 //! The replication task of one peer, which sends requests in order and keeps a few in flight.
 
-use std::{mem, pin::Pin, sync::Arc, time::Duration};
+use std::{mem, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use futures_util::{StreamExt as _, stream::FuturesOrdered};
 use ringhold_engine::{
     Batch, Engine, GatherLimits,
     replica::message::{Reply, Request},
 };
 use ringhold_model::{
-    Incarnation, NodeId,
+    Incarnation, NodeId, RangeId,
     wire::{Channel, Method, encode},
 };
 use ringhold_rpc::{Backoff, CallError, Caller, Deadline};
@@ -18,7 +17,11 @@ use tokio::{
     time::Instant,
 };
 
-use super::{reach::Failing, run::Shared};
+use super::{
+    in_flight::{InFlight, Ranged},
+    reach::Failing,
+    run::Shared,
+};
 
 /// Maximum number of small requests in flight to one peer. Four keep the pipeline full: while one is being built, the
 /// others are being sent, received and applied.
@@ -58,7 +61,7 @@ pub(super) struct Peer {
     /// The peer's current incarnation and address. The task ends when the channel's sender is dropped.
     target: watch::Receiver<Target>,
     caller: Caller,
-    requests: FuturesOrdered<RequestFuture>,
+    requests: InFlight<Sent, Result<Bytes, CallError>>,
     /// The bytes that the requests in flight count against [`IN_FLIGHT_BYTES_MAX`].
     in_flight: usize,
     backoff: Backoff,
@@ -67,15 +70,22 @@ pub(super) struct Peer {
     commit_notice_at: Instant,
 }
 
-/// A request in flight, which resolves to its result.
-type RequestFuture = Pin<Box<dyn Future<Output = Completed> + Send>>;
-
-struct Completed {
+/// A request in flight.
+struct Sent {
     /// The batch that was sent, or `None` for a probe.
     batch: Option<Batch>,
-    weight: usize,
+    bytes: usize,
     sent_at: Instant,
-    reply: Result<Bytes, CallError>,
+}
+
+impl Ranged for Sent {
+    fn ranges(&self) -> impl Iterator<Item = RangeId> {
+        self.batch.iter().flat_map(Batch::ranges)
+    }
+
+    fn is_large(&self) -> bool {
+        self.bytes > 2 * REQUEST_BYTES_MAX
+    }
 }
 
 /// Returns how many bytes a request of this size counts against [`IN_FLIGHT_BYTES_MAX`]. A request smaller than
@@ -94,7 +104,7 @@ impl Peer {
             wake,
             target,
             caller,
-            requests: FuturesOrdered::new(),
+            requests: InFlight::new(),
             in_flight: 0,
             backoff: Backoff::new(PAUSE_MIN, PAUSE_MAX),
             failing: Failing::default(),
@@ -113,7 +123,7 @@ impl Peer {
                     Ok(()) => self.on_new_target(),
                     Err(_) => break,
                 },
-                Some(completed) = self.requests.next(), if !self.requests.is_empty() => self.on_completed(completed).await,
+                (sent, reply) = self.requests.next() => self.on_completed(sent, reply).await,
                 () = self.wake.notified() => {}
             }
         }
@@ -161,25 +171,18 @@ impl Peer {
     }
 
     fn send_request(&mut self, batch: Option<Batch>, body: &[u8]) {
-        let (weight, sent_at) = (weight_of(body.len()), Instant::now());
-        self.in_flight += weight;
+        let sent = Sent { batch, bytes: body.len(), sent_at: Instant::now() };
+        self.in_flight += weight_of(sent.bytes);
         self.shared.node.pace.note_activity();
         let call = self.caller.start(Method::Replicate, (Deadline::after(REQUEST_TIMEOUT), None), |out| {
             out.extend_from_slice(body);
             Ok(())
         });
-        self.requests.push_back(Box::pin(async move {
-            let reply = match call {
-                Ok(call) => call.await,
-                Err(error) => Err(error),
-            };
-            Completed { batch, weight, sent_at, reply }
-        }));
+        self.requests.push(sent, async move { call?.await });
     }
 
-    async fn on_completed(&mut self, completed: Completed) {
-        let Completed { batch, weight, sent_at, reply } = completed;
-        self.in_flight -= weight;
+    async fn on_completed(&mut self, Sent { batch, bytes, sent_at }: Sent, reply: Result<Bytes, CallError>) {
+        self.in_flight -= weight_of(bytes);
         let taken = reply.and_then(|frame| {
             let reply = Reply::read(&frame)?;
             if let (Some(batch), Some(engine)) = (&batch, self.shared.node.engine()) {
@@ -220,7 +223,7 @@ impl Peer {
     }
 
     fn abandon_requests(&mut self) {
-        (self.requests, self.in_flight) = (FuturesOrdered::new(), 0);
+        (self.requests, self.in_flight) = (InFlight::new(), 0);
         if let Some(engine) = self.shared.node.engine() {
             engine.lost(self.id);
         }

@@ -2,7 +2,7 @@
 //! never wait for a turn. They are applied on the connection's task, unless they contain a large structure.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Weak},
     time::Duration,
 };
@@ -10,7 +10,7 @@ use std::{
 use bytes::Bytes;
 use parking_lot::Mutex;
 use ringhold_engine::replica::message::{Body, Message, Reply, Request};
-use ringhold_model::{ClusterId, NodeId, wire::Fault};
+use ringhold_model::{ClusterId, NodeId, RangeId, wire::Fault};
 use ringhold_rpc::{Call, Handled, Hello, ReplyBuffer, fair::Share};
 use tokio::{sync::Mutex as FairMutex, time::Instant};
 
@@ -20,21 +20,36 @@ use crate::tiering::local;
 /// The size in bytes of the structures in one request above which building them would block a worker for milliseconds.
 const WORKER_STRUCTURE_BYTES_MAX: usize = 256 << 10;
 
-/// A queue for each peer that has a request on a blocking thread. The peer's later requests wait in it, because effects
-/// must be applied in order (rule S1).
+/// A queue for each peer that has a request on a blocking thread. The peer's later requests for the same ranges wait in
+/// it, because a range's effects must be applied in order (rule S1).
 #[derive(Debug, Default)]
-pub(super) struct Lanes(Mutex<BTreeMap<Option<NodeId>, Weak<FairMutex<()>>>>);
+pub(super) struct Lanes(Mutex<BTreeMap<Option<NodeId>, Lane>>);
+
+#[derive(Debug)]
+struct Lane {
+    queue: Weak<FairMutex<()>>,
+    /// The ranges of all requests that have entered the queue since it was last empty.
+    ranges: BTreeSet<RangeId>,
+}
 
 impl Lanes {
-    /// Returns the peer's queue if it has one, or if `is_needed` is set.
-    fn of(&self, peer: Option<NodeId>, is_needed: bool) -> Option<Arc<FairMutex<()>>> {
+    /// Returns the queue in which a request for `ranges` must wait, if any. A large request always gets one.
+    fn of(
+        &self,
+        peer: Option<NodeId>,
+        ranges: impl Iterator<Item = RangeId> + Clone,
+        is_large: bool,
+    ) -> Option<Arc<FairMutex<()>>> {
         let mut lanes = self.0.lock();
-        lanes.get(&peer).and_then(Weak::upgrade).or_else(|| {
-            let lane = is_needed.then(Arc::<FairMutex<()>>::default)?;
-            lanes.retain(|_, lane| lane.strong_count() > 0);
-            lanes.insert(peer, Arc::downgrade(&lane));
-            Some(lane)
-        })
+        if let Some((queue, lane)) = lanes.get_mut(&peer).and_then(|lane| Some((lane.queue.upgrade()?, lane))) {
+            let must_wait = is_large || ranges.clone().any(|range| lane.ranges.contains(&range));
+            lane.ranges.extend(ranges.filter(|_| must_wait));
+            return must_wait.then_some(queue);
+        }
+        let queue = is_large.then(Arc::<FairMutex<()>>::default)?;
+        lanes.retain(|_, lane| lane.queue.strong_count() > 0);
+        lanes.insert(peer, Lane { queue: Arc::downgrade(&queue), ranges: ranges.collect() });
+        Some(queue)
     }
 }
 
@@ -47,7 +62,8 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     let Ok(request) = Request::read(&call.body) else { return Handled::Failed(Fault::Malformed) };
     let is_large =
         call.body.len() > WORKER_STRUCTURE_BYTES_MAX && request.structure_bytes() > WORKER_STRUCTURE_BYTES_MAX;
-    match (node.engine(), node.lanes.of(call.hello.from, is_large)) {
+    let lane = node.lanes.of(call.hello.from, request.messages.iter().map(|message| message.range), is_large);
+    match (node.engine(), lane) {
         (Some(engine), None) if request.view <= engine.applied_index() => {
             let written = engine.follow(&request, node.clock.at(start), |reply| reply.write(call.reply.end()));
             charge(&request, start.elapsed());
@@ -129,6 +145,22 @@ mod tests {
     use ringhold_model::{FeatureLevel, NodeId, wire::Channel};
 
     use super::*;
+
+    #[test]
+    fn a_request_waits_only_behind_requests_for_its_ranges() {
+        let lanes = Lanes::default();
+        let of = |peer, ranges: &[u16], is_large| {
+            lanes.of(Some(NodeId(peer)), ranges.iter().copied().map(RangeId), is_large)
+        };
+        let large = of(1, &[7], true);
+        assert!(of(1, &[8], false).is_none() && of(2, &[7], false).is_none());
+        let behind = of(1, &[7, 8], false);
+        assert!(large.is_some() && behind.is_some());
+        drop(large);
+        assert!(of(1, &[8], false).is_some(), "it must not overtake the request that still waits");
+        drop(behind);
+        assert!(of(1, &[7, 8], false).is_none());
+    }
 
     #[test]
     fn only_nodes_of_the_same_cluster_are_peers() {

@@ -49,6 +49,13 @@ pub struct Batch {
     pub(crate) sent: Vec<Sent>,
 }
 
+impl Batch {
+    /// Returns the range of each message.
+    pub fn ranges(&self) -> impl Iterator<Item = RangeId> {
+        self.sent.iter().map(|sent| sent.range)
+    }
+}
+
 /// The encoded bytes of a batch, preceded by the unused part of the space that was reserved for its header.
 ///
 /// When this is dropped, the thread keeps the buffer for its next batch. If such a large buffer were freed, the
