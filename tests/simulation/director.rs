@@ -6,6 +6,7 @@ mod operator;
 mod overlap;
 mod removal;
 mod slow;
+mod zones;
 
 use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
 use ringhold_model::{NodeId, cluster::Command};
@@ -86,6 +87,7 @@ pub(crate) struct Director {
     joining: Option<(HostId, u64)>,
     /// Whether [`Trouble::RemoveLeader`] has happened.
     has_removed: bool,
+    zones: zones::ZoneLosses,
     /// The nodes that are shutting down gracefully, each with a channel that signals the end of its handover.
     leaving: Vec<(usize, oneshot::Receiver<()>)>,
 }
@@ -105,6 +107,7 @@ impl Director {
             endings: Vec::new(),
             joining: None,
             has_removed: false,
+            zones: zones::ZoneLosses::default(),
             leaving: Vec::new(),
         }
     }
@@ -233,6 +236,7 @@ impl Director {
             Trouble::CrashAtWrite => self.set_crash_points(world),
             Trouble::Depose => self.depose(world),
             Trouble::RemoveLeader => self.remove_leader(world),
+            Trouble::LoseZone => self.lose_zone(world),
             Trouble::Strike => self.is_armed = true,
             Trouble::Starve => {
                 let pair = Step::Filling.find(world);

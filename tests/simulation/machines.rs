@@ -45,6 +45,7 @@ pub(crate) struct NodeMachine {
     pub(crate) id: NodeId,
     pub(crate) birth: u64,
     pub(crate) boot: u64,
+    pub(crate) zone: String,
     /// The disk for the node's Raft log. It is unused in runs where the simulated authority replaces Raft.
     pub(crate) disk: Disk,
     /// The node's process, or `None` while the node is down.
@@ -65,7 +66,7 @@ pub(crate) fn node(
         birth: machine.birth,
         boot: machine.boot,
         address: address(machine.host),
-        zone: String::new(),
+        zone: machine.zone.clone(),
         proposer: machine.id.0 << 32 | machine.boot,
         deciders,
         timings,

@@ -123,6 +123,12 @@ fn a_removed_leader_that_dies_while_the_voters_change_has_a_successor() {
     all_serve(runner::REMOVAL);
 }
 
+/// In whatever order the nodes of three zones have joined, each zone can crash or be cut off.
+#[test]
+fn any_one_of_three_zones_can_fail() {
+    all_serve(runner::ZONES);
+}
+
 /// During planned handovers, no client sees a partial transaction, and no transaction fails.
 #[test]
 fn transactions_are_serializable_through_drains_joins_and_restarts() {

@@ -119,6 +119,9 @@ impl Run {
             self.director.finish_leaving(&mut self.world);
             self.world.step();
         }
+        if self.director.has_spared_a_zone(&self.world) {
+            self.outcome.violations.push("the cluster converged too slowly to lose each zone".to_owned());
+        }
         self.director.heal(&mut self.world);
         self.is_healed = true;
         let healed_ms = now_ms();

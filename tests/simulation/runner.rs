@@ -24,6 +24,7 @@ pub(crate) const IDLE: &str = "idle";
 pub(crate) const THROTTLED: &str = "throttled";
 pub(crate) const CRASH_POINTS: &str = "crash-points";
 pub(crate) const REMOVAL: &str = "removal";
+pub(crate) const ZONES: &str = "zones";
 pub(crate) const TRANSACTIONS: &str = "transactions";
 pub(crate) const PLANNED: &str = "planned";
 pub(crate) const MIRRORS: &str = "mirrors";
@@ -54,6 +55,7 @@ pub(crate) fn one_run() {
         Some(THROTTLED) => Scenario::throttled(seed),
         Some(CRASH_POINTS) => Scenario::crash_points(seed, seed),
         Some(REMOVAL) => Scenario::removal(seed),
+        Some(ZONES) => Scenario::zones(seed),
         Some(TRANSACTIONS) => Scenario::transactions(seed),
         Some(PLANNED) => Scenario::planned(seed),
         Some(MIRRORS) => Scenario::mirrors(seed),

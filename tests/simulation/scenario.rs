@@ -69,6 +69,8 @@ pub(crate) enum Trouble {
     Depose,
     /// The leader is removed by force, and killed while the voters change. Only in [`Scenario::removal`].
     RemoveLeader,
+    /// Nodes join, and then all nodes of one zone crash or are cut off. Only in [`Scenario::zones`].
+    LoseZone,
 }
 
 impl Trouble {
@@ -105,6 +107,8 @@ pub(crate) struct Scenario {
     pub(crate) has_raft: bool,
     pub(crate) nodes: usize,
     pub(crate) nodes_max: usize,
+    /// The zone of each node, in the order of joining. It is empty if the nodes have no zones.
+    pub(crate) zones: Vec<&'static str>,
     pub(crate) routers: usize,
     /// The number of clients per router.
     pub(crate) clients: usize,
@@ -205,6 +209,7 @@ impl Scenario {
             has_raft,
             nodes,
             nodes_max: nodes + 1,
+            zones: Vec::new(),
             routers: random.random_range(1..=2),
             clients: random.random_range(2..=4),
             keys: random.random_range(3..=9),

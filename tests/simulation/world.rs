@@ -64,6 +64,7 @@ impl World {
             id: NodeId(id),
             birth: 100 + id,
             boot: 0,
+            zone: scenario.zone(id as usize - 1),
             disk: Disk::with_sync_time(Duration::from_millis(scenario.sync_ms)),
             process: None,
         });
@@ -175,7 +176,8 @@ impl World {
     /// Adds and starts a node that has been registered as `id`.
     pub(crate) fn add_node(&mut self, host: HostId, id: NodeId, birth: u64) {
         let disk = Disk::with_sync_time(Duration::from_millis(self.scenario.sync_ms));
-        self.nodes.push(NodeMachine { host, id, birth, boot: 0, disk, process: None });
+        let zone = self.scenario.zone(self.nodes.len());
+        self.nodes.push(NodeMachine { host, id, birth, boot: 0, zone, disk, process: None });
         self.start_node(self.nodes.len() - 1);
     }
 

@@ -54,7 +54,7 @@ pub(super) fn next_step(state: &ClusterState, members: &Members) -> Option<Step>
     if let Some(id) = state.nodes.keys().find(|id| living(id) && !is_known(id)) {
         return Some(Step::AddLearner(*id));
     }
-    if let Some(voters) = better_voters(state, members) {
+    if let Some(voters) = better_voters(state, members).or_else(|| spread_voters(state, members)) {
         return Some(Step::Voters(voters));
     }
     let gone: BTreeSet<NodeId> = members.learners.iter().filter(|id| !living(id)).copied().collect();
@@ -116,8 +116,30 @@ fn better_voters(state: &ClusterState, members: &Members) -> Option<BTreeSet<Nod
     Some(choose(state, staying, candidates, leaving, size)).filter(|voters| *voters != members.voters)
 }
 
+/// Moves one vote to a zone that has at least two votes fewer than the voter's own, if there is such a pair of nodes.
+///
+/// A vote moves only while all voters are up, and only to an active learner that has caught up. The leader keeps its
+/// vote. Each move makes the spread more even, so the moves come to an end.
+fn spread_voters(state: &ClusterState, members: &Members) -> Option<BTreeSet<NodeId>> {
+    if !members.voters.is_subset(&members.caught_up) {
+        return None;
+    }
+    let votes = |id: &&NodeId| votes_in_zone_of(state, &members.voters, **id);
+    let is_active = |id: &&NodeId| state.nodes.get(id).is_some_and(|node| node.state == NodeState::Active);
+    let from = members.voters.iter().filter(|id| **id != members.leader).max_by_key(votes)?;
+    let to = members.learners.intersection(&members.caught_up).filter(is_active).min_by_key(votes)?;
+    let others = members.voters.iter().filter(|id| *id != from);
+    (votes(&from) >= votes(&to) + 2).then(|| others.chain([to]).copied().collect())
+}
+
+/// Counts the voters in the zone of a node. The nodes without a zone form one zone, as they do for placement.
+fn votes_in_zone_of(state: &ClusterState, voters: &BTreeSet<NodeId>, node: NodeId) -> usize {
+    let zone = |id: &NodeId| state.nodes.get(id).map_or("", |node| node.zone.as_str());
+    voters.iter().filter(|id| zone(id) == zone(&node)).count()
+}
+
 /// Picks `size` voters: first from `staying`, then from `candidates`, and last from `leaving`. Among the candidates,
-/// the first from a zone that has no voter yet is preferred.
+/// the first from the zone with the fewest votes is preferred.
 fn choose(
     state: &ClusterState,
     staying: Vec<NodeId>,
@@ -125,11 +147,9 @@ fn choose(
     leaving: Vec<NodeId>,
     size: usize,
 ) -> BTreeSet<NodeId> {
-    let zone = |id: &NodeId| state.nodes.get(id).map_or("", |node| node.zone.as_str());
     let mut voters: BTreeSet<NodeId> = staying.into_iter().take(size).collect();
     while voters.len() < size && !candidates.is_empty() {
-        let used: BTreeSet<&str> = voters.iter().map(zone).collect();
-        let at = candidates.iter().position(|id| !used.contains(zone(id))).unwrap_or(0);
+        let at = (0..candidates.len()).min_by_key(|at| votes_in_zone_of(state, &voters, candidates[*at])).unwrap_or(0);
         voters.insert(candidates.remove(at));
     }
     let missing = size - voters.len();
@@ -286,6 +306,56 @@ mod tests {
         }
         let members = Members { absent: ids("5"), ..members("1 2 3 4 5", "") };
         assert_eq!(better_voters(&state, &members), Some(ids("1 3 4")));
+    }
+
+    /// Returns a state with one active node for each letter, which is its zone.
+    fn zoned(zones: &str) -> ClusterState {
+        let mut state = state(&(1..=zones.len()).map(|id| format!("{id} ")).collect::<String>(), "");
+        state.nodes.values_mut().zip(zones.chars()).for_each(|(node, zone)| node.zone = zone.into());
+        state
+    }
+
+    #[test]
+    fn a_vote_moves_only_if_that_is_safe_and_improves_the_spread() {
+        let step = |zones, lagging| {
+            let mut members = members("1 2 3 4 5", "6 7");
+            members.caught_up = &members.caught_up - &ids(lagging);
+            next_step(&zoned(zones), &members)
+        };
+        assert_eq!(step("abcaabc", ""), Some(Step::Voters(ids("1 2 3 4 6"))));
+        assert_eq!(step("abcaabc", "6"), Some(Step::Voters(ids("1 2 3 4 7"))));
+        assert_eq!(step("abcaabc", "6 7"), None, "no learner has caught up");
+        assert_eq!(step("abcaabc", "2"), None, "a voter is down");
+        assert_eq!(step("abcabcc", ""), None, "the spread would not improve");
+        assert_eq!(
+            next_step(&leaving(zoned("abcaab"), "6"), &members("1 2 3 4 5", "6")),
+            None,
+            "the learner is draining"
+        );
+        let led_by_last = Members { leader: NodeId(5), ..members("1 2 3 4 5", "6") };
+        assert_eq!(next_step(&zoned("abcaab"), &led_by_last), Some(Step::Voters(ids("1 2 3 5 6"))));
+    }
+
+    #[test]
+    fn no_zone_keeps_a_majority_in_any_order_of_joining() {
+        for order in 0..3_usize.pow(7) {
+            let zones: String = (0..7).map(|at| ["a", "b", "c"][order / 3_usize.pow(at) % 3]).collect();
+            let mut members = members("1", "");
+            for joined in 2..=zones.len() {
+                let state = zoned(&zones[..joined]);
+                members.learners.insert(NodeId(joined as u64));
+                members.caught_up.insert(NodeId(joined as u64));
+                for steps in 0.. {
+                    let Some(Step::Voters(voters)) = next_step(&state, &members) else { break };
+                    assert!(steps < 4, "the votes of {zones} keep moving");
+                    (members.learners, members.voters) = (&members.caught_up - &voters, voters);
+                }
+                let minority = members.voters.len() / 2;
+                let places: usize = "abc".chars().map(|zone| zones[..joined].matches(zone).count().min(minority)).sum();
+                let most = members.voters.iter().map(|id| votes_in_zone_of(&state, &members.voters, *id)).max();
+                assert_eq!(most <= Some(minority), places >= members.voters.len(), "{joined} nodes of {zones}");
+            }
+        }
     }
 
     #[test]

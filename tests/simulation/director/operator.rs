@@ -51,7 +51,12 @@ impl Director {
             }
             None => {
                 let addresses = Addresses { rpc: address(host), health: String::new() };
-                world.submit(Command::Register { birth, addresses, zone: String::new(), weight: 100 });
+                world.submit(Command::Register {
+                    birth,
+                    addresses,
+                    zone: world.scenario.zone(world.nodes.len()),
+                    weight: 100,
+                });
             }
         }
     }

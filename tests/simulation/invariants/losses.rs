@@ -1,6 +1,6 @@
 //! Records the times at which a range lost its data because none of its members was still running. The other invariants
-//! excuse values that are missing after such a loss. In a run whose clients only read, the loss itself is a violation:
-//! only one node crashes at a time, so the range's other replica must survive.
+//! excuse values that are missing after such a loss. In a run whose clients only read, and in one with zones, the loss
+//! itself is a violation: only one node or zone fails at a time, so the range's other replica must survive.
 
 use std::collections::BTreeMap;
 
@@ -22,8 +22,8 @@ pub(super) fn check(seen: &mut Invariant, world: &mut World) -> Vec<String> {
         if resets != record.resets || (was_held && !is_held) {
             world.losses.add(range, now_ms());
             world.trace.log(now_ms(), "lost", &range);
-            if world.scenario.is_idle {
-                found.push(format!("{} {range:?} lost its data although a node that held it is alive", now_ms()));
+            if world.scenario.is_idle || !world.scenario.zones.is_empty() {
+                found.push(format!("{} {range:?} lost its data although only one node or zone has failed", now_ms()));
             }
         }
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use rand::{SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
 use ringhold_raft::simulated::CrashPoint;
 
 use super::{Scenario, Trouble};
@@ -40,5 +41,35 @@ impl Scenario {
             chaos_ms: 4_000,
             ..Self::crash_points(seed, 0)
         }
+    }
+
+    /// Returns a scenario in which seven nodes in three zones join in a random order, and each zone is then lost in
+    /// turn. No range may lose its data or stay unavailable. With odd seeds, a lost zone also loses its votes.
+    pub(crate) fn zones(seed: u64) -> Self {
+        let mut zones = vec!["a", "a", "a", "b", "b", "c", "c"];
+        zones.shuffle(&mut StdRng::seed_from_u64(seed ^ 6));
+        Self {
+            nodes: 3,
+            nodes_max: zones.len(),
+            zones,
+            troubles: BTreeSet::from([Trouble::LoseZone]),
+            routers: 1,
+            clients: 4,
+            keys: 4,
+            range_bits: 4,
+            replication_factor: 2,
+            fill_rate: 0,
+            pause_ms: (300, 500),
+            lasts_ms: Some((4_500, 5_000)),
+            chaos_ms: 32_000,
+            reset_after_s: 30,
+            rehome_after_s: if seed % 2 == 1 { 3 } else { 60 },
+            ..Self::grey(seed)
+        }
+    }
+
+    /// Returns the zone of the node at this index.
+    pub(crate) fn zone(&self, at: usize) -> String {
+        self.zones.get(at).copied().unwrap_or_default().to_owned()
     }
 }
