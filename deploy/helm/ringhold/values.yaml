@@ -86,8 +86,8 @@ networkPolicy:
   enabled: true
   # Pods that may call the API, by label, in any namespace; empty: everyone.
   clients: {}
-  # Namespaces that may read metrics, by label.
-  monitoring: {kubernetes.io/metadata.name: monitoring}
+  # Namespaces that may read metrics, by label; empty: the namespace `monitoring`.
+  monitoring: {}
 
 podDisruptionBudget:
   enabled: true

@@ -37,6 +37,11 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- with .Values.redis }}{{ if .enabled }}{{ .port | default 6379 }}{{ end }}{{ end -}}
 {{- end -}}
 
+{{- /* The default is not in values.yaml, because Helm would merge it into the user's labels. An empty selector would match all namespaces. */ -}}
+{{- define "ringhold.monitoringLabels" -}}
+{{- get .Values.networkPolicy "monitoring" | default (dict "kubernetes.io/metadata.name" "monitoring") | toYaml -}}
+{{- end -}}
+
 {{- define "ringhold.podSecurity" -}}
 runAsNonRoot: true
 runAsUser: 10001

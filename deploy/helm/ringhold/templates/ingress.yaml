@@ -15,11 +15,11 @@ spec:
   {{- end }}
   {{- with .Values.ingress.tlsSecret }}
   tls:
-    - hosts: [{{ $.Values.ingress.host }}]
+    - hosts: [{{ $.Values.ingress.host | quote }}]
       secretName: {{ . }}
   {{- end }}
   rules:
-    - host: {{ .Values.ingress.host }}
+    - host: {{ .Values.ingress.host | quote }}
       http:
         paths:
           - path: {{ .Values.ingress.path }}

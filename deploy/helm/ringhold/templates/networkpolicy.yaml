@@ -21,7 +21,7 @@ spec:
     - from:
         - namespaceSelector:
             matchLabels:
-              {{- toYaml .Values.networkPolicy.monitoring | nindent 14 }}
+              {{- include "ringhold.monitoringLabels" . | nindent 14 }}
       ports: [{port: 7480}]
 ---
 apiVersion: networking.k8s.io/v1
@@ -48,7 +48,7 @@ spec:
               {{- include "ringhold.selector" . | nindent 14 }}
         - namespaceSelector:
             matchLabels:
-              {{- toYaml .Values.networkPolicy.monitoring | nindent 14 }}
+              {{- include "ringhold.monitoringLabels" . | nindent 14 }}
       ports: [{port: 8000}]
     {{- else }}
     - ports: [{port: 8000}]
