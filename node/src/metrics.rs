@@ -109,6 +109,7 @@ pub(crate) fn render(node: &Node, holders: Option<&BTreeSet<NodeId>>) -> Result<
     // new as before its restart.
     let is_current = node.control.incarnation().is_some();
     cluster::register(&mut registry, (&node.control.state(), holders), &status, is_current);
+    cluster::register_zones(&mut registry, node, holders);
     cluster::register_release(&mut registry, node.release);
     register_replication(&mut registry, node);
     backends::register(&mut registry, node);

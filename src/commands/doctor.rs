@@ -38,6 +38,9 @@ struct CheckResult {
     version: Option<String>,
     /// The problems found, each with its suggested fix.
     changes: Vec<String>,
+    /// Findings that need no change.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    notes: Vec<String>,
     /// Whether the process responded and has the state of a cluster.
     #[serde(skip)]
     knows_cluster: bool,
@@ -136,22 +139,23 @@ fn why_unreachable(address: &str, is_other_node: bool) -> &'static str {
 /// Checks the cluster as a whole: the status that its router reports, and whether all checked processes have the same
 /// version.
 fn check_cluster(cluster: Result<Status, Failure>, places: &[CheckResult]) -> CheckResult {
-    let mut changes = match cluster {
+    // Collapse the padding with which `cluster status` aligns its lines.
+    let unpadded = |line: String| line.split_whitespace().collect::<Vec<_>>().join(" ");
+    let (mut changes, notes): (Vec<_>, _) = match cluster {
         Ok(status) => {
             let is_full = status.ranges.full == status.ranges.total;
             let ranges = (!is_full).then(|| format!("ranges  {}", status::ranges(&status.ranges)));
-            // Collapse the padding with which `cluster status` aligns these lines.
             let problems = ranges.into_iter().chain(status::problems(&status));
-            problems.map(|problem| problem.split_whitespace().collect::<Vec<_>>().join(" ")).collect()
+            (problems.map(unpadded).collect(), status::zone_notes(&status).into_iter().map(unpadded).collect())
         }
-        Err(failure) => vec![failure.text()],
+        Err(failure) => (vec![failure.text()], Vec::new()),
     };
     let versions: BTreeSet<_> = places.iter().filter_map(|result| result.version.as_deref()).collect();
     if versions.len() > 1 {
         let versions = versions.into_iter().collect::<Vec<_>>().join(", ");
         changes.push(format!("versions differ: {versions}; upgrade the older ones"));
     }
-    CheckResult { name: "the cluster".to_owned(), changes, ..CheckResult::default() }
+    CheckResult { name: "the cluster".to_owned(), changes, notes, ..CheckResult::default() }
 }
 
 /// Fetches a process's `/health`. Returns it with the seconds by which that process's clock is ahead of the local one,
@@ -192,13 +196,13 @@ impl CheckResult {
             format!("its clock is {:.0} s {side} the one here; let both follow a time server", ahead.abs())
         });
         let changes = failed.chain(health.warnings).chain(clock).collect();
-        Self { name, version: Some(health.version), changes, knows_cluster }
+        Self { name, version: Some(health.version), changes, notes: Vec::new(), knows_cluster }
     }
 
     fn text(&self) -> String {
         let state = if self.changes.is_empty() { "ok    " } else { "CHANGE" };
         let version = self.version.iter().map(|version| format!(", version {version}"));
-        let changes = self.changes.iter().map(|change| format!("\n        {}", escaped(change)));
+        let changes = self.changes.iter().chain(&self.notes).map(|change| format!("\n        {}", escaped(change)));
         [format!("{state}  {}", escaped(&self.name))].into_iter().chain(version).chain(changes).collect()
     }
 }

@@ -27,3 +27,4 @@ mod scans;
 mod scripts;
 mod transactions;
 mod upgrades;
+mod zones;

@@ -11,7 +11,7 @@
 //!   have changed (C6).
 //! - A clear starts a new generation (O1).
 //!
-//! Reading order: `state` → `command`, `step` → `apply` → `invariants` → `target`, `moves` → `level`, `format`.
+//! Reading order: `state` → `command`, `step` → `apply` → `invariants` → `target`, `moves`, `zones` → `level`, `format`.
 
 mod access;
 mod apply;
@@ -30,6 +30,7 @@ mod target;
 mod value_keys;
 #[cfg(test)]
 mod world;
+mod zones;
 
 pub use access::{
     ACCESS_BOUNDS_MAX, ACCESS_KEYS_MAX, ACCESS_NAME_BYTES_MAX, AccessCommand, AccessKey, AccessRejection, KeySecret,
@@ -50,3 +51,4 @@ pub use state::{
 };
 pub use step::{Change, Move, Restart};
 pub use value_keys::{VALUE_KEY_ID_BYTES_MAX, VALUE_KEYS_MAX, ValueKey, ValueKeys};
+pub use zones::{Lack, Sample, Shortfall};

@@ -9,7 +9,7 @@ use prometheus_client::{
 };
 use ringhold_model::{
     NodeId,
-    cluster::{ClusterState, Member, NodeState},
+    cluster::{ClusterState, Lack, Member, NodeState, Sample},
     wire::{Channel, LeasesReply, Method, NodeStatus},
 };
 use ringhold_rpc::{Callers, CallersOptions, Deadline};
@@ -66,6 +66,27 @@ pub(super) fn register(
         let help = "Times that a range was reset after losing all its replicas";
         registry.register("ringhold_cluster_range_resets", help, resets);
     }
+}
+
+/// Registers what the cluster would lack after the loss of each zone. The size of the cluster's data is estimated from
+/// this node's own ranges.
+pub(super) fn register_zones(registry: &mut Registry, node: &Node, holders: Option<&BTreeSet<NodeId>>) {
+    let (state, status) = (node.control.state(), node.control.status());
+    let members = state.ranges.iter().flat_map(|range| range.in_sync.iter().chain(&range.pending));
+    let ranges = members.filter(|member| Some(member.node) == status.node).count() as u64;
+    let (items, bytes) = node.engine().map_or((0, 0), |engine| engine.held());
+    let is_living = |node| holders.is_none_or(|holders| holders.contains(&node));
+    let family = Family::<[(&'static str, String); 2], Gauge>::default();
+    for (zone, shortfalls) in state.zone_shortfalls(&status.voters, is_living, Sample { ranges, items, bytes }) {
+        // The encoder does not escape label values.
+        let zone = zone.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
+        for lack in Lack::ALL {
+            let labels = [("lost_zone", zone.clone()), ("lack", lack.as_str().to_owned())];
+            family.get_or_create(&labels).set(shortfalls.iter().any(|shortfall| shortfall.lack == lack).into());
+        }
+    }
+    let help = "1 if the cluster would lack votes, replicas or memory after the loss of the zone";
+    registry.register("ringhold_cluster_zone_shortfall", help, family);
 }
 
 /// Registers the build info metric with the release version.

@@ -7,7 +7,7 @@ use std::{
 };
 
 use reqwest::Method;
-use ringhold_model::FeatureLevel;
+use ringhold_model::{FeatureLevel, cluster::Lack};
 use serde_json::Value;
 
 use super::{
@@ -86,7 +86,7 @@ fn head(status: &Status) -> String {
         ),
         format!("ranges  {}", ranges(&status.ranges)),
     ];
-    lines.into_iter().chain(problems(status)).collect::<Vec<_>>().join("\n")
+    lines.into_iter().chain(zone_notes(status)).chain(problems(status)).collect::<Vec<_>>().join("\n")
 }
 
 /// Returns a line for each problem that may need an operator's attention.
@@ -115,7 +115,31 @@ pub(in crate::commands) fn problems(status: &Status) -> Vec<String> {
     if status.plan.zone_rule_relaxed {
         lines.push("plan    some replicas share a zone, because the other zones have no room".to_owned());
     }
+    lines.extend(zone_shortfalls(status, |lack| lack != Lack::Memory.as_str()));
     lines
+}
+
+/// Returns the lines about zones that are not problems. A lack of memory is among them, because a cache is often meant to
+/// be full.
+pub(in crate::commands) fn zone_notes(status: &Status) -> Vec<String> {
+    let survived: Vec<_> =
+        status.zones.iter().filter(|zone| zone.is_loss_survived).map(|zone| zone_name(&zone.zone)).collect();
+    let survived =
+        (!survived.is_empty()).then(|| format!("zones   the cluster survives the loss of {}", survived.join(" or ")));
+    survived.into_iter().chain(zone_shortfalls(status, |lack| lack == Lack::Memory.as_str())).collect()
+}
+
+fn zone_shortfalls(status: &Status, is_wanted: fn(&str) -> bool) -> impl Iterator<Item = String> {
+    status.zones.iter().flat_map(move |zone| {
+        zone.shortfalls
+            .iter()
+            .filter(move |shortfall| is_wanted(&shortfall.lack))
+            .map(|shortfall| format!("zones   without {}, {}", zone_name(&zone.zone), escaped(&shortfall.detail)))
+    })
+}
+
+fn zone_name(zone: &str) -> String {
+    if zone.is_empty() { "the nodes that have no zone".to_owned() } else { escaped(zone) }
 }
 
 pub(in crate::commands) fn ranges(ranges: &Ranges) -> String {

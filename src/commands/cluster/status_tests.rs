@@ -30,6 +30,21 @@ fn a_moving_cluster_is_shown_with_what_is_left() {
 }
 
 #[test]
+fn a_lack_of_votes_is_a_problem_and_a_lack_of_memory_is_a_note() {
+    let mut sample: serde_json::Value = serde_json::from_str(STATUS).unwrap();
+    sample["zones"] = serde_json::json!([
+        {"zone": "", "is_loss_survived": false, "shortfalls": [{"lack": "votes", "detail": "V"}, {"lack": "memory", "detail": "M"}]},
+        {"zone": "b", "is_loss_survived": true, "shortfalls": []},
+        {"zone": "c", "is_loss_survived": true, "shortfalls": []},
+    ]);
+    let status = serde_json::from_value(sample).unwrap();
+    let notes = ["zones   the cluster survives the loss of b or c", "zones   without the nodes that have no zone, M"];
+    assert_eq!(zone_notes(&status), notes);
+    assert_eq!(problems(&status)[1..], ["zones   without the nodes that have no zone, V"]);
+    assert!(notes.iter().all(|note| text(&status).contains(note)));
+}
+
+#[test]
 fn what_is_out_of_the_ordinary_is_said() {
     let text = shown(|status| {
         status["plan"] = serde_json::json!(

@@ -220,6 +220,11 @@ impl Fleet {
 
     /// Starts a new node that joins through the given nodes. Returns its index.
     pub fn join(&mut self, through: &[usize]) -> usize {
+        self.join_with(through, Vec::new())
+    }
+
+    /// Like [`Self::join`], with environment variables for the node.
+    pub fn join_with(&mut self, through: &[usize], environment: Vec<(String, String)>) -> usize {
         let number = self.members.len();
         let addresses =
             through.iter().map(|number| self.members[*number].rpc.to_string()).collect::<Vec<_>>().join(",");
@@ -236,7 +241,7 @@ impl Fleet {
             health: free_address(),
             formation: ["--join".into(), addresses],
             data: self.folder.path().join(format!("data-{number}")),
-            environment: Vec::new(),
+            environment,
             process: None,
         });
         self.start_nodes(&[number]);

@@ -78,6 +78,7 @@ export async function clusterScreen(main, _, signal) {
           rebalancing(cluster),
         ),
       ),
+      cluster.zones?.length > 0 && zoneSurvival(cluster),
       nodeDetails(cluster),
     );
   };
@@ -175,6 +176,34 @@ function nodesTable(nodes, memoryLimit, setFocus) {
     onpointerenter: () => setFocus(nodes[at].id),
     onpointerleave: () => setFocus(null),
   }));
+}
+
+/**
+ * @typedef {object} Zone
+ * @property {string} zone
+ * @property {{lack: string, detail: string}[]} shortfalls
+ */
+
+/** @param {{zones: Zone[], nodes: ClusterNode[]}} cluster */
+function zoneSurvival({ zones, nodes }) {
+  const rows = zones.map(({ zone, shortfalls }) => {
+    const members = nodes.filter((node) => node.zone === zone);
+    const lacks = shortfalls.map(({ lack }) => lack).join(', ');
+    return [
+      h('strong', {}, zone || 'No zone'),
+      count(members.length),
+      count(members.filter((node) => node.is_voter).length),
+      [
+        lacks ? statusDot(`Lacks ${lacks}`, lacks === 'memory' ? 'warning' : 'critical') : statusDot('Survives', 'good'),
+        shortfalls.map(({ detail }) => h('small', {}, detail)),
+      ],
+    ];
+  });
+  const columns = ['Zone', numeric('Nodes'), numeric('Voters'), 'The cluster without it'];
+  return card(
+    { title: 'Zones', about: 'What would happen if a whole zone failed now', id: 'zones' },
+    table('Zones', columns, rows, { class: 'stacks' }),
+  );
 }
 
 /** @param {any} cluster */

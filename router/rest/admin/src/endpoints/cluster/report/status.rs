@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ringhold_model::{
     NodeId,
-    cluster::{ClusterState, Node, NodeState, RangeRecord},
+    cluster::{ClusterState, Node, NodeState, RangeRecord, Sample, Shortfall},
     stats::WINDOW_SECONDS,
     wire::NodeStatus,
 };
 
 use super::node_report::NodeReports;
 use crate::endpoints::cluster::response::{
-    ClusterNode, ClusterRanges, ClusterResponse, ClusterTransfers, NodeAddresses, NodeUsage, Plan, PlanState,
-    RangeGroup, state_word,
+    ClusterNode, ClusterRanges, ClusterResponse, ClusterTransfers, ClusterZone, NodeAddresses, NodeUsage, Plan,
+    PlanState, RangeGroup, ZoneShortfall, state_word,
 };
 
 /// The router's knowledge of the cluster.
@@ -64,6 +64,7 @@ impl ClusterResponse {
             gone: gone.map(|(id, _)| id.0).collect(),
             ranges: ranges(view),
             placement: placement(view),
+            zones: zones(view),
             plan: plan_row(view),
             transfers,
             settings: (&view.state.settings).into(),
@@ -206,6 +207,22 @@ fn placement(view: &ClusterView<'_>) -> Vec<RangeGroup> {
         *groups.entry(group).or_default() += 1;
     }
     groups.into_iter().map(|(group, ranges)| RangeGroup { ranges, ..group }).collect()
+}
+
+fn zones(view: &ClusterView<'_>) -> Vec<ClusterZone> {
+    let mut sample = Sample::default();
+    for holdings in view.reports.nodes.values().filter_map(|report| report.holdings) {
+        sample.ranges += u64::from(holdings.ranges);
+        sample.items += holdings.amount.keys;
+        sample.bytes += holdings.amount.bytes;
+    }
+    let shortfall = |Shortfall { lack, detail }| ZoneShortfall { lack: lack.as_str().to_owned(), detail };
+    let row = |(zone, shortfalls): (&str, Vec<Shortfall>)| ClusterZone {
+        zone: zone.to_owned(),
+        is_loss_survived: shortfalls.is_empty(),
+        shortfalls: shortfalls.into_iter().map(shortfall).collect(),
+    };
+    view.state.zone_shortfalls(&view.status.voters, |node| view.is_living(node), sample).into_iter().map(row).collect()
 }
 
 fn plan_row(view: &ClusterView<'_>) -> PlanState {

@@ -31,6 +31,9 @@ pub struct ClusterResponse {
     /// Which nodes hold the ranges. Ranges with the same placement share an entry.
     #[serde(default)]
     pub placement: Vec<RangeGroup>,
+    /// Whether the cluster would survive the loss of each zone. Empty if all nodes are in one zone, or if the voters are unknown.
+    #[serde(default)]
+    pub zones: Vec<ClusterZone>,
     #[schema(inline)]
     pub plan: PlanState,
     pub transfers: ClusterTransfers,
@@ -101,6 +104,26 @@ pub struct NodeUsage {
     pub memory_usage: u64,
     /// Reads and writes per second, averaged over the last 10 seconds.
     pub ops_per_second: f64,
+}
+
+/// A failure zone, and what would happen if all its nodes failed now.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ClusterZone {
+    /// The name of the zone. It is empty for the nodes that have no zone.
+    pub zone: String,
+    /// Whether the other zones would keep serving, with all items.
+    pub is_loss_survived: bool,
+    /// The things that the other zones would lack.
+    #[schema(inline)]
+    pub shortfalls: Vec<ZoneShortfall>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ZoneShortfall {
+    /// One of `votes`, `replicas` and `memory`.
+    pub lack: String,
+    /// The consequence and its remedy.
+    pub detail: String,
 }
 
 /// Ranges that are on the same nodes and are planned for the same nodes.
