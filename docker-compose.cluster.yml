@@ -75,6 +75,7 @@ x-node-settings: &node-settings
   RINGHOLD_HEALTH_TLS: ${RINGHOLD_HEALTH_TLS:-}
   RINGHOLD_STORE: ${RINGHOLD_STORE:-}
   RINGHOLD_RANGES: ${RINGHOLD_RANGES:-}
+  RINGHOLD_REJOIN: ${RINGHOLD_REJOIN:-}
   RINGHOLD_WEIGHT: ${RINGHOLD_WEIGHT:-}
 
 x-router-settings: &router-settings

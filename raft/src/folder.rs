@@ -5,6 +5,7 @@
 //!          identity                    this node's identity
 //!          raft-<cluster>/log-sled/    the Raft log (log-redb/ with redb)
 //!                         snapshots/   the last two snapshots
+//!          removed-<cluster>-<node>/   the former content, after a removed node has started afresh
 //! ```
 //!
 //! Each cluster's files are in a folder that is named after its id, so that another cluster's log is never opened by
@@ -16,12 +17,15 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use ringhold_model::ClusterId;
+use ringhold_model::{ClusterId, NodeId};
 
 use crate::{Lock, identity::IdentityError, store::StoreKind};
 
 /// The extension of a file while it is being written.
 pub(crate) const PARTIAL_SUFFIX: &str = "tmp";
+
+/// The start of the names of the folders into which [`set_aside`] moves files.
+const REMOVED_PREFIX: &str = "removed-";
 
 /// A data folder that this process has locked for its exclusive use.
 pub(crate) struct Folder {
@@ -37,7 +41,9 @@ impl Folder {
         let file =
             OpenOptions::new().create(true).truncate(false).write(true).open(path.join("lock")).map_err(failed)?;
         match Lock::take(file) {
-            Ok(lock) => Ok(Self { path: path.to_owned(), _lock: lock }),
+            Ok(lock) => {
+                finish_setting_aside(path).map(|()| Self { path: path.to_owned(), _lock: lock }).map_err(failed)
+            }
             Err(TryLockError::WouldBlock) => Err(IdentityError::Locked(path.to_owned())),
             Err(TryLockError::Error(error)) => Err(failed(error)),
         }
@@ -71,6 +77,35 @@ impl Folder {
     }
 }
 
+/// Moves everything in a removed node's data folder into a subfolder, and returns that subfolder. The next start then
+/// joins as a new node. If the move is interrupted, the next start completes it.
+///
+/// # Errors
+/// The folder is in use, or a file cannot be moved.
+pub fn set_aside(path: &Path, cluster: ClusterId, node: NodeId) -> Result<PathBuf, IdentityError> {
+    let _folder = Folder::open(path)?;
+    let target = path.join(format!("{REMOVED_PREFIX}{:016x}-{node}", cluster.0));
+    let moved = fs::create_dir(target.with_extension(PARTIAL_SUFFIX)).and_then(|()| finish_setting_aside(path));
+    moved.map(|()| target).map_err(|source| IdentityError::Io { path: path.to_owned(), source })
+}
+
+/// Completes the move of [`set_aside`], if its subfolder still has a temporary name.
+fn finish_setting_aside(path: &Path) -> io::Result<()> {
+    let names: Vec<_> = fs::read_dir(path)?.map(|entry| Ok(entry?.file_name())).collect::<io::Result<_>>()?;
+    let (earlier, content): (Vec<_>, Vec<_>) =
+        names.into_iter().partition(|name| name.as_encoded_bytes().starts_with(REMOVED_PREFIX.as_bytes()));
+    let is_partial = |folder: &PathBuf| folder.extension().is_some_and(|extension| extension == PARTIAL_SUFFIX);
+    let Some(partial) = earlier.iter().map(|name| path.join(name)).find(is_partial) else { return Ok(()) };
+    File::open(path)?.sync_all()?;
+    for name in content.iter().filter(|name| *name != "lock" && *name != "lost+found") {
+        fs::rename(path.join(name), partial.join(name))?;
+    }
+    File::open(&partial)?.sync_all()?;
+    File::open(path)?.sync_all()?;
+    fs::rename(&partial, partial.with_extension(""))?;
+    File::open(path)?.sync_all()
+}
+
 /// Replaces a file durably and atomically, so that a crash leaves either the old or the new content.
 pub(crate) fn write_atomically(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let folder = path.parent().unwrap_or(Path::new("."));
@@ -83,4 +118,23 @@ pub(crate) fn write_atomically(path: &Path, bytes: &[u8]) -> io::Result<()> {
     drop(file);
     fs::rename(&part, path)?;
     File::open(folder)?.sync_all()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_interrupted_move_is_completed_and_earlier_ones_are_kept() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path();
+        fs::write(path.join("identity"), "first").unwrap();
+        let first = set_aside(path, ClusterId(1), NodeId(4)).unwrap();
+        fs::write(path.join("rows"), "second").unwrap();
+        fs::create_dir(path.join("removed-1-6.tmp")).unwrap();
+        drop(Folder::open(path).unwrap());
+        assert_eq!(fs::read_to_string(first.join("identity")).unwrap(), "first");
+        assert_eq!(fs::read_to_string(path.join("removed-1-6/rows")).unwrap(), "second");
+        assert_eq!(fs::read_dir(path).unwrap().count(), 3, "only the lock is left beside them");
+    }
 }

@@ -167,6 +167,12 @@ impl Handle {
         self.shared.pass_vote_on().await
     }
 
+    /// Returns this node's id if it has ended because the cluster confirmed that it was removed. The cluster then needs
+    /// nothing from its data folder.
+    pub fn confirmed_removal(&self) -> Option<NodeId> {
+        self.node_id().filter(|_| self.shared.is_removal_confirmed.load(std::sync::atomic::Ordering::Relaxed))
+    }
+
     /// Serves the leader's requests before planned handovers, for as long as it is polled. `close` must close the
     /// ranges to new holds and return whether they are free of open ones. It is called repeatedly, on the thread that
     /// polls this future.

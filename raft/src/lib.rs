@@ -60,6 +60,7 @@ mod types;
 mod view;
 
 pub use error::{BuildError, RunError};
+pub use folder::set_aside;
 pub use handle::{Handle, ProposeError};
 pub use identity::IdentityError;
 /// The leader's decision logic, exported for simulations that have their own clock and network.

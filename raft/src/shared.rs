@@ -3,7 +3,7 @@
 use std::{
     sync::{
         Arc,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::{Duration, Instant},
 };
@@ -118,6 +118,8 @@ pub(crate) struct Shared {
     pub(crate) appended: Appended,
     pub(crate) closings: Closings,
     pub(crate) diagnosis: Diagnosis,
+    /// Whether the cluster has rejected this node's start because it was removed, and no longer needs its vote.
+    pub(crate) is_removal_confirmed: AtomicBool,
     me: ArcSwap<Me>,
     published: ArcSwap<PublishedStatus>,
     data_plane_index: watch::Sender<u64>,
@@ -155,6 +157,7 @@ impl Shared {
             appended: Appended::default(),
             closings: Closings::default(),
             diagnosis: Diagnosis::default(),
+            is_removal_confirmed: AtomicBool::new(false),
             me: ArcSwap::default(),
             published: ArcSwap::default(),
             data_plane_index: watch::Sender::new(0),

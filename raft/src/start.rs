@@ -1,6 +1,9 @@
 //! Records this process's start in the Raft log. The node takes no role until that entry is applied.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
 
 use ringhold_model::{
     FeatureLevel, NodeId,
@@ -52,7 +55,10 @@ pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
                     tracing::error!(node.id = node.0, %rejection, "the cluster refuses this node's start");
                 }
                 if is_final {
-                    shared.cancel.run_until_cancelled(pass_vote_on(&shared)).await;
+                    let has_no_vote = shared.cancel.run_until_cancelled(pass_vote_on(&shared)).await == Some(true);
+                    shared
+                        .is_removal_confirmed
+                        .store(has_no_vote && matches!(rejection, Rejection::NodeGone(_)), Relaxed);
                     return Some(node);
                 }
                 last_logged = Some(rejection);
@@ -78,11 +84,16 @@ pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
 }
 
 /// Waits for this node to lose its vote, after it was removed from the cluster and then started again. The other voters
-/// may need its vote until then. The wait has a timeout, except while this node is the leader.
-async fn pass_vote_on(shared: &Shared) {
-    while !shared.pass_vote_on().await && shared.is_raft_leader() {
+/// may need its vote until then. The wait has a timeout, except while this node is the leader. Returns false if it has
+/// timed out.
+async fn pass_vote_on(shared: &Shared) -> bool {
+    while !shared.pass_vote_on().await {
+        if !shared.is_raft_leader() {
+            return false;
+        }
         tokio::time::sleep(PAUSE).await;
     }
+    true
 }
 
 /// Reports the fingerprints of this process's encryption keys to the cluster, if it has any. Returns false if the

@@ -7,9 +7,27 @@ use tokio_util::sync::CancellationToken;
 use super::parts::{self, NodeLocation};
 use crate::{memory, settings::NodeSettings};
 
-/// Builds the node, logs its addresses, and runs it until `cancel` is triggered. The node then hands over its ranges
-/// and drains.
+/// Runs the node until `cancel` is triggered. With `RINGHOLD_REJOIN`, a node that was removed starts again as a new one.
 pub(super) fn run(settings: &NodeSettings, cancel: &CancellationToken) -> anyhow::Result<()> {
+    memory::purge_while_quiet()?;
+    loop {
+        let node = build(settings)?;
+        let control = node.handle();
+        let ended = node.run(cancel.clone());
+        let Some(id) = control.confirmed_removal().filter(|_| settings.rejoins && !cancel.is_cancelled()) else {
+            return Ok(ended?);
+        };
+        let folder = ringhold_raft::set_aside(&settings.data, control.cluster_id(), id)?;
+        tracing::warn!(
+            node.id = id.0,
+            folder = %folder.display(),
+            "this node was removed from its cluster; its files are set aside, and it joins as a new node"
+        );
+    }
+}
+
+/// Builds the node and logs its addresses.
+fn build(settings: &NodeSettings) -> anyhow::Result<Node> {
     let listen = parts::bind(&settings.listen, "internal address")?;
     let health = parts::bind(&settings.health_listen, "health address")?;
     let advertise = advertised(&settings.advertise, &listen)?;
@@ -25,7 +43,6 @@ pub(super) fn run(settings: &NodeSettings, cancel: &CancellationToken) -> anyhow
     options.advertise_health.clone_from(&settings.advertise_health);
     options.tls = parts::internal_tls(settings.internal_tls.as_ref(), Role::Node)?;
     options.encrypts_health = settings.health_tls;
-    memory::purge_while_quiet()?;
     let node = Node::build(options)?;
     tracing::info!(
         node.address = advertise,
@@ -33,8 +50,7 @@ pub(super) fn run(settings: &NodeSettings, cancel: &CancellationToken) -> anyhow
         data = %settings.data.display(),
         "the node listens"
     );
-    node.run(cancel.clone())?;
-    Ok(())
+    Ok(node)
 }
 
 /// Decides how the node finds its cluster. If both lists are set, a node on the seed list forms the cluster with the

@@ -129,6 +129,10 @@ fn node(
     let advertise_health = advertise_health(reader, &health_listen, &advertise);
     let seeds = addresses(reader, "RINGHOLD_SEEDS");
     let join = addresses(reader, "RINGHOLD_JOIN");
+    let rejoins = reader.boolean("RINGHOLD_REJOIN");
+    if rejoins && seeds.iter().chain(&join).all(|address| *address == advertise) {
+        reader.refuse("RINGHOLD_REJOIN", "RINGHOLD_JOIN or RINGHOLD_SEEDS as well, with the address of another node");
+    }
     let weight = reader.parsed("RINGHOLD_WEIGHT", |text| small(text).filter(|weight| (1..=10_000).contains(weight)));
     NodeSettings {
         listen,
@@ -138,6 +142,7 @@ fn node(
         data: path(reader, "RINGHOLD_DATA"),
         seeds,
         join,
+        rejoins,
         zone: reader.optional("RINGHOLD_ZONE", |text| is_namespace(text).then(|| text.to_owned())).unwrap_or_default(),
         weight,
         store: reader.parsed("RINGHOLD_STORE", |text| StoreKind::named(&text.to_ascii_lowercase())),

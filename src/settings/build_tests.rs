@@ -124,6 +124,7 @@ const EFFECTS: &[(&str, &str, Effect)] = &[
     ("RINGHOLD_ADVERTISE_HEALTH", "node-1:7480", Sets(|s| s.node.advertise_health.as_deref() == Some("node-1:7480"))),
     ("RINGHOLD_SEEDS", "a:1,b:1", Sets(|s| s.node.seeds == ["a:1", "b:1"])),
     ("RINGHOLD_JOIN", "a:1", Sets(|s| s.node.join == ["a:1"])),
+    ("RINGHOLD_REJOIN", "true", Asks("RINGHOLD_JOIN or RINGHOLD_SEEDS as well")),
     ("RINGHOLD_ZONE", "eu-1", Sets(|s| s.node.zone == "eu-1")),
     ("RINGHOLD_WEIGHT", "200", Sets(|s| s.node.weight == 200)),
     ("RINGHOLD_NODES", "a:1, b:2", Sets(|s| s.router.options.nodes == ["a:1", "b:2"])),
@@ -213,7 +214,7 @@ const WRONG: &[(&str, &str)] = &[
     ("RINGHOLD_LOG_FORMAT", "xml"), ("RINGHOLD_WORKERS", "x"), ("RINGHOLD_DATA", "a\tb"), ("RINGHOLD_STORE", "rocks"),
     ("RINGHOLD_RANGES", "1000"), ("RINGHOLD_DEV_NODES", "0"), ("RINGHOLD_DEV_NODE_PORT", "65500"), ("RINGHOLD_LISTEN", "7400"),
     ("RINGHOLD_ADVERTISE", "0.0.0.0:7400"), ("RINGHOLD_ADVERTISE_HEALTH", "[::]:7480"), ("RINGHOLD_HEALTH_LISTEN", "x"), ("RINGHOLD_SEEDS", "a"),
-    ("RINGHOLD_JOIN", "a"), ("RINGHOLD_ZONE", "a b"), ("RINGHOLD_WEIGHT", "0"), ("RINGHOLD_NODES", ","),
+    ("RINGHOLD_JOIN", "a"), ("RINGHOLD_REJOIN", "x"), ("RINGHOLD_ZONE", "a b"), ("RINGHOLD_WEIGHT", "0"), ("RINGHOLD_NODES", ","),
 ];
 
 #[test]

@@ -94,6 +94,8 @@ pub(crate) struct NodeSettings {
     pub(crate) seeds: Vec<String>,
     /// The `host:port` of one or more nodes of a running cluster to join. Empty if this node does not join one.
     pub(crate) join: Vec<String>,
+    /// Whether a node that was removed starts again as a new one.
+    pub(crate) rejoins: bool,
     /// The failure zone, or empty if none is set.
     pub(crate) zone: String,
     /// The node's share of the ranges relative to other nodes. The default is 100.

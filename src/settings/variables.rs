@@ -205,6 +205,7 @@ pub(crate) const VARIABLES: &[Variable] = &[
     open(["RINGHOLD_ADVERTISE_HEALTH", "advertise-health", ""], NODE, "Address at which health and metrics are reached (default: derived from --health-listen and --advertise)", HOST_PORT),
     open(["RINGHOLD_SEEDS", "seeds", ""], NODE, "Internal addresses of all nodes that form the cluster, the same list on each (default: this node alone)", HOST_PORTS),
     open(["RINGHOLD_JOIN", "join", ""], NODE, "Internal addresses of one or more nodes of a running cluster to join; with --seeds, only a node that is not a seed joins", HOST_PORTS),
+    open(["RINGHOLD_REJOIN", "rejoin", "false"], NODE, "If the cluster has removed this node, set its files aside and join as a new node", BOOLEAN),
     open(["RINGHOLD_ZONE", "zone", ""], NODE, "Failure zone; replicas are spread across zones", "1 to 64 letters, digits, dots, dashes or underscores"),
     open(["RINGHOLD_WEIGHT", "weight", "100"], NODE, "Share of the data relative to other nodes", "a whole number from 1 to 10000"),
     open(["RINGHOLD_NODES", "nodes", "127.0.0.1:7400"], ROUTER, "Internal addresses of any nodes of the cluster", HOST_PORTS),

@@ -108,3 +108,23 @@ async fn a_node_that_returns_at_another_address_is_served_again() {
         assert_eq!(api.value(key).await, Some(json!("back")));
     }
 }
+
+#[tokio::test]
+async fn a_removed_node_joins_afresh_only_if_it_is_told_to() {
+    let mut fleet = Fleet::start().await;
+    let number = fleet.join(&[0]);
+    fleet.wait_ready(number).await;
+    let removed = fleet.id(number).await;
+    fleet.terminate(number);
+    fleet.api().post(&format!("/api/cluster/nodes/{removed}/remove"), &json!({"force": true})).await.ok();
+    fleet.start_nodes(&[number]);
+    assert!(!fleet.wait_end(number).success());
+
+    fleet.members[number].environment.push(("RINGHOLD_REJOIN".into(), "true".into()));
+    fleet.start_nodes(&[number]);
+    fleet.wait_ready(number).await;
+    fleet.wait_settled().await;
+    assert_eq!(fleet.id(number).await, removed + 1);
+    let set_aside = format!("removed-{}-{removed}/identity", fleet.cluster().await["cluster"].as_str().unwrap());
+    assert!(fleet.members[number].data.join(set_aside).is_file());
+}
