@@ -40,7 +40,7 @@ pub(crate) use self::{
     },
     cluster::{
         ApplyArgs, ChangeArgs, ClusterCommand, ConfigCommand, DrainArgs, NamespacesArgs, QuotaArgs, RecoverArgs,
-        RemoveArgs, RestoreArgs, SettingsArgs, StatusArgs, WeightArgs,
+        RemoveArgs, RestoreArgs, ScaleInArgs, SettingsArgs, StatusArgs, WeightArgs,
     },
     completions::CompletionsArgs,
     flags::{ForDev, ForNode, ForRouter, ForShow, SettingFlags},

@@ -57,6 +57,11 @@ impl Client {
         Ok(Self { http, base, namespace, api_key, timeout, output })
     }
 
+    /// Returns a client that ignores `--namespace`.
+    pub(crate) fn without_namespace(&self) -> Self {
+        Self { namespace: None, ..self.clone() }
+    }
+
     /// Creates a plain HTTP client for a router that runs in this process.
     pub(crate) fn of_own_router(address: SocketAddr, api_key: Secret) -> Result<Self, Failure> {
         Self::new(&Global {

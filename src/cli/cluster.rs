@@ -29,6 +29,8 @@ pub(crate) enum ClusterCommand {
     Drain(DrainArgs),
     /// Remove a node that will never return
     Remove(RemoveArgs),
+    /// Drain and remove the nodes of a StatefulSet beyond a number of pods, one at a time
+    ScaleIn(ScaleInArgs),
     /// Set a node's share of the ranges
     Weight(WeightArgs),
     /// Check whether a node is safe to stop
@@ -113,6 +115,19 @@ pub(crate) struct RemoveArgs {
     /// Id of the node
     pub(crate) node: u64,
     /// Remove it even if it holds the last replica of some ranges, which are then reset to empty
+    #[arg(long)]
+    pub(crate) force: bool,
+}
+
+/// `cluster scale-in`.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct ScaleInArgs {
+    /// Name of the StatefulSet; the host names of its nodes start with NAME-0, NAME-1 and so on
+    pub(crate) name: String,
+    /// Number of pods that stay
+    #[arg(value_parser = clap::value_parser!(u32).range(1..))]
+    pub(crate) pods: u32,
+    /// Go on even if a node is missing or the remaining nodes are too small, which can lose items
     #[arg(long)]
     pub(crate) force: bool,
 }

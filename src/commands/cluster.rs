@@ -1,7 +1,7 @@
 //! The `cluster` command: status, membership changes, configuration and namespaces.
 //!
 //! This file dispatches the subcommands and implements those for settings, configuration and quotas. Reading order:
-//! this file → `status` → `plan` → `nodes` → `wait` → `recovery`.
+//! this file → `status` → `plan` → `nodes` → `wait` → `scale_in` → `recovery`.
 
 mod nodes;
 mod plan;
@@ -11,6 +11,7 @@ pub(super) mod responses;
 #[cfg(test)]
 #[path = "cluster/tests/samples.rs"]
 pub(super) mod samples;
+mod scale_in;
 pub(super) mod status;
 mod wait;
 
@@ -62,6 +63,7 @@ pub(super) async fn run(command: ClusterCommand, client: &Client) -> Result<(), 
         ClusterCommand::Remove(RemoveArgs { node, force }) => {
             nodes::change(Method::POST, node, "/remove", json!({"force": force}), client).await
         }
+        ClusterCommand::ScaleIn(arguments) => scale_in::scale_in(&arguments, client).await,
         ClusterCommand::Weight(WeightArgs { node, weight }) => {
             nodes::change(Method::PATCH, node, "", json!({"weight": weight.0}), client).await
         }

@@ -34,6 +34,14 @@ pub(super) async fn until_empty(node: u64, client: &Client) -> Result<(), Failur
     print_line(&format!("node {node} holds nothing any more"))
 }
 
+pub(super) async fn until_without_vote(node: u64, client: &Client) -> Result<(), Failure> {
+    until(client, |status| {
+        let is_done = status.leader.is_some() && !status.voters.is_empty() && !status.voters.contains(&node);
+        Ok(if is_done { Step::Done } else { Step::InProgress(format!("node {node} still has a vote")) })
+    })
+    .await
+}
+
 #[derive(Debug, PartialEq, Eq)]
 enum Step {
     Done,
