@@ -143,7 +143,7 @@ spec:
   # The founders need each other to become ready.
   podManagementPolicy: Parallel
   updateStrategy: {type: RollingUpdate}
-  # A pod that is gone may come back, so its seat and its volume stay; removing a node is an operator's decision.
+  # A pod that is gone may come back, so its place in the cluster and its volume stay. Only `cluster remove` and the scale-in hook remove a node.
   persistentVolumeClaimRetentionPolicy: {whenDeleted: Retain, whenScaled: Retain}
   selector:
     matchLabels:
@@ -207,6 +207,8 @@ spec:
               value: ringhold-node-0.ringhold-node.default.svc.cluster.local:7400,ringhold-node-1.ringhold-node.default.svc.cluster.local:7400,ringhold-node-2.ringhold-node.default.svc.cluster.local:7400
             - name: RINGHOLD_JOIN
               value: ringhold-node-0.ringhold-node.default.svc.cluster.local:7400,ringhold-node-1.ringhold-node.default.svc.cluster.local:7400,ringhold-node-2.ringhold-node.default.svc.cluster.local:7400
+            # After a scale-in, a pod finds the files of a removed node on its volume.
+            - {name: RINGHOLD_REJOIN, value: "true"}
           ports:
             - {name: internal, containerPort: 7400}
             - {name: health, containerPort: 7480}

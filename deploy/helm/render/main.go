@@ -36,6 +36,8 @@ func main() {
 		err := templates.ExecuteTemplate(&text, name, data)
 		return text.String(), err
 	}
+	// There is no cluster, as with `helm template`.
+	functions["lookup"] = func(...string) values { return values{} }
 	templates.Funcs(functions)
 	files, err := filepath.Glob(filepath.Join(chart, "templates", "*"))
 	check(err)
@@ -45,9 +47,10 @@ func main() {
 		template.Must(templates.New(filepath.Base(file)).Parse(string(text)))
 	}
 	data := values{
-		"Values":  defaults,
-		"Chart":   values{"Name": meta["name"], "Version": meta["version"], "AppVersion": meta["appVersion"]},
-		"Release": values{"Name": release, "Namespace": "default", "Service": "Helm"},
+		"Values":       defaults,
+		"Chart":        values{"Name": meta["name"], "Version": meta["version"], "AppVersion": meta["appVersion"]},
+		"Release":      values{"Name": release, "Namespace": "default", "Service": "Helm", "Revision": 1},
+		"Capabilities": values{"KubeVersion": values{"Version": "v1.35.0"}},
 	}
 	for _, file := range files {
 		name := filepath.Base(file)

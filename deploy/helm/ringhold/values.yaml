@@ -10,10 +10,17 @@ imagePullSecrets: []
 clusterDomain: cluster.local
 
 node:
-  # The first three form the cluster and stay; more join it. Never below three. Before you lower it, drain the nodes that go:
-  # docs/deploy.md, "Kubernetes".
+  # The first three form the cluster and stay; more join it. Never below three. When you lower it, a hook first moves the data off the
+  # nodes that go: docs/deploy.md, "Kubernetes".
   replicas: 3
-  # Failure zone of all nodes of this release; empty: none. Pods are spread over the machines' zones anyway.
+  scaleIn:
+    # With authentication on, the hook needs a CACHE_API_KEY with the scope admin in existingSecret.
+    hook: true
+    # Scales in even if a node is down or the remaining nodes are too small, which can lose items.
+    force: false
+  # Gives each node the zone of its machine. Needs Kubernetes 1.35, or 1.33 with the feature gate PodTopologyLabelsAdmission.
+  zoneFromMachine: false
+  # One failure zone for all nodes of this release, which overrides zoneFromMachine. Pods are spread over the machines' zones anyway.
   zone: ""
   storage:
     # For the Raft log. Add room for the values if they are kept on disk: backends `file` and SQLite, and write_behind.
@@ -30,6 +37,12 @@ node:
 
 router:
   replicas: 2
+  # Scales the routers by their CPU use, from `replicas` up to maxReplicas. Needs the metrics server.
+  autoscaling:
+    enabled: false
+    maxReplicas: 10
+    # In per cent of resources.requests.cpu.
+    targetCpuUtilization: 70
   # Enough for eight workers, the most that a router starts by itself, and requests of 256 kB.
   resources:
     requests: {cpu: 250m, memory: 128Mi}
@@ -54,6 +67,8 @@ existingSecret: ""
 service:
   type: ClusterIP
   port: 8000
+  # PreferSameZone (PreferClose before Kubernetes 1.35) sends clients to the routers in their own zone, if it has any.
+  trafficDistribution: ""
 
 # Serves Redis clients on this port of the same service. They log in with an API key as their password, and networkPolicy.clients
 # applies to them, too. (To use a Redis server as a backend, set REDIS_URL in `settings`.)

@@ -97,3 +97,46 @@ volumes:
   - name: internal-tls
     secret: {secretName: {{ . }}, defaultMode: 0440}
 {{- end -}}
+
+{{- /* The pod of a job that runs one `ringhold` command. The arguments are `root`, `component`, `args` and optionally `claim`. */ -}}
+{{- define "ringhold.commandPod" -}}
+metadata:
+  labels:
+    {{- include "ringhold.labels" .root | nindent 4 }}
+    app.kubernetes.io/component: {{ .component }}
+spec:
+  restartPolicy: Never
+  enableServiceLinks: false
+  automountServiceAccountToken: false
+  securityContext:
+    {{- include "ringhold.podSecurity" .root | nindent 4 }}
+    fsGroupChangePolicy: OnRootMismatch
+  {{- with .root.Values.imagePullSecrets }}
+  imagePullSecrets:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+  containers:
+    - name: {{ .component }}
+      image: {{ include "ringhold.image" .root }}
+      imagePullPolicy: {{ .root.Values.image.pullPolicy }}
+      args: {{ toJson .args }}
+      env:
+        - name: RINGHOLD_URL
+          value: http://{{ include "ringhold.name" .root }}:{{ .root.Values.service.port }}
+      {{- with .root.Values.existingSecret }}
+      envFrom:
+        - secretRef: {name: {{ . }}}
+      {{- end }}
+      securityContext:
+        {{- include "ringhold.containerSecurity" .root | nindent 8 }}
+      resources:
+        requests: {cpu: 100m, memory: 64Mi}
+        limits: {memory: 128Mi}
+  {{- with get . "claim" }}
+      volumeMounts:
+        - {name: claim, mountPath: /claim}
+  volumes:
+    - name: claim
+      persistentVolumeClaim: {claimName: {{ . }}}
+  {{- end }}
+{{- end -}}

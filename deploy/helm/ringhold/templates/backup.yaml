@@ -16,6 +16,21 @@ spec:
   resources:
     requests: {storage: {{ .Values.backup.storage.size }}}
 ---
+{{- $claim := printf "%s-backup" (include "ringhold.name" .) }}
+{{- if ne (lookup "v1" "PersistentVolumeClaim" .Release.Namespace $claim | dig "status" "phase" "") "Bound" }}
+# Most storage classes bind a claim only when a pod uses it, and `helm --wait` waits for that.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $claim }}-bind-{{ .Release.Revision }}
+  labels:
+    {{- include "ringhold.labels" . | nindent 4 }}
+    app.kubernetes.io/component: backup
+spec:
+  template:
+    {{- include "ringhold.commandPod" (dict "root" . "component" "backup" "args" (list "--version") "claim" $claim) | nindent 4 }}
+---
+{{- end }}
 {{- end }}
 apiVersion: batch/v1
 kind: CronJob

@@ -29,7 +29,7 @@ spec:
   # The founders need each other to become ready.
   podManagementPolicy: Parallel
   updateStrategy: {type: RollingUpdate}
-  # A pod that is gone may come back, so its seat and its volume stay; removing a node is an operator's decision.
+  # A pod that is gone may come back, so its place in the cluster and its volume stay. Only `cluster remove` and the scale-in hook remove a node.
   persistentVolumeClaimRetentionPolicy: {whenDeleted: Retain, whenScaled: Retain}
   selector:
     matchLabels:
@@ -78,9 +78,17 @@ spec:
               value: {{ include "ringhold.founders" . }}
             - name: RINGHOLD_JOIN
               value: {{ include "ringhold.founders" . }}
-            {{- with .Values.node.zone }}
+            # After a scale-in, a pod finds the files of a removed node on its volume.
+            - {name: RINGHOLD_REJOIN, value: "true"}
+            {{- if .Values.node.zone }}
             - name: RINGHOLD_ZONE
-              value: {{ . | quote }}
+              value: {{ .Values.node.zone | quote }}
+            {{- else if get .Values.node "zoneFromMachine" }}
+            {{- if semverCompare "<1.33.0-0" .Capabilities.KubeVersion.Version }}
+            {{- fail "node.zoneFromMachine needs Kubernetes 1.35, or 1.33 with the feature gate PodTopologyLabelsAdmission" }}
+            {{- end }}
+            - name: RINGHOLD_ZONE
+              valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
             {{- end }}
             {{- if .Values.internalTls.nodeSecret }}
             {{- include "ringhold.internalTlsEnv" . | nindent 12 }}

@@ -7,6 +7,9 @@ metadata:
     app.kubernetes.io/component: router
 spec:
   type: {{ .Values.service.type }}
+  {{- with get .Values.service "trafficDistribution" }}
+  trafficDistribution: {{ . }}
+  {{- end }}
   selector:
     {{- include "ringhold.selector" . | nindent 4 }}
     app.kubernetes.io/component: router
@@ -24,7 +27,9 @@ metadata:
     {{- include "ringhold.labels" . | nindent 4 }}
     app.kubernetes.io/component: router
 spec:
+  {{- if not (dig "autoscaling" "enabled" false .Values.router) }}
   replicas: {{ .Values.router.replicas }}
+  {{- end }}
   strategy:
     rollingUpdate: {maxUnavailable: 0, maxSurge: 1}
   selector:

@@ -1,0 +1,135 @@
+"""Installs, upgrades and scales the Helm chart, and checks after each step that no item is lost. Start it with `run`."""
+
+import json
+import secrets
+import subprocess
+import sys
+import tempfile
+import urllib.request
+from pathlib import Path
+
+from control_plane import ControlPlane, Object, until
+from pods import DIRECT, NAMESPACE, Pods
+
+CHART = Path(__file__).resolve().parents[2] / "deploy/helm/ringhold"
+ITEMS = 30_000
+
+
+def add_machines(plane: ControlPlane) -> None:
+    """Adds six machines in three zones, and volumes that are bound only when a pod uses them."""
+    storage_class = {
+        "metadata": {"name": "local", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}},
+        "provisioner": "kubernetes.io/no-provisioner",
+        "volumeBindingMode": "WaitForFirstConsumer",
+    }
+    plane.call("POST", "/apis/storage.k8s.io/v1/storageclasses", storage_class)
+    for number, zone in enumerate("abcabc"):
+        name = f"machine-{number}"
+        metadata = {"name": name, "labels": {"kubernetes.io/hostname": name, "topology.kubernetes.io/zone": zone}}
+        plane.call("POST", "/api/v1/nodes", {"metadata": metadata, "status": {"capacity": {"cpu": "8", "memory": "32Gi", "pods": "50"}}})
+    volume = {
+        "storageClassName": "local",
+        "capacity": {"storage": "10Gi"},
+        "accessModes": ["ReadWriteOnce"],
+        "hostPath": {"path": "/unused"},
+    }
+    for number in range(8):
+        plane.call("POST", "/api/v1/persistentvolumes", {"metadata": {"name": f"volume-{number}"}, "spec": volume})
+
+
+class Release:
+    """The Helm release `cache`, with authentication on."""
+
+    def __init__(self, plane: ControlPlane, pods: Pods) -> None:
+        self.plane, self.pods, self.key = plane, pods, secrets.token_hex()
+        secret = {"metadata": {"name": "access"}, "stringData": {"CACHE_AUTH_ENABLED": "true", "CACHE_API_KEY": self.key}}
+        plane.call("POST", f"{NAMESPACE}/secrets", secret)
+
+    def helm(self, *arguments: str) -> bool:
+        print("== helm", *arguments, flush=True)
+        command = ["helm", arguments[0], "cache", str(CHART), f"--kubeconfig={self.plane.kubeconfig}", "--wait", "--timeout=3m"]
+        return subprocess.run([*command, *arguments[1:]], check=False, stdout=subprocess.DEVNULL).returncode == 0
+
+    def upgrade(self, values: str) -> bool:
+        return self.helm("upgrade", "--reuse-values", f"--set={values}")
+
+    def api(self, method: str, path: str, body: object = None) -> Object:
+        until("a ready router", lambda: self.pods.routers)
+        headers = {"X-API-Key": self.key, "Content-Type": "application/json"}
+        data = None if body is None else json.dumps(body).encode()
+        with DIRECT.open(urllib.request.Request(f"http://{self.pods.routers[0]}:8000/api{path}", data, headers, method=method)) as response:
+            parsed: Object = json.load(response)
+            return parsed
+
+    def check(self, nodes: int) -> Object:
+        """Waits until the cluster has settled on this many nodes, and checks that it has all items."""
+
+        def is_settled() -> bool:
+            cluster = self.api("GET", "/cluster")
+            pods = self.plane.call("GET", f"{NAMESPACE}/pods?labelSelector=app.kubernetes.io/component=node")["items"]
+            serving = [node["id"] for node in cluster["nodes"] if node["has_lease"] and node["ranges"]]
+            has_nodes = len(cluster["nodes"]) == len(serving) == len(pods) == nodes and set(cluster["voters"]) <= set(serving)
+            return bool(has_nodes and cluster["plan"]["is_current"] and cluster["plan"]["is_reached"])
+
+        until(f"a settled cluster of {nodes} nodes", is_settled)
+        stats = self.api("GET", "/cache/stats")
+        assert stats["complete"] and stats["statistics"]["total_items"] == ITEMS, stats
+        assert not self.pods.crashed, self.pods.crashed
+        return self.api("GET", "/cluster")
+
+    def hook_log(self) -> str:
+        [pod] = self.plane.call("GET", f"{NAMESPACE}/pods?labelSelector=app.kubernetes.io/component=scale-in")["items"]
+        return self.pods.log(pod["metadata"]["name"]).read_text()
+
+
+def scenario(plane: ControlPlane, pods: Pods) -> None:
+    release = Release(plane, pods)
+    values = "existingSecret=access,backup.enabled=true,node.zoneFromMachine=true,service.trafficDistribution=PreferClose"
+    assert release.helm("install", f"--set={values},router.shutdownDelaySeconds=1", "--set-string=settings.RINGHOLD_WORKERS=1")
+    for start in range(0, ITEMS, 1000):
+        release.api("POST", "/cache/set-batch", [{"key": f"item:{number}", "value": number} for number in range(start, start + 1000)])
+    zones = release.check(3)["zones"]
+    assert [(zone["zone"], zone["is_loss_survived"]) for zone in zones] == [("a", True), ("b", True), ("c", True)], zones
+
+    assert release.upgrade("settings.RUST_LOG=debug,router.autoscaling.enabled=true,node.zone=all")
+    assert {node["zone"] for node in release.check(3)["nodes"]} == {"all"}
+    assert release.upgrade("node.replicas=5,settings.RUST_LOG=info,node.zone=")
+    release.check(5)
+
+    pods.down.add("cache-node-1")
+    until("the failure to be noticed", lambda: not all(node["is_alive"] for node in release.api("GET", "/cluster")["nodes"]))
+    assert not release.upgrade("node.replicas=3") and "does not serve" in release.hook_log()
+    pods.down.clear()
+    release.check(5)
+    release.api("PATCH", "/cache/config", {"max_items": ITEMS // 2})
+    assert not release.upgrade("node.replicas=3") and "% of max_items" in release.hook_log()
+    release.api("PATCH", "/cache/config", {"max_items": 0})
+    assert release.upgrade("node.replicas=3")
+    assert len(release.check(3)["gone"]) == 2
+
+    # The two pods return to their old volumes.
+    assert release.upgrade("node.replicas=5")
+    release.check(5)
+    pods.down.add("cache-node-4")
+    until("the failure to be noticed", lambda: not all(node["is_alive"] for node in release.api("GET", "/cluster")["nodes"]))
+    assert release.upgrade("node.replicas=4,node.scaleIn.force=true")
+    release.check(4)
+
+
+def main() -> None:
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as name:
+        folder = Path(name)
+        try:
+            plane = ControlPlane(folder)
+            add_machines(plane)
+            scenario(plane, Pods(plane, sys.argv[1]))
+        except BaseException:
+            for log in sorted(folder.glob("*.log")):
+                print(f"-- {log.name}", *log.read_text(errors="replace").splitlines()[-8:], sep="\n")
+            raise
+    print("the chart installs, upgrades and scales without losing an item")
+
+
+if __name__ == "__main__":
+    main()
