@@ -194,7 +194,9 @@ function zoneSurvival({ zones, nodes }) {
       count(members.length),
       count(members.filter((node) => node.is_voter).length),
       [
-        lacks ? statusDot(`Lacks ${lacks}`, lacks === 'memory' ? 'warning' : 'critical') : statusDot('Survives', 'good'),
+        lacks
+          ? statusDot(`Lacks ${lacks}`, lacks === 'memory' ? 'warning' : 'critical')
+          : statusDot('Survives', 'good'),
         shortfalls.map(({ detail }) => h('small', {}, detail)),
       ],
     ];
