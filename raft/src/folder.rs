@@ -77,19 +77,19 @@ impl Folder {
     }
 }
 
-/// Moves everything in a removed node's data folder into a subfolder, and returns that subfolder. The next start then
-/// joins as a new node. If the move is interrupted, the next start completes it.
+/// Marks a removed node's data folder, so that the next start moves its content into a subfolder and joins as a new node.
+/// Returns that subfolder. The next start must be a new process, because this one may still be closing the backends' files.
 ///
 /// # Errors
-/// The folder is in use, or a file cannot be moved.
+/// The folder is in use, or cannot be written.
 pub fn set_aside(path: &Path, cluster: ClusterId, node: NodeId) -> Result<PathBuf, IdentityError> {
     let _folder = Folder::open(path)?;
     let target = path.join(format!("{REMOVED_PREFIX}{:016x}-{node}", cluster.0));
-    let moved = fs::create_dir(target.with_extension(PARTIAL_SUFFIX)).and_then(|()| finish_setting_aside(path));
-    moved.map(|()| target).map_err(|source| IdentityError::Io { path: path.to_owned(), source })
+    let marked = fs::create_dir(target.with_extension(PARTIAL_SUFFIX));
+    marked.map(|()| target).map_err(|source| IdentityError::Io { path: path.to_owned(), source })
 }
 
-/// Completes the move of [`set_aside`], if its subfolder still has a temporary name.
+/// Moves the folder's content into the subfolder from [`set_aside`], if that still has a temporary name.
 fn finish_setting_aside(path: &Path) -> io::Result<()> {
     let names: Vec<_> = fs::read_dir(path)?.map(|entry| Ok(entry?.file_name())).collect::<io::Result<_>>()?;
     let (earlier, content): (Vec<_>, Vec<_>) =
@@ -130,6 +130,7 @@ mod tests {
         let path = folder.path();
         fs::write(path.join("identity"), "first").unwrap();
         let first = set_aside(path, ClusterId(1), NodeId(4)).unwrap();
+        drop(Folder::open(path).unwrap());
         fs::write(path.join("rows"), "second").unwrap();
         fs::create_dir(path.join("removed-1-6.tmp")).unwrap();
         drop(Folder::open(path).unwrap());

@@ -1,5 +1,7 @@
 //! `ringhold node`: runs one node until it receives a stop signal.
 
+use std::{env, os::unix::process::CommandExt as _, process::Command};
+
 use ringhold_node::{Formation, Node};
 use ringhold_rpc::tls::Role;
 use tokio_util::sync::CancellationToken;
@@ -10,20 +12,20 @@ use crate::{memory, settings::NodeSettings};
 /// Runs the node until `cancel` is triggered. With `RINGHOLD_REJOIN`, a node that was removed starts again as a new one.
 pub(super) fn run(settings: &NodeSettings, cancel: &CancellationToken) -> anyhow::Result<()> {
     memory::purge_while_quiet()?;
-    loop {
-        let node = build(settings)?;
-        let control = node.handle();
-        let ended = node.run(cancel.clone());
-        let Some(id) = control.confirmed_removal().filter(|_| settings.rejoins && !cancel.is_cancelled()) else {
-            return Ok(ended?);
-        };
-        let folder = ringhold_raft::set_aside(&settings.data, control.cluster_id(), id)?;
-        tracing::warn!(
-            node.id = id.0,
-            folder = %folder.display(),
-            "this node was removed from its cluster; its files are set aside, and it joins as a new node"
-        );
-    }
+    let node = build(settings)?;
+    let control = node.handle();
+    let ended = node.run(cancel.clone());
+    let Some(id) = control.confirmed_removal().filter(|_| settings.rejoins && !cancel.is_cancelled()) else {
+        return Ok(ended?);
+    };
+    let folder = ringhold_raft::set_aside(&settings.data, control.cluster_id(), id)?;
+    tracing::warn!(
+        node.id = id.0,
+        folder = %folder.display(),
+        "this node was removed from its cluster; it restarts, sets its files aside, and joins as a new node"
+    );
+    // Replace the process, so that no thread still uses the files when they are moved. This returns only on failure.
+    Err(Command::new(env::current_exe()?).args(env::args_os().skip(1)).exec().into())
 }
 
 /// Builds the node and logs its addresses.
