@@ -10,6 +10,7 @@ from typing import Any, cast
 import httpx
 import pytest
 from harness import API_KEY, URL, AsyncBridge, Connect, Router, refusing_url
+from relay import Relay
 
 from ringhold_client import AsyncClient, Client
 
@@ -34,10 +35,12 @@ def namespace() -> str:
 def connect(request: pytest.FixtureRequest, namespace: str, loop: asyncio.AbstractEventLoop) -> Iterator[Connect]:
     def create(urls: str | list[str] = URL, hook: Callable[[httpx.Response], object] | None = None, **options: Any) -> Client:
         is_blocking = request.param == "blocking"
-        hooks = {"request": options.pop("before", None), "response": hook}
+        # A probe of a router's readiness may come at any time, so the hooks do not see it.
+        hooks = {"request": options.pop("before", None), "response": hook and (lambda one: one.url.path == "/readyz" or hook(one))}
         event_hooks = {name: [own if is_blocking else functools.partial(asyncio.to_thread, own)] for name, own in hooks.items() if own}
         # Loading the system's certificates would take most of a test's time.
-        options = {"api_key": API_KEY, "namespace": namespace, "http_options": {"event_hooks": event_hooks, "verify": False}} | options
+        http_options = {"event_hooks": event_hooks, "verify": False} if event_hooks else None
+        options = {"api_key": API_KEY, "namespace": namespace, "http_options": http_options} | options
         client = Client(urls, **options) if is_blocking else cast(Client, AsyncBridge(AsyncClient(urls, **options), loop))
         return stack.enter_context(contextlib.closing(client))
 
@@ -48,6 +51,18 @@ def connect(request: pytest.FixtureRequest, namespace: str, loop: asyncio.Abstra
 @pytest.fixture
 def cache(connect: Connect) -> Client:
     return connect()
+
+
+@pytest.fixture(params=["default", "httpx"])
+def library(request: pytest.FixtureRequest) -> dict[str, Any]:
+    """The options of a client that make it use each HTTP library."""
+    return {"http_options": {"verify": False}} if request.param == "httpx" else {}
+
+
+@pytest.fixture
+def relay() -> Iterator[Relay]:
+    with contextlib.closing(Relay(URL)) as relay:
+        yield relay
 
 
 @pytest.fixture

@@ -4,13 +4,14 @@ import asyncio
 import inspect
 import json
 import os
+import re
 import socket
 import subprocess
 import tempfile
 import time
 from collections.abc import Awaitable, Callable, Iterator
 from pathlib import Path
-from typing import Any, Protocol, TypeVar
+from typing import Any, NoReturn, Protocol, TypeVar
 
 import httpx
 
@@ -18,12 +19,15 @@ from ringhold_client import AsyncClient, Client
 
 T = TypeVar("T")
 
-URL, API_KEY = os.environ["RINGHOLD_URL"], os.environ["CACHE_API_KEY"]
+URL, API_KEY, BINARY = os.environ["RINGHOLD_URL"], os.environ["CACHE_API_KEY"], os.environ["RINGHOLD_BINARY"]
 PATIENCE = 30
 
 
 class Connect(Protocol):
-    """Creates a client in the test's namespace. `hook` sees each response and `before` each request; both may block or raise."""
+    """Creates a client in the test's namespace. `hook` sees each response and `before` each request; both may block or raise.
+
+    A client with either of them sends its requests through httpx.
+    """
 
     def __call__(self, urls: str | list[str] = URL, hook: Callable[[httpx.Response], object] | None = None, **options: Any) -> Client: ...
 
@@ -45,6 +49,10 @@ def until(condition: Callable[[], T | None]) -> T:
     return result
 
 
+def fail() -> NoReturn:
+    raise LookupError("the loader has failed")
+
+
 def refusing_url() -> tuple[str, socket.socket]:
     """A loopback address that refuses connections for as long as the socket is open."""
     reserved = socket.socket()
@@ -57,7 +65,7 @@ class Router:
 
     def __init__(self, nodes: str | None = None, **settings: str) -> None:
         nodes = nodes or ",".join(node["addresses"]["rpc"] for node in api("GET", "cluster")["nodes"])
-        command = [os.environ["RINGHOLD_BINARY"], "router", "--port", "0", "--redis-port", "off", "--nodes", nodes]
+        command = [BINARY, "router", "--port", "0", "--redis-port", "off", "--nodes", nodes]
         settings |= {"CACHE_AUTH_ENABLED": "true", "CACHE_API_KEY": API_KEY, "CACHE_ACCESS_LOG_ENABLED": "false"}
         self._folder = tempfile.TemporaryDirectory()
         log = Path(self._folder.name, "log")
@@ -66,10 +74,33 @@ class Router:
         line = until(lambda: next((line for line in log.read_text().split("\n")[:-1] if "serves the REST API" in line), None))
         self.url = f"http://{json.loads(line)['address']}"
 
+    def is_ready(self) -> bool:
+        return _http.get(f"{self.url}/readyz").is_success
+
     def wait_until_ready(self) -> None:
-        until(lambda: _http.get(f"{self.url}/readyz").is_success)
+        until(self.is_ready)
 
     def kill(self) -> None:
+        self.process.kill()
+        self.process.wait()
+        self._folder.cleanup()
+
+
+class LoneNode:
+    """A cluster of one node, which a test may stop without harm to the other tests."""
+
+    def __init__(self) -> None:
+        self._folder = tempfile.TemporaryDirectory()
+        banner = Path(self._folder.name, "banner")
+        command = [BINARY, "dev", "--port", "0", "--redis-port", "off", "--data", "data"]
+        settings = {"RINGHOLD_DEV_NODES": "1", "RINGHOLD_DEV_NODE_PORT": "0"}
+        with banner.open("w") as output:
+            self.process = subprocess.Popen(command, env=settings, cwd=self._folder.name, stdout=output, stderr=subprocess.DEVNULL)
+        port = until(lambda: re.search(r"API +http://localhost:(\d+)\s", banner.read_text()))[1]
+        (node,) = until(lambda: _http.get(f"http://127.0.0.1:{port}/api/cluster").json().get("nodes"))
+        self.address: str = node["addresses"]["rpc"]
+
+    def close(self) -> None:
         self.process.kill()
         self.process.wait()
         self._folder.cleanup()

@@ -20,7 +20,7 @@ class Observed:
     def __init__(self, connect: Connect, url: str = URL, **settings: Any) -> None:
         self.reads = 0
         self.held, self.resumed = threading.Event(), threading.Event()
-        self.client = connect(url, self._hook, local_cache=LocalCache(**settings), retries=0, timeout=3)
+        self.client = connect(url, self._hook, local_cache=LocalCache(**settings), retries=0, timeout=PATIENCE if url == URL else 3)
 
     def _hook(self, response: httpx.Response) -> None:
         self.reads += "/get/" in response.url.path

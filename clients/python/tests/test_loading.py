@@ -9,13 +9,9 @@ from typing import Any, NoReturn, assert_type
 
 import httpx
 import pytest
-from harness import API_KEY, PATIENCE, URL, Connect, Router, api, until
+from harness import API_KEY, PATIENCE, URL, Connect, Router, api, fail, until
 
 from ringhold_client import AsyncClient, Client, RingholdError
-
-
-def fail() -> NoReturn:
-    raise LookupError("the loader has failed")
 
 
 def take_lease(namespace: str, seconds: int = 30) -> Any:
@@ -231,19 +227,14 @@ def test_cached_derives_keys_from_arguments(namespace: str) -> None:
             cache.cached(ttl=60)(asyncio.sleep)
 
 
-def test_cached_wraps_async_methods(namespace: str) -> None:
-    async def main() -> None:
-        async with AsyncClient(URL, api_key=API_KEY, namespace=namespace) as cache:
+def test_a_loader_that_meets_its_own_key_does_not_wait_for_itself(cache: Client) -> None:
+    def outer() -> list[object]:
+        return ["outer", cache.get_or_load("k", lambda: "inner", ttl=1, stale_ttl=600, lease=3600)]
 
-            class Users:
-                @cache.cached(ttl=60, key=lambda _, number: f"user:{number}")
-                async def load(self, number: int) -> str:
-                    return unique(number)
-
-            assert await Users().load(7) == await Users().load(7) == await cache.get("user:7")
-            assert await Users.load.invalidate(None, 7)
-
-    asyncio.run(main())
+    assert cache.get_or_load("k", outer, ttl=1, stale_ttl=600, lease=3600) == ["outer", "inner"]
+    # During a refresh, the inner call must not get the outer one's stale result.
+    until(lambda: cache.get("k") is None)
+    assert cache.get_or_load("k", outer, ttl=600, stale_ttl=600) == until(lambda: cache.get("k")) == ["outer", "inner"]
 
 
 @pytest.mark.filterwarnings("ignore:.*multi-threaded:DeprecationWarning")

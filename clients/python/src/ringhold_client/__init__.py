@@ -1,6 +1,7 @@
 """A client for Ringhold, the distributed cache. `Client` blocks, and `AsyncClient` has the same methods for asyncio."""
 
 from ._client import AsyncClient, Client
+from ._codecs import Serializer
 from ._decorator import Cached
 from ._encoding import Item, Key
 from ._errors import BatchError, ConflictError, RingholdError, UnavailableError
@@ -19,6 +20,7 @@ __all__ = [
     "Key",
     "LocalCache",
     "RingholdError",
+    "Serializer",
     "Transaction",
     "UnavailableError",
 ]

@@ -7,11 +7,14 @@ from typing import Any, Concatenate, ParamSpec, Protocol, Self, TypedDict, TypeV
 
 import httpx
 
+from ._codecs import PLAIN, Codec, Serializer, SerializerCodec
 from ._decorator import Cached, Tags, decorator
-from ._encoding import Key, encode_key, given, item_options
-from ._loading import Load, Loading
+from ._encoding import Key, encode_key, given, tag_list
+from ._http.choice import asyncio_http, blocking_http
+from ._load import Load, Settings
+from ._loading import Loading
 from ._local import LocalCache, LocalStore
-from ._runtime import AsyncioRuntime, BlockingRuntime, Runtime, iterate, run
+from ._runtime import AsyncioRuntime, BlockingRuntime, iterate, run
 from ._structures import Structures
 from ._transport import Transport
 
@@ -19,7 +22,6 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 _DEFAULT_URL = "http://localhost:8000"
-_LIMITS = httpx.Limits(max_connections=100, max_keepalive_connections=100, keepalive_expiry=30)
 
 
 class Options(TypedDict, total=False):
@@ -34,36 +36,41 @@ class Options(TypedDict, total=False):
     """How often all routers are tried again, 2 by default."""
     local_cache: LocalCache | None
     http_options: Mapping[str, Any]
-    """Arguments for the httpx client, such as `verify` or `limits`."""
+    """Arguments for an httpx client, such as `verify` or `limits`. With them, requests go through httpx, which costs more CPU time."""
 
 
 class _Core(Structures, Loading):
-    def __init__(self, runtime: Callable[..., Runtime], urls: str | Sequence[str], options: Options) -> None:
+    def __init__(self, is_async: bool, urls: str | Sequence[str], options: Options) -> None:
         super().__init__()
+        self._is_async = is_async
         if unknown := options.keys() - Options.__annotations__.keys():
             raise TypeError(f"unknown options: {', '.join(sorted(unknown))}")
         urls = [url.strip() for url in urls.split(",")] if isinstance(urls, str) else urls
         if not urls or not all(url.startswith(("http://", "https://")) for url in urls):
             raise ValueError("give the URL of at least one router, starting with http:// or https://")
         headers = given(**{"X-API-Key": options.get("api_key"), "X-Cache-Namespace": options.get("namespace")})
-        # httpx would repeat the value in its error, and so put the API key into logs.
+        # The HTTP library would repeat the value in its error, and so put the API key into logs.
         if not all(value.isascii() and value.isprintable() and value == value.strip() for value in headers.values()):
             raise ValueError("the API key and the namespace must be printable ASCII, without spaces or line breaks around them")
-        own_runtime = runtime(**{"limits": _LIMITS, **options.get("http_options", {})})
-        self._transport = Transport(own_runtime, urls, headers, options.get("timeout", 10), options.get("retries", 2))
+        parsed, http_options = [httpx.URL(url) for url in urls], options.get("http_options")
+        runtime = AsyncioRuntime(asyncio_http(parsed, http_options)) if is_async else BlockingRuntime(blocking_http(parsed, http_options))
+        self._transport = Transport(runtime, parsed, headers, options.get("timeout", 10), options.get("retries", 2))
         settings = options.get("local_cache")
         self._local = LocalStore(settings, self._transport) if settings else None
 
-    async def _load(self, key: Key, loader: Callable[[], Awaitable[T]], ttl: int, stale_ttl: int, tags: Iterable[str], lease: int) -> T:
-        if not all(isinstance(seconds, int) and seconds >= 0 for seconds in (ttl, stale_ttl, lease)) or not 1 <= lease <= 3600:
-            raise ValueError("ttl and stale_ttl must be whole seconds from 0, and lease from 1 to 3600")
-        value: T = await self._get_or_load(Load(encode_key(key), loader, item_options(ttl, stale_ttl, tags), lease))
-        return value
+    def _load(
+        self, key: Key, loader: Callable[[], Any], settings: Settings, tags: list[str], variant: str | None = None
+    ) -> Coroutine[Any, Any, Any]:
+        return self._get_or_load(Load(self._transport.keyspace, encode_key(key), loader, self._is_async, settings, tags, variant))
 
     async def _close(self) -> None:
         if self._local:
             self._local.close()
         await self._transport.runtime.close(self._transport.timeout)
+
+
+def _codec(serializer: Serializer | None) -> Codec:
+    return PLAIN if serializer is None else SerializerCodec(serializer)
 
 
 class _Decorator(Protocol):
@@ -75,22 +82,38 @@ class _AsyncDecorator(Protocol):
 
 
 class AsyncClient(_Core):
-    """A client for one asyncio event loop. `urls` names one router, or several as a list or separated by commas."""
+    """A client for asyncio, which event loops may share. `urls` names one router, or several as a list or separated by commas."""
 
     def __init__(self, urls: str | Sequence[str] = _DEFAULT_URL, **options: Unpack[Options]) -> None:
-        super().__init__(AsyncioRuntime, urls, options)
+        super().__init__(True, urls, options)
 
     async def get_or_load(
-        self, key: Key, loader: Callable[[], Awaitable[T]], *, ttl: int, stale_ttl: int = 0, tags: Iterable[str] = (), lease: int = 30
+        self,
+        key: Key,
+        loader: Callable[[], Awaitable[T]],
+        *,
+        ttl: int,
+        stale_ttl: int = 0,
+        tags: Iterable[str] = (),
+        lease: int = 30,
+        serializer: Serializer | None = None,
     ) -> T:
         """Works like `Client.get_or_load`. A stale value is refreshed in a background task."""
-        return await self._load(key, loader, ttl, stale_ttl, tags, lease)
+        value: T = await self._load(key, loader, Settings(ttl, stale_ttl, lease, _codec(serializer)), tag_list(tags))
+        return value
 
     def cached(
-        self, *, ttl: int, stale_ttl: int = 0, tags: Tags = (), key: Callable[..., Key] | None = None, lease: int = 30
+        self,
+        *,
+        ttl: int,
+        stale_ttl: int = 0,
+        tags: Tags = (),
+        key: Callable[..., Key] | None = None,
+        lease: int = 30,
+        serializer: Serializer | None = None,
     ) -> _AsyncDecorator:
         """Works like `Client.cached`, for async functions."""
-        return decorator(self, True, key, tags, ttl=ttl, stale_ttl=stale_ttl, lease=lease)
+        return decorator(self, True, key, tags, serializer, ttl=ttl, stale_ttl=stale_ttl, lease=lease)
 
     async def aclose(self) -> None:
         """Waits up to `timeout` for background refreshes, releases their leases, and closes the connections."""
@@ -125,7 +148,7 @@ class Client:
     """A blocking client, which threads may share. `urls` names one router, or several as a list or separated by commas."""
 
     def __init__(self, urls: str | Sequence[str] = _DEFAULT_URL, **options: Unpack[Options]) -> None:
-        self._create: Callable[[], _Core] = lambda: _Core(BlockingRuntime, urls, options)
+        self._create: Callable[[], _Core] = lambda: _Core(False, urls, options)
         self._cores = {os.getpid(): self._create()}
 
     def _core(self) -> _Core:
@@ -134,28 +157,44 @@ class Client:
         return self._cores.get(pid) or self._cores.setdefault(pid, self._create())
 
     def get_or_load(
-        self, key: Key, loader: Callable[[], T], *, ttl: int, stale_ttl: int = 0, tags: Iterable[str] = (), lease: int = 30
+        self,
+        key: Key,
+        loader: Callable[[], T],
+        *,
+        ttl: int,
+        stale_ttl: int = 0,
+        tags: Iterable[str] = (),
+        lease: int = 30,
+        serializer: Serializer | None = None,
     ) -> T:
         """Returns the cached value. On a miss, one caller in all processes runs `loader` while the others wait for up to `lease` seconds.
 
         For `stale_ttl` seconds after the value has expired, callers still get it while a background thread refreshes it. If the cache is
         down, the loader's result is returned. That result must be bytes or a JSON value, and is returned as JSON would restore it.
+        Any other result needs a `serializer`.
         """
+        value: T = self._load(key, loader, Settings(ttl, stale_ttl, lease, _codec(serializer)), tag_list(tags))
+        return value
 
-        async def load() -> T:
-            return loader()
-
-        return run(self._core()._load(key, load, ttl, stale_ttl, tags, lease))
+    def _load(self, key: Key, loader: Callable[[], Any], settings: Settings, tags: list[str], variant: str | None = None) -> Any:
+        return run(self._core()._load(key, loader, settings, tags, variant))
 
     def cached(
-        self, *, ttl: int, stale_ttl: int = 0, tags: Tags = (), key: Callable[..., Key] | None = None, lease: int = 30
+        self,
+        *,
+        ttl: int,
+        stale_ttl: int = 0,
+        tags: Tags = (),
+        key: Callable[..., Key] | None = None,
+        lease: int = 30,
+        serializer: Serializer | None = None,
     ) -> _Decorator:
         """Caches the results of a function with `get_or_load`.
 
-        The default key is the function's full name and a hash of its arguments. `key`, and `tags` if it is a function, are called with
-        the function's arguments.
+        The default key is the function's full name and a hash of its object and arguments. `key`, and `tags` if it is a function, are
+        called with the function's arguments. Dataclasses and Pydantic models are restored from the return annotation.
         """
-        return decorator(self, False, key, tags, ttl=ttl, stale_ttl=stale_ttl, lease=lease)
+        return decorator(self, False, key, tags, serializer, ttl=ttl, stale_ttl=stale_ttl, lease=lease)
 
     def close(self) -> None:
         """Waits up to `timeout` for background refreshes, and closes the connections."""

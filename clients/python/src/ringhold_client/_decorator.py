@@ -1,26 +1,21 @@
 """The parts of `@cached` that both clients share."""
 
-import dataclasses
-import datetime
-import decimal
-import enum
 import functools
-import hashlib
 import inspect
-import pathlib
-import uuid
 from collections.abc import Callable, Iterable
 from typing import Any, ParamSpec, Protocol, TypeAlias, TypeVar
 
+from ._codecs import Serializer, SerializerCodec, codec_of
 from ._encoding import Key, tag_list
+from ._keys import DefaultKey
+from ._load import Settings
+from ._methods import Method, expect_object, is_method
 
 P = ParamSpec("P")
 R_co = TypeVar("R_co", covariant=True)
 D_co = TypeVar("D_co", covariant=True)
 
 Tags: TypeAlias = Iterable[str] | Callable[..., Iterable[str]]
-
-_SCALARS = (type(None), int, float, str, bytes, enum.Enum, uuid.UUID, decimal.Decimal, datetime.date, datetime.timedelta, pathlib.PurePath)
 
 
 class Cached(Protocol[P, R_co, D_co]):
@@ -37,54 +32,50 @@ class Cached(Protocol[P, R_co, D_co]):
         """Deletes the cached result for these arguments."""
 
 
-def decorator(client: Any, is_async: bool, key: Callable[..., Key] | None, tags: Tags, **options: int) -> Callable[[Any], Any]:
+def decorator(
+    client: Any, is_async: bool, key: Callable[..., Key] | None, tags: Tags, serializer: Serializer | None, **options: int
+) -> Callable[[Any], Any]:
+    if key is not None and not callable(key):
+        raise TypeError(f"key must be a function of the arguments, not a {type(key).__name__}")
     fixed_tags = [] if callable(tags) else tag_list(tags)
+    own_codec = None if serializer is None else SerializerCodec(serializer)
 
-    def decorate(function: Callable[..., Any]) -> Any:
+    def decorate(function: Any) -> Any:
+        if isinstance(function, staticmethod):
+            return staticmethod(wrap(function.__func__))
+        if isinstance(function, classmethod):
+            return Method(wrap(function.__func__), is_class_method=True)
+        return Method(wrap(function), is_class_method=False) if is_method(function) else wrap(function)
+
+    def wrap(function: Callable[..., Any]) -> Any:
         if inspect.iscoroutinefunction(function) != is_async:
             raise TypeError("use AsyncClient.cached for async functions, and Client.cached for all others")
-        key_of = key or _default_key(function)
+        key_of = key or DefaultKey(function)
+        # The annotation may name a class that is defined later.
+        settings = functools.cache(lambda: Settings(codec=own_codec or codec_of(function), **options))
 
         def call(*args: Any, **kwargs: Any) -> Any:
-            own_tags = tags(*args, **kwargs) if callable(tags) else fixed_tags
-            return client.get_or_load(key_of(*args, **kwargs), lambda: function(*args, **kwargs), tags=own_tags, **options)
+            own_tags = tag_list(tags(*args, **kwargs)) if callable(tags) else fixed_tags
+            name, variant = key_of.derive(args, kwargs) if isinstance(key_of, DefaultKey) else (key_of(*args, **kwargs), None)
+            return client._load(name, lambda: function(*args, **kwargs), settings(), own_tags, variant)
 
         async def call_async(*args: Any, **kwargs: Any) -> Any:
             return await call(*args, **kwargs)
 
+        def checked_key(*args: Any, **kwargs: Any) -> Key:
+            expect_object(function, args)
+            return key_of(*args, **kwargs)
+
         wrapper: Any = functools.wraps(function)(call_async if is_async else call)
-        wrapper.key = key_of
-        wrapper.invalidate = lambda *args, **kwargs: client.delete(key_of(*args, **kwargs))
+        wrapper.key = checked_key
+        wrapper.invalidate = lambda *args, **kwargs: client.delete(checked_key(*args, **kwargs))
+        wrapper._ringhold_delete, wrapper._ringhold_wrapped = delete_async if is_async else delete, function
         return wrapper
 
+    def delete(keys: list[Key]) -> bool:
+        return sum(client.delete(one) for one in keys) > 0
+
+    async def delete_async(keys: list[Key]) -> bool:
+        return sum([await client.delete(one) for one in keys]) > 0
+
     return decorate
-
-
-def _default_key(function: Callable[..., Any]) -> Callable[..., Key]:
-    name, signature = f"{function.__module__}.{function.__qualname__}", inspect.signature(function)
-    if "<" in name:
-        raise TypeError(f"{name} needs key=, because lambdas and nested functions can share a name and return different results")
-
-    def key(*args: Any, **kwargs: Any) -> str:
-        bound = signature.bind(*args, **kwargs)
-        bound.apply_defaults()
-        return f"{name}:{hashlib.sha256(_canonical(bound.arguments).encode()).hexdigest()[:32]}"
-
-    return key
-
-
-def _canonical(value: object) -> str:
-    """A text that is the same in every process for the same arguments, and different for different ones."""
-    if isinstance(value, _SCALARS):
-        return repr(value)
-    if isinstance(value, list | tuple):
-        parts = [_canonical(item) for item in value]
-    elif isinstance(value, set | frozenset):
-        parts = sorted(_canonical(item) for item in value)
-    elif isinstance(value, dict):
-        parts = sorted(f"{_canonical(name)}:{_canonical(item)}" for name, item in value.items())
-    elif dataclasses.is_dataclass(value) and not isinstance(value, type):
-        parts = [_canonical(getattr(value, field.name)) for field in dataclasses.fields(value)]
-    else:
-        raise TypeError(f"a cache key cannot be derived from a {type(value).__name__}; pass key= to @cached")
-    return f"{type(value).__qualname__}({','.join(parts)})"

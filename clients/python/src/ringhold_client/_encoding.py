@@ -14,6 +14,9 @@ Key: TypeAlias = str | bytes
 _ESCAPE = "\x10"
 _CONTROL = re.compile("[\x00-\x1f\x7f-\x9f]")
 _UNESCAPED = bytes(byte for byte in range(0x20, 0x7F) if byte != ord("%"))
+_CONTAINERS = (dict, list, tuple)
+_decoder = json.JSONDecoder()
+_encoder = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"))
 
 
 @dataclass(frozen=True)
@@ -44,6 +47,8 @@ def _escape(data: Key) -> str:
 
 
 def encode_key(key: Key) -> str:
+    if type(key) is str and key and key.isprintable():
+        return key
     text = _text_if_valid(key)
     return text if isinstance(text, str) and text and not _CONTROL.search(text) else _escape(key)
 
@@ -63,14 +68,36 @@ def key_path(endpoint: str, encoded_key: str) -> str:
     return f"{endpoint}/{quote(encoded_key, safe='').replace('.', '%2E')}"
 
 
-def encode_json(value: object) -> bytes:
-    return json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode()
+def encode_json(value: object, errors: str = "strict") -> bytes:
+    return _encoder.encode(value).encode(errors=errors)
+
+
+def decode_json(content: bytes) -> Any:
+    return _decoder.decode(content.decode())
 
 
 def encode_value(value: object) -> dict[str, Any]:
     if isinstance(value, bytes | bytearray | memoryview):
         return {"value": base64.b64encode(value).decode(), "data_type": "binary"}
+    _refuse_equal_names(value)
     return {"value": value}
+
+
+def _refuse_equal_names(value: object) -> None:
+    """JSON writes the keys `1` and `"1"` alike, so one of their values would be lost. It refuses other lossy values by itself."""
+    pending: list[Any] = [value] if isinstance(value, _CONTAINERS) else []
+    seen = set[int]()
+    while pending:
+        if id(items := pending.pop()) in seen:
+            continue
+        seen.add(id(items))
+        if isinstance(items, dict):
+            if len(kinds := set(map(type, items))) > 1 and any(issubclass(kind, str) for kind in kinds):
+                names = [name if isinstance(name, str) else json.dumps(name) for name in items]
+                if len(set(names)) < len(names):
+                    raise TypeError("a dictionary has keys that are the same in JSON, such as 1 and '1', so a value would be lost")
+            items = items.values()
+        pending += [item for item in items if isinstance(item, _CONTAINERS)]
 
 
 def decode_value(fields: Mapping[str, Any]) -> Any:

@@ -1,19 +1,32 @@
 """The calls for items, batches, transactions, invalidation, keys and events."""
 
 import itertools
-import json
 import math
 import time
 from collections.abc import AsyncGenerator, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any, TypeVar
 
-from ._encoding import Item, Key, decode_item, decode_text, encode_json, encode_key, encode_value, given, item_options, key_path, tag_list
+from ._encoding import (
+    Item,
+    Key,
+    decode_item,
+    decode_json,
+    decode_text,
+    decode_value,
+    encode_json,
+    encode_key,
+    encode_value,
+    given,
+    item_options,
+    key_path,
+    tag_list,
+)
 from ._errors import BatchError, RingholdError, api_error, may_retry
 from ._events import Event, follow
 from ._local import LocalStore
 from ._transaction import Transaction
-from ._transport import Transport
+from ._transport import Transport, decode_response
 
 K = TypeVar("K", bound=Key)
 
@@ -30,8 +43,8 @@ class Items:
 
     async def get(self, key: Key, default: Any = None) -> Any:
         """Returns the value of a key, or `default` if it is missing."""
-        item = decode_item(await self._read(encode_key(key)))
-        return default if item is None else item.value
+        response = await self._read(encode_key(key))
+        return decode_value(response["cache_item"]) if response["found"] else default
 
     async def get_item(self, key: Key) -> Item | None:
         """Returns a value with its version, TTL and tags. It never comes from the in-process cache."""
@@ -121,28 +134,28 @@ class Items:
                 yield decode_text(entry["key"])
             cursor = page["next_cursor"]
 
-    def events(self, pattern: str | None = None, *, kinds: Iterable[str] = ()) -> AsyncGenerator[Event, None]:
+    def events(self, pattern: str | None = None, *, kinds: Iterable[str] = (), reconnect: bool = False) -> AsyncGenerator[Event, None]:
         """Yields `ready`, and then the changes of the keys that match the glob. An event may come twice.
 
         The stream moves to another router if its own fails. `reset` means that events were lost; another `ready` follows it.
+        If no router can serve the stream, it raises `UnavailableError`, or with `reconnect` keeps trying.
         """
-        return follow(self._transport, given(pattern=pattern, kinds=",".join(tag_list(kinds)) or None))
+        return follow(self._transport, given(pattern=pattern, kinds=",".join(tag_list(kinds)) or None), reconnect)
 
     async def _read(self, name: str, **options: Any) -> Any:
         """Returns the response of `get`, from the in-process cache if it is there."""
-        local, path = self._local, key_path("get", name)
-        if local is None:
-            return await self._transport.call("GET", path, **options)
+        if (local := self._local) is None:
+            return decode_response(await self._transport.send("GET", key_path("get", name), **options))
         if content := local.get(name):
-            return json.loads(content)
+            return decode_json(content)
         ticket, started_at, expires_at = local.begin_read(name), time.monotonic(), 0.0
         try:
-            received = (await self._transport.send("GET", path, **options)).content
-            response = json.loads(received)
+            received = await self._transport.send("GET", key_path("get", name), **options)
+            response = decode_response(received)
             if response["found"] and not response.get("stale"):
                 # The TTL was rounded up.
                 ttl = response["cache_item"]["ttl"]
-                content, expires_at = received, math.inf if ttl is None else started_at + ttl - 1
+                content, expires_at = received.content, math.inf if ttl is None else started_at + ttl - 1
             return response
         finally:
             local.end_read(name, ticket, content, expires_at)
@@ -178,7 +191,7 @@ class Items:
                         # That holds only for this part of the batch.
                         error.outcome = "unknown"
                     raise
-                for key, entry in zip(keys, response.json()["results"], strict=True):
+                for key, entry in zip(keys, decode_response(response)["results"], strict=True):
                     if entry["success"]:
                         results[key] = entry["result"]
                         errors.pop(key, None)

@@ -4,39 +4,24 @@ A lease from the cluster picks one loader among all processes. Within a process,
 The others wait for its *flight* and then read the cache again, so they never get a value that was invalidated while it was loaded.
 """
 
-import json
-import logging
+import contextlib
 import threading
 import time
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from ._encoding import decode_value, encode_json, encode_value, key_path
+from ._encoding import decode_json, encode_json, key_path
 from ._errors import ConflictError, RingholdError, UnavailableError
 from ._items import Items
-from ._transport import Transport
-
-_log = logging.getLogger("ringhold_client")
+from ._load import ForeignItem, Load
+from ._outage import log
+from ._transport import Transport, decode_response
 
 REFRESHES_MAX = 16
 """The most background refreshes at a time. Other stale values are served as they are."""
 _WAIT_SECONDS_MAX = 2
 """The longest wait of one request, which also bounds how long a cancelled caller's request goes on."""
-
-
-@dataclass
-class Load:
-    """The arguments of one `get_or_load`."""
-
-    name: str
-    loader: Callable[[], Awaitable[object]]
-    options: dict[str, Any]
-    lease: int
-
-    async def run(self) -> bytes:
-        """Calls the loader, and returns the encoded body of `set`."""
-        return encode_json({"key": self.name} | encode_value(await self.loader()) | self.options)
 
 
 @dataclass
@@ -53,17 +38,20 @@ class _Lease:
     def __init__(self, transport: Transport, load: Load) -> None:
         self._transport, self._load = transport, load
         self.token: str | None = None
+        self.may_be_lost = False
+        """The lease may have been granted in a response that never arrived. Waiting for it would then be waiting for nobody."""
         self._is_released = False
         self._age = 0
         self._asked_at = 0.0
 
     async def acquire(self, wait: float) -> Any:
         """Reads the key, and takes the lease if the key is missing or stale and nobody else has it."""
-        params = {"lease": self._load.lease, "wait": int(wait * 1000), "stale": "stale_ttl" in self._load.options}
+        params = {"lease": self._load.settings.lease, "wait": int(wait * 1000), "stale": self._load.settings.stale_ttl > 0}
         path, self._asked_at = key_path("get", self._load.name), time.monotonic()
-        response = await self._transport.send("GET", path, params=params, fail_fast=True, read_timeout=self._transport.timeout + wait)
-        body = response.json()
-        self.token, self._age = body.get("token"), int(response.headers.get("Age", 0))
+        response = await self._transport.send("GET", path, params=params, fail_fast=True, timeout=self._transport.timeout + wait)
+        body = decode_response(response)
+        self.token, self._age = body.get("token"), int(response.headers.get("Age", "0"))
+        self.may_be_lost = response.is_repeat
         if self._is_released:
             # The caller was cancelled while the request was under way.
             await self.release()
@@ -76,8 +64,8 @@ class _Lease:
 
     async def restore(self, stale: Mapping[str, Any]) -> None:
         """Ends the lease by storing the stale item again for a second. It still disappears when it would have."""
-        metadata, options = stale["metadata"] or {}, self._load.options
-        lifetime = metadata.get("ringhold_lifetime", options["ttl"] + options["stale_ttl"])
+        metadata, settings = stale["metadata"] or {}, self._load.settings
+        lifetime = metadata.get("ringhold_lifetime", settings.ttl + settings.stale_ttl)
         lifetime -= self._age + int(time.monotonic() - self._asked_at) + 1
         if lifetime > 1:
             item = {name: stale[name] for name in ("key", "value", "data_type")}
@@ -100,7 +88,7 @@ class _Lease:
             if is_first and isinstance(error, UnavailableError):
                 self._transport.runtime.spawn(self._retry_delete(token, error.retry_after), daemon=False)
             else:
-                _log.warning("The lease on %r could not be released, and ends by itself: %s", self._load.name, error)
+                self._transport.report(f"The lease on {self._load.name!r} could not be released, and ends by itself", error)
 
     async def _retry_delete(self, token: str, retry_after: float) -> None:
         """Runs in the background, so that the caller does not wait for a cache that is down."""
@@ -112,56 +100,87 @@ class _Lease:
 class Loading(Items):
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._flights: dict[str, _Flight] = {}
-        self._refreshes: set[str] = set()
+        self._flights: dict[tuple[Hashable, str], _Flight] = {}
+        self._refreshes: dict[str, Callable[[], bool]] = {}
+        """For each key, the function that says whether its refresh still runs."""
 
     async def _get_or_load(self, load: Load) -> Any:
+        if not load.is_nested():
+            for _ in range(2):
+                try:
+                    if self._local and (content := self._local.get(load.name)):
+                        return load.result(decode_json(content)["cache_item"])
+                    return await self._find_or_load(load)
+                except ForeignItem as foreign:
+                    await self._discard(load, foreign)
+        return load.own_result(await load.run())
+
+    async def _discard(self, load: Load, foreign: ForeignItem) -> None:
+        """Makes room for this call's result, unless the item has been replaced meanwhile."""
+        if not foreign.version:
+            return
+        log.info("The item %r is loaded again, because %s", load.name, foreign)
+        lease, shield = _Lease(self._transport, load), self._transport.runtime.shield
+        try:
+            with self._writing([load.name]):
+                await self._transport.send(
+                    "DELETE", key_path("delete", load.name), headers={"If-Match": f'"{foreign.version}"'}, repeatable=True, fail_fast=True
+                )
+        except ConflictError:
+            # A stale item matches no version. Releasing its lease deletes it.
+            with contextlib.suppress(RingholdError):
+                await shield(lease.acquire(0))
+        except RingholdError as error:
+            self._tolerate(error, load)
+        finally:
+            await shield(lease.release())
+
+    async def _find_or_load(self, load: Load) -> Any:
         # A little longer than a lease, so that this caller can take over from a process that has died.
-        deadline, params = time.monotonic() + load.lease + 1, {"stale": "stale_ttl" in load.options}
+        deadline, params = time.monotonic() + load.settings.lease + 1, {"stale": load.settings.stale_ttl > 0}
         while (remaining := deadline - time.monotonic()) > 0:
             try:
                 response = await self._read(load.name, params=params, fail_fast=True)
             except RingholdError as error:
-                _tolerate(error, load)
+                self._tolerate(error, load)
                 response = None
             if response and response["found"]:
                 return self._serve(load, response)
-            own = _Flight(self._transport.runtime.signal())
+            own, place = _Flight(self._transport.runtime.signal()), (self._transport.runtime.scope(), load.name)
             with self._lock:
-                flight = self._flights.setdefault(load.name, own)
+                flight = self._flights.setdefault(place, own)
             if flight is own:
                 try:
                     return await self._lead(load, flight, deadline if response else 0)
                 except Exception as error:
-                    flight.error = error
+                    flight.error = None if isinstance(error, ForeignItem) else error
                     raise
                 finally:
                     with self._lock:
-                        del self._flights[load.name]
+                        del self._flights[place]
                     flight.done.set()
             await self._transport.runtime.wait(flight.done, remaining)
             if flight.error:
                 raise flight.error
             if flight.unstored:
-                return decode_value(json.loads(flight.unstored))
-        return decode_value(json.loads(await load.run()))
+                return load.result(decode_json(flight.unstored))
+        return load.own_result(await load.run())
 
     async def _lead(self, load: Load, flight: _Flight, deadline: float) -> Any:
         """Waits for the value or the lease until the deadline. Then it loads, with or without the lease."""
         lease, shield = _Lease(self._transport, load), self._transport.runtime.shield
         try:
             try:
-                while not lease.token and (remaining := deadline - time.monotonic()) > 0:
+                while not lease.token and not lease.may_be_lost and (remaining := deadline - time.monotonic()) > 0:
                     response = await shield(lease.acquire(min(remaining, _WAIT_SECONDS_MAX)))
                     if response["found"] and not lease.token:
-                        return decode_value(response["cache_item"])
+                        return load.result(response["cache_item"])
             except RingholdError as error:
-                _tolerate(error, load)
+                self._tolerate(error, load)
             content = await load.run()
             if not lease.token or not await self._store(load, lease, content):
                 flight.unstored = content
-            # Every caller gets the value as the cache would return it, for example a list in place of a tuple.
-            return decode_value(json.loads(content))
+            return load.own_result(content)
         finally:
             await shield(lease.release())
 
@@ -174,21 +193,20 @@ class Loading(Items):
             pass  # The key was written or invalidated during the load, so the value may be outdated.
         except RingholdError as error:
             # Invalid options, such as a `stale_ttl` where a backend keeps the item, would prevent caching for ever.
-            if error.status == 422:
+            if error.status == 422 and not _is_about_the_value(error):
                 raise
-            _log.warning("The value of %r was not stored: %s", load.name, error)
+            self._transport.report(f"The value of {load.name!r} was not stored", error)
             return False
         return True
 
     def _serve(self, load: Load, response: Mapping[str, Any]) -> Any:
+        value = load.result(response["cache_item"])
         if response.get("stale"):
             with self._lock:
-                starts = load.name not in self._refreshes and len(self._refreshes) < REFRESHES_MAX
-                if starts:
-                    self._refreshes.add(load.name)
-            if starts:
-                self._transport.runtime.spawn(self._refresh(load), daemon=False)
-        return decode_value(response["cache_item"])
+                self._refreshes = {name: is_running for name, is_running in self._refreshes.items() if is_running()}
+                if load.name not in self._refreshes and len(self._refreshes) < REFRESHES_MAX:
+                    self._refreshes[load.name] = self._transport.runtime.spawn(self._refresh(load), daemon=False)
+        return value
 
     async def _refresh(self, load: Load) -> None:
         lease, shield = _Lease(self._transport, load), self._transport.runtime.shield
@@ -198,24 +216,26 @@ class Loading(Items):
                 try:
                     content = await load.run()
                 except Exception:  # noqa: BLE001
-                    _log.exception("The refresh of %r has failed", load.name)
+                    log.exception("The refresh of %r has failed", load.name)
                     # A release would delete the stale value, which is needed most when the loader fails.
                     if response["found"]:
                         await lease.restore(response["cache_item"])
                 else:
                     await self._store(load, lease, content)
         except RingholdError as error:
-            _log.warning("The refresh of %r has failed: %s", load.name, error)
+            self._transport.report(f"The refresh of {load.name!r} has failed", error)
         finally:
-            with self._lock:
-                self._refreshes.discard(load.name)
             await shield(lease.release())
 
+    def _tolerate(self, error: RingholdError, load: Load) -> None:
+        """Raises an error that the application must fix, such as a wrong API key. After any other, the loader stands in for the cache."""
+        detail = error.body.get("detail")
+        is_upgrading = isinstance(detail, list) and all(fault["type"] == "not_available" for fault in detail)
+        if error.status in (401, 403, 422) and not is_upgrading:
+            raise error
+        self._transport.report(f"Loading {load.name!r} without the cache", error)
 
-def _tolerate(error: RingholdError, load: Load) -> None:
-    """Raises an error that the application must fix, such as a wrong API key. After any other, the loader stands in for the cache."""
+
+def _is_about_the_value(error: RingholdError) -> bool:
     detail = error.body.get("detail")
-    is_upgrading = isinstance(detail, list) and all(fault["type"] == "not_available" for fault in detail)
-    if error.status in (401, 403, 422) and not is_upgrading:
-        raise error
-    _log.warning("Loading %r without the cache: %s", load.name, error)
+    return isinstance(detail, list) and all(fault["loc"][:2] == ["body", "value"] for fault in detail)

@@ -1,10 +1,10 @@
 """The in-process cache. It holds items only while the event stream reports every change of them."""
 
-import logging
 import re
 import threading
 import time
 from collections import OrderedDict
+from collections.abc import Callable
 from contextlib import aclosing
 from dataclasses import dataclass
 
@@ -12,8 +12,6 @@ from . import _events
 from ._encoding import encode_key
 from ._errors import RingholdError
 from ._transport import Transport
-
-_log = logging.getLogger("ringhold_client")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -33,18 +31,22 @@ class LocalStore:
 
     def __init__(self, settings: LocalCache, transport: Transport) -> None:
         self._settings, self._transport = settings, transport
-        self._lock = threading.Lock()
+        self._lock = threading.RLock()
         self._entries = OrderedDict[str, tuple[bytes, float]]()
         self._bytes = 0
         self._tickets: dict[str, object] = {}
         self._trusted_until = 0.0
-        self._is_started = self._is_closed = False
+        self._listener: object = None
+        """Identifies the current listener. A new one takes over if the event loop of the last one has stopped."""
+        self._is_listening: Callable[[], bool] = lambda: False
+        self._is_closed = False
 
     def get(self, key: str) -> bytes | None:
         with self._lock:
-            if not self._is_started:
-                self._transport.runtime.spawn(self._listen(), daemon=True)
-                self._is_started = True
+            if not self._is_listening() and not self._is_closed:
+                self._distrust()
+                self._listener = listener = object()
+                self._is_listening = self._transport.runtime.spawn(self._listen(listener), daemon=True)
             content, expires_at = self._entries.get(key, (None, 0))
             # The listener's own timeout is not enough, because the listener may not get to run.
             if time.monotonic() >= min(expires_at, self._trusted_until):
@@ -84,7 +86,7 @@ class LocalStore:
             self._bytes = 0
 
     def close(self) -> None:
-        self._is_closed = True
+        self._is_closed, self._listener = True, None
         self._distrust()
 
     def _remove(self, key: str) -> None:
@@ -94,26 +96,26 @@ class LocalStore:
         self._trusted_until = 0
         self.clear()
 
-    async def _listen(self) -> None:
+    async def _listen(self, listener: object) -> None:
         prefix, failures = self._settings.prefix, 0
         params = {"pattern": re.sub(r"[*?[]", r"[\g<0>]", prefix) + "*"} if prefix else {}
-        while not self._is_closed:
+        while self._listener is listener:
             try:
-                await self._apply_events(params)
+                await self._apply_events(listener, params)
                 failures, retry_after = 0, 0.0
             except Exception as error:  # noqa: BLE001
-                if failures == 0 and not self._is_closed:
-                    _log.warning("The in-process cache is off until the event stream works: %s", error)
+                if failures == 0 and self._listener is listener:
+                    self._transport.report("The in-process cache is off until the event stream works", error)
                 failures, retry_after = failures + 1, error.retry_after if isinstance(error, RingholdError) else 0
-            await self._transport.pause(failures, retry_after)
+            await _events.pause_stream(self._transport, failures, retry_after)
 
-    async def _apply_events(self, params: dict[str, str]) -> None:
+    async def _apply_events(self, listener: object, params: dict[str, str]) -> None:
         is_ready = False
         try:
             async with aclosing(_events.read_stream(self._transport, params)) as events:
                 async for event, _ in events:
                     # After a pause of this process, the stream's buffer may hold a backlog of any age.
-                    if self._is_closed or (is_ready and time.monotonic() >= self._trusted_until):
+                    if self._listener is not listener or (is_ready and time.monotonic() >= self._trusted_until):
                         return
                     if event.key is not None:
                         self.invalidate(encode_key(event.key))
@@ -123,4 +125,5 @@ class LocalStore:
                     if is_ready:
                         self._trusted_until = time.monotonic() + _events.SILENCE_SECONDS
         finally:
-            self._distrust()
+            if self._listener is listener:
+                self._distrust()

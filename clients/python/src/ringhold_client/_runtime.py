@@ -7,25 +7,25 @@ so `run` can execute those coroutines without an event loop.
 import asyncio
 import contextlib
 import contextvars
+import sys
 import threading
 import time
-from collections.abc import AsyncGenerator, Coroutine, Generator
+from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator, Hashable
 from typing import Any, Protocol, TypeVar
 
-import httpx
+from ._http.messages import Http, Request, Response
 
 T = TypeVar("T")
 
+_CLOSED = "Cannot send a request, as the client has been closed."
+
 
 class Runtime(Protocol):
-    @property
-    def http(self) -> httpx.Client | httpx.AsyncClient: ...
+    def send(self, request: Request) -> Awaitable[Response]:
+        """Sends a request at most once. Raises `NoResponse`."""
 
-    async def send(self, request: httpx.Request, stream: bool) -> httpx.Response:
-        """Sends a request. With `stream`, the body of a successful response is left for `chunks`."""
-
-    def chunks(self, response: httpx.Response) -> AsyncGenerator[bytes, None]:
-        """Yields the body of a response as it arrives, and closes the response."""
+    def scope(self) -> Hashable:
+        """Identifies the callers that can wait for each other's signals."""
 
     async def sleep(self, seconds: float) -> None: ...
 
@@ -38,8 +38,8 @@ class Runtime(Protocol):
     async def shield(self, work: Coroutine[Any, Any, T]) -> T:
         """Runs work that goes on to its end even if the caller is cancelled."""
 
-    def spawn(self, work: Coroutine[Any, Any, None], *, daemon: bool) -> None:
-        """Runs work in the background. `close` waits for it, unless it is a daemon."""
+    def spawn(self, work: Coroutine[Any, Any, None], *, daemon: bool) -> Callable[[], bool]:
+        """Runs work in the background, and returns a function that says whether it still runs. `close` waits for it, unless it is a daemon."""
 
     async def close(self, seconds: float) -> None:
         """Waits this long for background work, and closes the connections."""
@@ -68,21 +68,17 @@ def iterate(items: AsyncGenerator[T, None]) -> Generator[T, None, None]:
 
 
 class BlockingRuntime:
-    def __init__(self, **options: Any) -> None:
-        self.http = httpx.Client(**options)
+    def __init__(self, http: Http) -> None:
+        self._http, self._is_closed = http, False
         self._threads: set[threading.Thread] = set()
 
-    async def send(self, request: httpx.Request, stream: bool) -> httpx.Response:
-        response = self.http.send(request, stream=stream)
-        if not response.is_success:
-            with contextlib.closing(response):
-                response.read()
-        return response
+    def send(self, request: Request) -> Awaitable[Response]:
+        if self._is_closed:
+            raise RuntimeError(_CLOSED)
+        return self._http.send(request)
 
-    async def chunks(self, response: httpx.Response) -> AsyncGenerator[bytes, None]:
-        with contextlib.closing(response):
-            for chunk in response.iter_bytes():
-                yield chunk
+    def scope(self) -> None:
+        return None
 
     async def sleep(self, seconds: float) -> None:
         time.sleep(seconds)  # noqa: ASYNC251
@@ -96,7 +92,7 @@ class BlockingRuntime:
     async def shield(self, work: Coroutine[Any, Any, T]) -> T:
         return await work
 
-    def spawn(self, work: Coroutine[Any, Any, None], *, daemon: bool) -> None:
+    def spawn(self, work: Coroutine[Any, Any, None], *, daemon: bool) -> Callable[[], bool]:
         def main() -> None:
             try:
                 run(work)
@@ -107,34 +103,31 @@ class BlockingRuntime:
         if not daemon:
             self._threads.add(thread)
         thread.start()
+        return thread.is_alive
 
     async def close(self, seconds: float) -> None:
         deadline = time.monotonic() + seconds
         # A thread may start another one to release its lease.
         while (thread := next((one for one in self._threads.copy() if one.is_alive()), None)) and time.monotonic() < deadline:
             thread.join(deadline - time.monotonic())
-        self.http.close()
+        self._is_closed = True
+        await self._http.close()
 
 
 class AsyncioRuntime:
-    def __init__(self, **options: Any) -> None:
-        self.http = httpx.AsyncClient(**options)
-        # The event loop keeps only weak references to tasks.
-        self._shielded: set[asyncio.Task[Any]] = set()
-        self._workers: set[asyncio.Task[Any]] = set()
-        self._daemons: set[asyncio.Task[Any]] = set()
+    """Serves any number of event loops, one after the other or in several threads. Each has its own connections and tasks."""
 
-    async def send(self, request: httpx.Request, stream: bool) -> httpx.Response:
-        response = await self.http.send(request, stream=stream)
-        if not response.is_success:
-            async with contextlib.aclosing(response):
-                await response.aread()
-        return response
+    def __init__(self, create_http: Callable[[], Http]) -> None:
+        self._create_http, self._is_closed = create_http, False
+        self._loops: dict[asyncio.AbstractEventLoop, _LoopState] = {}
 
-    async def chunks(self, response: httpx.Response) -> AsyncGenerator[bytes, None]:
-        async with contextlib.aclosing(response):
-            async for chunk in response.aiter_bytes():
-                yield chunk
+    def send(self, request: Request) -> Awaitable[Response]:
+        if self._is_closed:
+            raise RuntimeError(_CLOSED)
+        return self._state().http.send(request)
+
+    def scope(self) -> Hashable:
+        return asyncio.get_running_loop()
 
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)
@@ -148,21 +141,75 @@ class AsyncioRuntime:
                 await signal.wait()
 
     async def shield(self, work: Coroutine[Any, Any, T]) -> T:
-        return await asyncio.shield(_start(work, self._shielded))
+        return await asyncio.shield(_start(work, self._state().shielded))
 
-    def spawn(self, work: Coroutine[Any, Any, None], *, daemon: bool) -> None:
-        _start(work, self._daemons if daemon else self._workers)
+    def spawn(self, work: Coroutine[Any, Any, None], *, daemon: bool) -> Callable[[], bool]:
+        state = self._state()
+        task = _start(work, state.daemons if daemon else state.workers)
+        return lambda: not task.done() and task.get_loop().is_running()
 
     async def close(self, seconds: float) -> None:
-        if self._workers:
-            await asyncio.wait(self._workers, timeout=seconds)
-        for task in self._workers | self._daemons:
-            task.cancel()
+        if state := self._loops.get(asyncio.get_running_loop()):
+            await state.finish(seconds)
+        self._is_closed = True
+        for loop, other in self._loops.copy().items():
+            if other is not state and loop.is_running():
+                asyncio.run_coroutine_threadsafe(other.finish(seconds), loop)
+
+    def _state(self) -> "_LoopState":
+        loop = asyncio.get_running_loop()
+        if not (state := self._loops.get(loop)):
+            for other in self._loops.copy():
+                if other.is_closed():
+                    self._loops.pop(other, None)
+            state = self._loops[loop] = _LoopState(self._create_http())
+        return state
+
+
+class _LoopState:
+    def __init__(self, http: Http) -> None:
+        self.http = http
+        # The event loop keeps only weak references to tasks.
+        self.shielded: set[asyncio.Task[Any]] = set()
+        self.workers: set[asyncio.Task[Any]] = set()
+        self.daemons: set[asyncio.Task[Any]] = set()
+        self._lifetime = _close_with_loop(http)
+
+    async def finish(self, seconds: float) -> None:
+        try:
+            if self.workers:
+                await asyncio.wait(self.workers, timeout=seconds)
+        finally:
+            for task in self.workers | self.daemons:
+                task.cancel()
         # A cancelled worker starts the release of its lease, so more tasks may appear. Each request has a timeout.
-        while tasks := self._workers | self._daemons | self._shielded:
+        while tasks := self.workers | self.daemons | self.shielded:
             if (await asyncio.wait(tasks, timeout=seconds))[1]:
                 break
-        await self.http.aclose()
+        await self._lifetime.aclose()
+
+
+def _close_with_loop(http: Http) -> AsyncGenerator[None, None]:
+    """An event loop that ends closes its unfinished asynchronous generators, which is the only notice that it gives."""
+
+    async def wait_for_end() -> AsyncGenerator[None, None]:
+        try:
+            yield
+        finally:
+            await http.close()
+
+    def finalize(generator: AsyncGenerator[Any, Any]) -> None:
+        # A stopped loop would never run the work, and would warn about that when the process exits.
+        if hooks.finalizer and loop.is_running():
+            hooks.finalizer(generator)
+
+    loop, hooks, lifetime = asyncio.get_running_loop(), sys.get_asyncgen_hooks(), wait_for_end()
+    sys.set_asyncgen_hooks(finalizer=finalize)
+    try:
+        run(lifetime.__anext__())
+    finally:
+        sys.set_asyncgen_hooks(finalizer=hooks.finalizer)
+    return lifetime
 
 
 def _start(work: Coroutine[Any, Any, T], tasks: set[asyncio.Task[Any]]) -> asyncio.Task[T]:

@@ -1,45 +1,41 @@
 """Sends requests to the routers, with failover and retries."""
 
+import datetime
+import email.utils
+import functools
+import http.client
 import itertools
-import json
 import random
-import threading
 import time
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from typing import Any
+from urllib.parse import quote
 
 import httpx
 
-from ._encoding import encode_json
+from ._encoding import decode_json, encode_json
 from ._errors import RingholdError, api_error, may_retry
+from ._http.messages import Failure, NoResponse, Request, Response
+from ._outage import OutageLog
+from ._routers import Router, Routers
 from ._runtime import Runtime
 
-CONNECT_TIMEOUT = 2.0
-AVOID_SECONDS = 3.0
-"""How long a router that could not be reached is left alone."""
 FIRST_PAUSE = 0.1
-
-
-@dataclass
-class _Router:
-    url: str
-    next_probe: float | None = None
-    """When a read may try the router again, if it could not be reached."""
+_API = "/api/cache/"
 
 
 class Transport:
-    def __init__(self, runtime: Runtime, urls: Sequence[str], headers: Mapping[str, str], timeout: float, retries: int) -> None:
+    def __init__(self, runtime: Runtime, urls: Sequence[httpx.URL], headers: Mapping[str, str], timeout: float, retries: int) -> None:
         self.runtime, self.timeout, self.retries = runtime, timeout, retries
+        self.keyspace = (frozenset(map(str, urls)), headers.get("X-Cache-Namespace"))
+        """Is equal for clients that see the same keys."""
         self._headers = headers
-        self._routers = [_Router(url.rstrip("/") + "/api/cache/") for url in urls]
-        self._turn = itertools.count(random.randrange(len(urls)))
-        self._lock = threading.Lock()
+        self._routers = Routers(runtime, urls, headers, timeout)
+        self.report = OutageLog(self._routers).report
 
     async def call(self, method: str, path: str, body: object = None, **options: Any) -> Any:
         """Sends a request as `send` does, and returns the decoded response."""
-        content = None if body is None else encode_json(body)
-        return json.loads((await self.send(method, path, content, **options)).content)
+        return decode_response(await self.send(method, path, None if body is None else encode_json(body), **options))
 
     async def send(
         self,
@@ -47,80 +43,114 @@ class Transport:
         path: str,
         content: bytes | None = None,
         *,
-        params: Mapping[str, Any] | None = None,
+        params: Mapping[str, object] | None = None,
         headers: Mapping[str, str] | None = None,
         repeatable: bool = False,
         fail_fast: bool = False,
-        read_timeout: float | None = None,
+        timeout: float | None = None,
         stream: bool = False,
-    ) -> httpx.Response:
+    ) -> Response:
         """Tries each router in turn, and after a pause all of them again, for as long as that is safe.
 
         A `repeatable` request does no harm if it is applied twice, which holds for every GET. With `fail_fast` there is only one round,
-        and it leaves out the routers that are known to be unreachable.
+        and it leaves out the routers that are down. `timeout` is for requests that the router may hold on purpose.
         """
-        repeatable = repeatable or method == "GET"
+        repeatable, target = repeatable or method == "GET", _API + path + _query(params) if params else _API + path
         headers = {**self._headers, **({"Content-Type": "application/json"} if content else {}), **(headers or {})}
-        timeout = httpx.Timeout(self.timeout, connect=min(self.timeout, CONNECT_TIMEOUT), read=read_timeout or self.timeout)
-        error = api_error({"code": "unreachable", "detail": "No router could be reached a moment ago", "outcome": "not_applied"})
+        error, is_repeat = None, False
         for attempt in itertools.count():
             retry_after = 0.0
-            for router in self._order(repeatable, fail_fast):
-                url = router.url + path
-                request = self.runtime.http.build_request(method, url, content=content, params=params, headers=headers, timeout=timeout)
+            for router in await self._routers.order(fail_fast, _API + path if fail_fast and method == "GET" else None):
+                request = Request(method, router.origin, router.root + target, headers, timeout or self.timeout, content, stream)
+                if fail_fast and not timeout:
+                    request.is_futile = functools.partial(self._routers.is_futile, router)
                 try:
-                    return await self._send_to(router, request, stream)
+                    response = await self._send_to(router, request, repeatable)
                 except RingholdError as failure:
                     if not may_retry(failure, repeatable):
                         raise
                     error, retry_after = failure, max(retry_after, failure.retry_after)
+                    is_repeat |= failure.outcome == "unknown"
+                else:
+                    response.is_repeat |= is_repeat
+                    return response
                 # Rate limits hold for the whole cluster, so another router would refuse the request too.
                 if error.status == 429:
                     break
             if fail_fast or attempt >= self.retries or retry_after > self.timeout:
                 break
             await self.pause(attempt, retry_after)
-        raise error
+        raise error or api_error({"code": "unreachable", "detail": "No router could serve requests a moment ago", "outcome": "not_applied"})
 
     async def pause(self, attempt: int, retry_after: float) -> None:
         """Waits for `retry_after`, and for an exponential backoff with jitter."""
         backoff = min(FIRST_PAUSE * 2 ** min(attempt, 10), self.timeout)
         await self.runtime.sleep(retry_after + backoff * random.uniform(0.5, 1))
 
-    def _order(self, repeatable: bool, fail_fast: bool) -> list[_Router]:
-        with self._lock:
-            first, now = next(self._turn) % len(self._routers), time.monotonic()
-            routers = self._routers[first:] + self._routers[:first]
-            order = [router for router in routers if router.next_probe is None]
-            # One request finds out whether a router is back. It must be one that can go on to the next router after a timeout.
-            due = next((router for router in routers if repeatable and router.next_probe is not None and router.next_probe <= now), None)
-            if due:
-                due.next_probe = now + self.timeout + AVOID_SECONDS
-                order.insert(0, due)
-            return order if fail_fast else order + [router for router in routers if router.next_probe is not None and router is not due]
-
-    async def _send_to(self, router: _Router, request: httpx.Request, stream: bool) -> httpx.Response:
+    async def _send_to(self, router: Router, request: Request, may_repeat: bool) -> Response:
+        started_at = time.monotonic()
         try:
-            response = await self.runtime.send(request, stream)
-        except httpx.RequestError as cause:
-            if not isinstance(cause, httpx.PoolTimeout):
-                router.next_probe = time.monotonic() + AVOID_SECONDS
-            was_sent = not isinstance(cause, httpx.ConnectError | httpx.ConnectTimeout | httpx.PoolTimeout)
-            detail = f"No response from {request.url.netloc.decode()}: {cause!r}"
-            raise api_error({"code": "unreachable", "detail": detail, "outcome": "unknown" if was_sent else "not_applied"}) from cause
-        router.next_probe = None
-        if response.is_success:
-            return response
-        retry_after = response.headers.get("Retry-After", "")
-        raise api_error(_error_body(response), response.status_code, int(retry_after) if retry_after.isdecimal() else 0)
+            response = await self.runtime.send(request)
+        except NoResponse as problem:
+            self._routers.record_failure(router, problem.failure, started_at)
+            if not may_repeat or problem.failure is not Failure.BROKEN:
+                raise _unreachable(router, problem) from problem.__cause__
+        else:
+            self._routers.record_response(router, response.status, started_at)
+            if 200 <= response.status < 300:
+                return response
+            raise api_error(_error_body(response), response.status, _seconds_to_wait(response.headers.get("Retry-After", "")))
+        try:
+            response = await self._send_to(router, request, False)
+        except RingholdError as error:
+            # The first attempt may have been applied, whatever became of the second.
+            error.outcome = error.outcome and "unknown"
+            raise
+        response.is_repeat = True
+        return response
 
 
-def _error_body(response: httpx.Response) -> Mapping[str, Any]:
+def decode_response(response: Response) -> Any:
     try:
-        body = response.json()
+        return decode_json(response.content)
+    except ValueError as cause:
+        detail = "The response is not JSON, so the URL may not be that of a router"
+        raise api_error({"code": "http_error", "detail": detail, "outcome": "unknown"}, response.status) from cause
+
+
+def _query(params: Mapping[str, object]) -> str:
+    texts = {name: str(value).lower() if isinstance(value, int) else quote(_text(value), safe="") for name, value in params.items()}
+    return "?" + "&".join(f"{name}={text}" for name, text in texts.items())
+
+
+def _text(value: object) -> str:
+    return "" if value is None else str(value)
+
+
+def _unreachable(router: Router, problem: NoResponse) -> RingholdError:
+    outcome = "not_applied" if problem.failure in (Failure.BUSY, Failure.UNREACHABLE) else "unknown"
+    cause = f"{type(problem.__cause__).__name__}: {problem.__cause__}".removesuffix(": ")
+    return api_error({"code": "unreachable", "detail": f"No response from {router.name}: {cause}", "outcome": outcome})
+
+
+def _seconds_to_wait(retry_after: str) -> float:
+    """`Retry-After` holds seconds or a date."""
+    if retry_after.isdecimal():
+        return int(retry_after)
+    try:
+        date = email.utils.parsedate_to_datetime(retry_after)
+    except ValueError:
+        return 0
+    return max(0, date.replace(tzinfo=date.tzinfo or datetime.UTC).timestamp() - time.time())
+
+
+def _error_body(response: Response) -> Mapping[str, Any]:
+    try:
+        body = decode_json(response.content)
     except ValueError:
         body = None
     if isinstance(body, dict) and "request_id" in body:
         return body
     # The response comes from a proxy, which may have passed the request on.
-    return {"code": "http_error", "detail": f"HTTP {response.status_code} {response.reason_phrase}", "outcome": "unknown"}
+    detail = f"HTTP {response.status} {http.client.responses.get(response.status, '')}".strip()
+    return {"code": "http_error", "detail": detail, "outcome": "unknown"}

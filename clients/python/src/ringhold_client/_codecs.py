@@ -1,0 +1,113 @@
+"""How the result of a loader becomes an item, and an item a result again.
+
+An item's metadata names its *format* unless it is plain JSON or bytes. A deployment that changes a function's result type or serializer
+finds the old items under the same keys, and must not take them for results.
+"""
+
+import inspect
+import typing
+from collections.abc import Callable
+from typing import Any, Protocol
+
+from . import _models
+from ._encoding import decode_json, encode_json, encode_value
+from ._names import signature_of
+
+
+class Serializer(Protocol):
+    """Converts the results that JSON cannot hold. The module `pickle` is one."""
+
+    def dumps(self, value: Any, /) -> Any:
+        """Returns bytes or a JSON value."""
+
+    def loads(self, data: Any, /) -> Any:
+        """Gets what `dumps` has returned."""
+
+
+class Codec:
+    """Stores bytes and JSON values as they are."""
+
+    def encode(self, value: object) -> tuple[object, str | None]:
+        """Returns bytes or a JSON value, and its format."""
+        return value, None
+
+    def decode(self, data: Any, form: str | None) -> Any:
+        """Raises an exception of any type if the data is not a result."""
+        if form:
+            _expect(form, "json")
+        return data
+
+
+PLAIN = Codec()
+
+
+class SerializerCodec(Codec):
+    def __init__(self, serializer: Serializer) -> None:
+        if not all(callable(getattr(serializer, name, None)) for name in ("dumps", "loads")):
+            raise TypeError("a serializer needs the methods dumps and loads")
+        self._serializer = serializer
+
+    def encode(self, value: object) -> tuple[object, str | None]:
+        return self._serializer.dumps(value), "serializer"
+
+    def decode(self, data: Any, form: str | None) -> Any:
+        _expect(form, "serializer")
+        return self._serializer.loads(data)
+
+
+class _ModelCodec(Codec):
+    def __init__(self, annotation: Any, owner: object) -> None:
+        self._annotation = annotation
+        self._variables: dict[Any, Any] = {typing.Self: (owner, {})}
+
+    def encode(self, value: object) -> tuple[object, str | None]:
+        try:
+            return self._dump(value), "model"
+        except TypeError:
+            # A function may return plain JSON in spite of its annotation, such as a dictionary that a web framework converts later.
+            if _is_plain(value):
+                return value, "json"
+            raise
+
+    def decode(self, data: Any, form: str | None) -> Any:
+        _expect(form, "model", "json")
+        return _models.restore(data, self._annotation, self._variables) if form == "model" else data
+
+    def _dump(self, value: object) -> object:
+        """Restores the value once, so that one that would come back changed is refused before anybody gets it."""
+        try:
+            data = decode_json(encode_json(encode_value(_models.dump(value))["value"], errors="backslashreplace"))
+            lost = _models.difference(value, self.decode(data, "model"))
+        except Exception as error:
+            raise TypeError(f"the result does not fit its annotation {self._annotation}: {error}; pass serializer= to @cached") from error
+        if lost:
+            raise TypeError(f"the cache would lose {lost}; correct the annotation {self._annotation}, or pass serializer= to @cached")
+        return data
+
+
+def codec_of(function: Callable[..., Any]) -> Codec:
+    """Returns the codec for a function's return annotation. One that cannot be resolved is ignored."""
+
+    def holder() -> None: ...
+
+    scope = getattr(inspect.unwrap(function), "__globals__", {})
+    owner = scope.get(getattr(function, "__qualname__", "").rpartition(".")[0])
+    try:
+        holder.__annotations__ = {"return": signature_of(function).return_annotation}
+        annotation = typing.get_type_hints(holder, scope)["return"]
+        return _ModelCodec(annotation, owner) if _models.has_model(annotation, owner) else PLAIN
+    except Exception:  # noqa: BLE001
+        return PLAIN
+
+
+def _is_plain(value: object) -> bool:
+    try:
+        encode_json(encode_value(value), errors="backslashreplace")
+    except TypeError:
+        return False
+    return True
+
+
+def _expect(form: str | None, *known: str | None) -> None:
+    if form not in known:
+        raise ValueError(f"it was stored in another format ({form or 'plain'})")

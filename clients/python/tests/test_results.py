@@ -1,0 +1,214 @@
+"""Which results are cached, and what callers get back."""
+
+import datetime
+import decimal
+import enum
+import json
+import pickle
+import uuid
+import zoneinfo
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field, make_dataclass
+from typing import Any, Generic, Literal, NamedTuple, NewType, Self, TypedDict, TypeVar
+
+import pydantic
+import pytest
+from harness import API_KEY, URL, api, fail, until
+
+from ringhold_client import Client, Transaction
+
+T = TypeVar("T")
+UserId = NewType("UserId", int)
+
+
+class Role(enum.Enum):
+    ADMIN = "admin"
+
+
+@dataclass(frozen=True, slots=True)
+class User:
+    id: UserId
+    role: Role = Role.ADMIN
+    manager: "User | None" = None
+
+    @classmethod
+    def first(cls) -> Self:
+        return cls(UserId(1))
+
+
+@dataclass(frozen=True)
+class Admin(User):
+    level: int = 1
+
+
+@dataclass
+class Price:
+    cents: int
+    label: str = field(init=False)
+
+    def __post_init__(self) -> None:
+        self.cents *= 100
+        self.label = f"{self.cents} cents"
+
+
+@dataclass
+class Order:
+    at: datetime.datetime
+    total: decimal.Decimal
+    token: uuid.UUID
+    receipt: bytes
+    counts: dict[int, tuple[str, float]]
+    labels: frozenset[str]
+    state: Literal["open", "paid"]
+    extra: Any
+
+
+@dataclass
+class Page(Generic[T]):
+    items: list[T]
+
+
+class Account(pydantic.BaseModel):
+    name: str = pydantic.Field(serialization_alias="displayName")
+    created: datetime.date = datetime.date(2020, 1, 2)
+    owner: User | None = None
+
+
+class Team(Account):
+    size: int
+
+
+class Login(pydantic.BaseModel):
+    password: pydantic.SecretStr
+
+
+class Found(NamedTuple):
+    users: list[User]
+    total: int
+
+
+class Envelope(TypedDict):
+    user: User
+
+
+ANN = User(UserId(1), manager=User(UserId(2)))
+AT = datetime.datetime(2020, 1, 2, tzinfo=datetime.UTC)
+
+
+@pytest.fixture
+def blocking(namespace: str) -> Iterator[Client]:
+    with Client(URL, api_key=API_KEY, namespace=namespace) as client:
+        yield client
+
+
+def cached(cache: Client, annotation: object, loader: Callable[[], object], **options: Any) -> Callable[[], Any]:
+    def function() -> object:
+        return loader()
+
+    function.__annotations__["return"] = annotation
+    return cache.cached(ttl=60, key=lambda: "k", **options)(function)
+
+
+@pytest.mark.parametrize(
+    ("annotation", "value"),
+    [
+        (User, ANN),
+        ("list[User | None]", [ANN, None]),
+        (User | None, None),
+        (Sequence[User | Admin], [ANN, Admin(UserId(3))]),
+        (dict[Role, Price], {Role.ADMIN: Price(2)}),
+        (Order, Order(AT, decimal.Decimal("1.50"), uuid.UUID(int=1), b"\xff", {1: ("a", 1.5)}, frozenset("a"), "paid", {"a": [1]})),
+        (Page[User], Page([ANN])),
+        (list[Account | Team], [Account(name="a", owner=ANN), Team(name="b", size=2)]),
+        (Found, Found([], 0)),
+        (Envelope, {"user": ANN}),
+        (User, {"id": 1, "in spite of": "the annotation"}),
+        ("Unknown", [1]),
+    ],
+)
+def test_results_are_restored_from_the_annotation(blocking: Client, annotation: object, value: object) -> None:
+    assert repr(cached(blocking, annotation, lambda: value)()) == repr(cached(blocking, annotation, fail)()) == repr(value)
+
+
+def test_a_model_is_stored_as_its_fields(blocking: Client) -> None:
+    first = blocking.cached(ttl=60)(User.first)
+    assert (first(), first(), blocking.get(first.key())) == (User.first(), User.first(), {"id": 1, "role": "admin", "manager": None})
+
+
+def test_a_time_in_a_repeated_hour_is_restored(blocking: Client) -> None:
+    at = datetime.datetime(2020, 10, 25, 2, 30, fold=1, tzinfo=zoneinfo.ZoneInfo("Europe/Berlin"))
+    assert cached(blocking, Page[datetime.datetime], lambda: Page([at]))().items[0].timestamp() == at.timestamp()
+
+
+def with_attribute() -> Price:
+    vars(price := Price(1))["note"] = "not a field"
+    return price
+
+
+@pytest.mark.parametrize(
+    ("annotation", "value"),
+    [
+        (User, Admin(UserId(1))),
+        (Account, Team(name="a", size=1)),
+        (Login, Login(password=pydantic.SecretStr("secret"))),
+        (Page[Any], Page([ANN])),
+        (Page[Any], Page([{1: "a", "1": "b"}])),
+        (Page[object], Page([object()])),
+        (Price, with_attribute()),
+    ],
+)
+def test_a_result_that_would_come_back_changed_is_refused(blocking: Client, annotation: object, value: object) -> None:
+    with pytest.raises(TypeError, match="serializer="):
+        cached(blocking, annotation, lambda: value)()
+    assert blocking.get_item("k") is None
+
+
+def test_a_serializer_takes_other_results(cache: Client) -> None:
+    value = {1: {AT}, "1": ANN}
+    assert (
+        cache.get_or_load("k", lambda: value, ttl=60, serializer=pickle) == cache.get_or_load("k", fail, ttl=60, serializer=pickle) == value
+    )
+    wrong: Any = json.dumps
+    with pytest.raises(TypeError, match="dumps and loads"):
+        cache.get_or_load("k", fail, ttl=60, serializer=wrong)
+
+
+def test_an_item_from_an_earlier_deployment_is_loaded_again(blocking: Client) -> None:
+    newer = make_dataclass("User", [("id", int), ("name", str)])
+    deployments: list[tuple[object, object, Any]] = [
+        (dict, {"id": 1}, None),
+        (User, ANN, None),
+        (newer, newer(1, "Ann"), None),
+        (set, {1}, pickle),
+        (bytes, b"plain", None),
+    ]
+    for annotation, value, serializer in deployments:
+        loaders = (iter([value]).__next__, fail)
+        assert [cached(blocking, annotation, loader, serializer=serializer)() for loader in loaders] == [value, value]
+
+
+def test_a_stale_item_from_an_earlier_deployment_is_replaced(blocking: Client) -> None:
+    blocking.set("k", {"id": 1}, ttl=1, stale_ttl=600)
+    until(lambda: blocking.get("k") is None)
+    assert cached(blocking, User, lambda: ANN, stale_ttl=600)() == cached(blocking, User, fail, stale_ttl=600)() == ANN
+
+
+def test_a_value_that_json_would_lose_is_refused_at_any_depth(cache: Client) -> None:
+    value = {"a": [({None: 1, "null": 2},)]}
+    writes: list[Callable[[], object]] = [
+        lambda: cache.set("k", value),
+        lambda: cache.set_many({"k": value}),
+        lambda: Transaction().set("k", value),
+        lambda: cache.get_or_load("k", lambda: value, ttl=60),
+    ]
+    for write in writes:
+        with pytest.raises(TypeError, match="same in JSON"):
+            write()
+    cache.set("k", {1: (2,), "a": None})
+    assert cache.get("k") == {"1": [2], "a": None}
+
+
+@pytest.mark.parametrize("value", ["\ud83d", json.loads("[" * 200 + "]" * 200)], ids=["half an emoji", "deeply nested"])
+def test_json_that_the_cache_refuses_reaches_the_caller(cache: Client, namespace: str, value: object) -> None:
+    assert cache.get_or_load("k", lambda: value, ttl=60) == value
+    assert api("GET", "cache/get/k?lease=1", namespace=namespace)["token"]
