@@ -1,8 +1,11 @@
 /** The public client. */
 
+import { checkArguments, clientOptions } from './arguments.js';
 import type { Key } from './encoding.js';
-import { Loading, type LoadOptions, within } from './loading.js';
+import type { LoadOptions } from './load.js';
+import { Loading } from './loading.js';
 import { type LocalCacheOptions, LocalStore } from './local.js';
+import { within } from './time.js';
 import { Transport } from './transport.js';
 
 export interface ClientOptions {
@@ -15,31 +18,46 @@ export interface ClientOptions {
   retries?: number;
   /** Turns the in-process cache on. Its event stream keeps the process alive until `close` is called. */
   localCache?: LocalCacheOptions;
-  /** Gets the errors that no caller sees, such as a failed background refresh. The default is `console.warn`. */
+  /** Gets the errors that no caller sees, such as a failed background refresh, and the first of an outage. The default is `console.warn`. */
   onError?: (error: unknown) => void;
   /** Replaces the global `fetch`. */
   fetch?: typeof fetch;
 }
 
-export interface CachedOptions<A extends unknown[]> extends Omit<LoadOptions, 'tags'> {
-  /** Returns the cache key for the function's arguments. */
-  key: (...args: A) => Key;
-  tags?: readonly string[] | ((...args: A) => readonly string[]);
+export interface CachedOptions<A extends unknown[], This = unknown> extends Omit<LoadOptions, 'tags'> {
+  /** Returns the cache key for the function's arguments. For a method, `this` is its object. */
+  key: (this: This, ...args: A) => Key;
+  tags?: readonly string[] | ((this: This, ...args: A) => readonly string[]);
 }
 
 /** A function whose results are cached. */
 export interface CachedFunction<A extends unknown[], T> {
   (...args: A): Promise<T>;
-  /** Deletes the cached result for these arguments. */
+  /** Deletes the cached result for these arguments. If `key` uses `this`, write `method.invalidate.call(object, …)`. */
   invalidate(...args: A): Promise<boolean>;
 }
 
+/** What `key` gets as `this` when `invalidate` was not given the object. Any other value would yield a wrong key without an error. */
+const MISSING_OBJECT = new Proxy(
+  {},
+  {
+    get() {
+      throw new TypeError('The key depends on `this`, so call object.method.invalidate.call(object, …)');
+    },
+  },
+);
+
 export class Client extends Loading {
   /** `urls` names one router, or several as an array or separated by commas. */
-  constructor(urls: string | readonly string[] = 'http://localhost:8000', options: ClientOptions = {}) {
+  constructor(urls: string | readonly string[] = 'http://localhost:8000', given: ClientOptions = {}) {
+    const options: ClientOptions = (clientOptions(given, 'Argument 2 of Client') as ClientOptions) ?? {};
     const { apiKey, namespace, timeout = 10, retries = 2, localCache } = options;
     const list = typeof urls === 'string' ? urls.split(',').map((url) => url.trim()) : urls;
-    if (list.length === 0 || !list.every((url) => /^https?:\/\//.test(url) && !new URL(url).username)) {
+    if (
+      !Array.isArray(list) ||
+      list.length === 0 ||
+      !list.every((url) => /^https?:\/\//.test(url) && !new URL(url).username)
+    ) {
       throw new TypeError(
         'Give the URL of at least one router, starting with http:// or https:// and without a user name',
       );
@@ -55,33 +73,34 @@ export class Client extends Loading {
       timeout,
       retries,
       fetch: options.fetch ?? ((...args) => fetch(...args)),
+      onError: options.onError ?? ((error) => console.warn(`Ringhold: ${error}`)),
     });
-    const report = (error: unknown) => {
-      try {
-        options.onError ? options.onError(error) : console.warn(`Ringhold: ${error}`);
-      } catch {
-        // A faulty handler must not keep a lease from being released.
-      }
-    };
-    super(transport, localCache && new LocalStore(localCache, transport, report), report);
+    super(transport, localCache && new LocalStore(localCache, transport));
   }
 
-  /** Wraps a function so that its results are cached with `getOrLoad`. */
-  cached<A extends unknown[], T>(
-    loader: (...args: A) => T | Promise<T>,
-    { key, tags, ...options }: CachedOptions<A>,
+  /** Wraps a function or a method so that its results are cached with `getOrLoad`. */
+  cached<A extends unknown[], T, This = unknown>(
+    loader: (this: This, ...args: A) => T | Promise<T>,
+    { key, tags, ...options }: CachedOptions<A, This>,
   ): CachedFunction<A, T> {
-    const call = async (...args: A) =>
-      this.getOrLoad(key(...args), () => loader(...args), {
-        ...options,
-        tags: typeof tags === 'function' ? tags(...args) : tags,
-      });
-    return Object.assign(call, { invalidate: async (...args: A) => this.delete(key(...args)) });
+    const client = this;
+    async function call(this: unknown, ...args: A): Promise<T> {
+      const object = this as This;
+      const ownTags = typeof tags === 'function' ? tags.apply(object, args) : tags;
+      return client.getOrLoad(key.apply(object, args), () => loader.apply(object, args), { ...options, tags: ownTags });
+    }
+    async function invalidate(this: unknown, ...args: A): Promise<boolean> {
+      return client.delete(key.apply((this === call || this === undefined ? MISSING_OBJECT : this) as This, args));
+    }
+    return Object.assign(call, { invalidate });
   }
 
   /** Stops the in-process cache, and waits up to `timeout` for background refreshes. */
   async close(): Promise<void> {
     await this.local?.close();
     await within(this.transport.options.timeout, Promise.all(this.background));
+    this.transport.routers.stopProbes();
   }
 }
+
+checkArguments(Client.prototype);

@@ -1,5 +1,7 @@
 /** Converts keys, values and members to and from their forms in the REST API. */
 
+import { checkJson } from './json.js';
+
 /** A key, field or member. It comes back as a string if it is valid UTF-8, and as bytes otherwise. */
 export type Key = string | Uint8Array;
 
@@ -30,7 +32,7 @@ export interface EncodedItem extends EncodedValue {
   key: string;
   version: string;
   ttl: number | null;
-  metadata: { tags?: string[]; ringhold_lifetime?: number } | null;
+  metadata: { tags?: string[]; ringhold_lifetime?: number; ringhold_format?: string } | null;
 }
 
 export type GetResponse = { token?: string | null } & (
@@ -89,11 +91,7 @@ export const keyPath = (endpoint: string, encodedKey: string) => `${endpoint}/${
 
 export function encodeValue(value: unknown): EncodedValue {
   if (value instanceof Uint8Array) return { value: btoa(toBinary(value)), data_type: 'binary' };
-  // JSON.stringify would silently drop these, or store them as empty objects.
-  const isLost = value instanceof Map || value instanceof Set || value instanceof ArrayBuffer;
-  if (isLost || ['undefined', 'function', 'symbol'].includes(typeof value)) {
-    throw new TypeError('A value must be JSON or a Uint8Array; use null in place of undefined');
-  }
+  checkJson(value);
   return { value };
 }
 

@@ -5,6 +5,6 @@ export type { Item, ItemOptions, Key } from './encoding.js';
 export { BatchError, ConflictError, type ErrorBody, RingholdError, UnavailableError } from './errors.js';
 export type { CacheEvent, EventOptions } from './events.js';
 export type { Conditions, Operation, OperationResult } from './items.js';
-export type { LoadOptions } from './loading.js';
+export type { LoadOptions, Serializer } from './load.js';
 export type { LocalCacheOptions } from './local.js';
 export type { ChangeOptions, RangeOptions, Side } from './structures.js';

@@ -15,7 +15,8 @@ import {
 import { apiError, BatchError, type ErrorBody, mayRetry, RingholdError } from './errors.js';
 import { type CacheEvent, type EventOptions, follow } from './events.js';
 import type { LocalStore } from './local.js';
-import { now, type RequestOptions, type Transport } from './transport.js';
+import { now } from './time.js';
+import { decodeReply, type RequestOptions, type Transport } from './transport.js';
 
 export const PAGE_SIZE = 1000;
 // A batch is split to stay within the routers' default limits. A character takes up to three bytes.
@@ -145,7 +146,8 @@ export class Items {
 
   /**
    * Yields `ready`, and then the changes of keys. An event may come twice. The stream moves to another router if its own fails.
-   * `reset` means that events were lost; another `ready` follows it.
+   * `reset` means that events were lost; another `ready` follows it. If no router can serve the stream, it throws an
+   * `UnavailableError`, or with `reconnect` keeps trying.
    */
   events(options: EventOptions = {}): AsyncGenerator<CacheEvent> {
     return follow(this.transport, options);
@@ -160,10 +162,10 @@ export class Items {
     const ticket = local.beginRead(name);
     let expiresAt = now();
     try {
-      const { text } = await this.transport.text('GET', keyPath('get', name), options);
-      const response: GetResponse = JSON.parse(text);
+      const reply = await this.transport.send('GET', keyPath('get', name), options);
+      const response = decodeReply<GetResponse>(reply);
       if (response.found && !response.stale) {
-        kept = text;
+        kept = reply.text;
         // The TTL was rounded up.
         expiresAt += (response.cache_item.ttl ?? Infinity) - 1;
       }
@@ -200,13 +202,13 @@ export class Items {
     for (let attempt = 0; ; attempt++) {
       for (const chunk of chunks(pending, texts)) {
         const body = `[${chunk.map((at) => texts[at]).join(',')}]`;
-        const { text } = await this.transport.text('POST', path, { body, repeatable }).catch((error) => {
+        const reply = await this.transport.send('POST', path, { body, repeatable }).catch((error) => {
           // "Not applied" holds only for this part of the batch.
           if (results.length + errors.size > 0 && error instanceof RingholdError && error.outcome)
             error.outcome = 'unknown';
           throw error;
         });
-        for (const [place, { result, error }] of (JSON.parse(text) as Results).results.entries()) {
+        for (const [place, { result, error }] of decodeReply<Results>(reply).results.entries()) {
           errors.delete(chunk[place]);
           if (error) errors.set(chunk[place], apiError(error));
           else results[chunk[place]] = result;

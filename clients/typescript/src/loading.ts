@@ -6,47 +6,25 @@
  * was loaded.
  */
 
-import {
-  decodeValue,
-  type EncodedItem,
-  encodeItem,
-  encodeKey,
-  type GetResponse,
-  type ItemOptions,
-  type Key,
-  keyPath,
-} from './encoding.js';
+import { type EncodedItem, encodeKey, type GetResponse, type Key, keyPath } from './encoding.js';
 import { ConflictError, RingholdError, UnavailableError } from './errors.js';
-import type { LocalStore } from './local.js';
+import { ForeignItem, Load, type LoadOptions } from './load.js';
 import { Structures } from './structures.js';
-import { now, type Transport } from './transport.js';
+import { now, within } from './time.js';
+import { decodeReply, type Transport } from './transport.js';
 
 /** The most background refreshes at a time. Other stale values are served as they are. */
 const REFRESHES_MAX = 16;
 const WAIT_SECONDS_MAX = 5;
 
-export interface LoadOptions extends ItemOptions {
-  ttl: number;
-  /** The seconds that the loader may take before another caller takes over, 30 by default. */
-  lease?: number;
-}
-
-/** The arguments of one `getOrLoad`. */
-interface Load {
-  name: string;
-  ttl: number;
-  staleTtl: number;
-  lease: number;
-  /** Calls the loader, and returns the body of `set`. */
-  run(): Promise<string>;
-}
-
 /** The item that a flight has found or loaded, as JSON text. Other callers may use it only if the cache could not take it. */
-type Landing = { text: string; isShared: boolean };
+type Landing = { text: string; isFound?: boolean; isShared?: boolean };
 
 /** The right to load one key. Whoever asks for it must call `release`. */
 class Lease {
   token?: string | null;
+  /** The lease may have been granted in a response that never arrived. Waiting for it would then be waiting for nobody. */
+  mayBeLost = false;
   /** When the item that `acquire` has found was written. */
   #writtenAt = 0;
 
@@ -60,16 +38,17 @@ class Lease {
     const { name, lease, staleTtl } = this.load;
     const params = { lease, wait: Math.floor(wait * 1000), stale: staleTtl > 0 };
     const askedAt = now();
-    const { text, headers } = await this.transport.text('GET', keyPath('get', name), { params, wait, failFast: true });
-    const response: GetResponse = JSON.parse(text);
+    const reply = await this.transport.send('GET', keyPath('get', name), { params, wait, failFast: true });
+    const response = decodeReply<GetResponse>(reply);
+    this.mayBeLost = Boolean(reply.isRepeat);
     this.token = response.token;
-    this.#writtenAt = askedAt - Number(headers.get('Age'));
+    this.#writtenAt = askedAt - Number(reply.headers.get('Age'));
     return response;
   }
 
   /** Stores an item, which ends the lease. This can be repeated, because a token works only once. */
   async store(body: string): Promise<void> {
-    await this.transport.text('POST', 'set', {
+    await this.transport.send('POST', 'set', {
       body,
       headers: { 'If-Match': `"${this.token}"` },
       repeatable: true,
@@ -97,7 +76,7 @@ class Lease {
   async release(failFast: boolean): Promise<void> {
     if (!this.token) return;
     const options = { headers: { 'If-Match': `"${this.token}"` }, repeatable: true, failFast };
-    await this.transport.text('DELETE', keyPath('delete', this.load.name), options).catch((error) => {
+    await this.transport.send('DELETE', keyPath('delete', this.load.name), options).catch((error) => {
       // After a conflict, the lease has ended already.
       if (!(error instanceof ConflictError)) throw error;
     });
@@ -110,33 +89,42 @@ export class Loading extends Structures {
   /** The refreshes and releases that no caller waits for. */
   protected readonly background = new Set<Promise<void>>();
 
-  constructor(
-    transport: Transport,
-    local: LocalStore | undefined,
-    private readonly report: (error: unknown) => void,
-  ) {
-    super(transport, local);
-  }
-
   /**
    * Returns the cached value. On a miss, one caller in all processes runs `loader` while the others wait for up to `lease` seconds.
    *
    * For `staleTtl` seconds after the value has expired, callers still get it while it is refreshed in the background. If the cache is
    * down, the loader's result is returned. That result must be a Uint8Array or a JSON value, and is returned as JSON would restore it.
+   * Any other result needs a `serializer`.
    */
   async getOrLoad<T>(key: Key, loader: () => T | Promise<T>, options: LoadOptions): Promise<T> {
-    const { ttl, staleTtl = 0, lease = 30 } = options;
-    if (![ttl, staleTtl, lease - 1].every((seconds) => Number.isInteger(seconds) && seconds >= 0) || lease > 3600) {
-      throw new RangeError('ttl and staleTtl must be whole seconds from 0, and lease from 1 to 3600');
+    const load = new Load(this.transport.keyspace, encodeKey(key), loader, options);
+    for (let attempt = 0; attempt < 2 && !load.isNested(); attempt++) {
+      try {
+        return await this.#findOrLoad(load);
+      } catch (error) {
+        if (!(error instanceof ForeignItem)) throw error;
+        if (error.version) await this.#discard(load, error.version);
+      }
     }
-    const name = encodeKey(key);
-    const load = {
-      name,
-      ttl,
-      staleTtl,
-      lease,
-      run: async () => JSON.stringify(encodeItem(name, await loader(), options)),
-    };
+    return load.ownResult(await load.run());
+  }
+
+  /** Makes room for this call's result, unless the item has been replaced meanwhile. */
+  async #discard(load: Load, version: string): Promise<void> {
+    const options = { headers: { 'If-Match': `"${version}"` }, repeatable: true, failFast: true };
+    try {
+      await this.writing([load.name], this.transport.send('DELETE', keyPath('delete', load.name), options));
+    } catch (error) {
+      if (!(error instanceof ConflictError)) return this.#tolerate(error);
+      // A stale item matches no version. Releasing its lease deletes it.
+      const lease = new Lease(this.transport, load);
+      await lease.acquire(0).catch((error) => this.#tolerate(error));
+      await this.#release(lease);
+    }
+  }
+
+  async #findOrLoad<T>(load: Load): Promise<T> {
+    const { name, staleTtl, lease } = load;
     // A little longer than a lease, so that this caller can take over from a process that has died.
     const deadline = now() + lease + 1;
     while (now() < deadline) {
@@ -144,30 +132,32 @@ export class Loading extends Structures {
         this.#tolerate(error),
       );
       if (response?.found) {
+        const value = load.result<T>(response.cache_item);
         if (response.stale) this.#startRefresh(load);
-        return decodeValue(response.cache_item);
+        return value;
       }
       const running = this.#flights.get(name);
       if (!running) {
         const flight = this.#lead(load, response ? deadline : 0).finally(() => this.#flights.delete(name));
         this.#flights.set(name, flight);
-        return decodeValue(JSON.parse((await flight).text));
+        const { text, isFound } = await flight;
+        return isFound ? load.result(JSON.parse(text)) : load.ownResult(text);
       }
       const landing = await within(deadline - now(), running);
-      if (landing?.isShared) return decodeValue(JSON.parse(landing.text));
+      if (landing?.isShared) return load.result(JSON.parse(landing.text));
     }
-    return decodeValue(JSON.parse(await load.run()));
+    return load.ownResult(await load.run());
   }
 
   /** Waits for the value or the lease until the deadline. Then it loads, with or without the lease. */
   async #lead(load: Load, deadline: number): Promise<Landing> {
     const lease = new Lease(this.transport, load);
     try {
-      while (!lease.token && now() < deadline) {
+      while (!lease.token && !lease.mayBeLost && now() < deadline) {
         const wait = Math.max(0, Math.min(deadline - now(), WAIT_SECONDS_MAX));
         const response = await lease.acquire(wait).catch((error) => this.#tolerate(error));
         if (!response) break;
-        if (response.found && !lease.token) return { text: JSON.stringify(response.cache_item), isShared: false };
+        if (response.found && !lease.token) return { text: JSON.stringify(response.cache_item), isFound: true };
       }
       const text = await load.run();
       return { text, isShared: !lease.token || !(await this.#store(load, lease, text)) };
@@ -184,8 +174,8 @@ export class Loading extends Structures {
       // A conflict means that the key was written or invalidated during the load, so the value may be outdated.
       if (error instanceof ConflictError) return true;
       // Invalid options, such as a `staleTtl` where a backend keeps the item, would prevent caching for ever.
-      if (error instanceof RingholdError && error.status === 422) throw error;
-      this.report(error);
+      if (error instanceof RingholdError && error.status === 422 && !isAboutTheValue(error)) throw error;
+      this.transport.report(error);
       return false;
     }
     return true;
@@ -195,13 +185,13 @@ export class Loading extends Structures {
   async #release(lease: Lease): Promise<void> {
     await lease.release(true).catch((error) => {
       if (!(error instanceof UnavailableError) || error.retryAfter > this.transport.options.timeout)
-        return this.report(error);
+        return this.transport.report(error);
       this.#spawn(this.transport.pause(0, error.retryAfter).then(() => lease.release(false)));
     });
   }
 
   #spawn(work: Promise<void>): void {
-    const task: Promise<void> = work.catch(this.report).finally(() => this.background.delete(task));
+    const task: Promise<void> = work.catch(this.transport.report).finally(() => this.background.delete(task));
     this.background.add(task);
   }
 
@@ -218,7 +208,7 @@ export class Loading extends Structures {
     try {
       await this.#store(load, lease, await load.run());
     } catch (error) {
-      this.report(error);
+      this.transport.report(error);
       // A release would delete the stale value, which is needed most when the loader fails.
       if (response.found) await lease.restore(response.cache_item);
     } finally {
@@ -233,15 +223,11 @@ export class Loading extends Structures {
       const isUpgrading = Array.isArray(detail) && detail.every(({ type }) => type === 'not_available');
       if (!isUpgrading) throw error;
     }
-    this.report(error);
+    this.transport.report(error);
     return undefined;
   }
 }
 
-/** The result of a promise, or undefined if it takes longer. */
-export function within<T>(seconds: number, promise: Promise<T>): Promise<T | undefined> {
-  return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => resolve(undefined), Math.max(0, seconds * 1000));
-    promise.then(resolve, reject).finally(() => clearTimeout(timer));
-  });
+function isAboutTheValue({ body: { detail } }: RingholdError): boolean {
+  return Array.isArray(detail) && detail.every(({ loc }) => loc[0] === 'body' && loc[1] === 'value');
 }

@@ -1,8 +1,9 @@
 /** The in-process cache. It holds items only while the event stream reports every change of them. */
 
 import { RingholdError } from './errors.js';
-import { readStream, silence } from './events.js';
-import { now, type Transport } from './transport.js';
+import { pauseStream, readStream, silence } from './events.js';
+import { now } from './time.js';
+import type { Transport } from './transport.js';
 
 /** The settings of the in-process cache, which serves `get` and `getOrLoad`. */
 export interface LocalCacheOptions {
@@ -29,7 +30,6 @@ export class LocalStore {
   constructor(
     { maxItems = 10_000, maxBytes = 32 << 20, maxAge = 60, prefix = '' }: LocalCacheOptions,
     private readonly transport: Transport,
-    private readonly report: (error: unknown) => void,
   ) {
     this.#settings = { maxItems, maxBytes, maxAge, prefix };
   }
@@ -101,10 +101,10 @@ export class LocalStore {
         await this.#applyEvents(signal);
         failures = 0;
       } catch (error) {
-        if (failures++ === 0 && !signal.aborted) this.report(error);
+        if (failures++ === 0 && !signal.aborted) this.transport.report(error);
         if (error instanceof RingholdError) retryAfter = error.retryAfter;
       }
-      await this.transport.pause(failures, retryAfter, signal);
+      await pauseStream(this.transport, failures, retryAfter, signal);
     }
   }
 

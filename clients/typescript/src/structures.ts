@@ -17,7 +17,8 @@ export interface RangeOptions {
   reverse?: boolean;
 }
 
-type Pairs<V> = Readonly<Record<string, V>> | Iterable<readonly [Key, V]>;
+// Without the array among them, older compilers do not take `[['a', 1]]` for a list of pairs.
+type Pairs<V> = Readonly<Record<string, V>> | readonly (readonly [Key, V])[] | Iterable<readonly [Key, V]>;
 type Score = number | 'inf' | '-inf';
 type Member = { field: string; value: string; member: string; score: Score };
 type Page = { type: string | null; size: number; members: Member[]; next_cursor: string | null };

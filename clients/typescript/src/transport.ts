@@ -1,97 +1,90 @@
 /** Sends requests to the routers, with failover and retries. */
 
-import { apiError, type ErrorBody, mayRetry, type RingholdError } from './errors.js';
+import { apiError, type ErrorBody, mayRetry, RingholdError } from './errors.js';
+import { Http, type HttpRequest, NoResponse, type Reply } from './http.js';
+import { reporter } from './outage.js';
+import { type Router, Routers } from './routers.js';
+import { now } from './time.js';
 
-/** For how many seconds a router that could not be reached is left alone. */
-const AVOID_SECONDS = 3;
 const FIRST_PAUSE = 0.1;
-
-/** A monotonic clock in seconds. */
-export const now = () => performance.now() / 1000;
+const API = '/api/cache/';
 
 export interface TransportOptions {
   headers: Record<string, string>;
   timeout: number;
   retries: number;
   fetch: typeof fetch;
+  onError: (error: unknown) => void;
 }
 
-export interface RequestOptions {
-  /** JSON text. */
-  body?: string;
+export interface RequestOptions extends Pick<HttpRequest, 'body' | 'headers' | 'signal' | 'isStream'> {
   params?: Record<string, string | number | boolean | undefined>;
-  headers?: Record<string, string>;
   /** The request does no harm if it is applied twice. That holds for every GET. */
   repeatable?: boolean;
-  /** There is only one round, and it leaves out the routers that are known to be unreachable. */
+  /** There is only one round, and it leaves out the routers that are down. */
   failFast?: boolean;
-  /** Seconds to add to the timeout. */
+  /** The seconds for which the router may hold the request on purpose, which are added to the timeout. */
   wait?: number;
-  signal?: AbortSignal;
-}
-
-interface Router {
-  url: string;
-  /** When a read may try the router again, if it could not be reached. */
-  nextProbe?: number;
 }
 
 export class Transport {
-  readonly #routers: Router[];
-  #turn: number;
+  readonly routers: Routers;
+  /** Takes the errors that are not thrown to a caller. */
+  readonly report: (error: unknown) => void;
+  /** Is equal for clients that see the same keys. */
+  readonly keyspace: string;
+  readonly #http: Http;
 
   constructor(
     urls: readonly string[],
     readonly options: TransportOptions,
   ) {
-    this.#routers = urls.map((url) => ({ url: `${url.replace(/\/+$/, '')}/api/cache/` }));
-    this.#turn = Math.floor(Math.random() * urls.length);
+    this.#http = new Http(options.fetch, options.headers);
+    this.routers = new Routers(urls, this.#http, options.timeout);
+    this.report = reporter(this.routers, options.onError);
+    this.keyspace = `${[...urls].sort()} ${options.headers['X-Cache-Namespace']}`;
   }
 
   /** Sends a request, and returns the decoded response. */
   async call<T>(method: string, path: string, body?: unknown, options: RequestOptions = {}): Promise<T> {
-    return JSON.parse((await this.text(method, path, { ...options, body: JSON.stringify(body) })).text);
+    return decodeReply(await this.send(method, path, { ...options, body: JSON.stringify(body) }));
   }
 
-  text(method: string, path: string, options: RequestOptions): Promise<{ text: string; headers: Headers }> {
-    return this.send(method, path, options, async (response) => ({
-      text: await response.text(),
-      headers: response.headers,
-    }));
-  }
-
-  /** Tries each router in turn, and after a pause all of them again, for as long as that is safe. The timeout includes `read`. */
-  async send<T>(
-    method: string,
-    path: string,
-    options: RequestOptions,
-    read: (response: Response) => Promise<T>,
-  ): Promise<T> {
-    const repeatable = options.repeatable || method === 'GET';
-    const params = Object.entries(options.params ?? {}).filter(([, value]) => value !== undefined);
-    const target = params.length
-      ? `${path}?${new URLSearchParams(params.map(([name, value]) => [name, `${value}`]))}`
-      : path;
+  /** Tries each router in turn, and after a pause all of them again, for as long as that is safe. */
+  async send(method: string, path: string, options: RequestOptions): Promise<Reply> {
+    const { params, repeatable: isHarmless, failFast = false, wait = 0, ...rest } = options;
+    const repeatable = isHarmless || method === 'GET';
+    const target = API + path + query(params);
+    const timeout = this.options.timeout + wait;
     let error: RingholdError | undefined;
+    let isRepeat = false;
     for (let attempt = 0; ; attempt++) {
       let retryAfter = 0;
-      for (const router of this.#order(repeatable, options.failFast)) {
+      for (const router of await this.routers.order(failFast, failFast && method === 'GET' ? API + path : undefined)) {
+        const isFutile = failFast && !wait ? () => this.routers.isFutile(router) : undefined;
         try {
-          return await this.#sendTo(router, method, target, options, read);
+          const reply = await this.#sendTo(
+            router,
+            { ...rest, method, url: router.url + target, timeout, isFutile },
+            repeatable,
+          );
+          reply.isRepeat ||= isRepeat;
+          return reply;
         } catch (failure) {
           if (!mayRetry(failure, repeatable)) throw failure;
           error = failure;
           retryAfter = Math.max(retryAfter, failure.retryAfter);
+          isRepeat ||= failure.outcome === 'unknown';
         }
         // Rate limits hold for the whole cluster, so another router would refuse the request too.
         if (error.status === 429) break;
       }
-      if (options.failFast || attempt >= this.options.retries || retryAfter > this.options.timeout) break;
+      if (failFast || attempt >= this.options.retries || retryAfter > this.options.timeout) break;
       await this.pause(attempt, retryAfter, options.signal);
     }
     throw (
       error ??
-      apiError({ code: 'unreachable', detail: 'No router could be reached a moment ago', outcome: 'not_applied' })
+      apiError({ code: 'unreachable', detail: 'No router could serve requests a moment ago', outcome: 'not_applied' })
     );
   }
 
@@ -109,69 +102,60 @@ export class Transport {
     });
   }
 
-  #order(repeatable: boolean, failFast = false): Router[] {
-    this.#turn = (this.#turn + 1) % this.#routers.length;
-    const routers = [...this.#routers.slice(this.#turn), ...this.#routers.slice(0, this.#turn)];
-    const order = routers.filter(({ nextProbe }) => nextProbe === undefined);
-    // One request finds out whether a router is back. It must be one that can go on to the next router after a timeout.
-    const due = routers.find(({ nextProbe }) => repeatable && nextProbe !== undefined && nextProbe <= now());
-    if (due) {
-      due.nextProbe = now() + this.options.timeout + AVOID_SECONDS;
-      order.unshift(due);
-    }
-    return failFast ? order : [...order, ...routers.filter((router) => !order.includes(router))];
-  }
-
-  async #sendTo<T>(
-    router: Router,
-    method: string,
-    target: string,
-    { body, headers, wait = 0, signal }: RequestOptions,
-    read: (response: Response) => Promise<T>,
-  ): Promise<T> {
-    if (signal?.aborted) throw signal.reason;
-    // Invalid headers must fail here, where that is not mistaken for a network error.
-    const allHeaders = new Headers({
-      ...this.options.headers,
-      ...(body && { 'Content-Type': 'application/json' }),
-      ...headers,
-    });
-    const { fetch, timeout } = this.options;
-    const controller = new AbortController();
-    const abort = () => controller.abort(new Error('The request has timed out'));
-    const timer = setTimeout(abort, (timeout + wait) * 1000);
-    signal?.addEventListener('abort', abort);
-    let error: RingholdError;
+  async #sendTo(router: Router, request: HttpRequest, mayRepeat: boolean): Promise<Reply> {
+    const startedAt = now();
+    let reply: Reply;
     try {
-      // A redirect would take the API key elsewhere.
-      const init: RequestInit = { method, body, headers: allHeaders, signal: controller.signal, redirect: 'manual' };
-      const response = await fetch(router.url + target, init);
-      router.nextProbe = undefined;
-      if (response.ok) return await read(response);
-      const retryAfter = Number(response.headers.get('Retry-After')) || 0;
-      error = apiError(errorBody(response.status, await response.text()), response.status, retryAfter);
-    } catch (cause) {
-      if (signal?.aborted) throw signal.reason;
-      router.nextProbe = now() + AVOID_SECONDS;
-      const detail = `No response from ${new URL(router.url).host}: ${(cause as Error).cause ?? cause}`;
-      error = apiError({ code: 'unreachable', detail, outcome: wasNeverSent(cause) ? 'not_applied' : 'unknown' });
-      error.cause = cause;
-    } finally {
-      clearTimeout(timer);
-      signal?.removeEventListener('abort', abort);
+      reply = await this.#http.send(request);
+    } catch (problem) {
+      if (!(problem instanceof NoResponse)) throw problem;
+      this.routers.recordFailure(router, problem.failure, startedAt);
+      if (mayRepeat && problem.failure === 'broken') return this.#repeat(router, request);
+      throw unreachable(router, problem);
     }
-    throw error;
+    this.routers.recordResponse(router, reply.status, startedAt);
+    if (reply.status >= 200 && reply.status < 300) return reply;
+    throw apiError(errorBody(reply), reply.status, secondsToWait(reply.headers.get('Retry-After') ?? ''));
+  }
+
+  async #repeat(router: Router, request: HttpRequest): Promise<Reply> {
+    try {
+      return { ...(await this.#sendTo(router, request, false)), isRepeat: true };
+    } catch (error) {
+      // The first attempt may have been applied, whatever became of the second.
+      if (error instanceof RingholdError) error.outcome &&= 'unknown';
+      throw error;
+    }
   }
 }
 
-/** Whether no connection was made. Only Node.js says so; elsewhere, every request counts as possibly sent. */
-function wasNeverSent(error: unknown): boolean {
-  const { code, syscall, cause, errors } = Object(error);
-  if (syscall === 'connect' || syscall === 'getaddrinfo' || code === 'UND_ERR_CONNECT_TIMEOUT') return true;
-  return errors?.length ? errors.every(wasNeverSent) : cause !== undefined && wasNeverSent(cause);
+export function decodeReply<T>({ text, status }: Reply): T {
+  try {
+    return JSON.parse(text);
+  } catch {
+    const detail = 'The response is not JSON, so the URL may not be that of a router';
+    throw apiError({ code: 'http_error', detail, outcome: 'unknown' }, status);
+  }
 }
 
-function errorBody(status: number, text: string): ErrorBody {
+function query(params: RequestOptions['params'] = {}): string {
+  const given = Object.entries(params).filter(([, value]) => value !== undefined);
+  return given.length ? `?${new URLSearchParams(given.map(([name, value]) => [name, `${value}`]))}` : '';
+}
+
+function unreachable(router: Router, { failure, message, cause }: NoResponse): RingholdError {
+  const detail = `No response from ${new URL(router.url).host}: ${message}`;
+  const outcome = failure === 'unreachable' ? 'not_applied' : 'unknown';
+  return Object.assign(apiError({ code: 'unreachable', detail, outcome }), { cause });
+}
+
+/** `Retry-After` holds seconds or a date. */
+function secondsToWait(retryAfter: string): number {
+  const seconds = Number(retryAfter);
+  return Math.max(0, Number.isNaN(seconds) ? (Date.parse(retryAfter) - Date.now()) / 1000 || 0 : seconds);
+}
+
+function errorBody({ status, text }: Reply): ErrorBody {
   try {
     const body = JSON.parse(text);
     if (body.request_id) return body;

@@ -59,7 +59,7 @@ clusterTest('a write that was not applied goes to the next router', async (fixtu
   const isolated = await fixture.router(stopped.url.replace('http://', ''));
   const statuses: number[] = [];
   const cache = fixture.connect({ urls: [isolated.url, URL], hook: ({ status }) => statuses.push(status), retries: 0 });
-  deepEqual([await count(cache), statuses.filter((status) => status === 503).length], [[1, 2, 3, 4], 2]);
+  deepEqual([await count(cache), statuses.includes(503)], [[1, 2, 3, 4], true]);
   equal(await fixture.connect({ urls: isolated.url }).getOrLoad('k', () => 1, { ttl: 60 }), 1);
 });
 

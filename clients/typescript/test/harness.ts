@@ -1,8 +1,10 @@
 /** Routers, clients and helpers for the tests. `.ci/clients` starts the cluster that the environment names. */
 
 import { ok } from 'node:assert/strict';
-import { spawn } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { execFileSync, spawn } from 'node:child_process';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { createServer } from 'node:https';
+import { tmpdir } from 'node:os';
 import { test } from 'node:test';
 import { Client, type ClientOptions } from '../src/index.js';
 
@@ -18,6 +20,10 @@ export async function until<T>(condition: () => T | Promise<T>): Promise<T> {
   }
 }
 
+export function fail(): never {
+  throw new RangeError('The loader has failed');
+}
+
 /** A promise that is fulfilled by `open`. */
 export function gate() {
   let open = () => {};
@@ -27,7 +33,7 @@ export function gate() {
   return { open, opened };
 }
 
-/** Sees each response before the client does, and may wait or throw. */
+/** Sees each response of the API before the client does, and may wait or throw. */
 type Hook = (response: Response, init?: RequestInit) => unknown;
 
 /** One test's namespace, and everything that must be stopped after the test. */
@@ -40,7 +46,7 @@ export class Fixture {
   connect({ urls = URL, hook, ...options }: ClientOptions & { urls?: string | string[]; hook?: Hook } = {}): Client {
     const observed: typeof fetch = async (url, init) => {
       const response = await fetch(url, init);
-      await hook?.(response, init);
+      if (!response.url.includes('/readyz')) await hook?.(response, init);
       return response;
     };
     const onError = (error: unknown) => this.errors.push(error);
@@ -63,8 +69,8 @@ export class Fixture {
     return response.json();
   }
 
-  /** Starts one more router. With `nodes`, it looks for the cluster there, and never becomes ready. */
-  async router(nodes?: string) {
+  /** Starts one more router. With `nodes`, it looks for the cluster there, and is returned before it is ready. */
+  async router(nodes?: string, timeoutMs = 100) {
     const cluster: { nodes: { addresses: { rpc: string } }[] } = await this.api('GET', 'cluster');
     const args = [
       'router',
@@ -78,21 +84,10 @@ export class Fixture {
     const env = {
       CACHE_AUTH_ENABLED: 'true',
       CACHE_API_KEY: API_KEY,
-      ...(nodes && { CACHE_REQUEST_TIMEOUT_MS: '100' }),
+      ...(nodes && { CACHE_REQUEST_TIMEOUT_MS: `${timeoutMs}` }),
     };
-    const child = spawn(BINARY, args, { env, stdio: ['ignore', 'ignore', 'pipe'] });
-    const exit = gate();
-    child.on('exit', exit.open);
-    const kill = async () => {
-      child.kill('SIGKILL');
-      await exit.opened;
-    };
-    this.cleanups.push(kill);
-    let log = '';
-    child.stderr.on('data', (data) => {
-      log += data;
-    });
-    const address = await until(() => /serves the REST API","address":"(.+?)"/.exec(log)?.[1]);
+    const { child, kill, output } = this.#start(args, env);
+    const address = await until(() => /serves the REST API","address":"(.+?)"/.exec(output())?.[1]);
     const url = `http://${address}`;
     if (!nodes) await until(async () => (await fetch(`${url}/readyz`)).ok);
     /** The router's threads go on until one of them has taken the signal. */
@@ -101,6 +96,48 @@ export class Fixture {
       await until(() => readFileSync(`/proc/${child.pid}/stat`, 'utf8').includes(') T '));
     };
     return { url, kill, pause, signal: (name: string) => child.kill(name) };
+  }
+
+  /** Starts a cluster of one node, which a test may stop without harm to the other tests. */
+  async loneNode() {
+    const args = ['dev', '--port', '0', '--redis-port', 'off', '--data', 'data'];
+    const { child, output } = this.#start(args, { RINGHOLD_DEV_NODES: '1', RINGHOLD_DEV_NODE_PORT: '0' });
+    const port = await until(() => /API +http:\/\/localhost:(\d+)\s/.exec(output())?.[1]);
+    const status = async () => (await fetch(`http://127.0.0.1:${port}/api/cluster`)).json();
+    const address: string = await until(async () => (await status()).nodes?.[0]?.addresses.rpc);
+    return { address, signal: (name: string) => child.kill(name) };
+  }
+
+  /** Starts an HTTPS server whose certificate no client trusts, and returns its URL. */
+  async untrustedServer(): Promise<string> {
+    const cwd = mkdtempSync(`${tmpdir()}/ringhold-`);
+    execFileSync(BINARY, ['certs', 'init', '127.0.0.1'], { cwd, stdio: 'ignore' });
+    const [cert, key] = ['crt', 'key'].map((kind) => readFileSync(`${cwd}/certs/127.0.0.1/tls.${kind}`, 'utf8'));
+    rmSync(cwd, { recursive: true });
+    const server = createServer({ cert, key });
+    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+    this.cleanups.push(async () => server.close());
+    return `https://127.0.0.1:${server.address().port}`;
+  }
+
+  #start(args: string[], env: object) {
+    const cwd = mkdtempSync(`${tmpdir()}/ringhold-`);
+    const child = spawn(BINARY, args, { env, cwd, stdio: ['ignore', 'pipe', 'pipe'] });
+    const exit = gate();
+    child.on('exit', exit.open);
+    const kill = async () => {
+      child.kill('SIGKILL');
+      await exit.opened;
+      rmSync(cwd, { recursive: true, force: true });
+    };
+    this.cleanups.push(kill);
+    let output = '';
+    for (const stream of [child.stdout, child.stderr]) {
+      stream.on('data', (data) => {
+        output += data;
+      });
+    }
+    return { child, kill, output: () => output };
   }
 }
 

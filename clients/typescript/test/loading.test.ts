@@ -1,12 +1,9 @@
 /** `getOrLoad` and `cached`. */
 
 import { deepEqual, equal, ok, rejects } from 'node:assert/strict';
-import { clusterTest, type Fixture, gate, until } from './harness.js';
+import { clusterTest, type Fixture, fail, gate, until } from './harness.js';
 
 const ttl = 600;
-const fail = (): never => {
-  throw new RangeError('The loader has failed');
-};
 
 /** Returns a token, or nothing if somebody else has the lease on `k`. */
 async function takeLease(fixture: Fixture, seconds = 30): Promise<unknown> {

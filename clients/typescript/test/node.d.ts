@@ -17,13 +17,34 @@ declare module 'node:assert/strict' {
 declare module 'node:child_process' {
   export interface ChildProcess {
     pid: number;
+    stdout: ChildProcess['stderr'];
     stderr: { on(event: 'data', listener: (data: unknown) => void): void };
     on(event: 'exit', listener: () => void): void;
     kill(signal: string): void;
   }
   export function spawn(command: string, args: string[], options: object): ChildProcess;
+  export function execFileSync(command: string, args: string[], options: object): void;
 }
 
 declare module 'node:fs' {
   export function readFileSync(path: string, encoding: 'utf8'): string;
+  export function mkdtempSync(prefix: string): string;
+  export function rmSync(path: string, options: object): void;
+}
+
+declare module 'node:https' {
+  export function createServer(options: object): {
+    listen(port: number, host: string, listener: () => void): void;
+    address(): { port: number };
+    close(): void;
+  };
+}
+
+declare module 'node:os' {
+  export function tmpdir(): string;
+}
+
+declare module 'node:v8' {
+  export function serialize(value: unknown): Uint8Array;
+  export function deserialize(data: Uint8Array): unknown;
 }

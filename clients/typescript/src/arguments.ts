@@ -1,0 +1,189 @@
+/** Checks arguments at run time, because plain JavaScript has no compiler to do it, and an ignored argument can delete the wrong keys. */
+
+/** Returns the argument to use, or throws a `TypeError`. `name` says which argument it is. */
+type Check = (value: unknown, name: string) => unknown;
+
+function refuse(name: string, expected: string, value: unknown): never {
+  // The value may be a secret, so only its type is named.
+  const type = value === null || Number.isNaN(value) ? `${value}` : Array.isArray(value) ? 'array' : typeof value;
+  throw new TypeError(`${name} must be ${expected} (got ${type})`);
+}
+
+const is =
+  (expected: string, test: (value: unknown) => boolean): Check =>
+  (value, name) =>
+    test(value) ? value : refuse(name, expected, value);
+
+const optional =
+  (check: Check): Check =>
+  (value, name) =>
+    value === undefined || value === null ? undefined : check(value, name);
+
+const isObject = (value: unknown): value is Record<string | symbol, unknown> =>
+  typeof value === 'object' && value !== null;
+const isText = (value: unknown) => typeof value === 'string';
+const isTexts = (value: unknown) => Array.isArray(value) && value.every(isText);
+const isTags = (value: unknown) => isText(value) || isTexts(value);
+
+/** The method checks this one itself. */
+const any: Check = (value) => value;
+const text = is('a string', isText);
+const flag = is('true or false', (value) => typeof value === 'boolean');
+const number = is('a number', (value) => typeof value === 'number' && !Number.isNaN(value));
+const finite = is('a finite number', Number.isFinite);
+const callable = is('a function', (value) => typeof value === 'function');
+const key = is('a string or a Uint8Array', (value) => isText(value) || value instanceof Uint8Array);
+const keys = is('an array', Array.isArray);
+const tags = is('an array of strings', isTags);
+const side = is("'left' or 'right'", (value) => value === 'left' || value === 'right');
+/** A setting of the client, which may come from an environment variable. */
+const setting: Check = (value, name) => {
+  const amount = isText(value) && value !== '' ? Number(value) : value;
+  return typeof amount === 'number' && amount >= 0 ? amount : refuse(name, 'a number from 0', value);
+};
+
+/** An object with these properties and no others. One that is null or undefined counts as absent, unless it is `required`. */
+function options(checks: Record<string, Check>, ...required: string[]): Check {
+  const names = Object.keys(checks);
+  return (value, name) => {
+    if (!isObject(value) || Symbol.iterator in value || 'then' in value)
+      return refuse(name, `an object such as { ${names.slice(0, 2).join(', ')} }`, value);
+    const unknown = Object.keys(value).find((field) => !names.includes(field) && value[field] !== undefined);
+    if (unknown) throw new TypeError(`${name} has the unknown option ${unknown}; the options are ${names.join(', ')}`);
+    const checked: Record<string, unknown> = {};
+    for (const field of names) {
+      if (required.includes(field) || (value[field] !== undefined && value[field] !== null))
+        checked[field] = checks[field](value[field], `The option ${field} in ${name[0].toLowerCase()}${name.slice(1)}`);
+    }
+    return checked;
+  };
+}
+
+const some = (checks: Record<string, Check>) => optional(options(checks));
+
+const entries: Check = (value, name) => {
+  const expected = 'an iterable of [key, value] pairs';
+  if (!isObject(value) || !(Symbol.iterator in value)) return refuse(name, expected, value);
+  const pairs = [...(value as unknown as Iterable<unknown>)];
+  return pairs.every((pair) => Array.isArray(pair) && pair.length === 2) ? pairs : refuse(name, expected, value);
+};
+
+const fields: Check = (value, name) => {
+  if (!isObject(value) || 'then' in Object(Object.getPrototypeOf(value)))
+    return refuse(name, 'an object or pairs', value);
+  return Symbol.iterator in value ? entries(value, name) : value;
+};
+
+const serializer = is(
+  'an object with the methods stringify and parse',
+  (value) => typeof Object(value).stringify === 'function' && typeof Object(value).parse === 'function',
+);
+
+const conditions = { ifAbsent: flag, ifVersion: text };
+// The options of `getOrLoad` extend those of an item, so a program may pass one object to both.
+const item = { ttl: finite, staleTtl: finite, tags, lease: any };
+const load = { ttl: any, staleTtl: any, tags, lease: any, serializer };
+const change = some({ ttl: finite });
+const range = some({ limit: number, reverse: flag });
+const amount = optional(number);
+
+const OPERATIONS = new Map<unknown, Check>(
+  Object.entries<Record<string, Check>>({
+    get: {},
+    delete: {},
+    set: { value: any, ...item },
+    incr: { by: any, ttl: finite },
+  }).map(([op, own]) => [op, options({ op: any, key, ...conditions, ...own }, 'key', 'value')]),
+);
+
+const operations: Check = (value, name) =>
+  (keys(value, name) as unknown[]).map((operation, at) => {
+    const check = OPERATIONS.get(Object(operation).op);
+    if (!check) throw new TypeError(`Operation ${at} of transact needs an op of ${[...OPERATIONS.keys()].join(', ')}`);
+    return check(operation, `Operation ${at} of transact`);
+  });
+
+const localCache = options({ maxItems: setting, maxBytes: setting, maxAge: setting, prefix: text });
+
+export const clientOptions = some({
+  apiKey: text,
+  namespace: (value, name) => (typeof value === 'number' ? `${value}` : text(value, name)),
+  timeout: setting,
+  retries: setting,
+  localCache: (value, name) => (value === true ? {} : value === false ? undefined : localCache(value, name)),
+  onError: callable,
+  fetch: callable,
+});
+
+/** The parameters of the methods that return a promise. */
+const ASYNC_METHODS: Record<string, Check[]> = {
+  get: [key],
+  getItem: [key],
+  set: [key, any, some({ ...item, ...conditions })],
+  delete: [key, some({ ifVersion: text })],
+  touch: [key, optional(finite)],
+  incr: [key, any, change],
+  getMany: [keys],
+  setMany: [entries, some(item)],
+  deleteMany: [keys],
+  transact: [operations],
+  invalidate: [options({ tags, pattern: text })],
+  clear: [],
+  getOrLoad: [key, callable, options(load)],
+  hset: [key, fields, change],
+  hget: [key, key],
+  hgetall: [key],
+  hdel: [key, keys],
+  hincr: [key, key, amount, change],
+  sadd: [key, keys, change],
+  srem: [key, keys],
+  sismember: [key, key],
+  smembers: [key],
+  zadd: [key, fields, change],
+  zincr: [key, key, amount, change],
+  zrem: [key, keys],
+  zscore: [key, key],
+  zrange: [key, range],
+  push: [key, keys, some({ side, ttl: finite })],
+  pop: [key, some({ side })],
+  lrange: [key, range],
+  size: [key],
+};
+
+const signal = is('an AbortSignal', (value) => typeof Object(value).addEventListener === 'function');
+const tagsOf = is('an array of strings, or a function', (value) => isTags(value) || typeof value === 'function');
+
+const OTHER_METHODS: Record<string, Check[]> = {
+  keys: [some({ pattern: text, tag: text })],
+  events: [some({ pattern: text, kinds: is('an array of strings', isTexts), signal, reconnect: flag })],
+  cached: [callable, options({ key: callable, ...load, tags: tagsOf }, 'key')],
+};
+
+/** Makes each method of the client check its arguments first. A method that returns a promise rejects it instead of throwing. */
+export function checkArguments(prototype: object): void {
+  for (const [name, checks] of Object.entries({ ...ASYNC_METHODS, ...OTHER_METHODS })) {
+    const method = (prototype as Record<string, (...args: unknown[]) => unknown>)[name];
+    const labels = checks.map((_, at) => `Argument ${at + 1} of ${name}`);
+    function call(this: object, ...given: unknown[]): unknown {
+      const args = isArrayCallback(given) ? given.slice(0, 1) : given;
+      if (args.some((value, at) => at >= checks.length && value !== undefined))
+        throw new TypeError(
+          `${name} takes ${checks.length} argument${checks.length === 1 ? '' : 's'}, not ${args.length}`,
+        );
+      return method.apply(
+        this,
+        checks.map((check, at) => check(args[at], labels[at])),
+      );
+    }
+    async function callAsync(this: object, ...given: unknown[]): Promise<unknown> {
+      return call.apply(this, given);
+    }
+    const value = Object.defineProperty(name in ASYNC_METHODS ? callAsync : call, 'name', { value: name });
+    Object.defineProperty(prototype, name, { value, writable: true, configurable: true });
+  }
+}
+
+/** `keys.map(cache.get, cache)` passes each key with its index and the array. */
+function isArrayCallback([value, at, array]: unknown[]): boolean {
+  return Array.isArray(array) && typeof at === 'number' && array[at] === value;
+}

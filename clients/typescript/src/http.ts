@@ -1,0 +1,103 @@
+/** One attempt at one request, through `fetch`. Nothing here retries, or knows the API. */
+
+/** How often a request that is still waiting asks `isFutile`, in milliseconds. */
+const POLL_MS = 100;
+
+/** Node.js' codes for a certificate that is not accepted, and for a handshake that the peer does not take part in. */
+const HANDSHAKE_CODES = [
+  /CERT|^CRL_|^UNABLE_TO_|^(INVALID_CA|INVALID_PURPOSE|PATH_LENGTH_EXCEEDED|HOSTNAME_MISMATCH)$/,
+  /^ERR_SSL_.*(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG|PROTOCOL_VERSION|UNSUPPORTED_PROTOCOL)$/,
+  /^ERR_SSL_.*(HANDSHAKE_FAILURE|UNRECOGNIZED_NAME|UNKNOWN_CA)$/,
+];
+
+export interface HttpRequest {
+  method: string;
+  url: string;
+  /** The seconds for the whole attempt, or for a stream until its headers have arrived. */
+  timeout: number;
+  /** JSON text. */
+  body?: string;
+  headers?: Record<string, string>;
+  signal?: AbortSignal;
+  /** The body of a successful response is left for `Reply.stream`. */
+  isStream?: boolean;
+  /** Is asked while the response is late, and ends the attempt by returning true. */
+  isFutile?: () => boolean;
+}
+
+export interface Reply {
+  status: number;
+  headers: Headers;
+  text: string;
+  stream?: ReadableStreamDefaultReader<Uint8Array>;
+  /** An earlier attempt at the same request may have been applied. */
+  isRepeat?: boolean;
+}
+
+/** With `unreachable`, nothing was sent. With `broken`, the connection ended before the response did. */
+export type Failure = 'unreachable' | 'broken' | 'timed out';
+
+export class NoResponse extends Error {
+  constructor(
+    readonly failure: Failure,
+    cause: unknown,
+  ) {
+    super(`${Object(cause).cause ?? cause}`, { cause });
+  }
+}
+
+export class Http {
+  constructor(
+    private readonly fetch: typeof globalThis.fetch,
+    private readonly headers: Record<string, string>,
+  ) {}
+
+  /** Sends a request once. Throws `NoResponse`, or the reason of the request's signal. */
+  async send({ method, url, timeout, body, headers, signal, isStream, isFutile }: HttpRequest): Promise<Reply> {
+    if (signal?.aborted) throw signal.reason;
+    // Invalid headers must fail here, where that is not mistaken for a network error.
+    const allHeaders = new Headers({
+      ...this.headers,
+      ...(body && { 'Content-Type': 'application/json' }),
+      ...headers,
+    });
+    const { fetch } = this;
+    const controller = new AbortController();
+    const abort = () => controller.abort(new Error('The request has timed out'));
+    const timer = setTimeout(abort, timeout * 1000);
+    const poll = isFutile && setInterval(() => isFutile() && abort(), POLL_MS);
+    signal?.addEventListener('abort', abort);
+    try {
+      // A redirect would take the API key elsewhere.
+      const response = await fetch(url, {
+        method,
+        body,
+        headers: allHeaders,
+        signal: controller.signal,
+        redirect: 'manual',
+      });
+      clearInterval(poll);
+      const stream = isStream && response.ok ? response.body?.getReader() : undefined;
+      return { status: response.status, headers: response.headers, stream, text: stream ? '' : await response.text() };
+    } catch (cause) {
+      if (signal?.aborted) throw signal.reason;
+      throw new NoResponse(
+        controller.signal.aborted ? 'timed out' : wasNeverSent(cause) ? 'unreachable' : 'broken',
+        cause,
+      );
+    } finally {
+      clearTimeout(timer);
+      clearInterval(poll);
+      signal?.removeEventListener('abort', abort);
+    }
+  }
+}
+
+/** Whether no connection was made. Only Node.js says so; elsewhere, every request counts as possibly sent. */
+function wasNeverSent(error: unknown): boolean {
+  const { code, syscall, message, cause, errors } = Object(error);
+  if (syscall === 'connect' || syscall === 'getaddrinfo' || code === 'UND_ERR_CONNECT_TIMEOUT') return true;
+  if (HANDSHAKE_CODES.some((codes) => codes.test(code))) return true;
+  if (/before secure TLS connection was established/.test(message)) return true;
+  return errors?.length ? errors.every(wasNeverSent) : cause !== undefined && wasNeverSent(cause);
+}

@@ -1,0 +1,59 @@
+/** Refuses the values that `JSON.stringify` would silently empty, drop or turn into null. */
+
+/** Throws a `TypeError` that names the part of the value that would be lost. A property that is undefined counts as absent. */
+export function checkJson(value: unknown): void {
+  const path: (string | number)[] = [];
+  const ancestors = new Set<object>();
+  const refuse = (what: string, advice = 'convert it, or give getOrLoad or cached a serializer'): never => {
+    const place = path.map((step) => (typeof step === 'number' ? `[${step}]` : `.${step}`)).join('');
+    throw new TypeError(`A value must be JSON or a Uint8Array, but value${place} is ${what}; ${advice}`);
+  };
+
+  function visit(given: unknown): void {
+    if (typeof given === 'string' || typeof given === 'boolean' || given === null) return;
+    // A Buffer has a `toJSON`, whose result does not become bytes again.
+    if (ArrayBuffer.isView(given)) refuse(describe(given));
+    if (given instanceof Date && Number.isNaN(given.getTime())) refuse('an invalid Date');
+    const toJson = (given as { toJSON?: unknown } | undefined)?.toJSON;
+    const item = unboxed(typeof toJson === 'function' ? toJson.call(given, `${path.at(-1) ?? 'value'}`) : given);
+    if (item === undefined) refuse('undefined', 'use null in its place');
+    if (typeof item === 'number' && !Number.isFinite(item)) refuse(`${item}`);
+    if (['function', 'symbol', 'bigint'].includes(typeof item)) refuse(`a ${typeof item}`);
+    if (typeof item === 'object' && item !== null) visitParts(item);
+  }
+
+  function visitParts(item: object): void {
+    if (ancestors.has(item)) refuse('a circular reference');
+    if (!Array.isArray(item) && hidesItsContent(item)) refuse(describe(item));
+    ancestors.add(item);
+    for (const step of Array.isArray(item) ? item.keys() : Object.keys(item)) {
+      const part = (item as Record<string | number, unknown>)[step];
+      path.push(step);
+      if (part !== undefined || Array.isArray(item)) visit(part);
+      path.pop();
+    }
+    ancestors.delete(item);
+  }
+
+  visit(value);
+}
+
+/** An instance of a class is stored as its properties, unless what it holds is elsewhere, as with a Map, an Error or a Promise. */
+function hidesItsContent(item: object): boolean {
+  if (isPlainObject(item)) return false;
+  return Symbol.iterator in item || item instanceof Error || 'then' in item || Object.keys(item).length === 0;
+}
+
+/** Also true for the objects of another realm, such as those of a test runner's sandbox. */
+export function isPlainObject(item: object): boolean {
+  const prototype = Object.getPrototypeOf(item);
+  return prototype === null || Object.getPrototypeOf(prototype) === null;
+}
+
+function unboxed(item: unknown): unknown {
+  return item instanceof Number || item instanceof String || item instanceof Boolean ? item.valueOf() : item;
+}
+
+function describe(item: object): string {
+  return `an instance of ${item.constructor?.name || Object.prototype.toString.call(item).slice(8, -1)}`;
+}

@@ -1,0 +1,128 @@
+/**
+ * One call of `getOrLoad`: its arguments, its loader, and the item that holds its result.
+ *
+ * An item's metadata names its format unless it is plain JSON or bytes. A deployment that adds or removes a serializer finds the old
+ * items under the same keys, and must not take them for results.
+ */
+
+import { decodeValue, type EncodedItem, encodeItem, type ItemOptions } from './encoding.js';
+
+/** Converts the results that JSON cannot hold. */
+export interface Serializer {
+  /** Returns a string, a Uint8Array or any other JSON value. */
+  stringify(value: unknown): unknown;
+  /** Gets what `stringify` has returned. */
+  parse(data: never): unknown;
+}
+
+export interface LoadOptions extends ItemOptions {
+  ttl: number;
+  /** The seconds that the loader may take before another caller takes over, 30 by default. */
+  lease?: number;
+  serializer?: Serializer;
+}
+
+/** An item is not a result of this call, although it has its key. It has no version if it was never stored. */
+export class ForeignItem extends Error {
+  constructor(readonly version?: string) {
+    super('The item has another format');
+  }
+}
+
+/** The part of Node.js' `AsyncLocalStorage` that is used here. */
+interface Context {
+  getStore(): Load[] | undefined;
+  run<T>(loads: Load[], work: () => T): T;
+  disable(): void;
+}
+
+/** The loads whose loaders have led to the code that is running. It stays undefined where the runtime cannot tell. */
+let enclosing: Context | undefined;
+let contextImport: Promise<void> | undefined;
+let runningLoads = 0;
+
+async function importContext(): Promise<void> {
+  // Bundlers for browsers must not try to resolve the module.
+  const name = ['node', 'async_hooks'].join(':');
+  enclosing = new (await import(/* webpackIgnore: true */ /* @vite-ignore */ name)).AsyncLocalStorage();
+}
+
+export class Load {
+  readonly ttl: number;
+  readonly staleTtl: number;
+  readonly lease: number;
+  #isRunning = false;
+
+  constructor(
+    readonly keyspace: string,
+    readonly name: string,
+    private readonly loader: () => unknown,
+    private readonly options: LoadOptions,
+  ) {
+    const { ttl, staleTtl = 0, lease = 30 } = options;
+    if (![ttl, staleTtl, lease - 1].every((seconds) => Number.isInteger(seconds) && seconds >= 0) || lease > 3600) {
+      throw new RangeError('ttl and staleTtl must be whole seconds from 0, and lease from 1 to 3600');
+    }
+    [this.ttl, this.staleTtl, this.lease] = [ttl, staleTtl, lease];
+  }
+
+  /** Whether the call comes from a loader of its own key, whose lease it would wait for in vain. */
+  isNested(): boolean {
+    const loads = enclosing?.getStore() ?? [];
+    return loads.some((load) => load.#isRunning && load.name === this.name && load.keyspace === this.keyspace);
+  }
+
+  /** Calls the loader, and returns the body of `set`. */
+  async run(): Promise<string> {
+    const { serializer } = this.options;
+    const value = await this.#callLoader();
+    const item = encodeItem(this.name, serializer ? serializer.stringify(value) : value, this.options);
+    return JSON.stringify(
+      serializer ? { ...item, metadata: { ...item.metadata, ringhold_format: 'serializer' } } : item,
+    );
+  }
+
+  /** Decodes what `run` has returned, so that the first caller gets what later ones get, such as a string in place of a Date. */
+  ownResult<T>(text: string): T {
+    return this.#decode(JSON.parse(text));
+  }
+
+  /** Decodes an item that another call has loaded. Throws `ForeignItem`. */
+  result<T>(item: EncodedItem): T {
+    if ((item.metadata?.ringhold_format === 'serializer') !== Boolean(this.options.serializer))
+      throw new ForeignItem(item.version);
+    try {
+      return this.#decode(item);
+    } catch {
+      throw new ForeignItem(item.version);
+    }
+  }
+
+  #decode<T>(item: EncodedItem): T {
+    const { serializer } = this.options;
+    return serializer ? (serializer.parse(decodeValue<never>(item)) as T) : decodeValue(item);
+  }
+
+  async #callLoader(): Promise<unknown> {
+    contextImport ??= importContext().catch(() => {});
+    await contextImport;
+    const loader = this.loader;
+    this.#isRunning = true;
+    runningLoads++;
+    try {
+      return await (enclosing ? enclosing.run([...(enclosing.getStore() ?? []), this], loader) : loader());
+    } finally {
+      this.#isRunning = false;
+      // While it is enabled, the context adds to the cost of every promise in the process.
+      if (--runningLoads === 0) disable(enclosing);
+    }
+  }
+}
+
+function disable(context: Context | undefined): void {
+  try {
+    context?.disable();
+  } catch {
+    // Runtimes other than Node.js may lack it.
+  }
+}
