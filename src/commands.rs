@@ -14,6 +14,7 @@ mod cluster;
 mod doctor;
 mod export;
 mod export_folder;
+mod field_ttls;
 mod health;
 mod import;
 mod input;

@@ -2,7 +2,7 @@
 //! scenarios, breadth-first.
 //!
 //! The model has one range, one or two keys, two or three nodes and a few operations. The network delays, reorders and
-//! loses messages; nodes crash and lose their memory; leases expire at any time; and Raft entries are committed
+//! loses messages; nodes crash and lose their memory, or stop and save it; leases expire at any time; and Raft entries are committed
 //! immediately but applied late. In every state, the checker reads from every node that would serve the read, and
 //! requires that none returns anything older than what was acknowledged or read before. A
 //! [`Mutation`](mutation::Mutation) breaks one rule of the protocol, and the checker must then find a counterexample.

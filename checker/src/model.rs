@@ -17,6 +17,8 @@ pub struct Budget {
     pub clears: u8,
     /// Crashes with loss of memory.
     pub crashes: u8,
+    /// Clean stops that save the node's replica to a file.
+    pub stops: u8,
     /// Lease expiries. Renewals are not limited.
     pub lease_ends: u8,
     /// Proposals by the leader to remove a node whose lease has expired.

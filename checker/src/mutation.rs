@@ -122,6 +122,12 @@ caught {
     ResetKeepsOldData: "C6", "reset", "A range that begins again is not emptied first.";
     ResetWhileLeased: "C6", "reset", "A range begins again while a member holds a lease.";
     ResetIgnoresMembers: "C6", "join, reset", "A range begins again though another member came in sync since that was proposed.";
+    SavesWhileServing: "C7", "pause, stop", "A node saves its replica before it has stopped acknowledging writes.";
+    SavesWithoutTail: "C7", "pause, stop", "A node saves its records without the tail, so all of them count as committed.";
+    SavesWithoutOperations: "C7, S4", "pause, stop, retry", "A node saves its replica without the operation ids.";
+    ResumesAfterExclusion: "C7", "pause, stop", "A node resumes a membership that has ended since it saved its replica.";
+    ResumesInSameEpoch: "C7, C3", "stop, retire", "A node resumes without a new epoch, so an earlier proposal can still remove it.";
+    FileStaysValid: "C7", "pause, stop, crash", "A start does not void the file, so it is loaded again after a crash.";
     ClearWithoutBarrier: "O1", "clear", "A clear is answered before every lease holder applied it.";
     ClearWithoutSilence: "O1", "clear", "Copies answer reads while a clear is under way.";
     SilenceEndsWithClear: "O1", "clear", "Copies answer again as soon as they are in the new generation.";

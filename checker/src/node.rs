@@ -42,6 +42,8 @@ pub struct Node {
     /// Set while a read has passed its role and lease check but has not read the record yet, which only a mutation (a
     /// deliberate bug) of rule L8 allows. The value is the oldest result that this read may return.
     pub permit: Option<Observed>,
+    /// The replica that the node saved at its last clean stop, until its next start voids the file (rule C7).
+    pub file: Option<Box<Self>>,
 }
 
 /// The clients that wait at a node.
@@ -116,6 +118,7 @@ impl Node {
             retired_in: Epoch(0),
             primary: Primary::default(),
             permit: None,
+            file: None,
         }
     }
 

@@ -34,6 +34,9 @@ pub enum Step {
     ReadAfterCheck { node: NodeId },
     Crash { node: NodeId },
     StartNode { node: NodeId },
+    SaveEarly { node: NodeId },
+    StopAndSave { node: NodeId },
+    ResumeNode { node: NodeId },
     ProposeRemoval { node: NodeId },
     CommitRemoval { node: NodeId },
     ProposeExclusion { member: NodeId },
@@ -97,6 +100,11 @@ impl fmt::Display for Step {
             Self::ReadAfterCheck { node } => write!(out, "node{node} reads key0 for the read that it checked"),
             Self::Crash { node } => write!(out, "node{node} crashes and loses its memory"),
             Self::StartNode { node } => write!(out, "raft: NodeStart(node{node}), its old self is off every list"),
+            Self::SaveEarly { node } => write!(out, "node{node} saves its replica and keeps serving"),
+            Self::StopAndSave { node } => write!(out, "node{node} stops cleanly, with its replica in a file"),
+            Self::ResumeNode { node } => {
+                write!(out, "raft: NodeResume(node{node}), it stays a member and loads its file")
+            }
             Self::ProposeRemoval { node } => write!(out, "the leader proposes NodeDown(node{node})"),
             Self::CommitRemoval { node } => write!(out, "raft: NodeDown(node{node})"),
             Self::ProposeExclusion { member } => write!(out, "the leader proposes Exclude(node{member})"),

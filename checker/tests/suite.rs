@@ -21,7 +21,7 @@ mod holds;
 const STATES_MAX: usize = 2_000_000;
 
 /// All kinds of steps, except those that occur only under a mutation or in the search without reduction.
-const STEPS: [&str; 34] = [
+const STEPS: [&str; 36] = [
     "AddPending",
     "AddToAckSet",
     "AnswerClear",
@@ -48,11 +48,13 @@ const STEPS: [&str; 34] = [
     "RaiseGeneration",
     "RenewLease",
     "RestartLeader",
+    "ResumeNode",
     "Retry",
     "SendChunk",
     "SendLate",
     "SilenceCopies",
     "StartNode",
+    "StopAndSave",
     "StopCopy",
     "SweepKey",
     "Tell",

@@ -2,7 +2,7 @@
 
 use ringhold_model::{
     events::{EventName, EventName::*, EventNames},
-    structure::Edited,
+    structure::{DeadlineChange, Edited},
     value::Kind,
     wire::{Edit, Pick},
 };
@@ -34,7 +34,7 @@ impl Naming<'_> {
             "setbit" | "bitfield" => SetBit,
             "rename" | "renamenx" if is_source => RenameFrom,
             "rename" | "renamenx" => RenameTo,
-            "hset" | "hmset" | "hsetnx" => HSet,
+            "hset" | "hmset" | "hsetnx" | "hsetex" => HSet,
             "hdel" | "hgetdel" => HDel,
             "hincrby" => HIncrBy,
             "hincrbyfloat" => HIncrByFloat,
@@ -73,6 +73,22 @@ impl Naming<'_> {
             _ => return None,
         };
         Some(name.into())
+    }
+
+    /// Returns the keyspace notifications for a write that concerns the TTLs of hash fields. Such a write removes fields
+    /// only because their new deadline has passed.
+    fn deadline_names(&self, key: &[u8], edit: &Edit<'_>, deadlines: &[DeadlineChange<'_>]) -> EventNames {
+        let own = self.own_names(key).unwrap_or_default();
+        let mut options = (1..self.args.len()).take_while(|at| !self.is_word(*at, "fields"));
+        let keeps_ttls = self.command.starts_with("hincrby") || options.any(|at| self.is_word(at, "keepttl"));
+        match deadlines.first() {
+            _ if keeps_ttls => own,
+            _ if !edit.remove.is_empty() && self.command == "hsetex" => own.and(HExpire).and(HExpired),
+            _ if !edit.remove.is_empty() => HExpired.into(),
+            Some((_, Some(_))) => own.and(HExpire),
+            Some((_, None)) => HPersist.into(),
+            None => own,
+        }
     }
 
     /// Returns the notification name for storing a whole value.
@@ -136,10 +152,33 @@ impl Keyspace for Naming<'_> {
         Ok(())
     }
 
+    fn patch(&mut self, key: &[u8], offset: usize, bytes: &[u8]) -> Result<(), Error> {
+        self.keyspace.patch(key, offset, bytes)?;
+        self.name(key, Set);
+        Ok(())
+    }
+
     fn edit(&mut self, key: &[u8], edit: &Edit<'_>) -> Result<Edited, Error> {
         let edited = self.keyspace.edit(key, edit)?;
         if edited != Edited::default() {
             self.name(key, Set);
+        }
+        Ok(edited)
+    }
+
+    fn deadlines(&mut self, key: &[u8], fields: &[&[u8]]) -> Result<Vec<Option<u64>>, Error> {
+        self.keyspace.deadlines(key, fields)
+    }
+
+    fn edit_with_deadlines(
+        &mut self,
+        key: &[u8],
+        edit: &Edit<'_>,
+        deadlines: &[DeadlineChange<'_>],
+    ) -> Result<Edited, Error> {
+        let edited = self.keyspace.edit_with_deadlines(key, edit, deadlines)?;
+        if edited != Edited::default() {
+            self.keyspace.name_write(self.deadline_names(key, edit, deadlines));
         }
         Ok(edited)
     }

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use ringhold_model::{
     events::EventNames,
-    structure::Edited,
+    structure::{DeadlineChange, Edited},
     value::Kind,
     wire::{Edit, ItemRef, Pick, Ttl},
 };
@@ -31,10 +31,36 @@ pub trait Keyspace {
     /// Stores a value, replacing any existing value of any type.
     fn put(&mut self, key: &[u8], put: Put<'_>) -> Result<(), Error>;
 
+    /// Overwrites the bytes of a string from `offset` on, and keeps the item's expiry and metadata. A string that is
+    /// shorter than `offset`, or missing, is padded with zeros. `bytes` is not empty.
+    fn patch(&mut self, key: &[u8], offset: usize, bytes: &[u8]) -> Result<(), Error> {
+        let value = Value::patched(self.get(key)?, offset, bytes);
+        self.put(key, Put::update(&value))
+    }
+
     /// Changes members of a structure. Adding the first member creates the structure, and removing the last one removes
-    /// the key. The edit's `ttl` and `when` are ignored. Fails with [`Error::WRONG_TYPE`] if the key holds another
-    /// kind.
+    /// the key. The edit's `ttl` and `when` are ignored, and a hash field that is stored loses its TTL. Fails with
+    /// [`Error::WRONG_TYPE`] if the key holds another kind.
     fn edit(&mut self, key: &[u8], edit: &Edit<'_>) -> Result<Edited, Error>;
+
+    /// Returns the Unix time in milliseconds at which each of these fields of a hash expires. It is `None` for a field
+    /// that has no TTL or does not exist.
+    fn deadlines(&mut self, _key: &[u8], fields: &[&[u8]]) -> Result<Vec<Option<u64>>, Error> {
+        Ok(vec![None; fields.len()])
+    }
+
+    /// Like [`Keyspace::edit`] on a hash, and then changes the deadlines of fields, in the same write.
+    fn edit_with_deadlines(
+        &mut self,
+        key: &[u8],
+        edit: &Edit<'_>,
+        deadlines: &[DeadlineChange<'_>],
+    ) -> Result<Edited, Error> {
+        match deadlines {
+            [] => self.edit(key, edit),
+            _ => Err(Error::of("ERR this keyspace has no TTLs on hash fields")),
+        }
+    }
 
     /// Changes the expiry of a key, if it exists.
     fn touch(&mut self, key: &[u8], expiry: Expiry) -> Result<(), Error>;

@@ -36,9 +36,12 @@ pub use keyspace::{Expiry, Keyspace, Member, Members, Meta, Prefetch, Put, Value
 pub use memory::MemoryKeyspace;
 pub use reply::{Protocol, Reply, double_text, reply_length};
 pub use scan::{ScanOptions, ScanTarget};
-pub use table::{Args, CommandSpec, Keys, Permission, all, find, find_internal};
+pub use table::{Args, CommandSpec, FIELD_TTLS_NOT_UPGRADED, Keys, Permission, all, find, find_internal};
 pub use time::TimeUnit;
 pub use value::type_name;
 
-/// The version of Redis that Ringhold announces. Clients use it to decide which commands they can send.
+/// The version of Redis that Ringhold announces below feature level 4, and to scripts. Clients use it to decide which
+/// commands they can send.
 pub const REDIS_VERSION: &str = "7.2.4";
+/// The version of Redis that Ringhold announces from feature level 4 on. It introduced TTLs on hash fields.
+pub const REDIS_VERSION_WITH_FIELD_TTLS: &str = "7.4.0";

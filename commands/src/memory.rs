@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use ringhold_model::{
-    structure::{Edited, Structure},
+    structure::{DeadlineChange, Edited, Structure},
     value::Kind,
     wire::{Edit, Pick},
 };
@@ -55,7 +55,21 @@ impl MemoryKeyspace {
     }
 
     fn is_live(&self, record: &Record) -> bool {
-        record.expires_at_ms.is_none_or(|at_ms| at_ms > self.now_ms)
+        let is_emptied =
+            matches!(&record.content, Content::Structure(hash) if hash.due_count(self.now_ms) == hash.len());
+        record.expires_at_ms.is_none_or(|at_ms| at_ms > self.now_ms) && !is_emptied
+    }
+
+    /// Removes the expired fields of a hash, unless they are all that it has.
+    fn expire_fields(&mut self, key: &[u8]) {
+        let now_ms = self.now_ms;
+        if let Some(Record { content: Content::Structure(hash), .. }) =
+            self.records.get_mut(&(self.database, key.to_vec()))
+            && (1..hash.len()).contains(&hash.due_count(now_ms))
+        {
+            let former = hash.clone();
+            hash.edit(&former.removal_of_due(now_ms, usize::MAX));
+        }
     }
 
     fn record_in(&self, database: i64, key: &[u8]) -> Option<&Record> {
@@ -66,7 +80,8 @@ impl MemoryKeyspace {
         self.record_in(self.database, key)
     }
 
-    fn structure(&self, key: &[u8], kind: Kind) -> Result<Option<&Structure>, Error> {
+    fn structure(&mut self, key: &[u8], kind: Kind) -> Result<Option<&Structure>, Error> {
+        self.expire_fields(key);
         let Some(record) = self.record(key) else { return Ok(None) };
         match &record.content {
             Content::Structure(structure) if record.kind == kind => Ok(Some(structure)),
@@ -122,8 +137,22 @@ impl Keyspace for MemoryKeyspace {
     }
 
     fn edit(&mut self, key: &[u8], edit: &Edit<'_>) -> Result<Edited, Error> {
+        self.edit_with_deadlines(key, edit, &[])
+    }
+
+    fn deadlines(&mut self, key: &[u8], fields: &[&[u8]]) -> Result<Vec<Option<u64>>, Error> {
+        let hash = self.structure(key, Kind::Hash)?;
+        Ok(fields.iter().map(|field| hash?.deadline(field)).collect())
+    }
+
+    fn edit_with_deadlines(
+        &mut self,
+        key: &[u8],
+        edit: &Edit<'_>,
+        deadlines: &[DeadlineChange<'_>],
+    ) -> Result<Edited, Error> {
         let mut structure = self.structure(key, edit.kind)?.cloned().unwrap_or_default();
-        let edited = structure.edit(edit);
+        let edited = structure.edit_with_deadlines(edit, deadlines);
         match structure.is_empty() {
             true => self.remove(key)?,
             false => self.store(key, edit.kind, Content::Structure(structure), Expiry::Keep),

@@ -2,7 +2,12 @@
 
 use std::{collections::HashMap, sync::LazyLock};
 
+use ringhold_model::FeatureLevel;
+
 use crate::{Blocking, Context, Environment, Error, Keyspace, Reply, data, events::Naming};
+
+/// The reason for refusing TTLs on hash fields below feature level 4.
+pub const FIELD_TTLS_NOT_UPGRADED: &str = "TTLs on hash fields work when all nodes are upgraded";
 
 /// The arguments of a command, without its name.
 pub type Args<'a> = [&'a [u8]];
@@ -92,6 +97,7 @@ pub struct CommandSpec {
     /// The keys and timeout of a blocking command. The command's function makes one attempt and never waits.
     pub blocking: Option<Blocking>,
     permission: Permission,
+    needs_field_ttls: bool,
     returns_content: Option<fn(&Args<'_>) -> bool>,
     function: Function,
 }
@@ -113,6 +119,7 @@ pub(crate) const fn command(
         moves_data: false,
         blocking: None,
         permission,
+        needs_field_ttls: false,
         returns_content: None,
         function,
     }
@@ -143,6 +150,16 @@ impl CommandSpec {
     /// Sets [`CommandSpec::blocking`].
     pub(crate) const fn waiting(self, blocking: Blocking) -> Self {
         Self { blocking: Some(blocking), ..self }
+    }
+
+    /// Marks a command that reads or changes the TTLs of hash fields.
+    pub(crate) const fn on_field_ttls(self) -> Self {
+        Self { needs_field_ttls: true, ..self }
+    }
+
+    /// Returns the reason why a cluster at this feature level must refuse the command, if it must.
+    pub const fn refusal(&self, level: FeatureLevel) -> Option<&'static str> {
+        if self.needs_field_ttls && level.0 < FeatureLevel::V4.0 { Some(FIELD_TTLS_NOT_UPGRADED) } else { None }
     }
 
     /// Returns the permission that the command needs with these arguments.
@@ -224,5 +241,5 @@ pub fn find(name: &[u8]) -> Option<&'static CommandSpec> {
 
 /// Like [`find`], but also finds the commands that only routers use, which clients and scripts cannot call.
 pub fn find_internal(name: &[u8]) -> Option<&'static CommandSpec> {
-    find(name).or_else(|| (name == data::REMOVE_AT.name.as_bytes()).then_some(&data::REMOVE_AT))
+    find(name).or_else(|| [&data::REMOVE_AT, &data::SCAN_TTLS].into_iter().find(|spec| name == spec.name.as_bytes()))
 }

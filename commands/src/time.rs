@@ -42,6 +42,12 @@ impl TimeUnit {
         Ok((!expiry.has_passed(now_ms)).then_some(expiry))
     }
 
+    /// Parses the expiry of a hash field, which must not be negative, into a Unix time in milliseconds.
+    pub(crate) fn deadline(self, text: &[u8], now_ms: u64, command: &str) -> Result<u64, Error> {
+        let millis = u64::try_from(self.millis(text, now_ms, command)?).map_err(|_| Error::expire_time(command))?;
+        Ok(if self.is_absolute { millis } else { now_ms + millis })
+    }
+
     fn millis(self, text: &[u8], now_ms: u64, command: &str) -> Result<i64, Error> {
         let millis = number::integer(text)?.checked_mul(if self.is_seconds { 1_000 } else { 1 });
         // Redis converts a relative expiry to a Unix time, and rejects it if that time does not fit into 64 bits.

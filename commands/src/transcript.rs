@@ -6,7 +6,7 @@
 use std::{fs, path::Path};
 
 use ringhold_model::{
-    structure::Edited,
+    structure::{DeadlineChange, Edited},
     value::Kind,
     wire::{Edit, Pick},
 };
@@ -110,6 +110,20 @@ impl Keyspace for Session {
     fn edit(&mut self, key: &[u8], edit: &Edit<'_>) -> Result<Edited, Error> {
         assert!(edit.put.iter().all(|member| edit.kind.takes(member)));
         let result = self.keyspace.edit(key, edit);
+        self.wrote(key, result)
+    }
+
+    fn deadlines(&mut self, key: &[u8], fields: &[&[u8]]) -> Result<Vec<Option<u64>>, Error> {
+        self.read(key).deadlines(key, fields)
+    }
+
+    fn edit_with_deadlines(
+        &mut self,
+        key: &[u8],
+        edit: &Edit<'_>,
+        deadlines: &[DeadlineChange<'_>],
+    ) -> Result<Edited, Error> {
+        let result = self.keyspace.edit_with_deadlines(key, edit, deadlines);
         self.wrote(key, result)
     }
 

@@ -40,6 +40,14 @@ impl<'a> Value<'a> {
         }
     }
 
+    /// Returns a copy of a string, which may be missing, with `bytes` written at `offset`. Any gap is filled with zeros.
+    pub fn patched(value: Option<Self>, offset: usize, bytes: &[u8]) -> Vec<u8> {
+        let (mut value, end) = (value.map(Self::bytes).unwrap_or_default().into_owned(), offset + bytes.len());
+        value.resize(value.len().max(end), 0);
+        value[offset..end].copy_from_slice(bytes);
+        value
+    }
+
     /// Decodes a JSON string, of which `inner` is the part between the quotes.
     fn decode(self, inner: &'a [u8]) -> Option<Cow<'a, [u8]>> {
         let text = match inner.contains(&b'\\') {

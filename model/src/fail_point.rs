@@ -81,6 +81,8 @@ fail_points! {
     "F1" ReportBeforeCommit "A change is reported before it is committed."
     "F2" MergeWithoutStamps "A router passes on the events of a new primary without waiting for those of the former one."
     "F3" SkipFeedReset "A router that may have missed events carries on without telling its listeners."
+    "C7" ReuseSavedRanges "A start does not void the node's file, so an old copy of it can be loaded."
+    "C7" SaveWithoutTail "A node saves its records without the tail, so all of them count as committed."
 }
 
 thread_local! {

@@ -3,13 +3,20 @@
 //! A member is a name and a value, both arbitrary bytes. In a set the value is empty, and in a sorted set it is a
 //! [`Score`]. A whole structure is encoded as the concatenation of its members, in any order. Responses, exports and
 //! replication all use that encoding.
+//!
+//! From feature level 4 on, the members of a hash may be followed by a mark and the [`Deadline`]s of its fields. No
+//! member can start with that mark, so a reader that only wants the members stops there.
 
 use serde::{Deserialize, Serialize, Serializer};
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::value::Kind;
+
 /// The number of bits in a [`place`], the hash that orders members in a scan. A place is also the scan cursor, and must
 /// fit into a double because some clients store cursors in one.
 const PLACE_BITS: u32 = 52;
+/// The bytes between the members of a hash and its deadlines. They are an overlong varint, which no length can be.
+pub(crate) const DEADLINES_MARK: [u8; 5] = [0xff; 5];
 
 /// A member of a structure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,6 +41,21 @@ impl Member<'_> {
         let length = |part: &[u8]| (part.len().max(1).ilog2() / 7 + 1) as usize + part.len();
         length(self.name) + length(self.value)
     }
+}
+
+/// The time at which a field of a hash expires.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Deadline<'a> {
+    /// The name of the field.
+    #[serde(serialize_with = "bytes")]
+    pub name: &'a [u8],
+    /// The Unix time in milliseconds, at most [`Deadline::MAX_MS`].
+    pub at_ms: u64,
+}
+
+impl Deadline<'_> {
+    /// The latest possible deadline, which is the largest integer that a Redis reply can hold.
+    pub const MAX_MS: u64 = i64::MAX as u64;
 }
 
 /// The score of a sorted set member: any `f64` except NaN, including the infinities.
@@ -87,7 +109,41 @@ pub fn append(out: &mut Vec<u8>, member: Member<'_>) {
     }
 }
 
-/// Iterates over the members of an encoded structure. On malformed input it yields `None` once and then ends.
+/// Appends the deadlines of a hash to its encoded members. Each is encoded as a member whose value is the time.
+pub fn append_deadlines<'a>(out: &mut Vec<u8>, deadlines: impl IntoIterator<Item = Deadline<'a>>) {
+    for (index, Deadline { name, at_ms }) in deadlines.into_iter().enumerate() {
+        if index == 0 {
+            out.extend_from_slice(&DEADLINES_MARK);
+        }
+        append(out, Member { name, value: &at_ms.to_be_bytes() });
+    }
+}
+
+/// Splits an encoded structure into its members and its deadlines. The second part includes the mark, and is empty if
+/// there are no deadlines.
+pub fn split_deadlines(kind: Kind, value: &[u8]) -> (&[u8], &[u8]) {
+    let mut rest = value;
+    while kind == Kind::Hash && !rest.is_empty() {
+        if rest.starts_with(&DEADLINES_MARK) {
+            return value.split_at(value.len() - rest.len());
+        }
+        if next(&mut rest).is_none() {
+            break;
+        }
+    }
+    (value, &[])
+}
+
+/// Iterates over the second part that [`split_deadlines`] returns. It yields `None` for a malformed deadline.
+pub fn deadlines(encoded: &[u8]) -> impl Iterator<Item = Option<Deadline<'_>>> {
+    members(encoded.strip_prefix(&DEADLINES_MARK).unwrap_or(encoded)).map(|member| {
+        let Member { name, value } = member?;
+        Some(Deadline { name, at_ms: u64::from_be_bytes(value.try_into().ok()?) })
+    })
+}
+
+/// Iterates over the members of an encoded structure. On malformed input, and at the deadlines of a hash, it yields
+/// `None` once and then ends.
 pub fn members(value: &[u8]) -> impl Iterator<Item = Option<Member<'_>>> {
     let mut rest = value;
     std::iter::from_fn(move || {

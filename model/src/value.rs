@@ -19,7 +19,7 @@ use crate::{
 
 mod structure;
 
-pub use structure::StructureFault;
+pub use structure::{StructureFault, append_field_ttls, field_ttls_to_json};
 
 /// The type of a stored value. New variants must be appended, because records and messages store a variant's position.
 /// Backend rows store its name.

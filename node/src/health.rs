@@ -54,7 +54,7 @@ pub(crate) async fn serve(
         }
     };
     let logging = async {
-        warnings.log_ignored_settings(&node.control).await;
+        warnings.log_at_start(&node).await;
         std::future::pending().await
     };
     tokio::select! {
@@ -123,7 +123,7 @@ async fn health(State(node): State<Arc<Node>>, Extension(warnings): Extension<Wa
         items: stats.as_ref().map_or(0, |stats| stats.total_records),
         bytes: stats.as_ref().map_or(0, |stats| stats.total_bytes),
         checks,
-        warnings: warnings.current(&node.control),
+        warnings: warnings.current(&node),
     })
 }
 

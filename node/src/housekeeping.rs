@@ -90,7 +90,7 @@ async fn apply_state(node: &Node, state: &Arc<ClusterState>, disks: &mut Disks) 
     if !is_mine {
         return;
     }
-    let engine = node.engine_for(state.range_bits);
+    let engine = node.engine_for(state, id);
     node.stores.apply_state(state, id, engine.applied_index());
     disks.apply_state((node, engine), state, id).await;
     engine.apply_view(state, id, node.clock.now());

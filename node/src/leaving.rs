@@ -2,13 +2,15 @@
 //! roles are handed over, and its replicas are retired.
 //!
 //! The leader starts the copying and the handovers, once the node's lease renewals say that it is stopping. The node
-//! waits for as long as that makes progress, and logs an error if it has to exit with data that no other node has.
+//! waits for as long as that makes progress, and logs an error if it has to exit with data that no other node has. A
+//! node that saves its ranges (`persist`) keeps that data instead, and evicts nothing to hand it over.
 
 mod burden;
 mod peers;
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use ringhold_engine::Engine;
 use ringhold_model::{NodeId, cluster::ClusterState};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -17,10 +19,14 @@ use self::{
     burden::{Burden, last_replicas},
     peers::{Peers, Status},
 };
-use crate::{proposals, rpc::Node, tiering::behind::drain};
+use crate::{persist, proposals, rpc::Node, tiering::behind::drain};
 
 /// Timeout of the whole handover.
 const LEAVE_MAX: Duration = Duration::from_secs(60);
+/// Timeout of the handover of a node that saves its ranges. It leaves the rest of the grace period for saving.
+const LEAVE_BEFORE_SAVING_MAX: Duration = Duration::from_secs(30);
+/// The longest wait for open transactions before the ranges are saved. No hold lasts longer.
+const HOLDS_MAX: Duration = Duration::from_secs(3);
 /// A stopping node gives up handing over its ranges after this long without progress. This is long enough for the
 /// cluster to elect a leader or to notice that a node is down, either of which pauses the handover.
 const STALL_MAX: Duration = Duration::from_secs(5);
@@ -36,8 +42,8 @@ enum Obstacle {
     NoLeader,
     #[error("the handover has made no progress for {} s", STALL_MAX.as_secs())]
     Stalled,
-    #[error("the handover did not finish within {} s", LEAVE_MAX.as_secs())]
-    TimedOut,
+    #[error("the handover did not finish within {} s", .0.as_secs())]
+    TimedOut(Duration),
 }
 
 /// The handover of one stopping node.
@@ -46,10 +52,15 @@ struct Handover<'a> {
     me: NodeId,
     peers: Peers<'a>,
     began: Instant,
+    /// Whether the node saves the ranges that it cannot hand over.
+    saves: bool,
 }
 
 /// Hands over as many ranges as other nodes can take. Returns early if `end` is cancelled.
 pub(crate) async fn leave(node: &Arc<Node>, end: &CancellationToken) {
+    if let Some(engine) = node.engine().filter(|_| persist::is_enabled(node)) {
+        engine.fill_without_evicting();
+    }
     node.set_leaving();
     // Flush write-behind items while the ranges are handed over. Unflushed items move with their ranges, but the last
     // node has no successor and must flush them before it stops.
@@ -73,8 +84,9 @@ pub(crate) async fn leave(node: &Arc<Node>, end: &CancellationToken) {
 async fn hand_over(node: &Arc<Node>) {
     // Without an engine, this process has never held data and has nothing to hand over, even if the cluster state
     // assigns ranges to its node id.
-    let (Some(me), Some(_)) = (node.control.node_id(), node.engine()) else { return };
-    let mut handover = Handover { node, me, peers: Peers::new(node, me), began: Instant::now() };
+    let (Some(me), Some(engine)) = (node.control.node_id(), node.engine()) else { return };
+    let saves = persist::is_enabled(node);
+    let mut handover = Handover { node, me, peers: Peers::new(node, me), began: Instant::now(), saves };
     let before = node.control.state();
     match handover.run().await {
         Ok(()) => {
@@ -86,6 +98,7 @@ async fn hand_over(node: &Arc<Node>) {
             }
             handover.keep_majority().await;
         }
+        Err(obstacle) if saves => handover.prepare_to_save(engine, obstacle).await,
         Err(obstacle) => handover.give_up(obstacle).await,
     }
     handover.peers.close().await;
@@ -116,8 +129,8 @@ impl Handover<'_> {
             if (burden, filled_now) != (before, filled) || waits_for_others {
                 (before, filled, moved_at) = (burden, filled_now, Instant::now());
             }
-            if self.began.elapsed() >= LEAVE_MAX {
-                return Err(Obstacle::TimedOut);
+            if self.began.elapsed() >= self.timeout() {
+                return Err(Obstacle::TimedOut(self.timeout()));
             }
             if moved_at.elapsed() >= STALL_MAX {
                 return Err(if self.peers.has_leader() { Obstacle::Stalled } else { Obstacle::NoLeader });
@@ -126,6 +139,10 @@ impl Handover<'_> {
             // because the loop continues in both cases.
             drop(timeout(POLL_INTERVAL, states.changed()).await);
         }
+    }
+
+    const fn timeout(&self) -> Duration {
+        if self.saves { LEAVE_BEFORE_SAVING_MAX } else { LEAVE_MAX }
     }
 
     fn burden(&self, state: &ClusterState) -> Burden {
@@ -146,18 +163,20 @@ impl Handover<'_> {
             // Let this node's in-flight writes finish before it gives up its replicas. The new primary reports commits
             // only to members, so afterwards those writes would never learn that they are committed.
             self.node.writing.wait_until_idle().await;
-            if self.peers.confirm_primaries(state).await && self.burden(&self.node.control.state()) == Burden::NONE {
-                self.propose_retirement().await;
+            if self.peers.confirm_primaries(state, |_| true).await
+                && self.burden(&self.node.control.state()) == Burden::NONE
+            {
+                self.propose_retirement(|_| true).await;
             }
         };
         drop(timeout(STALL_MAX, retiring).await);
         !burden::holds_replicas(&self.node.control.state(), self.me)
     }
 
-    /// Proposes the removal of this node's replicas. The proposal has no effect on ranges whose primary changes in the
-    /// meantime.
-    async fn propose_retirement(&self) {
-        let changes = self.node.engine().map(|engine| engine.retire_copies()).unwrap_or_default();
+    /// Proposes the removal of this node's replicas from the ranges of the selected primaries. The proposal has no effect
+    /// on ranges whose primary changes in the meantime.
+    async fn propose_retirement(&self, is_selected: impl Fn(NodeId) -> bool) {
+        let changes = self.node.engine().map(|engine| engine.retire_copies_of(is_selected)).unwrap_or_default();
         if !changes.is_empty() && proposals::remove(self.node, &changes).await {
             tracing::info!(copies = changes.len(), "retired this node's replicas");
         }
@@ -193,7 +212,26 @@ impl Handover<'_> {
         if self.peers.has_leader() && state.nodes.keys().any(stays) {
             // Retiring the replicas is best effort. If it fails, the leader removes this node from the ranges once its
             // lease expires.
-            drop(timeout(STALL_MAX, self.propose_retirement()).await);
+            drop(timeout(STALL_MAX, self.propose_retirement(|_| true)).await);
+        }
+    }
+
+    /// Ends the handover of a node that saves its remaining ranges. It retires the replicas whose primaries stay, so that
+    /// their writes do not wait for this node, and lets open transactions finish, so that none is saved in part.
+    async fn prepare_to_save(&self, engine: &Engine, obstacle: Obstacle) {
+        tracing::info!("this node keeps its remaining ranges, because {obstacle}");
+        let state = self.node.control.state();
+        let staying = state.nodes.keys().copied().filter(|id| self.peers.status(*id) == Status::Staying);
+        let staying: BTreeSet<NodeId> = staying.filter(|_| self.peers.has_leader()).collect();
+        let retiring = async {
+            if self.peers.confirm_primaries(&state, |id| staying.contains(&id)).await {
+                self.propose_retirement(|id| staying.contains(&id)).await;
+            }
+        };
+        drop(timeout(STALL_MAX, retiring).await);
+        let (ranges, began): (Vec<_>, _) = (state.primaries_of(self.me).map(|(id, _)| id).collect(), Instant::now());
+        while !engine.close_to_holds(&ranges, self.node.clock.now()) && began.elapsed() < HOLDS_MAX {
+            sleep(POLL_INTERVAL).await;
         }
     }
 }

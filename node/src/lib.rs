@@ -8,7 +8,7 @@
 //! crate runs them.
 //!
 //! Reading order: `service` (build and run) → `rpc` (incoming calls) → `replication` (connections to replicas) →
-//! `tiering` (values in backends) → `housekeeping` and `proposals` → `leaving` → `health` and `metrics`.
+//! `tiering` (values in backends) → `housekeeping` and `proposals` → `leaving` → `persist` → `health` and `metrics`.
 
 pub mod backend;
 mod clock;
@@ -19,6 +19,7 @@ mod lease;
 mod leaving;
 mod metrics;
 mod options;
+mod persist;
 mod proposals;
 mod replication;
 mod rpc;

@@ -11,13 +11,14 @@ use tokio::{
     net::TcpListener,
     runtime,
     sync::{Mutex, mpsc},
+    task::spawn_blocking,
 };
 use tokio_util::sync::CancellationToken;
 
 use crate::{
     Options,
     health::{self, Warnings},
-    housekeeping, leaving,
+    housekeeping, leaving, persist,
     replication::ReplicationTasks,
     rpc::{self, DataService, spawn_workers},
     tiering::{RowCodec, Stores, local::LeftoverRows},
@@ -41,7 +42,8 @@ pub enum Error {
     /// A socket, thread or runtime could not be created or failed.
     #[error("the node's sockets or threads failed: {0}")]
     Io(#[from] io::Error),
-    /// The rows that the previous incarnation left on the node's disk cannot be read.
+    /// The rows or ranges that the previous incarnation left on the node's disk cannot be read, or the ranges cannot be
+    /// saved.
     #[error("{0}")]
     Disk(String),
 }
@@ -64,6 +66,7 @@ pub struct Node {
     tls: Option<Arc<Tls>>,
     encrypts_health: bool,
     warnings: Warnings,
+    saved: persist::Folder,
     apply_gate: Arc<Mutex<()>>,
 }
 
@@ -73,6 +76,7 @@ impl Node {
         let health_address = options.health.local_addr()?;
         options.health.set_nonblocking(true)?;
         let (data_sink, connections) = mpsc::channel(CONNECTIONS_WAITING_MAX);
+        let saved = persist::Folder::new(&options.folder);
         let mut raft = RaftOptions::new(options.folder, options.listen);
         raft.founding = options.founding;
         raft.advertise = options.advertise;
@@ -91,7 +95,7 @@ impl Node {
         let control = ringhold_raft::Node::build(raft)?;
         let stores = Stores::open(&options.backends, RowCodec::new(options.row_format, sealer.clone()))?;
         let handle = control.handle();
-        let warnings = Warnings { machine: options.machine_warnings, settings: options.ignored_settings };
+        let warnings = Warnings { machine: options.machine_warnings, settings: options.ignored_settings, saved: None };
         let Options { health, workers, grace, metrics, tracking, release, tls, encrypts_health, .. } = options;
         Ok(Self {
             control,
@@ -109,8 +113,17 @@ impl Node {
             tls,
             encrypts_health,
             warnings,
+            saved,
             apply_gate: Arc::default(),
         })
+    }
+
+    /// Makes the node save the ranges that it cannot hand over when it stops cleanly. A node loads such ranges at its next
+    /// start, whether or not this is set.
+    #[must_use]
+    pub fn persisting(mut self, persists: bool) -> Self {
+        self.warnings.saved = persists.then(|| self.saved.clone());
+        self
     }
 
     /// Returns a handle to the control plane. It can be used from any thread, also while the node runs.
@@ -139,11 +152,12 @@ impl Node {
     /// that, for when the whole cluster stops. Blocks the calling thread.
     ///
     /// The health port opens first, so the node reports that it is alive even while it reads its disks, which may take
-    /// minutes. At shutdown, the node hands over, drains its data connections, closes the health port and stops Raft,
-    /// in that order. It thus reports that it is alive for as long as it serves requests.
+    /// minutes. At shutdown, the node hands over, drains its data connections, closes the health port, saves its
+    /// remaining ranges if it [persists](Self::persisting) them, and stops Raft, in that order. It thus reports that it is alive for as long as it serves requests.
     pub fn run_until(self, leave: CancellationToken, end: CancellationToken) -> Result<(), Error> {
         let mut node = rpc::Node::new(self.handle.clone(), self.stores, self.sealer, self.tracking, self.metrics);
         (node.release, node.apply_gate) = (self.release, self.apply_gate);
+        node.persists = self.warnings.saved.is_some();
         let node = Arc::new(node);
         let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
         let health_cancel = CancellationToken::new();
@@ -155,18 +169,11 @@ impl Node {
         };
         // Read the disks before joining the cluster. Reading may take minutes, and a range waits only `reset_after_s`
         // for its last member before it is reset.
-        let reading = runtime.block_on(async {
-            tokio::select! {
-                leftovers = LeftoverRows::read(&node.stores) => Some(leftovers),
-                () = leave.cancelled() => None,
-                () = end.cancelled() => None,
-            }
-        });
-        match reading {
-            Some(Ok(leftovers)) => *node.leftovers.lock() = leftovers,
+        match runtime.block_on(read_disks(&node, &self.saved, [&leave, &end])) {
+            Some(Ok(())) => {}
             ended => {
                 runtime.shutdown_timeout(housekeeping::END_MAX);
-                return ended.map_or(Ok(()), |read| read.map(drop).map_err(Error::Disk));
+                return ended.map_or(Ok(()), |read| read.map_err(Error::Disk));
             }
         }
         let control = self.control.spawn_thread()?;
@@ -197,17 +204,50 @@ impl Node {
             tokio::select! {
                 (served, ()) = async { tokio::join!(serving, draining) } => served?,
                 () = reload_certificates(self.tls.as_deref()) => Ok(()),
+                never = delete_void_file(&node, &self.saved) => never,
             }
         });
         let replication_stopped = runtime.block_on(replication.stop()).and(workers.end());
         keeper_cancel.cancel();
         let kept = keeping.join().unwrap_or_else(|_| Err(io::Error::other("the housekeeping thread panicked")));
+        // All threads that could acknowledge a write have ended. After a panic in one of them, the engine may be
+        // inconsistent. Raft still runs, because it holds the data folder's lock and others may need this node's vote.
+        let is_intact = replication_stopped.is_ok() && kept.is_ok();
+        let saved = if is_intact { self.saved.save(&node) } else { Ok(()) };
         control.stop()?;
         drained?;
         replication_stopped?;
         kept?;
-        Ok(())
+        saved.map_err(Error::Disk)
     }
+}
+
+/// Reads the rows and the saved ranges that the previous incarnation left. Returns `None` if one of `stops` is cancelled
+/// first.
+async fn read_disks(
+    node: &Arc<rpc::Node>,
+    saved: &persist::Folder,
+    stops: [&CancellationToken; 2],
+) -> Option<Result<(), String>> {
+    let reading = async {
+        *node.leftovers.lock() = LeftoverRows::read(&node.stores).await?;
+        let (node, saved, stops) = (node.clone(), saved.clone(), stops.map(CancellationToken::clone));
+        let load = move || saved.load(&node, || stops.iter().any(CancellationToken::is_cancelled));
+        spawn_blocking(load).await.map_err(|error| error.to_string())?
+    };
+    tokio::select! {
+        biased;
+        () = stops[0].cancelled() => None,
+        () = stops[1].cancelled() => None,
+        read = reading => Some(read),
+    }
+}
+
+/// Deletes the file of saved ranges once the node has joined its cluster, which voids that file. Never returns.
+async fn delete_void_file<T>(node: &rpc::Node, saved: &persist::Folder) -> T {
+    node.wait_until_applied(1).await;
+    saved.delete();
+    std::future::pending().await
 }
 
 /// Reloads renewed TLS certificates until the future is dropped.

@@ -15,7 +15,7 @@ use tokio::runtime;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    housekeeping, leaving, replication,
+    housekeeping, leaving, persist, replication,
     rpc::{self, DataService},
     tiering::Stores,
 };
@@ -29,9 +29,24 @@ pub struct Simulated {
 impl Simulated {
     /// Creates a node that is not running yet. `chunk_bytes` is the size of a fill chunk.
     pub fn new(control: Handle, chunk_bytes: usize) -> Self {
+        Self::persisting(control, chunk_bytes, false)
+    }
+
+    /// Like [`Self::new`]. With `persists`, the node stops like one that saves its ranges.
+    pub fn persisting(control: Handle, chunk_bytes: usize, persists: bool) -> Self {
         let mut node = rpc::Node::new(control, Stores::default(), Arc::default(), false, false);
-        (node.is_single_threaded, node.chunk_bytes) = (true, chunk_bytes);
+        (node.is_single_threaded, node.chunk_bytes, node.persists) = (true, chunk_bytes, persists);
         Self { node: Arc::new(node) }
+    }
+
+    /// Returns the file that the node would write if it stopped now, if any.
+    pub fn save(&self) -> Option<Vec<u8>> {
+        persist::save(&self.node, || Ok(Vec::new())).ok().flatten().map(|(file, _)| file)
+    }
+
+    /// Loads a file from [`Self::save`] before the node runs. Returns whether it could be read.
+    pub fn load(&self, file: &[u8]) -> bool {
+        persist::load(&self.node, file).is_ok()
     }
 
     /// Returns the service of the data channel.

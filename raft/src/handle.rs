@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use ringhold_model::{
     ClusterId, FeatureLevel, Incarnation, NodeId, RangeId,
-    cluster::{Addresses, Change, ClusterState, Command, Proposal, Rejection, Reply},
+    cluster::{Addresses, Change, ClusterState, Command, Proposal, Rejection, Reply, SavedRanges},
     wire::NodeStatus,
 };
 use ringhold_rpc::Deadline;
@@ -130,6 +130,17 @@ impl Handle {
     /// L7).
     pub fn incarnation(&self) -> Option<Incarnation> {
         self.shared.incarnation()
+    }
+
+    /// Returns the number of times that the node has started on its data folder, including this time.
+    pub fn boot(&self) -> u64 {
+        self.shared.me().boot
+    }
+
+    /// Makes this node's start keep the memberships that it has loaded, if they are still in sync (rule C7). Call it
+    /// once, before the node runs.
+    pub fn resume(&self, saved: SavedRanges) {
+        self.shared.saved.get_or_init(|| saved);
     }
 
     /// Returns the addresses at which other nodes reach this node.

@@ -2,7 +2,7 @@
 
 use std::{
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::{Duration, Instant},
@@ -11,7 +11,7 @@ use std::{
 use arc_swap::ArcSwap;
 use ringhold_model::{
     ClusterId, Incarnation, NodeId,
-    cluster::{Addresses, ClusterState, Command, Proposal, Reply, RequestId, ValueKey},
+    cluster::{Addresses, ClusterState, Command, Proposal, Reply, RequestId, SavedRanges, ValueKey},
     fail_point::FailPoint,
     wire::{self, Channel, KnownNode, NodeStatus},
 };
@@ -120,6 +120,8 @@ pub(crate) struct Shared {
     pub(crate) diagnosis: Diagnosis,
     /// Whether the cluster has rejected this node's start because it was removed, and no longer needs its vote.
     pub(crate) is_removal_confirmed: AtomicBool,
+    /// The memberships that the data plane has loaded from its file, if any.
+    pub(crate) saved: OnceLock<SavedRanges>,
     me: ArcSwap<Me>,
     published: ArcSwap<PublishedStatus>,
     data_plane_index: watch::Sender<u64>,
@@ -158,6 +160,7 @@ impl Shared {
             closings: Closings::default(),
             diagnosis: Diagnosis::default(),
             is_removal_confirmed: AtomicBool::new(false),
+            saved: OnceLock::new(),
             me: ArcSwap::default(),
             published: ArcSwap::default(),
             data_plane_index: watch::Sender::new(0),

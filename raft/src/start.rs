@@ -10,14 +10,18 @@ use ringhold_model::{
     cluster::{Command, Rejection, ValueKeys},
 };
 
-use crate::{handle::ProposeError, propose::propose_own, shared::Shared};
+use crate::{
+    handle::ProposeError,
+    propose::propose_own,
+    shared::{Me, Shared},
+};
 
 /// The timeout of one proposal.
 const ATTEMPT_MAX: Duration = Duration::from_secs(2);
 /// The pause between attempts.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Proposes `NodeStart` until it is applied locally, and reports the node's encryption keys. Returns the node's id if
+/// Proposes `NodeStart` or `NodeResume` until it is applied locally, and reports the node's encryption keys. Returns the node's id if
 /// the cluster has rejected the start permanently, and `None` otherwise.
 pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
     let mut last_logged = None;
@@ -36,13 +40,11 @@ pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
         if !is_mixed && !report_keys(&shared, node).await {
             continue;
         }
-        let command = Command::NodeStart {
-            node,
-            birth: me.birth,
-            boot: me.boot,
-            addresses: shared.addresses.clone(),
-            zone: settings.zone.clone(),
-            weight: settings.weight,
+        let Me { birth, boot, .. } = *me;
+        let (addresses, zone, weight) = (shared.addresses.clone(), settings.zone.clone(), settings.weight);
+        let command = match shared.saved.get().cloned() {
+            Some(saved) => Command::NodeResume { node, birth, boot, addresses, zone, weight, saved },
+            None => Command::NodeStart { node, birth, boot, addresses, zone, weight },
         };
         match propose_own(&shared, command, ATTEMPT_MAX).await {
             Ok(_) | Err(ProposeError::Rejected(Rejection::NotFormed)) => {}

@@ -92,7 +92,8 @@ impl Router {
         };
         let address = bind(options.address, |all| &mut all.rest)?;
         let redis_address = options.redis.map(|address| bind(address, |all| &mut all.redis)).transpose()?;
-        Ok(Self { options, listeners, address, redis_address, view: ViewCell::new(), tls })
+        let view = ViewCell::in_zone(&options.zone);
+        Ok(Self { options, listeners, address, redis_address, view, tls })
     }
 
     /// Returns the bound address of the REST API.

@@ -86,7 +86,12 @@ impl std::fmt::Debug for ConnectorCell {
 impl Client {
     /// Creates a worker that has no view yet. `router` must be unique in the simulation.
     pub fn new(router: RouterId, connector: Arc<dyn Connector>) -> Self {
-        let view = ViewCell::new();
+        Self::in_zone(router, connector, "")
+    }
+
+    /// Like [`Self::new`], for a router in this zone.
+    pub fn in_zone(router: RouterId, connector: Arc<dyn Connector>, zone: &str) -> Self {
+        let view = ViewCell::in_zone(zone);
         let callers = Callers::new(CallersOptions::default(), Arc::clone(&connector));
         let admission = Arc::new(Admission::new(None, 0, Duration::ZERO));
         let cache = Cache::new(view.clone(), callers, router, Counters::default(), admission);

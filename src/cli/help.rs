@@ -13,7 +13,8 @@ pub(super) fn fields() -> String {
     let strategies = any_of(Strategy::ALL.iter().map(|word| word.as_str()));
     format!(
         "Fields to change: strategy ({strategies}), max_memory (bytes, or a size such as 1gb), max_items, default_ttl and \
-         cleanup_interval (seconds, or a duration such as 10m), compression_enabled, encryption_enabled, lfu_aging (none or dynamic), default_backend"
+         cleanup_interval (seconds, or a duration such as 10m), compression_enabled, encryption_enabled, lfu_aging (none or dynamic), \
+         read_from (primary or nearest), default_backend"
     )
 }
 

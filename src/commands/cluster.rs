@@ -42,10 +42,11 @@ const FIELDS: &[&str] = &[
     "compression_enabled",
     "encryption_enabled",
     "lfu_aging",
-    DEFAULT,
+    "read_from",
+    "default_backend",
 ];
-/// The only field that applies to the whole cluster instead of one namespace and backend.
-const DEFAULT: &str = "default_backend";
+/// The fields that are not part of any backend's configuration: one applies to the namespace, and one to the cluster.
+const BESIDE_CONFIG: [&str; 2] = ["read_from", "default_backend"];
 
 pub(super) async fn run(command: ClusterCommand, client: &Client) -> Result<(), Failure> {
     match command {
@@ -114,13 +115,12 @@ async fn change(fields: &[(String, String)], backend: Option<&str>, client: &Cli
     let response = client.call_with(Method::PATCH, &path, patch(fields)?).await?;
     client.show(&response, || {
         let mut shown = response.object("config")?;
-        if fields.iter().any(|(name, _)| name == DEFAULT) {
-            // The default backend is not part of any backend's configuration. If only that was changed, show nothing
-            // else.
-            if fields.len() == 1 {
-                shown.0.clear();
-            }
-            shown.0.push((DEFAULT.into(), response.field(DEFAULT)?));
+        // If only fields beside the backend's configuration were changed, show nothing else.
+        if fields.iter().all(|(name, _)| BESIDE_CONFIG.contains(&name.as_str())) {
+            shown.0.clear();
+        }
+        for name in BESIDE_CONFIG.into_iter().filter(|name| fields.iter().any(|(given, _)| given == name)) {
+            shown.0.push((name.into(), response.field(name)?));
         }
         Ok(describe(&shown))
     })

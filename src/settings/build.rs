@@ -143,7 +143,8 @@ fn node(
         seeds,
         join,
         rejoins,
-        zone: reader.optional("RINGHOLD_ZONE", |text| is_namespace(text).then(|| text.to_owned())).unwrap_or_default(),
+        persists: reader.boolean("RINGHOLD_PERSIST"),
+        zone: zone(reader),
         weight,
         store: reader.parsed("RINGHOLD_STORE", |text| StoreKind::named(&text.to_ascii_lowercase())),
         workers: workers(reader).unwrap_or_else(|| machine.node_workers()),
@@ -184,6 +185,7 @@ fn router(reader: &mut Reader<'_>, machine: Machine, limits: Limits, warnings: &
     let options = Options {
         is_localhost: !reader.is_given("HOST") || host.eq_ignore_ascii_case("localhost"),
         nodes: reader.parsed("RINGHOLD_NODES", some_nodes),
+        zone: zone(reader),
         workers: workers(reader).unwrap_or_else(|| machine.router_workers()),
         limits,
         request_timeout: reader.millis("CACHE_REQUEST_TIMEOUT_MS", 1..=3_600_000),
@@ -198,7 +200,8 @@ fn router(reader: &mut Reader<'_>, machine: Machine, limits: Limits, warnings: &
         metrics: reader.boolean("CACHE_METRICS_ENABLED"),
         console: reader.boolean("CACHE_CONSOLE_ENABLED"),
         scripts: reader.boolean("CACHE_SCRIPTS_ENABLED"),
-        redis_version: reader.parsed("RINGHOLD_REDIS_VERSION", parse::version),
+        script_time: reader.millis("CACHE_SCRIPT_CPU_MS", 10..=60_000),
+        redis_version: reader.optional("RINGHOLD_REDIS_VERSION", parse::version).unwrap_or_default(),
         access_log: reader.boolean("CACHE_ACCESS_LOG_ENABLED"),
         access_log_slow_after: reader.millis("CACHE_ACCESS_LOG_SLOW_MS", 0..=3_600_000),
         tracking: reader.boolean("CACHE_PERFORMANCE_TRACKING"),
@@ -220,6 +223,10 @@ fn router(reader: &mut Reader<'_>, machine: Machine, limits: Limits, warnings: &
         .into_iter()
         .find(|name| reader.is_given(name) && !reader.is_given("RINGHOLD_NODES"));
     RouterSettings { mistaken_for_nodes, host, port, redis_port, internal_tls: internal_tls(reader), options }
+}
+
+fn zone(reader: &mut Reader<'_>) -> String {
+    reader.optional("RINGHOLD_ZONE", |text| is_namespace(text).then(|| text.to_owned())).unwrap_or_default()
 }
 
 fn port(text: &str) -> Option<u16> {

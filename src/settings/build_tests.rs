@@ -58,6 +58,7 @@ const EFFECTS: &[(&str, &str, Effect)] = &[
     ("CACHE_MAX_TTL", "60", Sets(|s| s.router.options.limits.ttl_seconds == 60 && s.node.founding.config.default_ttl == 60)),
     ("CACHE_METRICS_ENABLED", "false", Sets(|s| !s.node.metrics_enabled && !s.router.options.metrics)),
     ("CACHE_SCRIPTS_ENABLED", "false", Sets(|s| !s.router.options.scripts)),
+    ("CACHE_SCRIPT_CPU_MS", "2s", Sets(|s| s.router.options.script_time == Duration::from_secs(2))),
     ("RINGHOLD_REDIS_VERSION", "7.4", Sets(|s| s.router.options.redis_version == "7.4.0")),
     ("CACHE_CONSOLE_ENABLED", "false", Sets(|s| !s.router.options.console)),
     ("CACHE_ACCESS_LOG_ENABLED", "no", Sets(|s| !s.router.options.access_log)),
@@ -125,7 +126,8 @@ const EFFECTS: &[(&str, &str, Effect)] = &[
     ("RINGHOLD_SEEDS", "a:1,b:1", Sets(|s| s.node.seeds == ["a:1", "b:1"])),
     ("RINGHOLD_JOIN", "a:1", Sets(|s| s.node.join == ["a:1"])),
     ("RINGHOLD_REJOIN", "true", Asks("RINGHOLD_JOIN or RINGHOLD_SEEDS as well")),
-    ("RINGHOLD_ZONE", "eu-1", Sets(|s| s.node.zone == "eu-1")),
+    ("RINGHOLD_PERSIST", "true", Sets(|s| s.node.persists)),
+    ("RINGHOLD_ZONE", "eu-1", Sets(|s| s.node.zone == "eu-1" && s.router.options.zone == "eu-1")),
     ("RINGHOLD_WEIGHT", "200", Sets(|s| s.node.weight == 200)),
     ("RINGHOLD_NODES", "a:1, b:2", Sets(|s| s.router.options.nodes == ["a:1", "b:2"])),
 ];
@@ -202,7 +204,7 @@ const WRONG: &[(&str, &str)] = &[
     ("CACHE_ENCRYPTION_ENABLED", "2"), ("CACHE_COMPRESSION_THRESHOLD", "x"), ("CACHE_ENCRYPTION_KEY", "a\tb"),
     ("CACHE_SERIALIZATION_FORMAT", "xml"), ("CACHE_MAX_KEY_LENGTH", "4097"), ("CACHE_MAX_VALUE_SIZE", "0"),
     ("CACHE_MAX_BATCH_SIZE", "0"), ("CACHE_MAX_BODY_SIZE", "10"), ("CACHE_MAX_TTL", "315360001"),
-    ("CACHE_METRICS_ENABLED", "x"), ("CACHE_CONSOLE_ENABLED", "x"), ("CACHE_SCRIPTS_ENABLED", "x"),
+    ("CACHE_METRICS_ENABLED", "x"), ("CACHE_CONSOLE_ENABLED", "x"), ("CACHE_SCRIPTS_ENABLED", "x"), ("CACHE_SCRIPT_CPU_MS", "0"),
     ("RINGHOLD_REDIS_VERSION", "7.4.0\r\nrole:slave"),
     ("CACHE_ACCESS_LOG_ENABLED", "x"), ("CACHE_PERFORMANCE_TRACKING", "x"),
     ("HOST", "http://a"), ("PORT", "65536"), ("RINGHOLD_REDIS_PORT", "on"), ("REDIS_URL", "localhost:6379"), ("REDIS_DB", "x"),
@@ -214,7 +216,7 @@ const WRONG: &[(&str, &str)] = &[
     ("RINGHOLD_LOG_FORMAT", "xml"), ("RINGHOLD_WORKERS", "x"), ("RINGHOLD_DATA", "a\tb"), ("RINGHOLD_STORE", "rocks"),
     ("RINGHOLD_RANGES", "1000"), ("RINGHOLD_DEV_NODES", "0"), ("RINGHOLD_DEV_NODE_PORT", "65500"), ("RINGHOLD_LISTEN", "7400"),
     ("RINGHOLD_ADVERTISE", "0.0.0.0:7400"), ("RINGHOLD_ADVERTISE_HEALTH", "[::]:7480"), ("RINGHOLD_HEALTH_LISTEN", "x"), ("RINGHOLD_SEEDS", "a"),
-    ("RINGHOLD_JOIN", "a"), ("RINGHOLD_REJOIN", "x"), ("RINGHOLD_ZONE", "a b"), ("RINGHOLD_WEIGHT", "0"), ("RINGHOLD_NODES", ","),
+    ("RINGHOLD_JOIN", "a"), ("RINGHOLD_REJOIN", "x"), ("RINGHOLD_PERSIST", "x"), ("RINGHOLD_ZONE", "a b"), ("RINGHOLD_WEIGHT", "0"), ("RINGHOLD_NODES", ","),
 ];
 
 #[test]

@@ -96,6 +96,8 @@ pub(crate) struct NodeSettings {
     pub(crate) join: Vec<String>,
     /// Whether a node that was removed starts again as a new one.
     pub(crate) rejoins: bool,
+    /// Whether the node saves the ranges that it cannot hand over when it stops cleanly.
+    pub(crate) persists: bool,
     /// The failure zone, or empty if none is set.
     pub(crate) zone: String,
     /// The node's share of the ranges relative to other nodes. The default is 100.

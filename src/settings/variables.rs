@@ -96,6 +96,7 @@ const ROUTER_ROLES: &[Role] = &[Role::Dev, Role::Router, Role::Show];
 const INTERNAL_ROLES: &[Role] = &[Role::Node, Role::Router, Role::Show];
 const DEV: &[Role] = &[Role::Dev];
 const NODE: &[Role] = &[Role::Node];
+const NODE_AND_ROUTER: &[Role] = &[Role::Node, Role::Router];
 const ROUTER: &[Role] = &[Role::Router];
 
 const fn open(
@@ -139,7 +140,8 @@ pub(crate) const VARIABLES: &[Variable] = &[
     open(["CACHE_MAX_TTL", "cache-max-ttl", "315360000"], ALL, "Longest TTL that the REST API accepts", "seconds, or a time such as 30d, from 1s to 3650d"),
     open(["CACHE_METRICS_ENABLED", "cache-metrics-enabled", "true"], ALL, "Serve /metrics; false: 404", BOOLEAN),
     open(["CACHE_SCRIPTS_ENABLED", "cache-scripts-enabled", "true"], ROUTER_ROLES, "Run the Lua scripts of Redis clients; false: EVAL and SCRIPT are refused", BOOLEAN),
-    open(["RINGHOLD_REDIS_VERSION", "redis-version", "7.2.4"], ROUTER_ROLES, "Version of Redis that HELLO and INFO announce; it adds no commands", "a version such as 7.4.0"),
+    open(["CACHE_SCRIPT_CPU_MS", "cache-script-cpu-ms", "1000"], ROUTER_ROLES, "CPU time of a Lua script; its commands extend it up to five times", "milliseconds, or a time such as 2s, from 10ms to 1m"),
+    open(["RINGHOLD_REDIS_VERSION", "redis-version", ""], ROUTER_ROLES, "Version of Redis that HELLO and INFO announce, by default 7.4.0 once all nodes are upgraded; it adds no commands", "a version such as 7.4.0"),
     open(["CACHE_CONSOLE_ENABLED", "cache-console-enabled", "true"], ROUTER_ROLES, "Serve the console; false: 404", BOOLEAN),
     open(["CACHE_ACCESS_LOG_ENABLED", "cache-access-log-enabled", "true"], ROUTER_ROLES, "Log every request", BOOLEAN),
     open(["CACHE_ACCESS_LOG_SLOW_MS", "cache-access-log-slow-ms", "0"], ROUTER_ROLES, "Log only requests that fail or take at least this long; 0: all", "milliseconds, or a time such as 1s, from 0 to 1h"),
@@ -206,7 +208,8 @@ pub(crate) const VARIABLES: &[Variable] = &[
     open(["RINGHOLD_SEEDS", "seeds", ""], NODE, "Internal addresses of all nodes that form the cluster, the same list on each (default: this node alone)", HOST_PORTS),
     open(["RINGHOLD_JOIN", "join", ""], NODE, "Internal addresses of one or more nodes of a running cluster to join; with --seeds, only a node that is not a seed joins", HOST_PORTS),
     open(["RINGHOLD_REJOIN", "rejoin", "false"], NODE, "If the cluster has removed this node, set its files aside and join as a new node", BOOLEAN),
-    open(["RINGHOLD_ZONE", "zone", ""], NODE, "Failure zone; replicas are spread across zones", "1 to 64 letters, digits, dots, dashes or underscores"),
+    open(["RINGHOLD_PERSIST", "persist", "false"], NODE, "Save the items that no other node can take on a clean stop, and load them at the next start", BOOLEAN),
+    open(["RINGHOLD_ZONE", "zone", ""], NODE_AND_ROUTER, "Failure zone; replicas are spread across zones, and routers can read in their own", "1 to 64 letters, digits, dots, dashes or underscores"),
     open(["RINGHOLD_WEIGHT", "weight", "100"], NODE, "Share of the data relative to other nodes", "a whole number from 1 to 10000"),
     open(["RINGHOLD_NODES", "nodes", "127.0.0.1:7400"], ROUTER, "Internal addresses of any nodes of the cluster", HOST_PORTS),
 ];

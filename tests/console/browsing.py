@@ -21,7 +21,7 @@ def save_row(page: Page, button: str, **fields: str) -> None:
     """Opens a row's editor with a button, fills its fields by their labels, and saves it."""
     page.click(button, "#item")
     for label, text in fields.items():
-        page.fill(f"table.members [aria-label={label}]", text)
+        page.fill(f"table.members [aria-label='{label}']", text)
     page.click("Save", "table.members")
 
 
@@ -82,6 +82,12 @@ def structures_are_edited_in_tables(page: Page, api: Api) -> None:
     remove_row(page, "field name")
     page.wait_text("Removed", "#said")
     assert api.item("s:hash")["value"] == {HOSTILE: "line\r\nmore", "city": "Oslo"}
+
+    save_row(page, "Edit field city", **{"TTL in seconds": "900"})
+    page.wait_text("min", "table.members")
+    save_row(page, "Edit field city", Value="Bergen")
+    page.wait_text("Bergen", "table.members")
+    assert list(api.item("s:hash")["field_ttls_ms"]) == ["city"], "editing a value keeps the field's TTL"
 
     page.click("s:zset", "#found")
     page.wait_texts(ROWS, ["bob 9.5", "ann 10", "top inf"])

@@ -19,17 +19,42 @@ fn many() -> usize {
     if std::env::var_os("RINGHOLD_LONG").is_some() { 50_000 } else { 3_000 }
 }
 
-#[tokio::test]
-#[cfg_attr(not(has_memcached), ignore = "memcached is not installed")]
-async fn a_backend_gets_the_last_value_of_every_key_though_nodes_are_killed_before() {
-    let (memcached, url) = memcached();
-    let strategy = ["--cache-strategy", "write_behind", "--cache-write-store", "memcached", "--memcached-url", &url];
+/// Starts three nodes that write behind to the memcached at `url`.
+async fn start(url: &str, flags: &[&str]) -> Fleet {
+    let strategy = ["--cache-strategy", "write_behind", "--cache-write-store", "memcached", "--memcached-url", url];
     let limits = ["--cache-max-items", "0", "--cache-max-memory", "0", "--ranges", "64"];
-    let mut fleet = Fleet::prepare(3).with_flags(&[&strategy[..], &limits].concat());
+    let mut fleet = Fleet::prepare(3).with_flags(&[&strategy[..], &limits, flags].concat());
     fleet.start_nodes(&[0, 1, 2]);
     fleet.start_router().await;
     fleet.wait_healthy().await;
     fleet.wait_settled().await;
+    fleet
+}
+
+#[tokio::test]
+#[cfg_attr(not(has_memcached), ignore = "memcached is not installed")]
+async fn pending_writes_reach_the_backend_after_a_warm_restart() {
+    let (memcached, url) = memcached();
+    let mut fleet = start(&url, &["--persist", "true"]).await;
+    let api = fleet.api();
+    signal(&memcached, Signal::STOP);
+    let written = write(&api, "saved").await;
+
+    fleet.terminate_together(&[0, 1, 2]);
+    signal(&memcached, Signal::CONT);
+    fleet.start_nodes(&[0, 1, 2]);
+    fleet.wait_healthy().await;
+
+    has_all(&api, &url, &written, "after a warm restart").await;
+    assert_eq!(api.value("k7").await.as_ref(), written.get("k7"));
+    assert_eq!(fleet.cluster().await["ranges"]["resets"], 0);
+}
+
+#[tokio::test]
+#[cfg_attr(not(has_memcached), ignore = "memcached is not installed")]
+async fn a_backend_gets_the_last_value_of_every_key_though_nodes_are_killed_before() {
+    let (memcached, url) = memcached();
+    let mut fleet = start(&url, &[]).await;
     let api = fleet.api();
 
     signal(&memcached, Signal::STOP);

@@ -27,4 +27,5 @@ mod stops;
 mod strangers;
 mod tls;
 mod traces;
+mod warm_restart;
 mod watching;

@@ -13,16 +13,12 @@ async fn a_node_that_cannot_hand_over_logs_an_error_with_the_number_of_lost_item
     }
     for number in 0..2 {
         assert_eq!(fleet.terminate(number).code(), Some(0));
-        assert!(log(&fleet, number).contains(CLAIM), "{}", log(&fleet, number));
+        assert!(fleet.log(number).contains(CLAIM), "{}", fleet.log(number));
     }
     assert_eq!(fleet.errors(), [""; 0]);
 
     assert_eq!(fleet.terminate(2).code(), Some(0));
     let errors = fleet.errors();
     assert!(matches!(&errors[..], [error] if error.contains("their 20 items are lost")), "{errors:?}");
-    assert!(!log(&fleet, 2).contains(CLAIM));
-}
-
-fn log(fleet: &Fleet, number: usize) -> String {
-    std::fs::read_to_string(fleet.folder().join(format!("node-{number}.log"))).expect("the node has a log")
+    assert!(!fleet.log(2).contains(CLAIM));
 }

@@ -10,7 +10,7 @@ use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
 use ringhold_model::{
     NodeId,
     cluster::{Addresses, ClusterState, Command, Reply, Seed, SettingsPatch},
-    config::{Backend, CacheConfig},
+    config::{Backend, CacheConfig, ReadFrom},
 };
 use ringhold_raft::{
     Compaction, Founding,
@@ -187,6 +187,17 @@ impl World {
             self.step();
         }
         assert!(is_done(&self.state()), "the cluster did not form within {FORMED_MAX_MS} ms");
+    }
+
+    /// Sets `read_from=nearest` for all namespaces, and waits until that is applied.
+    pub(crate) fn read_from_nearest(&mut self) {
+        while self.state().nearest_reads.len() < self.state().namespaces.len() {
+            assert!(now_ms() < 2 * FORMED_MAX_MS, "read_from was not set");
+            for &namespace in self.state().namespaces.keys().filter(|_| now_ms().is_multiple_of(RETRY_MS)) {
+                self.submit(Command::SetReadFrom { namespace, read_from: ReadFrom::Nearest });
+            }
+            self.step();
+        }
     }
 
     /// Records the newest state that any node has applied.

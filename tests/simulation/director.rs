@@ -55,6 +55,8 @@ enum Ending {
     Start(usize),
     /// Crashes the node at this index, as the second fault of [`Trouble::Overlap`].
     Crash(usize),
+    /// Shuts the node at this index down gracefully, as part of [`Trouble::FullStop`].
+    Stop(usize),
     Resume(HostId),
     ChangeLeader,
     /// Restarts the node at index `at`, and blocks messages from `unheard` to it until `until_ms`.
@@ -169,7 +171,8 @@ impl Director {
                 Ending::Start(at) if world.nodes[at].process.is_none() => world.start_node(at),
                 Ending::Start(_) => {}
                 Ending::Resume(host) => world.hosts.set_paused(host, false),
-                Ending::ChangeLeader | Ending::Restart { .. } | Ending::Crash(_) if all => {}
+                Ending::ChangeLeader | Ending::Restart { .. } | Ending::Crash(_) | Ending::Stop(_) if all => {}
+                Ending::Stop(at) => self.stop(world, at),
                 Ending::Crash(at) => world.crash_node(at, self.random.random_bool(0.5)),
                 Ending::ChangeLeader => self.change_leader(world),
                 Ending::Restart { at, unheard, until_ms } => {
@@ -257,6 +260,7 @@ impl Director {
             Trouble::Drain => self.drain(world),
             Trouble::Join => self.join(world),
             Trouble::Leave => self.leave(world),
+            Trouble::FullStop => self.stop_all(world),
             Trouble::Settings => self.settings(world),
             Trouble::Weights => {
                 let node = self.any_node(world);

@@ -7,8 +7,8 @@ use crate::{
     scenario::{
         Scenario,
         Trouble::{
-            self, Break, Crash, Cut, CutOneWay, Deaf, Drain, Isolate, Join, LeaderChange, Leave, Pause, Slow, Split,
-            Standstill, Starve, Strike, Weights,
+            self, Break, Crash, Cut, CutOneWay, Deaf, Drain, FullStop, Isolate, Join, LeaderChange, Leave, Pause, Slow,
+            Split, Standstill, Starve, Strike, Weights,
         },
     },
     strike::{Step, Victim},
@@ -134,6 +134,17 @@ fn of(seed: u64, point: FailPoint) -> Scenario {
             scenario = Scenario { latency_ms: (1, 20), keys: 3, clients: 4, ..Scenario::planned_mirrors(seed) };
             (scenario.is_faultless, scenario.pairs) = (false, (1.0, 0.0));
             &[Weights, Slow]
+        }
+        "C7" => {
+            scenario = Scenario { commands: 0.0, latency_ms: (3, 40), ..Scenario::warm(4 * seed + 2) };
+            few_keys(&mut scenario);
+            if point == ReuseSavedRanges {
+                (scenario.replication_factor, scenario.is_lossless) = (1, false);
+                &[Crash, FullStop]
+            } else {
+                scenario.replication_factor = 3;
+                &[FullStop]
+            }
         }
         "C1" => of_filling(point, &mut scenario),
         rule if rule.starts_with('L') => of_leases(point, &mut scenario),

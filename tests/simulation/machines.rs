@@ -48,6 +48,9 @@ pub(crate) struct NodeMachine {
     pub(crate) zone: String,
     /// The disk for the node's Raft log. It is unused in runs where the simulated authority replaces Raft.
     pub(crate) disk: Disk,
+    /// The ranges that the node last saved, with its boot count at that time. The simulation never deletes this file, so
+    /// that only the Raft log keeps a later incarnation from using it again.
+    pub(crate) saved: Option<(u64, Vec<u8>)>,
     /// The node's process, or `None` while the node is down.
     pub(crate) process: Option<Process>,
 }
@@ -57,7 +60,7 @@ pub(crate) fn node(
     machine: &NodeMachine,
     net: &Net,
     deciders: Deciders,
-    (timings, chunk_bytes): (Timings, usize),
+    (timings, chunk_bytes, persists): (Timings, usize, bool),
 ) -> (Process, impl Future<Output = ()> + Send + 'static) {
     let connector = net.connector(machine.host);
     let options = Options {
@@ -72,7 +75,9 @@ pub(crate) fn node(
         timings,
     };
     let control = ControlProcess::new(options, Arc::clone(&connector));
-    let process = Process { control: control.handle(), node: NodeProcess::new(control.handle(), chunk_bytes) };
+    let node = NodeProcess::persisting(control.handle(), chunk_bytes, persists);
+    assert!(machine.saved.iter().all(|(_, file)| node.load(file)), "a node cannot read its own file");
+    let process = Process { control: control.handle(), node };
     let listener = net.listen(machine.host, &address(machine.host));
     let running = run_node(control, process.node.clone(), machine.id, listener, connector);
     (process, running)
@@ -127,11 +132,11 @@ pub(crate) struct RouterMachine {
 /// Creates a router. Returns its handle and the future that its host must run. `seeds` are node addresses.
 pub(crate) fn router(
     host: HostId,
-    number: u64,
+    (number, zone): (u64, &str),
     net: &Net,
     seeds: Vec<String>,
 ) -> (RouterMachine, impl Future<Output = ()> + Send + 'static) {
-    let client = Arc::new(Client::new(RouterId(number), net.connector(host)));
+    let client = Arc::new(Client::in_zone(RouterId(number), net.connector(host), zone));
     let following = Arc::clone(&client);
     let running = async move { following.watch(seeds, CancellationToken::new()).await };
     (RouterMachine { host, client }, running)

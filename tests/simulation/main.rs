@@ -129,6 +129,18 @@ fn any_one_of_three_zones_can_fail() {
     all_serve(runner::ZONES);
 }
 
+/// Under any faults, reads from the replica in a router's own zone never go back in time.
+#[test]
+fn reads_from_the_nearest_replica_are_never_stale() {
+    all_serve(runner::NEAREST);
+}
+
+/// Nodes that save their ranges lose none through clean stops in any order, and bring nothing back under any faults.
+#[test]
+fn saved_ranges_survive_a_full_stop_and_resurrect_nothing() {
+    all_serve(runner::WARM);
+}
+
 /// During planned handovers, no client sees a partial transaction, and no transaction fails.
 #[test]
 fn transactions_are_serializable_through_drains_joins_and_restarts() {

@@ -113,9 +113,10 @@ impl Run {
             self.director.act(&mut self.world);
             self.world.step();
         }
-        // In a run without faults, let graceful shutdowns finish first, because healing would crash a node that is
-        // still handing its ranges over.
-        while self.world.scenario.is_faultless && self.director.has_leaving_node() {
+        // In a run without faults or losses, let graceful shutdowns finish first, because healing would crash a node
+        // that is still handing its ranges over.
+        while (self.world.scenario.is_faultless || self.world.scenario.is_lossless) && self.director.has_leaving_node()
+        {
             self.director.finish_leaving(&mut self.world);
             self.world.step();
         }

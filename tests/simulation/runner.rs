@@ -25,6 +25,8 @@ pub(crate) const THROTTLED: &str = "throttled";
 pub(crate) const CRASH_POINTS: &str = "crash-points";
 pub(crate) const REMOVAL: &str = "removal";
 pub(crate) const ZONES: &str = "zones";
+pub(crate) const NEAREST: &str = "nearest";
+pub(crate) const WARM: &str = "warm";
 pub(crate) const TRANSACTIONS: &str = "transactions";
 pub(crate) const PLANNED: &str = "planned";
 pub(crate) const MIRRORS: &str = "mirrors";
@@ -56,6 +58,8 @@ pub(crate) fn one_run() {
         Some(CRASH_POINTS) => Scenario::crash_points(seed, seed),
         Some(REMOVAL) => Scenario::removal(seed),
         Some(ZONES) => Scenario::zones(seed),
+        Some(NEAREST) => Scenario::nearest(seed),
+        Some(WARM) => Scenario::warm(seed),
         Some(TRANSACTIONS) => Scenario::transactions(seed),
         Some(PLANNED) => Scenario::planned(seed),
         Some(MIRRORS) => Scenario::mirrors(seed),

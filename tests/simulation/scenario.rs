@@ -1,6 +1,7 @@
 //! The parameters of a run, which are all derived from its seed.
 
 mod raft;
+mod warm;
 
 use std::collections::BTreeSet;
 
@@ -71,6 +72,8 @@ pub(crate) enum Trouble {
     RemoveLeader,
     /// Nodes join, and then all nodes of one zone crash or are cut off. Only in [`Scenario::zones`].
     LoseZone,
+    /// All nodes stop cleanly and start again. Only in [`Scenario::warm`].
+    FullStop,
 }
 
 impl Trouble {
@@ -180,6 +183,12 @@ pub(crate) struct Scenario {
     pub(crate) rehome_after_s: u32,
     /// Whether clients only read during the faults. No range may lose its data then.
     pub(crate) is_idle: bool,
+    /// Whether routers read from a replica in their own zone.
+    pub(crate) reads_nearest: bool,
+    /// Whether nodes save their ranges when they stop cleanly.
+    pub(crate) persists: bool,
+    /// Whether no range may lose its data, although clients write during the faults.
+    pub(crate) is_lossless: bool,
     /// Where [`Trouble::CrashAtWrite`] kills nodes. If it is set, the nodes take a snapshot every few entries.
     pub(crate) crash_point: Option<CrashPoint>,
 }
@@ -248,6 +257,9 @@ impl Scenario {
             reset_after_s: 2,
             rehome_after_s: 3,
             is_idle: false,
+            reads_nearest: false,
+            persists: false,
+            is_lossless: false,
             crash_point: None,
         }
     }

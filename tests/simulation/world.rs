@@ -66,6 +66,7 @@ impl World {
             boot: 0,
             zone: scenario.zone(id as usize - 1),
             disk: Disk::with_sync_time(Duration::from_millis(scenario.sync_ms)),
+            saved: None,
             process: None,
         });
         let work = Workload {
@@ -110,6 +111,9 @@ impl World {
         let state = world.state();
         let namespace = |name: &str| state.namespace_id(name).unwrap_or_default();
         (world.work.items, world.work.counters) = (namespace("default"), namespace(COUNTERS));
+        if world.scenario.reads_nearest {
+            world.read_from_nearest();
+        }
         (0..world.scenario.routers).for_each(|at| world.start_router(at));
         world
     }
@@ -150,13 +154,13 @@ impl World {
 
     /// Starts a node's process.
     pub(crate) fn start_node(&mut self, at: usize) {
-        let delays = (self.timings(), self.scenario.chunk_bytes);
+        let settings = (self.timings(), self.scenario.chunk_bytes, self.scenario.persists);
         let deciders = self.control.deciders(&self.nodes[at]);
         let machine = &mut self.nodes[at];
         machine.boot += 1;
         self.trace.log(now_ms(), "starts", &(machine.id, machine.boot));
         self.net.begins(machine.host);
-        let (process, running) = machines::node(machine, &self.net, deciders, delays);
+        let (process, running) = machines::node(machine, &self.net, deciders, settings);
         machine.process = Some(process);
         let host = machine.host;
         self.hosts.start(host, now_ms(), running);
@@ -173,18 +177,30 @@ impl World {
         self.hosts.crash(machine.host);
     }
 
+    /// Ends a node's process after its handover. If the scenario persists ranges, the node saves them in the same
+    /// instant. With `kept_share` below 1, only that share of the file is written.
+    pub(crate) fn stop_node(&mut self, at: usize, kept_share: f64) {
+        let machine = &mut self.nodes[at];
+        if let Some(mut file) = machine.process.as_ref().and_then(|process| process.node.save()) {
+            file.truncate((file.len() as f64 * kept_share) as usize);
+            self.trace.log(now_ms(), "saves", &(machine.id, kept_share));
+            machine.saved = Some((machine.boot, file));
+        }
+        self.crash_node(at, true);
+    }
+
     /// Adds and starts a node that has been registered as `id`.
     pub(crate) fn add_node(&mut self, host: HostId, id: NodeId, birth: u64) {
         let disk = Disk::with_sync_time(Duration::from_millis(self.scenario.sync_ms));
         let zone = self.scenario.zone(self.nodes.len());
-        self.nodes.push(NodeMachine { host, id, birth, boot: 0, zone, disk, process: None });
+        self.nodes.push(NodeMachine { host, id, birth, boot: 0, zone, disk, saved: None, process: None });
         self.start_node(self.nodes.len() - 1);
     }
 
     fn start_router(&mut self, at: usize) {
         let host = self.hosts.add();
         let seeds = self.nodes.iter().map(|node| address(node.host)).collect();
-        let (machine, running) = machines::router(host, 1_000 + at as u64, &self.net, seeds);
+        let (machine, running) = machines::router(host, (1_000 + at as u64, &self.scenario.zone(at)), &self.net, seeds);
         self.hosts.start(host, now_ms(), running);
         for number in 0..self.scenario.clients {
             let id = at * self.scenario.clients + number;

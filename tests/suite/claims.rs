@@ -40,29 +40,38 @@ async fn two_thousand_callers_on_two_routers_cause_one_load() {
     let mut cluster = Cluster::start().await;
     let other = cluster.start_router().await.base().trim_start_matches("http://").parse().expect("an address");
     let addresses = [cluster.router_address(), other];
-    let loads = Arc::new(AtomicUsize::new(0));
+    let (loads, retries) = (Arc::new(AtomicUsize::new(0)), AtomicUsize::new(0));
     let call = async |n: usize| {
         let address = addresses[n % 2];
         let mut connection = http::Connection::open(address).await.expect("the router accepts");
+        // On a saturated machine, so many callers overload the cluster. Like the client libraries, they then retry.
+        let mut send = async |request: &[u8]| loop {
+            let response = connection.call(request).await.expect("an answer");
+            if !matches!(response.status, 503 | 504) {
+                break serde_json::from_slice::<Value>(&response.body).unwrap();
+            }
+            assert!(retries.fetch_add(1, SeqCst) < CALLERS, "{}", String::from_utf8_lossy(&response.body));
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        };
         // The read is strict, because a hedged read would also count as a miss at the replica.
-        let request = http::bare("GET", "/api/cache/get/popular?lease=30&wait=30000&consistency=strict");
-        let response: Value =
-            serde_json::from_slice(&connection.call(&request).await.expect("an answer").body).unwrap();
+        let response = send(&http::bare("GET", "/api/cache/get/popular?lease=30&wait=30000&consistency=strict")).await;
         if response["found"] == true {
             return response["cache_item"]["value"].clone();
         }
+        assert!(response["token"].is_string(), "{response}");
         loads.fetch_add(1, SeqCst);
         // Simulate the time that it takes to compute the value.
         tokio::time::sleep(Duration::from_secs(1)).await;
         let body = json!({"key": "popular", "value": "dear", "if_version": response["token"]}).to_string();
-        assert_eq!(connection.call(&http::json("POST", "/api/cache/set", &body)).await.expect("an answer").status, 200);
+        assert_eq!(send(&http::json("POST", "/api/cache/set", &body)).await["success"], true);
         json!("dear")
     };
     let answers = join_all((0..CALLERS).map(call)).await;
     assert_eq!(loads.load(SeqCst), 1);
     assert!(answers.iter().all(|response| response == "dear"));
     let stats = cluster.api().get("/api/cache/stats").await.ok();
-    assert!(stats["raw_stats"]["misses"].as_u64() <= Some(CALLERS as u64), "nobody asks again and again: {stats}");
+    let requests = CALLERS + retries.into_inner();
+    assert!(stats["raw_stats"]["misses"].as_u64() <= Some(requests as u64), "nobody asks again and again: {stats}");
 }
 
 #[tokio::test]

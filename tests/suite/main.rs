@@ -22,6 +22,7 @@ mod docs;
 mod events;
 mod export;
 mod fairness;
+mod field_ttls;
 mod health;
 mod hostile;
 mod hostile_tokens;

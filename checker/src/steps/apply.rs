@@ -21,7 +21,7 @@ pub(super) fn steps(all: &mut Successors<'_>) {
     }
 }
 
-fn apply_next(state: &mut State, model: &Model, id: NodeId) -> Result<(), Violation> {
+pub(super) fn apply_next(state: &mut State, model: &Model, id: NodeId) -> Result<(), Violation> {
     let was_primary = state.node(id).primary.phase != Phase::Closed;
     let node = state.node_mut(id);
     node.applied = Index(node.applied.0 + 1);

@@ -1,5 +1,6 @@
 //! A node crashes, loses its memory and restarts. The new incarnation immediately removes the old one from the range
-//! (rule L7), and assumes no role from entries before its own start.
+//! (rule L7), and assumes no role from entries before its own start. A node that has saved its replica starts in this way
+//! too, if the file is damaged or the membership has ended.
 
 use super::{Successors, removal};
 use crate::{
@@ -34,7 +35,7 @@ fn crash(state: &mut State, model: &Model, id: NodeId) {
     let keeps_role = model.breaks(Mutation::RestartKeepsInSync);
     let membership =
         if keeps_role || model.breaks(Mutation::ActsOnReplay) { node.membership } else { Default::default() };
-    *node = Node { up: keeps_role, lease: keeps_role, membership, ..Node::empty(node.applied) };
+    *node = Node { up: keeps_role, lease: keeps_role, membership, file: node.file.take(), ..Node::empty(node.applied) };
 }
 
 /// Commits the start of the node's new incarnation.
@@ -55,7 +56,7 @@ fn start(state: &mut State, model: &Model, id: NodeId) -> Result<(), Violation> 
     }
     let index = state.log.last_index();
     let node = state.node_mut(id);
-    node.up = true;
+    (node.up, node.file) = (true, None);
     if !model.breaks(Mutation::ActsOnReplay) {
         node.applied = index;
     }

@@ -1,8 +1,8 @@
 //! The model's transitions: all steps that are enabled in a state, with one file per part of the protocol.
 //!
 //! Reading order: `client` → `stream` → `commit` → `reception` (the write path, rules S1 to S5); `apply` → `takeover` →
-//! `fill` → `retire` → `membership` (rules C1 to C5); `lease` → `removal` → `exclusion` → `incarnation` → `reset`
-//! (rules L1 to L9 and C6); `clear`, `invalidate` and `evict` (rules O1, O2 and E2).
+//! `fill` → `retire` → `membership` (rules C1 to C5); `lease` → `removal` → `exclusion` → `incarnation` → `resume`
+//! → `reset` (rules L1 to L9, C6 and C7); `clear`, `invalidate` and `evict` (rules O1, O2 and E2).
 
 mod apply;
 mod clear;
@@ -18,6 +18,7 @@ mod membership;
 mod reception;
 mod removal;
 mod reset;
+mod resume;
 mod retire;
 mod stream;
 mod takeover;
@@ -76,16 +77,17 @@ pub fn successors(state: &State, model: &Model, found: &mut Vec<(Step, Outcome)>
     exclusion::steps(&mut all);
     evict::steps(&mut all);
     incarnation::steps(&mut all);
+    resume::steps(&mut all);
     reset::steps(&mut all);
     lease::steps(&mut all);
     observe::steps(&mut all);
     rest_step(&mut all);
 }
 
-/// Reports a violation if the range is stuck (rule L9): the only possible steps are restarts of crashed nodes, and no
+/// Reports a violation if the range is stuck (rule L9): the only possible steps are restarts of nodes, and no
 /// node serves a key although an in-sync member is running.
 fn rest_step(all: &mut Successors<'_>) {
-    let is_at_rest = all.found.iter().all(|(step, _)| matches!(step, Step::StartNode { .. }));
+    let is_at_rest = all.found.iter().all(|(step, _)| matches!(step, Step::StartNode { .. } | Step::ResumeNode { .. }));
     let is_judged = is_at_rest && all.model.keeps_members();
     if let Some(violation) = is_judged.then(|| observe::unserved(all.state, all.model)).flatten() {
         all.found.push((Step::Rest, Err(violation)));

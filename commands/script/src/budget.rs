@@ -20,16 +20,37 @@ pub struct Budget {
     /// The time slice after which the script pauses, so that the caller can let other tasks use the thread. With
     /// `Duration::MAX` the script never pauses.
     pub slice: Duration,
-    /// The running time without a pause after which the run ends with [`Limit::Stall`]. A script cannot pause inside a
-    /// library function, such as `table.sort`, even while that calls back into Lua.
+    /// The running time without a pause that a script may exceed only once in a row. After that the run ends with
+    /// [`Limit::Stall`]. A script cannot pause inside a library function, such as `table.sort`, even while that calls
+    /// back into Lua.
     pub stall_max: Duration,
     /// The maximum number of instructions. This limit ends a run even if the clock does not advance, as in a
-    /// simulation.
+    /// simulation. Where a script runs without the single-step hook, only its calls and loop iterations count.
     pub instructions_max: u64,
     /// The maximum memory that the script may allocate, in bytes, including garbage that has not been collected yet.
     pub memory_bytes_max: usize,
     /// The maximum size of the encoded reply, in bytes.
     pub reply_bytes_max: usize,
+}
+
+/// How a run shares its thread. It can change between the run's steps, as the run moves to another thread.
+#[derive(Clone, Copy, Debug)]
+pub struct Pace {
+    /// Replaces [`Budget::slice`].
+    pub slice: Duration,
+    /// Replaces [`Budget::stall_max`].
+    pub stall_max: Duration,
+    /// Whether the script may run without the single-step hook on the assumption that its heap stays small. If the heap
+    /// then grows too fast, the run ends with [`Limit::Stall`].
+    pub may_speculate: bool,
+}
+
+/// How the instructions of a step are metered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Metering {
+    pub(crate) is_stepping: bool,
+    /// The size to which the heap may grow in this step, in bytes.
+    pub(crate) heap_bytes_max: usize,
 }
 
 /// The limit of a [`Budget`] that a run has exceeded.
@@ -41,7 +62,8 @@ pub enum Limit {
     Memory,
     /// The limit on the size of the reply.
     Reply,
-    /// The limit on running time without a pause. The script can be run again on a thread that may be blocked.
+    /// The limit on running time without a pause. The script can be run again on a thread that may be blocked, and
+    /// without [`Pace::may_speculate`].
     Stall,
 }
 
@@ -67,6 +89,8 @@ const STACK_BYTES_MAX: usize = 256 * 1024;
 pub(crate) struct Meter {
     instructions: AtomicU64,
     heap_bytes: AtomicI64,
+    /// The number of costly instructions that may run between two hooks.
+    instructions_per_tick: AtomicI64,
     /// The number of bytes that the script may still process before the clock and the limits are checked again. It
     /// stays negative once a limit is exceeded.
     credit: AtomicI64,
@@ -86,8 +110,13 @@ struct Account {
     extra_instructions: u64,
     /// The value of `spent` when the current slice began.
     slice_start: Duration,
+    /// The value of `spent` when the current slice was found to be longer than `Budget::stall_max`.
+    overran_at: Option<Duration>,
     /// The last reading of the clock; `None` while the run is paused.
     read_at: Option<Duration>,
+    may_speculate: bool,
+    /// Whether the heap's limit is lower than the budget's at the moment.
+    is_speculating: bool,
     exceeded: Option<Limit>,
 }
 
@@ -105,7 +134,6 @@ impl Meter {
     pub(crate) fn reset(&self, budget: Budget) {
         self.instructions.store(0, Relaxed);
         *self.account.lock() = Account { budget: Some(budget), ..Account::default() };
-        self.start_slice();
     }
 
     /// Raises the current run's limits on time and instructions.
@@ -115,9 +143,34 @@ impl Meter {
         account.extra_instructions += instructions;
     }
 
-    /// Restarts the clock when the script is resumed, and fails if a limit is already exceeded.
+    pub(crate) fn set_pace(&self, Pace { slice, stall_max, may_speculate }: Pace) {
+        let mut account = self.account.lock();
+        account.budget = account.budget.map(|budget| Budget { slice, stall_max, ..budget });
+        account.may_speculate = may_speculate;
+    }
+
+    /// Chooses the metering for the next step of a script that has `operators` costly instructions.
+    ///
+    /// Without the single-step hook, each of them may process the whole heap between two interrupts. That is allowed if
+    /// it fits into the time for which the script may run without a pause, which limits the size of the heap.
+    pub(crate) fn choose_metering(&self, operators: usize, heap_bytes: usize, heap_bytes_max: usize) -> Metering {
+        let mut account = self.account.lock();
+        let credit = account.budget.map_or(0, |budget| credit_for(budget.time_max.min(budget.stall_max)));
+        let safe_bytes = usize::try_from(credit).unwrap_or(usize::MAX) / operators;
+        account.is_speculating = account.may_speculate && (2 * heap_bytes..heap_bytes_max).contains(&safe_bytes);
+        let is_stepping = safe_bytes < heap_bytes_max && !account.is_speculating;
+        self.instructions_per_tick.store(if is_stepping { 1 } else { operators as i64 }, Relaxed);
+        Metering { is_stepping, heap_bytes_max: if account.is_speculating { safe_bytes } else { heap_bytes_max } }
+    }
+
+    /// Restarts the clock and the time slice when the script is resumed, and fails if a limit is already exceeded.
     pub(crate) fn resume(&self) -> mlua::Result<()> {
         self.stack_base.store(stack_address(), Relaxed);
+        self.is_preempted.store(false, Relaxed);
+        {
+            let mut account = self.account.lock();
+            (account.slice_start, account.overran_at, account.is_speculating) = (account.spent, None, false);
+        }
         self.check().then_some(()).ok_or_else(stopped)
     }
 
@@ -131,25 +184,19 @@ impl Meter {
         }
     }
 
-    /// Returns whether the time slice is over. If so, the caller must yield.
     #[inline]
-    pub(crate) fn preempt(&self) -> bool {
-        let is_over = self.is_slice_over.load(Relaxed);
-        self.is_preempted.store(is_over, Relaxed);
-        is_over
+    pub(crate) fn is_slice_over(&self) -> bool {
+        self.is_slice_over.load(Relaxed)
+    }
+
+    /// Notes that the script is about to yield because its time slice is over.
+    pub(crate) fn preempt(&self) {
+        self.is_preempted.store(true, Relaxed);
     }
 
     /// Returns whether the last yield happened because the time slice was over.
     pub(crate) fn is_preempted(&self) -> bool {
         self.is_preempted.load(Relaxed)
-    }
-
-    /// Starts the next time slice.
-    pub(crate) fn start_slice(&self) {
-        self.is_slice_over.store(false, Relaxed);
-        self.is_preempted.store(false, Relaxed);
-        let mut account = self.account.lock();
-        account.slice_start = account.spent;
     }
 
     /// Ends the run if nested calls of native functions have used too much of the thread's stack.
@@ -160,11 +207,11 @@ impl Meter {
         }
     }
 
-    /// Charges one instruction, and returns whether the run may continue.
+    /// Charges the instructions up to the next hook, and returns whether the run may continue.
     #[inline]
     pub(crate) fn tick(&self, heap_bytes: usize) -> bool {
         self.heap_bytes.store(heap_bytes as i64, Relaxed);
-        self.spend(heap_bytes as i64)
+        self.spend(heap_bytes as i64 * self.instructions_per_tick.load(Relaxed))
     }
 
     /// Charges one unit of a library function's work, such as encoding one value, at the cost of one instruction.
@@ -191,9 +238,11 @@ impl Meter {
         self.account.lock().budget.map_or(0, |budget| budget.memory_bytes_max)
     }
 
-    /// Ends the run. The script may catch the returned error, but it executes no further instruction.
+    /// Ends the run. The script may catch the returned error, but it is stopped at the next hook.
     pub(crate) fn exceed(&self, limit: Limit) -> mlua::Error {
-        self.account.lock().exceeded.get_or_insert(limit);
+        let mut account = self.account.lock();
+        let limit = if limit == Limit::Memory && account.is_speculating { Limit::Stall } else { limit };
+        account.exceeded.get_or_insert(limit);
         self.credit.store(-1, Relaxed);
         stopped()
     }
@@ -211,6 +260,7 @@ impl Meter {
         credit >= 0 || self.check()
     }
 
+    #[cold]
     fn check(&self) -> bool {
         let mut account = self.account.lock();
         let Some(budget) = account.budget else { return true };
@@ -220,8 +270,13 @@ impl Meter {
         {
             account.exceeded.get_or_insert(Limit::Time);
         }
-        if account.spent - account.slice_start > budget.stall_max {
-            account.exceeded.get_or_insert(Limit::Stall);
+        // A single long operation, such as growing a large table, is over by the time that it is noticed, and the script
+        // may be about to pause. So the first overrun of a slice only starts the wait for that pause.
+        if account.spent - account.overran_at.unwrap_or(account.slice_start) > budget.stall_max {
+            let spent = account.spent;
+            if account.overran_at.replace(spent).is_some() {
+                account.exceeded.get_or_insert(Limit::Stall);
+            }
         }
         self.is_slice_over.store(account.spent - account.slice_start > budget.slice, Relaxed);
         let may_continue = account.exceeded.is_none();

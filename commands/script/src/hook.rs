@@ -1,16 +1,17 @@
-//! Charges every Lua instruction to the script's budget before it executes.
+//! Charges a script's instructions to its budget before they execute.
 //!
-//! The interrupt that mlua offers fires only at calls and loops. Between two interrupts, a script could execute
-//! thousands of operators that each process megabytes. So this module uses Luau's single-step hook as well.
+//! Luau's interrupt fires only at calls, returns and loops. Between two interrupts, a script could execute thousands of
+//! operators that each process megabytes. Where that could take too long, the single-step hook is used as well. It
+//! makes a script several times slower, so `Meter::choose_metering` turns it off wherever it can.
 #![expect(unsafe_code, reason = "mlua has no safe interface to Luau's single-step hook")]
 
 use std::{ffi::c_int, sync::Arc};
 
-use mlua::{Lua, ffi};
+use mlua::{Lua, Thread, ffi};
 
 use crate::budget::Meter;
 
-/// Installs the hooks that meter all coroutines created from now on. Call it once per interpreter.
+/// Installs the hooks. Call it once per interpreter.
 pub(crate) fn install(lua: &Lua, meter: Arc<Meter>) -> mlua::Result<()> {
     let pointer = Arc::as_ptr(&meter).cast_mut().cast();
     lua.set_app_data(meter);
@@ -19,12 +20,17 @@ pub(crate) fn install(lua: &Lua, meter: Arc<Meter>) -> mlua::Result<()> {
         lua.exec_raw((), |state| {
             let main = ffi::lua_mainthread(state);
             ffi::lua_setthreaddata(main, pointer);
-            ffi::lua_singlestep(main, 1);
             let callbacks = ffi::lua_callbacks(main);
             (*callbacks).debugstep = Some(on_instruction);
             (*callbacks).interrupt = Some(on_interrupt);
         })
     }
+}
+
+/// Turns the single-step hook of a suspended coroutine on or off.
+pub(crate) fn set_stepping(coroutine: &Thread, is_stepping: bool) {
+    // SAFETY: This only sets a field of the state, which `coroutine` keeps alive.
+    unsafe { ffi::lua_singlestep(coroutine.state(), is_stepping.into()) }
 }
 
 unsafe extern "C-unwind" fn on_instruction(state: *mut ffi::lua_State, _: *mut ffi::lua_Debug) {
@@ -44,12 +50,12 @@ unsafe extern "C-unwind" fn on_interrupt(state: *mut ffi::lua_State, collector_p
 /// Pauses a script whose time slice is over, and stops a script that has exceeded a limit.
 ///
 /// It stops the script by yielding, because `pcall` cannot catch a yield. If a native function on the stack prevents
-/// yielding, it raises an error to unwind that function, and yields at the next instruction.
+/// yielding, it raises an error to unwind that function, and yields at the next hook.
 ///
 /// # Safety
 /// `state` is the running coroutine of an interpreter that [`install`] has prepared, at a point where it may yield or
 /// raise an error.
-#[inline]
+#[inline(always)]
 unsafe fn tick(state: *mut ffi::lua_State, is_interrupt: bool) {
     // SAFETY: `install` has stored the pointer to a live meter. This stack frame has no destructors, so a Lua error may
     // unwind through it.
@@ -59,7 +65,8 @@ unsafe fn tick(state: *mut ffi::lua_State, is_interrupt: bool) {
             meter.check_stack();
         }
         if meter.tick(ffi::lua_totalbytes(state, -1)) {
-            if is_interrupt && ffi::lua_isyieldable(state) != 0 && meter.preempt() {
+            if is_interrupt && meter.is_slice_over() && ffi::lua_isyieldable(state) != 0 {
+                meter.preempt();
                 ffi::lua_yield(state, 0);
             }
         } else if ffi::lua_isyieldable(state) != 0 {

@@ -8,8 +8,8 @@
 //!  Pool::compile ─▶ Script ─▶ Pool::start ─▶ Step::Call ─▶ Run::resume ─▶ … ─▶ Step::Done or Step::Exceeded
 //! ```
 //!
-//! Scripts are untrusted. They see a frozen copy of a few libraries (`prelude.luau`), and every instruction is charged
-//! to a [`Budget`].
+//! Scripts are untrusted. They see a frozen copy of a few libraries (`prelude.luau`), and their work is charged to a
+//! [`Budget`].
 //!
 //! Reading order: `script` → `pool` → `run` → `interpreter` → `budget`, `hook` → `convert`, `libraries`.
 
@@ -24,7 +24,7 @@ mod script;
 #[cfg(test)]
 mod tests;
 
-pub use budget::{Budget, Limit};
+pub use budget::{Budget, Limit, Pace};
 pub use pool::Pool;
 pub use run::{Call, Invocation, Run, Step};
 pub use script::{Script, Sha1, TEXT_BYTES_MAX};

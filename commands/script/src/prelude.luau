@@ -3,7 +3,8 @@
 local native = ...
 
 local error, next, rawget, type = error, next, rawget, type
-local raw_pcall, raw_xpcall, raw_sort, raw_find = pcall, xpcall, table.sort, string.find
+local raw_pcall, raw_xpcall, raw_sort, raw_find, raw_gsub = pcall, xpcall, table.sort, string.find, string.gsub
+local select, unpack, move, gcinfo = select, unpack, table.move, gcinfo
 local yield, frame_info, freeze = coroutine.yield, debug.info, table.freeze
 local afford, describe = native.afford, native.describe
 
@@ -21,6 +22,12 @@ local globals = pick(
 )
 globals._G = globals
 globals._VERSION = "Lua 5.1"
+globals.gcinfo = gcinfo
+
+-- The collector runs by itself, so this only reports the size of the heap.
+function globals.collectgarbage(option)
+    return if option == "count" then gcinfo() elseif option == "step" then true else 0
+end
 
 -- Errors. `describe` turns the error of a native function into a string, and ends the run if memory has run out.
 
@@ -69,10 +76,52 @@ local function bounded(search)
     end
 end
 
+-- In a replacement, Lua 5.1 drops a `%` that escapes nothing, where Luau raises an error.
+local function drop_needless_escape(escaped)
+    if escaped == "" then
+        return "\0"
+    end
+    return not raw_find(escaped, "[%d%%]") and escaped
+end
+
+-- A callback of a native function cannot yield, as redis.call has to. So the matches are collected first, and `replace` is called from Lua.
+-- That needs memory for each match, which is why it is done only for subjects up to this length.
+local COLLECTED_SUBJECT_BYTES = 65536
+
+local function replace_from_lua(subject, pattern, replace, ...)
+    local values, count, captures = {}, 0, 1
+    raw_gsub(subject, pattern, function(...)
+        captures = select("#", ...)
+        for index = 1, captures do
+            values[count + index] = select(index, ...)
+        end
+        count += captures
+    end, ...)
+    for first = 1, count, captures do
+        values[first] = replace(unpack(values, first, first + captures - 1)) or false
+    end
+    local first = 1 - captures
+    return raw_gsub(subject, pattern, function()
+        first += captures
+        return values[first]
+    end, ...)
+end
+
+local function gsub(subject, pattern, ...)
+    local replacement = ...
+    if type(replacement) == "function" and type(subject) == "string" and #subject <= COLLECTED_SUBJECT_BYTES then
+        return replace_from_lua(subject, pattern, ...)
+    elseif type(replacement) == "string" and raw_find(replacement, "%", 1, true) then
+        return raw_gsub(subject, pattern, (raw_gsub(replacement, "%%(.?)", drop_needless_escape)), select(2, ...))
+    end
+    return raw_gsub(subject, pattern, ...)
+end
+
 globals.string = pick(string, "byte char format len lower rep reverse sub upper")
-for name, search in pick(string, "find gmatch gsub match") do
+for name, search in pick(string, "find gmatch match") do
     globals.string[name] = bounded(search)
 end
+globals.string.gsub = bounded(gsub)
 globals.string.gfind = globals.string.gmatch
 getmetatable("").__index = globals.string
 freeze(getmetatable(""))
@@ -85,14 +134,41 @@ local function ascending(a, b)
     return a < b
 end
 
--- The comparison is always a Lua function, so that the meter sees each one.
+-- Sorts `list[first..last]` in Lua, so that `precedes` can use redis.call.
+local function merge_sort(list, first, last, precedes)
+    if first >= last then
+        return
+    end
+    local middle = (first + last) // 2
+    merge_sort(list, first, middle, precedes)
+    merge_sort(list, middle + 1, last, precedes)
+    local left, from, right = move(list, first, middle, 1, {}), 1, middle + 1
+    for to = first, last do
+        if right <= last and (to == right or precedes(list[right], left[from])) then
+            list[to] = list[right]
+            right += 1
+        else
+            list[to] = left[from]
+            from += 1
+        end
+    end
+end
+
+-- The comparison is always a Lua function, so that the meter sees each one. The native sort comes first, because it is faster and decides the
+-- order of equal elements.
 function globals.table.sort(list, precedes)
     if precedes == nil then
         return raw_sort(list, ascending)
     end
-    return raw_sort(list, function(a, b)
+    local ok, problem = raw_pcall(raw_sort, list, function(a, b)
         return precedes(a, b)
     end)
+    if ok then
+        return
+    elseif type(problem) == "string" and raw_find(problem, "attempt to yield across", 1, true) then
+        return merge_sort(list, 1, #list, precedes)
+    end
+    error(describe(problem), 0)
 end
 
 -- These two are written in Lua so that their callbacks can use redis.call.

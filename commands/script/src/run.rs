@@ -7,8 +7,9 @@ use mlua::{IntoLuaMulti, MultiValue, Table, Thread, Value};
 use ringhold_commands::{Error, Protocol, Reply};
 
 use crate::{
-    Budget, Limit, Pool, Script, Sha1,
+    Budget, Limit, Pace, Pool, Script, Sha1,
     convert::{self, Failure, Returned},
+    hook,
     interpreter::Interpreter,
     libraries::Settings,
 };
@@ -33,7 +34,7 @@ pub struct Invocation<'a, A> {
 pub enum Step {
     /// The script waits for the reply to a command. Dropping the run abandons the script.
     Call(Call, Run),
-    /// The script has used up its [time slice](Budget::slice), and waits for [`Run::proceed`].
+    /// The script has run for a whole [time slice](Budget::slice) without a command, and waits for [`Run::proceed`].
     Paused(Run),
     /// The script has ended with this encoded reply. Even if it is an error reply, the script's writes are kept, as in
     /// Redis.
@@ -68,6 +69,8 @@ struct State {
     coroutine: Thread,
     sha1: Sha1,
     protocol: Protocol,
+    operators: usize,
+    heap_bytes_max: usize,
     reply_bytes_max: usize,
     guard: InterpreterGuard,
 }
@@ -104,8 +107,9 @@ impl Run {
         let Invocation { keys, args, protocol, seed, budget } = *invocation;
         interpreter.host.meter.reset(budget);
         *interpreter.host.settings.lock() = Settings::new(seed);
+        let heap_bytes_max = interpreter.lua.used_memory().saturating_add(budget.memory_bytes_max);
         let mut prepare = || {
-            interpreter.lua.set_memory_limit(interpreter.lua.used_memory().saturating_add(budget.memory_bytes_max))?;
+            interpreter.lua.set_memory_limit(heap_bytes_max)?;
             let function = interpreter.load(script)?;
             let lua = &interpreter.lua;
             let inputs = (function, convert::string_list(lua, keys)?, convert::string_list(lua, args)?);
@@ -116,7 +120,8 @@ impl Run {
             Err(error) => return aborted(&interpreter, &error),
         };
         let guard = InterpreterGuard { pool, interpreter: Some(interpreter) };
-        let state = State { coroutine, sha1: script.sha1(), protocol, reply_bytes_max: budget.reply_bytes_max, guard };
+        let (sha1, operators, reply_bytes_max) = (script.sha1(), script.operators(), budget.reply_bytes_max);
+        let state = State { coroutine, sha1, protocol, operators, heap_bytes_max, reply_bytes_max, guard };
         Self(Box::new(state)).step(|_| Ok(inputs))
     }
 
@@ -130,10 +135,12 @@ impl Run {
 
     /// Continues a run that has paused.
     pub fn proceed(self) -> Step {
-        self.step(|interpreter| {
-            interpreter.host.meter.start_slice();
-            Ok(())
-        })
+        self.step(|_| Ok(()))
+    }
+
+    /// Changes how the following steps share their thread.
+    pub fn set_pace(&self, pace: Pace) {
+        self.0.guard.interpreter.iter().for_each(|interpreter| interpreter.host.meter.set_pace(pace));
     }
 
     /// Returns the size of the interpreter's heap, in bytes.
@@ -163,6 +170,18 @@ impl Run {
 
 impl State {
     fn advance(&self, interpreter: &Interpreter, input: impl IntoLuaMulti) -> mlua::Result<Progress> {
+        let Interpreter { lua, host, .. } = interpreter;
+        let metering = host.meter.choose_metering(self.operators, lua.used_memory(), self.heap_bytes_max);
+        hook::set_stepping(&self.coroutine, metering.is_stepping);
+        if metering.heap_bytes_max == self.heap_bytes_max {
+            return self.execute(interpreter, input);
+        }
+        lua.set_memory_limit(metering.heap_bytes_max)?;
+        let progress = self.execute(interpreter, input);
+        lua.set_memory_limit(self.heap_bytes_max).and(progress)
+    }
+
+    fn execute(&self, interpreter: &Interpreter, input: impl IntoLuaMulti) -> mlua::Result<Progress> {
         let Interpreter { lua, host, .. } = interpreter;
         let mut values: MultiValue = self.coroutine.resume(input)?;
         loop {

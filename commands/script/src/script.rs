@@ -47,6 +47,7 @@ pub struct Script {
     sha1: Sha1,
     text: Box<[u8]>,
     is_read_only: bool,
+    operators: usize,
     bytecode: Vec<u8>,
 }
 
@@ -67,7 +68,7 @@ impl Script {
             None => (false, text),
         };
         let bytecode = compile_on_own_stack(&[PREFIX, body].concat())?;
-        Ok(Self { sha1: Sha1::of(text), text: text.into(), is_read_only, bytecode })
+        Ok(Self { sha1: Sha1::of(text), text: text.into(), is_read_only, operators: count_operators(body), bytecode })
     }
 
     /// Returns the SHA-1 of the source text.
@@ -85,6 +86,12 @@ impl Script {
         self.is_read_only
     }
 
+    /// Returns an upper bound on the number of instructions whose cost depends on the size of their operands. It is at
+    /// least 1.
+    pub(crate) fn operators(&self) -> usize {
+        self.operators
+    }
+
     pub(crate) fn bytecode(&self) -> &[u8] {
         &self.bytecode
     }
@@ -94,6 +101,25 @@ impl Script {
         /// The estimated overhead of the struct, its allocations and its cache entry.
         const OVERHEAD_BYTES: usize = 256;
         self.text.len() + self.bytecode.len() + OVERHEAD_BYTES
+    }
+}
+
+/// Counts the tokens that can compile to a costly instruction, and anything in strings and comments that looks like one.
+///
+/// Arithmetic and the start of a `for` loop convert strings to numbers, and every other operator or table access can
+/// call a library function as its metamethod. Calls are not counted, because they fire an interrupt.
+fn count_operators(text: &[u8]) -> usize {
+    /// The most such instructions that a function of the prelude executes between two interrupts.
+    const IN_PRELUDE: usize = 8;
+    let (mut count, mut rest) = (IN_PRELUDE, text);
+    loop {
+        (count, rest) = match rest {
+            [] => return count,
+            [b'-', b'-', rest @ ..] => (count, rest),
+            [b'.', b'.', rest @ ..] | [b'=' | b'~', b'=', rest @ ..] => (count + 1, rest),
+            [b'f', b'o', b'r', rest @ ..] => (count + 3, rest),
+            [byte, rest @ ..] => (count + usize::from(b"+-*/%^<>#.:[".contains(byte)), rest),
+        };
     }
 }
 

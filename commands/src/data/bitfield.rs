@@ -5,7 +5,6 @@ use super::{
     prelude::*,
     ranges::{check_length, string},
 };
-use crate::Put;
 
 pub(super) const COMMANDS: &[CommandSpec] = &[
     command("bitfield", -2, ReadWrite, Keys::FIRST, bitfield),
@@ -42,7 +41,11 @@ fn bitfield(cx: &mut Context<'_>, args: &Args<'_>, reply: &mut Reply) -> Result<
             None => reply.null(),
         }
     }
-    if value == *before { Ok(()) } else { cx.keyspace.put(key, Put::update(&value)) }
+    let has_changed = |at: &usize| before.get(*at) != Some(&value[*at]);
+    match ((0..value.len()).find(has_changed), (0..value.len()).rfind(has_changed)) {
+        (Some(first), Some(last)) => cx.keyspace.patch(key, first, &value[first..=last]),
+        _ => Ok(()),
+    }
 }
 
 /// The `OVERFLOW` mode, which decides what happens to a number that does not fit into its field.

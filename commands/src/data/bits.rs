@@ -59,11 +59,10 @@ fn setbit(cx: &mut Context<'_>, args: &Args<'_>, reply: &mut Reply) -> Result<()
     if at / 8 < value.len() && was_set == is_set {
         return Ok(());
     }
-    let mut value = value.into_owned();
+    let mut byte = [value.get(at / 8).copied().unwrap_or(0)];
     check_length(cx, at / 8 + 1)?;
-    value.resize(value.len().max(at / 8 + 1), 0);
-    put_bit(&mut value, at, is_set);
-    cx.keyspace.put(key, Put::update(&value))
+    put_bit(&mut byte, at % 8, is_set);
+    cx.keyspace.patch(key, at / 8, &byte)
 }
 
 /// Parses `[BYTE|BIT]` into the number of bits in that unit.

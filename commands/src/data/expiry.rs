@@ -31,7 +31,7 @@ fn pexpiretime(cx: &mut Context<'_>, args: &Args<'_>, reply: &mut Reply) -> Resu
     reply_time(cx, args[0], Meta::expires_at_ms, reply)
 }
 
-const fn rounded_seconds(millis: u64) -> u64 {
+pub(super) const fn rounded_seconds(millis: u64) -> u64 {
     millis.saturating_add(500) / 1_000
 }
 
@@ -74,9 +74,9 @@ fn expire(cx: &mut Context<'_>, args: &Args<'_>, unit: TimeUnit, reply: &mut Rep
     Ok(())
 }
 
-/// The options of `EXPIRE`.
+/// The options of `EXPIRE` and `HEXPIRE`.
 #[derive(Clone, Copy, Debug, Default)]
-struct Conditions {
+pub(super) struct Conditions {
     /// `NX`: apply only if the key has no expiry.
     nx: bool,
     /// `XX`: apply only if the key has an expiry.
@@ -88,7 +88,7 @@ struct Conditions {
 }
 
 impl Conditions {
-    fn parse(options: &Args<'_>) -> Result<Self, Error> {
+    pub(super) fn parse(options: &Args<'_>) -> Result<Self, Error> {
         let mut conditions = Self::default();
         for option in options {
             match option.to_ascii_lowercase().as_slice() {
@@ -113,12 +113,17 @@ impl Conditions {
 
     /// Returns whether the options allow the key to get this expiry. `None` stands for a time in the past.
     fn allow(self, meta: &Meta, expiry: Option<Expiry>) -> bool {
-        let Some(current_ms) = meta.expires_at_ms() else { return !self.xx && !self.gt };
         let new_ms = match expiry {
             Some(Expiry::At(at_ms)) => at_ms,
             Some(Expiry::After(ttl_ms)) => meta.now_ms.saturating_add(ttl_ms),
             _ => 0,
         };
+        self.allow_change(meta.expires_at_ms(), new_ms)
+    }
+
+    /// Returns whether the options allow replacing the deadline `current_ms`, if there is one, with `new_ms`.
+    pub(super) const fn allow_change(self, current_ms: Option<u64>, new_ms: u64) -> bool {
+        let Some(current_ms) = current_ms else { return !self.xx && !self.gt };
         !self.nx && (!self.gt || new_ms > current_ms) && (!self.lt || new_ms < current_ms)
     }
 }

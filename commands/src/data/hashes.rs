@@ -2,9 +2,13 @@
 
 use std::collections::HashMap;
 
-use ringhold_model::{members::Member, value::Kind::Hash, wire::Pick};
+use ringhold_model::{
+    members::Member,
+    value::Kind::Hash,
+    wire::{Edit, Pick},
+};
 
-use super::{counters::NOT_FINITE, members, prelude::*};
+use super::{counters::NOT_FINITE, field_ttls, members, prelude::*};
 
 pub(super) const COMMANDS: &[CommandSpec] = &[
     command("hdel", -3, Write, Keys::FIRST, |cx, args, reply| members::remove(cx, args, Hash, reply)),
@@ -30,6 +34,12 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
 fn put_fields(cx: &mut Context<'_>, args: &Args<'_>) -> Result<i64, Error> {
     let (pairs, []) = args[1..].as_chunks() else { return Err(Error::arity(cx.name)) };
     Ok(members::put(cx, args[0], Hash, pairs.iter().map(|[name, value]| Member { name, value }).collect())?.into())
+}
+
+/// Stores the value of a field, and keeps the field's TTL.
+fn update_field(cx: &mut Context<'_>, key: &[u8], field: Member<'_>) -> Result<(), Error> {
+    let kept = field_ttls::current_deadlines(cx, key, &[field.name])?;
+    cx.keyspace.edit_with_deadlines(key, &Edit { put: vec![field], ..Edit::new(Hash) }, &kept).map(drop)
 }
 
 fn hsetnx(cx: &mut Context<'_>, args: &Args<'_>, reply: &mut Reply) -> Result<(), Error> {
@@ -100,7 +110,7 @@ fn hincrby(cx: &mut Context<'_>, args: &Args<'_>, reply: &mut Reply) -> Result<(
     let (key, field, by) = (args[0], args[1], number::integer(args[2])?);
     let current = members::value(cx, key, Hash, field)?.map_or(Some(0), |value| number::whole(&value));
     let sum = current.ok_or(Error::of("ERR hash value is not an integer"))?.checked_add(by).ok_or(Error::OVERFLOW)?;
-    put_fields(cx, &[key, field, itoa::Buffer::new().format(sum).as_bytes()])?;
+    update_field(cx, key, Member { name: field, value: itoa::Buffer::new().format(sum).as_bytes() })?;
     reply.integer(sum);
     Ok(())
 }
@@ -113,7 +123,7 @@ fn hincrbyfloat(cx: &mut Context<'_>, args: &Args<'_>, reply: &mut Reply) -> Res
     let current = members::value(cx, key, Hash, field)?.unwrap_or(b"0".into());
     number::float(&current).ok_or(Error::of("ERR hash value is not a float"))?;
     let sum = number::sum(&current, by).ok_or(NOT_FINITE)?;
-    put_fields(cx, &[key, field, sum.as_bytes()])?;
+    update_field(cx, key, Member { name: field, value: sum.as_bytes() })?;
     reply.bulk(sum.as_bytes());
     Ok(())
 }

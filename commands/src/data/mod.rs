@@ -9,6 +9,7 @@ mod bits;
 mod counters;
 mod ends;
 mod expiry;
+mod field_ttls;
 mod hashes;
 mod keys;
 mod lcs;
@@ -21,6 +22,7 @@ mod sets;
 mod sorted;
 mod strings;
 
+pub(crate) use field_ttls::SCAN_TTLS;
 pub use keys::copy_database;
 pub(crate) use lists::REMOVE_AT;
 pub use set_options::{SetCondition, SetOptions};
@@ -33,6 +35,8 @@ pub(crate) const TABLES: &[(&str, &[CommandSpec])] = &[
     ("bitmap", bits::COMMANDS),
     ("string", counters::COMMANDS),
     ("generic", expiry::COMMANDS),
+    ("hash", field_ttls::COMMANDS),
+    ("hash", field_ttls::values::COMMANDS),
     ("hash", hashes::COMMANDS),
     ("generic", keys::COMMANDS),
     ("string", lcs::COMMANDS),

@@ -55,16 +55,15 @@ fn getrange(cx: &mut Context<'_>, args: &Args<'_>, reply: &mut Reply) -> Result<
 
 fn append(cx: &mut Context<'_>, args: &Args<'_>, reply: &mut Reply) -> Result<(), Error> {
     let (key, suffix) = (args[0], args[1]);
-    let value = match cx.keyspace.get(key)?.map(Value::bytes) {
-        Some(value) if suffix.is_empty() => {
-            reply.integer(value.len() as i64);
-            return Ok(());
-        }
-        value => [&value.unwrap_or_default(), suffix].concat(),
-    };
-    check_length(cx, value.len())?;
-    reply.integer(value.len() as i64);
-    cx.keyspace.put(key, Put::update(&value))
+    let length = cx.keyspace.get(key)?.map(|value| value.bytes().len());
+    if suffix.is_empty() {
+        reply.integer(length.unwrap_or(0) as i64);
+        return if length.is_some() { Ok(()) } else { cx.keyspace.put(key, Put::update(&[])) };
+    }
+    let start = length.unwrap_or(0);
+    check_length(cx, start + suffix.len())?;
+    reply.integer((start + suffix.len()) as i64);
+    cx.keyspace.patch(key, start, suffix)
 }
 
 fn setrange(cx: &mut Context<'_>, args: &Args<'_>, reply: &mut Reply) -> Result<(), Error> {
@@ -73,13 +72,10 @@ fn setrange(cx: &mut Context<'_>, args: &Args<'_>, reply: &mut Reply) -> Result<
     if bytes.is_empty() {
         return strlen(cx, args, reply);
     }
-    let mut value = string(cx, key)?.into_owned();
-    let end = start.saturating_add(bytes.len());
+    let (length, end) = (string(cx, key)?.len(), start.saturating_add(bytes.len()));
     check_length(cx, end)?;
-    value.resize(value.len().max(end), 0);
-    value[start..end].copy_from_slice(bytes);
-    reply.integer(value.len() as i64);
-    cx.keyspace.put(key, Put::update(&value))
+    reply.integer(length.max(end) as i64);
+    cx.keyspace.patch(key, start, bytes)
 }
 
 #[cfg(test)]

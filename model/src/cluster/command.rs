@@ -9,12 +9,13 @@ use super::{
     access::{AccessCommand, AccessRejection},
     audit::{Caller, PlainCommand},
     quota::Quota,
+    saved_ranges::SavedRanges,
     state::{Addresses, SettingsPatch},
     step::{Change, Move, Restart},
     value_keys::ValueKeys,
 };
 use crate::{
-    config::{Backend, CacheConfig, ConfigPatch},
+    config::{Backend, CacheConfig, ConfigPatch, ReadFrom},
     events::NotifyFlags,
     ids::{ClusterId, FeatureLevel, Generation, Incarnation, NamespaceId, NodeId},
 };
@@ -301,6 +302,31 @@ pub enum Command {
         namespace: NamespaceId,
         /// The new value.
         flags: NotifyFlags,
+    },
+    /// Like [`Command::NodeStart`], for a process that has loaded the ranges that it saved at its last stop. It keeps
+    /// those of its memberships that are still in sync, and their ranges start a new epoch (rule C7).
+    NodeResume {
+        /// The node that started.
+        node: NodeId,
+        /// The random id of the node's data folder.
+        birth: u64,
+        /// The number of times that the node has started.
+        boot: u64,
+        /// The node's current network addresses.
+        addresses: Addresses,
+        /// The node's failure domain.
+        zone: String,
+        /// The node's relative share of the ranges.
+        weight: u32,
+        /// The memberships that the node has loaded.
+        saved: SavedRanges,
+    },
+    /// Chooses the replica that serves a namespace's reads.
+    SetReadFrom {
+        /// The namespace to configure.
+        namespace: NamespaceId,
+        /// The new value.
+        read_from: ReadFrom,
     },
 }
 

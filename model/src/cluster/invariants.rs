@@ -8,7 +8,7 @@ use super::{
     state::{ClusterState, NodeState, RangeRecord},
 };
 use crate::{
-    ids::{Incarnation, MembershipId, NodeId},
+    ids::{FeatureLevel, Incarnation, MembershipId, NodeId},
     key::DEFAULT_NAMESPACE,
 };
 
@@ -88,6 +88,8 @@ impl ClusterState {
             None => broken(format!("member {id} is unknown")),
             Some(node) if node.state == NodeState::Gone => broken(format!("member {id} is gone")),
             // A restart loses the node's data, so a membership must not be older than the node's current incarnation.
+            // From level 4 on, the node may have saved its data (rule C7).
+            Some(_) if self.level >= FeatureLevel::V4 => {}
             Some(node) if node.incarnation.is_some_and(|Incarnation(began)| membership.0 < began) => {
                 broken(format!("member {id} was added at {membership}, before its process began"));
             }
@@ -158,10 +160,9 @@ impl ClusterState {
                 }
             }
         }
-        if let Some(id) =
-            self.reservations.keys().chain(self.notifications.keys()).find(|id| !self.namespaces.contains_key(id))
-        {
-            broken.push(format!("namespace {id} has a reservation or notifications but does not exist"));
+        let mut with_settings = self.reservations.keys().chain(self.notifications.keys()).chain(&self.nearest_reads);
+        if let Some(id) = with_settings.find(|id| !self.namespaces.contains_key(id)) {
+            broken.push(format!("namespace {id} has settings but does not exist"));
         }
         for ((namespace, backend), record) in &self.configs {
             if !self.namespaces.contains_key(namespace) || record.config.backend != *backend {

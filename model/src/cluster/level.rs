@@ -44,7 +44,9 @@ impl FeatureLevel {
     pub const V3: Self = Self(3);
     /// Level 4 (release 0.3.0). It adds fences around clears and invalidations. Also, nodes report whether a held key
     /// has a staged write, and a full audit log drops the entries of the busiest tenant first. Single-key calls may
-    /// carry options, and a router may wait for any number of keys at a node.
+    /// carry options, and a router may wait for any number of keys at a node. A node can resume the ranges that it
+    /// has saved, replicas tell each other about reads, and a namespace can be read from the nearest replica. The
+    /// fields of a hash can have TTLs.
     pub const V4: Self = Self(4);
     /// The level that this build supports and announces to its peers. It changes with each release, so a feature gate
     /// must compare with the level that introduced the feature, never with this constant.
@@ -133,6 +135,7 @@ impl Command {
             },
             Self::SetQuotaAndReservation { .. } | Self::SetNotifications { .. } => FeatureLevel::V3,
             Self::Exclude { .. } => FeatureLevel::V2,
+            Self::NodeResume { .. } | Self::SetReadFrom { .. } => FeatureLevel::V4,
             // `RaiseLevel` must be allowed at level 0, or a cluster could never leave that level. This is safe, because
             // the leader proposes it only when all nodes can decode it.
             Self::RaiseLevel { .. } => FeatureLevel::V0,

@@ -9,6 +9,7 @@
 //! - The end of a lease never removes a range's last replica (L7).
 //! - A range has at most one pending member, and a new epoch drops it (C1, C2). A reset is void if the range's members
 //!   have changed (C6).
+//! - A start keeps only the saved memberships that are still in sync, and voids the node's file (C7).
 //! - A clear starts a new generation (O1).
 //!
 //! Reading order: `state` → `command`, `step` → `apply` → `invariants` → `target`, `moves`, `zones` → `level`, `format`.
@@ -24,6 +25,7 @@ mod moves;
 mod proposer;
 mod quota;
 mod reservation;
+mod saved_ranges;
 mod state;
 mod step;
 mod target;
@@ -45,6 +47,7 @@ pub use format::{FORMAT_VERSION, FormatFault};
 pub use moves::PlannedMove;
 pub use quota::Quota;
 pub use reservation::{Overbooking, Reservation};
+pub use saved_ranges::SavedRanges;
 pub use state::{
     Addresses, ClusterState, ConfigRecord, Member, Namespace, Node, NodeState, Plan, RangeRecord, Settings,
     SettingsPatch,

@@ -10,6 +10,7 @@ impl Command {
             Self::Form { .. }
             | Self::Register { .. }
             | Self::NodeStart { .. }
+            | Self::NodeResume { .. }
             | Self::SetPlan { .. }
             | Self::Handover { .. }
             | Self::AddPending { .. }
@@ -36,6 +37,7 @@ impl Command {
             | Self::SetQuota { .. }
             | Self::SetQuotaAndReservation { .. }
             | Self::SetNotifications { .. }
+            | Self::SetReadFrom { .. }
             | Self::Access(_) => false,
             Self::Audited { command, .. } => command.get().is_for_nodes(),
         }

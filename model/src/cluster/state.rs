@@ -13,7 +13,7 @@ use super::{
     value_keys::ValueKeys,
 };
 use crate::{
-    config::{Backend, CacheConfig},
+    config::{Backend, CacheConfig, ReadFrom},
     events::NotifyFlags,
     fail_point::FailPoint,
     ids::{ClusterId, Epoch, FeatureLevel, Generation, Incarnation, KeyId, MembershipId, NamespaceId, NodeId, RangeId},
@@ -241,6 +241,8 @@ pub struct ClusterState {
     /// For each node, the log index at which it last stopped being the primary of a range. This is recorded only from
     /// feature level 3 on.
     pub deposed_at: BTreeMap<NodeId, u64>,
+    /// The namespaces with `read_from=nearest`. Format version 4 omits this field.
+    pub nearest_reads: BTreeSet<NamespaceId>,
 }
 
 /// Deserializes `range_bits` and rejects values above 16, because the input may be corrupt and the value is used as a
@@ -313,6 +315,7 @@ impl ClusterState {
             reservations: self.reservations.clone(),
             notifications: self.notifications.clone(),
             deposed_at: self.deposed_at.clone(),
+            nearest_reads: self.nearest_reads.clone(),
         }
     }
 
@@ -334,6 +337,11 @@ impl ClusterState {
     /// Returns the current generation of a namespace on a backend.
     pub fn generation(&self, namespace: NamespaceId, backend: Backend) -> Generation {
         self.namespaces.get(&namespace).and_then(|ns| ns.generations.get(&backend)).copied().unwrap_or_default()
+    }
+
+    /// Returns the replica that serves a namespace's reads.
+    pub fn read_from(&self, namespace: NamespaceId) -> ReadFrom {
+        if self.nearest_reads.contains(&namespace) { ReadFrom::Nearest } else { ReadFrom::Primary }
     }
 
     /// Returns the feed index, by which the change feed orders events. It is the log index of the latest entry that

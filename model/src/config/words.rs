@@ -104,6 +104,16 @@ words!(
 );
 
 words!(
+    /// The replica that serves a namespace's reads.
+    ReadFrom {
+        /// The primary, unless it is slow or down.
+        Primary = "primary",
+        /// A replica in the router's zone, if there is one and it is known to be up to date.
+        Nearest = "nearest",
+    }
+);
+
+words!(
     /// The data type that a client declares for a value.
     DataType {
         /// A JSON string.

@@ -25,7 +25,7 @@ struct Change<'a> {
 impl Structure {
     pub(super) fn is_cheaper_to_rebuild(&self, edit: &Edit<'_>) -> bool {
         let changes = edit.remove.len() + edit.put.len();
-        changes >= CHANGES_MIN && changes.saturating_mul(BYTES_PER_CHANGE) as u64 >= self.size
+        changes >= CHANGES_MIN && changes.saturating_mul(BYTES_PER_CHANGE) as u64 >= self.size()
     }
 
     /// Applies an edit by merging it with the existing members into a new tree. The result is the same as that of

@@ -3,9 +3,10 @@
 //! Members are looked up by name. They are ordered by their *place*, a hash of the name, so a scan cursor stays valid
 //! while other members change. A sorted set is also ordered by score, and a list only by its [positions](Position).
 //!
-//! Reading order: `tree` → this file → `packed` → `position`, `bulk`.
+//! Reading order: `tree` → this file → `packed` → `position`, `bulk`, `deadlines`.
 
 mod bulk;
+mod deadlines;
 mod packed;
 mod position;
 mod size_class;
@@ -15,6 +16,7 @@ use std::ops::Range;
 
 use self::tree::{Entry, Key, Tree};
 pub use self::{
+    deadlines::DeadlineChange,
     packed::{Contents, ContentsRef},
     position::Position,
     size_class::size_class,
@@ -34,9 +36,11 @@ pub struct Structure {
     /// The members in scan order, which is by the hash of the name ([`place`]) and then by name. A list leaves this
     /// tree empty.
     members: Tree,
-    /// A sorted set's members ordered by score and name, without values, or a list's elements ordered by position.
+    /// A sorted set's members ordered by score and name, without values, a list's elements ordered by position, or
+    /// the deadlines of a hash's fields.
     ordered: Tree,
-    /// The encoded size, in bytes.
+    /// The encoded size, in bytes. The highest bit is set if `ordered` holds deadlines, because a field for that flag
+    /// would enlarge every structure.
     size: u64,
 }
 
@@ -45,7 +49,7 @@ pub struct Structure {
 pub struct Edited {
     /// The number of new members.
     pub added: u32,
-    /// The number of members whose value changed.
+    /// The number of members whose value or deadline changed.
     pub changed: u32,
     /// The number of members that were removed.
     pub removed: u32,
@@ -109,9 +113,11 @@ impl Structure {
     /// Decodes a structure. Returns `None` if `value` is empty, malformed, or has a member that is invalid for this
     /// kind.
     pub fn read(kind: Kind, value: &[u8]) -> Option<Self> {
+        let (value, deadlines) = members::split_deadlines(kind, value);
         let put = members::members(value).map(|member| member.filter(|member| kind.takes(member)));
         let mut structure = Self::default();
         structure.rebuild(&Edit { put: put.collect::<Option<_>>()?, ..Edit::new(kind) });
+        structure.index_deadlines(members::deadlines(deadlines).collect::<Option<_>>()?);
         (!structure.is_empty()).then_some(structure)
     }
 
@@ -137,17 +143,18 @@ impl Structure {
         self.values().from(0).map(|entry| entry.member)
     }
 
-    /// Encodes all members as one value.
+    /// Encodes all members, and the deadlines of a hash's fields, as one value.
     pub fn value(&self) -> Vec<u8> {
-        let mut value = Vec::with_capacity(self.size as usize);
+        let mut value = Vec::with_capacity(self.size() as usize);
         self.members().for_each(|member| members::append(&mut value, member));
+        members::append_deadlines(&mut value, self.deadlines());
         value
     }
 
     /// Returns the encoded size, in bytes.
     #[inline]
     pub const fn size(&self) -> u64 {
-        self.size
+        self.size & !deadlines::HAS_DEADLINES
     }
 
     /// Returns the number of members.
@@ -175,8 +182,11 @@ impl Structure {
     }
 
     /// Applies an edit. The edit's kind must be that of the structure, and its members must be [valid](Kind::takes) for
-    /// that kind.
+    /// that kind. A field of a hash that the edit stores loses its deadline.
     pub fn edit(&mut self, edit: &Edit<'_>) -> Edited {
+        if self.has_deadlines() {
+            return self.edit_expiring(edit);
+        }
         if self.is_cheaper_to_rebuild(edit) { self.rebuild(edit) } else { self.edit_each(edit) }
     }
 
@@ -227,6 +237,7 @@ impl Structure {
         let mut takes = within_byte_limit(bytes_max);
         match pick {
             Pick::Count | Pick::Nothing => {}
+            Pick::Ordered { .. } if self.has_deadlines() => {}
             Pick::Named(names) => {
                 let named = |name: &&'a [u8]| self.get(name).map(|value| Member { name, value });
                 found.members = names.iter().map(named).take_while(&mut takes).collect();

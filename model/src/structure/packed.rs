@@ -2,9 +2,9 @@
 //!
 //! A small hash or set is *packed*: its members are stored contiguously, in scan order, inside the record's own
 //! allocation. Any other structure is a tree, which needs three more allocations that would outweigh a few short
-//! members.
+//! members. A hash with deadlines is always a tree.
 
-use super::{Edited, Structure};
+use super::{DeadlineChange, Edited, Structure};
 use crate::{
     members::{self, Member, place},
     value::Kind,
@@ -23,7 +23,7 @@ const CHANGES_MAX: usize = 16;
 pub enum Contents {
     /// The members of a small hash or set, encoded as [`members::append`] does and ordered as in a tree.
     Packed(Vec<u8>),
-    /// A sorted set, a list, or a hash or set that is too large to pack.
+    /// A sorted set, a list, a hash with deadlines, or a hash or set that is too large to pack.
     Tree(Structure),
 }
 
@@ -44,7 +44,8 @@ impl Contents {
     /// Packs the structure if it is a small hash or set. The choice depends only on the members, so all replicas make
     /// the same one.
     fn new(kind: Kind, structure: Structure) -> Self {
-        if can_pack(kind, structure.size()) { Self::Packed(structure.value()) } else { Self::Tree(structure) }
+        let is_packed = can_pack(kind, structure.size()) && !structure.has_deadlines();
+        if is_packed { Self::Packed(structure.value()) } else { Self::Tree(structure) }
     }
 
     /// Decodes a whole structure, as [`Structure::read`] does.
@@ -155,6 +156,18 @@ impl<'a> ContentsRef<'a> {
             Self::Tree(structure) => structure.clone(),
         };
         let edited = structure.edit(edit);
+        (Contents::new(edit.kind, structure), edited)
+    }
+
+    /// Like [`ContentsRef::edited`], and then changes deadlines as [`Structure::edit_with_deadlines`] does.
+    #[inline]
+    pub fn edited_with_deadlines(self, edit: &Edit<'_>, deadlines: &[DeadlineChange<'_>]) -> (Contents, Edited) {
+        let mut structure = match self {
+            _ if deadlines.is_empty() => return self.edited(edit),
+            Self::Packed(bytes) => Structure::read(edit.kind, bytes).unwrap_or_default(),
+            Self::Tree(structure) => structure.clone(),
+        };
+        let edited = structure.edit_with_deadlines(edit, deadlines);
         (Contents::new(edit.kind, structure), edited)
     }
 }

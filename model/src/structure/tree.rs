@@ -101,6 +101,11 @@ impl Tree {
         self.0.as_ref().map_or(0, |root| root.bytes)
     }
 
+    /// Returns the lowest key.
+    pub(crate) fn first(&self) -> Option<Key<'_>> {
+        self.0.as_ref().map(|root| root.first())
+    }
+
     /// Returns the value of the member with this key.
     pub(crate) fn get(&self, key: Key<'_>) -> Option<&[u8]> {
         let mut node = self.0.as_ref()?;

@@ -3,6 +3,7 @@
 
 use std::{
     borrow::Cow,
+    collections::BTreeMap,
     fmt::{self, Write as _},
 };
 
@@ -12,7 +13,7 @@ use serde_json::{Value, value::RawValue};
 
 use super::Kind;
 use crate::{
-    members::{Member, Score, append, members},
+    members::{Deadline, Member, Score, append, append_deadlines, members},
     structure::{Position, STRUCTURE_BYTES_MAX},
 };
 
@@ -60,6 +61,24 @@ fn score_json(value: &[u8]) -> Value {
         whole if whole as f64 == score && whole.unsigned_abs() < 1 << 53 => whole.into(),
         _ => serde_json::Number::from_f64(score).map_or_else(|| score.to_string().into(), Value::Number),
     }
+}
+
+/// Converts the deadlines of a hash's fields to a JSON object with the milliseconds that each has left at `now_ms`.
+pub fn field_ttls_to_json<'a>(deadlines: impl IntoIterator<Item = Deadline<'a>>, now_ms: u64) -> String {
+    let ttl = |Deadline { name, at_ms }| (text(name), Value::from(at_ms.saturating_sub(now_ms)));
+    Value::Object(deadlines.into_iter().map(ttl).collect()).to_string()
+}
+
+/// Appends deadlines to the encoded members of a hash. `json` is an object with the milliseconds that fields had left at
+/// the Unix time `from_ms`.
+///
+/// # Errors
+/// The JSON has another form, or the hash would be too large.
+pub fn append_field_ttls(hash: &mut Vec<u8>, json: &str, from_ms: u64) -> Result<(), StructureFault> {
+    let ttls: BTreeMap<String, u64> = serde_json::from_str(json).map_err(|_| StructureFault::Form)?;
+    let ttls: Vec<_> = ttls.iter().map(|(name, ttl_ms)| (bytes(name), from_ms.saturating_add(*ttl_ms))).collect();
+    append_deadlines(hash, ttls.iter().map(|(name, at_ms)| Deadline { name, at_ms: *at_ms }));
+    if hash.len() as u64 > STRUCTURE_BYTES_MAX { Err(StructureFault::TooLarge) } else { Ok(()) }
 }
 
 /// The reason why JSON text cannot be converted to a structure.

@@ -132,6 +132,8 @@ methods! {
     /// Like `Point`, with one byte of [`PointOptions`](super::PointOptions) before the request. Needs feature level 4
     /// (data channel).
     PointWith = 57,
+    /// Tells another replica about recent reads. Needs feature level 4 (data channel).
+    ReadNotes = 58,
 }
 
 impl Method {
@@ -175,6 +177,7 @@ impl Method {
             | Self::RenewLease
             | Self::PrepareHandover
             | Self::Replicate
+            | Self::ReadNotes
             | Self::Settle => true,
             Self::Propose
             | Self::Watch

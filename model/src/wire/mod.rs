@@ -32,6 +32,7 @@ mod program;
 mod progress;
 mod pubsub;
 pub mod raw;
+mod read_notes;
 mod scan;
 mod stats;
 mod structure;
@@ -73,6 +74,7 @@ pub use program::{
 };
 pub use progress::{Fill, Filled, ProgressReply};
 pub use pubsub::{FEED_REPLY_BYTES_MAX, FeedReply, Message, MovableFeedReply, PubSubRequest, PublishReply, Topic};
+pub use read_notes::ReadNote;
 pub use scan::{
     CountReply, FirstKeysReply, FirstKeysRequest, PurgeReply, RangeRef, RemoveReply, RemoveRequest, ScanContent,
     ScanEntry, ScanReply, ScanRequest, Selection, TaggedKeysRequest,

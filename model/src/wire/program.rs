@@ -132,6 +132,8 @@ pub enum Step<'a> {
     /// Sets the keyspace notification names that the change feed reports for the preceding write. The outcome is a
     /// miss.
     Name(EventNames),
+    /// Renews this hold and all the transaction's other holds at the node, from feature level 4. The outcome is a miss.
+    HoldAll,
 }
 
 #[cfg(test)]

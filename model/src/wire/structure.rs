@@ -20,7 +20,8 @@ pub struct Edit<'a> {
     /// The names of the members to remove. They are removed before `put` is applied.
     #[serde(borrow, serialize_with = "raw::list")]
     pub remove: Vec<&'a [u8]>,
-    /// The members to add or replace. If a name occurs more than once, the last occurrence wins.
+    /// The members to add or replace. If a name occurs more than once, the last occurrence wins. A field of a
+    /// hash that is replaced loses its TTL.
     #[serde(borrow)]
     pub put: Vec<Member<'a>>,
     /// The structure's new TTL. With `None`, an existing structure keeps its TTL and a new one never expires.
@@ -74,7 +75,8 @@ pub enum Pick<'a> {
     /// count as an access.
     ///
     /// The result's value is the primary's Unix time in milliseconds, as 8 little-endian bytes. From feature level 3
-    /// on, the size of the record's value follows in the same encoding.
+    /// on, the size of the record's value follows in the same encoding. For a hash whose fields have deadlines, the
+    /// earliest deadline comes next, and then the size again, because some readers take it from the end.
     Nothing,
 }
 

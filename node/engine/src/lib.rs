@@ -26,7 +26,7 @@
 //!
 //! `ARCHITECTURE.md` describes the folders. Each depends only on those before it, which is also the reading order:
 //! `records`, `policy`, `table`, `eviction`, `replication`, `operations`, `walks`, `tiers`. The modules `apply`,
-//! `changes` and `maintenance` drive them all.
+//! `changes`, `maintenance` and `saved` drive them all.
 
 mod apply;
 mod changes;
@@ -37,6 +37,7 @@ mod policy;
 mod records;
 pub mod replica;
 mod replication;
+mod saved;
 pub mod seal;
 mod table;
 mod tiers;
@@ -60,6 +61,7 @@ pub use self::{
     },
     records::{Block, DroppedRow, Reason, RecordLocation, Rows, STUB_BYTES, WantedRow, charge, free_spare_blocks},
     replication::gather::{Batch, EncodedBatch, GatherLimits},
+    saved::{Loader, SavedPart, SavedRange},
     table::{
         Always, CHUNK_BYTES, Commit, CommitOutcome, Engine, Executed, Item, Lease, Now, Options, Outcome, SHARDS_MAX,
         Sealing, Turn,

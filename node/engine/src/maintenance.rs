@@ -15,6 +15,8 @@ use super::{
 const SLOTS_PER_LOCK: u32 = 160;
 /// The most slots that one call of [`Engine::step`] examines.
 const SLOTS_PER_STEP: u32 = 4_096;
+/// The most expired fields of hashes that one call of [`Engine::step`] removes.
+const FIELDS_PER_STEP: u32 = 1_024;
 /// The most evictions per pool in one call of [`Engine::step`].
 const TRIMS_PER_STEP: usize = 1_024;
 /// A router that has sent no write for this long is forgotten. It is far longer than any request timeout.
@@ -31,6 +33,8 @@ impl Engine {
         self.shared.ranges.feed.drop_unread_logs(now.mono_ms);
         let mut budget = SLOTS_PER_STEP;
         self.expire_some(now.mono_ms, &mut budget);
+        let mut fields_left = FIELDS_PER_STEP;
+        self.expire_some_fields(now, &mut fields_left);
         if self.relist_one() {
             return true;
         }
@@ -58,7 +62,7 @@ impl Engine {
         if self.is_filled_by_large_records() {
             self.ask_for_room(&self.view.load().pools[0], FullLimit::Total, (0, headroom(&self.shared.total)), now);
         }
-        budget == 0 || trimmed >= TRIMS_PER_STEP
+        budget == 0 || fields_left == 0 || trimmed >= TRIMS_PER_STEP
     }
 
     /// Drops the stored results of routers that have sent no write for ten minutes.

@@ -1,38 +1,42 @@
 //! Problems with a node's machine and settings that do not stop it from serving.
 
-use ringhold_model::{config::Backend, key::DEFAULT_NAMESPACE};
-use ringhold_raft::Handle;
+use ringhold_model::{cluster::ClusterState, config::Backend, key::DEFAULT_NAMESPACE};
 use ringhold_rpc::tls::certificate_warnings;
 
-use crate::options::{IgnoredSettings, MachineWarnings};
+use crate::{
+    options::{IgnoredSettings, MachineWarnings},
+    persist,
+    rpc::Node,
+};
 
 /// The warning callbacks that the embedding program provides.
 #[derive(Clone)]
 pub(crate) struct Warnings {
     pub(crate) machine: MachineWarnings,
     pub(crate) settings: IgnoredSettings,
+    /// The folder in which the node will save its ranges, if it does.
+    pub(crate) saved: Option<persist::Folder>,
 }
 
 impl Warnings {
     /// Returns all warnings that currently apply.
-    pub(super) fn current(&self, control: &Handle) -> Vec<String> {
-        let state = control.state();
-        let (config, _) = state.config_of(state.namespace_id(DEFAULT_NAMESPACE).unwrap_or_default(), Backend::Memory);
+    pub(super) fn current(&self, node: &Node) -> Vec<String> {
+        let control = &node.control;
         let foreign = control.foreign_peers().into_iter().map(|address| {
             format!(
                 "{address} in RINGHOLD_SEEDS or RINGHOLD_JOIN is ignored, because it belongs to another cluster than this node's data \
                  folder. To join that cluster, start this node with an empty data folder"
             )
         });
-        let settings = self.ignored_settings(control).unwrap_or_default();
-        [(self.machine)(config.max_memory), certificate_warnings(), settings, foreign.collect()].concat()
+        let settings = self.about_settings(node).unwrap_or_default();
+        [(self.machine)(max_memory(&control.state())), certificate_warnings(), settings, foreign.collect()].concat()
     }
 
-    /// Waits until the node has joined its cluster, and logs the node's settings that the cluster's state overrides.
-    pub(super) async fn log_ignored_settings(&self, control: &Handle) {
-        let mut states = control.watch();
+    /// Waits until the node has joined its cluster, and logs the warnings about its settings.
+    pub(super) async fn log_at_start(&self, node: &Node) {
+        let mut states = node.control.watch();
         loop {
-            if let Some(warnings) = self.ignored_settings(control) {
+            if let Some(warnings) = self.about_settings(node) {
                 return warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
             }
             if states.changed().await.is_err() {
@@ -41,10 +45,19 @@ impl Warnings {
         }
     }
 
-    /// Returns the warnings about ignored settings, or `None` until the node has applied its own start. Before that, it
-    /// may still be replaying outdated configurations from its log.
-    fn ignored_settings(&self, control: &Handle) -> Option<Vec<String>> {
-        control.incarnation()?;
-        Some((self.settings)(&control.state(), control.node_id()?))
+    /// Returns the warnings about ignored settings and about the disk space for saving, or `None` until the node has
+    /// applied its own start. Before that, it may still be replaying outdated configurations from its log.
+    fn about_settings(&self, node: &Node) -> Option<Vec<String>> {
+        node.control.incarnation()?;
+        let state = node.control.state();
+        let mut warnings = (self.settings)(&state, node.control.node_id()?);
+        let bytes = max_memory(&state).max(node.engine().map_or(0, |engine| engine.held().1));
+        warnings.extend(self.saved.as_ref().and_then(|saved| saved.space_warning(bytes)));
+        Some(warnings)
     }
+}
+
+/// Returns a node's memory limit for items, in bytes. 0 means no limit.
+fn max_memory(state: &ClusterState) -> u64 {
+    state.config_of(state.namespace_id(DEFAULT_NAMESPACE).unwrap_or_default(), Backend::Memory).0.max_memory
 }

@@ -96,11 +96,11 @@ impl<'a> Peers<'a> {
             && state.nodes.keys().any(is_handing_over)
     }
 
-    /// Calls the primary of each range that this node holds. Returns true if all of them respond, and no other node has
-    /// become a primary of those ranges meanwhile.
-    pub(super) async fn confirm_primaries(&self, state: &ClusterState) -> bool {
+    /// Calls the selected primaries of the ranges that this node holds. Returns true if all of them respond, and no other
+    /// selected node has become a primary of those ranges meanwhile.
+    pub(super) async fn confirm_primaries(&self, state: &ClusterState, is_selected: impl Fn(NodeId) -> bool) -> bool {
         let primaries = |state: &ClusterState| -> BTreeSet<NodeId> {
-            replicas(state, self.me).filter_map(|(_, record)| record.primary).collect()
+            replicas(state, self.me).filter_map(|(_, record)| record.primary).filter(|id| is_selected(*id)).collect()
         };
         let asked = primaries(state);
         let views = join_all(asked.iter().map(|id| self.barrier(state, *id))).await;

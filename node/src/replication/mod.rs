@@ -13,12 +13,13 @@
 //! a quiet one is not delayed. The engine also enforces the ordering (rule S1); the tasks handle only connections,
 //! failures and rate limits. Unreachable peers are reported to the control plane, whose leader reassigns their roles.
 //!
-//! Reading order: `run` → `peer` → `in_flight` → `wakes` → `reach` → `bucket`.
+//! Reading order: `run` → `peer` → `in_flight` → `wakes` → `reach` → `bucket` → `read_notes`.
 
 mod bucket;
 mod in_flight;
 mod peer;
 mod reach;
+mod read_notes;
 mod run;
 mod wakes;
 

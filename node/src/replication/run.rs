@@ -30,10 +30,11 @@ use tokio_util::sync::CancellationToken;
 use super::{
     bucket::Bucket,
     peer::{Peer, Target},
+    read_notes::ReadNotes,
 };
 use crate::rpc::Node;
 
-/// Interval at which the engine checks for time-based work and throttled fills resume.
+/// Interval at which the engine checks for time-based work, throttled fills resume, and notes about reads are sent.
 const TICK: Duration = Duration::from_millis(50);
 
 /// The state shared by all peer tasks.
@@ -189,6 +190,7 @@ fn targets(state: &ClusterState, me: Option<NodeId>) -> BTreeMap<NodeId, Target>
 }
 
 async fn tick(shared: &Arc<Shared>, cancel: &CancellationToken) {
+    let mut read_notes = ReadNotes::default();
     loop {
         tokio::select! {
             () = cancel.cancelled() => return,
@@ -197,6 +199,7 @@ async fn tick(shared: &Arc<Shared>, cancel: &CancellationToken) {
         if let Some(engine) = shared.node.engine() {
             engine.nudge();
         }
+        read_notes.send(&shared.node, &shared.callers);
         if shared.has_waiting.swap(false, Relaxed) || shared.probes_idle_peers() {
             shared.node.pace.note_activity();
             shared.node.wakes.wake_all();

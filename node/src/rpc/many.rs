@@ -19,6 +19,7 @@ use tokio::time::Instant;
 use super::{
     Node,
     bounds::Bounds,
+    field_ttls,
     threads::{blocking, charged},
     times::Job,
     walk_result::{ExternalPage, WalkResult, write},
@@ -41,11 +42,18 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
         };
         let (namespace, backend) = key;
         let mut outcome = run(&node, Request { method, body, namespace, backend }, view, deadline).await;
+        if method == Method::Scan && level < FeatureLevel::V4 {
+            outcome = outcome.and_then(field_ttls::page_without_deadlines);
+        }
         if method == Method::Scan && level < FeatureLevel::V3 {
             outcome = outcome.and_then(|page| for_level(&page, level));
         }
         if let Some(engine) = node.engine() {
-            node.times.note_call(engine, Job { start, key, operation, level }, outcome.as_ref().err());
+            node.times.note_call(
+                engine,
+                Job { start, key, operation, level, is_older_fetch: false },
+                outcome.as_ref().err(),
+            );
         }
         outcome
     })

@@ -16,6 +16,7 @@ mod bounds;
 mod changes;
 mod claims;
 mod fence;
+mod field_ttls;
 mod history;
 mod key_wait;
 mod latency;

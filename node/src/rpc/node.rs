@@ -13,7 +13,8 @@ use parking_lot::Mutex;
 use prometheus_client::metrics::histogram::Histogram;
 use ringhold_engine::{CHUNK_BYTES, Engine, Options, seal::Sealer};
 use ringhold_model::{
-    NamespaceId,
+    NamespaceId, NodeId,
+    cluster::ClusterState,
     config::Backend,
     wire::{AnalyticsRequest, Fault, Glimpse, Method, NodeStats, ProgressReply, SpaceStats, Usage},
 };
@@ -33,6 +34,7 @@ use crate::{
     clock::Clock,
     lease::ServingLease,
     metrics,
+    persist::Loaded,
     replication::{Reach, Wakes},
     tiering::{
         Store, Stores,
@@ -91,6 +93,10 @@ pub(crate) struct Node {
     pub(crate) settle_callers: SettleCallers,
     /// The rows that the previous incarnation left on this node's disks, until the housekeeping thread takes them.
     pub(crate) leftovers: Mutex<Vec<LeftoverRows>>,
+    /// Whether the node saves its ranges when it stops cleanly.
+    pub(crate) persists: bool,
+    /// The ranges that the previous incarnation saved, until this one has joined the cluster.
+    pub(crate) loaded: Mutex<Option<Loaded>>,
     /// Compresses and encrypts values.
     pub(crate) sealer: Arc<Sealer>,
     /// Whether the node has been asked to stop. It is never cleared.
@@ -143,6 +149,8 @@ impl Node {
             stores,
             settle_callers: SettleCallers::default(),
             leftovers: Mutex::default(),
+            persists: false,
+            loaded: Mutex::default(),
             sealer,
             leaving: AtomicBool::new(false),
             filled: AtomicBool::new(false),
@@ -158,28 +166,29 @@ impl Node {
         self.engine.get()
     }
 
-    /// Returns the engine, creating it on the first call.
-    pub(crate) fn engine_for(&self, range_bits: u8) -> &Engine {
+    /// Returns the engine. The first call takes the loaded one, if `state` has kept any of its ranges, or creates one.
+    pub(crate) fn engine_for(&self, state: &ClusterState, me: NodeId) -> &Engine {
         self.engine.get_or_init(|| {
-            let lease = Arc::new(ServingLease(self.control.lease()));
-            let local = self.stores.local().map(Store::backend).collect();
-            let local_tiers = self.stores.local_tiers();
-            let run = self.control.incarnation().unwrap_or_default();
-            let (sealer, chunk_bytes) = (self.sealer.clone(), self.chunk_bytes);
-            let engine = Engine::new(Options {
-                lease,
-                local,
-                local_tiers,
-                run,
-                sealer,
-                chunk_bytes,
-                cpu_clock: ringhold_rpc::thread_cpu_time,
-                ..Options::new(range_bits)
-            });
-            let wakes = self.wakes.clone();
-            engine.set_wake(Arc::new(move |node| wakes.wake(node)));
-            engine
+            let loaded = self.loaded.lock().take();
+            loaded.and_then(|loaded| loaded.resume(state, me)).unwrap_or_else(|| self.new_engine(state.range_bits))
         })
+    }
+
+    /// Creates an empty engine with this node's lease, backends and encryption keys.
+    pub(crate) fn new_engine(&self, range_bits: u8) -> Engine {
+        let engine = Engine::new(Options {
+            lease: Arc::new(ServingLease(self.control.lease())),
+            local: self.stores.local().map(Store::backend).collect(),
+            local_tiers: self.stores.local_tiers(),
+            run: self.control.incarnation().unwrap_or_default(),
+            sealer: self.sealer.clone(),
+            chunk_bytes: self.chunk_bytes,
+            cpu_clock: ringhold_rpc::thread_cpu_time,
+            ..Options::new(range_bits)
+        });
+        let wakes = self.wakes.clone();
+        engine.set_wake(Arc::new(move |node| wakes.wake(node)));
+        engine
     }
 
     /// Publishes that the engine has applied the state at `index`.
@@ -347,6 +356,7 @@ impl DataService {
             | Method::History
             | Method::Release => many::call(&self.0, call),
             Method::Replicate => replicate::call(&self.0, call),
+            Method::ReadNotes => replicate::read_notes(&self.0, &call),
             Method::Progress => replicate::progress(&self.0, call.reply),
             Method::Settle => replicate::settle(&self.0, call),
             Method::Behind => behind::call(&self.0, call),

@@ -73,7 +73,7 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
 /// Returns whether an operation commits, renews or releases a hold. Other requests may be waiting for that hold, so the
 /// operation never waits for a turn.
 fn continues_hold(op: &PointOp<'_>) -> bool {
-    matches!(&op.action, Action::Transact { acquires: false, step, .. } if matches!(**step, Step::Commit | Step::Hold | Step::Release))
+    matches!(&op.action, Action::Transact { acquires: false, step, .. } if matches!(**step, Step::Commit | Step::Hold | Step::HoldAll | Step::Release))
 }
 
 /// Returns whether a request needs an external backend. One for the `memory` backend does so for write-through or

@@ -10,7 +10,10 @@ use std::{
 use bytes::Bytes;
 use parking_lot::Mutex;
 use ringhold_engine::replica::message::{Body, Message, Reply, Request};
-use ringhold_model::{ClusterId, NodeId, RangeId, wire::Fault};
+use ringhold_model::{
+    ClusterId, NodeId, RangeId,
+    wire::{Fault, ReadNote, decode},
+};
 use ringhold_rpc::{Call, Handled, Hello, ReplyBuffer, fair::Share};
 use tokio::{sync::Mutex as FairMutex, time::Instant};
 
@@ -129,6 +132,16 @@ pub(super) fn settle(node: &Arc<Node>, call: Call<'_>) -> Handled {
 /// Returns whether the caller is a node of this cluster. Both sides must already know their cluster id.
 fn is_peer(hello: &Hello, own: ClusterId) -> bool {
     hello.from.is_some() && own != ClusterId::default() && hello.cluster == own
+}
+
+/// Handles `Method::ReadNotes`.
+pub(super) fn read_notes(node: &Node, call: &Call<'_>) -> Handled {
+    if !is_peer(call.hello, node.control.cluster_id()) {
+        return Handled::Failed(Fault::WrongPeer);
+    }
+    let Ok(notes) = decode::<Vec<ReadNote>>(&call.body) else { return Handled::Failed(Fault::Malformed) };
+    node.engine().into_iter().for_each(|engine| engine.apply_read_notes(&notes, node.clock.now()));
+    Handled::Replied
 }
 
 /// Handles `Method::Progress`.

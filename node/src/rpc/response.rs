@@ -102,7 +102,10 @@ fn open(engine: &Engine, job: Job, outcomes: &mut [Outcome]) {
             let left = room.checked_sub(item.info().size).ok_or(Fault::ReplyFull { max: REPLY_BYTES_MAX as u64 });
             let opened = left.and_then(|left| {
                 room = left;
-                engine.open(job.key, item)
+                match job.level < FeatureLevel::V4 && item.block.has_field_ttls() {
+                    true => super::field_ttls::open(engine, job, item),
+                    false => engine.open(job.key, item),
+                }
             });
             if let Err(fault) = opened {
                 *outcome = Outcome::Failed(otherwise.unwrap_or(fault));

@@ -61,6 +61,8 @@ pub(crate) struct Job {
     pub(super) operation: Operation,
     /// The feature level of the caller's release.
     pub(super) level: FeatureLevel,
+    /// Whether a router below feature level 4 fetches records for a transaction.
+    pub(super) is_older_fetch: bool,
 }
 
 impl Job {
@@ -83,7 +85,8 @@ impl Job {
             },
             _ => Operation::Batch,
         };
-        Self { start, key: (request.namespace, request.backend), operation, level }
+        let is_older_fetch = level < FeatureLevel::V4 && super::field_ttls::is_fetch(&request.ops);
+        Self { start, key: (request.namespace, request.backend), operation, level, is_older_fetch }
     }
 }
 

@@ -224,6 +224,8 @@ impl Shared {
         match heard {
             Some((term, leader)) if term > metrics.current_term => Some(leader),
             _ if metrics.state == ServerState::Leader && self.election.has_resigned(metrics.current_term) => None,
+            // A leader that has removed itself keeps its vote, and no successor ever contacts it.
+            _ if metrics.state == ServerState::Learner && metrics.current_leader == Some(metrics.id) => None,
             _ => metrics.current_leader.map(NodeId),
         }
     }

@@ -34,6 +34,21 @@ fn a_removed_leader_that_is_started_again_passes_its_vote_on_before_it_ends() {
     must_write(&cluster.handle(last), "since");
 }
 
+/// The removed leader never hears of its successor, so its stored vote still names itself as the leader.
+#[test]
+fn a_removed_leader_that_is_started_after_its_succession_learns_of_its_removal() {
+    let mut cluster = Cluster::started(3);
+    let (leader, other) = (cluster.leader(), cluster.follower());
+    let removed = cluster.handle(leader).node_id().unwrap();
+    remove(&cluster, leader, leader);
+    wait_for("a successor", || cluster.handle(other).status().leader.is_some_and(|leader| leader != removed));
+    cluster.stop(leader);
+
+    cluster.start(leader);
+
+    assert!(matches!(cluster.end_of(leader), Err(RunError::Removed(_))));
+}
+
 fn remove(cluster: &Cluster, at: usize, through: usize) {
     let command = Command::RemoveNode { node: cluster.handle(at).node_id().unwrap(), force: true };
     block_on(cluster.handle(through).propose(command, Deadline::after(WAIT_TIMEOUT))).unwrap();

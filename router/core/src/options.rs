@@ -23,6 +23,9 @@ pub struct Options {
     pub redis: Option<SocketAddr>,
     /// The RPC addresses (`host:port`) of one or more nodes of the cluster.
     pub nodes: Vec<String>,
+    /// The router's zone, or an empty string if it has none. Namespaces with `read_from=nearest` are read from the nodes
+    /// in this zone.
+    pub zone: String,
     /// The number of worker threads, at least 1. Each has its own runtime, listeners and connections.
     pub workers: usize,
     /// The size limits of requests.
@@ -45,7 +48,9 @@ pub struct Options {
     pub console: bool,
     /// Whether Redis clients may run Lua scripts.
     pub scripts: bool,
-    /// The version of Redis that `HELLO` and `INFO` announce.
+    /// The CPU time that a script may use before its commands extend it.
+    pub script_time: Duration,
+    /// The version of Redis that `HELLO` and `INFO` announce. If it is empty, the cluster's feature level decides.
     pub redis_version: String,
     /// Whether request latencies are measured.
     pub tracking: bool,
@@ -148,6 +153,7 @@ impl Default for Options {
             is_localhost: false,
             redis: None,
             nodes: Vec::new(),
+            zone: String::new(),
             workers: std::thread::available_parallelism().map_or(1, usize::from),
             limits: Limits::default(),
             request_timeout: Duration::from_millis(5_000),
@@ -159,7 +165,8 @@ impl Default for Options {
             metrics: true,
             console: true,
             scripts: true,
-            redis_version: ringhold_commands::REDIS_VERSION.into(),
+            script_time: Duration::from_secs(1),
+            redis_version: String::new(),
             tracking: true,
             shutdown_delay: Duration::ZERO,
             grace: Duration::from_secs(10),

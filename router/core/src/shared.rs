@@ -2,6 +2,8 @@
 
 use std::{sync::Arc, time::Duration};
 
+use ringhold_commands::{REDIS_VERSION, REDIS_VERSION_WITH_FIELD_TTLS};
+use ringhold_model::FeatureLevel;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -47,6 +49,19 @@ impl Shared {
         let usage = Usage::new(view.clone(), options.memory_bytes);
         let metrics = metrics.with_usage(usage.clone());
         Self { options, view, metrics, access, leaving, admission, usage, started: Instant::now() }
+    }
+
+    /// Returns the version of Redis that `HELLO` and `INFO` announce.
+    ///
+    /// A router that has not reached its cluster yet assumes that the nodes are upgraded. Otherwise a client that needs
+    /// the newer version would fail whenever it connects to a router that has just started.
+    pub fn redis_version(&self) -> &str {
+        let view = self.view.load();
+        match self.options.redis_version.as_str() {
+            "" if view.state.level < FeatureLevel::V4 && view.state.plan.is_some() => REDIS_VERSION,
+            "" => REDIS_VERSION_WITH_FIELD_TTLS,
+            configured => configured,
+        }
     }
 
     /// Returns the time since the router started.

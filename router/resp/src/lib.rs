@@ -1,5 +1,5 @@
 //! The Redis front end: RESP2 and RESP3 on top of the same cache layer that REST uses. To a client, the whole cluster
-//! looks like one standalone Redis 7.2 server.
+//! looks like one standalone Redis 7.4 server.
 //!
 //! ```text
 //! connection ─▶ request ─▶ pipeline ─┬─ batch ── data commands ──▶ cache ══▶ nodes

@@ -12,7 +12,7 @@ use super::{
 use crate::{
     cli::{Conflict, word},
     client::{ApiResponse, AttemptError, Path, Retrying, reason},
-    commands::progress,
+    commands::{field_ttls, progress},
     failure::Failure,
     fields::Fields,
 };
@@ -42,6 +42,11 @@ pub(super) async fn load(
     contents: &Contents,
     conflict: Conflict,
 ) -> Result<Counts, Failure> {
+    if let Some((space, _)) = contents.spaces.iter().find(|(_, demand)| demand.has_field_ttls)
+        && !field_ttls::are_imported(api, &space.namespace).await?
+    {
+        return Err(Failure::failed(field_ttls::NOT_IMPORTED).about(space));
+    }
     let mut counts = Counts::default();
     let bar = progress::items("restore", contents.spaces.values().map(|demand| demand.items).sum());
     reader.state()?;

@@ -89,6 +89,9 @@ pub(super) fn plan(backup: &Contents, target: &Target, allows_eviction: bool) ->
         let Some(namespace) = backup.state.namespaces.get(id) else { continue };
         planner.push(Step::Notifications { namespace: namespace.name.clone(), flags: *flags })?;
     }
+    for namespace in backup.state.nearest_reads.iter().filter_map(|id| backup.state.namespaces.get(id)) {
+        planner.push(Step::NearestReads(namespace.name.clone()))?;
+    }
     let (saved, nodes) = (backup.state.settings.min_in_sync, planner.nodes());
     if u64::from(saved) > nodes {
         planner.warnings.push(format!("min_in_sync is {nodes} instead of {saved}, because there are no more nodes"));

@@ -9,7 +9,7 @@ use ringhold_model::{
         AccessCommand, AccessKey, ClusterState, Command, Proposal, Quota, Rejection, RequestId, Reservation,
         SettingsPatch,
     },
-    config::{Backend, CacheConfig, ConfigPatch},
+    config::{Backend, CacheConfig, ConfigPatch, ReadFrom},
     events::NotifyFlags,
     key::DEFAULT_NAMESPACE,
 };
@@ -37,6 +37,7 @@ pub(super) enum Step {
         namespace: String,
         flags: NotifyFlags,
     },
+    NearestReads(String),
     DefaultBackend(Backend),
     Settings(SettingsPatch),
     ApiKey {
@@ -63,6 +64,7 @@ impl Step {
             },
             Self::Config { config, .. } => Command::PutConfig { namespace, config },
             Self::Notifications { flags, .. } => Command::SetNotifications { namespace, flags },
+            Self::NearestReads(_) => Command::SetReadFrom { namespace, read_from: ReadFrom::Nearest },
             Self::DefaultBackend(backend) => Command::PatchConfig {
                 namespace,
                 backend,
@@ -96,6 +98,7 @@ impl Step {
                 Path::new("/api/namespaces").namespace(namespace).segment("notifications"),
                 json!({"flags": flags.to_string()}),
             ),
+            Self::NearestReads(_) => (Method::PATCH, Path::new("/api/cache/config"), json!({"read_from": "nearest"})),
             Self::DefaultBackend(backend) => {
                 (Method::PATCH, Path::new("/api/cache/config"), json!({"default_backend": backend.as_str()}))
             }
@@ -114,6 +117,7 @@ impl Step {
         match self {
             Self::Namespace { name: namespace, .. }
             | Self::Config { namespace, .. }
+            | Self::NearestReads(namespace)
             | Self::Notifications { namespace, .. } => namespace,
             Self::DefaultBackend(_) | Self::Settings(_) | Self::ApiKey { .. } => DEFAULT_NAMESPACE,
         }
@@ -128,6 +132,7 @@ impl std::fmt::Display for Step {
                 write!(f, "the configuration of namespace {namespace} on backend {}", config.backend)
             }
             Self::Notifications { namespace, .. } => write!(f, "the keyspace notifications of namespace {namespace}"),
+            Self::NearestReads(namespace) => write!(f, "read_from of namespace {namespace}"),
             Self::DefaultBackend(backend) => write!(f, "the default backend {backend}"),
             Self::Settings(_) => f.write_str("the cluster settings"),
             Self::ApiKey { id, key, .. } => write!(f, "the API key {} ({})", id_text(*id), key.name),

@@ -31,8 +31,21 @@ struct ConfigResponse {
 }
 
 pub(super) async fn scale_in(arguments: &ScaleInArgs, client: &Client) -> Result<(), Failure> {
+    let mut resets_at_start = None;
     loop {
         let status: Status = responses::read(&client.call(Method::GET, &status::path()).await?)?;
+        // A node that dies during its drain also ends up empty, because its ranges are reset.
+        let lost = status.ranges.resets.saturating_sub(*resets_at_start.get_or_insert(status.ranges.resets));
+        if lost > 0 && !arguments.force {
+            return Err(Failure::failed(format!(
+                "{lost} ranges lost their items, because a node failed during the scale-in"
+            )));
+        }
+        // This also covers a node that an interrupted run has removed.
+        if let Some(removed) = status.gone.iter().find(|id| status.voters.contains(id)) {
+            wait::until_without_vote(*removed, client).await?;
+            continue;
+        }
         let Some(node) = next_surplus(arguments, &status)? else {
             return print_line(&format!("{} has no node beyond its first {} pods", arguments.name, arguments.pods));
         };

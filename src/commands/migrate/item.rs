@@ -4,14 +4,14 @@ use std::time::{Duration, Instant};
 
 use ringhold_model::{
     key::{KEY_BYTES_LIMIT, key_text},
-    members::{Member, Score, append, members},
+    members::{Deadline, Member, Score, append, members},
     structure::{Position, STRUCTURE_BYTES_MAX},
-    value::Kind,
+    value::{Kind, field_ttls_to_json},
 };
 use serde_json::json;
 
 use super::source::Refusal;
-use crate::units;
+use crate::{commands::field_ttls, units};
 
 /// The longest TTL that a node keeps: 34 years. The Redis port caps longer ones too.
 const TTL_MAX: Duration = Duration::from_millis((1 << 40) - 1);
@@ -23,6 +23,7 @@ pub(super) enum Problem {
     Gone,
     Database(u32),
     Type(String),
+    /// The hash has TTLs on its fields, and the router is too old to import them.
     FieldTtls,
     /// The list changed between its pages in every attempt to read it.
     ListChanged,
@@ -45,7 +46,7 @@ impl Problem {
                 "Ringhold has no database {number}; copy it on its own, with /{number} at the end of the URL and --namespace NAME"
             ),
             Self::Type(name) => format!("Ringhold does not have the type {name}"),
-            Self::FieldTtls => "Ringhold has no TTLs on hash fields, so these fields would never expire".into(),
+            Self::FieldTtls => field_ttls::NOT_IMPORTED.into(),
             Self::ListChanged => "the list kept changing while it was read; stop its writers and run again".into(),
             Self::KeyTooLong => format!("the key is longer than {KEY_BYTES_LIMIT} bytes"),
             Self::ValueTooLarge(max) => {
@@ -86,6 +87,15 @@ impl From<Refusal> for Problem {
     }
 }
 
+/// The fields of a hash that have a TTL, each with its expiry time on the local monotonic clock.
+pub(super) type FieldExpiries = Vec<(Vec<u8>, Instant)>;
+
+/// Returns the expiry time of a field whose `HPTTL` was `ttl_ms` at the time `read_at`. A field that no longer exists
+/// counts as expired.
+pub(super) fn field_expiry(ttl_ms: i64, read_at: Instant) -> Option<Instant> {
+    (ttl_ms != -1).then(|| read_at + Duration::from_millis(ttl_ms.try_into().unwrap_or(0)).min(TTL_MAX))
+}
+
 /// The value of a key, collected from one reply or from many pages.
 #[derive(Debug)]
 pub(super) struct Content {
@@ -95,12 +105,13 @@ pub(super) struct Content {
     bytes: Vec<u8>,
     /// The position of a list's next element.
     position: Position,
+    field_expiries: FieldExpiries,
     value_bytes_max: u64,
 }
 
 impl Content {
     pub(super) const fn new(kind: Kind, value_bytes_max: u64) -> Self {
-        Self { kind, bytes: Vec::new(), position: Position::START, value_bytes_max }
+        Self { kind, bytes: Vec::new(), position: Position::START, field_expiries: Vec::new(), value_bytes_max }
     }
 
     /// Adds the strings of a reply: the value itself, members, or names that alternate with values or scores.
@@ -129,6 +140,11 @@ impl Content {
         if self.bytes.len() as u64 > STRUCTURE_BYTES_MAX { Err(Problem::StructureTooLarge) } else { Ok(()) }
     }
 
+    /// Adds the expiry times of some of a hash's fields.
+    pub(super) fn expire_fields(&mut self, expiries: FieldExpiries) {
+        self.field_expiries.extend(expiries);
+    }
+
     /// Removes duplicate members, because a scan may return a member several times.
     pub(super) fn deduplicate(&mut self) {
         let mut all: Vec<_> = members(&self.bytes).flatten().collect();
@@ -149,10 +165,10 @@ impl Content {
         };
         let (kind, value) = if self.kind.is_structure() { (self.kind, &self.bytes[..]) } else { Kind::of(&self.bytes) };
         let form = kind.structure().map_or_else(|| "\"raw\":true".into(), |name| format!("\"structure\":\"{name}\""));
-        let (key, data_type) = (json!(key_text(key)), kind.data_type().as_str());
-        let mut fields = format!("{{\"key\":{key},\"data_type\":\"{data_type}\",{form},\"value\":").into_bytes();
+        let (name, data_type) = (json!(key_text(key)), kind.data_type().as_str());
+        let mut fields = format!("{{\"key\":{name},\"data_type\":\"{data_type}\",{form},\"value\":").into_bytes();
         fields.extend_from_slice(&kind.to_json(value));
-        Ok(Item { fields, expires_at })
+        Ok(Item { fields, expires_at, field_expiries: self.field_expiries, key: key.to_vec() })
     }
 }
 
@@ -168,11 +184,13 @@ pub(super) struct Item {
     fields: Vec<u8>,
     /// The expiry time on the local monotonic clock, so that neither a delay nor clock skew extends the TTL.
     expires_at: Option<Instant>,
+    pub(super) field_expiries: FieldExpiries,
+    pub(super) key: Vec<u8>,
 }
 
 impl Item {
     pub(super) fn bytes(&self) -> usize {
-        self.fields.len()
+        self.fields.len() + self.field_expiries.iter().map(|(name, _)| name.len() + size_of::<Instant>()).sum::<usize>()
     }
 
     /// Appends the item's NDJSON line, with the TTL that is left at `now`. Returns false, and appends nothing, if it
@@ -184,6 +202,11 @@ impl Item {
             None => ",\"ttl\":null}\n".into(),
         };
         out.extend_from_slice(&self.fields);
+        if !self.field_expiries.is_empty() {
+            let left_ms = |at: &Instant| at.saturating_duration_since(now).as_millis() as u64;
+            let deadlines = self.field_expiries.iter().map(|(name, at)| Deadline { name, at_ms: left_ms(at) });
+            out.extend_from_slice(format!(",\"field_ttls_ms\":{}", field_ttls_to_json(deadlines, 0)).as_bytes());
+        }
         out.extend_from_slice(end.as_bytes());
         true
     }

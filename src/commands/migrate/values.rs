@@ -12,7 +12,7 @@ use ringhold_model::{
 
 use super::{
     databases::Database,
-    item::{Content, Item, Problem},
+    item::{Content, FieldExpiries, Item, Problem, field_expiry},
     lists,
     pages::{PAGE_MEMBERS, Pager, Size},
     source::{Connection, Reply},
@@ -138,15 +138,18 @@ impl Values {
                 let item = content.into_item(&name, ttl_ms?, read_at)?;
                 if let Some(command) = self.field_ttls(&name, kind, &strings) {
                     commands.add_command(command);
-                    checked.push(found.len());
+                    checked.push((found.len(), strings));
                 }
                 Ok(item)
             });
             found.push((name, item));
         }
-        for (at, reply) in checked.into_iter().zip(self.server.pipeline(&commands).await?) {
-            if let Err(problem) = self.check_field_ttls(reply) {
-                found[at].1 = Err(problem);
+        let asked_at = Instant::now();
+        for ((at, pairs), reply) in checked.into_iter().zip(self.server.pipeline(&commands).await?) {
+            match (self.field_expiries(reply, &pairs, asked_at), &mut found[at].1) {
+                (Ok(expiries), Ok(item)) => item.field_expiries = expiries,
+                (Ok(_), Err(_)) => {}
+                (Err(problem), item) => *item = Err(problem),
             }
         }
         Ok(found)
@@ -200,8 +203,9 @@ impl Values {
             };
             let mut added = content.extend(&page);
             if let Some(command) = self.field_ttls(name, *kind, &page) {
-                let reply = self.server.try_call(&command).await?;
-                added = self.check_field_ttls(reply).and(added);
+                let (asked_at, reply) = (Instant::now(), self.server.try_call(&command).await?);
+                added =
+                    self.field_expiries(reply, &page, asked_at).map(|found| content.expire_fields(found)).and(added);
             }
             if let Err(problem) = added {
                 return Ok(Err(problem));
@@ -224,13 +228,23 @@ impl Values {
         })
     }
 
-    fn check_field_ttls(&mut self, reply: Reply) -> Result<(), Problem> {
+    /// Pairs the fields among `pairs` with their TTLs in the reply to [`Self::field_ttls`].
+    fn field_expiries(&mut self, reply: Reply, pairs: &[Vec<u8>], asked_at: Instant) -> Result<FieldExpiries, Problem> {
         match reply {
-            Ok(Value::Array(ttls)) if ttls.iter().any(|ttl| matches!(ttl, Value::Int(0..))) => Err(Problem::FieldTtls),
-            Ok(_) => Ok(()),
+            Ok(Value::Array(ttls)) if ttls.len() == pairs.len() / 2 => {
+                let expiry = |(name, ttl): (&Vec<u8>, Value)| match ttl {
+                    Value::Int(ttl_ms) => field_expiry(ttl_ms, asked_at).map(|at| Ok((name.clone(), at))),
+                    _ => Some(Err(Problem::UnexpectedReply)),
+                };
+                pairs.iter().step_by(2).zip(ttls).filter_map(expiry).collect()
+            }
+            // Some servers reply like this if the key no longer exists.
+            Ok(Value::Nil) => Err(Problem::Gone),
+            Ok(Value::Array(ttls)) if ttls.is_empty() => Err(Problem::Gone),
+            Ok(_) => Err(Problem::UnexpectedReply),
             Err(refusal) if refusal.code == "NOPERM" && self.counts_no_field_ttls => {
                 self.checks_field_ttls = false;
-                Ok(())
+                Ok(Vec::new())
             }
             Err(refusal) => Err(refusal.into()),
         }

@@ -386,6 +386,8 @@ fn start_router(options: &Options, nodes: Vec<String>) -> (Running, SocketAddr, 
         workers: 2,
         access_log: false,
         grace: Duration::from_secs(2),
+        // Tests of endless scripts need not burn a whole second each.
+        script_time: Duration::from_millis(100),
         ..ringhold_router::Options::default()
     };
     (options.router)(&mut settings);

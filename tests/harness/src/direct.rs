@@ -78,6 +78,29 @@ impl Direct {
     /// # Errors
     /// Fails if no response arrives.
     pub async fn read(&self, state: &ClusterState, key: &str, any_copy: bool) -> Result<Read, CallError> {
+        let frame = match self.peek(state, key, any_copy).await {
+            Err(CallError::Fault(fault)) => return Ok(Read::Refused(fault)),
+            frame => frame?,
+        };
+        let reply: PointReply<'_> = decode(&frame)?;
+        Ok(match reply.results.into_iter().next() {
+            Some(PointResult::Hit(item)) => Read::Hit(String::from_utf8_lossy(item.value).into_owned()),
+            Some(PointResult::Miss) => Read::Miss,
+            Some(PointResult::Failed(fault)) => Read::Refused(fault),
+            other => panic!("no answer to a read: {other:?}"),
+        })
+    }
+
+    /// Returns the access count of this node's replica of a key, if the node serves the key. This is not an access.
+    pub async fn access_count(&self, state: &ClusterState, key: &str) -> Option<u64> {
+        let frame = self.peek(state, key, true).await.ok()?;
+        match decode::<PointReply<'_>>(&frame).ok()?.results.first()? {
+            PointResult::Hit(item) => Some(item.access_count),
+            _ => None,
+        }
+    }
+
+    async fn peek(&self, state: &ClusterState, key: &str, any_copy: bool) -> Result<Bytes, CallError> {
         let (hash, epoch, _) = route(state, key);
         let request = PointRequest {
             view: state.applied,
@@ -89,17 +112,7 @@ impl Direct {
             any_copy,
             ops: vec![PointOp { hash, epoch, key, action: Action::Peek }],
         };
-        let frame = match self.point(&request).await {
-            Err(CallError::Fault(fault)) => return Ok(Read::Refused(fault)),
-            frame => frame?,
-        };
-        let reply: PointReply<'_> = decode(&frame)?;
-        Ok(match reply.results.into_iter().next() {
-            Some(PointResult::Hit(item)) => Read::Hit(String::from_utf8_lossy(item.value).into_owned()),
-            Some(PointResult::Miss) => Read::Miss,
-            Some(PointResult::Failed(fault)) => Read::Refused(fault),
-            other => panic!("no answer to a read: {other:?}"),
-        })
+        self.point(&request).await
     }
 
     /// Sends `action` on a key of the default namespace, marked as a retry by the router with the id `router`. Returns

@@ -4,6 +4,7 @@
 
 use std::{net::SocketAddr, path::PathBuf, process::ExitStatus};
 
+use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -258,6 +259,18 @@ impl Fleet {
     /// Sends SIGTERM to a node and waits until it exits.
     pub fn terminate(&mut self, number: usize) -> ExitStatus {
         self.take(number).terminate()
+    }
+
+    /// Sends SIGTERM to the given nodes at the same time, and checks that each of them exits without an error.
+    pub fn terminate_together(&mut self, numbers: &[usize]) {
+        numbers.iter().for_each(|number| self.process(*number).signal(Signal::TERM));
+        numbers.iter().for_each(|number| assert_eq!(self.wait_end(*number).code(), Some(0), "node {number}"));
+    }
+
+    /// Returns everything that a node has logged, across restarts.
+    pub fn log(&self, number: usize) -> String {
+        let file = self.folder.path().join(format!("{}.log", self.members[number].name));
+        std::fs::read_to_string(file).expect("the node has a log")
     }
 
     /// Waits until a node exits on its own.

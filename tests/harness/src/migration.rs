@@ -55,7 +55,7 @@ pub async fn migrate_back_up_and_restore(keys: usize) {
 }
 
 /// Stores exactly `count` keys. Two thirds have a TTL, and the first structure of each type is large.
-fn fill(redis: &mut Connection, count: usize) {
+pub fn fill(redis: &mut Connection, count: usize) {
     for first in (0..count).step_by(CHUNK) {
         let mut commands = Pipeline::new();
         (first..count.min(first + CHUNK)).for_each(|number| add_key(&mut commands, number));

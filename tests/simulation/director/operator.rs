@@ -64,6 +64,19 @@ impl Director {
     /// Shuts a random node down gracefully. It is restarted some time after its handover has finished.
     pub(super) fn leave(&mut self, world: &mut World) {
         let at = self.random.random_range(0..world.nodes.len());
+        self.stop(world, at);
+    }
+
+    /// Shuts all nodes down gracefully: at once, in quick succession, or one after another.
+    pub(super) fn stop_all(&mut self, world: &World) {
+        if self.has_leaving_node() || world.nodes.iter().any(|machine| machine.process.is_none()) {
+            return;
+        }
+        let spread_ms = [0, 100, 2_000][self.random.random_range(0..3)];
+        (0..world.nodes.len()).for_each(|at| self.later((0, spread_ms), Ending::Stop(at)));
+    }
+
+    pub(super) fn stop(&mut self, world: &mut World, at: usize) {
         let machine = &world.nodes[at];
         let Some(process) = machine.process.clone() else { return };
         // In a scenario without faults, behave like a careful operator: skip the restart if another node is still
@@ -90,7 +103,8 @@ impl Director {
         for (at, mut waiting) in std::mem::take(&mut self.leaving) {
             match waiting.try_recv() {
                 Ok(()) => {
-                    world.crash_node(at, true);
+                    let is_cut = world.scenario.persists && !world.scenario.is_lossless && self.random.random_bool(0.1);
+                    world.stop_node(at, if is_cut { self.random.random() } else { 1.0 });
                     self.later(LONG_MS, Ending::Start(at));
                 }
                 Err(oneshot::error::TryRecvError::Empty) => self.leaving.push((at, waiting)),

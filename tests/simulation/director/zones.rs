@@ -3,11 +3,11 @@
 use rand::Rng as _;
 
 use super::{Director, Ending};
-use crate::{convergence::convergence_problems, strike::both_ways, world::World};
+use crate::{convergence::convergence_problems, scenario::Trouble, strike::both_ways, world::World};
 
 const ZONES: [&str; 3] = ["a", "b", "c"];
 
-/// The progress of [`Trouble::LoseZone`](crate::scenario::Trouble::LoseZone).
+/// The progress of [`Trouble::LoseZone`].
 #[derive(Default)]
 pub(super) struct ZoneLosses {
     lost: usize,
@@ -39,8 +39,8 @@ impl Director {
         }
     }
 
-    /// Returns whether the scenario has zones, and has ended before it lost each of them.
+    /// Returns whether the scenario loses zones, and has ended before it lost each of them.
     pub(crate) fn has_spared_a_zone(&self, world: &World) -> bool {
-        !world.scenario.zones.is_empty() && self.zones.lost < ZONES.len()
+        world.scenario.troubles.contains(&Trouble::LoseZone) && self.zones.lost < ZONES.len()
     }
 }

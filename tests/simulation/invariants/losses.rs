@@ -1,6 +1,6 @@
 //! Records the times at which a range lost its data because none of its members was still running. The other invariants
-//! excuse values that are missing after such a loss. In a run whose clients only read, and in one with zones, the loss
-//! itself is a violation: only one node or zone fails at a time, so the range's other replica must survive.
+//! excuse values that are missing after such a loss. In a run whose clients only read, and in a lossless one, the loss
+//! itself is a violation: only one node or zone fails at a time, or the nodes save their ranges.
 
 use std::collections::BTreeMap;
 
@@ -22,21 +22,24 @@ pub(super) fn check(seen: &mut Invariant, world: &mut World) -> Vec<String> {
         if resets != record.resets || (was_held && !is_held) {
             world.losses.add(range, now_ms());
             world.trace.log(now_ms(), "lost", &range);
-            if world.scenario.is_idle || !world.scenario.zones.is_empty() {
-                found.push(format!("{} {range:?} lost its data although only one node or zone has failed", now_ms()));
+            if world.scenario.is_idle || world.scenario.is_lossless {
+                found.push(format!("{} {range:?} lost its data although a replica should have survived", now_ms()));
             }
         }
     }
     found
 }
 
-/// Returns whether any in-sync member of the range is running and has not restarted since it became a member.
+/// Returns whether any in-sync member of the range still has its data, in memory or in a file that is not void.
 fn is_held(world: &World, record: &RangeRecord) -> bool {
-    record.in_sync.iter().any(|member| runs(world, member.node))
+    record.in_sync.iter().any(|member| has_data(world, member.node))
 }
 
-fn runs(world: &World, node: NodeId) -> bool {
+fn has_data(world: &World, node: NodeId) -> bool {
     let known = world.state().nodes.get(&node).map(|node| node.boot);
     let machine = world.nodes.iter().find(|machine| machine.id == node);
-    machine.is_some_and(|machine| machine.process.is_some() && Some(machine.boot) == known)
+    machine.is_some_and(|machine| {
+        let has_file = machine.saved.as_ref().is_some_and(|(boot, _)| Some(*boot) >= known);
+        has_file || (machine.process.is_some() && Some(machine.boot) == known)
+    })
 }

@@ -1,4 +1,4 @@
-//! Scenarios that aim at the Raft store and the Raft membership.
+//! Scenarios that aim at the Raft store, the Raft membership and zones.
 
 use std::collections::BTreeSet;
 
@@ -52,6 +52,7 @@ impl Scenario {
             nodes: 3,
             nodes_max: zones.len(),
             zones,
+            is_lossless: true,
             troubles: BTreeSet::from([Trouble::LoseZone]),
             routers: 1,
             clients: 4,
@@ -68,7 +69,14 @@ impl Scenario {
         }
     }
 
-    /// Returns the zone of the node at this index.
+    /// Returns a scenario with random faults in which two routers read from the replicas in their different zones.
+    pub(crate) fn nearest(seed: u64) -> Self {
+        let drawn = Self::drawn(seed, seed % 2 == 1);
+        let replication_factor = drawn.replication_factor.max(2);
+        Self { reads_nearest: true, zones: vec!["a", "b", "c", "a", "b"], routers: 2, replication_factor, ..drawn }
+    }
+
+    /// Returns the zone of the node or router at this index.
     pub(crate) fn zone(&self, at: usize) -> String {
         self.zones.get(at).copied().unwrap_or_default().to_owned()
     }

@@ -2,7 +2,7 @@
 
 use futures_util::future::join_all;
 use reqwest::Method;
-use ringhold_harness::{resp::Client, wait};
+use ringhold_harness::{events::Events, resp::Client, wait};
 use serde_json::json;
 
 use super::{cluster, figures, tenant};
@@ -98,4 +98,23 @@ async fn a_pipeline_may_return_more_than_the_budget() {
     team.redis.call(&format!("SET large {value}")).await;
     let replies = team.redis.pipeline("GET large\n".repeat(1_000).trim_end()).await;
     assert_eq!(replies.iter().find(|reply| **reply != value), None);
+}
+
+#[tokio::test]
+async fn a_stream_whose_backlog_does_not_fit_is_reset() {
+    let cluster = cluster::<{ 256 << 10 }>().await;
+    let mut team = tenant(&cluster, "team").await;
+    // This stream makes the node keep its log.
+    let mut live = Events::ready(&team.api, "?pattern=start").await;
+    assert_eq!(team.redis.call("SET start 1").await, "OK");
+    let start = live.take(1).await.remove(0).id;
+    for n in 0..300 {
+        assert_eq!(team.redis.call(&format!("SET {n:01000} 1")).await, "OK");
+    }
+    assert_eq!(team.redis.call("SET start 2").await, "OK");
+    live.take(1).await;
+
+    let mut resumed = Events::open(&team.api, "?pattern=start", &start).await.expect("the stream opens");
+
+    assert_eq!(resumed.next().await.expect("an event").name, "reset");
 }

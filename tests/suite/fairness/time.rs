@@ -37,9 +37,9 @@ async fn a_script_that_stalls_runs_again_off_the_worker_and_writes_once() {
     let cluster = cluster::<0>().await;
     let mut team = tenant(&cluster, "team").await;
     let script = "redis.call('INCR', KEYS[1]) redis.call('INCR', KEYS[2]) \
-        string.gsub('x', '.', function() while true do end end)";
+        table.sort({1, 2}, function() while true do end end)";
     let reply = team.redis.eval(script, "2 a b").await;
-    assert!(reply.contains("time limit of 100 ms"), "{reply}");
+    assert!(reply.contains("time limit of 100 ms of CPU"), "{reply}");
     assert_eq!(team.redis.call("EXISTS a b").await, "0");
     // A search of this size counts as a stall before it starts, although this one ends at once.
     let script = "redis.call('INCR', KEYS[1]) string.find(string.rep('x', 20000), string.rep('x', 2000), 1, true) \

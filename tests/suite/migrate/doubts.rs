@@ -113,16 +113,27 @@ async fn databases_are_found_without_info_and_doubted_if_they_cannot_be_seen() {
 
 #[tokio::test]
 #[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
-async fn field_ttls_are_found_although_info_does_not_count_them() {
+async fn field_ttls_are_copied_although_info_does_not_count_them() {
     let (redis, cluster) = (Server::start_redis("").await, one_node().await);
-    call::<()>(&mut connect(redis.address), "HSET lasting f v; HSET fading f v");
+    let fields: String = (0..3_000).map(|number| format!(" f{number} v")).collect();
+    call::<()>(&mut connect(redis.address), &format!("HSET small f0 v f1 v f2 v; HSET large{fields}; HSET gone f1 v"));
     // The relay fakes the replies, because Redis has TTLs on hash fields only from version 7.4 on.
-    let url = relay::start(redis.address, |command, reply| match command {
-        "HPTTL fading FIELDS 1 f" => *reply = b"*1\r\n:5000\r\n".into(),
-        _ if command.starts_with("HPTTL") => *reply = b"*1\r\n:-1\r\n".into(),
-        _ => {}
+    let url = relay::start(redis.address, |command, reply| {
+        if command.starts_with("HPTTL") {
+            let ttl = |field| match field {
+                "f0" => ":900000\r\n",
+                "f1" => ":-2\r\n",
+                _ => ":-1\r\n",
+            };
+            let ttls: Vec<_> = command.split(' ').skip(4).map(ttl).collect();
+            *reply = format!("*{}\r\n{}", ttls.len(), ttls.concat()).into_bytes();
+        }
     });
-    migrate(&cluster, &url, 1, &["Copied 1 key.", "no TTLs on hash fields", "\"fading\""]);
+    migrate(&cluster, &url, 0, &["Copied 2 keys"]);
+    for key in ["small", "large"] {
+        let ttls: [i64; 3] = call(&mut super::port(&cluster), &format!("HTTL {key} FIELDS 3 f0 f1 f2"));
+        assert!(matches!(ttls, [600..=900, -2, -1]), "{key}: {ttls:?}");
+    }
 }
 
 #[tokio::test]

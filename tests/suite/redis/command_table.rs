@@ -18,6 +18,8 @@ const WITHOUT_DATA: &str = "acl client cluster command config discard echo exec 
 const WRITE_ONLY: &str = "append text x, del text, delex text, expire text 90, expireat text 4000000000, flushall, flushdb, \
     hdel hash field, hmset hash field x, hset hash field x, hsetnx hash field x, mset text x, msetnx text x, \
     linsert list before x y, lpush list x, lpushx list x, lrem list 1 x, lset list 0 x, ltrim list 0 0, msetex 1 text x, \
+    hexpire hash 90 FIELDS 1 field, hexpireat hash 4000000000 FIELDS 1 field, hpersist hash FIELDS 1 field, \
+    hpexpire hash 90000 FIELDS 1 field, hpexpireat hash 4000000000000 FIELDS 1 field, hsetex hash FIELDS 1 field x, \
     rpush list x, rpushx list x, \
     persist text, pexpire text 90000, pexpireat text 4000000000000, psetex text 90000 x, publish news x, \
     ringhold.set text x, sadd set x, set text x, set text x NX, set text x XX KEEPTTL, setex text 90 x, \

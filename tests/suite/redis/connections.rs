@@ -57,7 +57,7 @@ async fn the_figures_are_those_of_the_cluster() {
     let size: u64 = cmd("DBSIZE").query_async(&mut redis).await.unwrap();
     assert_eq!(size, 50);
     let info: String = cmd("INFO").query_async(&mut redis).await.unwrap();
-    for line in ["redis_version:7.2", "redis_mode:standalone", "loading:0", "role:master", "db2:keys=50,"] {
+    for line in ["redis_version:7.4", "redis_mode:standalone", "loading:0", "role:master", "db2:keys=50,"] {
         assert!(info.contains(line), "{line} is missing from\n{info}");
     }
     let Value::Map(policy) = cmd("CONFIG").arg("GET").arg("databases").query_async(&mut redis).await.unwrap() else {

@@ -134,8 +134,9 @@ async fn only_patterns_that_every_publish_may_have_to_try_are_limited_in_number(
     };
     let (refused, _) = subscribe("shop", "*:N:*", 1_025).await;
     assert!(refused.starts_with("-ERR") && refused.contains("1024"), "{refused}");
-    let (_, _prefixes) = subscribe("shop", "user:N:*", 2_000).await;
-    let (_, _others) = subscribe("shop", "*:N:*", 1_024).await;
+    let (first, _prefixes) = subscribe("shop", "user:N:*", 2_000).await;
+    let (second, _others) = subscribe("shop", "*:N:*", 1_024).await;
+    assert_eq!([first, second], ["[psubscribe user:0:* 1]", "[psubscribe *:0:* 1]"]);
     let mut publisher = Client::with_new_key(&cluster, tenant("shop")).await;
     assert_eq!(publisher.call("PUBLISH user:7:inbox hello").await, "2");
 }

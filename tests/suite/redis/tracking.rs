@@ -72,6 +72,22 @@ async fn a_key_is_invalidated_once_after_each_read_however_it_was_read_or_change
 }
 
 #[tokio::test]
+async fn a_script_is_not_told_of_its_own_write_before_its_read() {
+    let (mut reader, mut writer) = pair(15, "").await;
+    writer.call("SET first 1").await;
+    reader.call("GET first").await;
+    for _ in 0..2 {
+        reader.pipeline("EVAL redis.call('SET',KEYS[1],1)return(redis.call('GET',KEYS[1])) 1 lock").await;
+        // The invalidation of `first` would follow that of `lock`, because the change feed is ordered.
+        writer.call("SET first 2").await;
+        assert_eq!(reader.reply().await, "[invalidate [first]]");
+        writer.call("DEL lock").await;
+        assert_eq!(reader.reply().await, "[invalidate [lock]]");
+        reader.call("GET first").await;
+    }
+}
+
+#[tokio::test]
 async fn options_choose_the_keys() {
     let reads = "GET a\nCLIENT CACHING %\nGET b\nGET c\nCLIENT CACHING %\nMULTI\nGET d\nGET e\nEXEC\nGET f";
     for (options, caching, expected) in
@@ -163,8 +179,7 @@ async fn a_read_that_races_with_a_write_never_leaves_a_stale_copy() {
 
 #[tokio::test]
 async fn after_a_reset_the_client_is_told_to_drop_everything() {
-    let options = Options { router: |router| router.redis_version = "7.4.0".into(), ..Options::default() };
-    let mut cluster = Cluster::start_with(options).await;
+    let mut cluster = Cluster::start().await;
     cluster.settled().await;
     let mut reader = Client::connect(cluster.redis_addresses()[0]).await;
     assert!(reader.call("HELLO 3").await.contains("version 7.4.0"));

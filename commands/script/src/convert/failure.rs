@@ -15,7 +15,7 @@ const REWORDED: [(&str, &str); 2] = [
     ("attempt to modify a readonly table", "Attempt to modify a readonly table"),
     (
         "attempt to yield across metamethod/C-call boundary",
-        "redis.call cannot be used in a metamethod, an iterator, or a callback of table.sort or string.gsub",
+        "redis.call cannot be used in a metamethod, or in a callback of string.gsub on a long string",
     ),
 ];
 

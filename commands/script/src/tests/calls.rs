@@ -65,7 +65,8 @@ fn an_error_reply_ends_the_script_with_its_line_unless_it_is_caught() {
 #[test]
 fn a_call_where_lua_cannot_yield_says_so() {
     assert_eq!(eval(r"return table.foreachi({1}, function() return redis.call(':5\r\n') end)"), r":5\r\n");
-    let reply = eval(r"return ('a'):gsub('a', function() return redis.call(':5\r\n') end)");
+    assert_eq!(eval(r"for n in function() return redis.call(':5\r\n') end do return n end"), r":5\r\n");
+    let reply = eval(r"return setmetatable({}, {__index = function() return redis.call(':5\r\n') end}).field");
     assert!(reply.contains("redis.call cannot be used in"), "{reply}");
 }
 
@@ -92,4 +93,17 @@ fn the_shebang_line_is_validated_and_keeps_the_line_numbers() {
         let got = compile(text).unwrap_err();
         assert!(got.text().starts_with(error), "{got:?}");
     }
+}
+
+#[test]
+fn the_callbacks_of_gsub_and_sort_may_send_commands() {
+    let echo = r"local function echo(n) return redis.call(':' .. n .. '\r\n') end ";
+    let replaced = eval(&format!(
+        "{echo} return {{('a1 b2 c3'):gsub('(%a)(%d)', function(l, d) return d ~= '2' and echo(d) .. l end)}}"
+    ));
+    assert_eq!(replaced, r"*2\r\n$8\r\n1a b2 3c\r\n:3\r\n");
+    let sorted = eval(&format!(
+        "{echo} local t = {{5, 3, 8, 1, 9, 2, 3}} table.sort(t, function(a, b) return echo(a) > echo(b) end) return table.concat(t)"
+    ));
+    assert_eq!(sorted, r"$7\r\n9853321\r\n");
 }

@@ -6,7 +6,7 @@ use std::{
 };
 
 use super::{drive, eval, invocation};
-use crate::{Budget, Invocation, Limit, Pool, Script, Step, TEXT_BYTES_MAX};
+use crate::{Budget, Invocation, Limit, Pace, Pool, Script, Step, TEXT_BYTES_MAX};
 
 fn within(budget: Budget, text: &str) -> Result<Vec<u8>, Limit> {
     let pool = Pool::default();
@@ -90,7 +90,53 @@ fn a_run_stalls_only_where_it_cannot_pause() {
     };
     assert!(!stalls("for i = 1, 50000 do t[1] = t[1] + 1 end"));
     assert!(stalls("table.sort(t, function(a, b) return a < b end)"));
-    assert!(stalls("return string.gsub(string.rep('x', 5000), '.', function(c) return c end)"));
+    assert!(stalls("return string.gsub(string.rep('x', 70000), '.', function(c) return c end)"));
+}
+
+/// Runs a script after its first command at this pace, with a clock that stands still.
+fn paced(text: &str, may_speculate: bool, instructions_max: u64) -> Result<(), Limit> {
+    let (time_max, memory_bytes_max) = (Duration::from_secs(1), 32 << 20);
+    let budget =
+        Budget { clock: Duration::default, time_max, instructions_max, memory_bytes_max, ..invocation(&[]).budget };
+    let script = Script::compile(format!("redis.call('ping') {text}").as_bytes()).expect("the script is valid");
+    let Step::Call(_, run) = Pool::default().start(0, &script, &Invocation { budget, ..invocation(&[]) }) else {
+        panic!("{text}")
+    };
+    run.set_pace(Pace { slice: Duration::MAX, stall_max: Duration::MAX, may_speculate });
+    match run.resume(b":1\r\n") {
+        Step::Exceeded(limit) => Err(limit),
+        Step::Done(reply) if !reply.starts_with(b"-") => Ok(()),
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn single_instructions_are_metered_only_where_they_could_add_up_to_the_time_limit() {
+    // Without the single-step hook, an iteration counts as one instruction, and with it as at least three.
+    let sum =
+        |operators: usize| format!("local x = 0 for i = 1, 1e5 do x = x + i end {}", "x = x + 1 ".repeat(operators));
+    assert_eq!(paced(&sum(0), false, 110_000), Ok(()));
+    assert_eq!(paced(&sum(300), false, 110_000), Err(Limit::Time));
+    assert_eq!(paced(&sum(300), true, 110_000), Ok(()));
+    assert_eq!(paced(&sum(20_000), true, 110_000), Err(Limit::Time));
+}
+
+#[test]
+fn a_heap_that_outgrows_a_speculation_ends_the_run_before_it_is_processed() {
+    let text = format!("local _, s = pcall(string.rep, '0', 2^23) local x {}", "x = #s ".repeat(300));
+    assert_eq!(paced(&text, true, u64::MAX), Err(Limit::Stall));
+    assert_eq!(paced(&text, false, u64::MAX), Ok(()));
+}
+
+#[test]
+fn one_long_operation_leads_to_a_pause_and_not_to_a_stall() {
+    thread_local!(static READINGS: Cell<u32> = const { Cell::new(0) });
+    // The clock jumps once, in the middle of the loop.
+    let clock = || Duration::from_millis(if READINGS.replace(READINGS.get() + 1) < 20 { 0 } else { 50 });
+    let (slice, stall_max) = (Duration::from_millis(1), Duration::from_millis(4));
+    let budget = Budget { clock, slice, stall_max, ..invocation(&[]).budget };
+    let script = Script::compile(b"for i = 1, 1e5 do end").unwrap();
+    assert!(matches!(Pool::default().start(0, &script, &Invocation { budget, ..invocation(&[]) }), Step::Paused(_)));
 }
 
 #[test]

@@ -8,7 +8,7 @@ fn the_globals_are_exactly_the_allowlist() {
     let names = eval(
         "local t = {} for name in pairs(_G) do t[#t + 1] = name end table.sort(t) return {ok = table.concat(t, ' ')}",
     );
-    let expected = "_G _VERSION assert bit cjson cmsgpack error getmetatable ipairs math next pairs pcall rawequal rawget rawset \
+    let expected = "_G _VERSION assert bit cjson cmsgpack collectgarbage error gcinfo getmetatable ipairs math next pairs pcall rawequal rawget rawset \
         redis select server setmetatable string struct table tonumber tostring type unpack xpcall";
     assert_eq!(names, format!(r"+{expected}\r\n"));
 }

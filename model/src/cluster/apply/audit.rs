@@ -69,6 +69,7 @@ impl Subject {
             Command::RemoveNamespace { namespace }
             | Command::SetQuota { namespace, .. }
             | Command::SetNotifications { namespace, .. }
+            | Command::SetReadFrom { namespace, .. }
             | Command::SetQuotaAndReservation { namespace, .. } => Self::Namespace(*namespace),
             Command::Access(
                 AccessCommand::Put { id, .. }
@@ -113,7 +114,7 @@ impl Subject {
 fn action(command: &Command) -> &'static str {
     match command {
         Command::PutConfig { .. } => "config.replace",
-        Command::PatchConfig { .. } => "config.change",
+        Command::PatchConfig { .. } | Command::SetReadFrom { .. } => "config.change",
         Command::Clear { .. } => "namespace.clear",
         Command::RemoveNamespace { .. } => "namespace.remove",
         Command::SetQuota { .. } | Command::SetQuotaAndReservation { .. } => "quota.set",
@@ -164,6 +165,9 @@ fn namespace_fields(state: &ClusterState, id: NamespaceId) -> Fields {
         fields.push(("reserved_memory", reservation.memory.to_string()));
         fields.push(("reserved_items", reservation.items.to_string()));
         fields.extend(state.notifications.get(&id).map(|flags| ("notify-keyspace-events", flags.to_string())));
+    }
+    if state.level >= FeatureLevel::V4 {
+        fields.push(("read_from", state.read_from(id).to_string()));
     }
     fields
 }

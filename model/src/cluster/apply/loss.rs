@@ -3,6 +3,7 @@
 use crate::{
     cluster::{
         command::{Outcome, Rejection, Reply},
+        saved_ranges::SavedRanges,
         state::{ClusterState, Node, NodeState, RangeRecord},
     },
     ids::{Incarnation, NodeId, RangeId},
@@ -67,12 +68,30 @@ impl ClusterState {
         heirs: impl IntoIterator<Item = NodeId>,
         had_data: bool,
     ) -> RangeChanges {
+        self.end_unsaved_memberships(index, (leaver, None), heirs, had_data)
+    }
+
+    /// Like [`Self::end_memberships`], but `leaver` stays in the ranges that it has saved and in which it is still in
+    /// sync (rule C7).
+    ///
+    /// Those ranges start a new epoch. That voids earlier proposals to remove the replica, which may have retired, and
+    /// makes the primary repeat its takeover, because the file holds neither holds nor the progress of other members.
+    pub(super) fn end_unsaved_memberships(
+        &mut self,
+        index: u64,
+        (leaver, saved): (NodeId, Option<&SavedRanges>),
+        heirs: impl IntoIterator<Item = NodeId>,
+        had_data: bool,
+    ) -> RangeChanges {
         let mut heirs = heirs.into_iter();
         let mut changes = RangeChanges::default();
         for range in self.range_ids() {
             let Some(record) = self.range(range) else { continue };
-            let is_last = record.has_member(leaver) && record.in_sync.len() == 1;
+            let member = record.in_sync.iter().find(|member| member.node == leaver);
+            let is_kept = member.zip(saved).is_some_and(|(member, saved)| saved.contains(range, *member));
+            let is_last = member.is_some() && record.in_sync.len() == 1 && !is_kept;
             let next = match is_last {
+                _ if is_kept => record.primary.map(|primary| record.with_primary(index, primary)),
                 true => heirs.next().map(|heir| record.restarted_empty(index, heir, had_data)),
                 false => self.without_member(index, range, record, leaver, &|_| true),
             };

@@ -75,7 +75,10 @@ impl ClusterState {
                 self.register(index, *birth, addresses, zone, *weight)
             }
             Command::NodeStart { node, birth, boot, addresses, zone, weight } => {
-                self.start_node(index, *node, (*birth, *boot), addresses, zone, *weight)
+                self.start_node(index, *node, (*birth, *boot), (addresses, zone, *weight), None)
+            }
+            Command::NodeResume { node, birth, boot, addresses, zone, weight, saved } => {
+                self.start_node(index, *node, (*birth, *boot), (addresses, zone, *weight), Some(saved))
             }
             Command::SetPlan { owners, computed_at, absent } => self.set_plan(index, owners, *computed_at, absent),
             Command::CancelMoves => Ok(self.cancel_moves(index)),
@@ -107,6 +110,7 @@ impl ClusterState {
                 self.set_quota_and_reservation(*namespace, *quota, *reserved_memory, *reserved_items)
             }
             Command::SetNotifications { namespace, flags } => self.set_notifications(*namespace, *flags),
+            Command::SetReadFrom { namespace, read_from } => self.set_read_from(*namespace, *read_from),
             Command::Audited { caller, command } => self.audited(index, caller, command.get()),
         }
     }

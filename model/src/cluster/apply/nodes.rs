@@ -5,8 +5,10 @@ use std::iter;
 use crate::{
     cluster::{
         command::{Outcome, Rejection, Reply},
+        saved_ranges::SavedRanges,
         state::{Addresses, ClusterState, Node, NodeState},
     },
+    fail_point::FailPoint,
     ids::{Incarnation, NodeId},
 };
 
@@ -66,9 +68,8 @@ impl ClusterState {
         index: u64,
         id: NodeId,
         (birth, boot): (u64, u64),
-        addresses: &Addresses,
-        zone: &str,
-        weight: u32,
+        (addresses, zone, weight): (&Addresses, &str, u32),
+        saved: Option<&SavedRanges>,
     ) -> Outcome {
         check_zone_and_weight(zone, weight)?;
         let node = match self.nodes.get(&id) {
@@ -98,9 +99,12 @@ impl ClusterState {
         if old_inputs != plan_inputs(node) {
             self.nodes_changed_at = index;
         }
-        // The new process starts with empty memory, so end the node's memberships. That counts as data loss only if the
-        // node has run before. If it replaces a wiped node, that loss was already counted at its registration.
-        self.end_memberships(index, id, iter::repeat(id), known.1.is_some());
+        // The file is void if another incarnation has started since it was written, because that one may have
+        // acknowledged writes.
+        let saved = saved.filter(|saved| known.0 <= saved.boot || FailPoint::ReuseSavedRanges.is_set());
+        // The memberships that were not saved end. That counts as data loss only if the node has run before. If it
+        // replaces a wiped node, that loss was already counted at its registration.
+        self.end_unsaved_memberships(index, (id, saved), iter::repeat(id), known.1.is_some());
         Ok(Reply::Started(Incarnation(index)))
     }
 

@@ -4,12 +4,12 @@
 //! fails until both exist. One version per release is enough, because the newest version may change until it is
 //! released.
 //!
-//! `v1`, `v2` and `v3` convert the older versions, and `saved` adds a checksum for backups.
+//! `v1`, `v2` and `prefixes` convert the older versions, and `saved` adds a checksum for backups.
 
+mod prefixes;
 mod saved;
 mod v1;
 pub(crate) mod v2;
-mod v3;
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ use super::state::ClusterState;
 use crate::ids::FeatureLevel;
 
 /// The newest format version that this build writes.
-pub const FORMAT_VERSION: u8 = 4;
+pub const FORMAT_VERSION: u8 = 5;
 
 /// An error in encoding or decoding a cluster state.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -60,7 +60,9 @@ impl ClusterState {
     pub fn to_bytes_for(&self, level: FeatureLevel) -> Result<Vec<u8>, FormatFault> {
         let bytes = match level {
             FeatureLevel::V0 => postcard::to_extend(&v2::ClusterState::from(self.clone()), vec![v2::VERSION]),
-            FeatureLevel::V1 | FeatureLevel::V2 => v3::encode(self),
+            FeatureLevel::V1 | FeatureLevel::V2 => prefixes::encode(self, prefixes::V3),
+            // Version 4 is kept while it holds the whole state, so that the previous release can still read backups.
+            _ if level == FeatureLevel::V3 || self.nearest_reads.is_empty() => prefixes::encode(self, prefixes::V4),
             _ => postcard::to_extend(self, vec![FORMAT_VERSION]),
         };
         bytes.map_err(FormatFault::Unwritable)
@@ -71,7 +73,7 @@ impl ClusterState {
         match bytes.split_first() {
             None => Err(FormatFault::Empty),
             Some((&FORMAT_VERSION, body)) => decode_exact(body),
-            Some((&v3::VERSION, body)) => decode_exact(&v3::upgrade(body)),
+            Some((&version @ (prefixes::V3 | prefixes::V4), body)) => decode_exact(&prefixes::upgrade(body, version)),
             Some((&v2::VERSION, body)) => decode_exact::<v2::ClusterState>(body).map(Self::from),
             Some((&v1::VERSION, body)) => decode_exact::<v1::ClusterState>(body).map(Self::from),
             Some((&found, _)) => Err(FormatFault::UnknownVersion { found }),

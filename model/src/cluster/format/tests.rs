@@ -302,6 +302,19 @@ fn the_fourth_format_is_written_at_level_three_and_older_programs_still_get_the_
 }
 
 #[test]
+fn the_fifth_format_is_written_only_if_it_is_needed_and_can_be_read() {
+    let mut state = sample();
+    let fourth = hex(&state.to_bytes_for(FeatureLevel::V3).unwrap());
+    assert_eq!(hex(&state.to_bytes_for(FeatureLevel::V4).unwrap()), fourth);
+    state.nearest_reads.insert(NamespaceId(6));
+    assert_eq!(hex(&state.to_bytes_for(FeatureLevel::V2).unwrap()), GOLDEN_V3);
+    assert_eq!(hex(&state.to_bytes_for(FeatureLevel::V3).unwrap()), fourth);
+    let golden = format!("05{}0106", &fourth[2..]);
+    assert_eq!(hex(&state.to_bytes_for(FeatureLevel::V4).unwrap()), golden);
+    assert_eq!(ClusterState::from_bytes(&unhex(&golden)), Ok(state));
+}
+
+#[test]
 fn a_cluster_of_the_first_format_goes_on() {
     let mut state = ClusterState::from_bytes(&unhex(GOLDEN_V1)).unwrap();
     let mut again = start(1);

@@ -1,8 +1,8 @@
 //! Adds a range's records to the eviction lists and the expiry wheel when this node becomes its primary, and removes
 //! them when it stops being the primary. Other replicas never expire or evict a record on their own (rules E1 and E2).
 //!
-//! Records enter the lists in the order of their last known access. A replica sees every write, but it learns of reads
-//! only when it is filled.
+//! Records enter the lists in the order of their last known access. A replica sees every write, and learns of reads
+//! through notes (`table::read_notes`).
 //!
 //! After the loss of a node this can affect millions of records, and moving them all at once would outlast the lease.
 //! So only a bounded number move immediately. The other ranges follow when they are first used, when room is needed, or
@@ -78,6 +78,7 @@ impl Shard {
         for &at in slots {
             self.delist(shared, at);
             self.wheel.suspend(&mut self.slots, at);
+            self.field_schedule.remove(at);
         }
     }
 

@@ -92,7 +92,10 @@ impl Engine {
     /// possible. The record with the hash `protected_hash`, which is about to be overwritten, is never evicted. The
     /// caller must hold no lock.
     pub(crate) fn make_room(&self, pool: &Arc<Pool>, short: FullLimit, protected_hash: Option<u64>, now: Now) -> bool {
-        self.free_expired(now.mono_ms) || self.evict(pool, short, protected_hash, now) || self.relist_one()
+        self.free_expired(now.mono_ms)
+            || self.expire_some_fields(now, &mut SLOTS_PER_LOCK.clone())
+            || self.evict(pool, short, protected_hash, now)
+            || self.relist_one()
     }
 
     /// Frees some expired records. Returns false if there are none, or if the bounded search found none.

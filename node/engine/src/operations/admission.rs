@@ -86,8 +86,7 @@ impl Engine {
         if let Some(known) = self.admit(context, shard, op, (id, WriteSource::Standalone), Some(waits))? {
             return Ok(Break(known));
         }
-        let (number, now_ms) = (context.info.number, context.now.mono_ms);
-        let existing = shard.find_live(&self.shared, number, op.hash, op.key.as_bytes(), now_ms);
+        let existing = shard.find_for_write(&self.shared, context.info, (op.hash, op.key.as_bytes()), context.now);
         let slot = existing.map(|at| shard.slots.get(at));
         context.check_unchanged(slot)?;
         if !when.is_empty()

@@ -1,11 +1,12 @@
 //! Validates writes against the protocol's limits and evaluates their conditions. Routers check the same limits first,
 //! with better error messages.
 
+use ringhold_commands::FIELD_TTLS_NOT_UPGRADED;
 use ringhold_model::{
     FeatureLevel, Version,
     config::{Backend, Strategy},
     key::{KEY_BYTES_LIMIT, METADATA_BYTES_MAX, TAG_BYTES_MAX, TAGS_MAX},
-    members::{Member, members},
+    members::{Member, members, split_deadlines},
     value::Kind,
     wire::{Action, CONDITIONS_MAX, Condition, Conflict, Edit, Fault, NewRecord, PointOp},
 };
@@ -33,6 +34,9 @@ pub(crate) fn check_new_record(context: &RequestContext<'_>, key: &str, record: 
     }
     if record.data_type.is_structure() {
         check_memory_only(context.info, record.strategy, STRUCTURES)?;
+        if context.level < FeatureLevel::V4 && !split_deadlines(record.data_type, record.value).1.is_empty() {
+            return Err(Fault::Unsupported(FIELD_TTLS_NOT_UPGRADED.into()));
+        }
         return members(record.value).flatten().try_for_each(|member| check_member(context.info, &member));
     }
     context.info.allowance.as_ref().map_or(Ok(()), |allowance| allowance.check_value(record.size()))

@@ -33,7 +33,7 @@ impl Engine {
             return Err(Fault::Held);
         }
         let current = shard.find(number, op.hash, op.key.as_bytes()).map(|at| shard.slots.get(at));
-        let version = current.filter(|slot| shard.is_live(slot, now_ms)).map(|slot| slot.block().version());
+        let version = current.filter(|slot| shard.is_visible(slot, context.now)).map(|slot| slot.block().version());
         waits.on_key(&mut shard.parts[part], op.hash);
         let outcome = if version == seen {
             let by = OpId { router: context.router, n };

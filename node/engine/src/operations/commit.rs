@@ -46,7 +46,7 @@ impl Engine {
         {
             return Err(Fault::NotInMemory);
         }
-        let existing = shard.find_live(&self.shared, info.number, op.hash, key, context.now.mono_ms);
+        let existing = shard.find_for_write(&self.shared, info, (op.hash, key), context.now);
         Ok((Staged::of(existing.map(|at| Record::of(shard.slots.get(at)))), existing))
     }
 

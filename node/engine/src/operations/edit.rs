@@ -1,7 +1,10 @@
 //! Changes single members of a structure. The result is a new structure that shares its unchanged parts with the old
 //! one.
 
-use ringhold_model::wire::{Conflict, Edit, Fault, PointOp, Ttl};
+use ringhold_model::{
+    structure::DeadlineChange,
+    wire::{Conflict, Edit, Fault, PointOp, Ttl},
+};
 
 use super::{
     context::RequestContext,
@@ -25,7 +28,7 @@ impl Engine {
         if let Some(conflict) = current.and_then(|slot| kind_conflict(edit, slot.block())) {
             return Ok(Decision::Unchanged(OpResult::Conflict(conflict)));
         }
-        let (block, edited) = apply_edit(op.key, current.map(Slot::block), edit, context.now.wall_ms)?;
+        let (block, edited) = apply_edit(op.key, current.map(Slot::block), (edit, &[]), context.now.wall_ms)?;
         let Edited { added, changed, removed } = edited;
         let length = block.as_ref().and_then(Block::structure).map_or(0, |structure| structure.len() as u32);
         let members = Members { added, changed, removed, length };
@@ -57,10 +60,11 @@ impl Engine {
 pub(crate) fn apply_edit(
     key: &str,
     current: Option<&Block>,
-    edit: &Edit<'_>,
+    (edit, deadlines): (&Edit<'_>, &[DeadlineChange<'_>]),
     wall_ms: u64,
 ) -> Result<(Option<Block>, Edited), Fault> {
-    let (contents, edited) = current.and_then(Block::structure).unwrap_or(ContentsRef::EMPTY).edited(edit);
+    let (contents, edited) =
+        current.and_then(Block::structure).unwrap_or(ContentsRef::EMPTY).edited_with_deadlines(edit, deadlines);
     let structure = contents.as_ref();
     if structure.size() > STRUCTURE_BYTES_MAX {
         return Err(Fault::StructureTooLarge { bytes: structure.size(), max: STRUCTURE_BYTES_MAX });

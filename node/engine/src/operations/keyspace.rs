@@ -4,7 +4,7 @@ use ringhold_commands::{Environment, Error, Expiry, Keyspace, Member, Members, M
 use ringhold_model::{
     events::EventNames,
     key::key_bytes,
-    structure::Edited,
+    structure::{DeadlineChange, Edited},
     value::Kind,
     wire::{
         Code, Edit, Fault, NewRecord, PROGRAM_COMMANDS_MAX, PROGRAM_REPLY_BYTES_MAX, Pick, Program, REPLY_BYTES_MAX,
@@ -85,6 +85,9 @@ impl OneKey<'_> {
         if spec.keys.of(args).any(|key| **key != *own) || (spec.is_write() && op.action.is_read()) {
             return Err(Fault::RunInRouter);
         }
+        if let Some(reason) = spec.refusal(self.stage.context.level) {
+            return Err(Fault::Unsupported(reason.into()));
+        }
         spec.run(self, environment, args, reply).map_err(|_| self.fault.take().unwrap_or(Fault::Malformed))?;
         if reply.is_full() { Err(Fault::RunInRouter) } else { Ok(()) }
     }
@@ -158,8 +161,31 @@ impl Keyspace for OneKey<'_> {
         result.map_err(|fault| interrupt(&mut self.fault, fault))
     }
 
-    fn edit(&mut self, _: &[u8], edit: &Edit<'_>) -> Result<Edited, Error> {
-        self.stage.edit(edit).map_err(|fault| interrupt(&mut self.fault, fault))?.map_err(|_| Error::WRONG_TYPE)
+    fn patch(&mut self, key: &[u8], offset: usize, bytes: &[u8]) -> Result<(), Error> {
+        if self.stage.patch(offset, bytes).map_err(|fault| interrupt(&mut self.fault, fault))? {
+            return Ok(());
+        }
+        let value = Value::patched(self.get(key)?, offset, bytes);
+        self.put(key, Put::update(&value))
+    }
+
+    fn edit(&mut self, key: &[u8], edit: &Edit<'_>) -> Result<Edited, Error> {
+        self.edit_with_deadlines(key, edit, &[])
+    }
+
+    fn deadlines(&mut self, _: &[u8], fields: &[&[u8]]) -> Result<Vec<Option<u64>>, Error> {
+        let hash = self.stage.staged.record.as_ref().and_then(|record| record.block.expiring_fields());
+        Ok(fields.iter().map(|field| hash?.deadline(field)).collect())
+    }
+
+    fn edit_with_deadlines(
+        &mut self,
+        _: &[u8],
+        edit: &Edit<'_>,
+        deadlines: &[DeadlineChange<'_>],
+    ) -> Result<Edited, Error> {
+        let edited = self.stage.edit(edit, deadlines).map_err(|fault| interrupt(&mut self.fault, fault))?;
+        edited.map_err(|_| Error::WRONG_TYPE)
     }
 
     fn touch(&mut self, _: &[u8], expiry: Expiry) -> Result<(), Error> {

@@ -6,14 +6,14 @@ use std::borrow::Cow;
 use ringhold_model::{
     NamespaceId,
     config::Backend,
-    members::{Member, append, members},
+    members::{Member, append, append_deadlines, members, split_deadlines},
     value::Kind,
     wire::{Edit, Fault, Pick, encode},
 };
 
 use super::context::RequestContext;
 use crate::{
-    records::Block,
+    records::{Block, Structure},
     seal::AssociatedData,
     table::{Engine, Outcome, SpaceInfo},
 };
@@ -52,10 +52,12 @@ impl Engine {
             return Ok(value.into());
         }
         let mut kept = Vec::with_capacity(value.len());
+        let (value, deadlines) = split_deadlines(kind, value);
         for member in members(value) {
             let member = member.ok_or(Fault::Malformed)?;
             append(&mut kept, Member { value: &self.seal_member(info, key, member)?, ..member });
         }
+        kept.extend_from_slice(deadlines);
         Ok(kept.into())
     }
 
@@ -84,6 +86,7 @@ impl Engine {
         for member in block.structure().into_iter().flat_map(|structure| structure.members()) {
             append(&mut value, Member { value: &self.open_member(space, block, member)?, ..member });
         }
+        append_deadlines(&mut value, block.expiring_fields().into_iter().flat_map(Structure::deadlines));
         Ok(block.with_value(&value))
     }
 
@@ -93,8 +96,9 @@ impl Engine {
     pub(super) fn pick_members(&self, context: &RequestContext<'_>, pick: &Pick<'_>, outcome: &mut Outcome) {
         let (space, Outcome::Hit(item)) = (context.info.key(), &mut *outcome) else { return };
         if *pick == Pick::Nothing {
-            let words = [context.now.wall_ms.to_le_bytes(), item.info().size.to_le_bytes()];
-            item.block = item.block.with_value(words.as_flattened());
+            let (size, deadline) = (item.info().size, item.block.expiring_fields().and_then(Structure::next_deadline));
+            let words = [context.now.wall_ms, size, deadline.unwrap_or(0), size].map(u64::to_le_bytes);
+            item.block = item.block.with_value(words[..if deadline.is_some() { 4 } else { 2 }].as_flattened());
             return;
         }
         let Some(structure) = item.block.structure() else {

@@ -109,8 +109,7 @@ impl Engine {
         if self.admit(context, &mut shard, op, (id, WriteSource::Standalone), None)?.is_some() {
             return Ok(Prepared::Known);
         }
-        let number = context.info.number;
-        let current = shard.find_live(&self.shared, number, op.hash, op.key.as_bytes(), context.now.mono_ms);
+        let current = shard.find_for_write(&self.shared, context.info, (op.hash, op.key.as_bytes()), context.now);
         let current = current.map(|at| shard.slots.get(at));
         let conflict = unmet(when, current, context.token(&shard, op));
         let conflict = conflict.or_else(|| match (&op.action, current.map(Slot::block)) {

@@ -14,6 +14,10 @@ use crate::{
     table::{Access, Engine, Item, Outcome, PrefetchTarget, ROUND, Shard},
 };
 
+/// The most expired fields of a hash that a replica leaves out of a read. It would repeat that work for every read, so it
+/// sends the reader to the primary instead, which removes the fields for good.
+const HIDDEN_FIELDS_MAX: u64 = 256;
+
 impl Engine {
     /// Executes a request that contains only reads.
     pub(crate) fn read_all(&self, context: &RequestContext<'_>, ops: &[PointOp<'_>]) -> Vec<Outcome> {
@@ -137,7 +141,7 @@ impl Engine {
                 .before
                 .as_ref()
                 .filter(|record| effect.generation == generation && !record.is_due(now, takes_stale));
-            let shown = shown.map(|record| Item::from_record(record, op.hash, info, now));
+            let shown = shown.and_then(|record| Item::from_record(record, op.hash, info, now).without_due_fields(now));
             if counts {
                 shard.space(shared, info).count_read(op.hash, op.key.as_bytes(), shown.is_some(), now.mono_ms);
             }
@@ -148,20 +152,23 @@ impl Engine {
             let kept = shard.find(info.number, op.hash, op.key.as_bytes());
             found = kept.filter(|at| shard.is_kept(shard.slots.get(*at), now.mono_ms));
         }
+        if let Some(at) = found.filter(|at| shard.slots.get(*at).block().due_fields(now.wall_ms) > 0) {
+            if shard.is_live(shard.slots.get(at), now.mono_ms) && shard.may_remove(shared, op.hash) {
+                shard.expire_fields(shared, info, at, now, usize::MAX);
+                return self.read_at_primary(context, shard, part, op, tick);
+            }
+            found.take_if(|at| shard.slots.get(*at).block().has_only_due_fields(now.wall_ms));
+        }
         if !counts {
-            return found.map_or(Outcome::Miss, |at| Outcome::Hit(Item::of(shard.slots.get(at), info, now)));
+            return found.map_or(Outcome::Miss, |at| hit(context, shard.slots.get(at)));
         }
         shard.space(shared, info).count_read(op.hash, op.key.as_bytes(), found.is_some(), now.mono_ms);
         let Some(at) = found else { return Outcome::Miss };
-        shard.touch(at, tick);
-        let slot = shard.slots.get_mut(at);
-        slot.access_count = slot.access_count.saturating_add(1);
-        slot.set_accessed_at_ms(now.wall_ms);
-        Outcome::Hit(Item::of(slot, info, now))
+        shard.access_at_primary((info, part), at, tick, now.wall_ms);
+        hit(context, shard.slots.get(at))
     }
 
-    /// Reads at a replica, which responds only if it knows that the key's last write is committed. Only statistics are
-    /// updated.
+    /// Reads at a replica, which responds only if it knows that the key's last write is committed.
     fn read_at_replica(
         &self,
         context: &RequestContext<'_>,
@@ -174,15 +181,25 @@ impl Engine {
         if info.is_primary_only || (!is_committed && !FailPoint::CopyShowsUncommitted.is_set()) {
             return Err(Fault::NotCommitted);
         }
-        let slot = shard.find(info.number, op.hash, op.key.as_bytes()).map(|at| shard.slots.get(at));
-        let is_shown = |slot: &&Slot| match op.action {
-            Action::Latest => shard.is_kept(slot, now.mono_ms),
-            _ => shard.is_live(slot, now.mono_ms),
+        let is_shown = |at: &u32| match op.action {
+            Action::Latest => shard.is_kept(shard.slots.get(*at), now.mono_ms),
+            _ => shard.is_live(shard.slots.get(*at), now.mono_ms),
         };
-        let item = slot.filter(is_shown).map(|slot| Item::of(slot, info, now));
-        if op.action.is_access() {
-            shard.space(&self.shared, info).count_replica_read(op.key.as_bytes(), item.is_some(), now.mono_ms);
+        let mut found = shard.find(info.number, op.hash, op.key.as_bytes()).filter(is_shown);
+        found.take_if(|at| shard.slots.get(*at).block().has_only_due_fields(now.wall_ms));
+        if found.is_some_and(|at| shard.slots.get(at).block().due_fields(now.wall_ms) > HIDDEN_FIELDS_MAX) {
+            return Err(Fault::NotCommitted);
         }
-        Ok(item.map_or(Outcome::Miss, Outcome::Hit))
+        if op.action.is_access() {
+            shard.space(&self.shared, info).count_replica_read(op.key.as_bytes(), found.is_some(), now.mono_ms);
+            found.into_iter().for_each(|at| shard.access_at_replica(info, at, now.wall_ms));
+        }
+        Ok(found.map_or(Outcome::Miss, |at| hit(context, shard.slots.get(at))))
     }
+}
+
+/// Returns the outcome of a read that has found the record in `slot`.
+#[inline(always)]
+fn hit(context: &RequestContext<'_>, slot: &Slot) -> Outcome {
+    Item::of(slot, context.info, context.now).without_due_fields(context.now).map_or(Outcome::Miss, Outcome::Hit)
 }

@@ -2,7 +2,8 @@
 //! nothing when they fail.
 
 use ringhold_model::{
-    structure::Edited,
+    FeatureLevel,
+    structure::{DeadlineChange, Edited},
     value::{Form, Kind},
     wire::{Conflict, Edit, Fault, NewRecord, PointOp, Ttl},
 };
@@ -76,15 +77,34 @@ impl Stage<'_> {
         Ok(())
     }
 
-    /// Changes members. The caller handles the edit's TTL and conditions.
-    pub(crate) fn edit(&mut self, edit: &Edit<'_>) -> Result<Result<Edited, Conflict>, Fault> {
+    /// Overwrites part of a string in a way that is replicated without the rest of it. Returns `false`, and changes
+    /// nothing, if the value has to be written whole instead.
+    pub(crate) fn patch(&mut self, offset: usize, bytes: &[u8]) -> Result<bool, Fault> {
+        let may_patch = self.context.level >= FeatureLevel::V4 && self.context.info.sealing.wants.is_nothing();
+        let Some(record) = self.staged.record.as_mut().filter(|record| may_patch && record.block.is_patchable()) else {
+            return Ok(false);
+        };
+        let block = record.block.patched(offset, bytes).ok_or(Fault::Malformed)?;
+        check_new_record(self.context, self.op.key, &block.record())?;
+        self.engine.checked_charge(self.context, &block)?;
+        (record.block, record.accessed_at_ms) = (block, self.context.now.wall_ms);
+        self.staged.note_span(offset..offset + bytes.len());
+        Ok(true)
+    }
+
+    /// Changes members, and then the deadlines of hash fields. The caller handles the edit's TTL and conditions.
+    pub(crate) fn edit(
+        &mut self,
+        edit: &Edit<'_>,
+        deadlines: &[DeadlineChange<'_>],
+    ) -> Result<Result<Edited, Conflict>, Fault> {
         check_edit(self.context, self.op.key, edit)?;
         let current = self.staged.record.as_ref().map(|record| &record.block);
         if let Some(conflict) = current.and_then(|block| kind_conflict(edit, block)) {
             return Ok(Err(conflict));
         }
         let wall_ms = self.context.now.wall_ms;
-        let apply = |edit: &Edit<'_>| apply_edit(self.op.key, current, edit, wall_ms);
+        let apply = |edit: &Edit<'_>| apply_edit(self.op.key, current, (edit, deadlines), wall_ms);
         let (block, edited) = self.engine.with_sealed_edit(self.context.info, self.op.key, edit, apply)?;
         let Some(block) = block else {
             self.staged.replace(None);
@@ -99,6 +119,10 @@ impl Stage<'_> {
             Some(record) => {
                 (record.block, record.accessed_at_ms) = (block, wall_ms);
                 self.staged.note_members(edit.remove.iter().copied().chain(edit.put.iter().map(|member| member.name)));
+                // Deadlines usually follow the order of the stored fields, whose values should not be replicated twice.
+                let mut stored = edit.put.iter().map(|member| member.name);
+                let names = deadlines.iter().map(|(name, _)| *name);
+                self.staged.note_members(names.filter(|name| !stored.any(|stored| stored == *name)));
             }
         }
         Ok(Ok(edited))

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use ringhold_model::{
-    FeatureLevel, OpId, Version,
+    FeatureLevel, OpId, RouterId, Version,
     events::EventNames,
     value::Kind,
     wire::{Allotted, Condition, Conflict, Fault, GRANT_MIN_MS, HOLD_MS, NewRecord, PointOp, Step},
@@ -23,7 +23,7 @@ use super::{
 use crate::{
     records::{Budget, Margin},
     replica::OpResult,
-    table::{Difference, Engine, Hold, Outcome, Reservation, Shard, Staged},
+    table::{Difference, Engine, Hold, Outcome, Reservation, Shard, Shared, Staged},
 };
 
 /// A step with the transaction that it belongs to.
@@ -42,6 +42,23 @@ impl TransactionStep<'_> {
     }
 }
 
+impl Shard {
+    /// Renews all holds of a transaction. Fails at the first one that a [`Step::Hold`] could not renew either.
+    fn renew_holds(&mut self, shared: &Shared, owner: (RouterId, u64), now_ms: u64) -> Result<(), Fault> {
+        let is_closed = |hash| self.holds.is_closed(self.part_index(shared, hash), now_ms);
+        if self.holds.iter().any(|(hash, hold)| hold.owner == owner && is_closed(hash)) {
+            return Err(Fault::HoldLost);
+        }
+        for hold in self.holds.iter_mut().filter(|hold| hold.owner == owner) {
+            if hold.is_over(now_ms) || hold.is_invalidated || hold.is_fenced {
+                return Err(Fault::HoldLost);
+            }
+            hold.ends_at_ms = now_ms + HOLD_MS;
+        }
+        Ok(())
+    }
+}
+
 impl Engine {
     /// Executes one step of a transaction.
     pub(crate) fn transact(
@@ -57,6 +74,14 @@ impl Engine {
                 let holds = &mut self.shard_of(op.hash).lock().holds;
                 if holds.get(op.hash).is_some_and(|hold| step.continues(hold, op)) {
                     holds.take(op.hash).into_iter().for_each(|hold| hold.discard(&self.shared.total));
+                }
+                Ok(Outcome::Miss)
+            }
+            Step::HoldAll => {
+                self.transact(context, op, TransactionStep { step: &Step::Hold, ..step }, waits)?;
+                let (owner, now_ms) = ((step.id.router, step.transaction), context.now.mono_ms);
+                for shard in &self.shards {
+                    shard.lock().renew_holds(&self.shared, owner, now_ms)?;
                 }
                 Ok(Outcome::Miss)
             }
@@ -290,7 +315,7 @@ impl Stage<'_> {
         }
         let (version, found) = (Version::default(), self.staged.record.is_some());
         match step {
-            Step::Hold | Step::Commit | Step::Release => Ok(Outcome::Miss),
+            Step::Hold | Step::HoldAll | Step::Commit | Step::Release => Ok(Outcome::Miss),
             Step::Name(names) => {
                 self.staged.add_names(*names);
                 Ok(Outcome::Miss)
@@ -307,7 +332,7 @@ impl Stage<'_> {
             }
             Step::Increment { by, initial, record } => self.increment(*by, *initial, record),
             Step::Edit(edit) => {
-                let edited = match self.edit(edit)? {
+                let edited = match self.edit(edit, &[])? {
                     Ok(edited) => edited,
                     Err(conflict) => return Ok(Outcome::Conflict(conflict)),
                 };

@@ -86,6 +86,11 @@ impl Pool {
         }
     }
 
+    /// Counts bytes that are already in use, without checking the limits.
+    pub(crate) fn admit_bytes(&self, total: &Budget, bytes: u64) {
+        self.budget.iter().chain(self.is_in_total.then_some(total)).for_each(|budget| budget.admit(0, bytes));
+    }
+
     pub(crate) fn new(number: u16, shards: usize, budget: Option<Budget>, is_in_total: bool) -> Self {
         let none = |_| First { major: AtomicU64::new(Rank::NONE.major), minor: AtomicU64::new(Rank::NONE.minor) };
         Self {

@@ -31,6 +31,8 @@ use super::{
 };
 use crate::seal;
 
+mod fields;
+mod patch;
 mod stale;
 
 /// The longest stale window that a block can store, in milliseconds.

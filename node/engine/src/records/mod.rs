@@ -8,14 +8,15 @@
 //! The limits hold at all times (guarantee 8 in docs/correctness.md), because room is reserved before a record is
 //! inserted and released only after it is removed.
 //!
-//! Reading order: `block` (with `head` and `allocation`), `slab`, `index`, `charge`, `budget`, then `wheel` and `due`
-//! for expiry. `stub`, `held` and `rows` cover values that a backend stores.
+//! Reading order: `block` (with `head` and `allocation`), `slab`, `index`, `charge`, `budget`, then `wheel`, `due` and
+//! `field_schedule` for expiry. `stub`, `held` and `rows` cover values that a backend stores.
 
 mod allocation;
 pub(super) mod block;
 pub(super) mod budget;
 pub mod charge;
 pub(super) mod due;
+mod field_schedule;
 mod head;
 mod held;
 pub(super) mod index;
@@ -35,6 +36,7 @@ pub(crate) use self::{
     budget::*,
     charge::{Charge, items},
     due::*,
+    field_schedule::FieldSchedule,
     index::*,
     prefetch::*,
     slab::*,

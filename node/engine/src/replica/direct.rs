@@ -51,7 +51,9 @@ impl<'a> Request<'a> {
         };
         let of_message = |message: &Message<'_>| match &message.body {
             Body::Append { effect, .. } => of_change(&effect.change),
-            Body::Chunk(chunk) => chunk.records.iter().map(|entry| of_record(&entry.record)).sum(),
+            Body::Chunk(chunk) | Body::ChunkIfRoom(chunk) => {
+                chunk.records.iter().map(|entry| of_record(&entry.record)).sum()
+            }
             _ => 0,
         };
         self.messages.iter().map(of_message).sum()

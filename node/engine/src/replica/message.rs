@@ -84,6 +84,9 @@ pub enum Body<'a> {
         /// The number of bytes to free.
         bytes: u64,
     },
+    /// A chunk for which neither node evicts anything, because the sender can save the range instead. Since feature
+    /// level 4.
+    ChunkIfRoom(#[serde(borrow)] ChunkRef<'a>),
 }
 
 /// An effect in its wire form.
@@ -191,7 +194,8 @@ pub struct DeltaRef<'a> {
     pub key: &'a str,
     /// The version of the structure to which the edit applies.
     pub base: Version,
-    /// An encoded [`Edit`](ringhold_model::wire::Edit).
+    /// An encoded [`Edit`](ringhold_model::wire::Edit). From feature level 4 on, the
+    /// [deadlines](ringhold_model::members::Deadline) of the hash fields that it stores may follow it.
     #[serde(serialize_with = "raw::bytes")]
     pub edit: &'a [u8],
     /// The remaining TTL in milliseconds when the message was encoded, or `None` if the record does not expire.

@@ -41,6 +41,13 @@ pub enum Role {
     None,
 }
 
+impl Role {
+    /// Returns whether this is the role of the primary or of an in-sync replica.
+    pub const fn is_in_sync(self) -> bool {
+        matches!(self, Self::Primary | Self::Copy)
+    }
+}
+
 /// An action that the state machine asks the engine to carry out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Output {
@@ -167,7 +174,7 @@ impl<E: Keyed> Range<E> {
 
     /// Returns whether this node is the primary or an in-sync replica.
     pub fn is_in_sync(&self) -> bool {
-        matches!(self.role, Role::Primary | Role::Copy)
+        self.role.is_in_sync()
     }
 
     /// Returns the range's primary, if it has one.
@@ -380,6 +387,12 @@ impl<E: Keyed> Range<E> {
         } else {
             self.lead = None;
         }
+    }
+
+    /// Restores the history of a saved replica. `tail` must hold the newest effects, without gaps up to `applied`.
+    pub(crate) fn restore_history(&mut self, applied: u64, committed: u64, tail: Vec<Entry<E>>) {
+        (self.applied, self.committed) = (applied, committed);
+        tail.into_iter().for_each(|entry| self.append_to_tail(entry));
     }
 
     /// Advances the commit position to `committed`, but not beyond `applied`, and trims the tail.

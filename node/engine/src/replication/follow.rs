@@ -77,7 +77,9 @@ impl Engine {
         let first = self.start_of(message.range);
         match &message.body {
             Body::Append { .. } => return self.handle_effect(scope, at, scratch),
-            Body::Chunk(chunk) => return self.handle_chunk(scope, (message, chunk), scratch),
+            Body::Chunk(chunk) | Body::ChunkIfRoom(chunk) => {
+                return self.handle_chunk(scope, (message, chunk), scratch);
+            }
             &Body::Evict { space, items, bytes } => {
                 return self.evict_for_member(scope, message, Shortage { space, items, bytes });
             }
@@ -109,7 +111,9 @@ impl Engine {
                 range.retire();
                 MessageResponse::Retired
             }
-            Body::Append { .. } | Body::Chunk(_) | Body::Evict { .. } => return Err(Refusal::Damaged),
+            Body::Append { .. } | Body::Chunk(_) | Body::ChunkIfRoom(_) | Body::Evict { .. } => {
+                return Err(Refusal::Damaged);
+            }
         }))
     }
 

@@ -4,7 +4,7 @@ use std::{
     cell::Cell,
     mem,
     ops::{ControlFlow, Deref},
-    sync::atomic::Ordering::SeqCst,
+    sync::atomic::Ordering::{Relaxed, SeqCst},
 };
 
 use ringhold_model::{NodeId, RangeId, cluster::Member, wire::encode};
@@ -233,7 +233,9 @@ impl BatchBuilder {
                 let chunk = shard.read_chunk(shared, at, from, seq);
                 self.fill_bytes += chunk.bytes;
                 let sent = Sent { chunk: (chunk.len() as u64, chunk.bytes as u64), ..sent };
-                return self.add(sent, Body::Chunk(chunk.to_ref(now_ms)));
+                let body =
+                    if shared.ranges.fills_without_evicting.load(Relaxed) { Body::ChunkIfRoom } else { Body::Chunk };
+                return self.add(sent, body(chunk.to_ref(now_ms)));
             }
             Next::Compare { at } => Body::Compare { at, digest: part.sums.digest() },
             Next::Retire => Body::Retire,

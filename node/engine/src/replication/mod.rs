@@ -13,7 +13,7 @@
 //! - E1, E2: a replica never drops a record on its own. If it is full, it refuses the effect and the primary evicts.
 //!
 //! Reading order: `gather` → `request` → `appends` → `follow` → `plan`, `needs` → `responses` → `chunk`, `loads` →
-//! `replica_eviction` → `replicas`, `range_status`.
+//! `replica_eviction` → `replicas`, `range_status`, `read_notes`.
 
 mod appends;
 pub(super) mod chunk;
@@ -23,6 +23,7 @@ pub(super) mod loads;
 pub(super) mod needs;
 pub(super) mod plan;
 pub mod range_status;
+mod read_notes;
 mod replica_eviction;
 pub(super) mod replicas;
 mod request;

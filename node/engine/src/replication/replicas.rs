@@ -4,7 +4,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 
 use ringhold_model::{
-    RangeId,
+    NodeId, RangeId,
     cluster::Change,
     wire::{Fill, ProgressReply},
 };
@@ -18,11 +18,16 @@ impl Engine {
     /// Retires this node's in-sync replicas before it shuts down: they serve no more reads in their current epochs
     /// (rule C5). Returns the changes that the caller must propose as `Removed`.
     pub fn retire_copies(&self) -> Vec<Change> {
+        self.retire_copies_of(|_| true)
+    }
+
+    /// Like [`Engine::retire_copies`], but only in the ranges whose primary is selected.
+    pub fn retire_copies_of(&self, is_selected: impl Fn(NodeId) -> bool) -> Vec<Change> {
         let mut changes = Vec::new();
         for shard in &self.shards {
             for part in &mut shard.lock().parts {
                 let range = &mut part.range;
-                if range.role() == Role::Copy && range.copies() > 1 {
+                if range.role() == Role::Copy && range.copies() > 1 && range.primary().is_some_and(&is_selected) {
                     range.retire();
                     let (range, epoch) = (range.id(), range.epoch());
                     changes.extend(part.range.member().map(|member| Change { range, epoch, member }));
@@ -30,6 +35,12 @@ impl Engine {
             }
         }
         changes
+    }
+
+    /// Makes this node's fills wait for free room at their receivers, instead of evicting records. The cluster must
+    /// have feature level 4.
+    pub fn fill_without_evicting(&self) {
+        self.shared.ranges.fills_without_evicting.store(true, Relaxed);
     }
 
     /// Returns the non-empty ranges of which this node is the only in-sync member. Their records would be lost if it

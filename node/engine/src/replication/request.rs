@@ -9,7 +9,7 @@ use super::{
 use crate::{
     replica::{
         Refusal,
-        message::{MessageResponse, Reply, Request},
+        message::{Body, MessageResponse, Reply, Request},
     },
     table::{Engine, Now, ROUND, Shortage},
 };
@@ -69,6 +69,9 @@ impl Engine {
         loop {
             let responses = self.handle_message(scope, at, scratch);
             let Err(Refusal::NoRoom { applied, space, items, bytes }) = responses else { return responses };
+            if matches!(scope.messages[at].body, Body::ChunkIfRoom(_)) {
+                return responses;
+            }
             let shortage = Shortage { space, items, bytes };
             let has_made_room = self.drop_cached_values_for_replicas(shortage, scope.now)
                 || (!std::mem::replace(&mut has_evicted, true)

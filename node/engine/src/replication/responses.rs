@@ -52,6 +52,8 @@ impl Engine {
                 MessageResponse::Promise { applied, committed, ref effects } => {
                     self.handle_promise(sent, (applied, committed), effects, now);
                 }
+                MessageResponse::Refused(Refusal::NoRoom { .. })
+                    if sent.chunk.0 > 0 && self.shared.ranges.fills_without_evicting.load(Relaxed) => {}
                 // The member is full, so evict records for it. The response's acknowledgements have been handled first,
                 // because only records that the member is known to have are useful as victims.
                 MessageResponse::Refused(Refusal::NoRoom { space, items, bytes, .. }) => {

@@ -39,6 +39,11 @@ pub enum AssociatedData<'a> {
     /// The data key of a backup file. It is bound to no namespace or cluster, so that any cluster with the encryption
     /// key can restore the backup.
     DataKey,
+    /// A block of the file in which a node saves its ranges.
+    SavedBlock {
+        /// The checksum of the previous block, which binds this block to its file and position.
+        previous: u64,
+    },
 }
 
 impl AssociatedData<'_> {
@@ -58,6 +63,7 @@ impl AssociatedData<'_> {
                 [head, &[2, backend as u8], &namespace.0.to_le_bytes(), &length, key.as_bytes(), member].concat()
             }
             Self::DataKey => [head, &[3]].concat(),
+            Self::SavedBlock { previous } => [head, &[4], &previous.to_le_bytes()].concat(),
         }
     }
 }

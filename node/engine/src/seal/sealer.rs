@@ -191,6 +191,11 @@ impl Sealer {
         self.decrypted(wrapped, AssociatedData::DataKey)
     }
 
+    /// Returns whether this node has an encryption key.
+    pub fn has_key(&self) -> bool {
+        !self.keys.is_empty()
+    }
+
     /// Returns the number of values that could not be opened.
     #[inline]
     pub fn unsealable(&self) -> u64 {

@@ -131,6 +131,7 @@ impl Engine {
             total: Budget::default(),
             ticks: AtomicU64::new(1),
             next_due: NextDue::default(),
+            next_field_due: NextDue::default(),
             ranges: Ranges::default(),
             listed_ranges: AtomicU64::new(0),
             dropped: Dropped::default(),

@@ -12,7 +12,7 @@ use super::{
 use crate::records::{ORDINAL_MAX, Reason};
 
 /// The delay before retrying an expiry that cannot be ordered yet, for example because the tail is full.
-const DEFER_MS: u64 = 100;
+pub(super) const DEFER_MS: u64 = 100;
 
 impl Shard {
     /// Returns the slot of a key's live record, at the range's primary. An expired or cleared record is removed

@@ -149,6 +149,10 @@ impl Holds {
         self.keys.iter().filter_map(|(hash, entry)| Some((*hash, entry.hold.as_deref()?)))
     }
 
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Hold> {
+        self.keys.values_mut().filter_map(|entry| entry.hold.as_deref_mut())
+    }
+
     pub(crate) fn get(&self, hash: u64) -> Option<&Hold> {
         self.keys.get(&hash)?.hold.as_deref()
     }
@@ -167,12 +171,13 @@ impl Holds {
     ///
     /// A transaction stages all its writes before it commits any, so a key without a staged write can be read as it is.
     /// The exception is a record that has expired under the hold: the read would miss it, and the transaction could
-    /// still extend its TTL.
+    /// still extend its TTL. The same can happen to any field of a hash that has a TTL.
     #[inline]
     pub(crate) fn blocks_reads(&mut self, total: &Budget, space: u16, hash: u64, now_ms: u64) -> bool {
         let blocks = |hold: &Hold| {
             let has_expired = hold.staged.record.as_ref().is_some_and(|it| (1..=now_ms).contains(&it.deadline_ms));
-            hold.space == space && (hold.staged.has_effect() || has_expired)
+            let may_lose_fields = hold.staged.record.as_ref().is_some_and(|it| it.block.has_field_ttls());
+            hold.space == space && (hold.staged.has_effect() || has_expired || may_lose_fields)
         };
         !self.keys.is_empty() && self.live(total, hash, now_ms).is_some_and(blocks)
     }

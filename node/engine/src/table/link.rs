@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     policy::PoolCharge,
-    records::{Block, Slot, charge, wheel},
+    records::{Block, Slot, Structure, charge, wheel},
 };
 
 /// A record that is about to be stored in a slot.
@@ -134,7 +134,7 @@ impl Shard {
             let slot = self.slots.get(at);
             let (list, pool) = (space.list_for(slot.block(), deadline_ms.is_some()), space.pool_of(slot));
             self.lists.prepare(&mut self.slots, PoolCharge { pool, bytes: before.charge }, at, list);
-            self.wheel.remove(&mut self.slots, at);
+            self.unschedule(at, old.as_ref().is_some_and(Block::has_field_ttls));
             self.expire_at(shared, at, deadline_ms);
             let space = self.spaces[usize::from(info.number)].as_ref().expect("a used slot's space is there");
             let pool_charge = PoolCharge { pool: space.pool_of(self.slots.get(at)), bytes: new.charge };
@@ -199,7 +199,7 @@ impl Shard {
         if part.is_listed {
             let pool = space.pool_by(has_changed_pool);
             self.lists.remove(&mut self.slots, PoolCharge { pool, bytes: counted.charge }, at);
-            self.wheel.remove(&mut self.slots, at);
+            self.unschedule(at, self.slots.get(at).block().has_field_ttls());
         }
         if !is_cleared {
             self.count_led(part_index, number, |led| led.release(1, counted.charge));
@@ -233,8 +233,21 @@ impl Shard {
         self.lists.add(&mut self.slots, pool_charge, at, list, tick);
     }
 
-    /// Schedules a record's expiry in the timing wheel, if it has a deadline.
+    /// Cancels the expiry of a record and of its fields.
+    #[inline]
+    fn unschedule(&mut self, at: u32, has_field_ttls: bool) {
+        self.wheel.remove(&mut self.slots, at);
+        if has_field_ttls {
+            self.field_schedule.remove(at);
+        }
+    }
+
+    /// Schedules the expiry of a record in the timing wheel, if it has a deadline, and that of a hash's fields.
     pub(crate) fn expire_at(&mut self, shared: &Shared, at: u32, deadline_ms: Option<u64>) {
+        if let Some(wall_ms) = self.slots.get(at).block().expiring_fields().and_then(Structure::next_deadline) {
+            self.field_schedule.insert(at, wall_ms);
+            shared.next_field_due.lower(wall_ms);
+        }
         let Some(deadline) = deadline_ms else { return };
         self.wheel.insert(&mut self.slots, at, deadline);
         if deadline < self.next_due {

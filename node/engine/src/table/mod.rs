@@ -17,12 +17,14 @@
 //! Reading order: `engine` → `view` → `shard` → `space` → `link` → `order` → `range` → `expiry`. The other files can be
 //! read independently.
 
+pub(super) mod accesses;
 pub(super) mod by_shard;
 pub(super) mod claims;
 pub(super) mod engine;
 pub(super) mod expiry;
 pub(super) mod feed;
 pub(super) mod fences;
+pub(super) mod field_expiry;
 pub(super) mod holds;
 pub(super) mod key_stats;
 pub(super) mod key_waits;
@@ -35,6 +37,7 @@ pub(super) mod prefetch;
 pub(super) mod quota;
 pub(super) mod quota_usage;
 pub(super) mod range;
+pub(super) mod read_notes;
 pub(super) mod report;
 pub(super) mod rows;
 pub(super) mod sealing;

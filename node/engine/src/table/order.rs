@@ -68,13 +68,14 @@ impl Shard {
         };
         let part = &mut self.parts[part];
         let submitted = part.submit(&shared.ranges, |_| {
+            let record = record();
             Effect {
                 namespace: info.namespace,
                 backend: info.backend,
                 generation: generation(),
                 hash,
-                change: Change::Store(record()),
-                delta: edit.zip(existing).and_then(|(edit, at)| Delta::new(slots.get(at).block(), edit)),
+                delta: edit.zip(existing).and_then(|(edit, at)| Delta::new(slots.get(at).block(), edit, &record.block)),
+                change: Change::Store(record),
                 op: Some(op()),
                 reply: None,
                 before: existing.map(|at| Record::of(slots.get(at))),
@@ -160,12 +161,12 @@ impl Shard {
         // Report the removal to the change feed only if there is no `op`. An operation reports its removal itself,
         // because only it knows which event names to use.
         if op.is_none() && shared.ranges.feed.is_recording() {
-            self.report_change(
-                shared,
-                (unlinked.space, unlinked.hash),
-                record.block.key(),
-                ChangeDescription::removal(reason),
-            );
+            let has_outlived_fields = record.block.has_field_ttls() && !(1..=now_ms).contains(&record.deadline_ms);
+            let change = match reason {
+                Reason::Expired if has_outlived_fields => ChangeDescription::last_field_expiry(),
+                _ => ChangeDescription::removal(reason),
+            };
+            self.report_change(shared, (unlinked.space, unlinked.hash), record.block.key(), change);
         }
         self.drop_row(shared, (unlinked.space, unlinked.hash), &record.block, (reason, waits_for.unwrap_or(0)));
         Removed { block: record.block, waits_for }

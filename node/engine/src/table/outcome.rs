@@ -77,6 +77,15 @@ impl Item {
         }
     }
 
+    /// Leaves out the expired fields of a hash. Returns `None` if no field is left.
+    #[inline]
+    pub(crate) fn without_due_fields(self, now: Now) -> Option<Self> {
+        if !self.block.has_field_ttls() {
+            return Some(self);
+        }
+        Some(Self { block: self.block.without_due_fields(now.wall_ms)?, ..self })
+    }
+
     /// Returns the item's wire form, including its value and metadata.
     #[inline]
     pub fn full(&self) -> ItemRef<'_> {

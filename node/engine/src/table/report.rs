@@ -32,6 +32,17 @@ impl ChangeDescription {
         };
         Self { kind, names: name.into(), is_new: false, origin: None }
     }
+
+    /// Describes the expiry of some fields of a hash.
+    pub(crate) fn field_expiry() -> Self {
+        Self { kind: EventKind::Set, names: EventName::HExpired.into(), is_new: false, origin: None }
+    }
+
+    /// Describes the expiry of the last fields of a hash.
+    pub(crate) fn last_field_expiry() -> Self {
+        let names = EventNames::from(EventName::HExpired).and(EventName::Del);
+        Self { kind: EventKind::Expire, names, is_new: false, origin: None }
+    }
 }
 
 impl Shard {

@@ -2,8 +2,8 @@
 //!
 //! Invariant: every used slot is in its space's index and tag sets, and is counted by its range, its space and the
 //! budgets. While this node orders the range's evictions and expiries (`RangeState::is_listed`), the slot is also in an
-//! eviction list and, if it has a deadline, in the timing wheel. `link` maintains this invariant, and `order` turns the
-//! changes into effects.
+//! eviction list and, if it has a deadline, in the timing wheel. A live hash whose fields have deadlines is then in
+//! the field schedule too. `link` maintains this invariant, and `order` turns the changes into effects.
 
 use std::sync::{
     Arc,
@@ -19,12 +19,15 @@ use super::{
     key_waits::KeyWaits,
     lease::Lease,
     range::state::{RangeState, Ranges},
+    read_notes::ReadNotes,
     space::{Space, SpaceInfo},
     stored_replies::StoredReplies,
 };
 use crate::{
     policy::Lists,
-    records::{Budget, Charge, Dirty, Dropped, Loads, Local, NextDue, RecordLocation, Slab, Slot, Wheel},
+    records::{
+        Budget, Charge, Dirty, Dropped, FieldSchedule, Loads, Local, NextDue, RecordLocation, Slab, Slot, Wheel,
+    },
     replica::Range,
     seal::Sealer,
 };
@@ -50,6 +53,8 @@ pub(crate) struct Shared {
     pub ticks: AtomicU64,
     /// A lower bound on the node's earliest expiry. Inserts lower it, and sweeps raise it.
     pub next_due: NextDue,
+    /// Like `next_due`, for the fields of hashes, as a Unix time.
+    pub next_field_due: NextDue,
     pub ranges: Ranges,
     /// The number of ranges whose records are in the eviction lists. It is changed under the shards' locks and read as
     /// a hint, with relaxed ordering.
@@ -100,12 +105,15 @@ pub(crate) struct Shard {
     first_range: usize,
     pub slots: Slab,
     pub wheel: Wheel,
+    pub field_schedule: FieldSchedule,
     pub parts: Vec<RangeState>,
     pub spaces: Vec<Option<Box<Space>>>,
     pub(crate) lists: Lists,
     pub(crate) claims: Claims,
     pub(crate) holds: Holds,
     pub(crate) key_waits: KeyWaits,
+    /// The recent reads that other replicas have not been told about.
+    pub(crate) read_notes: ReadNotes,
     /// The position at which the current wipe continues.
     pub(crate) wipe: Wipe,
     /// A lower bound on this shard's earliest expiry.
@@ -136,12 +144,14 @@ impl Shard {
             first_range,
             slots: Slab::new(),
             wheel: Wheel::new(),
+            field_schedule: FieldSchedule::default(),
             parts: (first_range..first_range + ranges).map(part).collect(),
             spaces: Vec::new(),
             lists: Lists::new(number),
             claims: Claims::default(),
             holds: Holds::default(),
             key_waits: KeyWaits::default(),
+            read_notes: ReadNotes::new(),
             wipe: Wipe::default(),
             next_due: u64::MAX,
             #[cfg(test)]

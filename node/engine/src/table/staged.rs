@@ -1,5 +1,7 @@
 //! A private copy of a record, on which a program or a transaction collects its changes until they become one effect.
 
+use std::ops::Range;
+
 use ringhold_model::{
     Version,
     events::EventNames,
@@ -17,6 +19,9 @@ pub(crate) enum Difference {
     None,
     /// Only its TTL and the members with these names may differ. The names are packed as members without values.
     Members(Vec<u8>),
+    /// Only its TTL and this span of its string may differ, apart from zeros before the span. The array is the span's
+    /// start, encoded as the name of a member.
+    Span(Range<usize>, [u8; 8]),
     /// The record is the same item with a different value.
     Value,
     /// The item has been replaced or removed.
@@ -75,6 +80,16 @@ impl Staged {
         }
     }
 
+    /// Notes that this span of a string was overwritten.
+    pub(crate) fn note_span(&mut self, span: Range<usize>) {
+        let span = match &self.difference {
+            Difference::None | Difference::Members(_) => span,
+            Difference::Span(before, _) => before.start.min(span.start)..before.end.max(span.end),
+            Difference::Value | Difference::Whole => return,
+        };
+        self.difference = Difference::Span(span.clone(), (span.start as u64).to_le_bytes());
+    }
+
     /// Notes that the TTL and these members may have changed.
     pub(crate) fn note_members<'a>(&mut self, names: impl IntoIterator<Item = &'a [u8]>) {
         if matches!(self.difference, Difference::None) {
@@ -85,9 +100,13 @@ impl Staged {
         }
     }
 
-    /// Returns a single edit that turns the base into the staged structure, or `None` if the replicas need the whole
-    /// record.
+    /// Returns a single edit that turns the base into the staged record, or `None` if the replicas need the whole
+    /// record. The edit of a string has one member, whose name is an offset.
     pub(crate) fn edit(&self) -> Option<Edit<'_>> {
+        if let (Difference::Span(span, name), Some(Record { block, .. })) = (&self.difference, &self.record) {
+            let put = vec![Member { name, value: block.value().get(span.clone())? }];
+            return Some(Edit { put, ..Edit::new(block.data_type()) });
+        }
         let (Difference::Members(packed), Some(record)) = (&self.difference, &self.record) else { return None };
         let (structure, mut edit) = (record.block.structure()?, Edit::new(record.block.data_type()));
         for Member { name, .. } in members::members(packed).flatten() {

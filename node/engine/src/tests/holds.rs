@@ -39,12 +39,12 @@ pub(super) fn replies(outcome: Outcome) -> Result<String, Fault> {
     }
 }
 
-fn run(rig: &mut Rig, key: &str, commands: &str) -> Result<String, Fault> {
+pub(super) fn run(rig: &mut Rig, key: &str, commands: &str) -> Result<String, Fault> {
     let n = rig.next();
     replies(rig.run(key, Action::Run { n, program: program(&packed(commands)), when: Vec::new() }))
 }
 
-fn step(rig: &mut Rig, transaction: u64, key: &str, acquires: bool, step: Step<'_>) -> Outcome {
+pub(super) fn step(rig: &mut Rig, transaction: u64, key: &str, acquires: bool, step: Step<'_>) -> Outcome {
     let n = rig.next();
     rig.run(key, Action::Transact { n, transaction, acquires, step: Box::new(step) })
 }
@@ -291,6 +291,19 @@ fn only_a_renewal_extends_a_hold() {
         rig.advance(1);
         assert_eq!(matches!(step(&mut rig, 2, "k", true, Step::Hold), Outcome::Failed(Fault::Held)), is_extended);
     }
+}
+
+#[test]
+fn one_step_renews_all_holds_of_its_own_transaction() {
+    let mut rig = Rig::new(unlimited());
+    let keys = ["a", "b", "c", "d", "e", "f"];
+    keys.iter().for_each(|key| assert!(stage(&mut rig, key, &format!("set {key} 1")).is_ok()));
+    step(&mut rig, 2, "other", true, Step::Hold);
+    rig.advance(HOLD_MS - 1);
+    assert!(matches!(step(&mut rig, 1, "a", false, Step::HoldAll), Outcome::Miss));
+    rig.advance(1);
+    assert!(matches!(step(&mut rig, 2, "other", false, Step::Hold), Outcome::Failed(Fault::HoldLost)));
+    keys.iter().for_each(|key| assert_eq!(commit(&mut rig, key), Ok(true)));
 }
 
 #[test]

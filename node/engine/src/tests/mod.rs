@@ -10,6 +10,7 @@ mod changes;
 mod claims;
 mod cluster;
 mod expiry;
+mod field_ttls;
 mod golden;
 mod holds;
 mod limits;

@@ -185,7 +185,7 @@ impl Sweep {
         } else if !range.has_room() || !has_room {
             self.full.insert(range.id());
         } else {
-            let was_shown = !slot.is_due(now.mono_ms);
+            let was_shown = !slot.is_due(now.mono_ms) && !slot.block().has_only_due_fields(now.wall_ms);
             shard.remove(shared, at, Reason::Invalidated, now.mono_ms);
             self.removed += u64::from(was_shown);
         }

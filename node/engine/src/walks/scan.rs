@@ -123,6 +123,9 @@ impl Engine {
             let bits = self.shared.range_bits as u8;
             items.retain(|item| done.binary_search(&range_of(item.hash, bits)).is_ok());
         }
+        if matches!(request.content, ScanContent::Full | ScanContent::Exported) {
+            items = items.into_iter().filter_map(|item| item.without_due_fields(now)).collect();
+        }
         Ok(Page { items, next_hash, done, commit })
     }
 

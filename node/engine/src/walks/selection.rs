@@ -193,7 +193,7 @@ impl Engine {
                 }
                 let served = selected.serve(&mut shard);
                 let slots = slots.iter().filter_map(|at| shard.still_tagged(*at, selected.info.number, tags));
-                let is_shown = |slot: &&Slot| served.holds(&self.shared, slot.hash) && shard.is_live(slot, now.mono_ms);
+                let is_shown = |slot: &&Slot| served.holds(&self.shared, slot.hash) && shard.is_visible(slot, now);
                 slots.filter(is_shown).filter(|slot| selected.matches(slot)).for_each(&mut *visit);
                 MutexGuard::unlock_fair(shard);
             }
@@ -210,9 +210,12 @@ impl Engine {
         if shard.next_due <= now.mono_ms {
             shard.expire(&self.shared, now.mono_ms, &mut (SLOTS_PER_LOCK as u32));
         }
+        if shard.field_schedule.may_have_due(now.wall_ms) {
+            shard.sweep_fields(&self.shared, &self.view.load(), now, &mut (SLOTS_PER_LOCK as u32));
+        }
         let space = selected.info.number;
         let keeps_expired = shard.space_at(space).is_some_and(|space| space.keeps_expired_until_ms > now.mono_ms);
-        if shard.next_due <= now.mono_ms || keeps_expired {
+        if shard.next_due <= now.mono_ms || keeps_expired || shard.field_schedule.may_have_due(now.wall_ms) {
             return None;
         }
         selected.begin_lock(shard.first_hash(&self.shared)).continue_value()?;
@@ -252,7 +255,7 @@ impl Engine {
                 // A read (`replicas_min` is 0) sees only live records. A removal also selects expired records that are
                 // still in their stale window, because those could still be served.
                 let is_there = match selected.replicas_min {
-                    0 => shard.is_live(slot, now.mono_ms),
+                    0 => shard.is_visible(slot, now),
                     _ => shard.is_kept(slot, now.mono_ms),
                 };
                 if is_wanted && is_there && selected.matches(slot) {

@@ -55,6 +55,7 @@ impl Engine {
         loop {
             let mut budget = EXAMINED_MAX;
             self.expire_some(now.mono_ms, &mut budget);
+            self.expire_some_fields(now, &mut budget);
             if budget > 0 {
                 return;
             }

@@ -110,7 +110,9 @@ impl Disks {
             if membership != 0 && membership != self.memberships[at] {
                 let range = RangeId(at as u16);
                 let before = known.iter().map(|ledger| ledger.floor(range)).filter(|floor| *floor != u64::MAX).max();
-                ledger.floors[at] = before.filter(|_| inherited.contains_key(&range)).unwrap_or(membership);
+                // A membership from before this incarnation has been resumed (rule C7).
+                let keeps_rows = inherited.contains_key(&range) || membership < run;
+                ledger.floors[at] = before.filter(|_| keeps_rows).unwrap_or(membership);
             }
             self.memberships[at] = membership;
         }

@@ -50,6 +50,9 @@ pub(super) struct Tracker {
     pub options: TrackingOptions,
     pub caller: Caller,
     pub invalidations: Arc<InvalidationQueue>,
+    /// The writes of the connection's scripts. Their invalidations were queued when the script made them, so a key that
+    /// is still tracked has been read since.
+    pub script_writes: Option<OwnWrites>,
 }
 
 impl Tracker {
@@ -165,7 +168,9 @@ impl Tracked {
                 }
             }
         }
-        self.invalidate_readers(key, |_, tracker| !tracker.has_written(origin));
+        let is_of_script =
+            |tracker: &Tracker| tracker.script_writes.as_ref().zip(origin).is_some_and(|(own, id)| own.contains(id));
+        self.invalidate_readers(key, |_, tracker| !tracker.has_written(origin) && !is_of_script(tracker));
     }
 
     /// Sends an invalidation to one connection, if it tracks the key.
@@ -239,8 +244,12 @@ mod tests {
         let mut tracked = Tracked::default();
         let [modest, greedy] = [1, 2].map(|id| {
             let caller = Caller::anyone([127, 0, 0, 1].into());
-            let tracker =
-                Arc::new(Tracker { options: TrackingOptions::default(), caller, invalidations: Arc::default() });
+            let tracker = Arc::new(Tracker {
+                options: TrackingOptions::default(),
+                caller,
+                invalidations: Arc::default(),
+                script_writes: None,
+            });
             tracked.add(id, &tracker);
             tracker
         });

@@ -7,11 +7,14 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use ringhold_model::key::key_text;
-use ringhold_router_core::cache::{Caller, Permission, Reach, Scope};
+use ringhold_router_core::cache::{Caller, OwnWrites, Permission, Reach, Scope};
 use ringhold_rpc::Deadline;
 
 use super::{InvalidationQueue, Listeners, Mode, TrackingOptions, listener::Listener, tracked::Tracker};
-use crate::{commands::Known, context::Context};
+use crate::{
+    commands::{Known, data, is_eval},
+    context::Context,
+};
 
 /// How long a tracking connection's first read in a newly selected database waits for that database's change feed to
 /// start.
@@ -33,13 +36,20 @@ impl Tracking {
         caller: &Caller,
         invalidations: &Arc<InvalidationQueue>,
         options: TrackingOptions,
+        script_writes: OwnWrites,
     ) -> Self {
-        let tracker = Arc::new(Tracker { options, caller: caller.clone(), invalidations: invalidations.clone() });
+        let (invalidations, script_writes) = (invalidations.clone(), Some(script_writes));
+        let tracker = Arc::new(Tracker { options, caller: caller.clone(), invalidations, script_writes });
         Self { id, tracker, listeners: BTreeMap::new(), is_flagged: false }
     }
 
     pub(crate) fn options(&self) -> &TrackingOptions {
         &self.tracker.options
+    }
+
+    /// Returns where to record the writes of a script. With `NOLOOP`, all writes are recorded already.
+    pub(crate) fn script_writes(&self) -> Option<OwnWrites> {
+        self.tracker.script_writes.clone().filter(|_| self.options().own_writes.is_none())
     }
 
     /// Returns whether the connection's `REDIRECT` target has closed.
@@ -54,8 +64,8 @@ impl Tracking {
 
     /// Replaces the options and the caller's permissions, and keeps the tracked keys.
     pub(crate) fn update(&mut self, caller: &Caller, options: TrackingOptions) {
-        self.tracker =
-            Arc::new(Tracker { options, caller: caller.clone(), invalidations: self.tracker.invalidations.clone() });
+        let (invalidations, script_writes) = (self.tracker.invalidations.clone(), self.tracker.script_writes.clone());
+        self.tracker = Arc::new(Tracker { options, caller: caller.clone(), invalidations, script_writes });
         self.listeners.values().for_each(|listener| listener.state.tracked.lock().add(self.id, &self.tracker));
     }
 
@@ -111,16 +121,19 @@ impl Drop for Tracking {
     }
 }
 
-/// Updates the tracking table for a checked command that a tracking connection is about to run. A script counts as a
-/// read of its keys.
+/// Updates the tracking table for a checked command that a tracking connection is about to run. A script is not tracked
+/// itself, but its commands are.
 pub(crate) async fn note_request(cx: &mut Context<'_>, database: usize, known: &Known, args: &[Bytes]) {
     let Some(namespace) = cx.session.namespace_of(database).map(str::to_owned) else { return };
+    let copied_to = known.spec().and_then(|spec| data::command(cx.session, database, spec, args).copy_namespace);
+    let copied_to = copied_to.map(str::to_owned);
     let (caller, Some(tracking)) = (&cx.session.caller, &mut cx.session.tracking) else { return };
     let keys = || known.keys().of(args).filter(|key| caller.check_key(&key_text(key)).is_ok());
     let may_read = caller.check(Permission::Granted(Scope::Read, Reach::Keys), Some(&namespace)).is_ok();
     if known.spec().is_some_and(|spec| spec.is_write()) {
         tracking.note_writes(&namespace, keys());
-    } else if may_read && known.name != "watch" && keys().next().is_some() {
+        copied_to.iter().for_each(|namespace| tracking.note_writes(namespace, keys().skip(1)));
+    } else if may_read && known.name != "watch" && !is_eval(known.name) && keys().next().is_some() {
         tracking.note_reads(&cx.front.listeners, &namespace, keys()).await;
     }
 }

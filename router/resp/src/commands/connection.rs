@@ -116,7 +116,7 @@ async fn hello(cx: &mut Context<'_>, args: &[Bytes], reply: &mut Reply) -> Resul
     (cx.session.protocol, reply.protocol) = (protocol, protocol);
     cx.front.common.clients.update(cx.session);
     reply.map(7);
-    for (name, value) in [("server", "redis"), ("version", &cx.front.shared.options.redis_version)] {
+    for (name, value) in [("server", "redis"), ("version", cx.front.shared.redis_version())] {
         reply.bulk(name.as_bytes());
         reply.bulk(value.as_bytes());
     }

@@ -181,7 +181,7 @@ async fn transact(
     if commands.is_empty() && watched.is_empty() {
         return Ok(Ending::Committed);
     }
-    let is_committed = cx.cache.execute(cx.terms(), &commands, watched, replies).await?;
+    let is_committed = cx.cache.execute_multi(cx.terms(), &commands, watched, replies).await?;
     Ok(if is_committed { Ending::Committed } else { Ending::WatchLost })
 }
 

@@ -139,7 +139,7 @@ fn lines(cx: &Context<'_>, section: &str) -> Vec<Line> {
     let (clients, connections) = cx.front.common.clients.counts();
     match section {
         "server" => vec![
-            line("redis_version", &shared.options.redis_version),
+            line("redis_version", &shared.redis_version()),
             line("redis_mode", &"standalone"),
             line("os", &std::env::consts::OS),
             line("arch_bits", &64),

@@ -52,7 +52,10 @@ async fn count<'k>(
     action: &(dyn Fn(usize) -> Action<'k> + Sync),
 ) -> Result<i64, Error> {
     let mut count = 0;
-    each(cx, keys, action, &mut |_, outcome| is_done(&outcome).map(|is_done| count += i64::from(is_done))).await?;
+    each(cx, keys, Reads::Fresh, action, &mut |_, outcome| {
+        is_done(&outcome).map(|is_done| count += i64::from(is_done))
+    })
+    .await?;
     Ok(count)
 }
 
@@ -67,7 +70,7 @@ async fn mget(cx: &Context<'_>, args: &[Bytes], reply: &mut Reply) -> Result<(),
         Outcome::Hit(_) | Outcome::Miss => Ok(()),
         outcome => Err(unexpected(&outcome)),
     };
-    each(cx, keys(args, 1), &|_| Action::Get, &mut on_outcome).await?;
+    each(cx, keys(args, 1), Reads::Fresh, &|_| Action::Get, &mut on_outcome).await?;
     reply.array(found.len());
     for value in found {
         match value {
@@ -87,6 +90,7 @@ async fn mget(cx: &Context<'_>, args: &[Bytes], reply: &mut Reply) -> Result<(),
 pub(super) async fn each<'k>(
     cx: &Context<'_>,
     keys: Vec<&'k [u8]>,
+    reads: Reads,
     action: &(dyn Fn(usize) -> Action<'k> + Sync),
     on_outcome: &mut (dyn FnMut(usize, Outcome<'_>) -> Result<(), Error> + Send),
 ) -> Result<(), Error> {
@@ -116,7 +120,7 @@ pub(super) async fn each<'k>(
                 error.get_or_insert(first);
             }
         };
-        let call = Call { deadline: Deadline::after(cx.front.shared.options.request_timeout), ..cx.call(Reads::Fresh) };
+        let call = Call { deadline: Deadline::after(cx.front.shared.options.request_timeout), ..cx.call(reads) };
         let ran = cx.cache.run(call, &StringReads(&&ops[..]), &mut on_place).await;
         if let Some(error) = ran.err().map(Error::from).or(error) {
             let is_write = !action(0).is_read();

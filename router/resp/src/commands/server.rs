@@ -110,14 +110,24 @@ async fn memory_usage(cx: &Context<'_>, key: &[u8], reply: &mut Reply) -> Result
     let convert = |outcome: Outcome<'_>| match outcome {
         Outcome::Hit(item) => {
             let size = item.value.last_chunk().filter(|_| has_size).map_or(item.size, |size| u64::from_le_bytes(*size));
-            Ok(Some((key.len() + item.metadata.map_or(0, <[u8]>::len)) as u64 + size + ITEM_BYTES))
+            Ok(Some(item.metadata.map_or(0, <[u8]>::len) as u64 + size))
         }
         Outcome::Miss => Ok(None),
         other => Err(unexpected(&other)),
     };
-    match cx.point(key, (Reads::Fresh, action), convert).await? {
-        Some(bytes) => reply.integer(bytes as i64),
+    reply_memory_usage(key, cx.point(key, (Reads::Fresh, action), convert).await?, reply);
+    Ok(())
+}
+
+/// Returns whether the arguments of `MEMORY` are a valid `USAGE` subcommand.
+pub(super) fn is_memory_usage(args: &[Bytes]) -> bool {
+    matches!(args, [name, _, options @ ..] if name.eq_ignore_ascii_case(b"usage") && check_samples(options).is_ok())
+}
+
+/// Replies to `MEMORY USAGE`, given the bytes of the item's value and metadata.
+pub(super) fn reply_memory_usage(key: &[u8], stored_bytes: Option<u64>, reply: &mut Reply) {
+    match stored_bytes {
+        Some(bytes) => reply.integer((key.len() as u64 + bytes + ITEM_BYTES) as i64),
         None => reply.null(),
     }
-    Ok(())
 }

@@ -36,7 +36,8 @@ pub(super) async fn switch(cx: &mut Context<'_>, state: &[u8], args: &[Bytes]) -
         tracking.update(&session.caller, options);
         return Ok(());
     }
-    let mut tracking = Tracking::new(session.id, &session.caller, &session.invalidations, options);
+    let mut tracking =
+        Tracking::new(session.id, &session.caller, &session.invalidations, options, cx.cache.own_writes());
     if !tracking.listen(&cx.front.listeners, &namespace, cx.deadline).await {
         return Err(Error::coded("LOADING", "tracking needs all primaries, and one cannot be reached; try again"));
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use ringhold_commands::{Error, Keys, Reply};
 use ringhold_model::wire::{Action, Pick};
-use ringhold_router_core::cache::{Outcome, Permission, Watched};
+use ringhold_router_core::cache::{Outcome, Permission, Reads, Watched};
 
 use super::{
     exec::exec,
@@ -118,7 +118,8 @@ async fn watch(cx: &mut Context<'_>, keys: &[Bytes]) -> Result<(), Error> {
         Outcome::Miss => Ok(()),
         other => Err(unexpected(&other)),
     };
-    multi_key::each(cx, new.values().copied().collect(), &|_| Action::Pick(Pick::Nothing), &mut on_outcome).await?;
+    let keys = new.values().copied().collect();
+    multi_key::each(cx, keys, Reads::PrimaryFirst, &|_| Action::Pick(Pick::Nothing), &mut on_outcome).await?;
     let watched = &mut cx.session.watched;
     let bytes: usize = new.keys().map(|(namespace, key)| namespace.len() + key.len() + WATCHED_KEY_BYTES).sum();
     watched.memory.reassign();

@@ -19,6 +19,10 @@ use super::{
     notation::{Command, Step},
 };
 
+/// The commands that need feature level 4 and a namespace that can store hashes.
+const FIELD_TTL_COMMANDS: &str =
+    "HEXPIRE HPEXPIRE HEXPIREAT HPEXPIREAT HTTL HPTTL HEXPIRETIME HPEXPIRETIME HPERSIST HGETEX HSETEX";
+
 /// Starts the Redis server that replies are compared with. `program` is `redis-server` or a compatible server.
 pub async fn start_reference(program: impl Into<PathBuf>) -> Server {
     // These options give Redis the same string size limit as a cluster, and make blocking commands time out promptly.
@@ -82,7 +86,11 @@ impl Subject {
     /// Returns whether the cluster can store every type of data that these steps use.
     pub fn can_play(&self, steps: &[Step]) -> bool {
         let mut names = steps.iter().flat_map(|step| &step.commands).map(Command::name);
-        names.all(|name| GRAMMAR.family_of(&name).is_none_or(|family| self.supports(family, &name)))
+        let has_field_ttls = |name: &str| FIELD_TTL_COMMANDS.split(' ').any(|known| known == name);
+        names.all(|name| {
+            (self.runner == Runner::Owner || !has_field_ttls(&name))
+                && GRAMMAR.family_of(&name).is_none_or(|family| self.supports(family, &name))
+        })
     }
 }
 

@@ -1,6 +1,7 @@
 //! Lua scripts: their replies, their atomicity, and the commands that manage them.
 
 mod earlier_clients;
+mod large;
 mod sandbox;
 
 use ringhold_harness::{

@@ -1,10 +1,10 @@
 use crate::{
     cluster::{
-        Command, Member, NodeState, Rejection, Reply, RequestId, WEIGHT_MAX, ZONE_BYTES_MAX,
+        Command, Member, NodeState, Rejection, Reply, RequestId, SavedRanges, WEIGHT_MAX, ZONE_BYTES_MAX,
         world::{World, addresses, form, register, set_plan, start},
     },
     config::{Backend, CacheConfig},
-    ids::{ClusterId, Epoch, Incarnation, MembershipId, NodeId},
+    ids::{ClusterId, Epoch, Incarnation, MembershipId, NodeId, RangeId},
 };
 
 #[test]
@@ -226,4 +226,37 @@ fn outcomes_are_forgotten_oldest_first() {
     assert_eq!(world.state.answered.len(), super::super::ANSWERS_MAX);
     assert_eq!(world.apply_named(named(1), form(1)), world.apply(create(1)), "the oldest still known");
     assert_eq!(world.apply_named(named(0), form(1)), Err(Rejection::AlreadyFormed), "forgotten");
+}
+
+/// Returns the start of a node that saved its current memberships in `ranges` during its first boot.
+fn resume(world: &World, node: u64, boot: u64, ranges: &[u16]) -> Command {
+    let mut saved = SavedRanges::new(1);
+    ranges.iter().for_each(|range| saved.insert(RangeId(*range), world.change(*range, node).member.membership));
+    let (addresses, zone) = (addresses(&format!("n{node}")), String::new());
+    Command::NodeResume { node: NodeId(node), birth: 100 + node, boot, addresses, zone, weight: 100, saved }
+}
+
+#[test]
+fn a_node_resumes_only_saved_memberships_that_are_still_in_sync() {
+    let mut world = World::replicated(3, 2);
+    let command = resume(&world, 1, 2, &[0, 2]);
+    world.apply(Command::Exclude { changes: vec![world.change(2, 1)] }).unwrap();
+    world.fill(2, 1);
+    let (kept, retirement) = (world.range(0).clone(), world.change(0, 2));
+    world.apply(command).unwrap();
+    assert_eq!((world.range(0).primary, &world.range(0).in_sync), (kept.primary, &kept.in_sync));
+    assert_eq!(world.in_sync(2), [3], "the saved membership was replaced by another");
+    assert_eq!(world.in_sync(3), [2], "the range was not saved");
+    assert_eq!(world.apply(Command::Removed { changes: vec![retirement] }), Ok(Reply::Moved(0)), "the epoch is new");
+}
+
+#[test]
+fn a_start_voids_the_saved_ranges() {
+    let mut world = World::serving(1);
+    let again = resume(&world, 1, 3, &[0, 1, 2]);
+    let resets = |world: &World| world.state.ranges.iter().map(|record| record.resets).collect::<Vec<_>>();
+    world.apply(resume(&world, 1, 2, &[0, 1, 2])).unwrap();
+    assert_eq!(resets(&world), [0, 0, 0, 1]);
+    world.apply(again).unwrap();
+    assert_eq!(resets(&world), [1, 1, 1, 2]);
 }

@@ -39,6 +39,10 @@ impl Local {
         }
     }
 
+    pub(crate) const fn set_run(&mut self, run: Incarnation) {
+        self.run = Epoch(run.0);
+    }
+
     pub(crate) fn is_any(&self) -> bool {
         self.backends | self.tiers != 0
     }

@@ -42,6 +42,11 @@ impl KeyStats {
         keys.misses += u64::from(!is_hit);
     }
 
+    /// Counts a read that another replica has served, for the hot keys.
+    pub(crate) fn note_use(&mut self, hash: u64) {
+        self.now.note(hash);
+    }
+
     /// Counts a write or a delete.
     #[inline(always)]
     pub(crate) fn write(&mut self, hash: u64, key: &[u8]) {

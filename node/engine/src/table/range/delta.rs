@@ -1,4 +1,4 @@
-//! Edits of a structure's members, which are replicated instead of the whole record (rule S2).
+//! Edits of a structure's members or of a string's bytes, which are replicated instead of the whole record (rule S2).
 //!
 //! Effects are applied in order, so a replica has the version that an edit builds on. A pending member may not have
 //! that version yet, and gets the resulting record in a later chunk instead. It still keeps the unapplied edit in its
@@ -7,7 +7,8 @@
 use ringhold_model::{
     Version,
     fail_point::FailPoint,
-    wire::{Edit, decode, encode},
+    members::{Deadline, Member},
+    wire::{Edit, decode, decode_next, encode, encode_onto},
 };
 
 use super::record::Record;
@@ -16,13 +17,15 @@ use crate::{records::Block, replica::message::DeltaRef};
 /// The estimated bytes that one edit adds to memory. An edited structure shares its tree with the previous version,
 /// except for the copied nodes on the path to the changed member.
 const PATH_BYTES: usize = 4 * 1_024;
+/// The highest offset at which a replica accepts an edit of a string. No value can be this large.
+const OFFSET_MAX: usize = 1 << 30;
 
 /// An encoded edit, with the version to which it applies.
 #[derive(Clone, Debug)]
 pub(crate) struct Delta {
     /// The version to which the edit applies.
     pub base: Version,
-    /// An encoded [`Edit`].
+    /// An encoded [`Edit`]. If any fields that it stores have deadlines, a list of those follows it.
     edit: Box<[u8]>,
 }
 
@@ -39,11 +42,18 @@ pub(crate) struct Unapplied {
 
 impl Delta {
     /// Encodes an edit of the record `current`. Returns `None` if the edit is not smaller than the record, which is
-    /// then sent whole.
-    pub(crate) fn new(current: &Block, edit: &Edit<'_>) -> Option<Box<Self>> {
+    /// then sent whole. `edited` is the result of the edit.
+    pub(crate) fn new(current: &Block, edit: &Edit<'_>, edited: &Block) -> Option<Box<Self>> {
         let replicated = Edit { ttl: None, when: Vec::new(), ..edit.clone() };
-        let edit = encode(&replicated).ok().filter(|bytes| bytes.len() < current.payload_bytes())?;
-        Some(Box::new(Self { base: current.version(), edit: edit.into() }))
+        let mut bytes = encode(&replicated).ok()?;
+        if let Some(hash) = edited.expiring_fields() {
+            let deadline = |name| Some(Deadline { name, at_ms: hash.deadline(name)? });
+            let deadlines: Vec<_> = edit.put.iter().filter_map(|member| deadline(member.name)).collect();
+            if !deadlines.is_empty() {
+                encode_onto(&deadlines, &mut bytes).ok()?;
+            }
+        }
+        (bytes.len() < current.payload_bytes()).then(|| Box::new(Self { base: current.version(), edit: bytes.into() }))
     }
 
     /// Returns the approximate memory that an effect with this delta retains, in bytes.
@@ -79,17 +89,28 @@ impl Unapplied {
     /// Applies the edit to the record `current`. Returns `None` if that record is not the edit's base, or the edit is
     /// invalid.
     pub(crate) fn apply(&self, current: &Block, version: Version) -> Option<Record> {
-        let edit = decode::<Edit<'_>>(&self.delta.edit).ok()?;
-        let fits = current.version() == self.delta.base
-            && current.data_type() == edit.kind
-            && edit.put.iter().all(|member| edit.kind.takes(member));
-        let structure = current.structure().filter(|_| fits)?;
-        let mut block = match FailPoint::KeepEditsLocal.is_set() {
-            true => current.copied(),
-            false => current.with_members(structure.edited(&edit).0),
+        let (edit, deadlines) = decode_next::<Edit<'_>>(&self.delta.edit).ok()?;
+        let mut block = match current.version() == self.delta.base {
+            false => return None,
+            true if FailPoint::KeepEditsLocal.is_set() => current.copied(),
+            true if edit.kind.is_structure() => edited(current, &edit, deadlines)?,
+            true => patched(current, &edit)?,
         };
         block.set_version(version);
         let Self { deadline_ms, accessed_at_ms, access_count, .. } = *self;
         Some(Record { block, deadline_ms, accessed_at_ms, access_count })
     }
+}
+
+fn edited(current: &Block, edit: &Edit<'_>, deadlines: &[u8]) -> Option<Block> {
+    let deadlines: Vec<Deadline<'_>> = if deadlines.is_empty() { Vec::new() } else { decode(deadlines).ok()? };
+    let deadlines: Vec<_> = deadlines.iter().map(|deadline| (deadline.name, Some(deadline.at_ms))).collect();
+    let fits = current.data_type() == edit.kind && edit.put.iter().all(|member| edit.kind.takes(member));
+    Some(current.with_members(current.structure().filter(|_| fits)?.edited_with_deadlines(edit, &deadlines).0))
+}
+
+fn patched(current: &Block, edit: &Edit<'_>) -> Option<Block> {
+    let [Member { name, value }] = edit.put[..] else { return None };
+    let offset = usize::try_from(u64::from_le_bytes(name.try_into().ok()?)).ok()?;
+    (current.is_patchable() && offset <= OFFSET_MAX).then(|| current.patched(offset, value))?
 }

@@ -29,7 +29,7 @@ pub(crate) struct Effect {
     pub generation: Generation,
     pub hash: u64,
     pub change: Change,
-    /// The edit that produced the stored structure. If present, it is sent instead of the whole record.
+    /// The edit that produced the stored record. If present, it is sent instead of the whole record.
     pub delta: Option<Box<Delta>>,
     /// The operation that caused the effect, with its result. Evictions and expiries have none.
     pub op: Option<OpRecord>,
@@ -208,7 +208,9 @@ impl Keyed for Effect {
 
     fn bytes(&self) -> usize {
         let head = HEAD_BYTES + self.reply.as_ref().map_or(0, |reply| reply.len());
-        if let Some(delta) = &self.delta {
+        // An edited string shares nothing with its previous version, so it counts in full.
+        let is_string = || self.stored().is_some_and(|block| block.structure().is_none());
+        if let Some(delta) = self.delta.as_ref().filter(|_| !is_string()) {
             return head + self.key().len() + delta.bytes();
         }
         let payload = match &self.change {

@@ -39,6 +39,8 @@ pub(crate) struct Ranges {
     /// Whether a member may be late, or a range may still record it as late. While this is unset, no scan for
     /// exclusions is needed.
     pub has_late_members: AtomicBool,
+    /// Whether fills use only the free room of their receivers. It is set when a node that saves its ranges stops.
+    pub fills_without_evicting: AtomicBool,
     pub feed: Feed,
 }
 

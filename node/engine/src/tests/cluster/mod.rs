@@ -20,6 +20,7 @@ mod calm;
 mod client;
 mod damage;
 mod disks;
+mod field_ttls;
 mod fresh;
 mod heal;
 mod history;

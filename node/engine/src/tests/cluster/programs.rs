@@ -82,3 +82,37 @@ fn a_read_waits_until_the_replicas_have_a_commit() {
     assert!(matches!(settled(committed), Outcome::Committed { has_written: true, .. }));
     assert_eq!(world.get(0, &key), Ok(Some("2".into())));
 }
+
+#[test]
+fn a_change_to_part_of_a_string_is_replicated_without_the_rest() {
+    let mut world = World::calm();
+    let key = world.key_in(0, 0);
+    let run = |world: &mut World, node, commands: &str| {
+        let (n, code) = (world.n(), packed(&commands.replace("KEY", &key)));
+        let executed = world.execute(node, &key, Action::Run { n, program: program(&code), when: vec![] }, false);
+        world.send((node, 1 - node), WIDE);
+        let sent = world.bodies((node, 1 - node)).iter().map(|body| body.len()).sum::<usize>();
+        world.deliver_all();
+        (replies(settled(executed)), sent)
+    };
+    assert!(run(&mut world, 0, "setrange KEY 20000 end").1 > 20_000);
+    for commands in [
+        "append KEY more",
+        "expire KEY 100; setrange KEY 5 abc; setrange KEY 2 x",
+        "setbit KEY 0 1",
+        "setrange KEY 30000 far",
+        "bitfield KEY set u8 #1 65",
+    ] {
+        let (replies, sent) = run(&mut world, 0, commands);
+        assert!(replies.is_ok() && (1..200).contains(&sent), "{commands}: {sent} bytes");
+        world.nudge_all();
+        world.assert_equal(0);
+    }
+    world.hand_over(0, 1);
+    world.apply_state_on_all();
+    world.deliver_all();
+    for (command, expected) in [("strlen KEY", ":30003"), ("getbit KEY 0", ":1"), ("bitfield KEY get u8 #7", ":99")] {
+        let reply = run(&mut world, 1, command).0;
+        assert!(reply.as_deref().is_ok_and(|reply| reply.ends_with(expected)), "{command}: {reply:?}");
+    }
+}

@@ -65,7 +65,8 @@ impl Cache {
         };
         let mut coverage = first.coverage;
         // If a node has failed since the keys were listed, the coverage reports the page as incomplete.
-        let reads = (Reads::Fresh, deadline);
+        // Primaries have the most exact access counts.
+        let reads = (Reads::PrimaryFirst, deadline);
         coverage.join(&self.run_in(filter.namespace, reads, &&ops[..], &mut on_outcome).await);
         Ok(Listing { items, total: first.total, coverage })
     }

@@ -15,7 +15,10 @@ use super::{
     output::{Subscription, Update},
     shared::SharedFeed,
 };
-use crate::cache::{Cache, dispatch::Dispatcher};
+use crate::{
+    cache::{Cache, dispatch::Dispatcher},
+    usage::Reservation,
+};
 
 /// A listener to the changes of one namespace. It checks no permissions, and a slow listener delays neither writes nor
 /// other listeners.
@@ -29,13 +32,20 @@ pub struct Listener {
     live: Option<Position>,
     /// The position after the last event that was returned; `None` before the start and after a reset.
     position: Option<Position>,
-    /// The listener's own merge of the nodes' logs, which replays the events from `position` up to `live`, and the time
-    /// at which it last returned a batch.
-    replay: Option<(Box<Merge>, Option<Instant>)>,
+    replay: Option<Replay>,
     is_ready: bool,
     /// The time since which the listener has been ahead of the live feed, by feed index. This can happen if the
     /// listener resumes from a position that another router gave it.
     ahead_since: Option<Instant>,
+}
+
+/// A listener's own merge of the nodes' logs, which replays the events from its position up to the live feed.
+struct Replay {
+    merge: Box<Merge>,
+    /// The time at which the merge last returned a batch.
+    returned_at: Option<Instant>,
+    /// The memory of the merge's pages, which stay for as long as the client does not read.
+    memory: Reservation,
 }
 
 impl fmt::Debug for Listener {
@@ -136,10 +146,14 @@ impl Listener {
 
     async fn replay(&mut self) -> Notice {
         let from = self.position.clone().unwrap_or_default();
-        let start = || (Box::new(Merge::resume(&self.dispatcher, &self.feed.namespace, from)), None);
-        let (merge, returned_at) = self.replay.get_or_insert_with(start);
+        let Replay { merge, returned_at, memory } = self.replay.get_or_insert_with(|| Replay {
+            merge: Box::new(Merge::resume(&self.dispatcher, &self.feed.namespace, from)),
+            returned_at: None,
+            memory: Reservation::default(),
+        });
         returned_at.take().into_iter().for_each(|returned_at| merge.extend_timeouts(returned_at.elapsed()));
         match merge.next().await {
+            Ok(_) if memory.resize(merge.buffered_bytes()).is_err() => self.reset(ResetCause::Gap),
             Ok(batch) => {
                 (self.position, *returned_at) = (Some(batch.end.clone()), Some(Instant::now()));
                 Notice::Events(Arc::new(batch))

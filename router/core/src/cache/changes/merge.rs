@@ -120,6 +120,11 @@ impl Merge {
         &self.position
     }
 
+    /// Returns the memory of the pages that the merge has read ahead.
+    pub(super) fn buffered_bytes(&self) -> usize {
+        self.sources.values().map(|source| source.page_bytes).sum()
+    }
+
     /// Extends the timeouts by `pause`, a period in which the caller did not poll the merge. The nodes must not be
     /// blamed for that delay.
     pub(super) fn extend_timeouts(&mut self, pause: Duration) {

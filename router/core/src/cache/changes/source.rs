@@ -48,6 +48,8 @@ pub(super) struct Source {
     /// The position of the first entry that has not been delivered.
     pub cursor: Option<LogCursor>,
     entries: VecDeque<(u64, ChangeEvent)>,
+    /// The memory of the last page. Once that page is delivered, it is the estimate for the one that is being read.
+    pub page_bytes: usize,
     /// A lower bound for the feed index of all entries that have not been read from the node yet.
     pub feed_index: u64,
     /// The pause before the next read; `None` while one is in flight.
@@ -58,7 +60,14 @@ pub(super) struct Source {
 
 impl Source {
     pub(super) const fn new(cursor: Option<LogCursor>, feed_index: u64) -> Self {
-        Self { cursor, entries: VecDeque::new(), feed_index, pause: Some(Duration::ZERO), awaited_since: None }
+        Self {
+            cursor,
+            entries: VecDeque::new(),
+            page_bytes: 0,
+            feed_index,
+            pause: Some(Duration::ZERO),
+            awaited_since: None,
+        }
     }
 
     /// If another read is due, marks it as in flight and returns the pause before it.
@@ -72,6 +81,7 @@ impl Source {
             return;
         };
         self.pause = Some(if entries.is_empty() { Duration::ZERO } else { BATCHING_PAUSE });
+        self.page_bytes = entries.iter().map(|entry| size_of_val(entry) + entry.1.key.len()).sum();
         (self.cursor, self.entries, self.awaited_since) = (Some(first), entries.into(), None);
         self.feed_index = self.feed_index.max(feed_index);
     }

@@ -32,6 +32,8 @@ pub struct Route {
     pub epoch: Epoch,
     /// The range's primary, if it has one.
     pub primary: Option<NodeId>,
+    /// A replica in the router's zone, if the primary is in another.
+    pub(crate) nearby_replica: Option<NodeId>,
     /// Whether a new replica is being filled.
     pub(crate) is_filling: bool,
     replicas_len: u8,
@@ -39,11 +41,17 @@ pub struct Route {
 }
 
 /// The route of a range that is not in the view.
-static UNKNOWN_ROUTE: Route =
-    Route { epoch: Epoch(0), primary: None, is_filling: false, replicas_len: 0, replicas: [NodeId(0); REPLICAS_MAX] };
+static UNKNOWN_ROUTE: Route = Route {
+    epoch: Epoch(0),
+    primary: None,
+    nearby_replica: None,
+    is_filling: false,
+    replicas_len: 0,
+    replicas: [NodeId(0); REPLICAS_MAX],
+};
 
 impl Route {
-    fn new(record: &RangeRecord) -> Self {
+    fn new(record: &RangeRecord, local_nodes: &[NodeId]) -> Self {
         let mut route = Self {
             epoch: record.epoch,
             primary: record.primary,
@@ -54,6 +62,9 @@ impl Route {
         for (slot, node) in route.replicas.iter_mut().zip(replicas) {
             *slot = node;
             route.replicas_len += 1;
+        }
+        if record.primary.is_some_and(|primary| !local_nodes.contains(&primary)) {
+            route.nearby_replica = route.copies().iter().copied().find(|node| local_nodes.contains(node));
         }
         route
     }
@@ -73,6 +84,8 @@ pub struct View {
     /// The API keys of this state.
     pub keys: Arc<Keys>,
     routes: Vec<Route>,
+    /// The nodes in the router's zone, or `None` if the router has no zone.
+    pub(crate) local_nodes: Option<Vec<NodeId>>,
     namespaces: BTreeMap<String, NamespaceId>,
     /// The number of nodes that are the primary of at least one range.
     holders: usize,
@@ -83,18 +96,21 @@ pub struct View {
 impl View {
     /// Builds the view of a state.
     pub(crate) fn new(state: ClusterState) -> Self {
-        Self::following(state, &Arc::default())
+        Self::following(state, &Arc::default(), "")
     }
 
-    /// Builds the view of a state, reusing the previous view's `keys` where they are unchanged.
-    fn following(state: ClusterState, keys: &Arc<Keys>) -> Self {
-        let routes = state.ranges.iter().map(Route::new).collect();
+    /// Builds the view of a state for a router in `zone`, reusing the previous view's `keys` where they are unchanged.
+    fn following(state: ClusterState, keys: &Arc<Keys>, zone: &str) -> Self {
+        let in_zone = state.nodes.iter().filter(|(_, node)| node.zone == zone && node.state != NodeState::Gone);
+        let local_nodes: Option<Vec<NodeId>> = (!zone.is_empty()).then(|| in_zone.map(|(id, _)| *id).collect());
+        let route = |record| Route::new(record, local_nodes.as_deref().unwrap_or_default());
+        let routes = state.ranges.iter().map(route).collect();
         let namespaces = state.namespaces.iter().map(|(id, ns)| (ns.name.clone(), *id)).collect();
         let holders = state.ranges.iter().filter_map(|record| record.primary).collect::<HashSet<_>>().len();
         let keys = Keys::of(&state, keys);
         let limits = state.namespaces.iter().map(|(id, ns)| (*id, ns.quota.max_operations_per_second));
         let operations = limits.filter(|(_, limit)| *limit > 0).collect();
-        Self { state, keys, routes, namespaces, holders, operations }
+        Self { state, keys, routes, local_nodes, namespaces, holders, operations }
     }
 
     /// Returns the view's applied index, or 0 if no state has been received yet.
@@ -199,6 +215,8 @@ pub struct ViewCell {
     current: Arc<ArcSwap<View>>,
     status: Arc<ArcSwap<NodeStatus>>,
     changed: Arc<watch::Sender<u64>>,
+    /// The router's zone, or an empty string if it has none.
+    zone: Arc<str>,
     /// The namespaces that have recently had transactions.
     pub(in crate::cache) recent_holds: Arc<RecentHolds>,
     pub(super) troubles: Arc<NodeTroubles>,
@@ -213,7 +231,13 @@ impl Default for ViewCell {
 impl ViewCell {
     /// Creates a cell with an empty view.
     pub fn new() -> Self {
+        Self::in_zone("")
+    }
+
+    /// Like [`ViewCell::new`], for a router in this zone.
+    pub fn in_zone(zone: &str) -> Self {
         Self {
+            zone: zone.into(),
             current: Arc::new(ArcSwap::from_pointee(View::new(ClusterState::default()))),
             status: Arc::default(),
             changed: Arc::new(watch::channel(0).0),
@@ -255,7 +279,7 @@ impl ViewCell {
             return false;
         }
         let index = state.applied;
-        self.current.store(Arc::new(View::following(state, &known.keys)));
+        self.current.store(Arc::new(View::following(state, &known.keys, &self.zone)));
         self.changed.send_replace(index);
         true
     }

@@ -1,5 +1,5 @@
 //! The first attempt at a request: sends each operation to its range's primary, in one frame per node and backend, and
-//! passes the outcomes to the front end.
+//! passes the outcomes to the front end. With `read_from=nearest`, reads go to a replica in the router's zone instead.
 //!
 //! Nearly every request completes here, without copying its operations. If a key has moved or a node is slow or fails,
 //! the remaining operations continue in a [`RetryLoop`].
@@ -17,6 +17,7 @@ use tokio::time::Instant;
 
 use super::{
     batch::{Batch, FrameKind},
+    counters::Counters,
     dispatcher::{Dispatcher, Scope},
     flight::{Event, Flight},
     nodes::NodeConnection,
@@ -34,6 +35,7 @@ use crate::cache::{
 #[derive(Clone, Copy, Debug)]
 struct Route {
     hash: u64,
+    is_read: bool,
     /// The index of the operation's sub-batch, or `usize::MAX` if the operation is skipped or its range has no primary.
     sub_batch: usize,
 }
@@ -41,7 +43,7 @@ struct Route {
 /// The operations that are sent to one node for one backend.
 struct SubBatch {
     node: NodeId,
-    backend: Backend,
+    kind: FrameKind,
     operations: usize,
     /// Whether all operations are reads.
     is_read: bool,
@@ -93,6 +95,9 @@ impl Dispatcher {
             interruption = poll_fn(|cx| first.poll(&batch, cx)).await;
             if interruption.is_none() {
                 delivered = first.deliver(on_outcome);
+                if first.view.local_nodes.is_some() {
+                    first.count_reads(&self.counters, delivered);
+                }
             }
         }
         if delivered < first.routes.len() {
@@ -106,29 +111,29 @@ impl FirstAttempt {
     fn plan(view: Arc<View>, scope: Scope, ops: &dyn Operations) -> Self {
         let (mut routes, mut sub_batches) = (SmallVec::with_capacity(ops.places()), SmallVec::<[SubBatch; 1]>::new());
         let (mut is_read, mut is_complete, mut has_read) = (true, true, false);
+        let reads_nearby = !view.state.nearest_reads.is_empty() && may_read_nearby(&view, scope, ops);
         for at in 0..ops.places() {
-            let mut route = Route { hash: 0, sub_batch: usize::MAX };
+            let mut route = Route { hash: 0, is_read: false, sub_batch: usize::MAX };
             if let Some(subject) = ops.subject(at) {
                 route.hash = view.hash(scope.namespace, subject.key);
                 let range = view.route(route.hash);
                 let op_is_read = subject.access == Access::Read;
                 is_read &= op_is_read;
                 has_read |= op_is_read;
-                if let Some(node) = range.primary {
+                route.is_read = op_is_read;
+                if let Some(primary) = range.primary {
                     let backend = subject.backend.unwrap_or_else(|| view.default_backend());
+                    // Only primaries read from a shared backend.
+                    let has_values = matches!(backend, Backend::Memory | Backend::File);
+                    let nearby = range.nearby_replica.filter(|_| reads_nearby && op_is_read && has_values);
+                    let node = nearby.unwrap_or(primary);
+                    let kind = FrameKind { any_copy: nearby.is_some(), ..FrameKind::first(backend) };
                     let known =
-                        sub_batches.iter().position(|sub_batch| sub_batch.node == node && sub_batch.backend == backend);
+                        sub_batches.iter().position(|sub_batch| sub_batch.node == node && sub_batch.kind == kind);
                     route.sub_batch = known.unwrap_or(sub_batches.len());
                     if known.is_none() {
-                        let is_hedged = op_is_read && scope.reads == Reads::Fresh && !range.copies().is_empty();
-                        sub_batches.push(SubBatch {
-                            node,
-                            backend,
-                            operations: 0,
-                            is_read: true,
-                            is_hedged,
-                            sent: None,
-                        });
+                        let is_hedged = op_is_read && scope.reads != Reads::Strict && !range.copies().is_empty();
+                        sub_batches.push(SubBatch { node, kind, operations: 0, is_read: true, is_hedged, sent: None });
                     }
                     if let Some(sub_batch) = sub_batches.get_mut(route.sub_batch) {
                         sub_batch.operations += 1;
@@ -162,12 +167,7 @@ impl FirstAttempt {
                 .map(|(at, route)| (at, route.hash, false));
             let slow_at =
                 now + batch.dispatcher.late_after(batch.scope.namespace, sub_batch.operations, sub_batch.is_hedged);
-            match batch.send(
-                (view, &connection),
-                FrameKind::first(sub_batch.backend),
-                (sub_batch.operations, own),
-                slow_at,
-            ) {
+            match batch.send((view, &connection), sub_batch.kind, (sub_batch.operations, own), slow_at) {
                 Ok(call) => sub_batch.sent = Some(Sent { connection, call, at: now, response: None }),
                 Err(_) => return false,
             }
@@ -216,6 +216,14 @@ impl FirstAttempt {
         self.routes.len()
     }
 
+    /// Counts the reads among the first `delivered` operations by the node that has served them.
+    fn count_reads(&self, counters: &Counters, delivered: usize) {
+        for (n, sub_batch) in self.sub_batches.iter().enumerate() {
+            let reads = self.routes[..delivered].iter().filter(|route| route.sub_batch == n && route.is_read).count();
+            counters.count_reads(&self.view, (sub_batch.node, sub_batch.kind.any_copy), reads as u64);
+        }
+    }
+
     /// Hands the operations from index `from` onwards to a retry loop, together with the responses received so far and
     /// the calls in flight.
     fn resume<'b>(self, batch: &'b Batch<'b>, from: usize, interruption: Option<Interruption>) -> RetryLoop<'b> {
@@ -226,7 +234,7 @@ impl FirstAttempt {
             let Some(Sent { connection, call, at: sent_at, response }) = sub_batch.sent else { continue };
             let own = routes.iter().enumerate().skip(from).filter(|(_, route)| route.sub_batch == n);
             let at = own.map(|(at, _)| at).collect();
-            let group = Group { node: sub_batch.node, kind: FrameKind::first(sub_batch.backend), at };
+            let group = Group { node: sub_batch.node, kind: sub_batch.kind, at };
             let flight = Flight::new(group, sub_batch.is_read, (connection, call), (sent_at, view.index()));
             if let Some((_, error)) = interruption.take_if(|(late, _)| *late == n) {
                 let at = run.flights.len();
@@ -240,6 +248,14 @@ impl FirstAttempt {
         run.resume_after(responded, event);
         run
     }
+}
+
+/// Returns whether the request's reads may go to replicas in the router's zone. If one of them needs the primary, none
+/// does, so that two reads of a key stay in one frame and thus in order.
+fn may_read_nearby(view: &View, scope: Scope, ops: &dyn Operations) -> bool {
+    scope.reads == Reads::Fresh
+        && view.state.nearest_reads.contains(&scope.namespace)
+        && !(0..ops.places()).any(|at| ops.subject(at).is_some_and(|subject| subject.needs_primary))
 }
 
 /// Returns whether any key is both read and written.

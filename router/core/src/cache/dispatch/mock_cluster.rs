@@ -154,7 +154,12 @@ pub struct MockCluster {
 impl MockCluster {
     /// Starts all nodes. Until a node is given a script, every point operation on it succeeds.
     pub fn start(state: ClusterState) -> Self {
-        let (network, view, counters) = (MemoryNetwork::default(), ViewCell::new(), Counters::default());
+        Self::start_in_zone(state, "")
+    }
+
+    /// Like [`Self::start`], with the router in this zone.
+    pub fn start_in_zone(state: ClusterState, zone: &str) -> Self {
+        let (network, view, counters) = (MemoryNetwork::default(), ViewCell::in_zone(zone), Counters::default());
         view.set_status(NodeStatus { leader: Some(NodeId(NODES)), ..NodeStatus::default() });
         assert!(view.offer(state));
         let callers = Callers::new(CallersOptions::default(), network.connector("router"));

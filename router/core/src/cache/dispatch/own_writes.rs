@@ -39,6 +39,11 @@ impl OwnWrites {
             && runs.get(runs.partition_point(|run| run.end <= id.n)).is_some_and(|run| run.contains(&id.n))
     }
 
+    /// Forgets all writes.
+    pub fn clear(&self) {
+        self.runs.lock().clear();
+    }
+
     /// Records ids that have just been allocated for the current request.
     #[inline]
     pub(super) fn note(ids: Range<u64>) {

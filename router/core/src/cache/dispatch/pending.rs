@@ -8,16 +8,24 @@ use crate::cache::{Reason, cluster::Route};
 /// Selects the replicas that may serve a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reads {
-    /// The primary serves the read, or another in-sync replica if the primary does not respond.
+    /// The primary serves the read, or another in-sync replica if the primary does not respond. In a namespace with
+    /// `read_from=nearest`, a replica in the router's zone is tried first.
     Fresh,
     /// Only the primary serves the read.
     Strict,
+    /// Like `Fresh`, but the primary is tried first in every namespace.
+    PrimaryFirst,
 }
 
 impl Reads {
     /// Returns `Strict` if `needs_primary` is set, and otherwise `Fresh`.
     pub const fn strict_if(needs_primary: bool) -> Self {
         if needs_primary { Self::Strict } else { Self::Fresh }
+    }
+
+    /// Returns the same choice without reads from the nearest replica.
+    pub(crate) const fn primary_first(self) -> Self {
+        if matches!(self, Self::Fresh) { Self::PrimaryFirst } else { self }
     }
 }
 
@@ -115,7 +123,7 @@ impl Pending {
 
     /// Returns whether a replica may serve the operation instead of the primary.
     pub(super) fn may_use_replica(&self, route: &Route, reads: Reads) -> bool {
-        reads == Reads::Fresh && self.is_read && !self.is_held && !self.needs_primary && !route.copies().is_empty()
+        reads != Reads::Strict && self.is_read && !self.is_held && !self.needs_primary && !route.copies().is_empty()
     }
 
     /// Returns the node for the next attempt, or `None` if every eligible member has been tried or already has the

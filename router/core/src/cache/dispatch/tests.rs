@@ -2,6 +2,7 @@
 
 mod changes;
 mod fan_outs;
+mod nearest;
 mod order;
 mod reads;
 mod writes;

@@ -106,7 +106,7 @@ impl Cache {
         let mut open: Vec<usize> = (0..reads.places()).filter(|at| reads.subject(*at).is_some()).collect();
         let places = open.clone();
         let coverage = loop {
-            let call = Call { deadline: Deadline::after(timeout), ..call };
+            let call = Call { deadline: Deadline::after(timeout), reads: call.reads.primary_first(), ..call };
             let is_open = |at: usize, _: &str| open.binary_search(&at).is_ok();
             let ops = Selected { ops: reads, has: &is_open };
             let coverage = self.run(call, &ops, &mut |at, outcome| found[at].0 = held(&outcome)).await?;

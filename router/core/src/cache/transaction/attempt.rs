@@ -10,10 +10,11 @@ use ringhold_model::{
     FeatureLevel, Version,
     wire::{Fault, Step},
 };
-use ringhold_rpc::Backoff;
+use ringhold_rpc::{Backoff, Deadline};
 
 use super::{
     ISOLATED_KEYS_MAX, KeyIndex, Terms, Watched, buffer::Buffer, conditional::Conditional, holds::Holds, keys::Keys,
+    stepwise::Stepwise,
 };
 use crate::{
     cache::{Applied, Cache, Failure, Reason, wall_ms},
@@ -22,6 +23,10 @@ use crate::{
 
 /// The minimum and maximum backoff before a transaction is retried.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(50));
+
+/// The number of attempts on more than [`ISOLATED_KEYS_MAX`] keys that may lose their holds before a script gives up
+/// isolation. Nodes limit the number of holds, and stop renewing them before a clear or a handover.
+const WIDE_ATTEMPTS_MAX: u8 = 2;
 
 /// Whether a transaction may run where the nodes cannot isolate it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,6 +93,9 @@ pub struct Transaction<'a> {
     /// writes to the owners before the commit.
     pub(super) written_bytes: usize,
     pub(super) conditional: Conditional,
+    pub(super) stepwise: Stepwise,
+    /// The number of further attempts that may hold more than [`ISOLATED_KEYS_MAX`] keys.
+    wide_attempts: u8,
     /// The time and random seed that the first command sees. They are the same in every attempt, so that a rerun makes
     /// the same choices.
     first_environment: Environment,
@@ -118,11 +126,29 @@ impl<'a> Transaction<'a> {
             memory: Reservation::default(),
             written_bytes: 0,
             conditional: Conditional::default(),
+            stepwise: Stepwise::default(),
+            wide_attempts: 0,
             first_environment: environment,
             environment,
             extra_round_trips: (0, 0),
             backoff: Backoff::new(PAUSES.0, PAUSES.1),
         }
+    }
+
+    /// Lets the transaction hold more than [`ISOLATED_KEYS_MAX`] keys. A long script needs that to finish beside other
+    /// writers, because without holds it starts again whenever one of them changes a key that it has read.
+    pub fn allow_any_number_of_holds(&mut self) {
+        self.wide_attempts = WIDE_ATTEMPTS_MAX;
+    }
+
+    /// Returns the current deadline, which a large transaction extends as it makes progress.
+    pub const fn deadline(&self) -> Deadline {
+        self.terms.deadline
+    }
+
+    /// Returns the number of keys that all attempts have declared.
+    pub const fn key_count(&self) -> usize {
+        self.keys.all.len()
     }
 
     /// Adds a key to the transaction. The keys that are declared before the first command runs are acquired together. A
@@ -163,6 +189,7 @@ impl<'a> Transaction<'a> {
     /// # Errors
     /// The attempt has ended. The failure reports whether some writes may have been applied.
     pub async fn commit(&mut self) -> Result<(), Abort> {
+        self.end_dry_run()?;
         self.prepare().await?;
         match self.method {
             Method::Conditional => self.commit_conditionally().await,
@@ -179,12 +206,13 @@ impl<'a> Transaction<'a> {
     /// # Errors
     /// The transaction is over: [`Abort::WatchLost`] or [`Abort::Failed`].
     pub async fn restart(&mut self, abort: Abort) -> Result<(), Abort> {
+        tracing::debug!(?abort, method = ?self.method, keys = self.keys.all.len(), "an attempt of a transaction has ended");
         self.release_all().await;
-        let (failure, may_retry) = match abort {
+        let (failure, may_retry) = match self.review_wide_attempt(abort) {
             Abort::Retry(failure) => (failure, !self.terms.deadline.has_passed()),
             Abort::Failed(failure) => (failure, false),
             Abort::WatchLost if self.conditional.has_written() => (Failure::refused(Fault::HoldLost), false),
-            Abort::WatchLost => return Err(abort),
+            Abort::WatchLost => return Err(Abort::WatchLost),
         };
         if !may_retry {
             let applied = if self.conditional.has_written() { Applied::Unknown } else { failure.applied };
@@ -192,7 +220,8 @@ impl<'a> Transaction<'a> {
         }
         (self.resolved, self.written_bytes, self.environment) = (0, 0, self.first_environment);
         (self.extra_round_trips.0, self.conditional.are_watched_checked) = (0, self.conditional.has_written());
-        self.keys.all.iter_mut().for_each(|key| key.wave = 0);
+        self.keys.all.iter_mut().for_each(|key| (key.wave, key.is_guessed) = (0, false));
+        self.stepwise.restart(self.keys.all.len());
         let mut buffer = std::mem::take(&mut self.buffer);
         buffer.reset(|key| self.is_pinned(key));
         self.buffer = buffer;
@@ -213,6 +242,29 @@ impl<'a> Transaction<'a> {
         Ok(())
     }
 
+    /// Decides whether a transaction goes on holding more than [`ISOLATED_KEYS_MAX`] keys after `abort`. Returns the
+    /// abort to act on. Any failure of a dry run is retried, because wrong guesses may have caused it.
+    fn review_wide_attempt(&mut self, abort: Abort) -> Abort {
+        if let (Err(retry), Abort::Retry(_) | Abort::Failed(_)) = (self.end_dry_run(), &abort) {
+            self.terms.deadline = Deadline::after(self.terms.timeout);
+            return retry;
+        }
+        if self.keys.all.len() <= ISOLATED_KEYS_MAX || self.wide_attempts == 0 || self.method == Method::Conditional {
+            return abort;
+        }
+        let (failure, attempts) = match abort {
+            Abort::Retry(failure) if failure.reason == Reason::Refused(Fault::HoldLost) => (failure, 1),
+            // Without holds the writes are applied one by one, so they need not fit into memory together.
+            Abort::Failed(failure @ Failure { reason: Reason::Refused(Fault::TransactionTooLarge { .. }), .. }) => {
+                (failure, self.wide_attempts)
+            }
+            other => return other,
+        };
+        self.wide_attempts -= attempts;
+        (self.extra_round_trips.1, self.terms.deadline) = (0, Deadline::after(self.terms.timeout));
+        Abort::Retry(failure)
+    }
+
     /// Ends the transaction without a commit, and releases its holds. Prefer [`Transaction::retry`], which calls this.
     pub async fn abandon(&mut self) {
         self.release_all().await;
@@ -228,7 +280,7 @@ impl<'a> Transaction<'a> {
         let (cache, deadline) = (self.cache, self.terms.deadline);
         cache.confirm(self.terms.caller).map_err(Abort::Failed)?;
         let was_isolated = self.method != Method::Conditional && !self.holds.is_empty();
-        if self.keys.all.len() > ISOLATED_KEYS_MAX {
+        if self.keys.all.len() > ISOLATED_KEYS_MAX && self.wide_attempts == 0 && self.method != Method::Conditional {
             self.give_up_isolation(&format!("it has more than {ISOLATED_KEYS_MAX} keys"))?;
         }
         while self.resolved < self.keys.namespaces.len() {

@@ -12,7 +12,7 @@ use ringhold_model::{
     FeatureLevel, Version,
     events::EventNames,
     key::key_text,
-    structure::{Edited, Structure},
+    structure::{DeadlineChange, Edited, Structure},
     value::Kind,
     wire::{Action, Edit, Fault, Found, Pick, Step, Ttl, decode, encode},
 };
@@ -41,6 +41,11 @@ pub(super) struct Fetch {
 }
 
 impl Fetch {
+    /// Creates a fetch that does not count as an access.
+    pub(super) const fn quiet(key: KeyIndex, need: Need) -> Self {
+        Self { key, need, is_access: false }
+    }
+
     /// Returns the read steps that perform this fetch on a held key. The first step returns the owner's clock, from
     /// which the router computes the record's exact expiry time.
     pub(super) fn steps(&self) -> impl Iterator<Item = Step<'_>> {
@@ -92,8 +97,12 @@ impl Buffer {
 
     pub(super) fn apply(&mut self, changes: Vec<(KeyIndex, Change)>) {
         for (key, change) in changes {
-            if let Change::Replace(record) = &change {
-                let bytes = record.as_ref().map_or(0, |record| record.meta.size as usize);
+            let built = match &change {
+                Change::Replace(record) => Some(record.as_ref().map_or(0, |record| record.meta.size as usize)),
+                Change::Fields(fields) => Some(fields.size() as usize),
+                _ => None,
+            };
+            if let Some(bytes) = built {
                 self.built.1 = self.built.1 + bytes - self.built.0.insert(key, bytes).unwrap_or(0);
             }
             self.entries.entry(key).or_default().apply(change);
@@ -124,14 +133,32 @@ impl Buffer {
         self.entries.get(&key)?.base
     }
 
+    /// Returns a key's record with the transaction's changes, if the key exists and has been read or written.
+    pub(super) fn record(&self, key: KeyIndex) -> Option<&Record> {
+        self.entries.get(&key)?.record.as_ref()?.as_ref()
+    }
+
+    /// Returns whether the buffer knows if a key exists.
+    pub(super) fn knows(&self, key: KeyIndex) -> bool {
+        self.entries.get(&key).is_some_and(|entry| entry.record.is_some())
+    }
+
+    /// Removes a key from the buffer. Returns its write and the event names of its changes, if it has changed.
+    pub(super) fn take(&mut self, key: KeyIndex) -> Option<(Write, EventNames)> {
+        let entry = self.entries.remove(&key)?;
+        self.bytes -= entry.fetched.iter().map(Fetched::bytes).sum::<usize>();
+        self.built.1 -= self.built.0.remove(&key).unwrap_or(0);
+        Some((entry.write_under_hold()?, entry.names))
+    }
+
+    /// Returns the first keys in the buffer, in the order of their declaration.
+    pub(super) fn first_keys(&self, count: usize) -> Vec<KeyIndex> {
+        self.entries.keys().copied().take(count).collect()
+    }
+
     /// Returns one write for each key that has changed.
     pub(super) fn writes(&self, level: FeatureLevel) -> Vec<(KeyIndex, Write)> {
         self.entries.iter().filter_map(|(key, entry)| Some((*key, entry.write(level)?))).collect()
-    }
-
-    /// Returns the event names of a key's changes, for the change feed.
-    pub(super) fn names(&self, key: KeyIndex) -> EventNames {
-        self.entries.get(&key).map(|entry| entry.names).unwrap_or_default()
     }
 
     /// Discards all changes. Fetched data is kept only for the keys for which `keeps` returns `true`.
@@ -193,11 +220,57 @@ impl View<'_> {
 
     fn new_record(&self, kind: Kind, content: Content, size: u64) -> Record {
         let meta = Meta { kind, size, ttl_ms: None, now_ms: self.now_ms, accessed_at_ms: self.now_ms, access_count: 0 };
-        Record { meta, ttl: Ttl::Never, metadata: None, strategy: None, content }
+        Record {
+            meta,
+            ttl: Ttl::Never,
+            metadata: None,
+            strategy: None,
+            content,
+            has_field_ttls: false,
+            created_at_ms: None,
+        }
+    }
+
+    /// Returns whether a key is known to hold a hash whose fields may have TTLs.
+    fn has_field_ttls(&mut self, key: KeyIndex) -> bool {
+        self.record(key).is_some_and(|record| record.has_field_ttls)
+    }
+
+    /// Returns all fields of a hash, which are none if the key is missing.
+    fn whole_hash(&mut self, key: KeyIndex) -> Result<Structure, Error> {
+        self.require(key, || Need::Value, |record| is_whole(record) || record.meta.kind != Kind::Hash)?;
+        let Some(record) = self.record(key) else { return Ok(Structure::default()) };
+        record.parse();
+        match &record.content {
+            Content::Structure(hash) if record.meta.kind == Kind::Hash => Ok(hash.clone()),
+            _ => Err(Error::WRONG_TYPE),
+        }
+    }
+
+    /// Edits a hash whose fields have or get TTLs.
+    fn edit_whole(
+        &mut self,
+        key: KeyIndex,
+        edit: &Edit<'_>,
+        deadlines: &[DeadlineChange<'_>],
+    ) -> Result<Edited, Error> {
+        let mut hash = self.whole_hash(key)?;
+        let (is_new, edited) = (hash.is_empty(), hash.edit_with_deadlines(edit, deadlines));
+        let change = match hash.size() {
+            0 => Change::Replace(None),
+            _ if edited == Edited::default() => return Ok(edited),
+            size if is_new => {
+                let record = self.new_record(Kind::Hash, Content::Structure(hash), size);
+                Change::Replace(Some(Record { has_field_ttls: true, ..record }))
+            }
+            _ => Change::Fields(hash),
+        };
+        self.changes.push((key, change));
+        Ok(edited)
     }
 }
 
-const fn is_whole(record: &Record) -> bool {
+pub(super) const fn is_whole(record: &Record) -> bool {
     !matches!(record.content, Content::Partial(_))
 }
 
@@ -227,8 +300,11 @@ impl Keyspace for View<'_> {
         // The owner does not know about the member changes in this buffer, which shift the members' positions. So
         // selecting members by position requires fetching the whole structure.
         let is_shifted = !is_by_name && self.entries.get(&key).is_some_and(Entry::has_member_changes);
+        // Fields may expire between two partial fetches, which would then contradict each other.
+        let needs_whole = is_shifted || self.has_field_ttls(key);
         let has = |record: &Record| match (&record.content, pick) {
             _ if record.meta.kind != kind => true,
+            (Content::Partial(_), _) if record.has_field_ttls => false,
             (Content::Partial(partial), Pick::Named(names)) => {
                 partial.length.is_some() && names.iter().all(|name| partial.members.contains_key(*name))
             }
@@ -236,7 +312,7 @@ impl Keyspace for View<'_> {
             (Content::Partial(partial), _) => partial.picks.iter().any(|(known, _)| *known == encoded()),
             _ => true,
         };
-        self.require(key, || if is_shifted { Need::Value } else { Need::Members(encoded()) }, has)?;
+        self.require(key, || if needs_whole { Need::Value } else { Need::Members(encoded()) }, has)?;
         let Some(record) = self.record(key) else { return Ok(Members::default()) };
         if record.meta.kind != kind {
             return Err(Error::WRONG_TYPE);
@@ -267,6 +343,8 @@ impl Keyspace for View<'_> {
                 (new.ttl, new.meta.ttl_ms, new.meta.now_ms) = (old.ttl, old.meta.ttl_ms, old.meta.now_ms);
                 if put.is_update {
                     (new.metadata, new.strategy) = (old.metadata.clone(), old.strategy);
+                    new.meta.access_count = old.meta.access_count;
+                    new.created_at_ms = old.created_at_ms.filter(|_| put.expiry == Expiry::Keep);
                 }
             }
         }
@@ -293,6 +371,9 @@ impl Keyspace for View<'_> {
             members.insert(Bytes::copy_from_slice(name), value.map(Bytes::copy_from_slice));
         }
         let key = self.index(key)?;
+        if self.has_field_ttls(key) {
+            return self.edit_whole(key, edit, &[]);
+        }
         if length == 0 {
             let mut structure = Structure::default();
             structure.edit(edit);
@@ -304,6 +385,22 @@ impl Keyspace for View<'_> {
                 .push((key, Change::Members(members, length + u64::from(edited.added) - u64::from(edited.removed))));
         }
         Ok(edited)
+    }
+
+    fn deadlines(&mut self, key: &[u8], fields: &[&[u8]]) -> Result<Vec<Option<u64>>, Error> {
+        let key = self.index(key)?;
+        self.require(key, || Need::Meta, |_| true)?;
+        let hash = if self.has_field_ttls(key) { self.whole_hash(key)? } else { Structure::default() };
+        Ok(fields.iter().map(|field| hash.deadline(field)).collect())
+    }
+
+    fn edit_with_deadlines(
+        &mut self,
+        key: &[u8],
+        edit: &Edit<'_>,
+        deadlines: &[DeadlineChange<'_>],
+    ) -> Result<Edited, Error> {
+        if deadlines.is_empty() { self.edit(key, edit) } else { self.edit_whole(self.index(key)?, edit, deadlines) }
     }
 
     fn touch(&mut self, key: &[u8], expiry: Expiry) -> Result<(), Error> {
@@ -331,6 +428,7 @@ impl Keyspace for View<'_> {
         self.require(from, || Need::Value, is_whole).and(has_destination)?;
         let is_taken = !replace && self.record(to).is_some();
         let Some(mut record) = self.record(from).filter(|_| !is_taken).cloned() else { return Ok(false) };
+        record.created_at_ms = None;
         if let (Ttl::Until(until_ms), Some(ttl_ms)) = (record.ttl, record.meta.ttl_ms) {
             record.ttl = Ttl::Copied { until_ms, ttl_ms };
         }

@@ -40,23 +40,27 @@ impl Transaction<'_> {
         }
         for wave in 0..=Keys::WAVE_MAX {
             let keys: Vec<_> = self.holds.keys.keys().copied().filter(|key| self.keys.get(*key).wave == wave).collect();
-            if keys.is_empty() {
-                continue;
-            }
-            let ops: Vec<_> = keys.iter().map(|key| self.holds.op(*key, false, Step::Commit)).collect();
-            // Giving up now would leave the transaction partly applied, so the commit gets a fresh timeout.
-            let outcomes = self.send(&ops, WhenHeld::Fail, Deadline::after(self.terms.timeout)).await;
-            let mut first_failure = None;
-            for (key, outcome) in keys.into_iter().zip(outcomes) {
-                if let OwnedOutcome::Committed { version, has_written } = outcome {
-                    self.holds.keys.remove(&key);
-                    versions[key.0] = version;
-                    may_have_written |= has_written;
-                    continue;
+            let (mut first_failure, mut may_renew) = (None, true);
+            for (at, keys) in keys.chunks(self.batch_keys()).enumerate() {
+                // Giving up now would leave the transaction partly applied, so each round trip gets a fresh timeout, and
+                // a failed renewal is ignored.
+                let deadline = Deadline::after(self.terms.timeout);
+                if at > 0 && may_renew {
+                    self.terms.deadline = deadline;
+                    may_renew = self.renew().await.is_ok();
                 }
-                let failure = failure_of(outcome);
-                may_have_written |= self.is_write && failure.applied == Applied::Unknown;
-                first_failure.get_or_insert(failure);
+                let ops: Vec<_> = keys.iter().map(|key| self.holds.op(*key, false, Step::Commit)).collect();
+                for (key, outcome) in keys.iter().zip(self.send(&ops, WhenHeld::Fail, deadline).await) {
+                    if let OwnedOutcome::Committed { version, has_written } = outcome {
+                        self.holds.keys.remove(key);
+                        versions[key.0] = version;
+                        may_have_written |= has_written;
+                        continue;
+                    }
+                    let failure = failure_of(outcome);
+                    may_have_written |= self.is_write && failure.applied == Applied::Unknown;
+                    first_failure.get_or_insert(failure);
+                }
             }
             match first_failure {
                 Some(failure) if may_have_written => return Err(Abort::Failed(Failure::unknown(failure.reason))),
@@ -83,8 +87,12 @@ impl Transaction<'_> {
             Some(self.holds.op(*key, false, step))
         };
         let ops: Vec<_> = self.holds.keys.iter().filter_map(confirm).collect();
-        if !ops.is_empty() {
-            for ((key, _), outcome) in ops.iter().zip(self.round_trip(&ops, WhenHeld::Fail).await?) {
+        for (at, ops) in ops.chunks(self.batch_keys()).enumerate() {
+            if at > 0 {
+                self.extend_deadline();
+                self.renew().await?;
+            }
+            for ((key, _), outcome) in ops.iter().zip(self.round_trip(ops, WhenHeld::Fail).await?) {
                 if let OwnedOutcome::Committed { version, .. } = outcome {
                     versions[key.0] = version;
                 }

@@ -10,7 +10,7 @@ use ringhold_model::{
     config::Strategy,
     events::EventNames,
     structure::Structure,
-    wire::{Fault, Found, Pick, Ttl, decode},
+    wire::{Fault, Found, History, Pick, Ttl, decode},
 };
 
 use super::write::{MemberChanges, Write, edit_of};
@@ -35,6 +35,11 @@ pub(super) struct Fetched {
 }
 
 impl Fetched {
+    /// Returns the response for a key that is missing.
+    pub(super) const fn missing() -> Self {
+        Self { need: Need::Value, found: None }
+    }
+
     /// Combines the outcomes of a fetch's reads. The first outcome contains the owner's clock and the record's size,
     /// and the last contains the content.
     pub(super) fn of(need: Need, mut outcomes: Vec<OwnedOutcome>) -> Result<Self, Failure> {
@@ -57,6 +62,8 @@ impl Fetched {
             metadata: item.metadata,
             strategy: Some(item.strategy),
             content: Content::default(),
+            has_field_ttls: words.next().is_some(),
+            created_at_ms: Some(item.created_at_ms),
         };
         Ok(Self { need, found: Some((record, item.version, item.value)) })
     }
@@ -83,6 +90,11 @@ pub(super) struct Record {
     pub(super) metadata: Option<Bytes>,
     pub(super) strategy: Option<Strategy>,
     pub(super) content: Content,
+    /// Whether the record is a hash whose fields may have TTLs. Such a hash is fetched and written whole, because an
+    /// edit cannot carry deadlines.
+    pub(super) has_field_ttls: bool,
+    /// The creation time of the stored item, as long as commands have only updated that item and not replaced it.
+    pub(super) created_at_ms: Option<u64>,
 }
 
 #[derive(Clone, Debug)]
@@ -139,6 +151,8 @@ pub(super) enum Change {
     Replace(Option<Record>),
     /// Changes members of an existing structure. The number is the structure's resulting length.
     Members(MemberChanges, u64),
+    /// Replaces the fields of an existing hash, some of which have or had TTLs.
+    Fields(Structure),
     Touch(Expiry),
     /// Attaches the event names for the change feed to the preceding change.
     Name(EventNames),
@@ -211,12 +225,33 @@ impl Entry {
                     self.members.extend(members);
                 }
             }
+            (Change::Fields(fields), Some(record)) => {
+                (record.meta.size, record.has_field_ttls) = (fields.size(), true);
+                record.content = Content::Structure(fields);
+                (self.is_replaced, self.members) = (true, MemberChanges::new());
+            }
             (Change::Touch(expiry), Some(record)) => {
                 record.set_expiry(expiry);
                 self.is_touched = true;
             }
             (_, None) => {}
         }
+    }
+
+    /// Like [`Entry::write`], for a held key. An updated item keeps its history and its stale window, as it would if the
+    /// commands had run at its owner.
+    pub(super) fn write_under_hold(&self) -> Option<Write> {
+        let mut write = self.write(FeatureLevel::V3)?;
+        if let (Write::Put { ttl, history, .. }, Some(Some(record))) = (&mut write, &self.record)
+            && let Some(created_at_ms) = record.created_at_ms
+        {
+            let Meta { now_ms: accessed_at_ms, access_count, .. } = record.meta;
+            *history = Some(History { created_at_ms, accessed_at_ms, access_count });
+            if !self.is_touched {
+                *ttl = Ttl::Never.or_keep();
+            }
+        }
+        Some(write)
     }
 
     /// Returns the single write that applies all changes, in a form that nodes of this feature level support.
@@ -226,8 +261,16 @@ impl Entry {
             (kind, Ttl::Copied { ttl_ms, .. }) if level < FeatureLevel::V3 => (kind, Ttl::Millis(ttl_ms)),
             both => both,
         };
-        let put =
-            |value| Some(Write::Put { kind, value, metadata: record.metadata.clone(), strategy: record.strategy, ttl });
+        let put = |value| {
+            Some(Write::Put {
+                kind,
+                value,
+                metadata: record.metadata.clone(),
+                strategy: record.strategy,
+                ttl,
+                history: None,
+            })
+        };
         match &record.content {
             Content::Stored(bytes) if self.is_replaced => put(bytes.clone()),
             Content::Structure(structure) if self.is_replaced => put(structure.value().into()),

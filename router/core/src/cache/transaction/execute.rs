@@ -34,13 +34,38 @@ impl Cache {
         watched: &[Watched],
         reply: &mut Reply,
     ) -> Result<bool, Failure> {
+        self.execute_reading(Reads::Fresh, terms, (commands, watched), reply).await
+    }
+
+    /// Like [`Cache::execute`], for `MULTI` and `EXEC`. Their reads go to the primary whatever the namespace's
+    /// `read_from` is, because only the primary knows about other transactions.
+    ///
+    /// # Errors
+    /// As for [`Cache::execute`].
+    pub async fn execute_multi(
+        &self,
+        terms: Terms<'_>,
+        commands: &[Command<'_>],
+        watched: &[Watched],
+        reply: &mut Reply,
+    ) -> Result<bool, Failure> {
+        self.execute_reading(Reads::PrimaryFirst, terms, (commands, watched), reply).await
+    }
+
+    async fn execute_reading(
+        &self,
+        reads: Reads,
+        terms: Terms<'_>,
+        (commands, watched): (&[Command<'_>], &[Watched]),
+        reply: &mut Reply,
+    ) -> Result<bool, Failure> {
         let mut is_charged = false;
         if let Some((namespace, key)) =
             only_key(commands, watched).filter(|(namespace, _)| self.runs_programs(namespace))
             && let Some(program) = pack(commands, &terms, reply)
         {
             let when = watched.first().and_then(|watched| as_seen(watched.version)).into_iter().collect();
-            let reads = Reads::strict_if(commands.iter().any(|command| command.spec.needs_primary));
+            let reads = if commands.iter().any(|command| command.spec.needs_primary) { Reads::Strict } else { reads };
             let call = Call { caller: terms.caller, namespace, reads, deadline: terms.deadline };
             let op = One { key: &key_text(key), backend: None, action: program.action(when) };
             let on_outcome = |outcome: Outcome<'_>| match outcome {

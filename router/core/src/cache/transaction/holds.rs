@@ -1,12 +1,12 @@
 //! The first phase of a commit on holds: acquiring the keys and staging steps at their owners, or releasing them (rule
 //! S6).
 //!
-//! All keys are requested at once. If another transaction holds one of them, this transaction keeps only the keys that
+//! All keys of a batch are requested at once. If another transaction holds one of them, this transaction keeps only the keys that
 //! precede it in a global order, and then waits for it. No transaction waits while holding a later key, so there is no
 //! deadlock.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, HashMap},
     time::Duration,
 };
 
@@ -18,7 +18,7 @@ use ringhold_rpc::Deadline;
 use tokio::time::Instant;
 
 use super::{
-    Abort, KeyIndex, Transaction,
+    Abort, ISOLATED_KEYS_MAX, KeyIndex, Transaction,
     attempt::Method,
     send::{Op, chunk_length, step_bytes},
 };
@@ -44,6 +44,8 @@ pub(super) struct Holds {
     id: u64,
     /// The keys that are held, or may be held because their request got no response.
     pub(super) keys: BTreeMap<KeyIndex, Held>,
+    /// The number of leading keys of the transaction that have been acquired, unless their namespace is missing.
+    acquired: usize,
     /// The time at which the oldest hold was granted or renewed.
     renewed_at: Instant,
     has_stalled: bool,
@@ -63,7 +65,7 @@ pub(super) struct Held {
 
 impl Holds {
     pub(super) fn new() -> Self {
-        Self { id: rand::random(), keys: BTreeMap::new(), renewed_at: Instant::now(), has_stalled: false }
+        Self { id: rand::random(), keys: BTreeMap::new(), acquired: 0, renewed_at: Instant::now(), has_stalled: false }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -89,7 +91,8 @@ impl Transaction<'_> {
             self.check_fit(steps)?;
         }
         let chunk = |steps: &[(KeyIndex, Step<'_>)]| chunk_length(steps, |(_, step)| step_bytes(step));
-        if self.holds.is_empty() && self.method == Method::AtOwners && chunk(steps) == steps.len() {
+        let are_new = steps.iter().all(|(key, _)| key.0 >= self.holds.acquired) && !self.is_dry_run();
+        if are_new && self.method == Method::AtOwners && chunk(steps) == steps.len() {
             return self.acquire(steps).await;
         }
         self.acquire(&[]).await?;
@@ -116,20 +119,19 @@ impl Transaction<'_> {
         let may_wait = self.holds.is_empty();
         let mut outcomes = vec![OwnedOutcome::Miss; steps.len()];
         let missing = self.missing_in_order();
-        let mut places: Vec<Vec<usize>> =
-            vec![Vec::new(); if missing.is_empty() && steps.is_empty() { 0 } else { self.keys.all.len() }];
-        steps.iter().enumerate().for_each(|(at, (key, _))| places[key.0].push(at));
+        let mut places = HashMap::<KeyIndex, Vec<usize>>::new();
+        steps.iter().enumerate().for_each(|(at, (key, _))| places.entry(*key).or_default().push(at));
         let (mut rest, mut when_held) = (&missing[..], WhenHeld::Fail);
         while !rest.is_empty() {
             self.renew().await?;
-            let keys = if when_held == WhenHeld::Fail { rest } else { &rest[..1] };
+            let keys = &rest[..if when_held == WhenHeld::Fail { rest.len().min(self.batch_keys()) } else { 1 }];
             let (mut ops, mut purposes) = (Vec::new(), Vec::new());
             for key in keys {
                 let watch = self.watched.iter().find(|(watched, _)| watched == key).map(|(_, version)| {
                     (Purpose::Watch(*version), Step::Read { pick: Some(Pick::Nothing), is_access: false })
                 });
-                let own = places[key.0].iter().map(|at| (Purpose::Step(*at), steps[*at].1.clone()));
-                let bare = (watch.is_none() && places[key.0].is_empty()).then_some((Purpose::Hold, Step::Hold));
+                let own = places.get(key).into_iter().flatten().map(|at| (Purpose::Step(*at), steps[*at].1.clone()));
+                let bare = (watch.is_none() && !places.contains_key(key)).then_some((Purpose::Hold, Step::Hold));
                 for (at, (purpose, step)) in watch.into_iter().chain(own).chain(bare).enumerate() {
                     ops.push(self.holds.op(*key, at == 0, step));
                     purposes.push(purpose);
@@ -153,32 +155,35 @@ impl Transaction<'_> {
                     _ => {}
                 }
             }
-            self.holds.keys.retain(|key, _| !refused.contains(key));
+            refused.iter().for_each(|key| _ = self.holds.keys.remove(key));
+            if refused.is_empty() && keys.len() == self.batch_keys() && rest.len() > keys.len() {
+                self.extend_deadline();
+            }
             match keys.iter().position(|key| refused.contains(key)) {
                 None => (rest, when_held) = (&rest[keys.len()..], WhenHeld::Fail),
                 Some(first) if may_wait && when_held == WhenHeld::Fail => {
-                    self.release(&rest[first..]).await;
+                    self.release(&keys[first..]).await;
                     (rest, when_held) = (&rest[first..], WhenHeld::WaitAtOnce);
                 }
                 Some(_) => return Err(Abort::Retry(Failure::refused(Fault::Held))),
             }
         }
+        if !self.is_dry_run() {
+            self.holds.acquired = self.keys.all.len();
+        }
         Ok(outcomes)
     }
 
-    /// Returns the keys that are not held yet, in the lock order that all routers use.
+    /// Returns the keys that are not held yet, in the lock order that all routers use. A dry run acquires no more keys.
     fn missing_in_order(&self) -> Vec<KeyIndex> {
-        if self.holds.keys.len() == self.keys.all.len() {
+        if self.holds.acquired == self.keys.all.len() || self.is_dry_run() {
             return Vec::new();
         }
         let ids = self.keys.namespaces.iter().filter_map(|namespace| namespace.id);
         ids.for_each(|id| self.cache.dispatcher.view.recent_holds.note(id));
         let view = self.cache.dispatcher.view.load();
-        let mut missing: Vec<_> = self
-            .keys
-            .indices()
-            .filter(|key| !self.holds.keys.contains_key(key) && self.keys.namespace_id(*key).is_some())
-            .collect();
+        let new = self.keys.indices().skip(self.holds.acquired);
+        let mut missing: Vec<_> = new.filter(|key| self.keys.namespace_id(*key).is_some()).collect();
         missing.sort_by_cached_key(|key| {
             let id = self.keys.namespace_id(*key).unwrap_or_default();
             (id, view.hash(id, &self.keys.get(*key).text))
@@ -239,7 +244,11 @@ impl Transaction<'_> {
         }
     }
 
-    pub(super) async fn renew(&mut self) -> Result<(), Abort> {
+    /// Renews the holds if they are due. A caller that computes for long between commands has to call this regularly.
+    ///
+    /// # Errors
+    /// The attempt has ended, and nothing was written.
+    pub async fn renew(&mut self) -> Result<(), Abort> {
         let now = Instant::now();
         let age = now - self.holds.renewed_at;
         if self.holds.is_empty() || age < RENEWED_AFTER {
@@ -250,18 +259,39 @@ impl Transaction<'_> {
         if self.holds.has_stalled && self.extra_round_trips.0 == 0 {
             return if age < UNRENEWED_MAX { Ok(()) } else { Err(Abort::Retry(Failure::refused(Fault::HoldLost))) };
         }
-        let ops: Vec<_> = self.holds.keys.keys().map(|key| self.holds.op(*key, false, Step::Hold)).collect();
-        self.round_trip(&ops, WhenHeld::Fail).await?;
+        let (keys, step) = self.renewals()?;
+        for keys in keys.chunks(self.batch_keys()) {
+            let ops: Vec<_> = keys.iter().map(|key| self.holds.op(*key, false, step.clone())).collect();
+            self.round_trip(&ops, WhenHeld::Fail).await?;
+        }
         self.holds.renewed_at = now;
         Ok(())
+    }
+
+    /// Returns the keys and the step that renew all holds. A script with very many holds sends one step to each node.
+    fn renewals(&self) -> Result<(Vec<KeyIndex>, Step<'static>), Abort> {
+        let view = self.cache.dispatcher.view.load();
+        if self.keys.all.len() <= ISOLATED_KEYS_MAX || view.state.level < FeatureLevel::V4 {
+            return Ok((self.holds.keys.keys().copied().collect(), Step::Hold));
+        }
+        let mut by_node = BTreeMap::new();
+        for (key, held) in &self.holds.keys {
+            let route = view.route(held.hash);
+            if route.epoch != held.epoch {
+                return Err(Abort::Retry(Failure::refused(Fault::HoldLost)));
+            }
+            by_node.entry(route.primary).or_insert(*key);
+        }
+        Ok((by_node.into_values().collect(), Step::HoldAll))
     }
 
     /// Releases those of these keys that are held.
     async fn release(&mut self, keys: &[KeyIndex]) {
         let held: Vec<_> = keys.iter().filter(|key| self.holds.keys.remove(key).is_some()).collect();
-        let ops: Vec<_> = held.into_iter().map(|key| self.holds.op(*key, false, Step::Release)).collect();
-        if !ops.is_empty() {
-            self.send(&ops, WhenHeld::Fail, Deadline::after(RELEASE_WAIT)).await;
+        let deadline = Deadline::after(RELEASE_WAIT);
+        for keys in held.chunks(self.batch_keys()) {
+            let ops: Vec<_> = keys.iter().map(|key| self.holds.op(**key, false, Step::Release)).collect();
+            self.send(&ops, WhenHeld::Fail, deadline).await;
         }
     }
 

@@ -4,7 +4,8 @@ use std::collections::HashMap;
 
 use ringhold_model::NamespaceId;
 
-/// The maximum number of keys in an isolated transaction. A larger transaction is atomic only for each single key.
+/// The maximum number of keys in a transaction that is sure to be isolated. A larger one is atomic only for each single
+/// key, except that a script tries to hold all its keys first.
 pub const ISOLATED_KEYS_MAX: usize = 1_000;
 
 /// Identifies a key within its transaction.
@@ -36,6 +37,12 @@ pub(super) struct Key {
     /// The number of the key's commit wave (a group of keys that are committed together). Waves are committed one after
     /// another, starting at 0. A command such as `RENAME` puts its source key in a later wave than its destination.
     pub(super) wave: u8,
+    /// The number of stepwise commands that have used the key, over all attempts.
+    pub(super) uses: u32,
+    /// Whether the key's commands run in the router, and its writes stay in the buffer until the commit.
+    pub(super) is_buffered: bool,
+    /// Whether this attempt assumes that the key is missing instead of reading it, because it is a dry run.
+    pub(super) is_guessed: bool,
 }
 
 #[derive(Debug, Default)]
@@ -64,7 +71,14 @@ impl Keys {
             });
             let key = KeyIndex(self.all.len());
             self.namespaces[at].by_text.insert(text.into(), key);
-            self.all.push(Key { namespace: at, text: text.into(), wave: 0 });
+            self.all.push(Key {
+                namespace: at,
+                text: text.into(),
+                wave: 0,
+                uses: 0,
+                is_buffered: false,
+                is_guessed: false,
+            });
             key
         })
     }

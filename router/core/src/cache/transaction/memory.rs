@@ -3,14 +3,22 @@
 
 use ringhold_model::wire::{Allotted, Fault};
 
-use super::{Abort, Transaction, buffer::BYTES_MAX};
+use super::{Abort, ISOLATED_KEYS_MAX, Transaction, buffer::BYTES_MAX};
 use crate::cache::{Capacity, Failure};
+
+/// The approximate memory of one key in a transaction, with its hold and its buffer entry, in bytes.
+const KEY_BYTES: usize = 1_024;
 
 impl Transaction<'_> {
     /// Counts the buffer against the router's budget. Nothing has been committed, so a refusal changes nothing.
     pub(super) fn check_memory(&mut self) -> Result<(), Abort> {
         let bytes = self.buffer.built_bytes();
-        self.memory.resize(bytes).and_then(|()| self.memory.check()).map_err(|error| Abort::Failed(error.into()))?;
+        // The keys of a smaller transaction are counted with its request.
+        let key_bytes = self.keys.all.len().saturating_sub(ISOLATED_KEYS_MAX) * KEY_BYTES;
+        self.memory
+            .resize(bytes + key_bytes)
+            .and_then(|()| self.memory.check())
+            .map_err(|error| Abort::Failed(error.into()))?;
         if bytes > BYTES_MAX { self.check_quotas() } else { Ok(()) }
     }
 

@@ -4,12 +4,12 @@
 //! execute ── one key ──▶ program at the owner
 //!    │                        │ declined
 //!    ▼                        ▼
-//! Transaction ── holds: acquire ▶ stage ▶ confirm ▶ commit  memory, feature level 3, up to 1,000 keys
+//! Transaction ── holds: acquire ▶ stage ▶ confirm ▶ commit  memory, feature level 3, up to 1,000 keys or a script
 //!             └─ conditional writes, one for each key       everything else
 //! ```
 //!
 //! Decision 22 explains the protocol, and rules S6 and S7 apply. Reading order: `command` → `execute` → `retry` →
-//! `attempt`, `keys` → `runner` → `holds`, `commit`, `conditional` → `buffer`, `entry`, `write` → `size`, `memory`, `send`.
+//! `attempt`, `keys` → `runner`, `stepwise` → `holds`, `commit`, `conditional` → `buffer`, `entry`, `write` → `size`, `memory`, `send`.
 
 mod attempt;
 mod buffer;
@@ -25,6 +25,7 @@ mod retry;
 mod runner;
 mod send;
 mod size;
+mod stepwise;
 mod write;
 
 pub use attempt::{Abort, Isolation, Transaction};

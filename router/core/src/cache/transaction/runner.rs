@@ -2,18 +2,18 @@
 //!
 //! A single-key command is queued for its key's owner. Any other command runs in the router, on a buffer that fetches
 //! what the command reads. Its writes are then queued for the owners, or stay in the buffer until the commit if all
-//! commands run in the router.
+//! commands, or all commands on that key, run in the router.
 
 use std::collections::HashMap;
 
 use bytes::Bytes;
 use ringhold_commands::{Protocol, Reply, reply_length};
 use ringhold_model::{
-    FeatureLevel,
     events::EventNames,
     key::key_text,
     wire::{Fault, Step},
 };
+use smallvec::SmallVec;
 
 use super::{
     Abort, Command, CommandProgram, KeyIndex, Transaction,
@@ -52,6 +52,10 @@ struct Replies {
 }
 
 impl Replies {
+    const fn none() -> Self {
+        Self { protocol: Protocol::Resp2, each: Vec::new(), bytes: 0, bytes_max: 0 }
+    }
+
     fn set(&mut self, at: usize, reply: Bytes) -> Result<(), Abort> {
         self.bytes += reply.len();
         self.each[at] = reply;
@@ -93,14 +97,29 @@ impl Transaction<'_> {
     pub async fn run(&mut self, commands: &[Command<'_>], reply: &mut Reply) -> Result<(), Abort> {
         for command in commands {
             self.declare_keys_of(command).map_err(Abort::Failed)?;
-            self.needs_primary |= command.spec.needs_primary;
         }
+        self.run_declared(commands, false, reply).await
+    }
+
+    /// Like [`Transaction::run`], for commands whose keys are declared. `are_buffered` says that all of those keys stay in
+    /// the buffer, which spares looking them up again.
+    pub(super) async fn run_declared(
+        &mut self,
+        commands: &[Command<'_>],
+        are_buffered: bool,
+        reply: &mut Reply,
+    ) -> Result<(), Abort> {
+        self.needs_primary |= commands.iter().any(|command| command.spec.needs_primary);
         self.prepare().await?;
         if self.method == Method::Conditional
             && let Some(refusal) = self.cache.list_refusal()
             && commands.iter().any(|command| command.spec.group() == "list")
         {
             return Err(Abort::Failed(refusal));
+        }
+        let level = self.cache.dispatcher.view.load().state.level;
+        if let Some(reason) = commands.iter().find_map(|command| command.spec.refusal(level)) {
+            return Err(Abort::Failed(Failure::refused(Fault::Unsupported(reason.into()))));
         }
         let bytes_max = reply.bytes_max.saturating_sub(reply.out.len());
         let mut replies =
@@ -115,14 +134,21 @@ impl Transaction<'_> {
             self.prefetch(commands, &mut replies).await?;
         }
         for (at, command) in commands.iter().enumerate() {
+            if are_buffered {
+                self.run_here(at, command, &mut queue, &mut replies).await?;
+                continue;
+            }
             let key = command.only_key().filter(|_| self.method == Method::AtOwners);
             let key = key.and_then(|key| self.keys.find(command.namespace, &key_text(key)));
-            match key.filter(|key| self.keys.namespace_id(*key).is_some()) {
+            match key.filter(|key| self.keys.namespace_id(*key).is_some() && !self.keys.get(*key).is_buffered) {
                 Some(key) => {
                     let new = || CommandProgram::new(reply.protocol, self.terms.value_bytes_max);
                     queue.push_command(key, at, command, new);
                 }
-                None => self.run_here(at, command, &mut queue, &mut replies).await?,
+                None => {
+                    self.run_here(at, command, &mut queue, &mut replies).await?;
+                    self.queue_unbuffered(command, &mut queue);
+                }
             }
         }
         if !queue.work.is_empty() {
@@ -134,25 +160,37 @@ impl Transaction<'_> {
         Ok(())
     }
 
-    /// Sends the writes that are still in the router's buffer to the owners, which stage them.
+    /// Sends the writes in the router's buffer to the owners, which stage them. Later reads fetch the staged records
+    /// from the owners.
     pub(super) async fn stage_buffer(&mut self) -> Result<(), Abort> {
-        let mut queue = Queue::default();
-        self.queue_buffer(&mut queue);
-        if !queue.work.is_empty() {
-            let mut no_replies = Replies { protocol: Protocol::Resp2, each: Vec::new(), bytes: 0, bytes_max: 0 };
-            self.flush(&mut queue, &[], &mut no_replies).await?;
+        // A large transaction is staged at once, so that its total size is checked before anything is evicted for it.
+        let count = if self.is_large(self.written_bytes) { usize::MAX } else { self.batch_keys() };
+        for round in 0.. {
+            let (mut queue, keys) = (Queue::default(), self.buffer.first_keys(count));
+            if keys.is_empty() {
+                break;
+            } else if round > 0 {
+                self.extend_deadline();
+            }
+            keys.into_iter().for_each(|key| self.queue_buffered(key, &mut queue));
+            if !queue.work.is_empty() {
+                self.flush(&mut queue, &[], &mut Replies::none()).await?;
+            }
         }
         Ok(())
     }
 
-    /// Moves the buffer's writes to the queue and empties the buffer. Later reads fetch the staged records from the
-    /// owners.
-    fn queue_buffer(&mut self, queue: &mut Queue) {
-        let buffer = std::mem::take(&mut self.buffer);
-        for (key, write) in buffer.writes(FeatureLevel::V3) {
+    /// Removes a key from the buffer, and queues its write if it has one.
+    fn queue_buffered(&mut self, key: KeyIndex, queue: &mut Queue) {
+        if let Some((write, names)) = self.buffer.take(key) {
             queue.push(key, Work::Write(write));
-            queue.push(key, Work::Name(buffer.names(key)));
+            queue.push(key, Work::Name(names));
         }
+    }
+
+    /// Fetches data into the buffer while no command is queued.
+    pub(super) async fn fetch_now(&mut self, fetches: &[Fetch]) -> Result<(), Abort> {
+        self.fetch(&mut Queue::default(), fetches, &mut Replies::none()).await
     }
 
     /// Counts written bytes. Once the transaction is large, its remaining commands run in the router, so that the
@@ -164,15 +202,16 @@ impl Transaction<'_> {
         }
     }
 
-    fn declare_keys_of(&mut self, command: &Command<'_>) -> Result<(), Failure> {
-        let mut source = None;
+    pub(super) fn declare_keys_of(&mut self, command: &Command<'_>) -> Result<SmallVec<[KeyIndex; 2]>, Failure> {
+        let mut keys = SmallVec::<[KeyIndex; 2]>::new();
         for (namespace, key) in command.keys() {
             let key = self.declare(namespace, &key_text(key))?;
+            keys.push(key);
             if command.spec.moves_data {
-                self.keys.note_move(*source.get_or_insert(key), key);
+                self.keys.note_move(keys[0], key);
             }
         }
-        Ok(())
+        Ok(keys)
     }
 
     /// Fetches the data that each command reads first, for all commands in one round trip.
@@ -215,7 +254,10 @@ impl Transaction<'_> {
                 Ok(changes) => break changes,
                 Err(fetches) => fetches,
             };
-            self.fetch(queue, &fetches, replies).await?;
+            let fetches = self.plan_fetches(fetches)?;
+            if !fetches.is_empty() {
+                self.fetch(queue, &fetches, replies).await?;
+            }
             self.check_memory()?;
         };
         self.environment = self.environment.next();
@@ -227,16 +269,24 @@ impl Transaction<'_> {
         self.buffer.apply(changes);
         self.check_memory()?;
         usage::pause().await;
-        match self.method {
-            Method::AtOwners => self.queue_buffer(queue),
-            Method::InRouter if self.written_bytes > BYTES_MAX => {
-                self.queue_buffer(queue);
-                self.flush(queue, &[], replies).await?;
-                self.written_bytes = 0;
-            }
-            Method::InRouter | Method::Conditional => {}
+        if self.method == Method::InRouter && self.written_bytes > BYTES_MAX {
+            self.end_dry_run()?;
+            self.buffer.first_keys(usize::MAX).into_iter().for_each(|key| self.queue_buffered(key, queue));
+            self.flush(queue, &[], replies).await?;
+            self.written_bytes = 0;
         }
         Ok(())
+    }
+
+    /// Queues the writes of a command that has run in the router, for those keys whose next command may run at an owner.
+    fn queue_unbuffered(&mut self, command: &Command<'_>, queue: &mut Queue) {
+        if self.method != Method::AtOwners {
+            return;
+        }
+        for (namespace, key) in command.keys() {
+            let key = self.keys.find(namespace, &key_text(key)).filter(|key| !self.keys.get(*key).is_buffered);
+            key.into_iter().for_each(|key| self.queue_buffered(key, queue));
+        }
     }
 
     /// Sends the queued programs and writes to the owners, followed by the reads of `fetches`. Returns the outcomes of

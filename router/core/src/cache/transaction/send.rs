@@ -4,11 +4,15 @@ use futures_util::future::join_all;
 use ringhold_model::wire::{Action, Code, Edit, NewRecord, Step};
 use ringhold_rpc::Deadline;
 
-use super::{KeyIndex, Transaction};
+use super::{ISOLATED_KEYS_MAX, KeyIndex, Transaction};
 use crate::cache::{Access, Operations, Outcome, OwnedOutcome, Reads, Subject, WhenHeld, held};
 
 /// The number of operations and the number of bytes at which a round trip accepts no further operations.
 const CHUNK: (usize, usize) = (4_096, 4 << 20);
+
+/// The number of keys that one round trip handles for a transaction with more than [`ISOLATED_KEYS_MAX`] keys. It is
+/// small, because other requests wait for such a batch, and holds are renewed only between batches.
+const WIDE_BATCH_KEYS: usize = 256;
 
 /// An operation on a key of the transaction.
 pub(super) type Op<'a> = (KeyIndex, Action<'a>);
@@ -44,7 +48,7 @@ impl Operations for InNamespace<'_> {
 impl Transaction<'_> {
     /// Sends operations in one round trip, and returns their outcomes in order. Those in a namespace that does not exist are misses.
     pub(super) async fn send(&self, ops: &[Op<'_>], when_held: WhenHeld, deadline: Deadline) -> Vec<OwnedOutcome> {
-        let reads = Reads::strict_if(self.is_write || self.needs_primary || !self.watched.is_empty());
+        let reads = Reads::strict_if(self.is_write || self.needs_primary || !self.watched.is_empty()).primary_first();
         let existing = self.keys.namespaces.iter().enumerate().filter_map(|(at, namespace)| Some((at, namespace.id?)));
         let calls = existing.map(|(namespace, id)| async move {
             let (own, mut outcomes) = (InNamespace { transaction: self, namespace, ops, when_held }, Vec::new());
@@ -59,6 +63,11 @@ impl Transaction<'_> {
             .flatten()
             .for_each(|(at, outcome)| outcomes[at] = outcome);
         outcomes
+    }
+
+    /// Returns the number of keys that one round trip acquires, fetches, commits or releases.
+    pub(super) const fn batch_keys(&self) -> usize {
+        if self.keys.all.len() > ISOLATED_KEYS_MAX { WIDE_BATCH_KEYS } else { ISOLATED_KEYS_MAX }
     }
 
     /// Extends the deadline of a large transaction for its next round trip. It does so only if this attempt has made

@@ -8,7 +8,7 @@ use ringhold_model::{
     members::Member,
     metadata::known_tags,
     value::Kind,
-    wire::{Action, Condition, Edit, NewRecord, Step, Ttl},
+    wire::{Action, Condition, Edit, History, NewRecord, Step, Ttl},
 };
 
 /// Changes of members, by name. `None` removes the member.
@@ -16,8 +16,19 @@ pub(super) type MemberChanges = std::collections::BTreeMap<Bytes, Option<Bytes>>
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Write {
-    Put { kind: Kind, value: Bytes, metadata: Option<Bytes>, strategy: Option<Strategy>, ttl: Ttl },
-    Edit { kind: Kind, members: MemberChanges, ttl: Option<Ttl> },
+    Put {
+        kind: Kind,
+        value: Bytes,
+        metadata: Option<Bytes>,
+        strategy: Option<Strategy>,
+        ttl: Ttl,
+        history: Option<History>,
+    },
+    Edit {
+        kind: Kind,
+        members: MemberChanges,
+        ttl: Option<Ttl>,
+    },
     Touch(Ttl),
     Remove,
 }
@@ -31,9 +42,9 @@ impl Write {
     /// Returns the write as a step of a transaction under holds.
     pub(super) fn step<'a>(&'a self, tags: &'a [Cow<'a, str>]) -> Step<'a> {
         match self {
-            &Self::Put { kind, ref value, ref metadata, strategy, ttl } => {
+            &Self::Put { kind, ref value, ref metadata, strategy, ttl, history } => {
                 let (metadata, tags) = (metadata.as_deref(), tags.iter().map(AsRef::as_ref).collect());
-                Step::Set(NewRecord { metadata, tags, strategy, ttl, ..NewRecord::new(value, kind) })
+                Step::Set(NewRecord { metadata, tags, strategy, ttl, history, ..NewRecord::new(value, kind) })
             }
             Self::Edit { kind, members, ttl } => Step::Edit(Edit { ttl: *ttl, ..edit_of(*kind, members) }),
             Self::Touch(ttl) => Step::Touch(*ttl),

@@ -8,14 +8,14 @@ use ringhold_commands::{Error, Protocol, Reply, number};
 use ringhold_router_core::cache::Transaction;
 use ringhold_rpc::Deadline;
 
-use super::{Eval, runner::Stop};
+use super::{Eval, driver::Stalls, runner::Stop};
 use crate::{
     changes::note_request,
     commands::{
-        self, data, pubsub,
+        self, data, pubsub, server,
         table::{Family, Handler, Known, find},
     },
-    context::Context,
+    context::{Context, cache_key},
 };
 
 /// The maximum duration of a script that walks the keyspace with commands such as `SCAN` or `KEYS`, even if it keeps
@@ -25,13 +25,14 @@ const WALK_TIME_MAX: Duration = Duration::from_secs(60);
 /// until the commit.
 const MESSAGES_MAX: usize = 10_000;
 const MESSAGE_BYTES_MAX: usize = 32 * 1024 * 1024;
+/// The maximum number of keys that the scripts of one transaction may use.
+const KEYS_MAX: usize = 1_000_000;
 
 /// The state that the `redis.call`s of one transaction's scripts share.
 pub(super) struct Calls {
     /// Whether this attempt has sent any command to the transaction.
     pub(super) has_used_keys: bool,
-    /// Whether a script has run too long without a pause, so that further attempts must run off the worker.
-    pub(super) has_stalled: bool,
+    pub(super) stalls: Stalls,
     /// The operations that were charged to the quota in advance, and that no command has used yet.
     prepaid: usize,
     /// The database that the current script has selected.
@@ -54,7 +55,7 @@ impl Calls {
     pub(super) fn new() -> Self {
         Self {
             has_used_keys: false,
-            has_stalled: false,
+            stalls: Stalls::Never,
             prepaid: 0,
             database: 0,
             now_us: None,
@@ -72,14 +73,19 @@ impl Calls {
     /// the script makes the same choices.
     pub(super) fn restart(&mut self, has_written: bool) {
         let now_us = self.now_us.filter(|_| has_written);
-        let Self { seed, charged, has_stalled, prepaid, .. } = *self;
-        *self = Self { now_us, seed, charged, has_stalled, prepaid, has_used_keys: has_written, ..Self::new() };
+        let Self { seed, charged, stalls, prepaid, .. } = *self;
+        *self = Self { now_us, seed, charged, stalls, prepaid, has_used_keys: has_written, ..Self::new() };
     }
 
     /// Charges the first operation of a script before it starts, so that a script which calls nothing counts too.
     pub(super) async fn prepay(&mut self, cx: &Context<'_>) -> Result<(), Error> {
         self.prepaid = 1;
         Ok(cx.cache.charge_script_call(&cx.session.caller, cx.session.namespace(), false, 1).await?)
+    }
+
+    /// Returns the number of commands that this attempt has run.
+    pub(super) const fn count(&self) -> u64 {
+        self.count
     }
 
     /// Starts a script, and returns its seed.
@@ -109,7 +115,10 @@ impl Calls {
             return Err(Stop::Walks);
         }
         self.charge(cx, known, args, transaction.is_some()).await?;
-        if cx.session.tracking.is_some() {
+        if transaction.as_ref().is_some_and(|transaction| transaction.key_count() > KEYS_MAX) {
+            return Err(Stop::Refused(Error::new(format!("the script has exceeded its limit of {KEYS_MAX} keys"))));
+        }
+        if cx.session.tracking.is_some() && !transaction.as_ref().is_some_and(|transaction| transaction.is_dry_run()) {
             note_request(cx, self.database, known, args).await;
         }
         let is_walk = transaction.is_none();
@@ -117,7 +126,10 @@ impl Calls {
             (_, Some(spec), Some(transaction)) => {
                 self.has_used_keys = true;
                 let command = data::command(cx.session, self.database, spec, args);
-                transaction.run(&[command], reply).await.map_err(Stop::Aborted)?;
+                transaction.run_step(command, reply).await.map_err(Stop::Aborted)?;
+            }
+            ("memory", _, Some(transaction)) if server::is_memory_usage(args) => {
+                self.memory_usage(cx, transaction, &args[1], reply).await?;
             }
             ("time", _, transaction) => reply.time(self.time(cx, transaction, eval).await?),
             ("select", ..) => self.select(cx, &args[0], reply),
@@ -174,7 +186,6 @@ impl Calls {
         if self.count <= self.charged {
             return Ok(());
         }
-        self.charged = self.count;
         // Outside a transaction, a command charges its own operations.
         let keys = if is_isolated { known.keys().of(args).count() } else { 0 };
         let covered = keys.min(self.prepaid);
@@ -183,6 +194,7 @@ impl Calls {
         let Err(failure) =
             cx.cache.charge_script_call(&cx.session.caller, namespace, self.count > 1, keys - covered).await
         else {
+            self.charged = self.count;
             return Ok(());
         };
         Err(Stop::Refused(failure.into()))
@@ -196,15 +208,34 @@ impl Calls {
         transaction: Option<&mut Transaction<'_>>,
         eval: &Eval<'_>,
     ) -> Result<u64, Stop> {
-        if let (Some(transaction), Some(key), Some(spec)) =
-            (transaction, eval.keys.get(..1), ringhold_commands::find(b"type"))
-            && !std::mem::replace(&mut self.has_used_keys, true)
-        {
-            let command = data::command(cx.session, self.database, spec, key);
-            transaction.run(&[command], &mut Reply::default()).await.map_err(Stop::Aborted)?;
+        if let Some(transaction) = transaction.filter(|_| self.now_us.is_none() && !eval.keys.is_empty()) {
+            self.has_used_keys = true;
+            let namespace = cx.session.namespace_of(self.database).unwrap_or_default();
+            eval.declare_keys(namespace, transaction).map_err(|failure| Stop::Refused(failure.into()))?;
+            transaction.hold_declared().await.map_err(Stop::Aborted)?;
         }
         let now_us = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros() as u64;
         Ok(*self.now_us.get_or_insert_with(now_us))
+    }
+
+    /// Runs `MEMORY USAGE` inside the transaction. Outside, it would wait for the script's own hold.
+    async fn memory_usage(
+        &mut self,
+        cx: &Context<'_>,
+        transaction: &mut Transaction<'_>,
+        key: &[u8],
+        reply: &mut Reply,
+    ) -> Result<(), Stop> {
+        let namespace = cx.session.namespace_of(self.database).unwrap_or_default();
+        match cache_key(key).and_then(|text| Ok(cx.session.caller.check_key(&text).map(|()| text)?)) {
+            Ok(text) => {
+                self.has_used_keys = true;
+                let bytes = transaction.stored_bytes(namespace, &text).await.map_err(Stop::Aborted)?;
+                server::reply_memory_usage(key, bytes, reply);
+            }
+            Err(error) => reply.error(&error),
+        }
+        Ok(())
     }
 
     /// Selects a database for the rest of the script.

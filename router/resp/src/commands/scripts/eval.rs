@@ -4,8 +4,14 @@ use std::{borrow::Cow, sync::Arc};
 
 use bytes::Bytes;
 use ringhold_commands::{Error, Protocol, number};
-use ringhold_model::wire::{Action, Code, Program, SCRIPT_BYTES_MAX, ScriptCode, append_command};
-use ringhold_router_core::usage;
+use ringhold_model::{
+    key::key_text,
+    wire::{Action, Code, Program, SCRIPT_BYTES_MAX, ScriptCode, append_command},
+};
+use ringhold_router_core::{
+    cache::{Failure, Transaction},
+    usage,
+};
 use ringhold_script::{Script, Sha1};
 
 use super::{builtin, check_enabled, imitations, store, tenant};
@@ -49,6 +55,12 @@ impl<'r> Eval<'r> {
         Ok(Self::new(name, script, split))
     }
 
+    /// Declares the entries of `KEYS` that can be keys. The others are placeholders or data.
+    pub(super) fn declare_keys(&self, namespace: &str, transaction: &mut Transaction<'_>) -> Result<(), Failure> {
+        let mut keys = self.keys.iter().filter(|key| !key.is_empty()).filter_map(|key| cache_key(key).ok());
+        keys.try_for_each(|key| transaction.declare(namespace, &key).map(drop))
+    }
+
     fn new(name: &str, script: Arc<Script>, (keys, args): (&'r [Bytes], &'r [Bytes])) -> Self {
         Self { is_read_only: name.ends_with("_ro") || script.is_read_only(), script, keys, args }
     }
@@ -70,8 +82,9 @@ fn split_keys<'r>(cx: &Context<'_>, args: &'r [Bytes]) -> Result<(&'r [Bytes], &
         }
         keys => keys,
     };
-    for key in keys {
-        cx.session.caller.check_key(&cache_key(key)?)?;
+    // Libraries also pass data in `KEYS`, so the length of an entry is checked only when a command uses it as a key.
+    for key in keys.iter().filter(|key| cx.session.caller.is_bound_to_keys() && !key.is_empty()) {
+        cx.session.caller.check_key(&key_text(key))?;
     }
     Ok((keys, split.1))
 }
@@ -112,6 +125,10 @@ impl ScriptProgram {
         // An owner checks neither scopes nor rate limits, so a script is sent there only if the caller may read and
         // write, and has no rate limit or operations quota.
         if caller.check(READ_WRITE, Some(namespace)).is_err() || cx.cache.is_metered(caller, namespace) {
+            return None;
+        }
+        // Client tracking follows the commands of a script, which only a router can see.
+        if cx.session.tracking.is_some() || key.is_empty() {
             return None;
         }
         let script = if name.starts_with("evalsha") {

@@ -1,7 +1,7 @@
 //! `EVAL`, `EVALSHA` and `SCRIPT`.
 //!
 //! A cached script that declares one key is sent to that key's owner in a batch, like any command (`eval`). Every other
-//! script, and any script that its owner has declined, runs in the router (`runner`, `driver`, `calls` and `slots`). Loaded
+//! script, and any script that its owner has declined, runs in the router (`runner`, `driver`, `calls`, `walk` and `slots`). Loaded
 //! scripts are stored in the cluster (`store`). `builtin` and `imitations` keep the clients of an earlier release
 //! working.
 
@@ -13,6 +13,7 @@ mod imitations;
 mod runner;
 mod slots;
 mod store;
+mod walk;
 
 use bytes::Bytes;
 use ringhold_commands::{Error, Keys, Reply};

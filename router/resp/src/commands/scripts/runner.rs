@@ -5,10 +5,12 @@
 
 use bytes::Bytes;
 use ringhold_commands::{CommandSpec, Error, Reply};
-use ringhold_router_core::cache::{Abort, Attempt, Isolation, Terms, Transaction, Watched};
+use ringhold_model::wire::Fault;
+use ringhold_router_core::cache::{Abort, Attempt, Isolation, Reason, Terms, Transaction, Watched};
 
 use super::{Eval, calls::Calls, driver::drive, tenant};
 use crate::{
+    changes::Tracking,
     commands::data,
     context::{Context, cache_key},
 };
@@ -97,9 +99,24 @@ async fn isolate(
         Item::Refused(_) => false,
     });
     let mut transaction = Transaction::new(cx.cache, terms, is_write, Isolation::WherePossible);
+    transaction.allow_any_number_of_holds();
     watched.iter().try_for_each(|watched| transaction.watch(watched))?;
-    items.iter().try_for_each(|item| declare(cx, &mut transaction, item))?;
-    match transaction.retry(RunItems { cx, calls, items, has_watches: !watched.is_empty(), reply }).await {
+    // A script that runs alone first holds only the keys that it uses, because `KEYS` may have constants that many
+    // scripts share. After a conflict it acquires all of them in advance.
+    let is_declared = !matches!(items, [Item::Script { .. }]);
+    if is_declared {
+        items.iter().try_for_each(|item| declare(cx, &mut transaction, item))?;
+    }
+    // The other commands of a `MULTI` are tracked in advance, so their order with a script's reads is unknown.
+    let own_writes = cx.session.tracking.as_deref().filter(|_| !is_declared).and_then(Tracking::script_writes);
+    let attempts =
+        transaction.retry(RunItems { cx, calls, items, is_declared, has_watches: !watched.is_empty(), reply });
+    let result = match own_writes {
+        // The write of a failed script may still be applied after the client has read the key again.
+        Some(own) => own.record(Box::pin(attempts)).await.inspect_err(|_| own.clear()),
+        None => attempts.await,
+    };
+    match result {
         Ok(Ok(Ending::Committed)) => {
             calls.publish(cx).await;
             Ok(Ending::Committed)
@@ -118,6 +135,8 @@ struct RunItems<'a, 'c> {
     cx: &'a mut Context<'c>,
     calls: &'a mut Calls,
     items: &'a [Item<'a>],
+    /// Whether the keys of all items have been declared.
+    is_declared: bool,
     has_watches: bool,
     reply: &'a mut Reply,
 }
@@ -133,11 +152,19 @@ impl Attempt for RunItems<'_, '_> {
         };
         let Err(stop) = result else { return Ok(Ok(Ending::Committed)) };
         self.reply.truncate(mark);
-        match stop {
+        match transaction.end_dry_run().err().map_or(stop, Stop::Aborted) {
             Stop::Walks => Ok(Ok(Ending::Walks)),
             Stop::Refused(error) => Ok(Err(error)),
             Stop::Aborted(abort) => {
                 self.calls.restart(transaction.has_written());
+                let is_conflict =
+                    matches!(&abort, Abort::Retry(failure) if failure.reason == Reason::Refused(Fault::Held));
+                if is_conflict && !std::mem::replace(&mut self.is_declared, true) {
+                    let declared = self.items.iter().try_for_each(|item| declare(self.cx, transaction, item));
+                    if let Err(error) = declared {
+                        return Ok(Err(error));
+                    }
+                }
                 Err(abort)
             }
         }
@@ -152,9 +179,7 @@ fn declare(cx: &Context<'_>, transaction: &mut Transaction<'_>, item: &Item<'_>)
             }
         }
         Item::Script { database, eval } => {
-            for key in eval.keys {
-                transaction.declare(cx.session.namespace_of(*database).unwrap_or_default(), &cache_key(key)?)?;
-            }
+            eval.declare_keys(cx.session.namespace_of(*database).unwrap_or_default(), transaction)?;
         }
         Item::Refused(_) => {}
     }

@@ -16,7 +16,8 @@ import { emptyState, iconButton, menu, typeBadge } from './widgets.js';
  * @property {string} value The JSON text.
  * @property {string} metadata The same.
  * @property {{data_type: string, ttl: number | null, created_at: string, accessed_at: string, access_count: number,
- *   size: number, version: string, strategy: string, backend: string, structure?: string}} about
+ *   size: number, version: string, strategy: string, backend: string, structure?: string,
+ *   field_ttls_ms?: Record<string, number>}} about
  * @property {number} readAt By the clock of `performance`.
  */
 

@@ -8,7 +8,7 @@ import { button, choice, foreign, h, marked, show } from './dom.js';
 import { readItem } from './item.js';
 import { members } from './json.js';
 import { ask, say } from './parts.js';
-import { count, many } from './text.js';
+import { count, duration, many } from './text.js';
 import { controls, emptyState, iconButton, numeric, table } from './widgets.js';
 
 /** @typedef {import('./item.js').Item} Item */
@@ -76,6 +76,34 @@ function parseScore(text) {
   if (/^[+-]?inf$/i.test(score)) return score.startsWith('-') ? '-inf' : 'inf';
   if (!score || !Number.isFinite(Number(score))) throw new Error('The score must be a number, inf or -inf');
   return Number(score);
+}
+
+/**
+ * Returns the whole seconds that a field of a hash has left, or null if it has no TTL.
+ * @param {Item} item
+ * @param {string | undefined} name
+ */
+function fieldSecondsLeft({ about, readAt }, name) {
+  const ttls = about.field_ttls_ms;
+  if (!ttls || name === undefined || !Object.hasOwn(ttls, name)) return null;
+  return Math.max(1, Math.ceil((ttls[name] - (performance.now() - readAt)) / 1000));
+}
+
+/**
+ * Makes the input for the TTL of a hash field. Storing a value clears the TTL, so `changes` sets it again.
+ * @param {Item} item
+ * @param {MemberRow | null} row
+ */
+function ttlEditor(item, row) {
+  const shown = String(fieldSecondsLeft(item, row?.name) ?? '');
+  const { field, read } = memberField('TTL in seconds', shown);
+  const changes = (/** @type {string} */ name) => {
+    const text = read().trim();
+    if (!/^\d*$/.test(text)) throw new Error('The TTL must be a whole number of seconds, or empty for no expiry');
+    const ttl = text === shown ? fieldSecondsLeft(item, row?.name) : Number(text);
+    return ttl ? [{ op: 'expire', field: name, ttl }] : [];
+  };
+  return { field, changes };
 }
 
 /**
@@ -152,6 +180,7 @@ function rowEditor(item, structure, row, { saved, cancel, fail }) {
   const [name, value] = [memberField(structure.name, row?.name ?? ''), memberField(structure.value, row?.value ?? '')];
   const sides = /** @type {Array<[string, string]>} */ (Object.entries({ right: 'Last', left: 'First' }));
   const side = choice(sides, 'right', { 'aria-label': 'Position' });
+  const ttl = structure.type === 'hash' ? ttlEditor(item, row) : null;
   let isSaving = false;
   const save = async () => {
     // A second click must not push a second element.
@@ -161,9 +190,10 @@ function rowEditor(item, structure, row, { saved, cancel, fail }) {
       const wanted = { name: hasNewName ? name.read() : (row?.name ?? ''), value: value.read() };
       const isNew = hasNewName && wanted.name !== row?.name;
       const change = isList && !row ? { op: 'push', side: side.value, value: wanted.value } : structure.set(wanted);
+      const changes = [change, ...(ttl?.changes(wanted.name) ?? [])];
       await checkUnchanged(item, row, isNew ? wanted.name : null);
       // The new member comes first, so that renaming the only member does not delete the key with its TTL.
-      await changeMembers(item.key, structure, row && isNew ? [change, structure.remove(row)] : [change]);
+      await changeMembers(item.key, structure, row && isNew ? [...changes, structure.remove(row)] : changes);
       await saved();
     } catch (fault) {
       fail(fault);
@@ -171,7 +201,7 @@ function rowEditor(item, structure, row, { saved, cancel, fail }) {
       isSaving = false;
     }
   };
-  for (const { field } of [name, value]) {
+  for (const { field } of [name, value, ...(ttl ? [ttl] : [])]) {
     field.onkeydown = (event) => {
       if (event.key === 'Escape') cancel();
       if (event.key !== 'Enter' || event.shiftKey || event.isComposing) return;
@@ -182,6 +212,7 @@ function rowEditor(item, structure, row, { saved, cancel, fail }) {
   return [
     hasNewName ? name.field : row ? foreign(row.name) : side,
     ...(structure.value ? [value.field] : []),
+    ...(ttl ? [ttl.field] : []),
     [iconButton('check', 'Save', save), iconButton('close', 'Cancel', cancel)],
   ];
 }
@@ -232,14 +263,16 @@ export function membersTable(item, onchange) {
   };
   const cell = (/** @type {string} */ text) =>
     h('bdi', {}, marked(text.slice(0, CELL_MAX), true), text.length > CELL_MAX && ' …');
-  const cells = (/** @type {MemberRow} */ row) => {
+  const cells = (/** @type {MemberRow} */ row, /** @type {boolean} */ hasTtls) => {
     const remove = async () => (await removeRow(item, structure, row, all.length === 1)) && finish('Removed');
     const label = `${structure.noun} ${row.name.slice(0, 40)}`;
     const actions = [
       iconButton('edit', `Edit ${label}`, () => draw(row)),
       iconButton('remove', `Remove ${label}`, remove),
     ];
-    return [cell(row.name), ...(structure.value ? [cell(row.value)] : []), isEditable && actions];
+    const left = fieldSecondsLeft(item, row.name);
+    const ttl = hasTtls ? [left === null ? '' : duration(left)] : [];
+    return [cell(row.name), ...(structure.value ? [cell(row.value)] : []), ...ttl, isEditable && actions];
   };
   const turn = (/** @type {string} */ text, /** @type {number} */ pages) =>
     button(text, () => {
@@ -254,10 +287,11 @@ export function membersTable(item, onchange) {
     if (memberView.offset >= found.length) memberView.offset = 0;
     const { offset } = memberView;
     const page = found.slice(offset, offset + MEMBERS_PER_PAGE);
-    const rows = page.map((row) => (row === edited ? rowEditor(item, structure, row, then) : cells(row)));
+    const hasTtls = structure.type === 'hash' && (edited !== undefined || Boolean(item.about.field_ttls_ms));
+    const rows = page.map((row) => (row === edited ? rowEditor(item, structure, row, then) : cells(row, hasTtls)));
     if (edited === null) rows.unshift(rowEditor(item, structure, null, then));
     const second = structure.type === 'sorted_set' ? numeric(structure.value) : structure.value;
-    const columns = [structure.name, ...(second ? [second] : []), controls()];
+    const columns = [structure.name, ...(second ? [second] : []), ...(hasTtls ? [numeric('TTL')] : []), controls()];
     const pager = h(
       'p',
       { class: 'actions' },

@@ -8,7 +8,7 @@ use ringhold_rest_core::{
     openapi::schema::{
         AnySchema, Named, any, boolean, count, count_or_null,
         item::{backend_word, key, shown_key, strategies, structure, tag, version},
-        list, named, object, optional, or_null, required, text, time, word,
+        list, map, named, object, optional, or_null, required, text, time, word,
     },
     parse::Limits,
 };
@@ -105,6 +105,14 @@ fn cache_item() -> ObjectBuilder {
                 ),
             ),
             optional("structure", structure()),
+            optional(
+                "field_ttls_ms",
+                map(
+                    "The remaining TTL in milliseconds of each field of a hash that has one. Present only if some \
+                    field has a TTL.",
+                    count(""),
+                ),
+            ),
             optional("expires_at", expires_at()),
             optional("ttl_ms", count("The remaining TTL in milliseconds. Present only in exports.")),
             optional(

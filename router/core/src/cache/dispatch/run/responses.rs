@@ -84,8 +84,9 @@ impl RetryLoop<'_> {
                 }
                 Outcome::Failed(fault) => refused.push((*at, fault.clone())),
                 result => {
-                    if flight.any_copy && self.ops[*at].phase != Phase::Settled {
-                        self.batch.dispatcher.counters.replica_reads.inc();
+                    if self.ops[*at].is_read && self.ops[*at].phase != Phase::Settled {
+                        let server = (flight.connection.node, flight.any_copy);
+                        self.batch.dispatcher.counters.count_reads(&self.view, server, 1);
                     }
                     self.settle(*at, result.map(Item::clone, Failure::from_fault));
                 }

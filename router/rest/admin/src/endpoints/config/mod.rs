@@ -6,10 +6,11 @@ use std::{borrow::Cow, sync::Arc};
 
 use http::{HeaderMap, Method};
 use ringhold_model::{
-    NamespaceId,
+    FeatureLevel, NamespaceId,
     cluster::{Command, Reply},
     config::{
-        Backend, CLEANUP_INTERVAL_MAX_SECONDS, CacheConfig, ConfigPatch, DEFAULT_TTL_MAX_SECONDS, LfuAging, Strategy,
+        Backend, CLEANUP_INTERVAL_MAX_SECONDS, CacheConfig, ConfigPatch, DEFAULT_TTL_MAX_SECONDS, LfuAging, ReadFrom,
+        Strategy,
     },
     key::DEFAULT_NAMESPACE,
 };
@@ -90,6 +91,8 @@ struct Fields {
     lfu_aging: Option<LfuAging>,
     #[serde(default, deserialize_with = "word")]
     default_backend: Option<Backend>,
+    #[serde(default, deserialize_with = "word")]
+    read_from: Option<ReadFrom>,
 }
 
 #[derive(Deserialize)]
@@ -116,7 +119,8 @@ impl PartialSchema for Change {
     fn schema() -> AnySchema {
         let about = "The backend for requests that name none. It applies to the whole cluster.";
         let default_backend = optional("default_backend", schema::backend_word().description(Some(about)));
-        schema::object("The fields to change.", fields(false).into_iter().chain([default_backend])).into()
+        let read_from = optional("read_from", response::read_from());
+        schema::object("The fields to change.", fields(false).into_iter().chain([default_backend, read_from])).into()
     }
 }
 
@@ -192,9 +196,12 @@ async fn read(api: Arc<ApiState>, input: Input<Nothing, BackendParam>) -> Result
     let namespace = api.namespace(&input.head.headers, input.deadline, CallKind::Read).await?;
     let view = api.shared.view.load_full();
     let backend = api.backend_now(input.query.backend);
+    let read_from = namespace.map_or(ReadFrom::Primary, |namespace| view.state.read_from(namespace));
     let namespace = namespace.or_else(|| view.namespace(DEFAULT_NAMESPACE)).unwrap_or_default();
     let (config, version) = view.state.config_of(namespace, backend);
-    Ok(Success(response::config(&config, view.default_backend(), version)))
+    let mut response = response::config(&config, view.default_backend(), version);
+    response.read_from = read_from.as_str();
+    Ok(Success(response))
 }
 
 async fn replace(api: Arc<ApiState>, input: Input<Whole>) -> Result<Covered<ConfigChangeResponse>, ApiError> {
@@ -203,7 +210,7 @@ async fn replace(api: Arc<ApiState>, input: Input<Whole>) -> Result<Covered<Conf
     let config = given.patch().applied_to(&CacheConfig { backend, ..CacheConfig::default() });
     let namespace = current_namespace(&api, &input.head.headers, deadline).await?;
     api.check_configured(backend, &["body", "backend"], deadline).await?;
-    change(&api, input.audited(Command::PutConfig { namespace, config }), deadline).await
+    change(&api, (namespace, backend), input.audited(Command::PutConfig { namespace, config }), deadline).await
 }
 
 async fn patch(
@@ -213,7 +220,8 @@ async fn patch(
     let (deadline, Change(given)) = (input.deadline, &input.body);
     let (patch, default_backend) = (given.patch(), given.default_backend);
     let (in_body, in_query) = (given.backend, input.query.backend);
-    if patch.is_empty() && default_backend.is_none() {
+    let changes_config = !patch.is_empty() || default_backend.is_some();
+    if !changes_config && given.read_from.is_none() {
         return Err(input.invalid_body("Give at least one field to change"));
     }
     if let Some((in_body, _)) = in_body.zip(in_query).filter(|(in_body, in_query)| in_body != in_query) {
@@ -227,8 +235,19 @@ async fn patch(
     if let Some(backend) = default_backend {
         api.check_configured(backend, &["body", "default_backend"], deadline).await?;
     }
-    let command = Command::PatchConfig { namespace, backend, patch, default_backend };
-    change(&api, input.audited(command), deadline).await
+    let (space, command) = ((namespace, backend), Command::PatchConfig { namespace, backend, patch, default_backend });
+    let Some(read_from) = given.read_from else { return change(&api, space, input.audited(command), deadline).await };
+    // `read_from` needs a command of its own. Run the other command first, because only it can be invalid, unless the
+    // cluster's feature level is too low for `read_from`. So a rejected request changes nothing.
+    let mut commands = [command, Command::SetReadFrom { namespace, read_from }];
+    if changes_config && api.shared.view.load().state.level < FeatureLevel::V4 {
+        commands.reverse();
+    }
+    let [first, last] = commands;
+    if changes_config {
+        change(&api, space, input.audited(first), deadline).await?;
+    }
+    change(&api, space, input.audited(last), deadline).await
 }
 
 /// Looks up the request's namespace in an up-to-date view, and creates it if necessary.
@@ -239,15 +258,19 @@ async fn current_namespace(api: &ApiState, headers: &HeaderMap, deadline: Deadli
 /// Proposes a configuration change, and responds once every serving node has applied it.
 async fn change(
     api: &ApiState,
+    (namespace, backend): (NamespaceId, Backend),
     command: Command,
     deadline: Deadline,
 ) -> Result<Covered<ConfigChangeResponse>, ApiError> {
     let (reply, coverage) = api.to_api_error(api.cache.change(command, deadline).await, CallKind::Write)?;
-    let Reply::Config(config, version) = reply else {
-        return Err(ApiError::Internal("the cluster returned an unexpected reply".into()));
+    let view = api.shared.view.load();
+    let (config, version) = match reply {
+        Reply::Config(config, version) => (config, version),
+        _ => view.state.config_of(namespace, backend),
     };
-    let default_backend = api.shared.view.load().default_backend();
-    Ok(Covered(response::config_changed(&config, default_backend, version), coverage_counts(&coverage)))
+    let mut response = response::config_changed(&config, view.default_backend(), version);
+    response.read_from = view.state.read_from(namespace).as_str();
+    Ok(Covered(response, coverage_counts(&coverage)))
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! The responses of the configuration endpoints.
 #![expect(missing_docs, reason = "a comment would be published in the OpenAPI document")]
 
-use ringhold_model::config::{Backend, CacheConfig, LfuAging};
+use ringhold_model::config::{Backend, CacheConfig, LfuAging, ReadFrom};
 use serde::Serialize;
 use utoipa::{
     ToSchema,
@@ -40,6 +40,8 @@ pub struct ConfigResponse {
     config: ConfigBody,
     #[schema(schema_with = backend)]
     default_backend: &'static str,
+    #[schema(schema_with = read_from)]
+    pub(super) read_from: &'static str,
     /// The version of the configuration, which changes whenever the configuration does.
     version: u64,
 }
@@ -51,19 +53,23 @@ pub struct ConfigChangeResponse {
     config: ConfigBody,
     #[schema(schema_with = backend)]
     default_backend: &'static str,
+    #[schema(schema_with = read_from)]
+    pub(super) read_from: &'static str,
     /// The version of the configuration, which changes whenever the configuration does.
     version: u64,
 }
 
 /// Builds the response to reading the configuration. `version` is 0 if the configuration was never changed.
 pub fn config(config: &CacheConfig, default_backend: Backend, version: u64) -> ConfigResponse {
-    ConfigResponse { config: config.into(), default_backend: default_backend.as_str(), version }
+    let (default_backend, read_from) = (default_backend.as_str(), ReadFrom::Primary.as_str());
+    ConfigResponse { config: config.into(), default_backend, read_from, version }
 }
 
 /// Builds the response to a configuration change that every serving node has applied.
 pub fn config_changed(config: &CacheConfig, default_backend: Backend, version: u64) -> ConfigChangeResponse {
     let message = "The configuration is in force on every serving node";
-    ConfigChangeResponse { message, config: config.into(), default_backend: default_backend.as_str(), version }
+    let (default_backend, read_from) = (default_backend.as_str(), ReadFrom::Primary.as_str());
+    ConfigChangeResponse { message, config: config.into(), default_backend, read_from, version }
 }
 
 fn backend() -> Ref {
@@ -78,6 +84,13 @@ pub(crate) fn lfu_aging() -> ObjectBuilder {
     let about = "Whether `lfu` forgets old accesses. With `none`, they count for ever. With `dynamic` (LFU-DA), an access also adds the \
         priority of the last evicted item, so idle items age out.";
     let words = LfuAging::ALL.iter().map(|word| word.as_str());
+    ObjectBuilder::new().schema_type(Type::String).description(Some(about)).enum_values(Some(words))
+}
+
+pub(super) fn read_from() -> ObjectBuilder {
+    let about = "The replica that serves the namespace's reads. With `nearest`, a router prefers a replica in its own zone. It \
+        applies to this namespace alone, and other namespaces do not inherit it.";
+    let words = ReadFrom::ALL.iter().map(|word| word.as_str());
     ObjectBuilder::new().schema_type(Type::String).description(Some(about)).enum_values(Some(words))
 }
 

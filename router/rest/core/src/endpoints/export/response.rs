@@ -14,7 +14,7 @@ use ringhold_model::{
 
 use crate::{
     coverage::Coverage,
-    endpoints::get::response::cache_item,
+    endpoints::get::response::{cache_item, field_ttls},
     respond::splice::{number, raw, seconds, string, timestamp},
 };
 
@@ -72,6 +72,7 @@ pub fn ndjson_entry(out: &mut Vec<u8>, key: &str, item: &ItemRef<'_>, source: So
 /// - `exported_at`, because the TTL counts from that time.
 /// - `strategy_from`, if the item has the configured strategy. An import then uses the target's configured strategy.
 /// - `raw` or `structure`, if the stored value is not JSON. `value` is then text, base64 or the members of a structure.
+/// - `field_ttls_ms`, if the item is a hash whose fields have TTLs.
 fn entry(out: &mut Vec<u8>, key: &str, item: &ItemRef<'_>, source: Source) {
     cache_item(out, key, item, source.backend);
     out.pop();
@@ -86,6 +87,7 @@ fn entry(out: &mut Vec<u8>, key: &str, item: &ItemRef<'_>, source: Source) {
     if let Some(ttl_ms) = item.ttl_ms {
         number(out, ",\"ttl_ms\":", ttl_ms);
     }
+    field_ttls(out, item, source.now_ms);
     timestamp(out, ",\"exported_at\":", source.now_ms);
     out.push(b'}');
 }

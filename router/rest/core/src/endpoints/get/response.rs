@@ -3,6 +3,8 @@
 use ringhold_model::{
     Version,
     config::Backend,
+    members::{deadlines, split_deadlines},
+    value::field_ttls_to_json,
     wire::{Item, ItemRef},
 };
 use ringhold_router_core::cache::wall_ms;
@@ -40,12 +42,21 @@ pub fn hit(out: &mut Vec<u8>, key: &str, item: &ItemRef<'_>, (backend, read_ms):
     // `structure` warns the client that writing this value back with `set` would turn the structure into plain JSON.
     if let Some(name) = item.data_type.structure() {
         string(out, ",\"structure\":", name);
+        field_ttls(out, item, read_ms);
     }
     match item.ttl_ms {
         Some(ttl_ms) => timestamp(out, ",\"expires_at\":", read_ms.saturating_add(ttl_ms)),
         None => raw(out, ",\"expires_at\":null"),
     }
     raw(out, "}}");
+}
+
+/// Writes the member `field_ttls_ms`, if the item is a hash whose fields have TTLs. They count from `now_ms`.
+pub(crate) fn field_ttls(out: &mut Vec<u8>, item: &ItemRef<'_>, now_ms: u64) {
+    if let (_, encoded @ [_, ..]) = split_deadlines(item.data_type, item.value) {
+        raw(out, ",\"field_ttls_ms\":");
+        raw(out, &field_ttls_to_json(deadlines(encoded).flatten(), now_ms));
+    }
 }
 
 /// Returns whether an item has expired. Only reads with `stale=true` return such items.

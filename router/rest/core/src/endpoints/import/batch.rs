@@ -2,7 +2,10 @@
 
 use std::borrow::Cow;
 
-use ringhold_model::{Generation, config::Backend, limits::Limits, wire::Action};
+use ringhold_commands::FIELD_TTLS_NOT_UPGRADED;
+use ringhold_model::{
+    FeatureLevel, Generation, config::Backend, limits::Limits, members::split_deadlines, wire::Action,
+};
 use ringhold_router_core::{
     cache::{One, Outcome, Reads, wall_ms},
     usage,
@@ -18,7 +21,7 @@ use crate::{
         items::ON_WORKER_BYTES_MAX,
         set::request::{ItemFault, SetRequest},
     },
-    error::{ApiError, CallKind},
+    error::{ApiError, CallKind, FieldFault},
     json::Piece,
     parse,
 };
@@ -117,6 +120,13 @@ impl Import<'_> {
             item.set.data_type = item.set.data_type.data_type().into();
             parse::value::check_size(&item.set.value, limits)
                 .map_err(|error| ItemFault { key: Some(item.set.key.clone()), error })?;
+        }
+        if let ImportPiece::Item(item) = &piece
+            && self.api.shared.view.load().state.level < FeatureLevel::V4
+            && !split_deadlines(item.set.data_type, &item.set.value).1.is_empty()
+        {
+            let fault = FieldFault::new("not_available", &["body", "field_ttls_ms"], FIELD_TTLS_NOT_UPGRADED);
+            return Err(ItemFault { key: Some(item.set.key.clone()), error: ApiError::invalid(fault) });
         }
         match &piece {
             ImportPiece::Tail { exported_at_ms } => {

@@ -1,5 +1,6 @@
 //! Parses the items of an import.
 
+mod field_ttls;
 mod ttl;
 mod value;
 
@@ -45,10 +46,11 @@ const NAMES: [&str; NAMES_LENGTH] = [
     "raw",
     "structure",
     "ttl_ms",
+    "field_ttls_ms",
     "stale_ttl",
     "ttl_jitter",
 ];
-const NAMES_LENGTH: usize = 19;
+const NAMES_LENGTH: usize = 20;
 
 /// A validated item of an import.
 #[derive(Clone, Debug, PartialEq)]
@@ -115,7 +117,7 @@ pub fn parse<'a>(piece: &Piece<'a>, limits: &Limits, terms: Terms) -> Result<Imp
             ItemFault { key: name.and_then(set::key_text), error: ApiError::invalid(fault) }
         }
     })?;
-    let [key, .., coverage, _, exported_at, total_items, _, _, _, _, _] = &fields.values;
+    let [key, .., coverage, _, exported_at, total_items, _, _, _, _, _, _] = &fields.values;
     if name.is_none() && key.is_none() && coverage.is_some() && total_items.is_some() {
         return Ok(ImportPiece::Tail {
             exported_at_ms: exported_at.as_ref().and_then(|value| exported(value.raw.as_bytes())),
@@ -187,7 +189,7 @@ fn build<'a>(
     terms: Terms,
 ) -> Result<ImportPiece<'a>, ItemFault<'a>> {
     let raw = fields.values.each_ref().map(|value| value.as_ref().map(|value| value.raw));
-    let [own_key, _, _, ttl_s, .., strategy_from, exported_at, _, is_raw, structure, ttl_ms, _, _] = raw;
+    let [own_key, _, _, ttl_s, .., strategy_from, exported_at, _, is_raw, structure, ttl_ms, field_ttls_ms, _, _] = raw;
     let key = own_key.or(name).and_then(set::key_text);
     let mut faults = Vec::new();
     if let (Some(own), Some(name)) = (own_key, name)
@@ -219,10 +221,12 @@ fn build<'a>(
     // The size is checked later, on the value as it will be stored.
     let any_size = Limits { value_bytes: usize::MAX, ..*limits };
     let set = set::build(&mut Fields { whole, values, repeated, others }, location, &any_size, None);
-    match set.and_then(|set| if terms.takes_bytes { form } else { Form::Json }.decode(set, location, limits)) {
-        Ok(mut set) if faults.is_empty() => {
-            // An export time in the future, from a clock that is ahead, gives an age of 0.
-            let age_ms = exported_at.or(terms.exported_at_ms).map_or(0, |since| terms.now_ms.saturating_sub(since));
+    let set = set.and_then(|set| if terms.takes_bytes { form } else { Form::Json }.decode(set, location, limits));
+    // An export time in the future, from a clock that is ahead, gives an age of 0.
+    let age_ms = exported_at.or(terms.exported_at_ms).map_or(0, |since| terms.now_ms.saturating_sub(since));
+    match set.and_then(|set| field_ttls::add(set, field_ttls_ms, (terms.now_ms, age_ms), location)) {
+        Ok(None) if faults.is_empty() => Ok(ImportPiece::Expired),
+        Ok(Some(mut set)) if faults.is_empty() => {
             let Some(ttl) = ttl::aged(ttl::exact(set.ttl, ttl_s, ttl_ms), age_ms) else {
                 return Ok(ImportPiece::Expired);
             };

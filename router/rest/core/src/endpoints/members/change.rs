@@ -76,6 +76,8 @@ fn response(key: &str, structure: Structure, forms: &[&Form], replies: &[Value<'
             ("push", size) => number(&mut out, "", size.count()?),
             ("pop", Value::Null) => raw(&mut out, "null"),
             ("pop", element) => write_member(&mut out, element.bytes()?),
+            // The commands reply with -2 for a field that does not exist.
+            ("expire", reply) => raw(&mut out, if reply.items()? == [Value::Integer(-2)] { "false" } else { "true" }),
             (_, reply) => raw(&mut out, if *reply == Value::Integer(1) { "true" } else { "false" }),
         }
     }

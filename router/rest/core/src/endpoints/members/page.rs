@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use ringhold_model::key::key_bytes;
+use ringhold_model::{FeatureLevel, key::key_bytes};
 use serde::Deserialize;
 
 use super::{
@@ -59,7 +59,12 @@ pub(super) async fn get(api: Arc<ApiState>, input: Input<Nothing, PageQuery>) ->
         for structure in structures {
             commands.extend([KeyCommand::new(structure.size_command(), &[]), selection.command(structure)]);
         }
-        let respond = |replies: &[Value<'_>]| selection.response(&target.key, replies);
+        let has_field_ttls = own_api.shared.view.load().state.level >= FeatureLevel::V4;
+        commands.extend(has_field_ttls.then(|| selection.ttls_command()));
+        let respond = |replies: &[Value<'_>]| {
+            let ttls = replies.last().filter(|_| has_field_ttls).and_then(|ttls| ttls.items().ok());
+            selection.response(&target.key, replies, ttls.unwrap_or_default())
+        };
         let body = run(&own_api, (&target, deadline), (&commands, Rollback::NotNeeded), respond).await?;
         Ok(ItemResponse::json(0, |out| *out = body))
     };
@@ -88,7 +93,16 @@ impl Selection {
         }
     }
 
-    fn response(&self, key: &str, replies: &[Value<'_>]) -> Result<Vec<u8>, ApiError> {
+    /// Returns the command that replies with the TTL of each selected field of a hash.
+    fn ttls_command(&self) -> KeyCommand<'static> {
+        let (cursor, limit) = (self.position.to_string(), self.query.limit.to_string());
+        match self.query.name.as_deref().map(key_bytes) {
+            Some(name) => KeyCommand::new("hpttl", &[b"fields", b"1", &name]),
+            None => KeyCommand::new("hscanttls", &[cursor.as_bytes(), limit.as_bytes()]),
+        }
+    }
+
+    fn response(&self, key: &str, replies: &[Value<'_>], ttls: &[Value<'_>]) -> Result<Vec<u8>, ApiError> {
         let (found, by_structure) = replies.split_first().ok_or_else(unexpected)?;
         let (found, mut out) = (found.bytes()?, Vec::new());
         splice::key(&mut out, "{\"success\":true,\"key\":", key);
@@ -105,8 +119,8 @@ impl Selection {
         number(&mut out, ",\"size\":", size);
         raw(&mut out, ",\"members\":[");
         let next = match self.query.name.as_deref().map(key_bytes) {
-            Some(name) => write_named(&mut out, structure, &name, page).map(|()| None)?,
-            None => self.write_page(&mut out, structure, size, page.items()?)?,
+            Some(name) => write_named(&mut out, structure, &name, (page, ttls.first())).map(|()| None)?,
+            None => self.write_page(&mut out, structure, size, (page.items()?, ttls))?,
         };
         out.pop_if(|last| *last == b',');
         optional_string(&mut out, "],\"next_cursor\":", next.as_deref());
@@ -120,7 +134,7 @@ impl Selection {
         out: &mut Vec<u8>,
         structure: Structure,
         size: u64,
-        page: &[Value<'_>],
+        (page, ttls): (&[Value<'_>], &[Value<'_>]),
     ) -> Result<Option<String>, ApiError> {
         let end = self.position.saturating_add(self.query.limit.into());
         let (next, items) = match (structure, page) {
@@ -146,8 +160,9 @@ impl Selection {
                 }
             }
             Structure::Hash | Structure::SortedSet => {
-                for [name, value] in items.as_chunks().0 {
+                for (at, [name, value]) in items.as_chunks().0.iter().enumerate() {
                     write_entry(out, structure, name.bytes()?, value.bytes()?);
+                    add_ttl(out, ttls.get(at));
                 }
             }
         }
@@ -156,14 +171,29 @@ impl Selection {
 }
 
 /// Appends the member called `name`, if `reply` shows that it exists.
-fn write_named(out: &mut Vec<u8>, structure: Structure, name: &[u8], reply: &Value<'_>) -> Result<(), ApiError> {
+fn write_named(
+    out: &mut Vec<u8>,
+    structure: Structure,
+    name: &[u8],
+    (reply, ttl): (&Value<'_>, Option<&Value<'_>>),
+) -> Result<(), ApiError> {
     match (structure, reply) {
         (Structure::List, _) => return Err(wrong_type(b"list", "a structure whose members have names")),
         (_, Value::Null | Value::Integer(0)) => {}
         (Structure::Set, _) => write_entry(out, structure, name, &[]),
         (_, value) => write_entry(out, structure, name, value.bytes()?),
     }
+    add_ttl(out, ttl);
     Ok(())
+}
+
+/// Adds `ttl_ms` to the last member in `out`, unless `ttl` is missing or is one of the negative replies of `HPTTL`.
+fn add_ttl(out: &mut Vec<u8>, ttl: Option<&Value<'_>>) {
+    if let Some(&Value::Integer(ttl_ms @ 0..)) = ttl {
+        out.truncate(out.len() - "},".len());
+        number(out, ",\"ttl_ms\":", ttl_ms.unsigned_abs());
+        raw(out, "},");
+    }
 }
 
 /// Appends one member and a comma. For a list element, `name` is its index.

@@ -17,7 +17,7 @@ use crate::{
 
 const BODY: Location<'static> = Location::BODY;
 const BODY_FIELDS: [&str; 3] = ["type", "changes", "ttl"];
-const CHANGE_FIELDS: [&str; 8] = ["op", "field", "member", "value", "score", "by", "index", "side"];
+const CHANGE_FIELDS: [&str; 9] = ["op", "field", "member", "value", "score", "by", "index", "side", "ttl"];
 /// The maximum number of validation errors in one response.
 const FAULTS_MAX: usize = 100;
 
@@ -28,18 +28,20 @@ pub(super) struct Form {
     pub(super) op: &'static str,
     /// The required fields, in the order of the Redis command's arguments.
     pub(super) fields: &'static [&'static str],
-    /// The Redis command. A change with a `side` field has two: one for the left end and one for the right.
+    /// The Redis command. A change with a `side` field has two: one for the left end and one for the right. So has
+    /// one with a `ttl` field: the second is for a TTL of 0.
     commands: &'static [&'static str],
     /// The name of the change's OpenAPI schema.
     pub(super) name: &'static str,
 }
 
 #[rustfmt::skip]
-pub(super) static FORMS: [Form; 12] = [
+pub(super) static FORMS: [Form; 13] = [
     Form { structure: Hash, op: "set", fields: &["field", "value"], commands: &["hset"], name: "HashSetChange" },
     Form { structure: Hash, op: "remove", fields: &["field"], commands: &["hdel"], name: "HashRemoveChange" },
     // `HINCRBYFLOAT` uses decimal arithmetic here, so it is exact for integers too.
     Form { structure: Hash, op: "increment", fields: &["field", "by"], commands: &["hincrbyfloat"], name: "HashIncrementChange" },
+    Form { structure: Hash, op: "expire", fields: &["ttl", "field"], commands: &["hexpire", "hpersist"], name: "HashExpireChange" },
     Form { structure: Set, op: "set", fields: &["member"], commands: &["sadd"], name: "SetAddChange" },
     Form { structure: Set, op: "remove", fields: &["member"], commands: &["srem"], name: "SetRemoveChange" },
     Form { structure: SortedSet, op: "set", fields: &["score", "member"], commands: &["zadd"], name: "ZsetSetChange" },
@@ -124,8 +126,13 @@ impl<'a> Changes<'a> {
         let mut command = KeyCommand::new(form.commands[0], &[]);
         for &name in form.fields {
             let raw = required(given().find(|(own, _)| *own == name).map(|(_, raw)| raw), name, location);
-            match collect_error(raw.and_then(|raw| argument(name, raw, location)), &mut faults) {
+            match collect_error(raw.and_then(|raw| argument(name, raw, location, limits)), &mut faults) {
                 Some(side) if name == "side" => command.name = form.commands[usize::from(*side == *b"right")],
+                Some(ttl) if name == "ttl" => {
+                    let is_persist = *ttl == *b"0";
+                    command.name = form.commands[usize::from(is_persist)];
+                    command.args.extend([ttl, b"fields".into(), b"1".into()].into_iter().skip(is_persist.into()));
+                }
                 Some(argument) => {
                     value::check_size(&argument, limits)?;
                     command.args.push(argument);
@@ -163,10 +170,16 @@ fn required<'a>(raw: Option<&'a str>, name: &str, location: &Location<'_>) -> Re
 }
 
 /// Converts the field `name` of a change into the argument of a command.
-fn argument<'a>(name: &str, raw: &'a str, location: &Location<'_>) -> Result<Cow<'a, [u8]>, FieldFault> {
+fn argument<'a>(
+    name: &str,
+    raw: &'a str,
+    location: &Location<'_>,
+    limits: &Limits,
+) -> Result<Cow<'a, [u8]>, FieldFault> {
     let fault = |kind, message: &str| location.fault(kind, &[name], message).with_raw(raw);
     let text = match name {
         "index" => scalar::integer(raw, location, &[name])?.to_string().into(),
+        "ttl" => scalar::number(raw, location, &["ttl"], 0, limits.ttl_seconds)?.to_string().into(),
         "score" | "by" if json::kind(raw) == JsonKind::Number => {
             let is_in_range = ringhold_commands::number::float(raw.as_bytes()).is_some();
             // The error echoes the number as a string, because many clients' JSON parsers cannot read a number that

@@ -25,12 +25,13 @@ const MEMBERS: [(&str, &[&str]); 4] = [
 const TEXT: &str = "Bytes that are not UTF-8 are written as U+0010 followed by the percent-encoded bytes.";
 const TTL: &str = "The new TTL of the whole structure in seconds; 0 means no expiry. If null or omitted, the structure keeps its TTL, and a \
     new one does not expire.";
-const RESULTS: &str = "One for each change. `set`: whether the member is new. `remove`: whether it existed. `increment`: the sum. `push`: \
-    the length of the list. `pop`: the element, or null if the list was empty.";
+const RESULTS: &str = "One for each change. `set`: whether the member is new. `remove` and `expire`: whether it existed. `increment`: the sum. \
+    `push`: the length of the list. `pop`: the element, or null if the list was empty.";
 
 pub(in crate::endpoints) fn add(all: &mut Named, limits: &Limits) {
     for form in &FORMS {
-        let fields = std::iter::once(required("op", word("", [form.op]))).chain(form.fields.iter().copied().map(field));
+        let fields = std::iter::once(required("op", word("", [form.op])))
+            .chain(form.fields.iter().map(|name| field(name, limits)));
         all.push((form.name, closed(object("", fields))));
     }
     for (structure, name) in Structure::ALL.into_iter().zip(REQUESTS) {
@@ -52,7 +53,10 @@ pub(in crate::endpoints) fn add(all: &mut Named, limits: &Limits) {
     let fields = head().into_iter().chain([kind, required("results", list(RESULTS, result))]);
     all.push(("ChangeMembersResponse", object("", fields).into()));
     for (name, fields) in MEMBERS {
-        all.push((name, object("", fields.iter().copied().map(field)).into()));
+        let ttl =
+            optional("ttl_ms", count("The remaining TTL of the field in milliseconds. Present only if it has one."));
+        let fields = fields.iter().map(|name| field(name, limits)).chain((name == "HashMember").then_some(ttl));
+        all.push((name, object("", fields).into()));
     }
     let kinds = Structure::ALL.map(|structure| Value::from(structure.as_str())).into_iter().chain([Value::Null]);
     let page = [
@@ -72,7 +76,7 @@ fn head() -> Vec<Field> {
     [success()].into_iter().chain(item::shown_key()).chain([size]).collect()
 }
 
-fn field(name: &'static str) -> Field {
+fn field(name: &'static str, limits: &Limits) -> Field {
     let number = || ObjectBuilder::new().schema_type(Type::Number).minimum(Some(f64::MIN)).maximum(Some(f64::MAX));
     let schema: AnySchema = match name {
         "score" => any_of("", [number().into(), word("", INFINITE_SCORES).into()]),
@@ -81,6 +85,9 @@ fn field(name: &'static str) -> Field {
             let description =
                 "The position in the list, counted from 0. In a change, a negative index counts from the end.";
             item::integer_or_null(description).schema_type(Type::Integer).into()
+        }
+        "ttl" => {
+            count("The new TTL of the field in seconds; 0 means no expiry.").maximum(Some(limits.ttl_seconds)).into()
         }
         "side" => word("The end of the list to use: `left` is its start and `right` its end.", SIDES).into(),
         _ => text(TEXT).into(),

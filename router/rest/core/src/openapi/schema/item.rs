@@ -7,7 +7,7 @@ use ringhold_model::{
 use serde_json::json;
 use utoipa::openapi::schema::{KnownFormat, ObjectBuilder, SchemaFormat, Type};
 
-use super::{Field, boolean, count, named, object, optional, or_null, required, text, time, word, words_and_null};
+use super::{Field, boolean, count, map, named, object, optional, or_null, required, text, time, word, words_and_null};
 use crate::parse::{Limits, OFFSET_MAX, PAGE_KEYS_DEFAULT, PAGE_KEYS_MAX, PATTERN_BYTES_MAX, shape};
 
 /// Matches `*` or a comma-separated list of entity tags.
@@ -184,6 +184,13 @@ pub(crate) fn import_item() -> ObjectBuilder {
             optional(
                 "stale_ttl",
                 count("The number of seconds for which the item is kept for stale reads after it expires."),
+            ),
+            optional(
+                "field_ttls_ms",
+                map(
+                    "The TTL in milliseconds of each field of a hash that has one. Like `ttl`, it counts from `exported_at`.",
+                    count(""),
+                ),
             ),
             optional("created_at", time("")),
             optional("accessed_at", time("")),

@@ -1,0 +1,44 @@
+//! Exchanges notes about reads with the other replicas. `table::accesses` decides which reads get one.
+
+use ringhold_model::wire::ReadNote;
+
+use crate::table::{Engine, Now, Shard, View};
+
+impl Engine {
+    /// Removes the notes about recent reads from all shards, and passes each to `take`.
+    pub fn take_read_notes(&self, mut take: impl FnMut(ReadNote)) {
+        for shard in &self.shards {
+            shard.lock().read_notes.drain().for_each(&mut take);
+        }
+    }
+
+    /// Applies another replica's notes. A note about an item that this node does not have is ignored.
+    pub fn apply_read_notes(&self, notes: &[ReadNote], now: Now) {
+        let view = self.view.load();
+        for notes in notes.chunk_by(|one, other| self.shard_number(one.hash) == self.shard_number(other.hash)) {
+            let mut shard = self.shard_of(notes[0].hash).lock();
+            notes.iter().for_each(|note| self.apply_read_note(&view, &mut shard, note, now));
+        }
+    }
+
+    fn apply_read_note(&self, view: &View, shard: &mut Shard, note: &ReadNote, now: Now) {
+        let Some(info) = view.space(note.namespace, note.backend) else { return };
+        let Some(at) = shard.at_hash(info.number, note.hash).find(|at| !shard.is_cleared(shard.slots.get(*at))) else {
+            return;
+        };
+        let part = shard.part_index(&self.shared, note.hash);
+        let is_listed = shard.parts[part].is_listed;
+        if note.access_count.is_none() && is_listed {
+            shard.space(&self.shared, info).key_stats.note_use(note.hash);
+            return shard.access_at_primary((info, part), at, self.shared.tick(), now.wall_ms);
+        }
+        if is_listed {
+            // The note comes from the former primary.
+            shard.touch(at, self.shared.tick());
+        }
+        let slot = shard.slots.get_mut(at);
+        slot.access_count =
+            note.access_count.map_or(slot.access_count.saturating_add(1), |count| count.max(slot.access_count));
+        slot.set_accessed_at_ms(now.wall_ms);
+    }
+}

@@ -1,0 +1,207 @@
+//! Saves a stopped engine's replicas, and loads them into a new engine (rule C7, decision 26).
+//!
+//! A loaded engine is in the state of a node that has been paused. It therefore needs no rules of its own: the next
+//! cluster state wipes the ranges whose memberships have ended, applies later clears, and starts the takeovers.
+
+use ringhold_model::{
+    Epoch, Generation, Incarnation, NamespaceId, NodeId, RangeId,
+    cluster::{ClusterState, Member, RangeRecord},
+    config::Backend,
+    fail_point::FailPoint,
+    key::range_of,
+};
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    records::{Block, RecordLocation, Slot},
+    replica::{
+        Entry,
+        message::{ChangeRef, ChunkRecord, EffectRef, OpRecord, RepliedChange},
+    },
+    replication::plan::Plan,
+    table::{Effect, Engine, Now, Record, Shard},
+};
+
+/// One message of a node's file. Each range consists of its records, its tail and its end, in that order.
+///
+/// Files outlive releases, so variants may only be added at the end.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SavedPart<'a> {
+    /// A record of the range.
+    Record(#[serde(borrow)] ChunkRecord<'a>),
+    /// An effect of the range's tail. The records already include it.
+    Effect(#[serde(borrow)] EffectRef<'a>),
+    /// The end of the range, without which its other parts are ignored.
+    End(SavedRange),
+}
+
+/// The membership and the position in the range's history at which a replica was saved.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SavedRange {
+    /// The range's id.
+    pub range: RangeId,
+    /// The node's membership.
+    pub member: Member,
+    epoch: Epoch,
+    resets: u32,
+    applied: u64,
+    committed: u64,
+    operations: Vec<OpRecord>,
+}
+
+/// Builds an engine from saved parts.
+#[derive(Debug)]
+pub struct Loader {
+    engine: Engine,
+    /// The time between saving and loading, by which all TTLs are shortened.
+    elapsed_ms: u64,
+    now: Now,
+    /// The records and the tail of the current range, which enter the table only when the range is complete.
+    records: Vec<((NamespaceId, Backend), Generation, u64, Record)>,
+    tail: Vec<Entry<Effect>>,
+}
+
+impl Engine {
+    /// Passes all in-sync replicas to `write`, part by part. The node must have stopped serving and replicating for
+    /// good.
+    ///
+    /// # Errors
+    /// Returns the first error of `write`.
+    pub fn save<E>(&self, now: Now, mut write: impl FnMut(&SavedPart<'_>) -> Result<(), E>) -> Result<(), E> {
+        for shard in &self.shards {
+            // The lock is held throughout, because a blocking thread may still be finishing a request.
+            let shard = shard.lock();
+            (0..shard.parts.len()).try_for_each(|part| self.save_range(&shard, part, now, &mut write))?;
+        }
+        Ok(())
+    }
+
+    /// Sets the incarnation of a loaded engine, which is known only when the node has joined its cluster.
+    pub const fn set_incarnation(&mut self, incarnation: Incarnation) {
+        self.shared.local.set_run(incarnation);
+    }
+
+    fn save_range<E>(
+        &self,
+        shard: &Shard,
+        part: usize,
+        now: Now,
+        write: &mut impl FnMut(&SavedPart<'_>) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let range = &shard.parts[part].range;
+        let Some(member) = range.member().filter(|_| range.is_in_sync()) else { return Ok(()) };
+        // A range that is being wiped has only the records of an earlier membership.
+        let slots = if range.is_wiping() { Vec::new() } else { shard.slots_of(&self.shared, part) };
+        for slot in slots.into_iter().map(|at| shard.slots.get(at)).filter(|slot| !shard.is_cleared(slot)) {
+            let Some(space) = shard.space_at(slot.space) else { continue };
+            let (namespace, backend, generation, hash) = (space.namespace, space.backend, space.generation, slot.hash);
+            let mut record = Record::of(slot);
+            if let Some(stub) = self.stub_of_cached(slot, RecordLocation { namespace, backend, hash }) {
+                record.block = stub;
+            }
+            let record = record.to_ref(now.mono_ms);
+            write(&SavedPart::Record(ChunkRecord { namespace, backend, generation, hash, record }))?;
+        }
+        let has_tail = !FailPoint::SaveWithoutTail.is_set();
+        for Entry { version, effect } in range.tail().iter().filter(|_| has_tail) {
+            write(&SavedPart::Effect(effect.to_ref(*version, false, now.mono_ms)))?;
+        }
+        write(&SavedPart::End(SavedRange {
+            range: range.id(),
+            member,
+            epoch: range.epoch(),
+            resets: range.resets(),
+            applied: range.applied(),
+            committed: if has_tail { range.committed() } else { range.applied() },
+            operations: range.operations.records().collect(),
+        }))
+    }
+
+    /// Returns a record without its cached value, if its backend has that value.
+    fn stub_of_cached(&self, slot: &Slot, location: RecordLocation) -> Option<Block> {
+        let block = slot.block();
+        let has_row = block.is_cached() && !block.is_dirty() && !self.shared.local.is_unwritten(location);
+        has_row.then(|| block.without_value())
+    }
+}
+
+impl Loader {
+    /// Prepares a new engine for the parts that node `me` saved under the cluster state `state`, `elapsed_ms` ago.
+    pub fn new(engine: Engine, state: &ClusterState, me: NodeId, elapsed_ms: u64, now: Now) -> Self {
+        let mut without_roles = state.clone();
+        for record in &mut without_roles.ranges {
+            *record = RangeRecord { epoch: record.epoch, resets: record.resets, ..RangeRecord::default() };
+        }
+        engine.apply_view(&without_roles, me, now);
+        Self { engine, elapsed_ms, now, records: Vec::new(), tail: Vec::new() }
+    }
+
+    /// Adds the next part. Returns `None` if it is inconsistent, after which no more parts may be added.
+    pub fn add(&mut self, part: SavedPart<'_>) -> Option<()> {
+        match part {
+            SavedPart::Record(ChunkRecord { namespace, backend, generation, hash, mut record }) => {
+                self.age(&mut record.ttl_ms);
+                let record = Record::from_ref(&record, self.now.mono_ms)?;
+                self.records.push(((namespace, backend), generation, hash, record));
+            }
+            SavedPart::Effect(mut effect) => {
+                self.age_change(&mut effect.change);
+                self.tail.push(Entry { version: effect.version, effect: Effect::from_ref(&effect, self.now.mono_ms)? });
+            }
+            SavedPart::End(range) => self.finish_range(range)?,
+        }
+        Some(())
+    }
+
+    /// Returns the engine with all complete ranges. It leads none of them until it applies the next cluster state.
+    pub fn finish(self) -> Engine {
+        self.engine
+    }
+
+    /// Shortens a record's TTL. A record's TTL is a signed number on the wire, so that its stale window runs on too.
+    fn age(&self, ttl_ms: &mut Option<u64>) {
+        *ttl_ms = ttl_ms.map(|ttl_ms| (ttl_ms as i64).saturating_sub_unsigned(self.elapsed_ms) as u64);
+    }
+
+    fn age_change(&self, change: &mut ChangeRef<'_>) {
+        match change {
+            ChangeRef::Store(record) | ChangeRef::Replied { change: RepliedChange::Store(record), .. } => {
+                self.age(&mut record.ttl_ms);
+            }
+            ChangeRef::Edit(delta) | ChangeRef::Replied { change: RepliedChange::Edit(delta), .. } => {
+                delta.ttl_ms = delta.ttl_ms.map(|ttl_ms| ttl_ms.saturating_sub(self.elapsed_ms));
+            }
+            _ => {}
+        }
+    }
+
+    fn finish_range(&mut self, saved: SavedRange) -> Option<()> {
+        let SavedRange { range: id, member, epoch, resets, applied, committed, operations } = saved;
+        let (engine, range_bits) = (&self.engine, self.engine.shared.range_bits as u8);
+        let is_inside = self.records.iter().all(|(_, _, hash, _)| range_of(*hash, range_bits) == id);
+        let positions = self.tail.iter().rev().map(|entry| entry.version.seq);
+        let is_gapless = positions.eq((1..=applied).rev().take(self.tail.len()));
+        if u32::from(id.0) >> range_bits != 0 || !is_inside || !is_gapless {
+            return None;
+        }
+        let view = engine.view.load();
+        let mut shard = engine.shard_of(engine.start_of(id)).lock();
+        let part = shard.part_of(id);
+        let range = &mut shard.parts[part].range;
+        let record = RangeRecord { epoch, resets, in_sync: vec![member], ..RangeRecord::default() };
+        range.set_record(&record, &[], member.node, &mut Vec::new());
+        range.restore_history(applied, committed, std::mem::take(&mut self.tail));
+        operations.into_iter().for_each(|operation| range.operations.absorb(operation, self.now.mono_ms));
+        let (mut plan, mut replaced) = (Plan::new(&engine.shared, &view), Vec::new());
+        for (space, generation, hash, record) in self.records.drain(..) {
+            plan.add_record(&shard, space, generation, hash, record);
+            // The records fitted when they were saved, unless a limit had just been lowered. A replica may not drop
+            // any of them on its own (rule E2), so their primaries evict the excess later.
+            if plan.reserve(&shard).is_err() {
+                plan.overdraw();
+            }
+            plan.execute(&mut shard, &mut replaced);
+        }
+        Some(())
+    }
+}

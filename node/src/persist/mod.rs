@@ -1,0 +1,175 @@
+//! Warm restarts: a node saves its ranges when it stops cleanly, and loads them at its next start (rule C7, decision
+//! 26).
+//!
+//! ```text
+//! stop    hand over ─► stop serving and replicating ─► save
+//! start   load into an engine of its own ─► NodeResume in the Raft log ─► use that engine, and delete the file
+//! ```
+//!
+//! Invariants:
+//! - A node saves only after it has sent its last acknowledgement, so the file has every write that it acknowledged.
+//! - The node loads before it joins its cluster, so the Raft entry names only ranges that are in memory already.
+//! - The loaded engine is unreachable until that entry is applied, which voids the file.
+//!
+//! Reading order: this file → `blocks` → `folder`.
+
+mod blocks;
+mod folder;
+
+use std::{
+    io::{self, Read, Write},
+    sync::Arc,
+};
+
+use ringhold_engine::{Engine, Loader, SavedPart};
+use ringhold_model::{
+    ClusterId, FeatureLevel, NodeId, RangeId,
+    cluster::{ClusterState, RangeRecord, SavedRanges},
+    wire::decode,
+};
+use serde::{Deserialize, Serialize};
+
+use self::blocks::{Reader, Writer};
+pub(crate) use self::{blocks::ReadError, folder::Folder};
+use crate::rpc::Node;
+
+/// The first message of a file.
+#[derive(Debug, Serialize, Deserialize)]
+struct Header {
+    cluster: ClusterId,
+    node: NodeId,
+    /// The boot count of the incarnation that wrote the file.
+    boot: u64,
+    /// The Unix time in milliseconds from which the TTLs in the file count.
+    saved_at_ms: u64,
+    /// The number of ranges that follow.
+    ranges: usize,
+    /// The cluster state in its backup format, which has the namespaces and limits of the records.
+    state: Vec<u8>,
+}
+
+/// An engine that was loaded from a file, and waits for the node to join its cluster.
+#[derive(Debug)]
+pub(crate) struct Loaded {
+    engine: Engine,
+    state: Arc<ClusterState>,
+    saved: SavedRanges,
+}
+
+/// The size of a saved or loaded file's content.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Totals {
+    pub(crate) ranges: usize,
+    pub(crate) items: u64,
+}
+
+impl Totals {
+    fn of(engine: &Engine) -> Self {
+        let in_sync = engine.range_statuses().into_iter().filter(|status| status.role.is_in_sync());
+        in_sync.fold(Self::default(), |all, status| Self { ranges: all.ranges + 1, items: all.items + status.items })
+    }
+}
+
+impl Loaded {
+    /// Returns the engine for the incarnation that `state` has started, unless none of its ranges is still valid.
+    pub(crate) fn resume(self, state: &ClusterState, me: NodeId) -> Option<Engine> {
+        let Self { mut engine, saved, .. } = self;
+        let is_kept = |(range, record): &(RangeId, &RangeRecord)| {
+            record.in_sync.iter().any(|member| member.node == me && saved.contains(*range, *member))
+        };
+        let kept = (0..=u16::MAX).map(RangeId).zip(&state.ranges).filter(is_kept).count();
+        match saved.count() - kept {
+            0 => tracing::info!(ranges = kept, "resumed all saved ranges"),
+            outdated => tracing::warn!(
+                ranges = kept,
+                outdated,
+                "discarded {outdated} saved ranges, because they were written to, moved or reset while this node was down, or the file was \
+                 loaded before; they are refilled from other nodes, or reset if they have no other replica"
+            ),
+        }
+        engine.set_incarnation(state.nodes.get(&me)?.incarnation?);
+        (kept > 0).then_some(engine)
+    }
+}
+
+/// Returns whether the node will save its ranges when it stops. Nodes of older releases cannot read the Raft entry that
+/// resumes them.
+pub(crate) fn is_enabled(node: &Node) -> bool {
+    node.persists && node.control.state().level >= FeatureLevel::V4
+}
+
+/// Writes the node's in-sync replicas to the file that `create` returns. If there are none, it creates no file and
+/// returns `None`.
+///
+/// A node that stops before it has joined its cluster writes its loaded ranges again. Its start may be in the Raft log
+/// without its knowledge, which would void the old file.
+pub(crate) fn save<W: Write>(node: &Node, create: impl FnOnce() -> io::Result<W>) -> io::Result<Option<(W, Totals)>> {
+    let loaded = node.loaded.lock();
+    let (engine, state) = match (&*loaded, node.engine()) {
+        (Some(loaded), _) => (&loaded.engine, loaded.state.clone()),
+        (None, Some(engine)) if is_enabled(node) => (engine, node.control.state()),
+        (None, _) => return Ok(None),
+    };
+    let (totals, now) = (Totals::of(engine), node.clock.now());
+    let Some(me) = node.control.node_id().filter(|_| totals.ranges > 0) else { return Ok(None) };
+    let mut writer = Writer::new(create()?, &node.sealer)?;
+    writer.write(&Header {
+        cluster: state.cluster,
+        node: me,
+        boot: node.control.boot(),
+        saved_at_ms: now.wall_ms,
+        ranges: totals.ranges,
+        state: state.to_saved().map_err(io::Error::other)?,
+    })?;
+    engine.save(now, |part| writer.write(part))?;
+    Ok(Some((writer.finish()?, totals)))
+}
+
+/// Loads a file, and makes the node's start resume its ranges. Of a damaged file, it loads the ranges before the damage.
+///
+/// # Errors
+/// The file may be intact, but this process cannot read it.
+pub(crate) fn load(node: &Node, file: impl Read) -> Result<Totals, ReadError> {
+    let mut totals = Totals::default();
+    match load_ranges(node, file, &mut totals) {
+        Err(ReadError::Damaged(how)) => {
+            tracing::error!(
+                loaded_ranges = totals.ranges,
+                "the file of saved ranges {how}; the ranges that it lacks are refilled from other nodes, or reset if they have no other replica"
+            );
+            Ok(totals)
+        }
+        loaded => loaded.map(|()| totals),
+    }
+}
+
+fn load_ranges(node: &Node, file: impl Read, totals: &mut Totals) -> Result<(), ReadError> {
+    const MALFORMED: ReadError = ReadError::Damaged("has malformed content");
+    let mut reader = Reader::new(file, &node.sealer)?;
+    let header: Header = decode(reader.next_message()?).map_err(|_| MALFORMED)?;
+    if (header.cluster, Some(header.node)) != (node.control.cluster_id(), node.control.node_id()) {
+        return Err(ReadError::Damaged("belongs to another cluster or node"));
+    }
+    let state = ClusterState::from_saved(&header.state).map_err(|_| ReadError::NewerFormat)?;
+    let now = node.clock.now();
+    let elapsed_ms = now.wall_ms.saturating_sub(header.saved_at_ms);
+    let mut loader = Loader::new(node.new_engine(state.range_bits), &state, header.node, elapsed_ms, now);
+    let mut saved = SavedRanges::new(header.boot);
+    let mut load_range = || loop {
+        let part = decode(reader.next_message()?).map_err(|_| MALFORMED)?;
+        let end = if let SavedPart::End(end) = &part { Some((end.range, end.member.membership)) } else { None };
+        loader.add(part).ok_or(MALFORMED)?;
+        if let Some((range, membership)) = end {
+            saved.insert(range, membership);
+            return Ok(());
+        }
+    };
+    let ended = (0..header.ranges).try_for_each(|_| load_range());
+    let engine = loader.finish();
+    *totals = Totals::of(&engine);
+    if matches!(ended, Ok(()) | Err(ReadError::Damaged(_))) && totals.ranges > 0 {
+        node.control.resume(saved.clone());
+        *node.loaded.lock() = Some(Loaded { engine, state: Arc::new(state), saved });
+    }
+    ended
+}
