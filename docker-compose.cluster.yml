@@ -75,6 +75,7 @@ x-node-settings: &node-settings
   RINGHOLD_HEALTH_TLS: ${RINGHOLD_HEALTH_TLS:-}
   RINGHOLD_STORE: ${RINGHOLD_STORE:-}
   RINGHOLD_RANGES: ${RINGHOLD_RANGES:-}
+  RINGHOLD_PERSIST: ${RINGHOLD_PERSIST:-}
   RINGHOLD_REJOIN: ${RINGHOLD_REJOIN:-}
   RINGHOLD_WEIGHT: ${RINGHOLD_WEIGHT:-}
 
@@ -85,6 +86,7 @@ x-router-settings: &router-settings
   CACHE_MAX_BATCH_SIZE: ${CACHE_MAX_BATCH_SIZE:-}
   CACHE_MAX_BODY_SIZE: ${CACHE_MAX_BODY_SIZE:-}
   CACHE_SCRIPTS_ENABLED: ${CACHE_SCRIPTS_ENABLED:-}
+  CACHE_SCRIPT_CPU_MS: ${CACHE_SCRIPT_CPU_MS:-}
   RINGHOLD_REDIS_VERSION: ${RINGHOLD_REDIS_VERSION:-}
   CACHE_CONSOLE_ENABLED: ${CACHE_CONSOLE_ENABLED:-}
   CACHE_ACCESS_LOG_ENABLED: ${CACHE_ACCESS_LOG_ENABLED:-}
@@ -112,7 +114,7 @@ x-router-settings: &router-settings
 x-node: &node
   <<: *ringhold
   command: [node]
-  # It hands over its data before it stops.
+  # It hands over its data before it stops, and saves the rest with RINGHOLD_PERSIST=true.
   stop_grace_period: 70s
   healthcheck: &health
     test: [CMD, ringhold, health, --timeout, "2"]

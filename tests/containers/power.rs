@@ -1,10 +1,11 @@
-//! Simulates a power failure, in which all containers stop at once.
+//! Stops all containers at once: by a power failure, and cleanly with `RINGHOLD_PERSIST`.
 
 use ringhold_harness::{oracle::options::Options, status};
 use serde_json::json;
 
 use crate::{
     cluster::Cluster,
+    compose::Project,
     faults::{BETWEEN, options},
     seen,
 };
@@ -47,4 +48,22 @@ async fn after_all_containers_stopped_at_once_the_configuration_is_there_and_not
     println!("all containers stopped at once:\n{}", load.report());
     load.report().assert_consistent();
     load.report().assert_no_request_failed();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a container engine: cargo test-slow --test containers -- --include-ignored"]
+async fn the_items_survive_compose_down_and_up() {
+    let project = Project::up_with(&[("RINGHOLD_PERSIST", "true")]).await;
+    let api = project.api();
+    let is_formed = |cluster: &serde_json::Value| status::is_settled(cluster) && seen::holders(cluster) == 3;
+    seen::wait_until(&api, "the cluster to form", is_formed).await;
+    let items = Vec::from_iter((0..500).map(|n| json!({"key": format!("k{n}"), "value": n})));
+    assert_eq!(api.post("/api/cache/set-batch", &json!(items)).await.ok()["successful_count"], 500);
+
+    project.compose(&["down"]);
+    project.compose(&["up", "-d", "--no-build"]);
+
+    seen::wait_until(&api, "the cluster to resume", is_formed).await;
+    let export = api.get("/api/cache/export").await.ok();
+    assert!((0..500).all(|n| export["data"][format!("k{n}")]["value"] == n), "{export}");
 }

@@ -6,6 +6,7 @@ import subprocess
 import sys
 import tempfile
 import urllib.request
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from control_plane import ControlPlane, Object, until
@@ -77,6 +78,17 @@ class Release:
         assert not self.pods.crashed, self.pods.crashed
         return self.api("GET", "/cluster")
 
+    def scale(self, nodes: int) -> None:
+        """Does what `kubectl scale` does, and waits until exactly that many pods exist and are ready."""
+        path = f"/apis/apps/v1/{NAMESPACE.removeprefix('/api/v1/')}/statefulsets/cache-node"
+        self.plane.call("PATCH", f"{path}/scale", {"spec": {"replicas": nodes}})
+
+        def is_scaled() -> bool:
+            status = self.plane.call("GET", path)["status"]
+            return bool(status.get("replicas", 0) == status.get("readyReplicas", 0) == nodes)
+
+        until(f"{nodes} ready nodes", is_scaled)
+
     def hook_log(self) -> str:
         [pod] = self.plane.call("GET", f"{NAMESPACE}/pods?labelSelector=app.kubernetes.io/component=scale-in")["items"]
         return self.pods.log(pod["metadata"]["name"]).read_text()
@@ -85,7 +97,8 @@ class Release:
 def scenario(plane: ControlPlane, pods: Pods) -> None:
     release = Release(plane, pods)
     values = "existingSecret=access,backup.enabled=true,node.zoneFromMachine=true,service.trafficDistribution=PreferClose"
-    assert release.helm("install", f"--set={values},router.shutdownDelaySeconds=1", "--set-string=settings.RINGHOLD_WORKERS=1")
+    settings = "settings.RINGHOLD_WORKERS=1,settings.RINGHOLD_PERSIST=true"
+    assert release.helm("install", f"--set={values},router.shutdownDelaySeconds=1", f"--set-string={settings}")
     for start in range(0, ITEMS, 1000):
         release.api("POST", "/cache/set-batch", [{"key": f"item:{number}", "value": number} for number in range(start, start + 1000)])
     zones = release.check(3)["zones"]
@@ -94,6 +107,10 @@ def scenario(plane: ControlPlane, pods: Pods) -> None:
     assert release.upgrade("settings.RUST_LOG=debug,router.autoscaling.enabled=true,node.zone=all")
     assert {node["zone"] for node in release.check(3)["nodes"]} == {"all"}
     assert release.upgrade("node.replicas=5,settings.RUST_LOG=info,node.zone=")
+    release.check(5)
+    # The runbook's full stop.
+    release.scale(0)
+    release.scale(5)
     release.check(5)
 
     pods.down.add("cache-node-1")
@@ -115,6 +132,16 @@ def scenario(plane: ControlPlane, pods: Pods) -> None:
     assert release.upgrade("node.replicas=4,node.scaleIn.force=true")
     release.check(4)
 
+    # A node dies while it is being drained of its only replicas, which must fail the upgrade.
+    release.api("PATCH", "/cluster/settings", {"replication_factor": 1, "reset_after_s": 5})
+    release.check(4)
+    release.api("PATCH", "/cluster/settings", {"fill_bytes_per_s": 10_000})
+    with ThreadPoolExecutor() as pool:
+        upgraded = pool.submit(release.upgrade, "node.replicas=3,node.scaleIn.force=false")
+        until("the drain", lambda: any(node["membership"] == "leaving" for node in release.api("GET", "/cluster")["nodes"]))
+        pods.down.add("cache-node-3")
+        assert not upgraded.result() and "lost their items" in release.hook_log()
+
 
 def main() -> None:
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
@@ -128,7 +155,7 @@ def main() -> None:
             for log in sorted(folder.glob("*.log")):
                 print(f"-- {log.name}", *log.read_text(errors="replace").splitlines()[-8:], sep="\n")
             raise
-    print("the chart installs, upgrades and scales without losing an item")
+    print("the chart installs, upgrades and scales as documented")
 
 
 if __name__ == "__main__":

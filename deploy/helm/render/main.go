@@ -49,7 +49,7 @@ func main() {
 	data := values{
 		"Values":       defaults,
 		"Chart":        values{"Name": meta["name"], "Version": meta["version"], "AppVersion": meta["appVersion"]},
-		"Release":      values{"Name": release, "Namespace": "default", "Service": "Helm", "Revision": 1},
+		"Release":      values{"Name": release, "Namespace": "default", "Service": "Helm"},
 		"Capabilities": values{"KubeVersion": values{"Version": "v1.35.0"}},
 	}
 	for _, file := range files {

@@ -18,9 +18,9 @@ node:
     hook: true
     # Scales in even if a node is down or the remaining nodes are too small, which can lose items.
     force: false
-  # Gives each node the zone of its machine. Needs Kubernetes 1.35, or 1.33 with the feature gate PodTopologyLabelsAdmission.
+  # Gives each node and router the zone of its machine. Needs Kubernetes 1.35, or 1.33 with the feature gate PodTopologyLabelsAdmission.
   zoneFromMachine: false
-  # One failure zone for all nodes of this release, which overrides zoneFromMachine. Pods are spread over the machines' zones anyway.
+  # One failure zone for all nodes and routers of this release, which overrides zoneFromMachine. Pods are spread over the machines' zones anyway.
   zone: ""
   storage:
     # For the Raft log. Add room for the values if they are kept on disk: backends `file` and SQLite, and write_behind.
@@ -30,7 +30,7 @@ node:
   resources:
     requests: {cpu: 500m, memory: 1Gi}
     limits: {memory: 1Gi}
-  # How long a stopping pod may take to hand over its data.
+  # How long a stopping pod may take to hand over its data and, with RINGHOLD_PERSIST, to save the rest.
   terminationGracePeriodSeconds: 90
   nodeSelector: {}
   tolerations: []
@@ -58,6 +58,8 @@ router:
 settings:
   CACHE_MAX_MEMORY: "700000000"
   CACHE_MAX_ITEMS: "0"
+  # "true" keeps the items through a stop of all pods. node.storage.size then needs room for CACHE_MAX_MEMORY.
+  # RINGHOLD_PERSIST: "true"
   RUST_LOG: info
   RINGHOLD_LOG_FORMAT: json
 

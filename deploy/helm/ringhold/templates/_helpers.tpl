@@ -140,3 +140,17 @@ spec:
       persistentVolumeClaim: {claimName: {{ . }}}
   {{- end }}
 {{- end -}}
+
+{{/* The zone of a node or router, as an entry of its environment. */}}
+{{- define "ringhold.zoneEnv" -}}
+{{- if .Values.node.zone }}
+- name: RINGHOLD_ZONE
+  value: {{ .Values.node.zone | quote }}
+{{- else if get .Values.node "zoneFromMachine" }}
+{{- if semverCompare "<1.33.0-0" .Capabilities.KubeVersion.Version }}
+{{- fail "node.zoneFromMachine needs Kubernetes 1.35, or 1.33 with the feature gate PodTopologyLabelsAdmission" }}
+{{- end }}
+- name: RINGHOLD_ZONE
+  valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+{{- end }}
+{{- end }}

@@ -18,17 +18,19 @@ spec:
 ---
 {{- $claim := printf "%s-backup" (include "ringhold.name" .) }}
 {{- if ne (lookup "v1" "PersistentVolumeClaim" .Release.Namespace $claim | dig "status" "phase" "") "Bound" }}
+{{- $pod := include "ringhold.commandPod" (dict "root" . "component" "backup" "args" (list "--version") "claim" $claim) }}
 # Most storage classes bind a claim only when a pod uses it, and `helm --wait` waits for that.
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ $claim }}-bind-{{ .Release.Revision }}
+  # The pod of a job cannot be changed, so another pod needs another name.
+  name: {{ $claim }}-bind-{{ sha256sum $pod | trunc 8 }}
   labels:
     {{- include "ringhold.labels" . | nindent 4 }}
     app.kubernetes.io/component: backup
 spec:
   template:
-    {{- include "ringhold.commandPod" (dict "root" . "component" "backup" "args" (list "--version") "claim" $claim) | nindent 4 }}
+    {{- $pod | nindent 4 }}
 ---
 {{- end }}
 {{- end }}

@@ -80,15 +80,8 @@ spec:
               value: {{ include "ringhold.founders" . }}
             # After a scale-in, a pod finds the files of a removed node on its volume.
             - {name: RINGHOLD_REJOIN, value: "true"}
-            {{- if .Values.node.zone }}
-            - name: RINGHOLD_ZONE
-              value: {{ .Values.node.zone | quote }}
-            {{- else if get .Values.node "zoneFromMachine" }}
-            {{- if semverCompare "<1.33.0-0" .Capabilities.KubeVersion.Version }}
-            {{- fail "node.zoneFromMachine needs Kubernetes 1.35, or 1.33 with the feature gate PodTopologyLabelsAdmission" }}
-            {{- end }}
-            - name: RINGHOLD_ZONE
-              valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+            {{- with include "ringhold.zoneEnv" . }}
+            {{- . | trim | nindent 12 }}
             {{- end }}
             {{- if .Values.internalTls.nodeSecret }}
             {{- include "ringhold.internalTlsEnv" . | nindent 12 }}

@@ -78,6 +78,9 @@ spec:
             {{- if include "ringhold.redisPort" . }}
             - {name: RINGHOLD_REDIS_PORT, value: "6379"}
             {{- end }}
+            {{- with include "ringhold.zoneEnv" . }}
+            {{- . | trim | nindent 12 }}
+            {{- end }}
             {{- if .Values.internalTls.routerSecret }}
             {{- include "ringhold.internalTlsEnv" . | nindent 12 }}
             {{- end }}
