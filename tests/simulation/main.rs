@@ -44,7 +44,7 @@ use scenario::Scenario;
 
 /// The number of random seeds that run by default.
 const SEEDS: u64 = 200;
-/// The number of seeds for each special scenario.
+/// The number of seeds for each special scenario, unless `RINGHOLD_SCENARIO_SEEDS` is set.
 const KIND_SEEDS: u64 = 24;
 /// The number of seeds within which each fail point must be detected. Most need only the first few.
 const FOUND_WITHIN: u64 = 40;
@@ -168,7 +168,7 @@ fn planned_changes_do_not_reset_the_change_feed() {
 
 /// Runs the seeds of one special scenario, prints each run's summary, and asserts that none has a violation.
 fn all_serve(kind: &str) {
-    let reports = runner::reports(0..KIND_SEEDS, Some(kind), |report| {
+    let reports = runner::reports(0..number("RINGHOLD_SCENARIO_SEEDS").unwrap_or(KIND_SEEDS), Some(kind), |report| {
         println!("{kind}, seed {}: {}", report.seed, report.figures);
         report.complaint.iter().for_each(|complaint| println!("{complaint}"));
         false
