@@ -11,7 +11,7 @@ use std::{
     ptr::{self, NonNull},
     slice,
     sync::atomic::{
-        AtomicUsize,
+        AtomicU32,
         Ordering::{Acquire, Relaxed, Release},
         fence,
     },
@@ -29,8 +29,8 @@ pub(super) const REUSABLE_BYTES_MAX: usize = 4 << 10;
 /// The fixed-size prefix of an allocation, which the bytes follow.
 #[repr(C)]
 struct Prefix {
-    owners: AtomicUsize,
-    length: usize,
+    owners: AtomicU32,
+    length: u32,
     head: StoredHead,
 }
 
@@ -53,6 +53,12 @@ pub(super) fn room_for(length: usize) -> usize {
 
 fn layout(length: usize) -> Layout {
     Layout::from_size_align(room_for(length), align_of::<Prefix>()).expect("the bytes are those of a slice")
+}
+
+/// Converts a length to the form in which the prefix stores it.
+#[inline(always)]
+fn stored(length: usize) -> u32 {
+    u32::try_from(length).expect("the limits on values and structures are far below 4 GiB")
 }
 
 /// Returns the total length of the parts.
@@ -86,12 +92,12 @@ impl Allocation {
     #[inline]
     pub(super) fn new<const N: usize>(head: StoredHead, parts: [&[u8]; N]) -> Self {
         let length = length_of(parts);
-        let layout = layout(length);
+        let (layout, length) = (layout(length), stored(length));
         // SAFETY: the layout is not empty and has room for the prefix and the parts, and the new memory is not shared
         // yet.
         unsafe {
             let Some(start) = NonNull::new(alloc(layout).cast::<Prefix>()) else { handle_alloc_error(layout) };
-            start.write(Prefix { owners: AtomicUsize::new(1), length, head });
+            start.write(Prefix { owners: AtomicU32::new(1), length, head });
             put(start, parts);
             Self(start)
         }
@@ -109,7 +115,7 @@ impl Allocation {
         // SAFETY: the only owner is mutably borrowed, so the parts cannot overlap the allocation. The assertion above
         // shows that the layout is unchanged.
         unsafe {
-            (*self.0.as_ptr()).length = length;
+            (*self.0.as_ptr()).length = stored(length);
             put(self.0, parts);
         }
     }
@@ -129,17 +135,22 @@ impl Allocation {
     #[inline]
     pub(super) fn bytes(&self) -> &[u8] {
         // SAFETY: by the type's invariant, `length` initialised bytes follow the prefix.
-        unsafe { slice::from_raw_parts(self.0.add(1).cast().as_ptr(), self.start().length) }
+        unsafe { slice::from_raw_parts(self.0.add(1).cast().as_ptr(), self.length()) }
     }
 
     /// Returns the allocation's size in bytes.
     pub(super) fn room(&self) -> usize {
-        room_for(self.start().length)
+        room_for(self.length())
     }
 
     /// Returns the address without dereferencing it, for prefetching.
     pub(super) fn address(&self) -> *const u8 {
         self.0.as_ptr().cast()
+    }
+
+    #[inline]
+    fn length(&self) -> usize {
+        self.start().length as usize
     }
 
     #[inline]
@@ -151,7 +162,7 @@ impl Allocation {
     #[inline(never)]
     fn free(&mut self) {
         fence(Acquire);
-        let layout = layout(self.start().length);
+        let layout = layout(self.length());
         // SAFETY: the last owner is being dropped, and the fence synchronises with the drops of all other owners.
         unsafe {
             self.0.drop_in_place();
@@ -164,7 +175,7 @@ impl Clone for Allocation {
     #[inline]
     fn clone(&self) -> Self {
         // Abort before the reference count can overflow, as `Arc` does. Only leaked clones could get it this high.
-        if self.start().owners.fetch_add(1, Relaxed) > isize::MAX as usize {
+        if self.start().owners.fetch_add(1, Relaxed) > u32::MAX / 2 {
             std::process::abort();
         }
         Self(self.0)
@@ -220,7 +231,7 @@ mod tests {
     #[test]
     #[should_panic(expected = "its layout stays")]
     fn it_takes_none_of_another_class() {
-        Allocation::new(head(0), [&[1; 216]]).refill(head(1), [&[2; 200], &[2; 17]]);
+        Allocation::new(head(0), [&[1; 224]]).refill(head(1), [&[2; 200], &[2; 25]]);
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! An item's immutable bytes: a single reference-counted allocation with its key, metadata, tags and value.
 //!
 //! ```text
-//! | refcount 8 | length 8 | head 24 | key | metadata | tags (length byte + text, each)
+//! | refcount 4 | length 4 | head 24 | key | metadata | tags (length byte + text, each)
 //! | stale window 5, if any | stub 25, if it has a row | value |
 //! ```
 //!

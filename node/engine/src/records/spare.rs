@@ -115,14 +115,14 @@ mod tests {
 
     #[test]
     fn the_next_record_of_the_same_class_has_the_memory_and_nothing_else_of_the_old_one() {
-        let old = block("a", &[b'1'; 215]);
+        let old = block("a", &[b'1'; 223]);
         let address = old.address();
         old.recycle();
-        let _larger = block("a", &[b'2'; 216]);
+        let _larger = block("a", &[b'2'; 224]);
         assert_eq!(kept_bytes(), 256);
-        let new = block("bcd", &[b'3'; 190]);
+        let new = block("bcd", &[b'3'; 198]);
         assert_eq!((new.address(), kept_bytes()), (address, 0));
-        assert_eq!((new.key(), new.value(), new.created_at_ms()), ("bcd", &[b'3'; 190][..], 3));
+        assert_eq!((new.key(), new.value(), new.created_at_ms()), ("bcd", &[b'3'; 198][..], 3));
     }
 
     #[test]

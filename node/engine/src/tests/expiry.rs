@@ -47,7 +47,7 @@ fn items_that_expire_together_are_hidden_at_once_and_freed_in_bounded_steps() {
     assert!(u64::from(holds) >= ITEMS / u64::from(SLOTS_PER_LOCK), "{holds} holds");
     assert!(steps >= ITEMS / FREED_PER_STEP, "{steps} steps");
     assert_eq!((left, rig.stats().expired), (1, ITEMS));
-    assert_eq!(rig.stats().bytes, charge::size_class(40 + 5 + 1) + charge::SLOT_BYTES + charge::INDEX_BYTES);
+    assert_eq!(rig.stats().bytes, charge::size_class(32 + 5 + 1) + charge::SLOT_BYTES + charge::INDEX_BYTES);
 }
 
 #[test]

@@ -85,7 +85,7 @@ impl Order {
 impl Record {
     pub(super) fn charge(&self) -> u64 {
         let tags: usize = self.tags.iter().map(|tag| tag.len() + 1).sum();
-        let bytes = 40 + self.key.len() + self.value.len() + tags;
+        let bytes = 32 + self.key.len() + self.value.len() + tags;
         size_class(bytes as u64) + 56 + 4 + 48 * self.tags.len() as u64
     }
 

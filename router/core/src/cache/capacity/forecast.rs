@@ -21,7 +21,7 @@ use crate::cache::{Cache, Failure, Reason, cluster::View};
 
 // These constants mirror the engine's memory accounting. A test checks that they agree.
 /// The bytes of a record besides its key, metadata, tags and value.
-const HEAD_BYTES: u64 = 40;
+const HEAD_BYTES: u64 = 32;
 /// The bytes of a record's slot and its share of the index.
 const SLOT_BYTES: u64 = 60;
 /// The bytes that one tag uses in the tag index. The root of a structure's tree has the same size.
