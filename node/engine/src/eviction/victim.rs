@@ -123,11 +123,13 @@ impl Engine {
     /// Like [`Engine::evict_of`], for a single pool or for pools whose ranks are comparable.
     fn evict_among<P: Borrow<Pool>>(&self, pools: &[P], list: usize, context: EvictionContext<'_>) -> Option<bool> {
         let items = |queue| pools.iter().map(|pool| pool.borrow().items(queue)).sum();
-        let mut queue = queue_of(list, items);
+        // A list with several queues has ranks that are not comparable, so it is evicted from one pool at a time.
+        let common = &pools.first()?.borrow().common;
+        let mut queue = queue_of(list, common, items);
         for spared in 0..=SPARED_MAX {
             let Some((pool, number)) = lowest(pools, queue) else {
                 // The chosen queue has become empty, because its records were moved or removed. Choose a queue again.
-                let next = queue_of(list, items);
+                let next = queue_of(list, common, items);
                 if next == queue {
                     return Some(false);
                 }

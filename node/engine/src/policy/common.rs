@@ -24,6 +24,8 @@ pub(crate) struct Common {
     pub has_evicted: AtomicBool,
     /// W-TinyLFU: the number of items in the window, probation and protected segments.
     pub segments: [AtomicU64; 3],
+    /// W-TinyLFU: the share of all items that the window has gained beyond its minimum.
+    pub window_growth: AtomicU64,
     /// LFU: whether dynamic aging is on. Written when the config changes.
     pub lfu_ages: AtomicBool,
     /// LFU: the highest priority of any victim since aging was turned on.

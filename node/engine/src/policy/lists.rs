@@ -156,7 +156,7 @@ impl Lists {
         list: usize,
     ) -> impl Iterator<Item = (Rank, u32)> + 'a {
         let policy = self.policy(pool, list);
-        let (next, queues) = (queue_of(list, |queue| pool.items(queue)), queues_of(list));
+        let (next, queues) = (queue_of(list, &pool.common, |queue| pool.items(queue)), queues_of(list));
         let others = queues.clone().filter(move |queue| *queue != next);
         let first = move |queue| policy.and_then(|policy| policy.first(queue - queues.start));
         std::iter::once(next).chain(others).flat_map(move |queue| {

@@ -17,6 +17,7 @@
 mod chain;
 mod column;
 pub(crate) mod common;
+mod departures;
 mod fifo;
 mod gdsf;
 mod ghost;
@@ -34,6 +35,7 @@ mod ttl;
 mod w_tinylfu;
 
 pub(crate) use self::{
+    common::Common,
     lists::Lists,
     order::Verdict,
     pool::{Pool, PoolCharge},
@@ -57,7 +59,7 @@ pub(crate) struct List {
     /// The number of queues, at most three.
     queues: usize,
     /// Chooses the queue to evict from, given the length of each.
-    next_queue: fn([u64; 3]) -> usize,
+    next_queue: fn([u64; 3], &Common) -> usize,
     /// Whether this list's ranks can be compared across pools, so that several pools can share one eviction order.
     pub ranks_comparable: bool,
     /// Whether items that join the list in bulk, after a failover or a config change, are sorted by last access.
@@ -131,7 +133,7 @@ const fn list<P: Policy + Default + 'static>(strategy: Strategy) -> List {
         strategy,
         open: || Box::new(P::default()),
         queues: 1,
-        next_queue: |_| 0,
+        next_queue: |_, _| 0,
         ranks_comparable: false,
         enters_by_use: false,
         has_hand: false,
@@ -158,13 +160,13 @@ pub(crate) fn queues_of(list: usize) -> Range<usize> {
 }
 
 /// Returns the queue of a list to evict from next, given the length of each queue.
-pub(crate) fn queue_of(list: usize, items: impl Fn(usize) -> u64) -> usize {
+pub(crate) fn queue_of(list: usize, common: &Common, items: impl Fn(usize) -> u64) -> usize {
     let queues = queues_of(list);
     if queues.len() == 1 {
         return queues.start;
     }
     let held = |at| if at < queues.len() { items(queues.start + at) } else { 0 };
-    queues.start + (LISTS[list].next_queue)([0, 1, 2].map(held))
+    queues.start + (LISTS[list].next_queue)([0, 1, 2].map(held), common)
 }
 
 /// For W-TinyLFU's admission test: returns the queue whose first item is evicted if the

@@ -28,7 +28,7 @@ pub(super) struct S3Fifo {
 }
 
 /// Chooses the queue to evict from: 0 for the small queue, 1 for the main queue.
-pub(super) fn next_queue([small, main, _]: [u64; 3]) -> usize {
+pub(super) fn next_queue([small, main, _]: [u64; 3], _: &Common) -> usize {
     let all = small + main;
     usize::from(small == 0 || main > all - all / 10)
 }

@@ -31,6 +31,11 @@ impl Sketch {
         }
     }
 
+    /// Returns the number of items for which the table is sized, which is a power of two.
+    pub(super) fn capacity(&self) -> usize {
+        self.words.len()
+    }
+
     /// Records one access.
     pub(super) fn count(&mut self, hash: u64) {
         for (word, shift) in places(hash, self.words.len()) {

@@ -1,7 +1,11 @@
-//! W-TinyLFU (Einziger et al., 2017). New items enter a *window*, an LRU queue with a hundredth of all items. An item
-//! that leaves the window is admitted to the main part only if a sketch says that it was recently used more often than
-//! the main part's victim. The main part is a segmented LRU: items are on *probation* until they are used, and then
-//! *protected*, up to four fifths of the main part.
+//! W-TinyLFU (Einziger et al., 2017). New items enter a *window*, which is an LRU queue. An item that leaves the window
+//! is admitted to the main part only if a sketch says that it was recently used more often than the main part's victim.
+//! The main part is a segmented LRU: items are on *probation* until they are used, and then *protected*, up to four
+//! fifths of the main part.
+//!
+//! The window adapts between 1 % and 99 % of the items. Both parts remember equally many of their last victims, and a
+//! part grows whenever one of its victims is written again, because that would have been a hit with a little more room.
+//! Unlike hill climbing on the hit ratio, this is not misled when the traffic itself changes.
 //!
 //! The queues are exact across the shards of a pool, and an item's uses are counted in its own shard's sketch. One step
 //! is approximate: when the window or the protected segment overflows, the current shard's oldest item leaves it, not
@@ -12,13 +16,20 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use super::{
     chain::Chain,
     common::Common,
+    departures::Departures,
     order::{Policy, Verdict},
     sketch::Sketch,
 };
 use crate::records::Slab;
 
-/// The window, the queue that new items enter, holds one in this many of all items.
-const WINDOW: u64 = 100;
+/// The fixed-point scale of the window's share of all items.
+const WHOLE: u64 = 100 << 24;
+/// The smallest share of the window, and also of the main part.
+const SHARE_MIN: u64 = WHOLE / 100;
+/// The number of items by which a part grows when one of its recent victims returns.
+const STEP_ITEMS: u64 = 3;
+/// Each part remembers one victim for about this many items.
+const ITEMS_PER_DEPARTURE: usize = 16;
 const IN_WINDOW: u8 = 0;
 const ON_PROBATION: u8 = 1;
 const PROTECTED: u8 = 2;
@@ -29,12 +40,14 @@ pub(super) struct WTinyLfu {
     /// The window, probation and protected queues, in that order. An item's slot stores its queue's index as its mark.
     queues: [Chain; 3],
     sketch: Sketch,
+    /// The recent victims of the window and of the main part, in that order.
+    departures: [Departures; 2],
 }
 
 /// Chooses the queue to evict from: the window if it is full, and otherwise the main part.
-pub(super) fn next_queue(items: [u64; 3]) -> usize {
+pub(super) fn next_queue(items: [u64; 3], common: &Common) -> usize {
     let [window, probation, protected] = items;
-    if window >= window_max(items) || probation + protected == 0 {
+    if window >= window_max(items, common) || probation + protected == 0 {
         usize::from(IN_WINDOW)
     } else {
         rival_queue(probation)
@@ -46,8 +59,8 @@ pub(super) fn rival_queue(probation: u64) -> usize {
     usize::from(if probation > 0 { ON_PROBATION } else { PROTECTED })
 }
 
-fn window_max(items: [u64; 3]) -> u64 {
-    (items.iter().sum::<u64>() / WINDOW).max(1)
+fn window_max(items: [u64; 3], common: &Common) -> u64 {
+    (items.iter().sum::<u64>() * (SHARE_MIN + common.window_growth.load(Relaxed)) / WHOLE).max(1)
 }
 
 impl WTinyLfu {
@@ -61,6 +74,18 @@ impl WTinyLfu {
         let queue = usize::from(slots.get(at).mark());
         self.queues[queue].unlink(slots, at);
         common.segments[queue].fetch_sub(1, Relaxed);
+    }
+
+    /// Grows the part that has recently evicted this hash, if one has.
+    fn adapt(&mut self, common: &Common, hash: u64) {
+        let [has_left_window, has_left_main] = self.departures.each_mut().map(|part| part.take(hash));
+        if has_left_window == has_left_main {
+            return;
+        }
+        let step = STEP_ITEMS * WHOLE / common.segment_items().iter().sum::<u64>().max(1);
+        let growth = common.window_growth.load(Relaxed);
+        let growth = if has_left_window { growth + step } else { growth.saturating_sub(step) };
+        common.window_growth.store(growth.min(WHOLE - 2 * SHARE_MIN), Relaxed);
     }
 
     /// Moves the shard's oldest item of one queue to another.
@@ -78,9 +103,10 @@ impl Policy for WTinyLfu {
         let queue = if slot.access_count > 0 { ON_PROBATION } else { IN_WINDOW };
         self.sketch.fit(self.queues.iter().map(Chain::len).sum::<u64>() as usize + 1);
         self.sketch.count(slot.hash);
+        self.adapt(common, slot.hash);
         self.push(slots, common, at, queue, tick);
         let items = common.segment_items();
-        if items[usize::from(IN_WINDOW)] > window_max(items) {
+        if items[usize::from(IN_WINDOW)] > window_max(items, common) {
             self.shift(slots, common, IN_WINDOW, ON_PROBATION, tick);
         }
     }
@@ -116,6 +142,12 @@ impl Policy for WTinyLfu {
             return Verdict::Contends { uses: self.uses(slots, at) };
         }
         Verdict::Victim(at)
+    }
+
+    fn evict(&mut self, slots: &Slab, _: &Common, at: u32) {
+        let slot = slots.get(at);
+        let size = (self.sketch.capacity() / ITEMS_PER_DEPARTURE).max(1);
+        self.departures[usize::from(slot.mark() != IN_WINDOW)].add(slot.hash, size);
     }
 
     fn uses(&self, slots: &Slab, at: u32) -> u64 {

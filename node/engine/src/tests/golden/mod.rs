@@ -6,13 +6,13 @@
 
 mod aging;
 mod expected;
-mod trace;
+pub(super) mod trace;
 
 use ringhold_model::config::{CacheConfig, Strategy};
 
 use self::{
     expected::{BYTE_CAPACITIES, Expected, FIFO, GDSF, ITEM_CAPACITIES, LFU, LRU, S3FIFO, SIEVE, TRACES},
-    trace::{Kind, size_of, trace, zipf},
+    trace::{Kind, recency, size_of, trace, zipf},
 };
 use super::rig::{New, Rig, unlimited, value_only};
 use crate::{Options, Outcome};
@@ -117,14 +117,24 @@ fn w_tinylfu_hits_as_often_as_in_a_reference_simulator() {
 #[test]
 fn w_tinylfu_keeps_its_numbers() {
     for (kind, at, max_items, expected) in [
-        (Kind::Skew, 1, 100, [25_101, 24_939]),
-        (Kind::SkewScan, 2, 1_000, [19_725, 19_578]),
-        (Kind::Loop, 3, 250, [31_019, 30_408]),
+        (Kind::Skew, 1, 100, [25_139, 25_217]),
+        (Kind::SkewScan, 2, 1_000, [19_737, 19_625]),
+        (Kind::Loop, 3, 250, [31_199, 30_579]),
     ] {
         let trace = trace(kind, SEED + at);
         for (shards, expected) in [1, 16].into_iter().zip(expected) {
             let misses = misses(&trace, shards, CacheConfig { max_items, ..config(Strategy::WTinyLfu) }, |_| 1);
             assert_eq!(misses, expected, "{kind:?}, {max_items} items, {shards} shards");
         }
+    }
+}
+
+#[test]
+fn w_tinylfu_widens_its_window_where_recency_pays() {
+    let trace = recency(400, 40_000, SEED);
+    for shards in [1, 16] {
+        let [lru, w_tinylfu] = [Strategy::Lru, Strategy::WTinyLfu]
+            .map(|strategy| misses(&trace, shards, CacheConfig { max_items: 600, ..config(strategy) }, |_| 1));
+        assert!(w_tinylfu < lru + 1_000, "{shards} shards: {w_tinylfu} misses, against {lru} with LRU");
     }
 }

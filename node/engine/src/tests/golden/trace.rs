@@ -1,11 +1,11 @@
 //! Generates the request traces. The golden ones use only integer arithmetic, so that other languages can reproduce
 //! them exactly.
 
-pub(super) const REQUESTS: usize = 40_000;
+pub(in crate::tests) const REQUESTS: usize = 40_000;
 const KEYS: u64 = 4_000;
 
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Kind {
+pub(in crate::tests) enum Kind {
     Uniform,
     Skew,
     /// After every 1,000 skewed requests, a scan of 250 keys that are never requested again.
@@ -17,7 +17,7 @@ pub(super) enum Kind {
 }
 
 /// A seeded splitmix64 random number generator.
-pub(super) struct Rng(pub(super) u64);
+pub(in crate::tests) struct Rng(pub(in crate::tests) u64);
 
 impl Rng {
     fn next(&mut self) -> u64 {
@@ -27,13 +27,13 @@ impl Rng {
         z ^ (z >> 31)
     }
 
-    pub(super) fn below(&mut self, n: u64) -> u64 {
+    pub(in crate::tests) fn below(&mut self, n: u64) -> u64 {
         ((self.next() >> 32) * n) >> 32
     }
 
     /// Returns a number below `n` with a density of about rank^(-3/4), by raising a uniform 32-bit fixed-point number
     /// to the fourth power.
-    pub(super) fn skew(&mut self, n: u64) -> u64 {
+    pub(in crate::tests) fn skew(&mut self, n: u64) -> u64 {
         let x = self.next() >> 32;
         let y = (x * x) >> 32;
         (((y * y) >> 32) * n) >> 32
@@ -41,12 +41,12 @@ impl Rng {
 }
 
 /// Returns a key's value size: from 16 to 4,111 bytes, skewed towards small sizes.
-pub(super) fn size_of(key: u64) -> usize {
+pub(in crate::tests) fn size_of(key: u64) -> usize {
     let x = key.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
     16 + ((((x * x) >> 32) * 4_096) >> 32) as usize
 }
 
-pub(super) fn trace(kind: Kind, seed: u64) -> Vec<u64> {
+pub(in crate::tests) fn trace(kind: Kind, seed: u64) -> Vec<u64> {
     let (mut rng, mut keys) = (Rng(seed), Vec::new());
     let (mut fresh, mut step) = (10_000_000, 0);
     while keys.len() < REQUESTS {
@@ -74,7 +74,7 @@ pub(super) fn trace(kind: Kind, seed: u64) -> Vec<u64> {
 }
 
 /// Generates independent requests for ids below `ids`, in a Zipf distribution.
-pub(super) fn zipf(alpha: f64, ids: usize, requests: usize, seed: u64) -> Vec<u64> {
+pub(in crate::tests) fn zipf(alpha: f64, ids: usize, requests: usize, seed: u64) -> Vec<u64> {
     let mut sum = 0.0;
     let sums: Vec<f64> = (1..=ids)
         .map(|id| {
@@ -85,4 +85,17 @@ pub(super) fn zipf(alpha: f64, ids: usize, requests: usize, seed: u64) -> Vec<u6
     let mut rng = Rng(seed);
     let mut draw = || (rng.next() >> 11) as f64 / (1_u64 << 53) as f64 * sum;
     (0..requests).map(|_| draw()).map(|at| sums.partition_point(|sum| *sum <= at) as u64).collect()
+}
+
+/// Generates requests that reward recency: three in ten are for a new key, and the others for one of the last `span` keys.
+pub(in crate::tests) fn recency(span: u64, requests: usize, seed: u64) -> Vec<u64> {
+    let (mut rng, mut newest) = (Rng(seed), 20_000_000);
+    let mut next = || {
+        if rng.below(10) < 3 {
+            newest += 1;
+            return newest;
+        }
+        newest - rng.below(span)
+    };
+    (0..requests).map(|_| next()).collect()
 }
