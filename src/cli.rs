@@ -176,6 +176,8 @@ pub(crate) enum Command {
     Stats(StatsArgs),
     /// Show hot keys, access patterns, or the distribution of memory and of TTLs
     Analytics(AnalyticsArgs),
+    /// Show the hit ratio that other eviction policies and sizes would have, and what to change
+    Advise,
     /// Save the configuration, namespaces, quotas, API keys and all items to a file
     Backup(BackupArgs),
     /// Load a backup into a running cluster

@@ -73,6 +73,7 @@ async fn dispatch(command: Command, client: &Client, global: &Global) -> Result<
         Command::Watch(arguments) => watch::watch(&arguments, client).await,
         Command::Stats(arguments) => stats::stats(&arguments, client).await,
         Command::Analytics(arguments) => stats::analytics(&arguments, client).await,
+        Command::Advise => stats::advise(client).await,
         Command::Backup(arguments) => backup::backup(&arguments, client, global.namespace.as_deref()).await,
         Command::Restore(arguments) => backup::restore(&arguments, client, global.namespace.as_deref()).await,
         Command::Migrate(arguments) => migrate::migrate(&arguments, client, global.namespace.as_deref()).await,

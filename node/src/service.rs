@@ -60,6 +60,7 @@ pub struct Node {
     grace: Duration,
     metrics: bool,
     tracking: bool,
+    has_adviser: bool,
     release: &'static str,
     stores: Stores,
     sealer: Arc<Sealer>,
@@ -107,6 +108,7 @@ impl Node {
             grace,
             metrics,
             tracking,
+            has_adviser: true,
             release,
             stores,
             sealer,
@@ -123,6 +125,13 @@ impl Node {
     #[must_use]
     pub fn persisting(mut self, persists: bool) -> Self {
         self.warnings.saved = persists.then(|| self.saved.clone());
+        self
+    }
+
+    /// Sets whether the node simulates other policies and sizes on a sample of its traffic, as it does by default.
+    #[must_use]
+    pub fn with_adviser(mut self, has_adviser: bool) -> Self {
+        self.has_adviser = has_adviser;
         self
     }
 
@@ -157,7 +166,7 @@ impl Node {
     pub fn run_until(self, leave: CancellationToken, end: CancellationToken) -> Result<(), Error> {
         let mut node = rpc::Node::new(self.handle.clone(), self.stores, self.sealer, self.tracking, self.metrics);
         (node.release, node.apply_gate) = (self.release, self.apply_gate);
-        node.persists = self.warnings.saved.is_some();
+        (node.persists, node.has_adviser) = (self.warnings.saved.is_some(), self.has_adviser);
         let node = Arc::new(node);
         let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
         let health_cancel = CancellationToken::new();

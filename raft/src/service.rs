@@ -100,6 +100,7 @@ impl Service for Control {
                 let (caller, level) = (self.caller, call.hello.level);
                 later(&body, async move |request| {
                     let ProposeReply { index, outcome } = forwarded(&shared, caller, request, deadline).await?;
+                    let outcome = outcome.map(|reply| reply.for_level(level));
                     Ok(ProposeReply { index, outcome: outcome.map_err(|fault| fault.for_level(level).into_owned()) })
                 })
             }

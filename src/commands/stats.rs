@@ -1,4 +1,4 @@
-//! The `stats` and `analytics` commands.
+//! The `stats`, `analytics` and `advise` commands.
 
 use reqwest::Method;
 
@@ -7,7 +7,7 @@ use crate::{
     client::{Client, Path},
     failure::Failure,
     fields::Fields,
-    output::{describe, list, print_line},
+    output::{describe, escaped, list, print_line},
     terminal::print_note,
     units::bytes,
 };
@@ -70,6 +70,29 @@ pub(super) async fn analytics(arguments: &AnalyticsArgs, client: &Client) -> Res
     let mut fields = response.payload();
     fields.0.retain(|(name, _)| name != "merging");
     print_line(&describe(&fields))?;
+    response.warn_if_incomplete();
+    Ok(())
+}
+
+pub(super) async fn advise(client: &Client) -> Result<(), Failure> {
+    let response = client.call(Method::GET, &Path::new("/api/cache/analytics/advice")).await?;
+    if client.output == Output::Json {
+        return print_line(response.text());
+    }
+    for advice in response.list("advice")? {
+        print_line(&escaped(&advice.text("text").unwrap_or_default()))?;
+        if let Some(command) = advice.text("command") {
+            print_line(&format!("    {}", escaped(&command)))?;
+        }
+    }
+    for (name, columns) in
+        [("policies", &["strategy", "hit_rate"][..]), ("sizes", &["factor", "max_memory", "max_items", "hit_rate"])]
+    {
+        let predictions = response.list(name)?;
+        if !predictions.is_empty() {
+            print_line(&format!("\n{}", list(&predictions, columns)))?;
+        }
+    }
     response.warn_if_incomplete();
     Ok(())
 }

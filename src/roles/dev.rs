@@ -132,7 +132,7 @@ fn build_nodes(settings: &Settings) -> anyhow::Result<Vec<(SocketAddr, Node)>> {
         if number > 0 {
             options.ignored_settings = Arc::new(|_, _| Vec::new());
         }
-        Ok((address, Node::build(options)?))
+        Ok((address, Node::build(options)?.with_adviser(settings.node.has_adviser)))
     };
     warn_of_unstarted_nodes(&settings.dev.data, settings.dev.nodes);
     locations.into_iter().enumerate().map(build).collect()

@@ -45,7 +45,7 @@ fn build(settings: &NodeSettings) -> anyhow::Result<Node> {
     options.advertise_health.clone_from(&settings.advertise_health);
     options.tls = parts::internal_tls(settings.internal_tls.as_ref(), Role::Node)?;
     options.encrypts_health = settings.health_tls;
-    let node = Node::build(options)?.persisting(settings.persists);
+    let node = Node::build(options)?.persisting(settings.persists).with_adviser(settings.has_adviser);
     tracing::info!(
         node.address = advertise,
         health = %node.health_address(),

@@ -154,6 +154,7 @@ fn node(
         row_format: reader.word("CACHE_SERIALIZATION_FORMAT"),
         sealing,
         metrics_enabled: reader.boolean("CACHE_METRICS_ENABLED"),
+        has_adviser: reader.boolean("CACHE_ADVISER_ENABLED"),
         performance_tracking: reader.boolean("CACHE_PERFORMANCE_TRACKING"),
         internal_tls: internal_tls(reader),
         health_tls: health_tls(reader),

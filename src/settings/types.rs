@@ -120,6 +120,8 @@ pub(crate) struct NodeSettings {
     pub(crate) metrics_enabled: bool,
     /// Whether latency histograms are kept.
     pub(crate) performance_tracking: bool,
+    /// Whether the node simulates other policies and sizes on a sample of its traffic.
+    pub(crate) has_adviser: bool,
     /// The TLS settings of internal connections, or `None` if they are unencrypted.
     pub(crate) internal_tls: Option<InternalTls>,
     /// Whether health and metrics are served over TLS with the internal certificate.

@@ -145,6 +145,7 @@ pub(crate) const VARIABLES: &[Variable] = &[
     open(["CACHE_CONSOLE_ENABLED", "cache-console-enabled", "true"], ROUTER_ROLES, "Serve the console; false: 404", BOOLEAN),
     open(["CACHE_ACCESS_LOG_ENABLED", "cache-access-log-enabled", "true"], ROUTER_ROLES, "Log every request", BOOLEAN),
     open(["CACHE_ACCESS_LOG_SLOW_MS", "cache-access-log-slow-ms", "0"], ROUTER_ROLES, "Log only requests that fail or take at least this long; 0: all", "milliseconds, or a time such as 1s, from 0 to 1h"),
+    open(["CACHE_ADVISER_ENABLED", "cache-adviser-enabled", "true"], NODE_ROLES, "Simulate other policies and sizes on a sample of the keys, for `advise` and the strategy auto", BOOLEAN),
     open(["CACHE_PERFORMANCE_TRACKING", "cache-performance-tracking", "true"], ALL, "Keep latency histograms; false: percentiles are null", BOOLEAN),
     open(["HOST", "host", "127.0.0.1"], ROUTER_ROLES, "Address of the API; containers need ::, which includes IPv4", "an IP address or a host name"),
     open(["PORT", "port", "8000"], ROUTER_ROLES, "Port of the API; 0: any free one", "a port from 0 to 65535"),

@@ -123,3 +123,29 @@ async fn nearest_reads_are_never_stale_while_zones_fail() {
     load.report().assert_no_read_failed();
     assert!(local > 9 * remote, "{local} local and {remote} remote reads");
 }
+
+/// The primary hears of a replica's miss only after the client has stored the item, and must not take it for a hit.
+#[tokio::test]
+async fn the_adviser_counts_the_hits_and_misses_of_other_replicas() {
+    const KEYS: usize = 900;
+    let ground = start().await;
+    let api = ground.fleet.api();
+    api.patch("/api/cache/config", &json!({"max_items": 600})).await.ok();
+    let advice = async || api.get("/api/cache/analytics/advice").await.ok();
+    // This request also makes every node start to sample under the new limit.
+    assert_eq!(advice().await["reads"], 0);
+    let mut redis = Client::connect(ground.fleet.routers()[0].redis()).await;
+    let mut hits = 0;
+    for key in (0..5).flat_map(|_| 0..KEYS) {
+        match redis.call(&format!("GET k{key}")).await.as_str() {
+            "v" => hits += 1,
+            _ => assert_eq!(redis.call(&format!("SET k{key} v")).await, "OK"),
+        }
+    }
+    assert!(reads(&api).await[0] > 4_000, "the router read in its own zone");
+    let is_complete = |advice: &serde_json::Value| advice["reads"].as_u64() > Some(4_200);
+    let advice = wait::until("the replicas' notes", || async { Some(advice().await).filter(is_complete) }).await;
+    let hit_rate = |size: usize| advice["sizes"][size]["hit_rate"].as_f64().expect("a number");
+    assert!((hit_rate(2) - f64::from(hits) / 45.0).abs() < 3.0 && hit_rate(2) < 30.0, "{hits} hits: {advice}");
+    assert!((hit_rate(3) - 80.0).abs() < 4.0, "only the first round would miss with twice the items: {advice}");
+}

@@ -9,6 +9,7 @@ mod shown;
 mod small;
 
 mod access;
+mod advice;
 mod analytics;
 mod atomic;
 mod backup;

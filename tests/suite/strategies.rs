@@ -86,7 +86,7 @@ async fn what_there_is_can_be_named_and_nothing_else() {
     let (_cluster, api) = small(6).await;
     let response = api.post("/api/cache/set", &json!({"key": "k", "value": 1, "strategy": "best"})).await;
     assert_eq!(response.validation_errors(), ["enum body.strategy"]);
-    for strategy in ["lru", "lfu", "fifo", "ttl", "s3fifo", "w_tinylfu", "sieve", "gdsf"] {
+    for strategy in ["lru", "lfu", "fifo", "ttl", "s3fifo", "w_tinylfu", "sieve", "gdsf", "auto"] {
         let body = json!([{"key": "k", "value": 1, "strategy": strategy}]);
         let response = api.post("/api/cache/set-batch", &body).await.ok();
         assert_eq!(response["successful_count"], 1, "{response}");

@@ -25,7 +25,9 @@
 //! - [`FeatureLevel::CURRENT`] rises once per release, with the first change that needs it. The new level gets its own
 //!   constant.
 
-use super::{AccessCommand, ClusterState, Command};
+use std::borrow::Cow;
+
+use super::{AccessCommand, ClusterState, Command, Reply};
 use crate::{
     config::{Backend, CacheConfig, ConfigPatch, Strategy},
     ids::FeatureLevel,
@@ -46,7 +48,7 @@ impl FeatureLevel {
     /// has a staged write, and a full audit log drops the entries of the busiest tenant first. Single-key calls may
     /// carry options, and a router may wait for any number of keys at a node. A node can resume the ranges that it
     /// has saved, replicas tell each other about reads, and a namespace can be read from the nearest replica. The
-    /// fields of a hash can have TTLs.
+    /// fields of a hash can have TTLs, the strategy can be `auto`, and nodes report simulated hit ratios.
     pub const V4: Self = Self(4);
     /// The level that this build supports and announces to its peers. It changes with each release, so a feature gate
     /// must compare with the level that introduced the feature, never with this constant.
@@ -147,6 +149,7 @@ impl Strategy {
     /// Returns the feature level that introduced this strategy.
     pub const fn level(self) -> FeatureLevel {
         match self {
+            Self::Auto => FeatureLevel::V4,
             Self::Gdsf => FeatureLevel::V2,
             Self::WriteThrough | Self::WriteBehind => FeatureLevel::V1,
             Self::Lru | Self::Lfu | Self::Fifo | Self::Ttl | Self::S3Fifo | Self::WTinyLfu | Self::Sieve => {
@@ -154,9 +157,36 @@ impl Strategy {
             }
         }
     }
+
+    /// Returns the strategy that a router at feature level `level` is shown instead of this one. Older routers cannot
+    /// decode `auto`, and they treat all eviction policies alike.
+    pub const fn for_level(self, level: FeatureLevel) -> Self {
+        if matches!(self, Self::Auto) && level.0 < self.level().0 { Self::Lru } else { self }
+    }
+}
+
+impl Reply {
+    /// Returns this result in a form that a router at feature level `level` can decode.
+    pub fn for_level(mut self, level: FeatureLevel) -> Self {
+        if let Self::Config(config, _) = &mut self {
+            config.strategy = config.strategy.for_level(level);
+        }
+        self
+    }
 }
 
 impl ClusterState {
+    /// Returns this state with only those strategies that a router at feature level `level` can decode.
+    pub(crate) fn with_strategies_of(&self, level: FeatureLevel) -> Cow<'_, Self> {
+        let mut state = Cow::Borrowed(self);
+        if self.configs.values().any(|record| record.config.strategy.for_level(level) != record.config.strategy) {
+            for record in state.to_mut().configs.values_mut() {
+                record.config.strategy = record.config.strategy.for_level(level);
+            }
+        }
+        state
+    }
+
     /// Returns whether an unreachable replica stays a member of its range until it holds up a request (rule L9). This
     /// is so from the feature level at which all nodes can decode `Exclude`, the command that then removes the replica.
     pub fn keeps_members(&self) -> bool {

@@ -90,6 +90,8 @@ words!(
         Sieve = "sieve",
         /// The item with the fewest accesses per byte is evicted first, and older accesses count for less.
         Gdsf = "gdsf",
+        /// Each node uses the policy that has had the most hits in its simulation of the recent traffic.
+        Auto = "auto",
     }
 );
 

@@ -134,6 +134,8 @@ methods! {
     PointWith = 57,
     /// Tells another replica about recent reads. Needs feature level 4 (data channel).
     ReadNotes = 58,
+    /// Returns the results of a node's simulations of other policies and sizes. Needs feature level 4 (data channel).
+    Simulations = 59,
 }
 
 impl Method {
@@ -208,6 +210,7 @@ impl Method {
             | Self::Changes
             | Self::Fence
             | Self::PointWith
+            | Self::Simulations
             | Self::Survey => false,
         }
     }

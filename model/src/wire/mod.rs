@@ -34,6 +34,7 @@ mod pubsub;
 pub mod raw;
 mod read_notes;
 mod scan;
+mod simulations;
 mod stats;
 mod structure;
 mod ttl;
@@ -74,11 +75,12 @@ pub use program::{
 };
 pub use progress::{Fill, Filled, ProgressReply};
 pub use pubsub::{FEED_REPLY_BYTES_MAX, FeedReply, Message, MovableFeedReply, PubSubRequest, PublishReply, Topic};
-pub use read_notes::ReadNote;
+pub use read_notes::{NotedRead, ReadNote};
 pub use scan::{
     CountReply, FirstKeysReply, FirstKeysRequest, PurgeReply, RangeRef, RemoveReply, RemoveRequest, ScanContent,
     ScanEntry, ScanReply, ScanRequest, Selection, TaggedKeysRequest,
 };
+pub use simulations::{ReadCounts, SIMULATED_POLICIES, SIMULATED_SIZES, SimulationsReply};
 pub use stats::{BackendState, HistogramParts, NodeStats, SpaceStats, StatsReply, StatsRequest};
 pub use structure::{Bound, Edit, Found, KEY_WAIT_MARGIN_MS, KEY_WAIT_MS, KeyWaitRequest, Pick, Span};
 pub use ttl::Ttl;

@@ -15,6 +15,17 @@ pub struct ReadNote {
     /// The hash of the namespace and key.
     #[serde(with = "postcard::fixint::le")]
     pub hash: u64,
-    /// The item's access count, in a note from the primary. A note to the primary has `None`, and stands for one read.
-    pub access_count: Option<u32>,
+    /// What the note reports.
+    pub read: NotedRead,
+}
+
+/// The content of a [`ReadNote`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum NotedRead {
+    /// The item's access count, in a note from the primary.
+    Count(u32),
+    /// One read that found the item, in a note to the primary.
+    Hit,
+    /// One read that found nothing, in a note to the primary.
+    Miss,
 }

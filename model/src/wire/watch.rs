@@ -29,9 +29,9 @@ enum State {
 impl WatchReply {
     /// Returns this response in the encoding that a process at feature level `level` can read.
     pub fn for_level(&self, level: FeatureLevel) -> Result<impl Serialize + use<>, FormatFault> {
-        let state = match &self.state {
+        let state = match self.state.as_ref().map(|state| state.with_strategies_of(level)) {
             None => State::NothingNew,
-            Some(state) if level == FeatureLevel::V0 => State::FormatV2(Box::new((**state).clone().into())),
+            Some(state) if level == FeatureLevel::V0 => State::FormatV2(Box::new(state.into_owned().into())),
             Some(state) => State::Bytes(state.to_bytes_for(level)?),
         };
         Ok(Written { state, status: self.status.clone() })
@@ -61,7 +61,9 @@ impl TryFrom<Written> for WatchReply {
 mod tests {
     use super::*;
     use crate::{
-        ids::NodeId,
+        cluster::ConfigRecord,
+        config::{Backend, CacheConfig, Strategy},
+        ids::{NamespaceId, NodeId},
         wire::{decode, encode},
     };
 
@@ -81,6 +83,18 @@ mod tests {
             }
         }
         assert_eq!(decode::<WatchReply>(&encode(&reply()).unwrap()).unwrap(), reply());
+    }
+
+    #[test]
+    fn an_older_router_sees_lru_instead_of_auto() {
+        let (mut reply, space) = (reply(), (NamespaceId(1), Backend::Memory));
+        let config = CacheConfig { strategy: Strategy::Auto, ..CacheConfig::default() };
+        reply.state.as_mut().unwrap().configs.insert(space, ConfigRecord { config, version: 1 });
+        let seen = [FeatureLevel::V0, FeatureLevel::V3, FeatureLevel::V4].map(|level| {
+            let bytes = encode(&reply.for_level(level).unwrap()).unwrap();
+            decode::<WatchReply>(&bytes).unwrap().state.unwrap().configs[&space].config.strategy
+        });
+        assert_eq!(seen, [Strategy::Lru, Strategy::Lru, Strategy::Auto]);
     }
 
     #[test]

@@ -5,7 +5,8 @@ use std::{collections::BTreeMap, fs, path::Path};
 use super::root;
 
 /// The engine's folders, lowest layer first. Files outside these folders may use all of them.
-const FOLDERS: [&str; 8] = ["records", "policy", "table", "eviction", "replication", "operations", "walks", "tiers"];
+const FOLDERS: [&str; 9] =
+    ["records", "policy", "simulation", "table", "eviction", "replication", "operations", "walks", "tiers"];
 
 /// The modules that form a layer below all of `FOLDERS`.
 const BELOW: [&str; 2] = ["replica", "seal"];

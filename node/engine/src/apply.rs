@@ -32,7 +32,7 @@ impl Engine {
         self.shared.dirty.set_time(now.mono_ms);
         // From here on, outgoing messages may reflect the new state, so they must carry its index.
         self.applying_index.fetch_max(state.applied, SeqCst);
-        let new = registry.next_view(state, me, &old, &self.shared.total);
+        let new = registry.next_view(state, me, &old, &self.shared);
         let is_removed = |info: &&Arc<SpaceInfo>| new.space(info.namespace, info.backend).is_none();
         let removed: Vec<_> = old.spaces.iter().filter(is_removed).cloned().collect();
         for info in &removed {

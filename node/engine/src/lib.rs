@@ -25,9 +25,10 @@
 //! - A replica changes records only as its primary orders (S2, E1, E2).
 //!
 //! `ARCHITECTURE.md` describes the folders. Each depends only on those before it, which is also the reading order:
-//! `records`, `policy`, `table`, `eviction`, `replication`, `operations`, `walks`, `tiers`. The modules `apply`,
-//! `changes`, `maintenance` and `saved` drive them all.
+//! `records`, `policy`, `simulation`, `table`, `eviction`, `replication`, `operations`, `walks`, `tiers`. The modules
+//! `adviser`, `apply`, `changes`, `maintenance` and `saved` drive them all.
 
+mod adviser;
 mod apply;
 mod changes;
 mod eviction;
@@ -39,6 +40,7 @@ pub mod replica;
 mod replication;
 mod saved;
 pub mod seal;
+mod simulation;
 mod table;
 mod tiers;
 mod walks;

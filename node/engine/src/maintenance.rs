@@ -1,5 +1,5 @@
-//! Background work in bounded steps: frees expired, cleared and wiped records, and evicts down to limits that have been
-//! lowered.
+//! Background work in bounded steps: frees expired, cleared and wiped records, evicts down to limits that have been
+//! lowered, and advances the simulations.
 
 use std::sync::Arc;
 
@@ -62,7 +62,8 @@ impl Engine {
         if self.is_filled_by_large_records() {
             self.ask_for_room(&self.view.load().pools[0], FullLimit::Total, (0, headroom(&self.shared.total)), now);
         }
-        budget == 0 || fields_left == 0 || trimmed >= TRIMS_PER_STEP
+        let has_events = self.simulate(now);
+        budget == 0 || fields_left == 0 || trimmed >= TRIMS_PER_STEP || has_events
     }
 
     /// Drops the stored results of routers that have sent no write for ten minutes.

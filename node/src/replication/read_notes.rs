@@ -8,7 +8,7 @@ use futures_util::FutureExt as _;
 use ringhold_model::{
     FeatureLevel, NodeId,
     cluster::ClusterState,
-    wire::{Channel, Method, ReadNote, encode_onto},
+    wire::{Channel, Method, NotedRead, ReadNote, encode_onto},
 };
 use ringhold_rpc::{Callers, Deadline, PendingCall};
 
@@ -45,6 +45,6 @@ impl ReadNotes {
 fn recipients(state: &ClusterState, note: ReadNote) -> impl Iterator<Item = NodeId> + '_ {
     state.range(state.range_of(note.hash)).into_iter().flat_map(move |record| {
         let members = record.in_sync.iter().chain(&record.pending).map(|member| member.node);
-        members.filter(move |node| note.access_count.is_some() || record.primary == Some(*node))
+        members.filter(move |node| matches!(note.read, NotedRead::Count(_)) || record.primary == Some(*node))
     })
 }

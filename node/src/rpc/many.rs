@@ -11,6 +11,7 @@ use ringhold_model::{
     wire::{
         AnalyticsReply, Fault, FirstKeysRequest, FirstSpaceStats, Method, Operation, RemoveRequest, ScanEntry,
         ScanReply, ScanRequest, Selection, StatsReply, StatsRequest, SurveyRequest, TaggedKeysRequest, decode,
+        decode_next,
     },
 };
 use ringhold_rpc::{Call, Deadline, Handled, fair::ThreadPermit};
@@ -43,10 +44,7 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
         let (namespace, backend) = key;
         let mut outcome = run(&node, Request { method, body, namespace, backend }, view, deadline).await;
         if method == Method::Scan && level < FeatureLevel::V4 {
-            outcome = outcome.and_then(field_ttls::page_without_deadlines);
-        }
-        if method == Method::Scan && level < FeatureLevel::V3 {
-            outcome = outcome.and_then(|page| for_level(&page, level));
+            outcome = outcome.and_then(field_ttls::page_without_deadlines).and_then(|page| for_level(&page, level));
         }
         if let Some(engine) = node.engine() {
             node.times.note_call(
@@ -60,16 +58,19 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
 }
 
 /// Re-encodes a scan page for a router of an older release. Values whose type that router does not know are converted
-/// to JSON.
-fn for_level(page: &[u8], level: FeatureLevel) -> Result<Vec<u8>, Fault> {
-    let mut page: ScanReply<'_> = decode(page).map_err(|_| Fault::Malformed)?;
+/// to JSON, and an unknown strategy is replaced.
+fn for_level(encoded: &[u8], level: FeatureLevel) -> Result<Vec<u8>, Fault> {
+    let (mut page, export_data) = decode_next::<ScanReply<'_>>(encoded).map_err(|_| Fault::Malformed)?;
     let is_unknown = |entry: &ScanEntry<'_>| level < entry.item.data_type.level();
     let values: Vec<Cow<'_, [u8]>> =
         page.entries.iter().filter(|entry| is_unknown(entry)).map(|entry| entry.item.json()).collect();
     for (entry, value) in page.entries.iter_mut().filter(|entry| is_unknown(entry)).zip(&values) {
         (entry.item.value, entry.item.data_type) = (value, entry.item.data_type.data_type().into());
     }
-    write(&page)
+    page.entries.iter_mut().for_each(|entry| entry.item.strategy = entry.item.strategy.for_level(level));
+    let mut encoded = write(&page)?;
+    encoded.extend_from_slice(export_data);
+    Ok(encoded)
 }
 
 /// An encoded multi-key request, with the space that it addresses.
@@ -262,6 +263,7 @@ fn serve_stats(node: &Node, method: Method, body: &Bytes, deadline: Deadline) ->
             write(&AnalyticsReply { view, usage })
         }
         Method::History => write(&node.history.report(node, &read(body)?).ok_or(Fault::NotFormed)?),
+        Method::Simulations => write(&node.engine().ok_or(Fault::NotFormed)?.simulations(node.clock.now())),
         Method::Release => write(&node.release),
         _ => Err(Fault::Malformed),
     }

@@ -95,6 +95,8 @@ pub(crate) struct Node {
     pub(crate) leftovers: Mutex<Vec<LeftoverRows>>,
     /// Whether the node saves its ranges when it stops cleanly.
     pub(crate) persists: bool,
+    /// Whether the engine simulates other policies and sizes.
+    pub(crate) has_adviser: bool,
     /// The ranges that the previous incarnation saved, until this one has joined the cluster.
     pub(crate) loaded: Mutex<Option<Loaded>>,
     /// Compresses and encrypts values.
@@ -150,6 +152,7 @@ impl Node {
             settle_callers: SettleCallers::default(),
             leftovers: Mutex::default(),
             persists: false,
+            has_adviser: true,
             loaded: Mutex::default(),
             sealer,
             leaving: AtomicBool::new(false),
@@ -186,6 +189,9 @@ impl Node {
             cpu_clock: ringhold_rpc::thread_cpu_time,
             ..Options::new(range_bits)
         });
+        if self.has_adviser {
+            engine.enable_adviser();
+        }
         let wakes = self.wakes.clone();
         engine.set_wake(Arc::new(move |node| wakes.wake(node)));
         engine
@@ -354,6 +360,7 @@ impl DataService {
             | Method::Stats
             | Method::Analytics
             | Method::History
+            | Method::Simulations
             | Method::Release => many::call(&self.0, call),
             Method::Replicate => replicate::call(&self.0, call),
             Method::ReadNotes => replicate::read_notes(&self.0, &call),

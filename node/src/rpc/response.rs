@@ -63,7 +63,7 @@ pub(super) fn put(
 ) -> Result<(), Fault> {
     open(engine, job, outcomes);
     if job.level < FeatureLevel::V4 {
-        downgrade_faults(outcomes, job.level);
+        downgrade(outcomes, job.level);
     }
     let head = PointAnswer { view: engine.applied_index(), results: outcomes.len() };
     let written = reply.write(&head).and_then(|()| bounded(outcomes).try_for_each(|result| result.write(reply.end())));
@@ -72,13 +72,23 @@ pub(super) fn put(
     Ok(())
 }
 
-/// Replaces faults with equivalents that a router at feature level `level` can decode.
-fn downgrade_faults(outcomes: &mut [Outcome], level: FeatureLevel) {
+/// Replaces faults and strategies with equivalents that a router at feature level `level` can decode.
+fn downgrade(outcomes: &mut [Outcome], level: FeatureLevel) {
     for outcome in outcomes {
-        if let Outcome::Failed(fault) = outcome
-            && let Cow::Owned(known) = fault.for_level(level)
-        {
-            *fault = known;
+        match outcome {
+            Outcome::Failed(fault) => {
+                if let Cow::Owned(known) = fault.for_level(level) {
+                    *fault = known;
+                }
+            }
+            Outcome::Hit(Item { strategy, .. }) | Outcome::Stored { strategy, .. } => {
+                *strategy = strategy.for_level(level)
+            }
+            Outcome::Swapped { strategy, previous, .. } => {
+                *strategy = strategy.for_level(level);
+                previous.iter_mut().for_each(|item| item.strategy = item.strategy.for_level(level));
+            }
+            _ => {}
         }
     }
 }

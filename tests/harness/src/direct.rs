@@ -6,13 +6,13 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 use bytes::Bytes;
 use ringhold_model::{
     Epoch, FeatureLevel, NodeId,
-    cluster::ClusterState,
+    cluster::{ClusterState, Command, Proposal, Reply, RequestId},
     config::Backend,
     ids::RouterId,
     key::DEFAULT_NAMESPACE,
     wire::{
-        Action, Channel, Fault, Method, PointOp, PointReply, PointRequest, PointResult, WatchReply, WatchRequest,
-        decode,
+        Action, Channel, Fault, Method, PointOp, PointReply, PointRequest, PointResult, ProposeReply, ProposeRequest,
+        WatchReply, WatchRequest, decode,
     },
 };
 use ringhold_rpc::{CallError, Caller, CallerOptions, Deadline, Hello, TcpConnector};
@@ -70,6 +70,18 @@ impl Direct {
             .await
             .expect("the node tells its state");
         *reply.state.expect("there is a state")
+    }
+
+    /// Proposes a command, and returns its result.
+    pub async fn propose(&self, command: Command) -> Result<Reply, Fault> {
+        let request = ProposeRequest {
+            proposal: Proposal { request: RequestId::default(), command },
+            timeout_ms: 10_000,
+            hops: 0,
+        };
+        let reply =
+            self.control.call_typed::<_, ProposeReply>(Method::Propose, &request, Deadline::after(TIMEOUT)).await;
+        reply.expect("the node responds").outcome
     }
 
     /// Reads a key of the default namespace, routed by `state`, which may be outdated. With `any_copy`, the node may

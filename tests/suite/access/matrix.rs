@@ -32,7 +32,7 @@ const CALLS: &[(&str, &str)] = &[
     ("get /api/cache/config", "Rn"), ("post /api/cache/config", "Ac"), ("patch /api/cache/config", "Ac"),
     ("get /api/cache/analytics/hot-keys", "Rn"), ("get /api/cache/analytics/access-patterns", "Rn"),
     ("get /api/cache/analytics/memory", "Rn"), ("get /api/cache/analytics/ttl", "Rn"),
-    ("get /api/cache/analytics/backends", "Rn"),
+    ("get /api/cache/analytics/backends", "Rn"), ("get /api/cache/analytics/advice", "Rc"),
     ("get /api/cache/export", "Rn"), ("post /api/cache/import", "Wn"), ("post /api/cache/import/preview", "Wn"),
     ("get /api/namespaces", "Rl"), ("delete /api/namespaces/{namespace}", "Ac"),
     ("put /api/namespaces/{namespace}/quota", "Ac"), ("put /api/namespaces/{namespace}/notifications", "Ac"), ("get /api/audit", "Ac"),

@@ -22,6 +22,17 @@ impl ClusterState {
         }
     }
 
+    /// Returns whether a namespace's items compete for the nodes' memory under the limits of the namespace `default`.
+    /// They do not if its own limits are lower, or if a backend keeps them when they are evicted.
+    pub fn shares_memory(&self, namespace: NamespaceId) -> bool {
+        let default = self.namespace_id(DEFAULT_NAMESPACE).unwrap_or_default();
+        let [own, node] = [namespace, default].map(|namespace| self.config_of(namespace, Backend::Memory).0);
+        let is_lower = |own: u64, node: u64| own != 0 && (node == 0 || own < node);
+        !own.strategy.is_in_tiers()
+            && !is_lower(own.max_items, node.max_items)
+            && !is_lower(own.max_memory, node.max_memory)
+    }
+
     pub(super) fn put_config(&mut self, index: u64, namespace: NamespaceId, config: &CacheConfig) -> Outcome {
         self.check_namespace(namespace)?;
         check_config(config).map_err(Rejection::BadConfig)?;

@@ -20,7 +20,7 @@ use std::{
 use ringhold_model::config::Strategy;
 
 use crate::{
-    policy::{LISTS, entry_order, list_for, list_of},
+    policy::{LISTS, entry_order, list_of},
     records::{Slot, charge},
     table::{Engine, Shard, Shared, Space, SpaceInfo, Switch},
 };
@@ -62,8 +62,9 @@ impl Engine {
     /// eviction lists at once, and their number is deducted from `may_move`. Otherwise they are left to
     /// [`Engine::finish_switches`].
     pub(crate) fn switch(&self, known: &SpaceInfo, info: &Arc<SpaceInfo>, may_move: &mut u64) {
+        let policy = self.shared.auto_policy.resolve(info.config.strategy);
         for shard in &self.shards {
-            shard.lock().space(&self.shared, info).strategy = info.config.strategy;
+            shard.lock().space(&self.shared, info).strategy = policy;
         }
         let mut switches = self.switches.lock();
         let is_alone = switches.is_empty();
@@ -194,14 +195,9 @@ fn assign_ranks(moves: &mut [Move]) {
 }
 
 impl Target<'_> {
-    /// Returns the list in which a listed record belongs under the new config.
-    fn list(self, slot: &Slot) -> usize {
-        list_for(slot.block(), slot.deadline_ms() != 0, self.info.strategy(slot.block().strategy()))
-    }
-
     /// Whether a record in an eviction list has to be reinserted, because its list, pool or LFU aging mode changes.
     fn must_move(self, space: &Space, slot: &Slot) -> bool {
-        let list = self.list(slot);
+        let list = space.list_of(slot);
         let is_lfu = list == list_of(Strategy::Lfu);
         list != slot.list() || space.is_in_former_pool(slot) || (self.aging_changed && is_lfu)
     }
@@ -256,7 +252,7 @@ impl Shard {
             for at in space.index.chain(&self.slots, bucket) {
                 let slot = self.slots.get(at);
                 examined += 1;
-                let (list, hash) = (target.list(slot), slot.hash);
+                let (list, hash) = (space.list_of(slot), slot.hash);
                 let pool_change =
                     Move { shard: number, at, hash, list, order: LAST, rank: u64::MAX, changes_list: false };
                 if !self.parts[self.part_index(shared, slot.hash)].is_listed {
@@ -302,7 +298,7 @@ impl Shard {
             return None;
         }
         let space = self.spaces[usize::from(slot.space)].as_ref().expect("a used slot's space is there");
-        target.must_move(space, slot).then(|| target.list(slot))
+        target.must_move(space, slot).then(|| space.list_of(slot))
     }
 
     /// Moves a record into `list`, and into its space's new pool if it has one. If another config change is already

@@ -40,6 +40,7 @@ impl Engine {
             shard.free_hidden_record(shared, (context.info.number, op.hash), op.key.as_bytes(), now.mono_ms);
             let outcome = self.finish_without_effect(&mut shard, op, (id, result), waits)?;
             shard.space(shared, context.info).count_delete(op.hash, op.key.as_bytes(), false, now.mono_ms);
+            shared.sample_delete(op.hash, now.mono_ms);
             return Ok(outcome);
         };
         let (outcome, removed) = self.apply_delete(context, &mut shard, op, at, (id, result), waits);

@@ -45,6 +45,7 @@ impl Engine {
         part.range.operations.remember(id, result);
         waits.on(part, (!submitted.is_committed).then_some(submitted.version.seq));
         shard.space(shared, info).count_set(hash, block.key_bytes(), now.mono_ms);
+        shared.sample_write((info, hash), (block, deadline_ms.unwrap_or(0)), existing.is_none(), now.mono_ms);
         if shared.ranges.feed.is_recording() && !context.is_restored {
             let change = describe_put(
                 context.event_names.get(),

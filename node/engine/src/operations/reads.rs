@@ -11,6 +11,7 @@ use ringhold_model::{
 use super::{context::RequestContext, deferred::Deferred};
 use crate::{
     records::Slot,
+    simulation::EventKind,
     table::{Access, Engine, Item, Outcome, PrefetchTarget, ROUND, Shard},
 };
 
@@ -144,6 +145,13 @@ impl Engine {
             let shown = shown.and_then(|record| Item::from_record(record, op.hash, info, now).without_due_fields(now));
             if counts {
                 shard.space(shared, info).count_read(op.hash, op.key.as_bytes(), shown.is_some(), now.mono_ms);
+                let found = shard.find(info.number, op.hash, op.key.as_bytes());
+                let kind = match (&shown, found) {
+                    (Some(_), Some(_)) => EventKind::Hit,
+                    (None, Some(_)) => EventKind::LateMiss,
+                    (_, None) => EventKind::Miss,
+                };
+                shard.sample_read(shared, (info, op.hash), kind, found, now.mono_ms);
             }
             return shown.map_or(Outcome::Miss, Outcome::Hit);
         }
@@ -163,6 +171,7 @@ impl Engine {
             return found.map_or(Outcome::Miss, |at| hit(context, shard.slots.get(at)));
         }
         shard.space(shared, info).count_read(op.hash, op.key.as_bytes(), found.is_some(), now.mono_ms);
+        shard.sample_read(shared, (info, op.hash), EventKind::of_read(found), found, now.mono_ms);
         let Some(at) = found else { return Outcome::Miss };
         shard.access_at_primary((info, part), at, tick, now.wall_ms);
         hit(context, shard.slots.get(at))
@@ -192,7 +201,7 @@ impl Engine {
         }
         if op.action.is_access() {
             shard.space(&self.shared, info).count_replica_read(op.key.as_bytes(), found.is_some(), now.mono_ms);
-            found.into_iter().for_each(|at| shard.access_at_replica(info, at, now.wall_ms));
+            shard.access_at_replica((info, op.hash), found, now.wall_ms);
         }
         Ok(found.map_or(Outcome::Miss, |at| hit(context, shard.slots.get(at))))
     }

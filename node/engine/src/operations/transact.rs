@@ -23,6 +23,7 @@ use super::{
 use crate::{
     records::{Budget, Margin},
     replica::OpResult,
+    simulation::EventKind,
     table::{Difference, Engine, Hold, Outcome, Reservation, Shard, Shared, Staged},
 };
 
@@ -163,6 +164,7 @@ impl Engine {
         } else if is_access(step.step) {
             existing.into_iter().for_each(|at| shard.touch(at, shared.tick()));
             shard.space(shared, context.info).count_read(op.hash, op.key.as_bytes(), existing.is_some(), now_ms);
+            shard.sample_read(shared, (context.info, op.hash), EventKind::of_read(existing), existing, now_ms);
         }
         if step.acquires {
             let (owner, space) = ((step.id.router, step.transaction), context.info.number);

@@ -4,6 +4,7 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
 use parking_lot::Mutex;
+use ringhold_model::config::LfuAging;
 
 use super::ghost::Ghosts;
 
@@ -42,6 +43,14 @@ impl Common {
     pub(crate) fn expect(&self, hash: u64) {
         if self.has_evicted.load(Relaxed) {
             self.ghosts.lock().expect(hash);
+        }
+    }
+
+    /// LFU: turns dynamic aging on or off. The age restarts at 0 when it is turned on, so existing items keep their use
+    /// count as their priority.
+    pub(crate) fn set_lfu_aging(&self, aging: LfuAging) {
+        if !self.lfu_ages.swap(aging == LfuAging::Dynamic, Relaxed) {
+            self.lfu_age.store(0, Relaxed);
         }
     }
 

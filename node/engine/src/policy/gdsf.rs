@@ -39,7 +39,9 @@ impl Gdsf {
     /// Computes an item's priority from its access count and size, and inserts it into the treap.
     fn place(&mut self, slots: &mut Slab, common: &Common, at: u32, uses: u8, tick: u64) {
         slots.get_mut(at).set_mark(uses);
-        let priority = u64::from(uses) * ONE / charge::full(slots.get(at).block());
+        let slot = slots.get(at);
+        let bytes = slot.block.as_ref().map_or_else(|| slot.simulated_charge(), charge::full);
+        let priority = u64::from(uses) * ONE / bytes;
         self.0.major.set(at, common.gdsf_age.load(Relaxed).saturating_add(priority));
         slots.set_rank(at, tick);
         self.0.insert(slots, at);

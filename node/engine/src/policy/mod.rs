@@ -55,7 +55,7 @@ use super::{
 pub(crate) struct List {
     pub strategy: Strategy,
     /// Creates an empty instance of the policy.
-    open: fn() -> Box<dyn Policy>,
+    pub open: fn() -> Box<dyn Policy>,
     /// The number of queues, at most three.
     queues: usize,
     /// Chooses the queue to evict from, given the length of each.
@@ -117,7 +117,7 @@ static FIRST_QUEUES: [usize; POOL_LISTS + 1] = {
 };
 
 /// Maps each strategy to its list. Strategies that only define how writes reach a backend have no list of their own and
-/// use LRU.
+/// use LRU. `auto` is replaced by the chosen policy before it gets here.
 static OF_STRATEGY: [usize; Strategy::ALL.len()] = {
     let (mut lists, mut list) = ([0; Strategy::ALL.len()], 0);
     while list < UNCACHED {

@@ -5,7 +5,7 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 
-use ringhold_model::config::{CacheConfig, LfuAging};
+use ringhold_model::config::{CacheConfig, Strategy};
 
 use super::{POOL_LISTS, QUEUES, UNCACHED, common::Common, list_of, order::Policy, queues_of, rank::Rank};
 use crate::records::Budget;
@@ -140,15 +140,11 @@ impl Pool {
         Listed { items: items.load(Relaxed), bytes: bytes.load(Relaxed), squared_bytes: squared_bytes.load(Relaxed) }
     }
 
-    /// Applies the config settings that affect the choice of victims.
-    pub(crate) fn configure(&self, config: &CacheConfig) {
-        self.list.store(list_of(config.strategy), Relaxed);
+    /// Applies the config settings that affect the choice of victims. `policy` is the config's policy in force.
+    pub(crate) fn configure(&self, config: &CacheConfig, policy: Strategy) {
+        self.list.store(list_of(policy), Relaxed);
         self.common.max_items.store(config.max_items, Relaxed);
-        let ages = config.lfu_aging == LfuAging::Dynamic;
-        // The age restarts at 0 when aging is turned on, so existing items keep their use count as their priority.
-        if !self.common.lfu_ages.swap(ages, Relaxed) {
-            self.common.lfu_age.store(0, Relaxed);
-        }
+        self.common.set_lfu_aging(config.lfu_aging);
     }
 
     /// Returns the list of the configured strategy.

@@ -137,6 +137,16 @@ impl Slot {
         self.accessed_at = pack(above | wall_ms.min(ACCESSED_MAX));
     }
 
+    /// Returns the charge of a simulated item. Such an item has no block, and keeps its charge in place of an access
+    /// time.
+    pub(crate) fn simulated_charge(&self) -> u64 {
+        self.accessed_at_ms()
+    }
+
+    pub(crate) fn set_simulated_charge(&mut self, bytes: u64) {
+        self.set_accessed_at_ms(bytes);
+    }
+
     /// Returns the number of the item's eviction list (see `policy::LISTS`). It is meaningful only if the item is
     /// listed.
     pub(crate) fn list(&self) -> usize {
@@ -260,13 +270,14 @@ impl Slab {
         self.live >= SLOTS_MAX
     }
 
-    /// Allocates a slot for a block, with all its links set to `NIL`.
-    pub(crate) fn insert(&mut self, hash: u64, block: Block) -> u32 {
+    /// Allocates a slot, with all its links set to `NIL`. Only simulated items have no block.
+    #[inline]
+    pub(crate) fn insert(&mut self, hash: u64, block: impl Into<Option<Block>>) -> u32 {
         if self.free == NIL {
             self.grow();
         }
         let at = self.free;
-        *self.get_mut(at) = Slot { hash, block: Some(block), ..Slot::FREE };
+        *self.get_mut(at) = Slot { hash, block: block.into(), ..Slot::FREE };
         self.free = self.chain(at);
         *self.links_mut(at) = Links::free(NIL);
         self.live += 1;

@@ -1,8 +1,11 @@
 //! Exchanges notes about reads with the other replicas. `table::accesses` decides which reads get one.
 
-use ringhold_model::wire::ReadNote;
+use ringhold_model::wire::{NotedRead, ReadNote};
 
-use crate::table::{Engine, Now, Shard, View};
+use crate::{
+    simulation::EventKind,
+    table::{Engine, Now, Shard, View},
+};
 
 impl Engine {
     /// Removes the notes about recent reads from all shards, and passes each to `take`.
@@ -23,22 +26,35 @@ impl Engine {
 
     fn apply_read_note(&self, view: &View, shard: &mut Shard, note: &ReadNote, now: Now) {
         let Some(info) = view.space(note.namespace, note.backend) else { return };
-        let Some(at) = shard.at_hash(info.number, note.hash).find(|at| !shard.is_cleared(shard.slots.get(*at))) else {
-            return;
-        };
+        let found = shard.at_hash(info.number, note.hash).find(|at| !shard.is_cleared(shard.slots.get(*at)));
         let part = shard.part_index(&self.shared, note.hash);
         let is_listed = shard.parts[part].is_listed;
-        if note.access_count.is_none() && is_listed {
-            shard.space(&self.shared, info).key_stats.note_use(note.hash);
-            return shard.access_at_primary((info, part), at, self.shared.tick(), now.wall_ms);
+        let live = found.filter(|at| !shard.slots.get(*at).is_due(now.mono_ms));
+        let kind = match (note.read, live) {
+            (NotedRead::Hit, Some(_)) => Some(EventKind::Hit),
+            (NotedRead::Miss, Some(_)) => Some(EventKind::LateMiss),
+            (NotedRead::Miss, None) => Some(EventKind::Miss),
+            (NotedRead::Hit, None) | (NotedRead::Count(_), _) => None,
+        };
+        if let Some(kind) = kind.filter(|_| is_listed) {
+            shard.sample_read(&self.shared, (info, note.hash), kind, live, now.mono_ms);
         }
+        let Some(at) = found else { return };
+        let access_count = match note.read {
+            NotedRead::Miss => return,
+            NotedRead::Hit if is_listed => {
+                shard.space(&self.shared, info).key_stats.note_use(note.hash);
+                return shard.access_at_primary((info, part), at, self.shared.tick(), now.wall_ms);
+            }
+            NotedRead::Hit => shard.slots.get(at).access_count.saturating_add(1),
+            NotedRead::Count(count) => count.max(shard.slots.get(at).access_count),
+        };
         if is_listed {
             // The note comes from the former primary.
             shard.touch(at, self.shared.tick());
         }
         let slot = shard.slots.get_mut(at);
-        slot.access_count =
-            note.access_count.map_or(slot.access_count.saturating_add(1), |count| count.max(slot.access_count));
+        slot.access_count = access_count;
         slot.set_accessed_at_ms(now.wall_ms);
     }
 }

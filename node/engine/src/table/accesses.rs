@@ -1,5 +1,7 @@
 //! Records each read of an item, and decides whether the other replicas get a note about it.
 
+use ringhold_model::wire::NotedRead;
+
 use super::{shard::Shard, space::SpaceInfo};
 
 /// A primary reports an item's first read in each period of this length, which is the precision of the replicas' access
@@ -23,15 +25,16 @@ impl Shard {
         self.read_notes.earn(1);
         let is_news = before_ms / PERIOD_MS != wall_ms / PERIOD_MS || count >> count.trailing_zeros() < 8;
         if is_news && self.parts[part].range.has_peers() && self.read_notes.pay(wall_ms < before_ms + HOT_MS) {
-            self.read_notes.push(info, hash, Some(count));
+            self.read_notes.push(info, hash, NotedRead::Count(count));
         }
     }
 
     /// Records a read that this node has served as a replica, for the primary.
-    pub(crate) fn access_at_replica(&mut self, info: &SpaceInfo, at: u32, wall_ms: u64) {
+    pub(crate) fn access_at_replica(&mut self, (info, hash): (&SpaceInfo, u64), found: Option<u32>, wall_ms: u64) {
+        let Some(at) = found else { return self.read_notes.push(info, hash, NotedRead::Miss) };
         let slot = self.slots.get_mut(at);
         slot.access_count = slot.access_count.saturating_add(1);
         slot.set_accessed_at_ms(wall_ms);
-        self.read_notes.push(info, slot.hash, None);
+        self.read_notes.push(info, hash, NotedRead::Hit);
     }
 }

@@ -26,6 +26,7 @@ use super::{
 use crate::{
     records::{Budget, Dirty, Dropped, Loads, Local, NextDue, RecordLocation, charge},
     seal::Sealer,
+    simulation::{AutoPolicy, Sampler, Simulations},
 };
 
 /// The most shards. More shards reduce lock contention, but make the search for an eviction victim longer.
@@ -103,6 +104,15 @@ pub struct Engine {
     pub(crate) has_early_promise: AtomicBool,
     /// The usage history. This lock is taken before any shard's lock, never after.
     pub(crate) timelines: Mutex<Times>,
+    /// The simulations, if they are enabled. This lock is taken before all others.
+    pub(crate) adviser: Mutex<Option<Box<Adviser>>>,
+}
+
+/// The simulations, with the applied index of the last view that they have followed.
+#[derive(Debug)]
+pub(crate) struct Adviser {
+    pub simulations: Simulations,
+    pub view_index: u64,
 }
 
 /// A pending move of a space's records to the lists of a new policy or pool.
@@ -141,6 +151,8 @@ impl Engine {
             loads: Loads::default(),
             stored_replies: StoredReplies::default(),
             fences: Fences::default(),
+            sampler: Sampler::default(),
+            auto_policy: AutoPolicy::default(),
             overdrawn_items: AtomicU64::new(0),
             overdrawn_bytes: AtomicU64::new(0),
         };
@@ -158,6 +170,7 @@ impl Engine {
             moving: Mutex::default(),
             has_early_promise: AtomicBool::new(false),
             timelines: Mutex::default(),
+            adviser: Mutex::default(),
         }
     }
 

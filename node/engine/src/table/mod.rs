@@ -40,6 +40,7 @@ pub(super) mod range;
 pub(super) mod read_notes;
 pub(super) mod report;
 pub(super) mod rows;
+pub(super) mod sampling;
 pub(super) mod sealing;
 pub(super) mod shard;
 pub(super) mod space;

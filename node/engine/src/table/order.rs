@@ -130,6 +130,9 @@ impl Shard {
             return Removed { block: record.block, waits_for: None };
         }
         count(space, reason, now_ms);
+        if matches!(reason, Reason::Deleted | Reason::Invalidated) {
+            shared.sample_delete(unlinked.hash, now_ms);
+        }
         let is_replicated = match reason {
             Reason::Evicted => !FailPoint::KeepEvictionsLocal.is_set(),
             Reason::Invalidated => !FailPoint::KeepRemovalsLocal.is_set(),

@@ -3,7 +3,7 @@
 //! Only a primary evicts, so it must learn of the reads that other replicas serve. And any replica may become the
 //! primary, so it must know which items are hot. The notes are bounded, and those that do not fit are dropped.
 
-use ringhold_model::wire::ReadNote;
+use ringhold_model::wire::{NotedRead, ReadNote};
 
 use super::space::SpaceInfo;
 
@@ -50,9 +50,9 @@ impl ReadNotes {
         can_pay
     }
 
-    pub(super) fn push(&mut self, info: &SpaceInfo, hash: u64, access_count: Option<u32>) {
+    pub(super) fn push(&mut self, info: &SpaceInfo, hash: u64, read: NotedRead) {
         if self.notes.len() < NOTES_MAX {
-            self.notes.push(ReadNote { namespace: info.namespace, backend: info.backend, hash, access_count });
+            self.notes.push(ReadNote { namespace: info.namespace, backend: info.backend, hash, read });
         }
     }
 }

@@ -30,6 +30,7 @@ use crate::{
     },
     replica::Range,
     seal::Sealer,
+    simulation::{AutoPolicy, ReadTotals, Sampler},
 };
 
 /// The node-wide state that all shards share.
@@ -69,6 +70,8 @@ pub(crate) struct Shared {
     pub loads: Loads,
     pub stored_replies: StoredReplies,
     pub fences: Fences,
+    pub sampler: Sampler,
+    pub auto_policy: AutoPolicy,
     /// The total number of items that were accepted beyond the limits; see `Plan::overdraw`. It is only a statistic.
     pub overdrawn_items: AtomicU64,
     /// The total bytes that were accepted beyond the limits.
@@ -114,6 +117,8 @@ pub(crate) struct Shard {
     pub(crate) key_waits: KeyWaits,
     /// The recent reads that other replicas have not been told about.
     pub(crate) read_notes: ReadNotes,
+    /// The reads that the simulations are compared with.
+    pub(crate) read_totals: ReadTotals,
     /// The position at which the current wipe continues.
     pub(crate) wipe: Wipe,
     /// A lower bound on this shard's earliest expiry.
@@ -152,6 +157,7 @@ impl Shard {
             holds: Holds::default(),
             key_waits: KeyWaits::default(),
             read_notes: ReadNotes::new(),
+            read_totals: ReadTotals::default(),
             wipe: Wipe::default(),
             next_due: u64::MAX,
             #[cfg(test)]
@@ -197,7 +203,8 @@ impl Shard {
         if self.spaces.len() <= number {
             self.spaces.resize_with(number + 1, || None);
         }
-        self.spaces[number] = Some(Box::new(Space::new(info, shared.shard_bits)));
+        let policy = shared.auto_policy.resolve(info.config.strategy);
+        self.spaces[number] = Some(Box::new(Space::new(info, policy, shared.shard_bits)));
     }
 
     /// Returns the shard's part of the space with this number, if it exists.

@@ -48,6 +48,10 @@ pub(crate) struct SpaceInfo {
     pub allowance: Option<Arc<Allowance>>,
     /// Whether replica reads are suspended, because a clear of the space is in progress.
     pub is_primary_only: bool,
+    /// Whether the space's traffic is simulated, which it is if the space competes for the node's memory.
+    pub is_sampled: bool,
+    /// Whether the namespace is read from the nearest replica.
+    pub reads_nearest: bool,
     /// Whether the namespace has been removed. It is set before the shards are cleared and read under their locks, so a
     /// write that uses an old view cannot slip in afterwards. All views of the space share it.
     pub is_removed: Arc<AtomicBool>,
@@ -119,7 +123,7 @@ pub(crate) struct Space {
     pub former_pool: Option<Arc<Pool>>,
     /// This node's share of the namespace's quota, if it has one.
     pub allowance: Option<Arc<Allowance>>,
-    /// The space's configured strategy, as far as this shard has applied it.
+    /// The space's strategy in force, as far as this shard has applied it. It is never `auto`.
     pub strategy: Strategy,
     /// The short number of the current generation, which is stored in each slot. Records with another ordinal have been
     /// cleared.
@@ -183,7 +187,7 @@ struct Window {
 }
 
 impl Space {
-    pub(crate) fn new(info: &SpaceInfo, shard_bits: u32) -> Self {
+    pub(crate) fn new(info: &SpaceInfo, strategy: Strategy, shard_bits: u32) -> Self {
         Self {
             namespace: info.namespace,
             backend: info.backend,
@@ -192,7 +196,7 @@ impl Space {
             pool: info.pool.clone(),
             former_pool: None,
             allowance: info.allowance.clone(),
-            strategy: info.config.strategy,
+            strategy,
             ordinal: 0,
             generation: info.generation,
             tally: Tally::default(),
@@ -211,7 +215,7 @@ impl Space {
 
     /// Returns the eviction list for a record that is not in a slot yet.
     pub(crate) fn list_for(&self, block: &Block, expires: bool) -> usize {
-        list_for(block, expires, block.strategy().unwrap_or(self.strategy))
+        list_for(block, expires, block.strategy().filter(|own| *own != Strategy::Auto).unwrap_or(self.strategy))
     }
 
     /// Returns the pool that holds the record in a slot.

@@ -15,6 +15,7 @@ use ringhold_model::{
 use super::{
     quota::Allowance,
     sealing::Sealing,
+    shard::Shared,
     space::{Former, SpaceInfo},
 };
 use crate::{policy::Pool, records::Budget};
@@ -36,6 +37,8 @@ pub(crate) struct View {
     pub reserved: Vec<Reserved>,
     /// The number of ranges of which this node is a member.
     pub held_ranges: u64,
+    /// For each range, whether this node is its primary.
+    pub is_led: Vec<bool>,
     /// The fewest in-sync members that a range needs to accept writes.
     pub min_in_sync: u8,
     /// The cluster's feature level.
@@ -84,6 +87,11 @@ impl View {
         })
     }
 
+    /// Returns the memory space of the namespace `default`, whose config sets the node's limits.
+    pub(crate) fn default_space(&self) -> Option<&Arc<SpaceInfo>> {
+        self.spaces.get(self.usual)
+    }
+
     /// Returns a space's number and the pools that hold its records, or `None` if there is no such space.
     pub(crate) fn pools_of_space(&self, (namespace, backend): (NamespaceId, Backend)) -> Option<(u16, Vec<Arc<Pool>>)> {
         let info = self.space(namespace, backend)?;
@@ -110,6 +118,7 @@ impl Registry {
             external,
             reserved: Vec::new(),
             held_ranges: 0,
+            is_led: Vec::new(),
             min_in_sync: 1,
             level: FeatureLevel::V0,
             usual: 0,
@@ -124,12 +133,13 @@ impl Registry {
         }
     }
 
-    pub(crate) fn next_view(&mut self, state: &ClusterState, me: NodeId, old: &View, total: &Budget) -> View {
+    pub(crate) fn next_view(&mut self, state: &ClusterState, me: NodeId, old: &View, node: &Shared) -> View {
         let default = state.namespace_id(DEFAULT_NAMESPACE);
         let is_held =
             |record: &&RangeRecord| record.in_sync.iter().chain(&record.pending).any(|member| member.node == me);
         let mut view = View {
             held_ranges: state.ranges.iter().filter(is_held).count() as u64,
+            is_led: state.ranges.iter().map(|record| record.primary == Some(me)).collect(),
             index: state.applied,
             min_in_sync: state.settings.min_in_sync,
             level: state.level,
@@ -143,17 +153,17 @@ impl Registry {
                 let own = state.configs.get(&(namespace, backend));
                 let inherited = default.and_then(|default| state.configs.get(&(default, backend)));
                 let config = own.or(inherited).map_or_else(CacheConfig::default, |record| record.config.clone());
-                let known = old.space(namespace, backend);
+                let (known, policy) = (old.space(namespace, backend), node.auto_policy.resolve(config.strategy));
                 // Values in an external backend use no memory, so each backend has its own limits.
                 let is_external = backend != Backend::Memory;
                 let shared = if is_external { &self.external[backend as usize] } else { &self.default_pool }.clone();
                 let is_default = Some(namespace) == default;
                 if is_default {
-                    shared.configure(&config);
+                    shared.configure(&config, policy);
                     if is_external {
                         shared.limit_by(&config)
                     } else {
-                        total.limit(config.max_items, config.max_memory)
+                        node.total.limit(config.max_items, config.max_memory)
                     }
                 }
                 let has_limits = own.is_some() && !is_default;
@@ -166,7 +176,7 @@ impl Registry {
                     if has_limits {
                         pool.limit_by(&config);
                     }
-                    pool.configure(&config);
+                    pool.configure(&config, policy);
                     if is_external { &mut view.external } else { &mut view.pools }.push(pool.clone());
                     pool
                 } else {
@@ -187,6 +197,8 @@ impl Registry {
                     former,
                     allowance: allowance.clone(),
                     is_primary_only: record.silent.contains_key(&backend),
+                    is_sampled: !is_external && state.shares_memory(namespace),
+                    reads_nearest: state.nearest_reads.contains(&namespace),
                     is_removed: known
                         .map_or_else(|| Arc::new(AtomicBool::new(false)), |known| known.is_removed.clone()),
                 };
@@ -211,7 +223,7 @@ impl Registry {
         let known = old.space(namespace, backend);
         let pool = self.own_pool(known, false);
         pool.limit_by(&config);
-        pool.configure(&config);
+        pool.configure(&config, config.strategy);
         pools.push(pool.clone());
         SpaceInfo {
             number: known.map_or_else(|| self.spaces.take(), |known| known.number),
@@ -224,6 +236,8 @@ impl Registry {
             former: None,
             allowance: None,
             is_primary_only: false,
+            is_sampled: false,
+            reads_nearest: false,
             is_removed: Arc::default(),
         }
     }

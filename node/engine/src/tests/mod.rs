@@ -4,6 +4,7 @@
 //! model, `golden` checks the policies against known miss counts, and `cluster` tests replication between three
 //! engines.
 
+mod adviser;
 mod analytics;
 mod atomic;
 mod changes;

@@ -126,7 +126,7 @@ pub(super) fn policy(cx: &Context<'_>) -> &'static str {
     let (config, _) = view.state.config_of(namespace, view.default_backend());
     match config.strategy {
         _ if config.max_memory == 0 && config.max_items == 0 => "noeviction",
-        Strategy::Lfu | Strategy::WTinyLfu => "allkeys-lfu",
+        Strategy::Lfu | Strategy::WTinyLfu | Strategy::Auto => "allkeys-lfu",
         _ => "allkeys-lru",
     }
 }

@@ -8,7 +8,7 @@ use ringhold_model::{
     config::Backend,
     wire::{
         AnalyticsReply, AnalyticsRequest, BehindReply, BehindRequest, FirstSpaceStats, LeasesReply, Method, MinuteEnd,
-        NodeStats, ProgressReply, StatsReply, StatsRequest, Usage, decode,
+        NodeStats, ProgressReply, SimulationsReply, StatsReply, StatsRequest, Usage, decode,
     },
 };
 use ringhold_rpc::{CallError, Deadline};
@@ -49,6 +49,13 @@ impl Cache {
             Ok::<_, CallError>(decode::<Vec<MinuteEnd>>(&frame)?)
         };
         self.dispatcher.ask_each(ask).await.into_iter().filter_map(|(_, ends)| ends).flatten().collect()
+    }
+
+    /// Returns the results of each node's simulations. It needs feature level 4.
+    pub async fn simulations(&self, deadline: Deadline) -> PerNode<SimulationsReply> {
+        let ask =
+            |node| async move { Ok(decode(&self.dispatcher.call(node, Method::Simulations, &(), deadline).await?)?) };
+        self.dispatcher.ask_each(ask).await
     }
 
     /// Returns the release that each node runs, or `None` for a node whose release lacks this call.

@@ -2,6 +2,7 @@
 //!
 //! Each response states how every figure was merged.
 
+mod advice;
 mod contents;
 mod example;
 mod hour;
@@ -34,7 +35,7 @@ use self::{
     usage::{AccessPatternsResponse, BackendUse, BackendsResponse, HotKeysResponse},
 };
 
-pub(super) fn definitions() -> [Endpoint; 5] {
+pub(super) fn definitions() -> [Endpoint; 6] {
     let permission = Permission::Granted(Scope::Read, Reach::Namespace);
     let errors = &[422, 500, 503, 504];
     let hot = "The counts come from a sketch of bounded size: `count` is a lower bound, and `count` + `error` an upper one. Keys that \
@@ -102,6 +103,7 @@ pub(super) fn definitions() -> [Endpoint; 5] {
                 Covered(BackendsResponse::new(vec![BackendUse::new(true, &space, &usage)]), COVERAGE),
                 errors,
             ),
+        advice::definition(),
     ]
 }
 

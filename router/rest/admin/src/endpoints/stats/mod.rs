@@ -2,16 +2,18 @@
 
 mod capacity;
 pub mod figures;
+pub(super) mod policy;
 
 use std::sync::Arc;
 
+use futures_util::future::join;
 use http::Method;
 use ringhold_model::{
     NamespaceId, NodeId,
     cluster::NodeState,
-    config::{Backend, CacheConfig},
+    config::{Backend, CacheConfig, Strategy},
     key::{DEFAULT_NAMESPACE, NO_NAMESPACE},
-    wire::{self, HistogramParts, SpaceStats},
+    wire::{self, HistogramParts, SimulationsReply, SpaceStats},
 };
 use ringhold_rest_core::{
     context::state::{ApiState, coverage_counts, require_any_node},
@@ -97,6 +99,8 @@ struct Statistics {
     backend: &'static str,
     #[schema(schema_with = schema::strategy)]
     strategy: &'static str,
+    /// The eviction policy that is in use. With the strategy `auto`, the totals show the one that most nodes have chosen.
+    policy_in_force: &'static str,
 }
 
 /// Percentiles of the time in microseconds that a node takes to serve a request from a router, across all namespaces. One request may carry
@@ -157,7 +161,7 @@ struct NodeStats {
 }
 
 impl Statistics {
-    fn new(figures: &Figures, config: &CacheConfig) -> Self {
+    fn new(figures: &Figures, config: &CacheConfig, policy: Strategy) -> Self {
         let (space, latency) = (&figures.space, |share| figures.latency_us.quantile(share));
         Self {
             total_items: space.items,
@@ -182,6 +186,7 @@ impl Statistics {
             },
             backend: config.backend.as_str(),
             strategy: config.strategy.as_str(),
+            policy_in_force: policy.as_str(),
         }
     }
 }
@@ -213,6 +218,8 @@ struct Row {
     address: String,
     /// The node's statistics, or `None` if it did not respond.
     report: Option<NodeFigures>,
+    /// The node's simulations, which are requested only if the strategy is `auto`.
+    simulations: Option<SimulationsReply>,
 }
 
 struct NodeFigures {
@@ -223,14 +230,14 @@ struct NodeFigures {
 
 impl NodeStats {
     fn new(row: Row, config: &CacheConfig) -> Self {
-        let report = row.report.as_ref();
+        let (report, policy) = (row.report.as_ref(), policy::in_force(config.strategy, &row.simulations));
         Self {
             node: row.node.0,
             state: row.state,
             address: row.address,
             uptime_seconds: report.map(|report| report.uptime_ms / 1_000),
             rss_bytes: report.map(|report| report.rss_bytes),
-            statistics: report.map(|report| Statistics::new(&report.figures, config)),
+            statistics: report.map(|report| Statistics::new(&report.figures, config, policy)),
             raw_stats: report.map(|report| (&report.figures.space).into()),
         }
     }
@@ -249,8 +256,9 @@ impl Stats {
         };
         let report = rows.iter().filter_map(|row| row.report.as_ref());
         let total = Figures::sum(report.map(|report| &report.figures)).unwrap_or_else(none);
+        let policy = policy::in_force(config.strategy, rows.iter().flat_map(|row| &row.simulations));
         Self {
-            statistics: Statistics::new(&total, config),
+            statistics: Statistics::new(&total, config, policy),
             capacity: capacity(&total.space),
             config: config.into(),
             raw_stats: (&total.space).into(),
@@ -277,7 +285,13 @@ fn example() -> Covered<Stats> {
         ..SpaceStats::empty(NamespaceId(1), Backend::Memory)
     };
     let figures = Figures { space, latency_us: HistogramParts(vec![(40, 950), (180, 49), (900, 1)]) };
-    let row = |id, state, report| Row { node: NodeId(id), state, address: format!("10.0.0.{id}:7100"), report };
+    let row = |id, state, report| Row {
+        node: NodeId(id),
+        state,
+        address: format!("10.0.0.{id}:7100"),
+        report,
+        simulations: None,
+    };
     let report = NodeFigures { rss_bytes: 52_000_000, uptime_ms: 86_400_000, figures };
     let rows = vec![row(1, "active", Some(report)), row(2, "down", None)];
     let coverage = coverage::Coverage { nodes: 1, nodes_total: 2, ranges: 512, ranges_total: 1_024 };
@@ -294,7 +308,9 @@ async fn stats(api: Arc<ApiState>, input: Input<Nothing, BackendParam>) -> Resul
     let (config, _) = view.state.config_of(config_namespace, backend);
     // A namespace that does not exist yet must show zeros, not the statistics of another namespace.
     let wanted = namespace.unwrap_or(NO_NAMESPACE);
-    let nodes = api.cache.node_stats(Some(wanted), deadline).await;
+    let simulations =
+        async { if config.strategy == Strategy::Auto { api.cache.simulations(deadline).await } else { Vec::new() } };
+    let (nodes, simulations) = join(api.cache.node_stats(Some(wanted), deadline), simulations).await;
     let coverage = coverage_counts(&require_any_node(api.cache.contributors(&nodes))?);
     let warnings = api.cache.warnings(&nodes, namespace);
     let node_figures = |stats: wire::NodeStats| {
@@ -313,6 +329,7 @@ async fn stats(api: Arc<ApiState>, input: Input<Nothing, BackendParam>) -> Resul
             state: state_word(node.map_or(NodeState::Joining, |node| node.state), stats.is_none()),
             address: node.map_or_else(String::new, |node| node.addresses.rpc.clone()),
             report: stats.map(node_figures),
+            simulations: simulations.iter().find(|(node, _)| *node == id).and_then(|(_, reply)| *reply),
         }
     });
     let capacity = |stored: &SpaceStats| Capacity::estimate(&view.state, wanted, backend, stored);
