@@ -15,6 +15,9 @@ const SAMPLED_READS_MIN: f64 = 3_000.0;
 const GAIN_MIN: f64 = 1.0;
 /// The largest loss, in points, for which half the size is said to do as well.
 const LOSS_MAX: f64 = 0.3;
+/// The error that `docs/strategies.md` reports.
+pub(super) const ACCURACY: &str =
+    "Predictions are usually within two points, but can be further off while the traffic changes.";
 /// The most namespaces that one sentence names.
 const NAMES_MAX: usize = 10;
 
@@ -95,10 +98,10 @@ impl Situation<'_> {
     pub(super) fn advice(&self) -> Vec<Advice> {
         let mut advice = match self.obstacle() {
             Some(obstacle) => vec![obstacle.into()],
-            None => [Some(self.headline()), Some(self.on_policy()), self.on_item_limit(), Some(self.on_size())]
-                .into_iter()
-                .flatten()
-                .collect(),
+            None => {
+                let advice = [self.headline(), self.on_policy()].into_iter().chain(self.on_item_limit());
+                advice.chain([self.on_size(), ACCURACY.to_owned().into()]).collect()
+            }
         };
         advice.extend(self.on_namespaces(
             false,
@@ -128,7 +131,10 @@ impl Situation<'_> {
 
     fn on_policy(&self) -> Advice {
         let (policy, (rival, with_rival)) = (self.policy, self.rival());
-        let gain = with_rival - self.counts.hit_rate();
+        // The real hit ratio may still reflect an earlier policy, so the rival is compared with a simulation if possible.
+        let own =
+            zip(SIMULATED_POLICIES, self.counts.hit_rates_by_policy()).find(|(simulated, _)| *simulated == policy);
+        let gain = with_rival - own.map_or_else(|| self.counts.hit_rate(), |(_, hit_rate)| hit_rate);
         match (self.config.strategy, gain >= GAIN_MIN) {
             (Strategy::Auto, false) => {
                 format!("`auto` uses `{policy}`, and no other policy would do clearly better.").into()

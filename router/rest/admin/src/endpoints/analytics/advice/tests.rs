@@ -3,7 +3,8 @@ use super::*;
 fn said(change: impl FnOnce(&mut Situation<'static>)) -> Vec<String> {
     let mut situation = example_situation();
     change(&mut situation);
-    situation.advice().into_iter().flat_map(|advice| [Some(advice.text), advice.command]).flatten().collect()
+    let advice = situation.advice().into_iter().filter(|advice| advice.text != sentences::ACCURACY);
+    advice.flat_map(|advice| [Some(advice.text), advice.command]).flatten().collect()
 }
 
 #[test]
@@ -18,6 +19,12 @@ fn each_gain_comes_with_its_command() {
             "ringhold cluster config set max_memory=200MiB",
         ]
     );
+}
+
+#[test]
+fn a_policy_that_auto_has_just_chosen_is_not_blamed_for_earlier_misses() {
+    let advice = said(|situation| (situation.config.strategy, situation.policy) = (Strategy::Auto, Strategy::S3Fifo));
+    assert_eq!(advice[1], "`auto` uses `s3fifo`, and no other policy would do clearly better.");
 }
 
 #[test]
