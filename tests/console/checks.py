@@ -235,6 +235,7 @@ def main(url: str, guarded_url: str, key: str, other: str, pid: str) -> None:
         (screens.keys_are_made_renewed_and_revoked, (guarded, key)),
         (screens.limits_say_what_they_evict_and_namespaces_go_with_their_name, (api,)),
         (screens.all_items_are_looked_at_only_when_asked_for, (api,)),
+        (screens.the_adviser_draws_its_predictions, (api,)),
         (screens.what_a_backend_refuses_is_tried_again_or_deleted, (api,)),
         (screens.it_can_be_read_and_hit_in_the_dark_and_on_a_telephone, (api,)),
         (monitoring.charts_have_axes_and_show_values, (api,)),

@@ -160,6 +160,23 @@ def all_items_are_looked_at_only_when_asked_for(page: Page, api: Api) -> None:
     page.wait_text("used:1", "#found")
 
 
+def the_adviser_draws_its_predictions(page: Page, api: Api) -> None:
+    api.text("PATCH", "cache/config", '{"max_items": 100000}')
+    api.open(page, "usage")
+    page.wait_text("The sample is too small", "#advice")
+    keys = [f"advised:{number}" for number in range(500)]
+    api.post("cache/warm", dict.fromkeys(keys, 1))
+    for _ in range(8):
+        api.post("cache/get-batch", keys)
+    api.open(page, "keys")
+    api.open(page, "usage")
+    page.wait_text("More memory would not help", "#advice")
+    assert page.texts("#advice .plot .x") == ["25,000", "50,000", "100,000", "200,000", "400,000"]
+    assert page.texts("#advice td code") == ["lru", "lfu", "s3fifo", "w_tinylfu", "gdsf"] and page.texts("#advice .badge") == ["in force"]
+    page.hover("#advice .plot", 0.99)
+    page.wait_texts("#advice .tip b", ["100%"])
+
+
 def what_a_backend_refuses_is_tried_again_or_deleted(page: Page, api: Api) -> None:
     # With what a row says besides it is more than memcached takes.
     api.post("cache/set", {"key": "large", "value": "x" * 1_048_500, "strategy": "write_behind"})

@@ -1,4 +1,4 @@
-// Line charts of figures by minute. The pointer or the arrow keys show the values of one minute, and a table has them all.
+// Line charts, mostly of figures by minute. The pointer or the arrow keys show the values of one point, and a table has them all.
 
 import { h, show, svg } from './dom.js';
 import { numeric, table } from './widgets.js';
@@ -7,7 +7,8 @@ import { numeric, table } from './widgets.js';
  * @typedef {object} Chart
  * @property {string} title
  * @property {string} unit
- * @property {string[]} times The start of each minute.
+ * @property {string[]} [times] The start of each minute.
+ * @property {{name: string, labels: string[], current: number}} [steps] The points of a chart that is not by minute.
  * @property {Array<{name: string, values: Array<number | null>}>} series A value is null if it is unknown.
  * @property {(value: number) => string} format Formats a value, with its unit.
  * @property {(value: number) => string} [formatTick] Formats a value on the axis.
@@ -50,12 +51,14 @@ function knownRuns(values, x, y) {
 
 /** @param {Chart} chart */
 export function lineChart(chart) {
-  const { title, unit, times, series, format, formatTick = format, top = 0, limit = 0, isBytes = false } = chart;
+  const { title, unit, times = [], steps, series, format, formatTick = format } = chart;
+  const { top = 0, limit = 0, isBytes = false } = chart;
+  const labels = steps?.labels || times.map(clock);
   const highest = Math.max(top, ...series.flatMap(({ values }) => values.map((value) => value || 0)));
   const ticks = axisTicks(highest || 1, isBytes);
   const ceiling = ticks[ticks.length - 1];
   // Positions are percentages of the plot, so that it fits any width without scaling its text.
-  const x = (/** @type {number} */ at) => (100 * at) / (times.length - 1);
+  const x = (/** @type {number} */ at) => (100 * at) / (labels.length - 1);
   const y = (/** @type {number} */ value) => 100 - (100 * value) / ceiling;
   const text = (/** @type {number | null | undefined} */ value) => (typeof value === 'number' ? format(value) : '–');
   const rule = (/** @type {number} */ value, /** @type {string} */ kind) =>
@@ -63,10 +66,10 @@ export function lineChart(chart) {
   const every = times.length > 30 ? 15 : times.length > 15 ? 10 : 5;
   const axes = [
     ticks.map((tick) => [rule(tick, 'grid'), svg('text', { class: 'y', x: -8, y: `${y(tick)}%` }, formatTick(tick))]),
-    times.map(
-      (time, at) =>
-        new Date(time).getMinutes() % every === 0 &&
-        svg('text', { class: 'x', x: `${x(at)}%`, y: '100%', dy: 18 }, clock(time)),
+    labels.map(
+      (label, at) =>
+        (steps || new Date(times[at]).getMinutes() % every === 0) &&
+        svg('text', { class: 'x', x: `${x(at)}%`, y: '100%', dy: 18 }, label),
     ),
     limit > 0 && limit <= ceiling && rule(limit, 'limit'),
   ];
@@ -102,8 +105,12 @@ export function lineChart(chart) {
         ' ',
       ),
     );
-  const tip = (/** @type {number} */ at) => [h('time', {}, clock(times[at])), ' ', legend((values) => values[at])];
-  const rows = times.map((time, at) => [clock(time), ...series.map(({ values }) => text(values[at]))]);
+  const tip = (/** @type {number} */ at) => [
+    h(steps ? 'span' : 'time', {}, labels[at]),
+    ' ',
+    legend((values) => values[at]),
+  ];
+  const rows = labels.map((label, at) => [label, ...series.map(({ values }) => text(values[at]))]);
   return h(
     'figure',
     { class: 'card chart' },
@@ -111,11 +118,11 @@ export function lineChart(chart) {
       'figcaption',
       {},
       h('div', {}, h('h3', {}, title), h('small', {}, unit)),
-      legend((values) => values.filter((value) => value !== null).pop()),
+      legend((values) => (steps ? values[steps.current] : values.filter((value) => value !== null).pop())),
     ),
     h(
       'div',
-      { class: 'plot', tabindex: 0, role: 'group', 'aria-label': title, ...cursor(times.length, marks, tip) },
+      { class: 'plot', tabindex: 0, role: 'group', 'aria-label': title, ...cursor(labels.length, marks, tip) },
       svg(
         'svg',
         { 'aria-hidden': 'true' },
@@ -132,7 +139,11 @@ export function lineChart(chart) {
       h(
         'div',
         { class: 'scrolls', tabindex: 0 },
-        table(title, ['Minute', ...series.map(({ name }) => numeric(name))], rows.reverse()),
+        table(
+          title,
+          [steps?.name || 'Minute', ...series.map(({ name }) => numeric(name))],
+          steps ? rows : rows.reverse(),
+        ),
       ),
     ),
   );

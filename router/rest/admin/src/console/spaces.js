@@ -21,7 +21,19 @@ const NUMBERS = [
   ],
   ['default_ttl', 'Default TTL', AS_TIME, 'For items that are stored without a TTL, such as 10m. 0 means no expiry.'],
 ];
-const POLICIES = ['lru', 'lfu', 'fifo', 'ttl', 's3fifo', 'w_tinylfu', 'sieve', 'gdsf', 'write_through', 'write_behind'];
+const POLICIES = [
+  'auto',
+  'lru',
+  'lfu',
+  'fifo',
+  'ttl',
+  's3fifo',
+  'w_tinylfu',
+  'sieve',
+  'gdsf',
+  'write_through',
+  'write_behind',
+];
 /** @type {Array<[string, string, Measure]>} */
 const QUOTAS = [
   ['max_items', 'Items', AS_COUNT],

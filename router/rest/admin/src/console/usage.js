@@ -1,6 +1,8 @@
-// The Usage screen: which keys are used most, and what takes the memory. The memory reports scan all items, so they wait for a button.
+// The Usage screen: the advice, which keys are used most, and what takes the memory.
+// The memory reports scan all items, so they wait for a button.
 
-import { call, session } from './api.js';
+import { adviceCards } from './advice.js';
+import { call, seesCluster, session } from './api.js';
 import { button, foreign, h, part, show } from './dom.js';
 import { attempt, follow } from './parts.js';
 import { link } from './route.js';
@@ -17,8 +19,19 @@ const USAGE_ROWS = 10;
  */
 export async function usageScreen(main, _, signal) {
   const query = { backend: session.backend, limit: USAGE_ROWS };
-  show(main, h('div', { class: 'columns', id: 'traffic' }), h('section', { id: 'survey' }));
+  show(
+    main,
+    h('div', { class: 'columns', id: 'traffic' }),
+    seesCluster() && h('section', { id: 'advice' }),
+    h('section', { id: 'survey' }),
+  );
   showSurvey(null, signal);
+  if (seesCluster()) {
+    follow(USAGE_SECONDS, signal, async () => {
+      const advice = await call('GET', 'cache/analytics/advice', { signal });
+      if (!signal.aborted) show(part('#advice'), adviceCards(advice));
+    });
+  }
   await follow(USAGE_SECONDS, signal, async () => {
     const [hot, patterns] = await Promise.all([
       call('GET', 'cache/analytics/hot-keys', { query, signal }),
