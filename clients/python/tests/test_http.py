@@ -217,3 +217,17 @@ print(asyncio.new_event_loop().run_until_complete(cache.incr("n")))
 """
     result = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True, timeout=PATIENCE)
     assert (result.stdout, result.stderr) == ("1\n", "")
+
+
+def test_a_connection_that_opens_while_the_client_closes_is_closed_too() -> None:
+    sockets = []
+
+    def note(reply: httpx.Response) -> None:
+        sockets.append(reply.extensions["network_stream"].get_extra_info("socket"))
+
+    # A probe of a router runs on another thread, so it can be about to connect when the application closes the client.
+    hooks = {"request": [lambda _: cache.close()], "response": [note]}
+    cache: Client = Client(URL, api_key=API_KEY, retries=0, http_options={"event_hooks": hooks, "verify": False})
+    with contextlib.suppress(RingholdError, RuntimeError):
+        cache.get("k")
+    assert [socket.fileno() for socket in sockets] == [-1]

@@ -23,6 +23,9 @@ class BlockingHttpx:
     async def send(self, request: Request) -> Response:
         try:
             response = self._client.send(_build(self._client, request), stream=True)
+            # If another thread closed the client while this one was connecting, the pool has missed the connection.
+            if self._client.is_closed and (connection := response.extensions.get("network_stream")):
+                connection.close()
             if request.is_stream and response.status_code == 200:
                 return Response(response.status_code, response.headers, stream=_BlockingStream(response))
             with contextlib.closing(response):
