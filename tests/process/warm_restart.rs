@@ -1,4 +1,4 @@
-//! What `RINGHOLD_PERSIST` keeps through a clean stop, and what a node does with a file that it cannot use.
+//! Tests warm restarts: the data that `RINGHOLD_PERSIST` keeps through a clean stop, and the handling of unusable files.
 
 use std::{path::PathBuf, process::Command};
 

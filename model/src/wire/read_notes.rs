@@ -15,7 +15,7 @@ pub struct ReadNote {
     /// The hash of the namespace and key.
     #[serde(with = "postcard::fixint::le")]
     pub hash: u64,
-    /// What the note reports.
+    /// The hit, miss or access count that the note reports.
     pub read: NotedRead,
 }
 

@@ -30,7 +30,7 @@ pub(crate) struct Event {
     pub kind: EventKind,
 }
 
-/// What an operation did in the real cache.
+/// The type of a sampled operation, and its outcome in the real cache.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum EventKind {
     Hit,
