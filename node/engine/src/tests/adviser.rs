@@ -152,6 +152,7 @@ fn items_from_before_the_simulation_count_as_hits() {
     rig.settle();
     (0..2).for_each(|_| _ = PLAIN.replay(&mut rig, &keys));
     assert_eq!(counts(&rig).hit_rates_by_size().map(f64::round), [50.0, 100.0, 100.0, 100.0, 100.0]);
+    assert_eq!(counts(&rig).misses_by_policy, [0.0; 5]);
 }
 
 #[test]
