@@ -74,7 +74,7 @@ async fn a_key_is_invalidated_once_after_each_read_however_it_was_read_or_change
 #[tokio::test]
 async fn a_script_is_not_told_of_its_own_write_before_its_read() {
     let (mut reader, mut writer) = pair(15, "").await;
-    writer.call("SET first 1").await;
+    // `first` is not written before this read, because the event of such a write could still invalidate the read.
     reader.call("GET first").await;
     for _ in 0..2 {
         reader.pipeline("EVAL redis.call('SET',KEYS[1],1)return(redis.call('GET',KEYS[1])) 1 lock").await;
