@@ -38,6 +38,7 @@ pub(crate) async fn serve(
     (node, warnings): (Arc<Node>, Warnings),
     cancel: CancellationToken,
 ) -> io::Result<()> {
+    node.warnings.get_or_init(|| warnings.clone());
     let app = Router::new()
         .route("/livez", get(|| async { "ok\n" }))
         .route("/readyz", get(ready))

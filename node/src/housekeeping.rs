@@ -59,11 +59,18 @@ pub(crate) async fn run_tasks(node: &Arc<Node>, cancel: &CancellationToken) {
 async fn follow_states(node: &Arc<Node>) {
     let mut states = node.control.watch();
     let mut disks = Disks::new(std::mem::take(&mut *node.leftovers.lock()));
+    let mut previous: Option<Arc<ClusterState>> = None;
     loop {
         drop(node.apply_gate.lock().await);
         let state = states.borrow_and_update().clone();
         node.pace.note_activity();
         apply_state(node, &state, &mut disks).await;
+        // Before it has an engine, the node may be replaying changes that are long past.
+        if node.engine().is_some()
+            && let Some(before) = previous.replace(state.clone())
+        {
+            node.events.note_changes(&before, &state, node.clock.now().wall_ms);
+        }
         // Retry a failed write of the disk ledger on a timer, because a quiet cluster may not produce a new state for a
         // long time.
         let changed = loop {

@@ -215,6 +215,16 @@ fn per_space(registry: &mut Registry, node: &Node, spaces: &[SpaceStats]) {
     }
     let help = "Records removed to make room, by what made that necessary";
     registry.register("ringhold_node_evictions_by_cause", help, causes);
+    let causes = Family::<Caused, Counter>::default();
+    for space in spaces {
+        let by_cause = node.engine().map(|engine| engine.misses_by_cause(space.namespace, space.backend));
+        let [namespace, backend] = labels(space);
+        for (cause, count) in by_cause.unwrap_or_default().by_cause() {
+            let labels = [namespace.clone(), backend.clone(), ("cause", cause.as_str().to_owned())];
+            causes.get_or_create(&labels).inc_by(count);
+        }
+    }
+    registry.register("ringhold_node_misses_by_cause", "Reads that found no item, by why it was missing", causes);
     for (name, help, read) in COUNTERS {
         let family = Family::<Labels, Counter>::default();
         spaces.iter().for_each(|space| {

@@ -49,6 +49,7 @@ impl FeatureLevel {
     /// carry options, and a router may wait for any number of keys at a node. A node can resume the ranges that it
     /// has saved, replicas tell each other about reads, and a namespace can be read from the nearest replica. The
     /// fields of a hash can have TTLs, the strategy can be `auto`, and nodes report simulated hit ratios.
+    /// Requests that may remove keys name their client, and nodes explain misses and relay queries between routers.
     pub const V4: Self = Self(4);
     /// The level that this build supports and announces to its peers. It changes with each release, so a feature gate
     /// must compare with the level that introduced the feature, never with this constant.

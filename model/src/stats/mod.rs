@@ -4,12 +4,14 @@
 //! averaged. Merging is associative and commutative, so the order of the nodes' responses does not matter.
 
 mod histogram;
+mod rates;
 mod room;
 mod rows;
 mod space;
 mod survey;
 mod usage;
 
+pub use rates::Rates;
 pub use room::Room;
 pub use space::WINDOW_SECONDS;
 use space::percent;

@@ -21,6 +21,13 @@ const PREALLOCATED_OPS_MAX: usize = 1_024;
 impl<'a> PointRequest<'a> {
     /// Decodes a complete request. Trailing bytes are an error.
     pub fn read(bytes: &'a [u8]) -> Result<Self, WireError> {
+        let (request, rest) = Self::read_next(bytes)?;
+        decode::<()>(rest).map(|()| request)
+    }
+
+    /// Like [`Self::read`], and also returns the bytes that follow the request, such as an
+    /// [`Attribution`](super::Attribution).
+    pub fn read_next(bytes: &'a [u8]) -> Result<(Self, &'a [u8]), WireError> {
         let (head, mut rest) = PointFrame::read_head(bytes)?;
         let PointFrame { view, namespace, backend, router, lowest_open, retry, any_copy, ops: count } = head;
         let mut ops = Vec::with_capacity(count.min(PREALLOCATED_OPS_MAX));
@@ -29,8 +36,7 @@ impl<'a> PointRequest<'a> {
             ops.push(op);
             rest = after;
         }
-        decode::<()>(rest)?;
-        Ok(Self { view, namespace, backend, router, lowest_open, retry, any_copy, ops })
+        Ok((Self { view, namespace, backend, router, lowest_open, retry, any_copy, ops }, rest))
     }
 }
 

@@ -136,6 +136,14 @@ methods! {
     ReadNotes = 58,
     /// Returns the results of a node's simulations of other policies and sizes. Needs feature level 4 (data channel).
     Simulations = 59,
+    /// Returns the reason why a key is missing. Needs feature level 4 (data channel).
+    Why = 60,
+    /// Returns a node's warnings, lost ranges and misses by cause. Needs feature level 4 (data channel).
+    Diagnosis = 61,
+    /// Scans the records for the largest ones. Needs feature level 4 (data channel).
+    LargestKeys = 62,
+    /// Passes queries and their responses between routers. Needs feature level 4 (data channel).
+    Relay = 63,
 }
 
 impl Method {
@@ -151,6 +159,8 @@ impl Method {
                 | Self::Remove
                 | Self::Purge
                 | Self::Survey
+                | Self::LargestKeys
+                | Self::Relay
                 | Self::ClaimEnd
                 | Self::KeyWait
                 | Self::Changes
@@ -211,6 +221,10 @@ impl Method {
             | Self::Fence
             | Self::PointWith
             | Self::Simulations
+            | Self::Why
+            | Self::Diagnosis
+            | Self::LargestKeys
+            | Self::Relay
             | Self::Survey => false,
         }
     }

@@ -16,6 +16,7 @@ mod behind;
 mod changes;
 mod codec;
 mod control;
+mod diagnosis;
 mod direct;
 mod election;
 mod fault;
@@ -33,6 +34,8 @@ mod progress;
 mod pubsub;
 pub mod raw;
 mod read_notes;
+mod relay;
+mod removals;
 mod scan;
 mod simulations;
 mod stats;
@@ -52,6 +55,10 @@ pub use codec::{WireError, decode, decode_next, encode, encode_onto};
 pub use control::{
     AddressBook, AnnounceReply, AnnounceRequest, AuditReply, AuditRequest, BarrierReply, BarrierRequest, ConsentReply,
     ConsentRequest, KnownNode, NodeStatus, ProposeReply, ProposeRequest, WatchReply, WatchRequest,
+};
+pub use diagnosis::{
+    ClusterEvent, Diagnosis, DiagnosisRequest, LargeKey, LargestKeysReply, LargestKeysRequest, ProcessTimes,
+    RECENT_MINUTES, SpaceReads,
 };
 pub use direct::Glimpse;
 pub use election::{PreVoteReply, StepDownRequest};
@@ -76,6 +83,8 @@ pub use program::{
 pub use progress::{Fill, Filled, ProgressReply};
 pub use pubsub::{FEED_REPLY_BYTES_MAX, FeedReply, Message, MovableFeedReply, PubSubRequest, PublishReply, Topic};
 pub use read_notes::{NotedRead, ReadNote};
+pub use relay::{RELAY_POLL_MS, RelayRequest, RouterIdentity};
+pub use removals::{Actor, Attribution, MissCause, MissCounts, WhyReply, WhyRequest};
 pub use scan::{
     CountReply, FirstKeysReply, FirstKeysRequest, PurgeReply, RangeRef, RemoveReply, RemoveRequest, ScanContent,
     ScanEntry, ScanReply, ScanRequest, Selection, TaggedKeysRequest,

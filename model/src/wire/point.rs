@@ -212,6 +212,17 @@ impl Action<'_> {
         }
     }
 
+    /// Returns whether the action may remove its key.
+    #[inline]
+    pub fn may_remove(&self) -> bool {
+        match self {
+            Self::Delete { .. } | Self::Touch { .. } | Self::Run { .. } => true,
+            Self::Edit { edit, .. } => edit.put.is_empty() || !edit.remove.is_empty(),
+            Self::Transact { step, .. } => matches!(**step, Step::Commit),
+            _ => false,
+        }
+    }
+
     /// Returns whether the action changes nothing except access statistics.
     pub const fn is_read(&self) -> bool {
         matches!(self, Self::Get | Self::Peek | Self::Pick(_) | Self::Latest | Self::Query(_))

@@ -81,6 +81,7 @@ impl Engine {
 
     fn apply_ranges(&self, state: &ClusterState, me: NodeId, now: Now, may_move: &mut u64) {
         let owners = state.plan.as_ref().map_or(&[][..], |plan| &plan.owners);
+        let incarnation = state.nodes.get(&me).and_then(|node| node.incarnation).map(|incarnation| incarnation.0);
         let mut outputs = Vec::new();
         for shard in &self.shards {
             let count = shard.lock().parts.len();
@@ -98,7 +99,16 @@ impl Engine {
                 part.wants_replicas = owners.len() > 1;
                 let (member, resets) = (part.range.member(), part.range.resets());
                 let (epoch, is_led) = (part.range.epoch(), part.range.is_primary());
+                let was_in_sync = part.range.is_in_sync();
                 part.range.set_record(record, wanted, me, &mut outputs);
+                if !was_in_sync || part.range.member() != member || record.resets != resets {
+                    part.in_sync_since_ms = now.mono_ms;
+                }
+                // In the first state, all earlier resets look new. Only one by this node's own start is known to be.
+                let is_reset_by_start = record.primary == Some(me) && Some(record.epoch.0) == incarnation;
+                if record.resets != resets && (epoch.0 != 0 || is_reset_by_start) {
+                    part.lost_at_ms = Some(now.mono_ms);
+                }
                 if part.range.epoch() != epoch {
                     part.led_before = is_led;
                     part.unreported

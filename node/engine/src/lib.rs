@@ -26,11 +26,12 @@
 //!
 //! `ARCHITECTURE.md` describes the folders. Each depends only on those before it, which is also the reading order:
 //! `records`, `policy`, `simulation`, `table`, `eviction`, `replication`, `operations`, `walks`, `tiers`. The modules
-//! `adviser`, `apply`, `changes`, `maintenance` and `saved` drive them all.
+//! `adviser`, `apply`, `changes`, `diagnosis`, `maintenance` and `saved` drive them all.
 
 mod adviser;
 mod apply;
 mod changes;
+mod diagnosis;
 mod eviction;
 mod maintenance;
 mod operations;

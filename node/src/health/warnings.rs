@@ -20,7 +20,7 @@ pub(crate) struct Warnings {
 
 impl Warnings {
     /// Returns all warnings that currently apply.
-    pub(super) fn current(&self, node: &Node) -> Vec<String> {
+    pub(crate) fn current(&self, node: &Node) -> Vec<String> {
         let control = &node.control;
         let foreign = control.foreign_peers().into_iter().map(|address| {
             format!(
@@ -32,12 +32,13 @@ impl Warnings {
         [(self.machine)(max_memory(&control.state())), certificate_warnings(), settings, foreign.collect()].concat()
     }
 
-    /// Waits until the node has joined its cluster, and logs the warnings about its settings.
+    /// Waits until the node has joined its cluster, and logs the warnings about its settings and its machine.
     pub(super) async fn log_at_start(&self, node: &Node) {
         let mut states = node.control.watch();
         loop {
             if let Some(warnings) = self.about_settings(node) {
-                return warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+                let machine = (self.machine)(max_memory(&node.control.state()));
+                return machine.iter().chain(&warnings).for_each(|warning| tracing::warn!("{warning}"));
             }
             if states.changed().await.is_err() {
                 return;

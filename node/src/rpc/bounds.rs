@@ -26,7 +26,7 @@ impl Bounds {
         let left = deadline.remaining();
         let (longest, until) = match method {
             Method::Scan => (PAGE_MAX, left),
-            Method::Survey => (SURVEY_MAX, left / 2),
+            Method::Survey | Method::LargestKeys => (SURVEY_MAX, left / 2),
             Method::Remove | Method::Purge => (left, left * 9 / 10),
             // A partial result of these methods is useless, so they stop only when the caller stops waiting.
             _ => (Duration::MAX, Duration::MAX),

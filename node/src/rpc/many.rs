@@ -9,9 +9,9 @@ use ringhold_model::{
     FeatureLevel, NamespaceId, RangeId,
     config::Backend,
     wire::{
-        AnalyticsReply, Fault, FirstKeysRequest, FirstSpaceStats, Method, Operation, RemoveRequest, ScanEntry,
-        ScanReply, ScanRequest, Selection, StatsReply, StatsRequest, SurveyRequest, TaggedKeysRequest, decode,
-        decode_next,
+        AnalyticsReply, Attribution, Fault, FirstKeysRequest, FirstSpaceStats, LargestKeysRequest, Method, Operation,
+        RemoveRequest, ScanEntry, ScanReply, ScanRequest, Selection, StatsReply, StatsRequest, SurveyRequest,
+        TaggedKeysRequest, decode, decode_next,
     },
 };
 use ringhold_rpc::{Call, Deadline, Handled, fair::ThreadPermit};
@@ -20,7 +20,7 @@ use tokio::time::Instant;
 use super::{
     Node,
     bounds::Bounds,
-    field_ttls,
+    diagnosis, field_ttls,
     threads::{blocking, charged},
     times::Job,
     walk_result::{ExternalPage, WalkResult, write},
@@ -208,9 +208,16 @@ async fn rows_gone(node: &Node, backend: Backend, deadline: Deadline) -> Result<
 
 fn remove_from(node: &Node, body: &Bytes, ranges: &[RangeId], stop: Stop<'_>) -> Result<Removal, Fault> {
     let engine = node.engine().ok_or(Fault::NotFormed)?;
-    let mut request: RemoveRequest<'_> = read(body)?;
+    let (mut request, client) = read_removal(body)?;
     request.selection.ranges.retain(|wanted| ranges.contains(&wanted.range));
-    engine.remove(&request, node.clock.now(), stop)
+    engine.remove_for(client.as_ref(), &request, node.clock.now(), stop)
+}
+
+/// Decodes a removal by tag or pattern, and the attribution that follows it from feature level 4 on.
+fn read_removal(body: &Bytes) -> Result<(RemoveRequest<'_>, Option<Attribution<'_>>), Fault> {
+    let (request, rest) = decode_next(body).map_err(|_| Fault::Malformed)?;
+    let client = (!rest.is_empty()).then(|| decode(rest)).transpose().map_err(|_| Fault::Malformed)?;
+    Ok((request, client))
 }
 
 /// The state of a call after its walk.
@@ -235,7 +242,8 @@ fn subject(method: Method, body: &Bytes) -> Result<Option<Subject>, Fault> {
         Method::Scan => (read::<ScanRequest<'_>>(body)?.selection, Operation::Scan),
         Method::FirstKeys => (read::<FirstKeysRequest<'_>>(body)?.selection, Operation::FirstKeys),
         Method::TaggedKeys => (read::<TaggedKeysRequest<'_>>(body)?.selection, Operation::FirstKeys),
-        Method::Remove => (read::<RemoveRequest<'_>>(body)?.selection, Operation::Remove),
+        Method::Remove => (read_removal(body)?.0.selection, Operation::Remove),
+        Method::LargestKeys => (read::<LargestKeysRequest<'_>>(body)?.selection, Operation::Survey),
         Method::Survey => (read::<SurveyRequest<'_>>(body)?.selection, Operation::Survey),
         Method::Count => (read::<Selection<'_>>(body)?, Operation::Count),
         Method::Purge => (read::<Selection<'_>>(body)?, Operation::Purge),
@@ -264,6 +272,7 @@ fn serve_stats(node: &Node, method: Method, body: &Bytes, deadline: Deadline) ->
         }
         Method::History => write(&node.history.report(node, &read(body)?).ok_or(Fault::NotFormed)?),
         Method::Simulations => write(&node.engine().ok_or(Fault::NotFormed)?.simulations(node.clock.now())),
+        Method::Diagnosis => write(&diagnosis::report(node, read(body)?).ok_or(Fault::NotFormed)?),
         Method::Release => write(&node.release),
         _ => Err(Fault::Malformed),
     }
@@ -288,7 +297,14 @@ fn walk(node: &Node, method: Method, body: &Bytes, stop: Stop<'_>) -> Result<Wal
             WalkResult::FirstKeys(engine.tagged_keys(&read::<TaggedKeysRequest<'_>>(body)?, now, stop)?)
         }
         Method::Count => WalkResult::Count(engine.count(&read::<Selection<'_>>(body)?, now, stop)?),
-        Method::Remove => WalkResult::Removal(engine.remove(&read::<RemoveRequest<'_>>(body)?, now, stop)?),
+        Method::Remove => {
+            let (request, client) = read_removal(body)?;
+            WalkResult::Removal(engine.remove_for(client.as_ref(), &request, now, stop)?)
+        }
+        Method::LargestKeys => {
+            let (reply, commit) = engine.largest_keys(&read(body)?, now, stop)?;
+            WalkResult::Largest(reply, commit)
+        }
         Method::Purge => WalkResult::Purge(engine.purge(&read::<Selection<'_>>(body)?, now, stop)?),
         Method::Survey => WalkResult::Survey(Box::new(engine.survey(&read::<SurveyRequest<'_>>(body)?, now, stop)?)),
         _ => return Err(Fault::Malformed),

@@ -27,11 +27,24 @@ use ringhold_rpc::{
 use tokio::sync::watch;
 
 use super::{
-    PubSub, accounts::Accounts, behind, claims, history::History, many, point, pubsub, replicate, replicate::Lanes,
-    threads, times::Times, waiting::HoldWaiters, walks::WalkQueue, writing::PendingWrites,
+    PubSub,
+    accounts::Accounts,
+    behind, claims,
+    diagnosis::{self, Events},
+    history::History,
+    many, point, pubsub,
+    relay::{self, Relay},
+    replicate,
+    replicate::Lanes,
+    threads,
+    times::Times,
+    waiting::HoldWaiters,
+    walks::WalkQueue,
+    writing::PendingWrites,
 };
 use crate::{
     clock::Clock,
+    health::Warnings,
     lease::ServingLease,
     metrics,
     persist::Loaded,
@@ -63,6 +76,10 @@ pub(crate) struct Node {
     pub(crate) pace: Pace,
     pub(crate) times: Times,
     pub(crate) history: History,
+    pub(crate) events: Events,
+    /// The sources of the node's warnings. They are set once, when the health port starts.
+    pub(crate) warnings: OnceLock<Warnings>,
+    pub(super) relay: Relay,
     /// The time spent on each namespace.
     pub(crate) accounts: Arc<Accounts>,
     /// The permits for expensive work on blocking threads.
@@ -134,6 +151,9 @@ impl Node {
             pace: Pace::new(IDLE_AFTER, IDLE_PERIOD),
             times: Times::new(tracking),
             history: History::default(),
+            events: Events::default(),
+            warnings: OnceLock::new(),
+            relay: Relay::default(),
             accounts: Arc::default(),
             walks: Arc::new(WalkQueue::new(threads.clone())),
             threads,
@@ -306,7 +326,10 @@ pub(crate) struct DataService(pub(crate) Arc<Node>);
 
 impl Service for DataService {
     fn call(&self, call: Call<'_>) -> Handled {
-        self.0.pace.note_activity();
+        // Routers poll the relay all the time, which must not keep the node from becoming idle.
+        if call.method != Method::Relay {
+            self.0.pace.note_activity();
+        }
         match call.trace {
             None => self.dispatch(call),
             Some(caller) => self.traced(caller, call),
@@ -361,6 +384,8 @@ impl DataService {
             | Method::Analytics
             | Method::History
             | Method::Simulations
+            | Method::Diagnosis
+            | Method::LargestKeys
             | Method::Release => many::call(&self.0, call),
             Method::Replicate => replicate::call(&self.0, call),
             Method::ReadNotes => replicate::read_notes(&self.0, &call),
@@ -373,6 +398,8 @@ impl DataService {
             Method::Fence => super::fence::call(&self.0, call),
             Method::DataKey => super::backup::data_key(&self.0, call),
             Method::ForeignRows => super::backup::foreign_rows(&self.0, call),
+            Method::Why => diagnosis::why(&self.0, call),
+            Method::Relay => relay::call(&self.0, call),
             Method::ClaimEnd => claims::call(&self.0, call),
             _ => Handled::Failed(Fault::Malformed),
         }

@@ -9,7 +9,7 @@ use ringhold_model::{
     FeatureLevel,
     config::Backend,
     key::OWN_NAMESPACE,
-    wire::{Action, Fault, Method, PointOp, PointOptions, PointRequest, Step},
+    wire::{Action, Fault, Method, PointOp, PointOptions, PointRequest, Step, decode},
 };
 use ringhold_rpc::{Call, Deadline, Handled, fair::Share};
 use tokio::time::Instant;
@@ -41,7 +41,11 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     let options = if method == Method::PointWith { body.try_get_u8().unwrap_or_default() } else { 0 };
     let waits = method == Method::PointWait || hello.level < FeatureLevel::V3;
     let terms = Terms { deadline, level: hello.level, waits, options: PointOptions::from_byte(options) };
-    let Ok(request) = PointRequest::read(&body) else { return Handled::Failed(Fault::Malformed) };
+    let Ok((request, attribution)) = PointRequest::read_next(&body) else { return Handled::Failed(Fault::Malformed) };
+    if !attribution.is_empty() {
+        let Ok(attribution) = decode(attribution) else { return Handled::Failed(Fault::Malformed) };
+        node.engine().into_iter().for_each(|engine| engine.attribute(request.router, &attribution));
+    }
     let (share, job) = (Share::from(request.namespace), Job::of(&request, hello.level, start));
     if !share.may_start() && !request.ops.iter().all(continues_hold) {
         share.charge(start.elapsed());
@@ -108,7 +112,7 @@ async fn queued(node: Arc<Node>, body: Bytes, job: Job, terms: Terms) -> Result<
 /// Serves a request that could not start on the fast path. It may have to wait until this node has caught up with the
 /// router's view.
 async fn serve(node: Arc<Node>, body: Bytes, job: Job, terms: Terms) -> Result<Vec<u8>, Fault> {
-    let request = PointRequest::read(&body).map_err(|_| Fault::Malformed)?;
+    let (request, _) = PointRequest::read_next(&body).map_err(|_| Fault::Malformed)?;
     let engine = match node.engine().filter(|engine| request.view <= engine.applied_index()) {
         Some(engine) => engine,
         None => node.caught_up(request.view, terms.deadline).await?,
@@ -131,7 +135,7 @@ async fn settled(node: Arc<Node>, job: Job, mut outcomes: Vec<Outcome>, commit: 
 
 async fn finish(node: Arc<Node>, body: Bytes, job: Job, slices: Slices, terms: Terms) -> Result<Vec<u8>, Fault> {
     let engine = node.engine().ok_or(Fault::NotFormed)?;
-    let request = PointRequest::read(&body).map_err(|_| Fault::Malformed)?;
+    let (request, _) = PointRequest::read_next(&body).map_err(|_| Fault::Malformed)?;
     finish_request((&node, engine), (&request, &body), job, slices, terms).await
 }
 

@@ -111,7 +111,7 @@ impl Slices {
     }
 
     fn run_encoded(mut self, node: &Node, body: &[u8]) -> Result<Self, Fault> {
-        let request = PointRequest::read(body).map_err(|_| Fault::Malformed)?;
+        let (request, _) = PointRequest::read_next(body).map_err(|_| Fault::Malformed)?;
         self.run(node, node.engine().ok_or(Fault::NotFormed)?, &request, Place::Thread, Instant::now());
         Ok(self)
     }

@@ -6,8 +6,8 @@ use ringhold_model::{
     NamespaceId,
     config::Backend,
     wire::{
-        CountReply, Fault, FirstKeysReply, PurgeReply, RemoveReply, ScanContent, ScanEntry, ScanReply, ScanRequest,
-        Selection, SurveyReply, encode,
+        CountReply, Fault, FirstKeysReply, LargestKeysReply, PurgeReply, RemoveReply, ScanContent, ScanEntry,
+        ScanReply, ScanRequest, Selection, SurveyReply, encode,
     },
 };
 use serde::Serialize;
@@ -26,6 +26,7 @@ pub(super) enum WalkResult {
     Removal(Removal),
     Purge(Purge),
     Survey(Box<Surveyed>),
+    Largest(LargestKeysReply, Option<Commit>),
 }
 
 /// A page whose values must be loaded from an external backend.
@@ -44,6 +45,7 @@ impl WalkResult {
             Self::Count(count) => count.commit.take(),
             Self::Removal(removal) => removal.commit.take(),
             Self::Survey(survey) => survey.commit.take(),
+            Self::Largest(_, commit) => commit.take(),
             Self::Purge(_) => None,
         }
     }
@@ -64,10 +66,10 @@ impl WalkResult {
         match self {
             Self::Page(page, _) => page.settle(outcome, range_bits),
             Self::Removal(removal) => removal.settle(outcome),
-            Self::FirstKeys(_) | Self::Count(_) | Self::Survey(_) if !outcome.lost.is_empty() => {
+            Self::FirstKeys(_) | Self::Count(_) | Self::Survey(_) | Self::Largest(..) if !outcome.lost.is_empty() => {
                 return Err(Fault::Busy);
             }
-            Self::FirstKeys(_) | Self::Count(_) | Self::Survey(_) | Self::Purge(_) => {}
+            Self::FirstKeys(_) | Self::Count(_) | Self::Survey(_) | Self::Largest(..) | Self::Purge(_) => {}
         }
         Ok(())
     }
@@ -93,6 +95,7 @@ impl WalkResult {
             Self::Count(count) => write(&CountReply { view, total: count.total, done: count.done }),
             Self::Removal(removal) => write(&RemoveReply { view, removed: removal.removed, done: removal.done }),
             Self::Survey(found) => write(&SurveyReply { view, survey: found.survey, done: found.done }),
+            Self::Largest(reply, _) => write(&LargestKeysReply { view, ..reply }),
             Self::Purge(Purge { removed, generation, done }) => write(&PurgeReply { view, removed, generation, done }),
         }
     }

@@ -71,7 +71,9 @@ impl WalkQueue {
         let lane = match method {
             Method::Scan => Lane::Pages,
             Method::Remove => Lane::Removals,
-            Method::FirstKeys | Method::TaggedKeys | Method::Count | Method::Survey => Lane::Lists,
+            Method::FirstKeys | Method::TaggedKeys | Method::Count | Method::Survey | Method::LargestKeys => {
+                Lane::Lists
+            }
             _ => return Ok(None),
         };
         let turn = timeout_at(half(deadline).instant(), self.threads.take(namespace.into(), lane as u8)).await;

@@ -245,6 +245,13 @@ fn messages(input: &[u8]) {
         wire::StatsReply<wire::FirstSpaceStats>,
         Vec<wire::MinuteEnd>,
         wire::FenceRequest<'_>,
+        wire::Attribution<'_>,
+        wire::WhyRequest<'_>,
+        wire::WhyReply,
+        wire::Diagnosis,
+        wire::LargestKeysRequest<'_>,
+        wire::LargestKeysReply,
+        wire::RelayRequest,
     );
 }
 

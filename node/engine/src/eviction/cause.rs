@@ -32,6 +32,19 @@ impl Cause {
         }
     }
 
+    /// Returns the number under which the table of removals stores this cause.
+    pub(crate) fn as_detail(self) -> u32 {
+        self as u32 + 1
+    }
+
+    /// Returns the API's name of the cause that is stored under `detail`.
+    pub(crate) fn name_of_detail(detail: u32) -> Option<&'static str> {
+        let cause = [Self::Items, Self::Memory, Self::Lowered, Self::Replicas].get(detail.checked_sub(1)? as usize)?;
+        let mut causes = EvictionCauses::default();
+        *cause.of(&mut causes) = 1;
+        causes.by_cause().into_iter().find_map(|(name, count)| (count > 0).then_some(name))
+    }
+
     /// Returns the counter for this cause.
     pub(crate) fn of(self, causes: &mut EvictionCauses) -> &mut u64 {
         match self {

@@ -38,13 +38,16 @@ impl Shard {
 
     /// Removes a record and counts the eviction under `cause`.
     fn evict(&mut self, shared: &Shared, at: u32, cause: Cause, now_ms: u64) -> Block {
-        let number = usize::from(self.slots.get(at).space);
+        let (number, hash) = (usize::from(self.slots.get(at).space), self.slots.get(at).hash);
         let evictions = |shard: &Self| shard.spaces[number].as_ref().map_or(0, |space| space.tally.evictions);
         let before = evictions(self);
         let block = self.remove(shared, at, Reason::Evicted, now_ms);
         let counted = evictions(self) - before;
         if let Some(space) = &mut self.spaces[number] {
             *cause.of(&mut space.tally.causes) += counted;
+            if counted > 0 {
+                self.removals.set_detail(hash, space.backend, cause.as_detail());
+            }
         }
         block
     }

@@ -145,6 +145,9 @@ impl Engine {
             let shown = shown.and_then(|record| Item::from_record(record, op.hash, info, now).without_due_fields(now));
             if counts {
                 shard.space(shared, info).count_read(op.hash, op.key.as_bytes(), shown.is_some(), now.mono_ms);
+                if shown.is_none() {
+                    shard.count_miss(shared, (info, op.hash), op.key.as_bytes(), now.mono_ms);
+                }
                 let found = shard.find(info.number, op.hash, op.key.as_bytes());
                 let kind = match (&shown, found) {
                     (Some(_), Some(_)) => EventKind::Hit,
@@ -172,7 +175,10 @@ impl Engine {
         }
         shard.space(shared, info).count_read(op.hash, op.key.as_bytes(), found.is_some(), now.mono_ms);
         shard.sample_read(shared, (info, op.hash), EventKind::of_read(found), found, now.mono_ms);
-        let Some(at) = found else { return Outcome::Miss };
+        let Some(at) = found else {
+            shard.count_miss(shared, (info, op.hash), op.key.as_bytes(), now.mono_ms);
+            return Outcome::Miss;
+        };
         shard.access_at_primary((info, part), at, tick, now.wall_ms);
         hit(context, shard.slots.get(at))
     }
@@ -201,6 +207,9 @@ impl Engine {
         }
         if op.action.is_access() {
             shard.space(&self.shared, info).count_replica_read(op.key.as_bytes(), found.is_some(), now.mono_ms);
+            if found.is_none() {
+                shard.count_miss(&self.shared, (info, op.hash), op.key.as_bytes(), now.mono_ms);
+            }
             shard.access_at_replica((info, op.hash), found, now.wall_ms);
         }
         Ok(found.map_or(Outcome::Miss, |at| hit(context, shard.slots.get(at))))

@@ -164,6 +164,9 @@ impl Engine {
         } else if is_access(step.step) {
             existing.into_iter().for_each(|at| shard.touch(at, shared.tick()));
             shard.space(shared, context.info).count_read(op.hash, op.key.as_bytes(), existing.is_some(), now_ms);
+            if existing.is_none() {
+                shard.count_miss(shared, (context.info, op.hash), op.key.as_bytes(), now_ms);
+            }
             shard.sample_read(shared, (context.info, op.hash), EventKind::of_read(existing), existing, now_ms);
         }
         if step.acquires {

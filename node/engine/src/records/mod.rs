@@ -11,6 +11,7 @@
 //! Reading order: `block` (with `head` and `allocation`), `slab`, `index`, `charge`, `budget`, then `wheel`, `due` and
 //! `field_schedule` for expiry. `stub`, `held` and `rows` cover values that a backend stores.
 
+mod actors;
 mod allocation;
 pub(super) mod block;
 pub(super) mod budget;
@@ -22,7 +23,8 @@ mod held;
 pub(super) mod index;
 pub(super) mod prefetch;
 pub(super) mod reason;
-pub(super) mod rows;
+pub(super) mod removals;
+mod rows;
 pub(super) mod slab;
 mod spare;
 pub(super) mod stub;
@@ -55,3 +57,7 @@ pub use self::{
 mod atomic {
     pub(super) use std::sync::atomic::{AtomicU64, Ordering};
 }
+pub(crate) use self::{
+    actors::Actors,
+    removals::{PastRemoval, Removals},
+};

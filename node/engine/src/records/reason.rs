@@ -1,5 +1,6 @@
 //! The reasons for which records are removed.
 
+use ringhold_model::wire::MissCause;
 use serde::{Deserialize, Serialize};
 
 /// The reason for which a record is removed.
@@ -23,6 +24,17 @@ impl Reason {
     /// stores which ranges its node has lost.
     pub(crate) fn needs_row_deleted(self) -> bool {
         !matches!(self, Self::Expired | Self::Wiped)
+    }
+
+    /// Returns the cause of later misses of the key. A wiped record has none, because its key lives on at other nodes.
+    pub(crate) fn miss_cause(self) -> Option<MissCause> {
+        match self {
+            Self::Deleted => Some(MissCause::Deleted),
+            Self::Expired => Some(MissCause::Expired),
+            Self::Evicted => Some(MissCause::Evicted),
+            Self::Invalidated => Some(MissCause::Invalidated),
+            Self::Wiped => None,
+        }
     }
 
     /// Whether a client was told that the item is gone.

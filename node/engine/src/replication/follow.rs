@@ -12,7 +12,7 @@ use crate::{
         Disposition, Entry, Output, Refusal,
         message::{Body, ChunkRef, Digest, Message, MessageResponse},
     },
-    table::{Effect, Engine, Now, Record, Shard, Shared, Shortage, Wakeups},
+    table::{Change, Effect, Engine, Now, Record, Shard, Shared, Shortage, Wakeups},
 };
 
 /// The approximate limit on the effects in one promise, in bytes. A single effect may be larger.
@@ -313,6 +313,9 @@ fn fit_run(plan: &mut Plan<'_>, shard: &Shard, part: usize, run: &mut [ReceivedE
 /// Appends an effect that has been applied to the range's tail, and stores its operation's result and reply for retries
 /// (rule S4).
 pub(crate) fn append_to_history(shared: &Shared, shard: &mut Shard, part: usize, entry: Entry<Effect>, now: Now) {
+    if let Change::Remove { reason, .. } = entry.effect.change {
+        shard.remember_replicated_removal((entry.effect.backend, entry.effect.hash), reason, now.mono_ms);
+    }
     let range = &mut shard.parts[part].range;
     if let Some(op) = entry.effect.op.filter(|_| !FailPoint::KeepOperationsLocal.is_set()) {
         range.operations.absorb(op, now.mono_ms);

@@ -24,7 +24,7 @@ use super::{
     view::{Registry, View},
 };
 use crate::{
-    records::{Budget, Dirty, Dropped, Loads, Local, NextDue, RecordLocation, charge},
+    records::{Actors, Budget, Dirty, Dropped, Loads, Local, NextDue, RecordLocation, charge},
     seal::Sealer,
     simulation::{AutoPolicy, Sampler, Simulations},
 };
@@ -151,6 +151,7 @@ impl Engine {
             loads: Loads::default(),
             stored_replies: StoredReplies::default(),
             fences: Fences::default(),
+            actors: Actors::default(),
             sampler: Sampler::default(),
             auto_policy: AutoPolicy::default(),
             overdrawn_items: AtomicU64::new(0),

@@ -30,6 +30,7 @@ pub(super) mod key_stats;
 pub(super) mod key_waits;
 pub(super) mod lease;
 pub(super) mod link;
+pub(super) mod misses;
 pub(super) mod now;
 pub(super) mod order;
 pub(super) mod outcome;

@@ -118,6 +118,13 @@ impl Shard {
             unlinked.charge,
         );
         let record = unlinked.record;
+        if let Some(cause) = reason.miss_cause() {
+            let mut removal = space.describe_removal((unlinked.generation, record.deadline_ms), cause, now_ms);
+            if let Some(op) = op.filter(|_| removal.cause == cause) {
+                removal.detail = shared.actors.actor_of_operation(op.id);
+            }
+            self.removals.remember(unlinked.hash, removal);
+        }
         if unlinked.is_cleared {
             // Every node learns of a clear through Raft and frees the cleared records itself, so no effect is needed.
             space.purged(unlinked.generation, record.deadline_ms, unlinked.part);

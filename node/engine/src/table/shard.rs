@@ -26,7 +26,8 @@ use super::{
 use crate::{
     policy::Lists,
     records::{
-        Budget, Charge, Dirty, Dropped, FieldSchedule, Loads, Local, NextDue, RecordLocation, Slab, Slot, Wheel,
+        Actors, Budget, Charge, Dirty, Dropped, FieldSchedule, Loads, Local, NextDue, RecordLocation, Removals, Slab,
+        Slot, Wheel,
     },
     replica::Range,
     seal::Sealer,
@@ -70,6 +71,7 @@ pub(crate) struct Shared {
     pub loads: Loads,
     pub stored_replies: StoredReplies,
     pub fences: Fences,
+    pub actors: Actors,
     pub sampler: Sampler,
     pub auto_policy: AutoPolicy,
     /// The total number of items that were accepted beyond the limits; see `Plan::overdraw`. It is only a statistic.
@@ -119,6 +121,7 @@ pub(crate) struct Shard {
     pub(crate) read_notes: ReadNotes,
     /// The reads that the simulations are compared with.
     pub(crate) read_totals: ReadTotals,
+    pub(crate) removals: Removals,
     /// The position at which the current wipe continues.
     pub(crate) wipe: Wipe,
     /// A lower bound on this shard's earliest expiry.
@@ -158,6 +161,7 @@ impl Shard {
             key_waits: KeyWaits::default(),
             read_notes: ReadNotes::new(),
             read_totals: ReadTotals::default(),
+            removals: Removals::default(),
             wipe: Wipe::default(),
             next_due: u64::MAX,
             #[cfg(test)]

@@ -12,7 +12,7 @@ use std::{
 use ringhold_model::{
     Generation, NamespaceId,
     config::{Backend, CacheConfig, Strategy},
-    wire::{EvictionCauses, Ttl},
+    wire::{EvictionCauses, MissCounts, Ttl},
 };
 
 use super::{
@@ -139,6 +139,7 @@ pub(crate) struct Space {
     /// The hash at which the freeing of cleared records continues.
     pub purge_from: u64,
     clears: VecDeque<Clear>,
+    pub misses: MissCounts,
 }
 
 /// A recent clear, and the number of records that it has removed.
@@ -205,6 +206,7 @@ impl Space {
             keeps_expired_until_ms: 0,
             purge_from: 0,
             clears: VecDeque::new(),
+            misses: MissCounts::default(),
         }
     }
 
@@ -290,6 +292,11 @@ impl Space {
             }
             None => {}
         }
+    }
+
+    /// Returns the generation that followed the one with this ordinal, and the time of that clear, if it is still tracked.
+    pub(crate) fn clear_that_ended(&self, ordinal: u16) -> Option<(Generation, u64)> {
+        self.clears.iter().rev().find(|clear| clear.ended == ordinal).map(|clear| (clear.generation, clear.at_ms))
     }
 
     /// Returns the number of records freed so far by the clear that started `generation`. If the node applied several

@@ -89,7 +89,7 @@ impl Engine {
         }
     }
 
-    fn update_timelines(&self, times: &mut Times, now: Now) {
+    pub(crate) fn update_timelines(&self, times: &mut Times, now: Now) {
         let is_new_window = times.start_window(now);
         let view = self.view.load();
         let mut totals = vec![Totals::default(); view.spaces.len()];

@@ -13,6 +13,7 @@
 //! Reading order: `selection` (the walk itself), then `scan`, `remove`, `survey`, `stats` and `analytics`.
 
 pub(super) mod analytics;
+pub(super) mod largest;
 pub(super) mod remove;
 pub(super) mod scan;
 pub(super) mod selection;

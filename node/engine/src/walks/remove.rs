@@ -6,7 +6,7 @@ use parking_lot::MutexGuard;
 use ringhold_model::{
     Generation, RangeId,
     config::Backend,
-    wire::{Fault, RemoveRequest, Selection},
+    wire::{Attribution, Fault, RemoveRequest, Selection},
 };
 
 use super::selection::{SLOTS_PER_LOCK, Selected, Stop};
@@ -59,7 +59,11 @@ pub struct Purge {
 
 /// The running state of a removal.
 #[derive(Debug, Default)]
-struct Sweep {
+struct Sweep<'a> {
+    /// The client that has asked for the removal, and its request.
+    origin: Option<(&'a Attribution<'a>, &'a RemoveRequest<'a>)>,
+    /// The number of that actor. It gets one at the first removed record.
+    actor: Option<u32>,
     removed: u64,
     /// The ranges in which records were skipped, because too many effects were waiting to be replicated or too many
     /// rows to be deleted from a backend.
@@ -75,9 +79,20 @@ impl Engine {
     /// A record is removed even if it has changed since the removal began, because a change such as `INCR` derives the
     /// new value from the data that is being invalidated.
     pub fn remove(&self, request: &RemoveRequest<'_>, now: Now, stop: Stop<'_>) -> Result<Removal, Fault> {
+        self.remove_for(None, request, now, stop)
+    }
+
+    /// Like [`Engine::remove`], and remembers the client that has asked for it.
+    pub fn remove_for(
+        &self,
+        client: Option<&Attribution<'_>>,
+        request: &RemoveRequest<'_>,
+        now: Now,
+        stop: Stop<'_>,
+    ) -> Result<Removal, Fault> {
         let mut selected = self.select(&request.selection, stop)?;
         selected.replicas_min = self.view.load().min_in_sync;
-        let mut sweep = Sweep::default();
+        let mut sweep = Sweep { origin: client.map(|client| (client, request)), ..Sweep::default() };
         for number in self.shards_of(&selected) {
             let is_cut = selected.check_stop().is_break()
                 || self.remove_in(number, request, &mut selected, &mut sweep, now).is_break();
@@ -85,7 +100,7 @@ impl Engine {
                 selected.lose_all(&self.shards[number].lock());
             }
         }
-        let Sweep { removed, mut full, without_lease } = sweep;
+        let Sweep { removed, mut full, without_lease, .. } = sweep;
         full.extend(without_lease.iter().copied());
         full.iter().for_each(|range| selected.lose(*range));
         let (done, commit) = self.done(&mut selected);
@@ -99,7 +114,7 @@ impl Engine {
         number: usize,
         request: &RemoveRequest<'_>,
         selected: &mut Selected<'_>,
-        sweep: &mut Sweep,
+        sweep: &mut Sweep<'_>,
         now: Now,
     ) -> ControlFlow<()> {
         let tagged = self.begin_removal(number, selected, request);
@@ -169,7 +184,7 @@ impl Engine {
     }
 }
 
-impl Sweep {
+impl Sweep<'_> {
     /// Removes a record, unless the node has no lease or the range has too large a backlog.
     fn remove(&mut self, shared: &Shared, shard: &mut Shard, at: u32, now: Now) {
         let slot = shard.slots.get(at);
@@ -186,7 +201,12 @@ impl Sweep {
             self.full.insert(range.id());
         } else {
             let was_shown = !slot.is_due(now.mono_ms) && !slot.block().has_only_due_fields(now.wall_ms);
+            let hash = slot.hash;
             shard.remove(shared, at, Reason::Invalidated, now.mono_ms);
+            if let Some((client, RemoveRequest { selection, tags })) = self.origin.filter(|_| was_shown) {
+                let number = || shared.actors.actor_of_invalidation(client, tags, selection.pattern);
+                shard.removals.set_detail(hash, backend, *self.actor.get_or_insert_with(number));
+            }
             self.removed += u64::from(was_shown);
         }
     }

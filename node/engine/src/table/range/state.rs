@@ -64,6 +64,10 @@ pub(crate) struct RangeState {
     /// At a replica, the range's applied sequence number when an effect last did not fit. If the number is unchanged at
     /// the next shortage, the same effect has failed to fit again.
     pub short_after: Option<u64>,
+    /// The monotonic time since which this node has been in sync without a break, and so has seen all removals.
+    pub in_sync_since_ms: u64,
+    /// The monotonic time at which this node last saw the range being reset.
+    pub lost_at_ms: Option<u64>,
     pub waiters: Waiters,
     /// The change events that wait for their effects to be committed. It is `None` until the range's first event.
     pub unreported: Option<Box<Unreported>>,
@@ -84,6 +88,8 @@ impl RangeState {
             wants_replicas: false,
             unsure_until_ms: 0,
             short_after: None,
+            in_sync_since_ms: 0,
+            lost_at_ms: None,
             waiters: Waiters::default(),
             unreported: None,
             fills: Fills::default(),
