@@ -31,3 +31,4 @@ pub use service::{BuildError, Router};
 
 /// Another name for [`ClientTimeouts`].
 pub type Patience = ClientTimeouts;
+pub use ringhold_router_core::usage::SlowLogSettings;

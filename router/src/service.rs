@@ -11,6 +11,7 @@ use ringhold_router_core::{
     cache::{self, Cache, ViewCell},
     connections::{AccessLog, ConnectionLimiter, ServeOptions, Tls, TlsFault, listen, listen_beside, serve},
     metrics::Metrics,
+    routers::Routers,
 };
 use ringhold_rpc::{
     Callers, CallersOptions, fair,
@@ -92,6 +93,8 @@ impl Router {
         };
         let address = bind(options.address, |all| &mut all.rest)?;
         let redis_address = options.redis.map(|address| bind(address, |all| &mut all.redis)).transpose()?;
+        // If the system has chosen the port, the router is still named after it.
+        options.address.set_port(address.port());
         let view = ViewCell::in_zone(&options.zone);
         Ok(Self { options, listeners, address, redis_address, view, tls })
     }
@@ -200,7 +203,8 @@ fn run_worker(
             stop.cancel();
         };
         let redis_front = Arc::new(Redis::new(shared.clone(), cache.clone(), common.redis));
-        let api = Arc::new(Api::new(shared, cache, common.rest, router));
+        let routers = Routers { shared: &shared, cache: &cache };
+        let api = Arc::new(Api::new(shared.clone(), cache.clone(), common.rest, router));
         let serve_rest = |listener| serve(listener, api.clone(), tls.clone(), serving, limiter.clone(), stop.clone());
         // Redis has no idle timeout by default, and connection pools and subscribers rely on that.
         let without_idle_timeout = ServeOptions { idle_timeout: FOREVER, ..serving };
@@ -225,6 +229,7 @@ fn run_worker(
         tokio::select! {
             _ = serving => {}
             () = api.note_uses() => {}
+            () = routers.respond_to_queries() => {}
             () = follow(tls.as_deref().map(Tls::follow)) => {}
             () = follow(inside.as_deref().map(tls::Tls::follow)) => {}
         }

@@ -45,6 +45,7 @@ pub(super) fn run(settings: &Settings, cancel: &CancellationToken) -> anyhow::Re
         // Skip the check of the open file limit, because a development cluster never reaches a router's connection
         // limit.
         open_files_max: usize::MAX,
+        warns_of_losses: false,
         ..settings.router.options.clone()
     };
     let build = |redis| Router::build(Options { redis, ..options.clone() });

@@ -206,6 +206,11 @@ fn router(reader: &mut Reader<'_>, machine: Machine, limits: Limits, warnings: &
         access_log: reader.boolean("CACHE_ACCESS_LOG_ENABLED"),
         access_log_slow_after: reader.millis("CACHE_ACCESS_LOG_SLOW_MS", 0..=3_600_000),
         tracking: reader.boolean("CACHE_PERFORMANCE_TRACKING"),
+        slow_log: ringhold_router::SlowLogSettings {
+            slower_than_us: reader.millis("CACHE_SLOW_LOG_MS", 0..=3_600_000).as_micros() as i64,
+            larger_than: reader.size("CACHE_SLOW_LOG_BYTES", 0..=u64::MAX),
+            ..Default::default()
+        },
         requests_per_minute: reader.integer("RATE_LIMIT_PER_MINUTE", 0..=u64::from(u32::MAX)) as u32,
         connections_max: reader.count("RINGHOLD_MAX_CONNECTIONS", 1..=1_000_000),
         connections_per_address_max: reader.count("RINGHOLD_MAX_CONNECTIONS_PER_ADDRESS", 0..=u64::MAX),

@@ -62,6 +62,8 @@ const EFFECTS: &[(&str, &str, Effect)] = &[
     ("RINGHOLD_REDIS_VERSION", "7.4", Sets(|s| s.router.options.redis_version == "7.4.0")),
     ("CACHE_CONSOLE_ENABLED", "false", Sets(|s| !s.router.options.console)),
     ("CACHE_ACCESS_LOG_ENABLED", "no", Sets(|s| !s.router.options.access_log)),
+    ("CACHE_SLOW_LOG_MS", "50", Sets(|s| s.router.options.slow_log.slower_than_us == 50_000)),
+    ("CACHE_SLOW_LOG_BYTES", "1mb", Sets(|s| s.router.options.slow_log.larger_than == 1 << 20)),
     ("CACHE_ACCESS_LOG_SLOW_MS", "50", Sets(|s| s.router.options.access_log_slow_after.as_millis() == 50)),
     ("CACHE_ADVISER_ENABLED", "off", Sets(|s| !s.node.has_adviser)),
     ("CACHE_PERFORMANCE_TRACKING", "off", Sets(|s| !s.node.performance_tracking && !s.router.options.tracking)),

@@ -29,12 +29,6 @@ pub(crate) struct Settings {
 impl Settings {
     /// Returns the warnings to log at the start of `role`, once logging is set up.
     pub(crate) fn warnings_for(&self, role: Role) -> Vec<String> {
-        let nodes = match role {
-            Role::Dev => self.dev.nodes,
-            Role::Node => 1,
-            Role::Router | Role::Show => 0,
-        };
-        let memory = self.machine.too_small_for(nodes, self.node.founding.config.max_memory);
         let unused = self.dev.unused.iter().filter(|_| role == Role::Dev).map(|name| {
             format!("{name} has no effect, because `ringhold dev` runs a whole cluster on loopback; use `ringhold node` and `ringhold router`")
         });
@@ -42,7 +36,7 @@ impl Settings {
             let nodes = self.router.options.nodes.join(",");
             format!("{name} has no effect on a router, which connects to {nodes}; name the nodes in RINGHOLD_NODES")
         });
-        self.warnings.iter().cloned().chain(memory).chain(unused).chain(mistaken).collect()
+        self.warnings.iter().cloned().chain(unused).chain(mistaken).collect()
     }
 }
 

@@ -63,6 +63,11 @@ pub struct Options {
     pub connections_max: usize,
     /// The memory that clients may make the router hold, in bytes. 0 means unlimited.
     pub memory_bytes: usize,
+    /// The settings with which the slow log starts.
+    pub slow_log: crate::usage::SlowLogSettings,
+    /// Whether the health report warns of lost ranges. It is off if the nodes share the router's process, where only a
+    /// restart loses ranges.
+    pub warns_of_losses: bool,
     /// The process's limit on open file descriptors.
     pub open_files_max: usize,
     /// The timeouts for slow clients.
@@ -173,6 +178,8 @@ impl Default for Options {
             connections_max: 10_000,
             connections_per_address_max: 0,
             memory_bytes: 0,
+            slow_log: Default::default(),
+            warns_of_losses: true,
             requests_per_minute: 0,
             counter_wait: Duration::from_millis(500),
             open_files_max: usize::MAX,

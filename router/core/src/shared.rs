@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use ringhold_commands::{REDIS_VERSION, REDIS_VERSION_WITH_FIELD_TTLS};
-use ringhold_model::FeatureLevel;
+use ringhold_model::{FeatureLevel, wire::RouterIdentity};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -32,6 +32,7 @@ pub struct Shared {
     pub admission: Arc<Admission>,
     /// The time and the memory that clients use.
     pub usage: Arc<Usage>,
+    identity: RouterIdentity,
     started: Instant,
 }
 
@@ -48,7 +49,20 @@ impl Shared {
         let admission = Arc::new(Admission::new(authentication, options.requests_per_minute, options.counter_wait));
         let usage = Usage::new(view.clone(), options.memory_bytes);
         let metrics = metrics.with_usage(usage.clone());
-        Self { options, view, metrics, access, leaving, admission, usage, started: Instant::now() }
+        usage.start_slow_log(options.slow_log);
+        let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
+        let identity = RouterIdentity {
+            id: rand::random(),
+            name: format!("{host}:{}", options.address.port()),
+            release: options.release.to_owned(),
+            zone: options.zone.clone(),
+        };
+        Self { options, view, metrics, access, leaving, admission, usage, identity, started: Instant::now() }
+    }
+
+    /// Returns the identity under which other routers know this one.
+    pub const fn identity(&self) -> &RouterIdentity {
+        &self.identity
     }
 
     /// Returns the version of Redis that `HELLO` and `INFO` announce.

@@ -23,7 +23,7 @@
 //! | `pubsub` | publishing and mailboxes |
 //! | `changes` | the change feed |
 //! | `capacity` | predictions of what fits, and warnings about evictions |
-//! | `reports` | statistics, surveys and the audit log |
+//! | `reports` | statistics, surveys, findings and the audit log |
 
 mod admission;
 mod bulk;
@@ -57,6 +57,7 @@ pub use dispatch::{Afterwards, Counters, Coverage, Entry, Filter, OwnWrites, Pag
 pub use pubsub::{Feed, Mailbox, MessageId};
 pub use rate_limit::{Demand, RateLimit, RateLimitStatus};
 pub(crate) use rate_limit::{Payer, network_of};
+pub use reports::{Findings, ReadSums};
 pub use request::{
     Access, Applied, Cache, Call, Failure, Independent, Item, Loading, NO_AUTH, One, Operation, Operations, Outcome,
     OwnedOutcome, REPLY_TOO_LARGE, Reason, Sink, StringReads, Subject, WhenHeld, held,

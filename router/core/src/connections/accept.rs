@@ -1,6 +1,6 @@
 //! Accepts connections and hands them to a front end.
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{future::poll_fn, net::SocketAddr, sync::Arc, task::Poll, time::Duration};
 
 use futures_util::FutureExt;
 use socket2::{SockRef, TcpKeepalive};
@@ -167,5 +167,6 @@ async fn serve_stream<F: Front, S: Stream>(
     activity: &Arc<Activity>,
 ) {
     activity.enter(Phase::New(Instant::now()));
+    activity.wakes_with(poll_fn(|context| Poll::Ready(context.waker().clone())).await);
     front.serve(TimedIo::new(stream, activity.clone(), options), peer).await;
 }

@@ -2,7 +2,8 @@
 //!
 //! Workers append lines to buffers, and a separate thread writes them out in batches. Waking that thread for each line would cost more than
 //! the request itself. If it cannot keep up, lines are dropped and counted, so that requests never wait. Lines hold the path without its
-//! query, truncated and escaped, and never a value, header or body.
+//! query, truncated and escaped, and never a value, header or body. The caller, the sizes and the tags or pattern of a removal come
+//! from the connection's meter.
 
 use std::{
     io::{self, Write},
@@ -17,6 +18,11 @@ use std::{
 };
 
 use parking_lot::Mutex;
+
+use crate::{
+    cache::Payer,
+    usage::{Origin, with_origin},
+};
 
 /// The number of buffers. Each thread always uses the same one, so the lines of a connection stay in order.
 const BUFFERS: usize = 8;
@@ -95,6 +101,10 @@ impl AccessLog {
             line.raw(r#","status":"#).number(status.into());
             line.raw(r#","duration_us":"#).number(duration.as_micros() as u64);
             line.raw(r#","request_id":"#).text(request_id);
+            with_origin(|origin| {
+                line.raw(r#","namespace":"#).text_or_null(Some(origin.namespace).filter(|name| !name.is_empty()));
+                line.origin(&origin);
+            });
         });
     }
 
@@ -103,13 +113,11 @@ impl AccessLog {
         self.append(noted.result != "OK", duration, |line| {
             line.raw(r#","log":"redis","command":"#).text(noted.command);
             line.raw(r#","namespace":"#).text(noted.namespace);
-            match noted.key {
-                Some(key) => line.raw(r#","key":"#).text(truncated(key)),
-                None => line.raw(r#","key":null"#),
-            };
+            line.raw(r#","key":"#).text_or_null(noted.key.map(truncated));
             line.raw(r#","result":"#).text(noted.result);
             line.raw(r#","duration_us":"#).number(duration.as_micros() as u64);
             line.raw(r#","connection":"#).number(noted.connection);
+            with_origin(|origin| line.origin(&origin));
         });
     }
 
@@ -154,6 +162,26 @@ impl Line<'_> {
     fn text(&mut self, text: &str) -> &mut Self {
         serde_json::to_writer(&mut *self.0, text).expect("writing to a vector cannot fail");
         self
+    }
+
+    fn text_or_null(&mut self, text: Option<&str>) -> &mut Self {
+        match text {
+            Some(text) => self.text(text),
+            None => self.raw("null"),
+        }
+    }
+
+    /// Appends the fields that say who made the request, how large it was, and what it removed.
+    fn origin(&mut self, origin: &Origin<'_>) {
+        let credential = if let Some(Payer::Holder(name)) = origin.caller { Some(truncated(name)) } else { None };
+        self.raw(r#","caller":"#).text_or_null(credential).raw(r#","address":""#);
+        write!(self.0, "{}", origin.address).expect("writing to a vector cannot fail");
+        self.raw(r#"","request_bytes":"#).number(origin.bytes.0).raw(r#","response_bytes":"#).number(origin.bytes.1);
+        if let Some(selector) = origin.selector {
+            serde_json::to_writer(&mut *self.raw(r#","tags":"#).0, &selector.tags)
+                .expect("writing to a vector cannot fail");
+            self.raw(r#","pattern":"#).text_or_null(selector.pattern.as_deref());
+        }
     }
 
     fn number(&mut self, number: u64) -> &mut Self {

@@ -14,6 +14,7 @@ use std::{
         Arc, OnceLock,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
+    task::Waker,
     time::Duration,
 };
 
@@ -22,7 +23,7 @@ use tokio::{task::AbortHandle, time::Instant};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
 use super::connection_limiter::ConnectionLimiter;
-use crate::cache::Tenant;
+use crate::{cache::Tenant, usage::Connection};
 
 /// How long a connection must have been idle before the router closes it without notice. On a more active connection,
 /// the router announces the close in the next response.
@@ -42,6 +43,10 @@ pub struct Activity {
     /// limiter's lock.
     tenant: Mutex<Option<Tenant>>,
     task: OnceLock<AbortHandle>,
+    /// Whether an administrator has disconnected the client. The socket then acts as if the client had closed it, which
+    /// every request is prepared for. Aborting the task instead could cut off the commit of a transaction.
+    is_disconnected: AtomicBool,
+    waker: OnceLock<Waker>,
 }
 
 /// The phase of a connection. A phase that can time out holds the time at which it began.
@@ -80,7 +85,7 @@ impl Activity {
 
     #[inline]
     pub(super) fn counted(leave: CancellationToken, registration: Option<(ConnectionLimiter, u64)>) -> Arc<Self> {
-        let (is_subscriber, tenant, task) = Default::default();
+        let (is_subscriber, tenant, task, is_disconnected, waker) = Default::default();
         Arc::new(Self {
             phase: Mutex::new(Phase::New(Instant::now())),
             leave,
@@ -88,6 +93,8 @@ impl Activity {
             registration,
             tenant,
             task,
+            is_disconnected,
+            waker,
         })
     }
 
@@ -117,6 +124,17 @@ impl Activity {
     #[inline]
     pub(super) fn runs_in(&self, task: AbortHandle) {
         let _ = self.task.set(task);
+    }
+
+    /// Records the waker of the task that serves the connection.
+    pub(super) fn wakes_with(&self, waker: Waker) {
+        let _ = self.waker.set(waker);
+    }
+
+    /// Returns whether an administrator has disconnected the client.
+    #[inline]
+    pub(super) fn is_disconnected(&self) -> bool {
+        self.is_disconnected.load(Relaxed)
     }
 
     /// Closes the connection at once, whatever it is doing.
@@ -194,6 +212,17 @@ impl Activity {
             Phase::Idle(since) if !self.is_leaving() && !self.is_subscriber.load(Relaxed) => Some(since),
             _ => None,
         }
+    }
+}
+
+impl Connection for Activity {
+    fn disconnect(&self) {
+        self.is_disconnected.store(true, Relaxed);
+        self.waker.get().into_iter().for_each(Waker::wake_by_ref);
+    }
+
+    fn is_subscriber(&self) -> bool {
+        self.is_subscriber.load(Relaxed)
     }
 }
 

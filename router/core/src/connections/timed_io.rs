@@ -25,6 +25,7 @@ use super::{
     accept::ServeOptions,
     activity::{Activity, LAST_CALL, Phase},
 };
+use crate::usage::count_bytes;
 
 /// The unit in which bodies are read, in bytes.
 pub const BUFFER_BYTES: usize = 64 * 1024;
@@ -73,6 +74,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> TimedIo<S> {
     /// Reads more input into the inbox, after reserving capacity for `bytes` in total. Returns the number of bytes
     /// read, where 0 means the end of the stream.
     pub fn poll_fill(&mut self, bytes: usize, context: &mut Context<'_>) -> Poll<io::Result<usize>> {
+        if self.activity.is_disconnected() {
+            return Poll::Ready(Ok(0));
+        }
         let missing = bytes.saturating_sub(self.inbox.len());
         if self.inbox.capacity() - self.inbox.len() < missing.max(READ_BYTES_MIN / 4) {
             // Reserve a little more than is missing. Otherwise the bytes right after a large value would double the
@@ -84,6 +88,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> TimedIo<S> {
             });
         }
         let polled = pin!(self.stream.read_buf(&mut self.inbox)).poll(context);
+        if let Poll::Ready(Ok(read)) = polled {
+            count_bytes(read, 0);
+        }
         if polled.is_pending() { self.poll_read_timeout(context).map_ok(|()| 0) } else { polled }
     }
 
@@ -165,7 +172,20 @@ impl<S: AsyncRead + AsyncWrite + Unpin> TimedIo<S> {
         }
     }
 
-    fn with_write_timeout<T>(&mut self, context: &mut Context<'_>, polled: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
+    /// Writes with `write`, and fails if the write stalls.
+    #[inline]
+    fn write_with_timeout(
+        &mut self,
+        context: &mut Context<'_>,
+        write: impl FnOnce(Pin<&mut S>, &mut Context<'_>) -> Poll<io::Result<usize>>,
+    ) -> Poll<io::Result<usize>> {
+        if self.activity.is_disconnected() {
+            return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
+        }
+        let polled = write(Pin::new(&mut self.stream), context);
+        if let Poll::Ready(Ok(written)) = polled {
+            count_bytes(0, written);
+        }
         if polled.is_ready() {
             self.write_timer = None;
             return polled;
@@ -186,16 +206,21 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for TimedIo<S> {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        if self.activity.is_disconnected() {
+            return Poll::Ready(Ok(()));
+        }
         if !self.inbox.is_empty() {
             let known = self.inbox.len().min(buffer.remaining());
             buffer.put_slice(&self.inbox.split_to(known));
             self.activity.heard();
             return Poll::Ready(Ok(()));
         }
+        let before = buffer.filled().len();
         let polled = Pin::new(&mut self.stream).poll_read(context, buffer);
         if polled.is_pending() {
             return self.poll_read_timeout(context);
         }
+        count_bytes(buffer.filled().len() - before, 0);
         self.activity.heard();
         polled
     }
@@ -203,8 +228,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for TimedIo<S> {
 
 impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for TimedIo<S> {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        let polled = Pin::new(&mut self.stream).poll_write(context, bytes);
-        self.with_write_timeout(context, polled)
+        self.write_with_timeout(context, |stream, context| stream.poll_write(context, bytes))
     }
 
     fn poll_write_vectored(
@@ -212,8 +236,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for TimedIo<S> {
         context: &mut Context<'_>,
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let polled = Pin::new(&mut self.stream).poll_write_vectored(context, slices);
-        self.with_write_timeout(context, polled)
+        self.write_with_timeout(context, |stream, context| stream.poll_write_vectored(context, slices))
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -230,7 +253,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for TimedIo<S> {
         if self.linger_timer.is_none() {
             ready!(Pin::new(&mut self.stream).poll_shutdown(context))?;
         }
-        if self.is_over {
+        if self.is_over || self.activity.is_disconnected() {
             return Poll::Ready(Ok(()));
         }
         self.linger(context).map(Ok)

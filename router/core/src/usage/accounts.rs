@@ -12,7 +12,12 @@ use std::{
 use parking_lot::Mutex;
 use ringhold_rpc::fair::{Share, Threads};
 
-use super::budget::Budget;
+use super::{
+    budget::Budget,
+    clients::Clients,
+    slow_log::{SlowLogPatch, SlowLogSettings, SlowLogs},
+    traffic::Traffic,
+};
 use crate::cache::{Payer, ViewCell};
 
 /// The number of accounts above which those without a connection are dropped. Their namespaces keep their totals.
@@ -30,7 +35,11 @@ pub struct Usage {
     pub(super) budget: Budget,
     pub(super) threads: Threads,
     pub(super) tenants: Mutex<BTreeMap<Share, Arc<Tenant>>>,
-    accounts: Mutex<HashMap<AccountKey, Arc<Account>>>,
+    pub(super) accounts: Mutex<HashMap<AccountKey, Arc<Account>>>,
+    /// The open client connections.
+    pub clients: Clients,
+    /// This lock may be taken under that of `accounts`, but not the other way round.
+    pub(super) slow_logs: Mutex<SlowLogs>,
 }
 
 /// A namespace. All names that do not exist count as one, so that inventing names gains a client nothing.
@@ -56,6 +65,14 @@ pub(super) struct Account {
     /// `None` for connections that have not made a request yet.
     pub(super) caller: Option<Payer>,
     pub(super) totals: Totals,
+    pub(super) traffic: Mutex<Traffic>,
+    /// The duration in microseconds from which a request is offered to the slow log. Like `large_from`, it is a copy of
+    /// the log's setting, which requests can read without a lock.
+    pub(super) slow_after_us: AtomicU64,
+    /// The size in bytes from which a request is offered to the slow log.
+    pub(super) large_from: AtomicU64,
+    /// The last second in which requests were offered to the slow log, and their number.
+    pub(super) logged: Mutex<(u64, u64)>,
 }
 
 #[derive(Debug, Default)]
@@ -83,13 +100,33 @@ impl Account {
         self.totals.busy_ns.fetch_add(time_ns, Relaxed);
         self.tenant.totals.busy_ns.fetch_add(time_ns, Relaxed);
     }
+
+    fn copy_thresholds(&self, logs: &SlowLogs) {
+        let owner = if let Some(Payer::Holder(name)) = &self.caller { Some(&**name) } else { None };
+        let (duration_us, bytes) = logs.thresholds(owner);
+        self.slow_after_us.store(duration_us, Relaxed);
+        self.large_from.store(bytes, Relaxed);
+    }
 }
 
 impl Usage {
     /// Creates the accounts of a router whose clients may make it hold `memory_bytes`. 0 means unlimited.
     pub fn new(view: ViewCell, memory_bytes: usize) -> Arc<Self> {
         let (budget, threads) = (Budget::new(memory_bytes), Threads::new(THREADS.0, THREADS.1));
-        Arc::new(Self { view, budget, threads, tenants: Mutex::default(), accounts: Mutex::default() })
+        let (tenants, accounts, clients, slow_logs) = Default::default();
+        Arc::new(Self { view, budget, threads, tenants, accounts, clients, slow_logs })
+    }
+
+    /// Sets the slow log's settings at the start of the router.
+    pub(crate) fn start_slow_log(&self, settings: SlowLogSettings) {
+        *self.slow_logs.lock() = SlowLogs::new(settings);
+    }
+
+    /// Changes the settings of a credential's slow log, or with `None` those of the administrators' log.
+    pub(crate) fn configure_slow_log(&self, owner: Option<&str>, patch: SlowLogPatch) {
+        let (accounts, mut logs) = (self.accounts.lock(), self.slow_logs.lock());
+        logs.configure(owner, patch);
+        accounts.values().for_each(|account| account.copy_thresholds(&logs));
     }
 
     /// Returns the accounts of all recent callers.
@@ -112,8 +149,11 @@ impl Usage {
         if accounts.len() >= ACCOUNTS_MAX {
             accounts.retain(|_, account| Arc::strong_count(account) > 1);
         }
+        let (tenant, (totals, traffic, slow_after_us, large_from, logged)) =
+            (self.tenant(share, name), Default::default());
         let account =
-            Arc::new(Account { tenant: self.tenant(share, name), caller: caller.clone(), totals: Totals::default() });
+            Arc::new(Account { tenant, caller: caller.clone(), totals, traffic, slow_after_us, large_from, logged });
+        account.copy_thresholds(&self.slow_logs.lock());
         accounts.insert((share, caller), account.clone());
         account
     }

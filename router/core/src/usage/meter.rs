@@ -10,8 +10,15 @@ use std::{
 
 use ringhold_rpc::fair::{Share, now_ns};
 
-use super::{OutOfMemory, Reservation, Usage, reservation::Holder};
-use crate::cache::Caller;
+use super::{
+    OutOfMemory, Reservation, Usage,
+    clients::{Client, Registration},
+    requests::CurrentRequest,
+    reservation::Holder,
+    tally::Tally,
+    traffic::CommandName,
+};
+use crate::cache::{Caller, Payer};
 
 /// The interval at which a connection looks its namespace up again, in nanoseconds. A namespace that is removed and
 /// created again has the same name, but another share.
@@ -29,7 +36,7 @@ pub(super) struct Meter {
     /// The memory of the current request, including the values that it has received from the nodes.
     request: Reservation,
     /// The start of the time that has not been charged yet, as a reading of [`now_ns`].
-    since_ns: u64,
+    pub(super) since_ns: u64,
     /// The reading of [`now_ns`] from which on the namespace must be looked up again.
     next_lookup_ns: u64,
     /// The time that the task has used since its last turn, in nanoseconds.
@@ -40,10 +47,14 @@ pub(super) struct Meter {
     pub(super) may_shed: bool,
     /// Whether the current request has started a round trip to the nodes.
     pub(super) has_begun: bool,
+    /// The connection, or `None` for work that has no client.
+    pub(super) client: Option<Arc<Client>>,
+    pub(super) current: CurrentRequest,
+    pub(super) tally: Tally,
 }
 
 impl Meter {
-    fn new(holder: Arc<Holder>) -> Box<Self> {
+    fn new(holder: Arc<Holder>, client: Option<Arc<Client>>, command: CommandName) -> Box<Self> {
         let (share, request) = (holder.account.tenant.share, Reservation::of(Some(holder.clone())));
         Box::new(Self {
             holder,
@@ -55,6 +66,9 @@ impl Meter {
             has_asked: false,
             may_shed: false,
             has_begun: false,
+            client,
+            current: CurrentRequest::new(command),
+            tally: Tally::default(),
         })
     }
 
@@ -66,14 +80,40 @@ impl Meter {
         self.since_turn_ns += time_ns;
         self.share.charge_ns(time_ns);
         self.holder.account.add_time(time_ns);
+        self.tally.busy_ns += time_ns;
+    }
+
+    /// Adds the finished commands to the traffic of the account and of the connection.
+    pub(super) fn book(&mut self) {
+        let (mut traffic, now_ms) = (self.holder.account.traffic.lock(), self.since_ns / 1_000_000);
+        let mut client = self.client.as_ref().map(|client| client.state.lock());
+        self.tally.divide(self.current.command, |command, load| {
+            traffic.add(command, load, now_ms);
+            if let Some(client) = &mut client {
+                (client.last_command, client.active_ns) = (Some(self.current.command), self.since_ns);
+                client.requests += load.requests;
+                client.received += load.received;
+                client.sent += load.sent;
+            }
+        });
     }
 
     #[cold]
-    fn switch(&mut self, namespace: &str, caller: &Caller) {
+    pub(super) fn switch(&mut self, namespace: &str, caller: Option<Payer>) {
         self.next_lookup_ns = self.since_ns + LOOKUP_INTERVAL_NS;
-        let usage = &self.holder.usage;
-        let (share, caller) = (usage.share_of(namespace), Some(caller.payer()));
-        if share != self.share || caller != self.holder.account.caller {
+        let usage = self.holder.usage.clone();
+        let (share, is_new_caller) = (usage.share_of(namespace), caller != self.holder.account.caller);
+        if is_new_caller || self.current.namespace != namespace {
+            namespace.clone_into(&mut self.current.namespace);
+            if let Some(mut client) = self.client.as_ref().map(|client| client.state.lock()) {
+                namespace.clone_into(&mut client.namespace);
+                client.caller = caller.as_ref().map(Payer::to_string).unwrap_or_default();
+            }
+        }
+        if share != self.share || is_new_caller {
+            if self.tally.has_finished() {
+                self.book();
+            }
             self.holder = Holder::new(usage.clone(), usage.account((share, namespace), caller));
             self.share = share;
             self.request.move_to(Some(self.holder.clone()));
@@ -96,7 +136,12 @@ async fn run<T>(mut meter: Option<Box<Meter>>, future: impl Future<Output = T>) 
         #[inline]
         fn drop(&mut self) {
             METER.with_borrow_mut(|current| std::mem::swap(current, self.0));
-            self.0.iter_mut().for_each(|meter| meter.charge());
+            if let Some(meter) = self.0 {
+                meter.charge();
+                if meter.tally.is_due() {
+                    meter.book();
+                }
+            }
         }
     }
 
@@ -112,15 +157,19 @@ async fn run<T>(mut meter: Option<Box<Meter>>, future: impl Future<Output = T>) 
 
 impl Usage {
     /// Runs a connection under a new meter. It is charged to no namespace until it is [assigned](assign).
-    pub fn meter<F: Future>(self: &Arc<Self>, connection: F) -> impl Future<Output = F::Output> + use<F> {
-        let account = self.account((Share::NO_NAMESPACE, ""), None);
-        run(Some(Meter::new(Holder::new(self.clone(), account))), connection)
+    pub fn meter<F: Future>(
+        self: &Arc<Self>,
+        client: Option<&Registration<'_>>,
+        connection: F,
+    ) -> impl Future<Output = F::Output> + use<F> {
+        let holder = Holder::new(self.clone(), self.account((Share::NO_NAMESPACE, ""), None));
+        run(Some(Meter::new(holder, client.map(|own| own.client.clone()), CommandName::OTHER)), connection)
     }
 }
 
 /// Charges a task that the current connection is about to spawn to the connection's account.
 pub fn inherit<F: Future>(task: F) -> impl Future<Output = F::Output> {
-    run(with_meter(|meter| Meter::new(meter.holder.clone())), task)
+    run(with_meter(|meter| Meter::new(meter.holder.clone(), meter.client.clone(), meter.current.command)), task)
 }
 
 /// Charges the current connection to a caller in a namespace from now on. If the caller has no access to the namespace,
@@ -128,11 +177,14 @@ pub fn inherit<F: Future>(task: F) -> impl Future<Output = F::Output> {
 #[inline]
 pub fn assign(namespace: &str, caller: &Caller) {
     with_meter(|meter| {
-        meter.may_shed = false;
+        (meter.may_shed, meter.current.is_assigned) = (false, true);
         let account = &meter.holder.account;
-        let is_same = account.tenant.name == namespace && account.caller.as_ref().is_some_and(|payer| caller.is(payer));
+        // A namespace that does not exist yet is looked up for every request, because any of them may create it.
+        let is_same = meter.current.namespace == namespace
+            && (namespace.is_empty() || meter.share != Share::NO_NAMESPACE)
+            && account.caller.as_ref().is_some_and(|payer| caller.is(payer));
         if !is_same || meter.since_ns >= meter.next_lookup_ns {
-            meter.switch(if caller.may_use(namespace) { namespace } else { "" }, caller);
+            meter.switch(if caller.may_use(namespace) { namespace } else { "" }, Some(caller.payer()));
         }
     });
 }

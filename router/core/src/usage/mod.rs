@@ -11,21 +11,40 @@
 //!
 //! Code that runs without a meter, such as the router's own background work, is not limited.
 //!
-//! Reading order: `accounts` → `budget` → `reservation` → `meter` → `turns` → `metrics`.
+//! The same meter tells operators who does what: it feeds the traffic by command, the slow log and the list of clients.
+//!
+//! Reading order: `accounts` → `budget` → `reservation` → `meter` → `turns` → `metrics`, and then `traffic` → `tally` →
+//! `requests` → `slow_log`, `clients` → `reports`.
 
 mod accounts;
 mod budget;
+mod clients;
 mod meter;
 mod metrics;
+mod reports;
+mod requests;
 mod reservation;
+mod slow_log;
+mod tally;
 #[cfg(test)]
 mod tests;
+mod traffic;
 mod turns;
 
 pub use accounts::{Usage, Used};
 pub use budget::OutOfMemory;
+pub use clients::{ClientFilter, ClientProtocol, ClientReport, Clients, Connection, Registration};
 pub use meter::{Scope, assign, end_request, hold, hold_anyway, inherit, scope};
 pub(crate) use meter::{hold_applied, may_shed};
+pub use reports::{CommandTotals, RateRow};
+pub use requests::{
+    Finished, as_command, begin_http_request, begin_request, client_id, count_error, describe_client, finish_command,
+    finish_http_request,
+};
+pub(crate) use requests::{Origin, count_bytes, note_key, note_selector, with_origin};
 pub use reservation::Reservation;
+pub(crate) use slow_log::oldest_of_busiest_caller;
+pub use slow_log::{SLOW_ENTRIES_MAX, SlowEntry, SlowLogPatch, SlowLogSettings};
+pub use traffic::{CommandName, Load};
 pub(crate) use turns::begin_round_trip;
 pub use turns::{admit, off_worker, pause, turn};

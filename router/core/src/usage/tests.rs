@@ -71,7 +71,7 @@ async fn a_request_holds_memory_until_it_or_its_step_ends() {
         assert_eq!(held(), 0);
         hold(MIB).unwrap();
     };
-    usage.meter(request).await;
+    usage.meter(None, request).await;
     assert_eq!(held(), 0, "a connection that ends releases everything");
 }
 
@@ -79,7 +79,7 @@ async fn a_request_holds_memory_until_it_or_its_step_ends() {
 async fn namespaces_that_do_not_exist_share_one_account() {
     let (usage, caller) = (usage(), Caller::anyone([192, 0, 2, 1].into()));
     for name in ["one", "two"] {
-        usage.meter(async { assign(name, &caller) }).await;
+        usage.meter(None, async { assign(name, &caller) }).await;
     }
     let mut accounts: Vec<_> = usage.report().into_iter().map(|used| (used.namespace, used.caller)).collect();
     accounts.sort();

@@ -12,7 +12,10 @@ use ringhold_model::{
 };
 use ringhold_rpc::Deadline;
 
-use crate::cache::{Afterwards, Cache, Coverage, Failure, Filter};
+use crate::{
+    cache::{Afterwards, Cache, Coverage, Failure, Filter},
+    usage,
+};
 
 /// The timeout for collecting the nodes' statistics at the start of a clear.
 const STATS_TIMEOUT: Duration = Duration::from_millis(250);
@@ -40,6 +43,7 @@ impl Cache {
 
     /// Removes the records that match the filter's pattern or carry one of `tags`.
     pub async fn remove(&self, filter: Filter<'_>, tags: &[&str], deadline: Deadline) -> Result<Removed, Failure> {
+        usage::note_selector(tags, filter.pattern);
         let removal = self.dispatcher.remove(filter, tags, deadline);
         let total = self.dispatcher.behind_fence(with_holds(filter), (filter.pattern, tags), deadline, removal).await?;
         let is_done = total.coverage.is_complete();

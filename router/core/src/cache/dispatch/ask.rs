@@ -4,10 +4,10 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use ringhold_model::{
     NodeId,
-    wire::{LeasesReply, Method, ProgressReply, decode},
+    wire::{LeasesReply, Method, ProgressReply, RelayRequest, decode},
 };
 use ringhold_rpc::{CallError, Deadline};
-use serde::Serialize;
+use serde::{Serialize, de::DeserializeOwned};
 
 use super::dispatcher::Dispatcher;
 
@@ -52,6 +52,17 @@ impl Dispatcher {
             (node, response.ok())
         });
         responses.collect()
+    }
+
+    /// Calls a node's relay, on the connection for calls that wait.
+    pub(crate) async fn relay<T: DeserializeOwned>(
+        &self,
+        node: NodeId,
+        request: &RelayRequest,
+        deadline: Deadline,
+    ) -> Result<T, CallError> {
+        let connection = self.nodes.connection(&self.view.load_full(), node)?;
+        connection.waits.call_typed(Method::Relay, request, deadline).await
     }
 
     /// Calls a node on its data connection.

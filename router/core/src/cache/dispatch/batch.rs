@@ -9,6 +9,7 @@ use ringhold_rpc::{CallError, PendingCall};
 use tokio::time::Instant;
 
 use super::{
+    attribution::{Removers, add_remover, append_attribution},
     dispatcher::{Dispatcher, Scope},
     nodes::NodeConnection,
     op_window::OpenIds,
@@ -80,11 +81,15 @@ impl Batch<'_> {
                 out.push(options);
             }
             head.write(out);
+            let mut removers = Removers::new();
             ops.try_for_each(|(at, hash, is_in_flight)| {
                 let (Some(subject), Some(action)) = (self.ops.subject(at), self.ops.action(at)) else { return Ok(()) };
                 let mut op = PointOp { hash, epoch: view.route(hash).epoch, key: subject.key, action };
                 if let Some(n) = op.action.n_mut() {
                     *n = self.ids.first + at as u64;
+                    if op.action.may_remove() {
+                        add_remover(&mut removers, self.ids.first + at as u64, self.ops.command(at));
+                    }
                 } else if is_in_flight {
                     // The first attempt at this read is still in flight and already counts as an access to the item, so
                     // the hedged attempt must not count again.
@@ -95,7 +100,11 @@ impl Batch<'_> {
                     }
                 }
                 op.write(out)
-            })
+            })?;
+            if !removers.is_empty() {
+                append_attribution(view, &removers, out);
+            }
+            Ok(())
         })
     }
 }

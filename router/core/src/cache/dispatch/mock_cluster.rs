@@ -10,9 +10,7 @@ use ringhold_model::{
     config::{Backend, Strategy},
     key::key_hash,
     value::Kind,
-    wire::{
-        Action, Fault, ItemRef, Method, NodeStatus, PointOp, PointReply, PointRequest, PointResult, decode, encode,
-    },
+    wire::{Action, Fault, ItemRef, Method, NodeStatus, PointOp, PointReply, PointRequest, PointResult, encode},
 };
 use ringhold_rpc::{
     Call, Callers, CallersOptions, Deadline, Handled, Hello, ServeOptions, Service, Welcome, memory::MemoryNetwork,
@@ -102,7 +100,7 @@ pub struct Asked {
 impl Asked {
     /// Decodes the call as a point request.
     pub fn point(&self) -> PointRequest<'_> {
-        decode(&self.body).expect("a point request")
+        PointRequest::read_next(&self.body).expect("a point request").0
     }
 }
 

@@ -24,6 +24,7 @@
 //!    nodes to apply them.
 
 mod ask;
+mod attribution;
 mod batch;
 mod budget;
 mod catch_up;

@@ -4,13 +4,14 @@ use bytes::Bytes;
 use ringhold_model::{
     NodeId,
     wire::{
-        CountReply, FirstKeysReply, FirstKeysRequest, Method, RemoveReply, RemoveRequest, ScanContent, ScanReply,
-        ScanRequest, TaggedKeysRequest, decode, decode_next,
+        Attribution, CountReply, FirstKeysReply, FirstKeysRequest, Method, RemoveReply, RemoveRequest, ScanContent,
+        ScanReply, ScanRequest, TaggedKeysRequest, decode, decode_next,
     },
 };
 use ringhold_rpc::{CallError, Deadline};
 
 use super::{
+    attribution::{Attributed, append_attribution},
     coverage::Coverage,
     dispatcher::Dispatcher,
     fan_out::{Filter, Gathered, NodeResult},
@@ -154,7 +155,10 @@ impl Dispatcher {
             let RemoveReply { view, removed, done } = decode(frame)?;
             Ok(NodeResult { value: removed, done, view })
         };
-        let ask = |selection| RemoveRequest { selection, tags: tags.to_vec() };
+        let mut attribution = Vec::new();
+        append_attribution(&self.view.load(), &[(0, 0, None)], &mut attribution);
+        let attribution: Option<Attribution<'_>> = decode(&attribution).ok();
+        let ask = |selection| Attributed(RemoveRequest { selection, tags: tags.to_vec() }, attribution.as_ref());
         self.gather((Method::Remove, 0), filter, ask, read, deadline).await.map(Total::of)
     }
 }

@@ -3,5 +3,8 @@
 //! Reading order: `node_reports` (counters that each node keeps) → `survey` (a scan of all records) → `audit`.
 
 mod audit;
+mod diagnosis;
 mod node_reports;
 mod survey;
+
+pub use diagnosis::{Findings, ReadSums};

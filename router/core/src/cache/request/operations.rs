@@ -101,6 +101,11 @@ pub trait Operations: Sync {
     fn options(&self) -> PointOptions {
         PointOptions::default()
     }
+
+    /// Returns the name of the command at a place, if the operations belong to different commands.
+    fn command(&self, _at: usize) -> Option<&'static str> {
+        None
+    }
 }
 
 /// The reaction of an operation when a transaction holds its key.
@@ -137,6 +142,10 @@ impl Operations for Independent<'_> {
     fn options(&self) -> PointOptions {
         PointOptions { is_pipeline: true, omits_members: true, ..PointOptions::default() }
     }
+
+    fn command(&self, at: usize) -> Option<&'static str> {
+        self.0.command(at)
+    }
 }
 
 /// Marks operations whose reads want only strings, so that a structure is returned without its members.
@@ -167,6 +176,11 @@ pub trait Operation: Sync {
 
     /// Returns the operation's action, without an operation id.
     fn action(&self) -> Option<Action<'_>>;
+
+    /// See [`Operations::command`].
+    fn command(&self) -> Option<&'static str> {
+        None
+    }
 }
 
 /// A batch entry that could not be parsed keeps its index and is skipped.
@@ -191,6 +205,10 @@ impl<O: Operation> Operations for &[O] {
 
     fn action(&self, at: usize) -> Option<Action<'_>> {
         self[at].action()
+    }
+
+    fn command(&self, at: usize) -> Option<&'static str> {
+        self[at].command()
     }
 }
 
@@ -241,6 +259,10 @@ impl Operations for Selected<'_> {
 
     fn options(&self) -> PointOptions {
         self.ops.options()
+    }
+
+    fn command(&self, at: usize) -> Option<&'static str> {
+        self.ops.command(at)
     }
 }
 

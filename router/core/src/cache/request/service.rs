@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ringhold_model::{
     NamespaceId, RouterId,
+    key::OWN_NAMESPACE,
     wire::{self, Action, Condition, Conflict, Fault},
 };
 use ringhold_rpc::{Callers, Deadline};
@@ -30,7 +31,7 @@ const NAMESPACE_RETRIES_MAX: usize = 3;
 /// clones.
 #[derive(Clone, Debug)]
 pub struct Cache {
-    pub(in crate::cache) dispatcher: Arc<Dispatcher>,
+    pub(crate) dispatcher: Arc<Dispatcher>,
     pub(in crate::cache) admission: Arc<Admission>,
     pub(in crate::cache) feeds: Arc<SharedFeeds>,
 }
@@ -170,6 +171,8 @@ impl Cache {
         if usage::begin_round_trip() && !memory::continues_holds(ops) {
             Box::pin(usage::pause()).await;
         }
+        let has_users_key = || ops.places() > 0 && namespace != OWN_NAMESPACE;
+        usage::note_key(|| has_users_key().then(|| ops.subject(0)).flatten().map(|subject| subject.key));
         let mut lost = Vec::new();
         let mut deliver = |at: usize, outcome: Outcome<'_>| {
             if matches!(&outcome, Outcome::Failed(failure) if !matches!(failure.reason, Reason::Refused(_))) {

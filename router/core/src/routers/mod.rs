@@ -1,0 +1,16 @@
+//! Reports on the clients of all routers, through any one of them. Decision 30 gives the reasons.
+//!
+//! ```text
+//! Routers::query ──▶ every node ──▶ the routers that poll it ──▶ Query::respond
+//!        └────────────────────────── this router ──────────────────▲
+//! ```
+//!
+//! The router that was asked checks permissions and filters the results. Reading order: `query` → `relay` → `reports`.
+
+mod query;
+mod relay;
+mod reports;
+
+pub use query::RouterReport;
+pub use relay::{Merged, Routers};
+pub use reports::is_administrator;
