@@ -13,8 +13,9 @@ use std::{borrow::Cow, collections::HashMap};
 use futures_util::future::{join, join_all};
 use ringhold_commands::{CommandSpec, Error, Reply};
 use ringhold_model::wire::Action;
-use ringhold_router_core::cache::{
-    Access, CommandProgram, Failure, Independent, Operation, Outcome, Reads, Reason, Subject,
+use ringhold_router_core::{
+    cache::{Access, CommandProgram, Failure, Independent, Operation, Outcome, Reads, Reason, Subject},
+    usage::{self, CommandName},
 };
 use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
@@ -74,6 +75,10 @@ impl Operation for BatchCommand<'_> {
             Route::Script(_, program) => Some(program.action()),
             Route::Compound(_) => None,
         }
+    }
+
+    fn command(&self) -> Option<&'static str> {
+        Some(self.known.name)
     }
 }
 
@@ -275,7 +280,8 @@ async fn run_compound(
     start: Instant,
 ) -> Backlog {
     let mut reply = Reply::new(cx.session.protocol, COMPOUND_REPLY_BYTES_MAX);
-    match commands::data::run(cx, spec, &part.request.args[1..], &mut reply).await {
+    let running = commands::data::run(cx, spec, &part.request.args[1..], &mut reply);
+    match usage::as_command(CommandName::redis(part.known.name), running).await {
         Err(error) if error == REPLY_TOO_LARGE => Backlog::RetryAlone,
         result => {
             finish(cx, part, result, (&mut reply, 0), start);

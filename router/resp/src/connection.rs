@@ -13,7 +13,7 @@ use ringhold_commands::{Error, Protocol, Reply};
 use ringhold_router_core::{
     cache::Permission,
     connections::{BUFFER_BYTES, Front, Phase, Stream, TimedIo},
-    usage::{self, OutOfMemory, Reservation},
+    usage::{self, ClientProtocol, OutOfMemory, Reservation},
 };
 use ringhold_rpc::Deadline;
 use tokio::{io::AsyncWriteExt, time::Instant};
@@ -48,17 +48,17 @@ const ARGUMENT_BYTES: usize = 96;
 
 impl Front for Redis {
     async fn serve<S: Stream>(&self, io: TimedIo<S>, peer: SocketAddr) {
-        self.shared.usage.meter(pin!(self.serve_metered(io, peer))).await;
+        let usage = &self.shared.usage;
+        let client = usage.clients.register(ClientProtocol::Redis, peer, io.activity.clone());
+        usage.meter(Some(&client), pin!(self.serve_metered(io, peer, client.id()))).await;
     }
 }
 
 impl Redis {
-    async fn serve_metered<S: Stream>(&self, io: TimedIo<S>, peer: SocketAddr) {
+    async fn serve_metered<S: Stream>(&self, io: TimedIo<S>, peer: SocketAddr, id: u64) {
         self.await_level().await;
-        let clients = &self.common.clients;
-        let registration = clients.register();
-        let session = Session::begin(registration.id, peer, &self.cache).await;
-        clients.update(&session);
+        let session = Session::begin(id, peer, &self.cache).await;
+        let registration = self.common.clients.add(&session);
         let (parser, reply) = (Parser::default(), Reply::default());
         let mut connection = Connection {
             front: self,

@@ -11,11 +11,19 @@ use ringhold_model::{
 use ringhold_router_core::{
     cache::{Cache, Call, One, Outcome, Reads, Terms},
     connections::Noted,
+    routers::Routers,
+    usage::{self, CommandName, Finished},
 };
 use ringhold_rpc::Deadline;
+use ringhold_script::Sha1;
 use tokio::time::Instant;
 
-use crate::{commands::Known, front::Redis, request::Request, session::Session};
+use crate::{
+    commands::{Known, is_eval},
+    front::Redis,
+    request::Request,
+    session::Session,
+};
 
 /// The execution context of one command.
 pub(super) struct Context<'a> {
@@ -58,32 +66,57 @@ impl Context<'_> {
         self.cache.one(self.call(reads), &One { key: &cache_key(key)?, backend: None, action }, convert).await?
     }
 
-    /// Records a finished command in the metrics and the access log.
+    /// Records a finished command in the metrics, the accounts, the slow log and the access log.
     pub(super) fn record(&self, known: Option<&Known>, request: &Request, reply: &[u8], start: Instant) {
-        let shared = &self.front.shared;
-        let error = reply.strip_prefix(b"-");
-        shared.metrics.record_command(known.map(|known| known.number), error.is_none());
-        let Some(access) = &shared.access else { return };
-        let duration = start.elapsed();
-        if access.includes(error.is_some(), duration) {
-            let code = error.and_then(|error| error.split(|byte| *byte == b' ').next());
+        let (shared, duration) = (&self.front.shared, start.elapsed());
+        let code = reply.strip_prefix(b"-").map(|error| {
+            let code = error.split(|byte| matches!(byte, b' ' | b'\r')).next().unwrap_or_default();
+            std::str::from_utf8(code).unwrap_or("ERR")
+        });
+        shared.metrics.record_command(known.map(|known| known.number), code.is_none());
+        code.into_iter().for_each(usage::count_error);
+        let command = known.map_or(CommandName::OTHER, |known| CommandName::redis(known.name));
+        let received = request.args.iter().map(|arg| arg.len() as u64).sum();
+        let finished =
+            Finished { command, start, duration, received, sent: reply.len() as u64, is_failed: code.is_some() };
+        usage::finish_command(finished, || slow_log_details(known, request, code.is_some()));
+        if let Some(access) = shared.access.as_ref().filter(|access| access.includes(code.is_some(), duration)) {
             let key = known.and_then(|known| known.keys().of(&request.args[1..]).next());
             let key = key.map(|key| String::from_utf8_lossy(key));
             let noted = Noted {
-                command: known.map_or("other", |known| known.name),
+                command: command.name,
                 namespace: self.session.namespace(),
                 key: key.as_deref(),
-                result: code.map_or("OK", |code| std::str::from_utf8(code).unwrap_or("ERR")),
+                result: code.unwrap_or("OK"),
                 connection: self.session.id,
             };
             access.note_command(noted, duration);
         }
     }
 
+    /// Returns all routers of the cluster.
+    pub(super) fn routers(&self) -> Routers<'_> {
+        Routers { shared: &self.front.shared, cache: self.cache }
+    }
+
     /// Returns the configured request limits.
     pub(super) fn limits(&self) -> &Limits {
         &self.front.shared.options.limits
     }
+}
+
+/// Returns a command's first key and the hash of its script. A command that failed has no key here, because its arguments
+/// may be in the wrong order, and a value must never be logged. Nor has a script with several keys, which need not use them.
+fn slow_log_details(known: Option<&Known>, request: &Request, is_failed: bool) -> (Option<String>, Option<String>) {
+    let (Some(known), [_, args @ ..]) = (known, &request.args[..]) else { return (None, None) };
+    let script = args.first().filter(|_| is_eval(known.name));
+    let hash =
+        script.and_then(
+            |script| if known.name.starts_with("evalsha") { Sha1::parse(script) } else { Some(Sha1::of(script)) },
+        );
+    let mut keys = known.keys().of(args);
+    let key = keys.next().filter(|_| !is_failed && (script.is_none() || keys.next().is_none()));
+    (key.map(|key| key_text(key).into_owned()), hash.map(|hash| hash.to_string()))
 }
 
 /// Converts a binary Redis key into the cache's text form. The length limit is higher than in REST, because frameworks

@@ -160,6 +160,7 @@ async fn run_checked(
     if cx.session.tracking.is_some() {
         Box::pin(note_request(cx, cx.session.database(), known, &request.args[1..])).await;
     }
+    usage::begin_request(usage::CommandName::redis(known.name));
     if known.is_blocking() {
         return Box::pin(blocking::start(cx, known, request, reply)).await;
     }

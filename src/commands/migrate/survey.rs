@@ -131,7 +131,7 @@ mod tests {
 
     #[test]
     fn only_commands_that_an_application_would_miss_are_reported() {
-        for command in ["xadd", "pfadd", "json.set", "client|kill", "client|reply", "function|load", "restore"] {
+        for command in ["xadd", "pfadd", "json.set", "client|pause", "client|reply", "function|load", "restore"] {
             assert!(is_missing(command), "{command}");
         }
         for command in ["get", "evalsha", "client|tracking", "script", "script|load", "psync", "cluster|slots", "sync"]

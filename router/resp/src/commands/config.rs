@@ -8,9 +8,10 @@ use ringhold_model::{FeatureLevel, cluster::Command, config::Strategy, events::N
 use ringhold_router_core::cache::{Permission, Reach, Scope};
 use ringhold_rpc::Deadline;
 
+use super::slow_log;
 use crate::context::Context;
 
-/// The only setting for which `CONFIG SET` has an effect.
+/// The only setting that `CONFIG SET` stores in the cluster state.
 const NOTIFY: &str = "notify-keyspace-events";
 /// How long `CONFIG GET` waits for the newest cluster state.
 const CATCH_UP_WAIT: Duration = Duration::from_millis(300);
@@ -45,6 +46,8 @@ pub(super) async fn run(
                 let name = String::from_utf8_lossy(&pair[0]);
                 if name.eq_ignore_ascii_case(NOTIFY) {
                     set_notifications(cx, &pair[1]).await?;
+                } else if slow_log::has_setting(&name) {
+                    slow_log::configure(cx, &name, &pair[1]).await?;
                 } else if !cx.front.common.settable.set(&cx.session.caller, &name, &pair[1]) {
                     let text = format!(
                         "CONFIG SET failed (possibly related to argument '{name}') - not supported; docs/settings.md lists Ringhold's settings"
@@ -106,6 +109,7 @@ fn settings(cx: &Context<'_>) -> Vec<(&'static str, String)> {
         (NOTIFY, cx.front.shared.view.load().notify_flags(cx.session.namespace()).to_string()),
         ("proto-max-bulk-len", options.limits.value_bytes.to_string()),
     ]);
+    all.extend(slow_log::settings(cx));
     all.extend(cx.front.common.settable.all(&cx.session.caller));
     all
 }

@@ -7,14 +7,15 @@
 use std::{collections::BTreeMap, fmt::Write, sync::LazyLock, time::Duration};
 
 use bytes::Bytes;
-use futures_util::future::join_all;
+use futures_util::future::{OptionFuture, join_all};
 use ringhold_model::{NamespaceId, stats::WINDOW_SECONDS, wire::SpaceStats};
-use ringhold_router_core::cache::Filter;
+use ringhold_router_core::{cache::Filter, usage::ClientProtocol};
 use ringhold_rpc::Deadline;
 
 use super::{
     config::{memory_max, policy},
     keyspace::READ_NAMESPACE,
+    traffic_info::{TRAFFIC_SECTIONS, TrafficInfo},
 };
 use crate::context::Context;
 
@@ -40,8 +41,19 @@ const SYMFONY_SECTION: &str = "Memory";
 /// The sections that need statistics from the nodes.
 const NODE_SECTIONS: [&str; 3] = ["memory", "stats", "keyspace"];
 /// All sections, in output order.
-const SECTIONS: [&str; 8] =
-    ["server", "clients", "memory", "persistence", "stats", "replication", "cluster", "keyspace"];
+const SECTIONS: [&str; 11] = [
+    "server",
+    "clients",
+    "memory",
+    "persistence",
+    "stats",
+    "replication",
+    "cpu",
+    "commandstats",
+    "errorstats",
+    "cluster",
+    "keyspace",
+];
 
 /// The merged statistics of all nodes.
 #[derive(Default)]
@@ -57,29 +69,34 @@ struct ClusterStats {
 pub(super) async fn text(cx: &Context<'_>, names: &[Bytes]) -> String {
     let is_symfony = matches!(names, [name] if name == SYMFONY_SECTION);
     let names: Vec<String> = names.iter().map(|name| String::from_utf8_lossy(name).to_lowercase()).collect();
-    let is_all = names.is_empty() || names.iter().any(|name| matches!(&name[..], "all" | "default" | "everything"));
-    let wanted = || SECTIONS.iter().filter(|section| is_all || names.iter().any(|name| name == *section));
+    let is_named = |section: &str| names.iter().any(|name| name == section);
+    // As in Redis, the default sections are all but `commandstats`.
+    let (is_all, is_default) = (is_named("all") || is_named("everything"), names.is_empty() || is_named("default"));
+    let is_wanted = |section: &str| is_all || is_named(section) || (is_default && section != "commandstats");
+    let wanted = || SECTIONS.iter().filter(|section| is_wanted(section));
     let may_see_stats = cx.session.caller.check(READ_NAMESPACE, Some(cx.session.namespace())).is_ok();
-    let cluster_stats = match may_see_stats && wanted().any(|section| NODE_SECTIONS.contains(section)) {
-        true => {
-            let deadline = Deadline::after(STATS_TIMEOUT).earlier(cx.deadline);
-            let databases = if wanted().any(|section| *section == "keyspace") { cx.session.databases() } else { 0 };
+    let deadline = Deadline::after(STATS_TIMEOUT).earlier(cx.deadline);
+    let cluster_stats =
+        OptionFuture::from((may_see_stats && NODE_SECTIONS.into_iter().any(is_wanted)).then_some(async {
+            let databases = if is_wanted("keyspace") { cx.session.databases() } else { 0 };
             let shares = join_all((0..databases).map(|database| expiring_share(cx, database, deadline)));
             let (cluster_stats, shares) = tokio::join!(cluster_stats(cx, deadline), shares);
-            Some(ClusterStats { expiring: shares.into_iter().flatten().collect(), ..cluster_stats })
-        }
-        false => None,
-    };
+            ClusterStats { expiring: shares.into_iter().flatten().collect(), ..cluster_stats }
+        }));
+    let traffic =
+        TRAFFIC_SECTIONS.into_iter().any(is_wanted).then(|| TrafficInfo::collect(cx, is_wanted("cpu"), deadline));
+    let (cluster_stats, traffic) = tokio::join!(cluster_stats, OptionFuture::from(traffic));
     let mut text = String::new();
     for section in wanted() {
         let begin = if text.is_empty() { "" } else { "\r\n" };
         let mut title = (*section).to_owned();
-        title[..1].make_ascii_uppercase();
+        title[..if *section == "cpu" { 3 } else { 1 }].make_ascii_uppercase();
         let _ = write!(text, "{begin}# {title}\r\n");
         for (name, value) in cluster_stats
             .iter()
             .flat_map(|cluster_stats| stats_lines(cx, section, cluster_stats))
             .chain(lines(cx, section))
+            .chain(traffic.iter().flat_map(|traffic| traffic.lines(section)))
         {
             let _ = write!(text, "{name}:{value}\r\n");
         }
@@ -136,7 +153,7 @@ fn byte_lines(name: &str, bytes: u64) -> [Line; 2] {
 /// Returns the lines of a section that every authenticated caller may see.
 fn lines(cx: &Context<'_>, section: &str) -> Vec<Line> {
     let shared = &cx.front.shared;
-    let (clients, connections) = cx.front.common.clients.counts();
+    let (clients, connections) = shared.usage.clients.counts(ClientProtocol::Redis);
     match section {
         "server" => vec![
             line("redis_version", &shared.redis_version()),

@@ -21,9 +21,11 @@ mod multi_key;
 mod pubsub;
 mod scripts;
 mod server;
+mod slow_log;
 mod subcommands;
 mod table;
 mod tracking;
+mod traffic_info;
 mod transactions;
 
 use bytes::Bytes;

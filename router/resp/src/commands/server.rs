@@ -12,7 +12,7 @@ use ringhold_model::{
 use ringhold_router_core::cache::{Outcome, Permission, Reads};
 
 use super::{
-    config, info,
+    config, info, slow_log,
     table::{Command, NO_KEYS, READ, command},
 };
 use crate::context::Context;
@@ -53,13 +53,12 @@ pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply:
         ("wait", ..) => return wait(cx, args, reply),
         ("cluster" | "readonly" | "readwrite", ..) => return Err(errors::NO_CLUSTER),
         ("config", ..) => return Box::pin(config::run(cx, (&subcommand, after), &args[0], reply)).await,
-        ("info", ..) => reply.verbatim(&info::text(cx, args).await),
-        // Ringhold keeps no latency history or slow log, so these replies are empty. Latencies are in `/metrics` and in
-        // traces.
-        ("latency", "latest" | "history", _) | ("slowlog", "get", _) => reply.array(0),
+        ("info", ..) => reply.verbatim(&Box::pin(info::text(cx, args)).await),
+        ("slowlog", ..) => return Box::pin(slow_log::run(cx, (&subcommand, after), &args[0], reply)).await,
+        // Ringhold keeps no latency history, so these replies are empty. Latencies are in `/metrics` and in traces.
+        ("latency", "latest" | "history", _) => reply.array(0),
         ("latency", "histogram", _) => reply.map(0),
-        ("latency", "reset", _) | ("slowlog", "len", []) => reply.integer(0),
-        ("slowlog", "reset", []) => reply.ok(),
+        ("latency", "reset", _) => reply.integer(0),
         ("memory", "usage", [key, options @ ..]) => {
             check_samples(options)?;
             return memory_usage(cx, key, reply).await;

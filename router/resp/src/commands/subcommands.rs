@@ -13,7 +13,9 @@ const HELP: Subcommand = ("HELP", 2);
 const CONTAINERS: [(&str, &[Subcommand]); 10] = [
     ("acl", &[("WHOAMI", 2)]),
     ("client", &[
-        ("CACHING YES|NO", 3), ("GETNAME", 2), ("GETREDIR", 2), ("ID", 2), ("INFO", 2), ("LIST [TYPE <type> | ID <id> ...]", -2), ("NO-EVICT ON|OFF", 3),
+        ("CACHING YES|NO", 3), ("GETNAME", 2), ("GETREDIR", 2), ("ID", 2), ("INFO", 2),
+        ("KILL <address> | [ID <id>] [ADDR <address>] [USER <user>] [TYPE <type>] [MAXAGE <seconds>] [SKIPME YES|NO]", -3),
+        ("LIST [TYPE <type> | ID <id> ...]", -2), ("NO-EVICT ON|OFF", 3),
         ("NO-TOUCH ON|OFF", 3), ("REPLY ON", 3), ("SETINFO LIB-NAME|LIB-VER <value>", 4), ("SETNAME <name>", 3),
         ("TRACKING ON|OFF [REDIRECT <id>] [BCAST] [PREFIX <prefix> ...] [OPTIN] [OPTOUT] [NOLOOP]", -3), ("TRACKINGINFO", 2),
     ]),
