@@ -215,7 +215,7 @@ def an_old_router_beside_a_new_one_is_not_noticed(page: Page, api: Api, old: str
             assert not page.run("document.querySelector('#said').className"), screen
 
 
-def main(url: str, guarded_url: str, key: str, other: str, pid: str) -> None:
+def main(url: str, guarded_url: str, key: str, other: str, pid: str, second_pid: str) -> None:
     """Runs all checks, each on a page of its own."""
     api, guarded = Api(url), Api(guarded_url, key)
     checks: list[tuple[Callable[..., None], tuple[Any, ...]]] = [
@@ -239,8 +239,11 @@ def main(url: str, guarded_url: str, key: str, other: str, pid: str) -> None:
         (screens.what_a_backend_refuses_is_tried_again_or_deleted, (api,)),
         (screens.it_can_be_read_and_hit_in_the_dark_and_on_a_telephone, (api,)),
         (monitoring.charts_have_axes_and_show_values, (api,)),
+        (monitoring.charts_have_a_range_and_marks, (api,)),
+        (monitoring.activity_names_who_sent_a_large_value_and_who_deleted_it, (guarded, key)),
         (monitoring.the_ring_shows_who_holds_what_and_what_moves, (api,)),
         (monitoring.the_loss_of_a_node_is_seen, (api, int(pid))),
+        (monitoring.a_total_outage_is_called_one, (api, int(second_pid))),
     ]
     for check, arguments in checks:
         begin = time.monotonic()

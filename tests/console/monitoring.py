@@ -1,9 +1,11 @@
-"""The Overview and Cluster screens: charts, the ring, and what they show when a node is lost."""
+"""The Overview, Activity and Cluster screens: charts, the ring, and what they show when a node is lost."""
 
 from __future__ import annotations
 
 import os
 import signal
+import socket
+from urllib.parse import urlsplit
 
 import screens
 from api import Api
@@ -14,7 +16,7 @@ def charts_have_axes_and_show_values(page: Page, api: Api) -> None:
     Api(api.url, namespace="charts").post("cache/warm", {str(number): number for number in range(70)})
     page.look(1280, 800)
     api.open(page, "overview?namespace=charts")
-    page.wait_texts(".chart h3", ["Throughput", "Latency", "Hit rate", "Items", "Memory", "Evictions"])
+    page.wait_texts(".chart h3", ["Throughput", "Latency", "Hit rate", "Error rate", "Items", "Memory", "Evictions"])
     # These sections load separately, and push the charts down.
     page.wait("document.querySelector('.alerts') && document.querySelector('#now .headline')")
     items = ".plot[aria-label=Items]"
@@ -28,6 +30,54 @@ def charts_have_axes_and_show_values(page: Page, api: Api) -> None:
     page.run(f"document.querySelector('{items}').focus()")
     page.press("ArrowLeft")
     page.wait_texts(f"{items} .tip b", ["70"])
+
+
+def charts_have_a_range_and_marks(page: Page, api: Api) -> None:
+    own = Api(api.url, namespace="marks")
+    own.text("PATCH", "cache/config", '{"default_ttl": 77}')
+    own.post("cache/set", {"key": "k", "value": 1})
+    own.post("cache/get-batch", ["k", "k", "k", "missing"])
+    api.open(page, "overview?namespace=marks")
+    page.wait_text("The configuration changed", "#events")
+    page.wait_text("75%\nlast 3 minutes", "#now")
+    assert page.texts(".plot[aria-label='Error rate'] .event.configuration")
+    page.fill("[name=range]", "5")
+    page.wait_texts("#hour > header h2", ["Last 5 minutes"])
+
+
+def activity_names_who_sent_a_large_value_and_who_deleted_it(page: Page, api: Api, key: str) -> None:
+    job = Api(api.url, api.key("uploader", scopes=["read", "write"]))
+    job.post("cache/set", {"key": "huge", "value": "x" * 400_000})
+    api.sign_in(page, key, "activity")
+    page.wait_text("(uploader)", "#load")
+    page.wait_text("huge", "#slow")
+    assert any("(uploader)" in row and "391 KiB" in row for row in page.texts("#slow tr")), page.texts("#slow tr")
+    page.wait("document.querySelectorAll('#routers tbody tr').length === 3")
+    page.fill("[name=by]", "caller")
+    page.wait_texts("#load th:not(.numeric)", ["Caller"])
+    address = urlsplit(api.url)
+    with socket.create_connection((address.hostname, address.port), timeout=60) as client:
+        # The list has the connections with the most traffic.
+        client.sendall(b"GET /openapi.json HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        row = f"[...document.querySelectorAll('#clients tr')].find((row) => row.innerText.includes(':{client.getsockname()[1]}'))"
+        page.wait(row)
+        page.run(f"{row}.querySelector('button').click()")
+        page.click("Close the connection", "dialog")
+        page.wait_text("The connection was closed", "#said")
+        while client.recv(1 << 20):
+            pass
+    job.text("DELETE", "cache/delete/huge")
+    page.click("huge", "#slow")
+    page.wait_text("(uploader) at 127.0.0.1, with DELETE /api/cache/delete/", "#item")
+
+
+def a_total_outage_is_called_one(page: Page, api: Api, pid: int) -> None:
+    api.open(page, "overview")
+    page.wait("document.querySelector('#now .headline')")
+    os.kill(pid, signal.SIGKILL)
+    page.wait_texts(".alerts li:first-child strong", ["Total outage"])
+    page.wait_texts("#health .critical", ["Outage"])
+    page.wait_text("no node serves requests", "#now")
 
 
 def the_ring_shows_who_holds_what_and_what_moves(page: Page, api: Api) -> None:

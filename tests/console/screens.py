@@ -13,11 +13,12 @@ SCREENS = {
     "Overview": ("overview", "operations/s"),
     "Cluster": ("cluster", "Membership"),
     "Usage": ("usage", "Hot keys"),
+    "Activity": ("activity", "Slow log"),
     "Namespaces": ("spaces", "Default TTL"),
     "Write-behind": ("behind", "Pending writes"),
     "Access": ("access", "Audit log"),
 }
-CHANGES = ["New item", "Drain node", "Remove node", "Pause rebalancing", "Change replicas", "Edit quota", "Preview change"]
+CHANGES = ["New item", "Drain node", "Remove node", "Pause rebalancing", "Change replicas", "Edit quota", "Preview change", "Close"]
 # Texts whose colour is too near to what is behind them (4.5:1), and what is too small to be hit (24 pixels).
 POOR = """(() => {
   const seen = (element) => element.checkVisibility({ opacityProperty: true }) && element.getBoundingClientRect().left >= 0;
@@ -60,8 +61,8 @@ def everybody_sees_the_screens_that_are_theirs(page: Page, api: Api) -> None:
         ("operator", {"scopes": ["admin"]}, everything),
         ("viewer", {"scopes": ["read"]}, everything[:-1]),
         ("writer", {"scopes": ["write"]}, ["Keys"]),
-        ("tenant", {"scopes": ["read", "write"], "namespaces": ["shop"]}, ["Keys", "Overview", "Usage", "Namespaces"]),
-        ("narrow", {"scopes": ["read", "write"], "key_patterns": ["shop:*"]}, ["Keys"]),
+        ("tenant", {"scopes": ["read", "write"], "namespaces": ["shop"]}, ["Keys", "Overview", "Usage", "Activity", "Namespaces"]),
+        ("narrow", {"scopes": ["read", "write"], "key_patterns": ["shop:*"]}, ["Keys", "Activity"]),
     ]:
         api.sign_in(page, api.key(name, **about), "access")
         page.wait_texts("#side nav a", screens)
@@ -149,11 +150,12 @@ def all_items_are_looked_at_only_when_asked_for(page: Page, api: Api) -> None:
         api.post("cache/set", {"key": "used:1", "value": number})
     api.open(page, "usage")
     page.wait_text("used:1", "#hot")
-    surveys = ("analytics/memory", "analytics/ttl")
+    surveys = ("analytics/memory", "analytics/largest-keys", "analytics/ttl")
     assert not [url for url in page.requests if any(survey in url for survey in surveys)]
     page.click("Analyse memory")
     page.wait_text("By JSON type", "#survey")
-    for place in "#hot", "#prefixes", "#survey .columns > .card":
+    page.wait_text("Largest keys", "#survey")
+    for place in "#hot", "#prefixes", "#survey .columns > .stack:first-child > .card:first-child", "#largest":
         widths = page.run(f"[...document.querySelectorAll('{place} .bar rect')].map((bar) => parseFloat(bar.getAttribute('width')))")
         assert widths[0] == 100 and widths[-1] < 100 and widths == sorted(widths, reverse=True), (place, widths)
     page.click("used:", "#prefixes")

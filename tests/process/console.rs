@@ -19,9 +19,9 @@ async fn people_can_look_find_change_and_delete_in_their_browser() {
     let guarded = fleet.add_router(&[], &[("CACHE_AUTH_ENABLED", "true"), ("CACHE_API_KEY", KEY)]).await;
     let without = fleet.add_router(&[], &[("CACHE_CONSOLE_ENABLED", "false")]).await;
     let leader = fleet.leader().await;
-    let victim = fleet.process((leader + 1) % 3).id().to_string();
+    let [victim, second_victim] = [1, 2].map(|after| fleet.process((leader + after) % 3).id().to_string());
     let [open, guarded, without] = [0, guarded, without].map(|router| fleet.routers()[router].url.clone());
-    run("checks", vec![open, guarded, KEY.into(), without, victim]).await;
+    run("checks", vec![open, guarded, KEY.into(), without, victim, second_victim]).await;
 }
 
 #[tokio::test]

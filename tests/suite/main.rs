@@ -19,6 +19,7 @@ mod claims;
 mod conditions;
 mod config;
 mod degraded;
+mod diagnostics;
 mod docs;
 mod events;
 mod export;

@@ -13,11 +13,15 @@ use std::{
     panic::AssertUnwindSafe,
     pin::{Pin, pin},
     sync::Arc,
+    time::Duration,
 };
 
-use axum::{body::Body, response::IntoResponse};
+use axum::{
+    body::{Body, HttpBody},
+    response::IntoResponse,
+};
 use futures_util::FutureExt;
-use http::{HeaderMap, Method, Request, Response, header::ORIGIN};
+use http::{HeaderMap, Method, Request, Response, StatusCode, header::ORIGIN};
 use ringhold_model::RouterId;
 use ringhold_rest_admin::openapi::openapi;
 use ringhold_rest_core::{
@@ -33,12 +37,12 @@ use ringhold_router_core::{
     Shared,
     cache::{Cache, Permission},
     connections::Peer,
-    usage::{self, Usage},
+    usage::{self, CommandName, Finished, Usage},
 };
 use tokio::time::Instant;
 use tower::ServiceExt;
 
-use self::table::hot_endpoint;
+use self::{table::hot_endpoint, traced::method_name};
 
 /// The REST state that all workers of a router share.
 #[derive(Debug)]
@@ -113,7 +117,9 @@ impl Api {
     async fn handle_untraced(&self, request: Request<Body>, peer: &Peer, start: Instant) -> Response<Body> {
         let id = self.state.ids.choose(RequestIds::given(request.headers()));
         let (method, uri) = (request.method().clone(), request.uri().clone());
+        let command = self.begin_request(&method, uri.path());
         let response = respond::finish(catch_panic(pin!(self.route(request, peer, &id))).await, &id);
+        self.book_request(command, (start, start.elapsed()), response.status(), response.body().size_hint().lower());
         self.state.record_request(&method, uri.path(), response.status(), start.elapsed(), &id);
         response
     }
@@ -160,6 +166,7 @@ impl Api {
         peer: &Peer,
     ) -> CompletedRequest {
         let ItemRequest { method, path, parsed, start, .. } = request;
+        let command = self.begin_request(method, path);
         let handler = pin!(async {
             let (caller, limit_status) = admit::check(&self.state, (method, permission), parsed, peer, true).await?;
             Ok((endpoint.handle(&self.state, &caller, request).await, limit_status))
@@ -171,8 +178,31 @@ impl Api {
             id: self.state.ids.choose(parsed.id.as_ref()),
             at: Instant::now(),
         };
+        self.book_request(command, (start, completed.at - start), completed.status(), completed.body_bytes());
         self.state.record_request(method, path, completed.status(), completed.at - start, &completed.id);
         completed
+    }
+
+    /// Tells the connection's meter which route the current request is for.
+    fn begin_request(&self, method: &Method, path: &str) -> CommandName {
+        let command = CommandName {
+            method: method_name(method),
+            name: self.state.shared.metrics.route_of(path).unwrap_or("other"),
+        };
+        usage::begin_http_request(command);
+        command
+    }
+
+    /// Books a request whose response has a body of `sent` bytes in the accounts and the slow log.
+    fn book_request(
+        &self,
+        command: CommandName,
+        (start, duration): (Instant, Duration),
+        status: StatusCode,
+        sent: u64,
+    ) {
+        let is_failed = status.as_u16() >= 400;
+        usage::finish_http_request(Finished { command, start, duration, received: 0, sent, is_failed });
     }
 
     /// Waits for the transactions that have outlived their requests, so that stopping the worker does not cut off a

@@ -45,9 +45,9 @@ impl Api {
     }
 }
 
-/// Returns the method name for a span. OpenTelemetry requires `_OTHER` for non-standard methods, because a client may
+/// Returns the method name for spans and accounts. OpenTelemetry requires `_OTHER` for non-standard methods, because a client may
 /// send any word.
-fn method_name(method: &Method) -> &'static str {
+pub(super) fn method_name(method: &Method) -> &'static str {
     let standard = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "TRACE", "CONNECT"];
     standard.into_iter().find(|known| method == known).unwrap_or("_OTHER")
 }

@@ -16,7 +16,8 @@ use crate::routing::Api;
 
 impl Front for Api {
     async fn serve<S: Stream>(&self, io: TimedIo<S>, peer: SocketAddr) {
-        self.usage().meter(pin!(self.serve_metered(io, peer))).await;
+        let client = self.usage().clients.register(usage::ClientProtocol::Rest, peer, io.activity.clone());
+        self.usage().meter(Some(&client), pin!(self.serve_metered(io, peer))).await;
     }
 }
 

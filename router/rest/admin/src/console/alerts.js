@@ -22,6 +22,7 @@ const CLUSTER_LINK = ['cluster', 'View cluster'];
 
 /** @type {Record<string, string>} The titles of failed health checks. All other checks are named after backends. */
 const CHECK_TITLES = {
+  serving: 'Total outage',
   view: 'The router cannot reach the cluster',
   leader: 'The cluster has no leader',
   ranges: 'The cluster is still forming',
@@ -31,11 +32,14 @@ const CHECK_TITLES = {
 /** @type {Array<[RegExp, string]>} The titles of the health report's warnings, which are plain text. */
 const WARNING_TITLES = [
   [/^authentication is off/, 'Authentication is off'],
+  [/^items were lost/, 'Items were lost'],
   [/^the certificate/, 'A TLS certificate needs renewing'],
   [/^reserved/, 'Reservations are at risk'],
   [/max_items/, 'The item limit is causing evictions'],
   [/open \d+ files/, 'The limit on open files is too low'],
 ];
+
+const isOutage = (/** @type {{name: string}} */ { name }) => Number(name === 'serving');
 
 /**
  * Returns the alerts, the most severe first.
@@ -46,7 +50,8 @@ const WARNING_TITLES = [
 export function findAlerts(health, cluster, stats) {
   /** @type {Alert[]} */
   const alerts = [];
-  for (const { name, ok, detail } of health.checks) {
+  // An outage is the last check, and its alert comes first.
+  for (const { name, ok, detail } of [...health.checks].sort((one, other) => isOutage(other) - isOutage(one))) {
     const title = CHECK_TITLES[name] || `The backend ${name} is failing`;
     if (!ok) alerts.push({ severity: name === 'staying' ? 'warning' : 'critical', title, detail: sentence(detail) });
   }
@@ -65,7 +70,15 @@ export function findAlerts(health, cluster, stats) {
     // The cluster status has more to say about these.
     if (isNodeDown && cluster) continue;
     const title = isNodeDown ? 'A node is down' : WARNING_TITLES.find(([pattern]) => pattern.test(warning))?.[1];
-    alerts.push({ severity: 'warning', title: title || 'The router reports a problem', detail: sentence(warning) });
+    const severity = warning.startsWith('items were lost') ? 'critical' : 'warning';
+    alerts.push({ severity, title: title || 'The router reports a problem', detail: sentence(warning) });
+  }
+  for (const { node, text } of health.node_warnings || []) {
+    alerts.push({ severity: 'warning', title: `Node ${node} reports a problem`, detail: sentence(text) });
+  }
+  for (const note of health.notes || []) {
+    const title = note.includes('hit ratio') ? 'The hit rate has dropped' : 'Note';
+    alerts.push({ severity: 'info', title, detail: sentence(note), screen: ['usage', 'View misses'] });
   }
   return alerts.sort((one, other) => SEVERITIES.indexOf(one.severity) - SEVERITIES.indexOf(other.severity));
 }

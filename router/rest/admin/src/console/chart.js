@@ -12,6 +12,7 @@ import { numeric, table } from './widgets.js';
  * @property {Array<{name: string, values: Array<number | null>}>} series A value is null if it is unknown.
  * @property {(value: number) => string} format Formats a value, with its unit.
  * @property {(value: number) => string} [formatTick] Formats a value on the axis.
+ * @property {Array<{at: string, kind: string, text: string}>} [events] The events to mark in their minutes.
  * @property {number} [top] The least top of the axis.
  * @property {number} [limit] Where to draw a dashed line, if the axis reaches that far.
  * @property {boolean} [isBytes] Whether the ticks are round in powers of two.
@@ -52,7 +53,9 @@ function knownRuns(values, x, y) {
 /** @param {Chart} chart */
 export function lineChart(chart) {
   const { title, unit, times = [], steps, series, format, formatTick = format } = chart;
-  const { top = 0, limit = 0, isBytes = false } = chart;
+  const { top = 0, limit = 0, isBytes = false, events = [] } = chart;
+  const minuteOf = (/** @type {string} */ time) => Math.floor(Date.parse(time) / 60000);
+  const eventsAt = (/** @type {number} */ at) => events.filter((event) => minuteOf(event.at) === minuteOf(times[at]));
   const labels = steps?.labels || times.map(clock);
   const highest = Math.max(top, ...series.flatMap(({ values }) => values.map((value) => value || 0)));
   const ticks = axisTicks(highest || 1, isBytes);
@@ -63,7 +66,7 @@ export function lineChart(chart) {
   const text = (/** @type {number | null | undefined} */ value) => (typeof value === 'number' ? format(value) : '–');
   const rule = (/** @type {number} */ value, /** @type {string} */ kind) =>
     svg('line', { class: kind, x2: '100%', y1: `${y(value)}%`, y2: `${y(value)}%` });
-  const every = times.length > 30 ? 15 : times.length > 15 ? 10 : 5;
+  const every = times.length > 30 ? 15 : times.length > 15 ? 10 : times.length > 5 ? 5 : 1;
   const axes = [
     ticks.map((tick) => [rule(tick, 'grid'), svg('text', { class: 'y', x: -8, y: `${y(tick)}%` }, formatTick(tick))]),
     labels.map(
@@ -72,6 +75,11 @@ export function lineChart(chart) {
         svg('text', { class: 'x', x: `${x(at)}%`, y: '100%', dy: 18 }, label),
     ),
     limit > 0 && limit <= ceiling && rule(limit, 'limit'),
+    times.map((_, at) =>
+      eventsAt(at).map(({ kind }) =>
+        svg('line', { class: `event ${kind}`, x1: `${x(at)}%`, x2: `${x(at)}%`, y2: '100%' }),
+      ),
+    ),
   ];
   const lines = series.map(({ values }, number) =>
     knownRuns(values, x, y).map((run) => {
@@ -109,6 +117,7 @@ export function lineChart(chart) {
     h(steps ? 'span' : 'time', {}, labels[at]),
     ' ',
     legend((values) => values[at]),
+    eventsAt(at).map((event) => h('div', {}, event.text)),
   ];
   const rows = labels.map((label, at) => [label, ...series.map(({ values }) => text(values[at]))]);
   return h(

@@ -210,11 +210,13 @@ function zoneSurvival({ zones, nodes }) {
 
 /** @param {any} cluster */
 function nodeDetails({ nodes, settings }) {
+  // Every cluster has voters. If none is reported, no node could tell the router the roles.
+  const otherRole = nodes.some((/** @type {ClusterNode} */ node) => node.is_voter) ? 'learner' : 'unknown';
   const rows = nodes.map((/** @type {ClusterNode} */ node) => [
     h('strong', {}, `Node ${node.id}`),
     h('code', {}, node.addresses.rpc),
     node.zone || '–',
-    badge(node.is_leader ? 'leader' : node.is_voter ? 'voter' : 'learner', node.is_leader ? 'info' : 'neutral'),
+    badge(node.is_leader ? 'leader' : node.is_voter ? 'voter' : otherRole, node.is_leader ? 'info' : 'neutral'),
     node.release || '–',
     count(node.weight),
     node.uptime_seconds === null ? '–' : duration(node.uptime_seconds),

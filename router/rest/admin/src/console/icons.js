@@ -12,6 +12,7 @@ const ICONS = {
   overview: 'M3 12h4l3-8 4 16 3-8h4',
   cluster: `${circlePath(12, 5, 2.5)}${circlePath(5, 18, 2.5)}${circlePath(19, 18, 2.5)}M10.8 7.2l-4.6 8.6M13.2 7.2l4.6 8.6M7.5 18h9`,
   usage: 'M4 4v16h16M9 16v-4M13.5 16V7M18 16v-6',
+  activity: 'M13 3 5 13.5h6L10.5 21 19 10h-6z',
   spaces: 'M12 3 3 8l9 5 9-5zM3 12.5l9 5 9-5M3 16.5l9 5 9-5',
   behind: `${circlePath(12, 12, 9)}M12 7v5l3 2`,
   access: 'M5 11h14v9H5zM8 11V8a4 4 0 0 1 8 0v3',

@@ -77,7 +77,8 @@ export async function openItem(panel, key, signal, onchange) {
   };
   if (!item) {
     const add = () => attempt(async () => (await editItem(key, null)) && changed(true));
-    const advice = emptyState('There is no such item', 'It may have expired, or been deleted or evicted.');
+    const advice = emptyState('There is no such item', await whyMissing(key, signal));
+    if (signal.aborted) return;
     show(
       panel,
       head(),
@@ -113,6 +114,17 @@ export async function openItem(panel, key, signal, onchange) {
   // The elements above may have been merged into those that were there.
   panel.querySelector('.value')?.replaceChildren(...valuePanel(found, changed));
   countDown(found, signal);
+}
+
+/**
+ * Explains why a key is missing.
+ * @param {string} key
+ * @param {AbortSignal} signal
+ */
+async function whyMissing(key, signal) {
+  const request = { query: { backend: session.backend }, signal };
+  const why = fitsPath(key) && (await call('GET', `cache/why/${encodeURIComponent(key)}`, request).catch(() => null));
+  return why?.removal ? foreign(why.message) : 'It may have expired, or been deleted or evicted.';
 }
 
 let countDownTimer = 0;

@@ -1,6 +1,7 @@
 // The frame around all screens: the side bar, the page title, the choice of namespace and backend, and signing in.
 
 import { accessScreen } from './access.js';
+import { activityScreen } from './activity.js';
 import { call, home, identify, may, seesCluster, seesSpace, session, told } from './api.js';
 import { behindScreen, usesWriteBehind } from './behind.js';
 import { clusterScreen } from './cluster.js';
@@ -31,6 +32,7 @@ const SCREENS = [
   { id: 'overview', name: 'Overview', open: overviewScreen, isAllowed: seesSpace, isScoped: true, polls: true },
   { id: 'cluster', name: 'Cluster', open: clusterScreen, isAllowed: seesCluster, polls: true },
   { id: 'usage', name: 'Usage', open: usageScreen, isAllowed: seesSpace, isScoped: true, polls: true },
+  { id: 'activity', name: 'Activity', open: activityScreen, isAllowed: () => may('read'), polls: true },
   { id: 'spaces', name: 'Namespaces', open: spacesScreen, isAllowed: seesSpace, isScoped: true },
   { id: 'behind', name: 'Write-behind', open: behindScreen, isAllowed: seesCluster, isScoped: true, polls: true },
   { id: 'access', name: 'Access', open: accessScreen, isAllowed: () => may('admin') },
@@ -184,7 +186,7 @@ async function showHealth() {
     throw fault;
   });
   const tone = status === 'healthy' ? 'good' : status === 'degraded' ? 'warning' : 'critical';
-  show(part('#health'), statusDot(status[0].toUpperCase() + status.slice(1), tone));
+  show(part('#health'), statusDot(tone === 'critical' ? 'Outage' : status[0].toUpperCase() + status.slice(1), tone));
 }
 
 function toggleTheme() {

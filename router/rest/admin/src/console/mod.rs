@@ -20,7 +20,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::assets::Asset;
 
 /// The JavaScript modules. They are concatenated into one script, so their top-level names must be unique.
-const MODULES: [&str; 30] = [
+const MODULES: [&str; 31] = [
     include_str!("text.js"),
     include_str!("dom.js"),
     include_str!("icons.js"),
@@ -46,6 +46,7 @@ const MODULES: [&str; 30] = [
     include_str!("cluster.js"),
     include_str!("advice.js"),
     include_str!("usage.js"),
+    include_str!("activity.js"),
     include_str!("spaces.js"),
     include_str!("behind.js"),
     include_str!("access.js"),

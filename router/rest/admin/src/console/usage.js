@@ -33,11 +33,12 @@ export async function usageScreen(main, _, signal) {
     });
   }
   await follow(USAGE_SECONDS, signal, async () => {
-    const [hot, patterns] = await Promise.all([
+    const [stats, hot, patterns] = await Promise.all([
+      call('GET', 'cache/stats', { query: { backend: session.backend }, signal }),
       call('GET', 'cache/analytics/hot-keys', { query, signal }),
       call('GET', 'cache/analytics/access-patterns', { query, signal }),
     ]);
-    if (!signal.aborted) show(part('#traffic'), hotKeys(hot), trafficByPrefix(patterns));
+    if (!signal.aborted) show(part('#traffic'), hotKeys(hot), trafficByPrefix(patterns), missesByCause(stats));
   });
 }
 
@@ -53,6 +54,33 @@ function hotKeys({ hot_keys: keys, window_seconds: seconds }) {
     rows.length
       ? table('Hot keys', ['Key', gauges('Operations'), numeric('Per second')], rows)
       : emptyState('No hot keys', 'No key was used in the last few minutes.'),
+  );
+}
+
+/** @param {{misses_by_cause?: Record<string, number>}} stats */
+function missesByCause({ misses_by_cause: causes }) {
+  const found = Object.entries(causes || {}).filter(([, misses]) => misses > 0);
+  found.sort(([, one], [, other]) => other - one);
+  const rows = found.map(([cause, misses]) => [
+    cause === 'unknown' ? 'never stored, or removed long ago' : cause,
+    gauge(count(misses), misses, found[0][1]),
+  ]);
+  const title = 'Misses by cause';
+  const list = rows.length ? table(title, ['The key was', gauges('Misses')], rows) : emptyState('No misses');
+  return causes && card({ title, about: 'Since the nodes started', id: 'misses' }, list);
+}
+
+/** @param {any} response */
+function largestKeys({ largest_keys: keys, is_sample: isSample }) {
+  const rows = keys.map((/** @type {any} */ one) => [
+    h('a', { class: 'key', href: link('keys', { key: one.key }) }, foreign(one.key)),
+    gauge(bytes(one.bytes), one.bytes, keys[0].bytes),
+    count(one.access_count),
+  ]);
+  const title = 'Largest keys';
+  return card(
+    { title, about: isSample && 'Among the items that were scanned in time', id: 'largest' },
+    rows.length ? table(title, ['Key', gauges('Memory'), numeric('Reads')], rows) : emptyState('No items'),
   );
 }
 
@@ -86,7 +114,7 @@ function trafficByPrefix({ prefixes }) {
 }
 
 /**
- * @param {{memory: any, ttl: any} | null} reports
+ * @param {{memory: any, ttl: any, largest?: any} | null} reports
  * @param {AbortSignal} signal
  * @param {boolean} [isScanning]
  */
@@ -99,6 +127,8 @@ function showSurvey(reports, signal, isScanning = false) {
       const query = { backend: session.backend };
       const memory = await call('GET', 'cache/analytics/memory', { query: { ...query, limit: USAGE_ROWS }, signal });
       newest = { memory, ttl: await call('GET', 'cache/analytics/ttl', { query, signal }) };
+      const limited = { ...query, limit: USAGE_ROWS };
+      newest.largest = await call('GET', 'cache/analytics/largest-keys', { query: limited, signal });
     } finally {
       showSurvey(newest, signal);
     }
@@ -106,14 +136,14 @@ function showSurvey(reports, signal, isScanning = false) {
   const { total_items: items = 0, total_memory_usage: size = 0, is_sample: isSample = false } = reports?.memory || {};
   const about = reports
     ? `${many(items, 'item')} in ${bytes(size)}, without replicas${isSample ? ', estimated from a sample' : ''}`
-    : 'Shows what takes the memory, by prefix, type and TTL. The nodes scan all items for this, so it runs only on request.';
+    : 'Shows what takes the memory, by key, prefix, type and TTL. The nodes scan all items for this, so it runs only on request.';
   const text = isScanning ? 'Scanning …' : reports ? 'Analyse again' : 'Analyse memory';
   const tools = button(text, () => isScanning || attempt(scan), { class: reports ? '' : 'main' });
   show(part('#survey'), card({ title: 'Memory', about, tools }), reports && surveyCards(reports));
 }
 
-/** @param {{memory: any, ttl: any}} reports */
-function surveyCards({ memory, ttl }) {
+/** @param {{memory: any, ttl: any, largest?: any}} reports */
+function surveyCards({ memory, ttl, largest }) {
   /** @type {(title: string, name: string, groups: Array<[import('./dom.js').Child, any]>) => HTMLElement} */
   const breakdown = (title, name, groups) => {
     const most = Math.max(...groups.map(([, held]) => held.bytes));
@@ -138,7 +168,7 @@ function surveyCards({ memory, ttl }) {
   return h(
     'div',
     { class: 'columns' },
-    breakdown('By prefix', 'Prefix', prefixes),
+    h('div', { class: 'stack' }, breakdown('By prefix', 'Prefix', prefixes), largest && largestKeys(largest)),
     h(
       'div',
       { class: 'stack' },

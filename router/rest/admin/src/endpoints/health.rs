@@ -1,10 +1,17 @@
 //! The health, readiness and metrics endpoints.
 
+mod news;
+
 use std::{sync::Arc, time::Duration};
 
 use axum::response::{IntoResponse, Response};
+use futures_util::future::join;
 use http::{HeaderValue, Method, StatusCode, header::CONTENT_TYPE};
-use ringhold_model::{NodeId, config::Backend, wire::NodeStats};
+use ringhold_model::{
+    NodeId,
+    config::Backend,
+    wire::{DiagnosisRequest, NodeStats},
+};
 use ringhold_rest_core::{
     context::state::{ApiState, coverage_counts},
     definition::{Endpoint, EndpointBuilder, Input, Nothing, Plain},
@@ -83,6 +90,20 @@ struct Health {
     /// Human-readable warnings about problems that an operator should look into. Omitted if there are none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
+    /// The warnings of the nodes' own health reports. Omitted if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(inline)]
+    node_warnings: Vec<NodeWarning>,
+    /// Human-readable findings that may need no action, such as a drop of the hit ratio. Omitted if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    notes: Vec<String>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct NodeWarning {
+    /// The id of the node.
+    node: u64,
+    text: String,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -102,8 +123,16 @@ struct Check {
 
 impl Health {
     fn new(status: State, now_ms: u64) -> Self {
-        let (checks, warnings) = (Vec::new(), Vec::new());
-        Self { status, timestamp: time(now_ms), version: env!("CARGO_PKG_VERSION"), checks, warnings }
+        let (checks, warnings, node_warnings, notes) = Default::default();
+        Self {
+            status,
+            timestamp: time(now_ms),
+            version: env!("CARGO_PKG_VERSION"),
+            checks,
+            warnings,
+            node_warnings,
+            notes,
+        }
     }
 
     fn now(api: &ApiState, status: State) -> Self {
@@ -135,19 +164,35 @@ async fn ready(
 /// body.
 async fn health(api: Arc<ApiState>, _: Input) -> Result<Response, ApiError> {
     let mut checks = checks(&api);
-    let nodes = api.cache.node_stats(None, Deadline::after(HEALTH_WAIT)).await;
+    let (deadline, request) =
+        (Deadline::after(HEALTH_WAIT), DiagnosisRequest { with_spaces: true, namespace: None, with_warnings: true });
+    let (nodes, findings) = join(api.cache.node_stats(None, deadline), api.cache.findings(request, deadline)).await;
     checks.extend(backends(&nodes));
     let coverage = api.cache.contributors(&nodes);
-    let state = match (checks.iter().all(|check| check.ok), coverage.is_complete()) {
-        (true, true) => State::Healthy,
-        (false, _) if coverage.nodes_done() == 0 => State::Unhealthy,
-        _ => State::Degraded,
+    // A node that has lost its majority still reports its statistics, but serves no request.
+    let has_no_lease = !findings.0.is_empty() && findings.0.iter().all(|(_, node)| !node.has_lease);
+    let is_outage = coverage.nodes_done() == 0 || has_no_lease;
+    if is_outage && api.shared.view.load().index() > 0 {
+        checks.push(Check { name: "serving", ok: false, detail: "total outage: no node serves requests".into() });
+    }
+    let state = match checks.iter().all(|check| check.ok) && coverage.is_complete() {
+        _ if is_outage => State::Unhealthy,
+        true => State::Healthy,
+        false => State::Degraded,
     };
     let silent = nodes.iter().filter(|(_, stats)| stats.is_none());
     let silent = silent.map(|(node, _)| format!("node {node} does not answer")).collect();
     let (room, reservations) = (api.cache.warnings(&nodes, None), api.cache.reservation_warnings(&nodes));
-    let warnings = [api.options().warnings(), certificate_warnings(), silent, room, reservations].concat();
-    let health = Health { checks, warnings, ..Health::now(&api, state) };
+    let mut warnings = [api.options().warnings(), certificate_warnings(), silent, room, reservations].concat();
+    warnings.extend(
+        news::loss_warning(&findings, coverage.ranges_total, wall_ms()).filter(|_| api.options().warns_of_losses),
+    );
+    let notes = news::drop_note(&findings).into_iter().collect();
+    let of_nodes = findings
+        .0
+        .into_iter()
+        .flat_map(|(id, node)| node.warnings.into_iter().map(move |text| NodeWarning { node: id.0, text }));
+    let health = Health { checks, warnings, node_warnings: of_nodes.collect(), notes, ..Health::now(&api, state) };
     Ok(respond::covered(Plain(health).into_response(), &coverage_counts(&coverage)))
 }
 

@@ -8,6 +8,7 @@ mod audit;
 mod backup;
 pub mod cluster;
 pub mod config;
+mod diagnostics;
 mod health;
 mod namespaces;
 mod notifications;
@@ -24,6 +25,7 @@ pub fn definitions(limits: &Limits) -> impl Iterator<Item = Endpoint> {
         stats::definitions().into(),
         config::definitions(limits).into(),
         analytics::definitions().into(),
+        diagnostics::definitions(limits).collect(),
         write_behind::definitions().into(),
         namespaces::definitions().into(),
         notifications::definitions().into(),

@@ -21,7 +21,7 @@ use utoipa::openapi::{
     schema::{ObjectBuilder, Type},
 };
 
-pub(super) const TAGS: [(&str, &str); 12] = [
+pub(super) const TAGS: [(&str, &str); 13] = [
     ("cache", "Single items."),
     ("atomic", "Items that are read and changed in one step."),
     ("structures", "The members of hashes, sets, sorted sets and lists."),
@@ -29,6 +29,7 @@ pub(super) const TAGS: [(&str, &str); 12] = [
     ("keys", "Listing, clearing and invalidating."),
     ("configuration", "Configuration and statistics."),
     ("analytics", "How the cache is used and what it holds."),
+    ("diagnostics", "Why a key is missing, which requests are slow, and what each client does."),
     ("transfer", "Export and import."),
     ("cluster", "Nodes, ranges and namespaces."),
     ("operations", "Planning moves, draining and removing nodes, and replication settings."),

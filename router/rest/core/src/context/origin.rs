@@ -16,7 +16,7 @@ pub struct Origin {
 }
 
 /// Returns the caller that admission has attached to a request.
-pub(crate) fn admitted_caller(extensions: &Extensions) -> Result<&cache::Caller, ApiError> {
+pub fn admitted_caller(extensions: &Extensions) -> Result<&cache::Caller, ApiError> {
     extensions.get().ok_or_else(|| ApiError::Internal("nobody has settled who calls".into()))
 }
 

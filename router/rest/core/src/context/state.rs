@@ -15,6 +15,7 @@ use ringhold_model::{
 use ringhold_router_core::{
     Options, Shared,
     cache::{Cache, Coverage, Failure, Removed},
+    routers::Routers,
 };
 use ringhold_rpc::Deadline;
 
@@ -64,6 +65,11 @@ impl ApiState {
         if let Some(access) = access {
             access.note(method.as_str(), path, status.as_u16(), duration, id.as_str());
         }
+    }
+
+    /// Returns all routers of the cluster.
+    pub fn routers(&self) -> Routers<'_> {
+        Routers { shared: &self.shared, cache: &self.cache }
     }
 
     /// Returns the router's settings.

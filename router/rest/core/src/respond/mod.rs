@@ -164,6 +164,11 @@ impl CompletedRequest {
         self.result.as_ref().map_or_else(ApiError::status, ItemResponse::status)
     }
 
+    /// Returns the size of a successful response's body in bytes, or 0 for an error.
+    pub fn body_bytes(&self) -> u64 {
+        self.result.as_ref().ok().and_then(|response| response.text.as_ref()).map_or(0, |text| text.len() as u64)
+    }
+
     /// Writes the response headers into `head`.
     pub fn put_headers(&self, head: &mut impl HeaderSink) {
         let mut limit_status = self.limit_status;

@@ -2,15 +2,16 @@
 
 mod sentences;
 
-use std::{iter::zip, sync::Arc};
+use std::{collections::BTreeMap, iter::zip, sync::Arc};
 
+use futures_util::future::join;
 use http::Method;
 use ringhold_model::{
     FeatureLevel,
     cluster::ClusterState,
     config::{Backend, CacheConfig, Strategy},
     key::DEFAULT_NAMESPACE,
-    wire::{ReadCounts, SIMULATED_POLICIES, SIMULATED_SIZES, SimulationsReply},
+    wire::{DiagnosisRequest, MissCounts, ReadCounts, SIMULATED_POLICIES, SIMULATED_SIZES, SimulationsReply},
 };
 use ringhold_rest_core::{
     context::state::{ApiState, coverage_counts, require_any_node},
@@ -23,7 +24,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use self::sentences::{Advice, Situation};
-use crate::endpoints::stats::policy::in_force;
+use crate::endpoints::stats::{policy::in_force, reads::MissesByCause};
 
 pub(super) fn definition() -> Endpoint {
     let about = "Each node simulates the eviction policies on a sample of its keys, and the policy in force at other sizes. The \
@@ -57,6 +58,7 @@ struct AdviceResponse {
     policies: Vec<PolicyPrediction>,
     /// The prediction for the policy in force at multiples of the present limits. Empty if no prediction is possible.
     sizes: Vec<SizePrediction>,
+    misses_by_cause: MissesByCause,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -104,6 +106,7 @@ impl AdviceResponse {
             binding_limit: situation.binding_limit(),
             policies: policies.filter(|_| can_predict).collect(),
             sizes: sizes.filter(|_| can_predict).collect(),
+            misses_by_cause: situation.misses.into(),
         }
     }
 }
@@ -122,6 +125,7 @@ fn situation<'a>(state: &'a ClusterState, nodes: &[SimulationsReply]) -> Situati
         policy: in_force(config.strategy, nodes),
         config,
         counts,
+        misses: MissCounts::default(),
         is_upgraded: state.level >= FeatureLevel::V4,
         is_enabled: nodes.iter().any(|node| node.is_enabled),
         items: nodes.iter().map(|node| node.items).max().unwrap_or(0),
@@ -133,16 +137,23 @@ fn situation<'a>(state: &'a ClusterState, nodes: &[SimulationsReply]) -> Situati
 
 async fn advice(api: Arc<ApiState>, input: Input) -> Result<Covered<AdviceResponse>, ApiError> {
     let is_upgraded = api.to_api_error(api.cache.supports(FeatureLevel::V4, input.deadline).await, CallKind::Read)?;
+    let mut reads = BTreeMap::new();
     let (nodes, coverage) = match is_upgraded {
         true => {
-            let nodes = api.cache.simulations(input.deadline).await;
+            let findings =
+                api.cache.findings(DiagnosisRequest { with_spaces: true, ..Default::default() }, input.deadline);
+            let (nodes, findings) = join(api.cache.simulations(input.deadline), findings).await;
+            reads = findings.reads();
             let coverage = require_any_node(api.cache.contributors(&nodes))?;
             (nodes.into_iter().filter_map(|(_, node)| node).collect(), coverage)
         }
         false => (Vec::new(), api.full_coverage()),
     };
     let view = api.shared.view.load_full();
-    Ok(Covered(AdviceResponse::new(&situation(&view.state, &nodes)), coverage_counts(&coverage)))
+    let mut situation = situation(&view.state, &nodes);
+    reads.retain(|(namespace, backend), _| *backend == Backend::Memory && view.state.shares_memory(*namespace));
+    reads.values().for_each(|sums| situation.misses.add(&sums.misses));
+    Ok(Covered(AdviceResponse::new(&situation), coverage_counts(&coverage)))
 }
 
 fn example() -> AdviceResponse {
@@ -160,6 +171,7 @@ fn example_situation() -> Situation<'static> {
             misses_by_policy: [19e4, 17e4, 15e4, 15.5e4, 16e4],
             misses_by_size: [39e4, 28e4, 19e4, 10e4, 7e4],
         },
+        misses: MissCounts([9_000, 120_000, 1_000, 0, 0, 0, 60_000]),
         is_upgraded: true,
         is_enabled: true,
         items: 90_000,

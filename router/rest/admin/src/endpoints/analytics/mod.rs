@@ -6,6 +6,8 @@ mod advice;
 mod contents;
 mod example;
 mod hour;
+mod largest;
+mod timeline;
 mod usage;
 
 use std::{collections::BTreeMap, sync::Arc};
@@ -35,7 +37,7 @@ use self::{
     usage::{AccessPatternsResponse, BackendUse, BackendsResponse, HotKeysResponse},
 };
 
-pub(super) fn definitions() -> [Endpoint; 6] {
+pub(super) fn definitions() -> [Endpoint; 8] {
     let permission = Permission::Granted(Scope::Read, Reach::Namespace);
     let errors = &[422, 500, 503, 504];
     let hot = "The counts come from a sketch of bounded size: `count` is a lower bound, and `count` + `error` an upper one. Keys that \
@@ -104,6 +106,8 @@ pub(super) fn definitions() -> [Endpoint; 6] {
                 errors,
             ),
         advice::definition(),
+        largest::definition(),
+        timeline::definition(),
     ]
 }
 

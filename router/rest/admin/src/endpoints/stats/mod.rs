@@ -3,10 +3,11 @@
 mod capacity;
 pub mod figures;
 pub(super) mod policy;
+pub(super) mod reads;
 
 use std::sync::Arc;
 
-use futures_util::future::join;
+use futures_util::future::join3;
 use http::Method;
 use ringhold_model::{
     NamespaceId, NodeId,
@@ -22,11 +23,15 @@ use ringhold_rest_core::{
     error::{ApiError, CallKind},
     openapi::schema,
 };
-use ringhold_router_core::cache::{Permission, Reach, Scope};
+use ringhold_router_core::cache::{Permission, Reach, ReadSums, Scope};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use self::{capacity::Capacity, figures::Figures};
+use self::{
+    capacity::Capacity,
+    figures::Figures,
+    reads::{MissesByCause, RecentReads, drop_sentence},
+};
 use super::{
     cluster::response::{state_schema, state_word},
     config::response::ConfigBody,
@@ -56,6 +61,13 @@ struct Stats {
     capacity: Capacity,
     config: ConfigBody,
     raw_stats: RawStats,
+    /// The reads of the last minutes. Like `misses_by_cause`, it is omitted until all nodes are upgraded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(inline, nullable = false)]
+    recent: Option<RecentReads>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    misses_by_cause: Option<MissesByCause>,
     nodes: Vec<NodeStats>,
     /// Human-readable warnings about problems that an operator should look into. Omitted if there are none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -247,7 +259,7 @@ impl Stats {
     fn new(
         config: &CacheConfig,
         rows: Vec<Row>,
-        warnings: Vec<String>,
+        (warnings, reads): (Vec<String>, Option<ReadSums>),
         capacity: impl FnOnce(&SpaceStats) -> Capacity,
     ) -> Self {
         let none = || Figures {
@@ -262,6 +274,8 @@ impl Stats {
             capacity: capacity(&total.space),
             config: config.into(),
             raw_stats: (&total.space).into(),
+            recent: reads.map(RecentReads::from),
+            misses_by_cause: reads.map(|reads| reads.misses.into()),
             nodes: rows.into_iter().map(|row| NodeStats::new(row, config)).collect(),
             warnings,
         }
@@ -296,7 +310,8 @@ fn example() -> Covered<Stats> {
     let rows = vec![row(1, "active", Some(report)), row(2, "down", None)];
     let coverage = coverage::Coverage { nodes: 1, nodes_total: 2, ranges: 512, ranges_total: 1_024 };
     let capacity = Capacity { items: Some(10_000), memory: Some(104_857_600), replicas: 2 };
-    Covered(Stats::new(&CacheConfig::default(), rows, Vec::new(), |_| capacity), coverage)
+    let reads = ReadSums { misses: wire::MissCounts([5, 60, 3, 0, 0, 0, 32]), recent: (180, 20), earlier: (720, 80) };
+    Covered(Stats::new(&CacheConfig::default(), rows, (Vec::new(), Some(reads)), |_| capacity), coverage)
 }
 
 async fn stats(api: Arc<ApiState>, input: Input<Nothing, BackendParam>) -> Result<Covered<Stats>, ApiError> {
@@ -310,9 +325,16 @@ async fn stats(api: Arc<ApiState>, input: Input<Nothing, BackendParam>) -> Resul
     let wanted = namespace.unwrap_or(NO_NAMESPACE);
     let simulations =
         async { if config.strategy == Strategy::Auto { api.cache.simulations(deadline).await } else { Vec::new() } };
-    let (nodes, simulations) = join(api.cache.node_stats(Some(wanted), deadline), simulations).await;
+    let findings = api.cache.findings(
+        wire::DiagnosisRequest { with_spaces: true, namespace: Some(wanted), with_warnings: false },
+        deadline,
+    );
+    let (nodes, simulations, findings) =
+        join3(api.cache.node_stats(Some(wanted), deadline), simulations, findings).await;
+    let reads = (!findings.0.is_empty()).then(|| findings.reads().remove(&(wanted, backend)).unwrap_or_default());
     let coverage = coverage_counts(&require_any_node(api.cache.contributors(&nodes))?);
-    let warnings = api.cache.warnings(&nodes, namespace);
+    let mut warnings = api.cache.warnings(&nodes, namespace);
+    warnings.extend(reads.as_ref().and_then(drop_sentence));
     let node_figures = |stats: wire::NodeStats| {
         let mut figures = Figures::of_node(&stats, wanted, backend);
         // A node that has no entry for this space would report limits of 0, which means unlimited. Show the configured
@@ -333,5 +355,5 @@ async fn stats(api: Arc<ApiState>, input: Input<Nothing, BackendParam>) -> Resul
         }
     });
     let capacity = |stored: &SpaceStats| Capacity::estimate(&view.state, wanted, backend, stored);
-    Ok(Covered(Stats::new(&config, rows.collect(), warnings, capacity), coverage))
+    Ok(Covered(Stats::new(&config, rows.collect(), (warnings, reads), capacity), coverage))
 }

@@ -4,7 +4,7 @@ use std::iter::zip;
 
 use ringhold_model::{
     config::{CacheConfig, Strategy},
-    wire::{ReadCounts, SIMULATED_POLICIES},
+    wire::{MissCause, MissCounts, ReadCounts, SIMULATED_POLICIES},
 };
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -18,6 +18,9 @@ const LOSS_MAX: f64 = 0.3;
 /// The error that `docs/strategies.md` reports.
 pub(super) const ACCURACY: &str =
     "Predictions are usually within two points, but can be further off while the traffic changes.";
+/// The fewest misses with one cause, and their lowest percentage of all misses, for which that cause is named.
+const MISSES_MIN: u64 = 100;
+const MISSES_PERCENT_MIN: u64 = 25;
 /// The most namespaces that one sentence names.
 const NAMES_MAX: usize = 10;
 
@@ -43,6 +46,8 @@ pub(super) struct Situation<'a> {
     /// The policy in force.
     pub(super) policy: Strategy,
     pub(super) counts: ReadCounts,
+    /// The misses since the nodes started, in the namespaces that share the memory.
+    pub(super) misses: MissCounts,
     /// Whether all nodes run a release that has the adviser.
     pub(super) is_upgraded: bool,
     /// Whether any node samples its traffic.
@@ -94,6 +99,24 @@ impl Situation<'_> {
         if self.is_bound_by_items() { Some("max_items") } else { (self.config.max_memory != 0).then_some("max_memory") }
     }
 
+    /// Names the most frequent cause of misses, if more memory or another policy would not remove it.
+    fn on_misses(&self) -> Option<Advice> {
+        let total: u64 = self.misses.0.iter().sum();
+        let (cause, count) =
+            self.misses.by_cause().filter(|(cause, _)| *cause != MissCause::Unknown).max_by_key(|(_, count)| *count)?;
+        let remedy = match cause {
+            MissCause::Expired => "had expired. Longer TTLs would help with those",
+            MissCause::Deleted | MissCause::Invalidated | MissCause::Cleared => {
+                "clients had removed. `ringhold why KEY` names the client"
+            }
+            MissCause::Lost => "belonged to lost ranges. More replicas or zones would prevent that",
+            MissCause::Evicted | MissCause::Unknown => return None,
+        };
+        let percent = 100 * count / total.max(1);
+        (count >= MISSES_MIN && percent >= MISSES_PERCENT_MIN)
+            .then(|| format!("Since the nodes started, {percent} % of the misses were for keys that {remedy}.").into())
+    }
+
     /// Returns the advice, with the figures first.
     pub(super) fn advice(&self) -> Vec<Advice> {
         let mut advice = match self.obstacle() {
@@ -103,6 +126,7 @@ impl Situation<'_> {
                 advice.chain([self.on_size(), ACCURACY.to_owned().into()]).collect()
             }
         };
+        advice.extend(self.on_misses());
         advice.extend(self.on_namespaces(
             false,
             "are left out, because they have lower limits of their own or keep evicted items in a backend",

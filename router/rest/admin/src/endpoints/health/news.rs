@@ -1,0 +1,67 @@
+//! Turns the nodes' findings into the sentences of the health report. The report is public, so no sentence names a
+//! namespace, a key or a caller.
+
+use ringhold_router_core::cache::Findings;
+
+use crate::endpoints::stats::reads::drop_sentence;
+
+/// How long a loss of ranges is reported, in milliseconds.
+const LOSS_NEWS_MS: u64 = 15 * 60_000;
+
+/// Returns a warning if ranges were lost recently. `ranges` is the cluster's number of ranges.
+pub(super) fn loss_warning(findings: &Findings, ranges: usize, now_ms: u64) -> Option<String> {
+    let mut losses = findings.losses();
+    losses.retain(|at_ms| at_ms + LOSS_NEWS_MS > now_ms);
+    let minutes = now_ms.saturating_sub(*losses.iter().max()?) / 60_000;
+    Some(format!(
+        "items were lost: {} of {ranges} ranges had no replica left and were reset to empty, most recently {minutes} min ago. \
+         Items in a backend are kept. See docs/troubleshooting.md, \"Items were lost\"; this warning ends after 15 minutes",
+        losses.len()
+    ))
+}
+
+/// Returns a note if the hit ratio has dropped sharply in any namespace. It describes the one with the most recent misses.
+pub(super) fn drop_note(findings: &Findings) -> Option<String> {
+    let reads = findings.reads();
+    let worst = reads.values().filter(|sums| sums.sharp_drop().is_some()).max_by_key(|sums| sums.recent.1)?;
+    Some(format!("in one namespace, {}; `ringhold stats` shows the causes of its misses", drop_sentence(worst)?))
+}
+
+#[cfg(test)]
+mod tests {
+    use ringhold_model::{
+        NamespaceId, NodeId, RangeId,
+        config::Backend,
+        wire::{Diagnosis, MissCounts, SpaceReads},
+    };
+
+    use super::*;
+
+    #[test]
+    fn a_loss_is_counted_once_per_range_and_for_a_quarter_of_an_hour() {
+        let node = |losses: &[(u16, u64)]| {
+            let losses = losses.iter().map(|(range, minute)| (RangeId(*range), minute * 60_000)).collect();
+            (NodeId(1), Diagnosis { losses, ..Diagnosis::default() })
+        };
+        let findings = Findings(vec![node(&[(1, 2), (2, 10), (3, 12)]), node(&[(3, 12)])]);
+        let warning = loss_warning(&findings, 8, 20 * 60_000).unwrap();
+        assert!(warning.contains("2 of 8 ranges") && warning.contains("8 min ago"), "{warning}");
+        assert_eq!(loss_warning(&findings, 8, 27 * 60_000), None);
+    }
+
+    #[test]
+    fn a_drop_in_a_small_namespace_is_not_hidden_by_a_large_one() {
+        let space = |id, recent, earlier| SpaceReads {
+            namespace: NamespaceId(id),
+            backend: Backend::Memory,
+            misses: MissCounts::default(),
+            recent,
+            earlier,
+        };
+        let node = |spaces| Findings(vec![(NodeId(1), Diagnosis { spaces, ..Diagnosis::default() })]);
+        let steady = space(1, (900_000, 100_000), (9_000_000, 1_000_000));
+        assert_eq!(drop_note(&node(vec![steady.clone()])), None);
+        let note = drop_note(&node(vec![steady, space(2, (570, 430), (870, 130))])).unwrap();
+        assert!(note.contains("from 87 %") && note.contains("to 57 %"), "{note}");
+    }
+}
