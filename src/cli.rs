@@ -14,6 +14,7 @@ mod certs;
 mod client;
 mod cluster;
 mod completions;
+mod diagnostics;
 mod examples;
 mod flags;
 mod help;
@@ -43,6 +44,7 @@ pub(crate) use self::{
         RemoveArgs, RestoreArgs, ScaleInArgs, SettingsArgs, StatusArgs, WeightArgs,
     },
     completions::CompletionsArgs,
+    diagnostics::{ClientsCommand, Grouping, SlowLogArgs, SlowLogCommand, TopArgs, WhyArgs},
     flags::{ForDev, ForNode, ForRouter, ForShow, SettingFlags},
     key_template::KeyTemplate,
     migrate::{Doubt, MigrateArgs},
@@ -134,6 +136,16 @@ pub(crate) enum Command {
     Health(HealthArgs),
     /// Check the settings, clocks, certificates, versions and capacity of a running cluster, and suggest fixes
     Doctor(DoctorArgs),
+    /// Describe an item, or explain why it is missing: expired, evicted, deleted and by whom, or lost
+    Why(WhyArgs),
+    /// Show the slow and the large requests of all routers
+    #[command(name = "slowlog")]
+    SlowLog(SlowLogArgs),
+    /// Show requests, CPU time, bytes and errors per second, by caller, namespace and command
+    Top(TopArgs),
+    /// List or close client connections
+    #[command(subcommand)]
+    Clients(ClientsCommand),
     /// Measure the throughput and latency of the cluster
     Bench(BenchArgs),
     /// Inspect, scale and configure the cluster
@@ -174,7 +186,7 @@ pub(crate) enum Command {
     Watch(WatchArgs),
     /// Show hits, misses, sizes and latencies, of the cluster and of each node
     Stats(StatsArgs),
-    /// Show hot keys, access patterns, or the distribution of memory and of TTLs
+    /// Show hot keys, the largest keys, access patterns, or the distribution of memory and of TTLs
     Analytics(AnalyticsArgs),
     /// Show the hit ratio that other eviction policies and sizes would have, and what to change
     Advise,

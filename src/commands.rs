@@ -11,6 +11,7 @@ mod behind;
 mod bench;
 mod certs;
 mod cluster;
+mod diagnostics;
 mod doctor;
 mod export;
 mod export_folder;
@@ -59,6 +60,10 @@ async fn dispatch(command: Command, client: &Client, global: &Global) -> Result<
     match command {
         Command::Health(arguments) => health::health(&arguments, global).await,
         Command::Doctor(arguments) => doctor::doctor(&arguments, client, global).await,
+        Command::Why(arguments) => diagnostics::why(&arguments, client).await,
+        Command::SlowLog(arguments) => diagnostics::slow_log(&arguments, client).await,
+        Command::Top(arguments) => diagnostics::top(&arguments, client).await,
+        Command::Clients(command) => diagnostics::clients(command, client).await,
         Command::Bench(arguments) => bench::bench(&arguments, client).await,
         Command::Get(arguments) => match &arguments.or_run {
             Some(command) => load::get(&arguments, command, client).await,

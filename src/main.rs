@@ -15,6 +15,7 @@ mod commands;
 mod descriptors;
 mod failure;
 mod fields;
+mod figures;
 mod memory;
 mod output;
 #[cfg(test)]

@@ -8,8 +8,12 @@ use serde_json::value::RawValue;
 use crate::{
     failure::Failure,
     fields::Fields,
+    figures::{for_people, is_for_people},
     terminal::{Escaping, is_terminal_control},
 };
+
+/// The control sequence that clears a terminal and moves its cursor to the top.
+pub(crate) const CLEAR_SCREEN: &str = "\x1b[2J\x1b[H";
 
 /// Writes to standard output, escaping control characters if it is a terminal. A closed pipe ends the command quietly.
 pub(crate) fn print(text: &str) -> Result<(), Failure> {
@@ -59,7 +63,8 @@ fn flatten<'a>(
         } else if let Some(items) = objects(value) {
             lists.push((path, items));
         } else {
-            rows.push((path, cell(value)));
+            let text = is_for_people().then(|| for_people(&path, value.get())).flatten();
+            rows.push((path, text.unwrap_or_else(|| cell(value))));
         }
     }
 }
@@ -88,6 +93,18 @@ pub(crate) fn list(items: &[Fields<'_>], columns: &[&str]) -> String {
     let cells = |row: &Vec<(String, String)>| paths.iter().map(|path| cell_at(row, path).unwrap_or_default()).collect();
     let header: Vec<_> = paths.iter().map(|path| path.strip_prefix("statistics.").unwrap_or(path)).collect();
     table(&header, rows.iter().map(cells).collect())
+}
+
+/// Formats a list of objects as a table with these columns, each a field and its heading. If the figures are plain numbers,
+/// the headings are the fields' names, which give the units.
+pub(crate) fn list_as(items: &[Fields<'_>], columns: &[(&str, &str)]) -> String {
+    let cells = |item| {
+        let row = row(item);
+        let cell = |(path, _): &(&str, _)| row.iter().find(|(own, _)| own == path).map(|(_, cell)| cell.clone());
+        columns.iter().map(|column| cell(column).unwrap_or_default()).collect()
+    };
+    let header: Vec<_> = columns.iter().map(|(path, heading)| if is_for_people() { heading } else { path }).collect();
+    table(&header, items.iter().map(cells).collect())
 }
 
 /// Returns the dotted path and the text of each field. Lists of objects are omitted, and other lists are shown as JSON.

@@ -185,6 +185,10 @@ pub(crate) struct StatsArgs {
 pub(crate) enum Topic {
     /// The most used keys.
     HotKeys,
+    /// The keys that take the most memory.
+    LargestKeys,
+    /// Requests and errors by minute, and failovers and other events.
+    Timeline,
     /// Usage by prefix and by minute, and causes of evictions.
     AccessPatterns,
     /// Memory by type and prefix.
@@ -201,7 +205,7 @@ pub(crate) struct AnalyticsArgs {
     /// The report to show
     #[arg(value_enum)]
     pub(crate) topic: Topic,
-    /// Maximum number of hot keys or prefixes
+    /// Maximum number of keys or prefixes
     #[arg(short, long)]
     pub(crate) limit: Option<u32>,
     #[command(flatten)]

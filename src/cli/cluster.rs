@@ -15,6 +15,8 @@ pub(crate) enum ClusterCommand {
     Status(StatusArgs),
     /// Show only the nodes
     Nodes,
+    /// Show the routers, with their versions, zones and connections
+    Routers,
     /// Preview how much data a change would move; without options, show what is left to move
     Plan(ChangeArgs),
     /// Apply a change; without options, resume paused moves

@@ -62,6 +62,13 @@ impl ApiResponse {
         self.fields().text("message").unwrap_or_else(|| "done".to_owned())
     }
 
+    /// Prints the response's `warnings` to standard error, and returns their number.
+    pub(crate) fn print_warnings(&self) -> usize {
+        let warnings =
+            self.fields().get("warnings").and_then(|list| serde_json::from_str::<Vec<String>>(list.get()).ok());
+        warnings.iter().flatten().inspect(|warning| print_note(&format!("warning: {warning}"))).count()
+    }
+
     /// Prints a warning to standard error if part of the cluster did not contribute to the response.
     pub(crate) fn warn_if_incomplete(&self) {
         if let Some(coverage) = gap(&self.fields()) {

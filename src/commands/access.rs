@@ -8,6 +8,7 @@ use crate::{
     cli::{AccessCommand, AuditArgs, CreateKeyArgs, word},
     client::{ApiResponse, Client, Path, given},
     failure::Failure,
+    figures::{for_people, is_for_people},
     output::{describe, escaped, list, table},
     terminal::print_note,
 };
@@ -72,6 +73,9 @@ pub(super) async fn audit(arguments: &AuditArgs, client: &Client) -> Result<(), 
 
 /// Formats changes as, for example, `max_items 10000 > 7, default_ttl 3600 > 60`.
 fn changes(changes: &[Change]) -> String {
+    if is_for_people() {
+        return changes.iter().filter_map(change_for_people).collect::<Vec<_>>().join(", ");
+    }
     let change = |change: &Change| {
         let shown = |text: &Option<String>| match text.as_deref() {
             None | Some("") => "-".to_owned(),
@@ -81,6 +85,17 @@ fn changes(changes: &[Change]) -> String {
         format!("{} {} > {}", change.field, shown(&change.before), shown(&change.after))
     };
     changes.iter().map(change).collect::<Vec<_>>().join(", ")
+}
+
+/// Formats a change as `max_memory 100.0 MiB → 1.0 GiB`, or with one value if the field is new. Empty new fields are left out.
+fn change_for_people(Change { field, before, after }: &Change) -> Option<String> {
+    let shown =
+        |text: &str| for_people(field, text).unwrap_or_else(|| if text.is_empty() { "none" } else { text }.to_owned());
+    match (before.as_deref(), after.as_deref().unwrap_or_default()) {
+        (None | Some("" | "never"), "") | (None, "never") => None,
+        (None, after) => Some(format!("{field} {}", shown(after))),
+        (Some(before), after) => Some(format!("{field} {} → {}", shown(before), shown(after))),
+    }
 }
 
 /// Prints a new API key to standard output. The warning that its secret is shown only once goes to standard error.

@@ -52,6 +52,7 @@ pub(super) async fn run(command: ClusterCommand, client: &Client) -> Result<(), 
     match command {
         ClusterCommand::Status(arguments) => status::status(&arguments, client).await,
         ClusterCommand::Nodes => nodes::nodes(client).await,
+        ClusterCommand::Routers => super::diagnostics::routers(client).await,
         ClusterCommand::Plan(change) => plan::plan(&change, client).await,
         ClusterCommand::Apply(arguments) => plan::apply(&arguments, client).await,
         ClusterCommand::Pause => plan::moves("pause", client).await,

@@ -44,6 +44,8 @@ struct CheckResult {
     /// Whether the process responded and has the state of a cluster.
     #[serde(skip)]
     knows_cluster: bool,
+    #[serde(skip)]
+    node_warnings: Vec<NodeWarning>,
 }
 
 /// The `/health` response of a router or node.
@@ -56,6 +58,17 @@ struct Health {
     checks: Vec<Check>,
     #[serde(default)]
     warnings: Vec<String>,
+    #[serde(default)]
+    node_warnings: Vec<NodeWarning>,
+    #[serde(default)]
+    notes: Vec<String>,
+}
+
+/// A warning of a node, as a router passes it on.
+#[derive(Debug, Deserialize)]
+struct NodeWarning {
+    node: u64,
+    text: String,
 }
 
 #[derive(Deserialize)]
@@ -80,7 +93,8 @@ pub(super) async fn doctor(arguments: &DoctorArgs, client: &Client, global: &Glo
         if let Ok(status) = &cluster {
             ranges = Some(status.ranges.total);
             let living = status.nodes.iter().filter(|node| node.is_alive);
-            places.extend(join_all(living.map(|node| check_node(&http, node))).await);
+            let relayed = std::mem::take(&mut places[0].node_warnings);
+            places.extend(join_all(living.map(|node| check_node(&http, node, &relayed))).await);
         }
         places.push(check_cluster(cluster, &places));
     }
@@ -105,8 +119,9 @@ pub(super) async fn doctor(arguments: &DoctorArgs, client: &Client, global: &Glo
     }
 }
 
-/// Checks a node at its health port, trying plain HTTP first and then TLS.
-async fn check_node(http: &reqwest::Client, node: &Node) -> CheckResult {
+/// Checks a node at its health port, trying plain HTTP first and then TLS. If neither reaches it, its warnings are taken from
+/// those that the router has `relayed`.
+async fn check_node(http: &reqwest::Client, node: &Node, relayed: &[NodeWarning]) -> CheckResult {
     let address = &node.addresses.health;
     let fetched = match fetch_health(http, &format!("http://{address}")).await {
         Err(_) => fetch_health(http, &format!("https://{address}")).await,
@@ -119,6 +134,9 @@ async fn check_node(http: &reqwest::Client, node: &Node) -> CheckResult {
     }
     if other.is_some() || result.version.is_none() {
         result.changes.push(why_unreachable(address, other.is_some()).to_owned());
+        result
+            .changes
+            .extend(relayed.iter().filter(|warning| warning.node == node.id).map(|warning| warning.text.clone()));
     }
     result
 }
@@ -196,7 +214,14 @@ impl CheckResult {
             format!("its clock is {:.0} s {side} the one here; let both follow a time server", ahead.abs())
         });
         let changes = failed.chain(health.warnings).chain(clock).collect();
-        Self { name, version: Some(health.version), changes, notes: Vec::new(), knows_cluster }
+        Self {
+            name,
+            version: Some(health.version),
+            changes,
+            notes: health.notes,
+            knows_cluster,
+            node_warnings: health.node_warnings,
+        }
     }
 
     fn text(&self) -> String {

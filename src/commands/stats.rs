@@ -1,14 +1,15 @@
 //! The `stats`, `analytics` and `advise` commands.
 
 use reqwest::Method;
+use serde_json::value::{RawValue, to_raw_value};
 
 use crate::{
     cli::{AnalyticsArgs, Output, StatsArgs, word},
     client::{Client, Path},
     failure::Failure,
     fields::Fields,
+    figures::is_for_people,
     output::{describe, escaped, list, print_line},
-    terminal::print_note,
     units::bytes,
 };
 
@@ -30,6 +31,14 @@ pub(super) async fn stats(arguments: &StatsArgs, client: &Client) -> Result<(), 
         return print_line(response.text());
     }
     print_line(&describe(&response.object("statistics")?))?;
+    // Scripts may parse the piped table, so only a terminal gets these.
+    if let (true, Ok(recent), Ok(misses)) =
+        (is_for_people(), response.object("recent"), response.object("misses_by_cause"))
+    {
+        let minutes = recent.number("minutes").unwrap_or_default();
+        print_line(&format!("\nlast {minutes} minutes:\n{}", list(&[recent], &["hit_rate", "hits", "misses"])))?;
+        print_line(&format!("\nmisses by cause, since the nodes started:\n{}", list(&[misses], &[])))?;
+    }
     // Routers of earlier releases do not report the capacity.
     if let Ok(capacity) = response.object("capacity") {
         print_line(&format!("\n{}", capacity_text(&capacity)))?;
@@ -38,9 +47,7 @@ pub(super) async fn stats(arguments: &StatsArgs, client: &Client) -> Result<(), 
     if !nodes.is_empty() {
         print_line(&format!("\nnodes:\n{}", list(&nodes, NODE_COLUMNS)))?;
     }
-    let warnings =
-        response.fields().get("warnings").and_then(|list| serde_json::from_str::<Vec<String>>(list.get()).ok());
-    warnings.iter().flatten().for_each(|warning| print_note(&format!("warning: {warning}")));
+    response.print_warnings();
     response.warn_if_incomplete();
     Ok(())
 }
@@ -68,10 +75,24 @@ pub(super) async fn analytics(arguments: &AnalyticsArgs, client: &Client) -> Res
         return print_line(response.text());
     }
     let mut fields = response.payload();
-    fields.0.retain(|(name, _)| name != "merging");
+    fields.0.retain(|(name, _)| name != "merging" && name != "warnings");
+    let active = is_for_people().then(|| fields.get("minutes").and_then(without_idle_minutes)).flatten();
+    for (_, minutes) in fields.0.iter_mut().filter(|(name, _)| name == "minutes") {
+        *minutes = active.as_deref().unwrap_or(minutes);
+    }
     print_line(&describe(&fields))?;
+    response.print_warnings();
     response.warn_if_incomplete();
     Ok(())
+}
+
+/// Returns a list of minutes without those that had no operations, evictions or expiries.
+fn without_idle_minutes(minutes: &RawValue) -> Option<Box<RawValue>> {
+    let mut minutes: Vec<&RawValue> = serde_json::from_str(minutes.get()).ok()?;
+    let is_idle =
+        |minute: Fields<'_>| ["operations", "evictions", "expired"].iter().all(|name| minute.number(name) == Some(0));
+    minutes.retain(|minute| !Fields::of(minute).is_some_and(is_idle));
+    to_raw_value(&minutes).ok()
 }
 
 pub(super) async fn advise(client: &Client) -> Result<(), Failure> {

@@ -18,7 +18,7 @@ use crate::{
     cli::{Output, StatusArgs},
     client::{ApiResponse, Client, Path},
     failure::Failure,
-    output::{escaped, print_control, print_line, table},
+    output::{CLEAR_SCREEN, escaped, print_control, print_line, table},
     units::{bytes, span, span_or_dash},
 };
 
@@ -26,8 +26,6 @@ use crate::{
 const FILLS_SHOWN_MAX: usize = 20;
 /// The timeout for `/readyz`. It is short because a router responds without asking any node.
 const READINESS_TIMEOUT: Duration = Duration::from_secs(1);
-/// The escape sequence that clears the terminal and moves the cursor to its top left corner.
-const CLEAR: &str = "\x1b[2J\x1b[H";
 
 pub(in crate::commands) fn path() -> Path {
     Path::new("/api/cluster")
@@ -48,7 +46,7 @@ pub(super) async fn status(arguments: &StatusArgs, client: &Client) -> Result<()
     loop {
         let response = poll.next().await?;
         if clears {
-            print_control(CLEAR)?;
+            print_control(CLEAR_SCREEN)?;
         }
         show(&response)?;
         if client.output == Output::Table && !clears {
