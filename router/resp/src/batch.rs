@@ -8,7 +8,7 @@
 //! The primary also declines the later commands on the script's declared key, which keeps them in order. So only
 //! commands on that key may follow a script in a batch.
 
-use std::{borrow::Cow, collections::HashMap};
+use std::{borrow::Cow, collections::HashMap, time::Duration};
 
 use futures_util::future::{join, join_all};
 use ringhold_commands::{CommandSpec, Error, Reply};
@@ -202,7 +202,7 @@ pub(super) async fn run(
     // Replies are appended directly as long as the outcomes arrive in order. The others wait in the backlog.
     let mut backlog: Vec<Option<Backlog>> = Vec::new();
     let (mut replied, mut is_namespace_missing, protocol) = (0, false, reply.protocol);
-    let mut is_short_of_memory = false;
+    let (mut is_short_of_memory, mut stopwatch) = (false, usage::Stopwatch::since(start));
     let mut on_outcome = |at: usize, outcome: Outcome<'_>| {
         let part = &parts[at];
         let again = match (&part.route, &outcome) {
@@ -230,12 +230,12 @@ pub(super) async fn run(
         };
         if at == replied && again.is_none() {
             replied += 1;
-            return write_reply(cx, part, outcome, reply, start);
+            return write_reply(cx, part, outcome, reply, stopwatch.read());
         }
         backlog.resize_with(parts.len(), || None);
         backlog[at] = Some(again.unwrap_or_else(|| {
             let mut own = Reply::new(protocol, usize::MAX);
-            write_reply(cx, part, outcome, &mut own, start);
+            write_reply(cx, part, outcome, &mut own, stopwatch.read());
             Backlog::Finished(own.out)
         }));
     };
@@ -260,7 +260,13 @@ pub(super) async fn run(
     backlog.into_iter().flatten().collect()
 }
 
-fn write_reply(cx: &Context<'_>, part: &BatchCommand<'_>, outcome: Outcome<'_>, reply: &mut Reply, start: Instant) {
+fn write_reply(
+    cx: &Context<'_>,
+    part: &BatchCommand<'_>,
+    outcome: Outcome<'_>,
+    reply: &mut Reply,
+    timing: (Instant, Duration),
+) {
     let mark = reply.out.len();
     let result = match (&part.route, outcome) {
         (Route::Direct(.., write_reply), outcome) => write_reply(outcome, reply),
@@ -270,7 +276,7 @@ fn write_reply(cx: &Context<'_>, part: &BatchCommand<'_>, outcome: Outcome<'_>, 
         }
         (_, outcome) => Err(unexpected(&outcome)),
     };
-    finish(cx, part, result, (reply, mark), start);
+    finish(cx, part, result, (reply, mark), timing);
 }
 
 async fn run_compound(
@@ -284,7 +290,7 @@ async fn run_compound(
     match usage::as_command(CommandName::redis(part.known.name), running).await {
         Err(error) if error == REPLY_TOO_LARGE => Backlog::RetryAlone,
         result => {
-            finish(cx, part, result, (&mut reply, 0), start);
+            finish(cx, part, result, (&mut reply, 0), (start, start.elapsed()));
             Backlog::Finished(reply.out)
         }
     }
@@ -297,11 +303,11 @@ pub(super) fn finish(
     part: &BatchCommand<'_>,
     result: Result<(), Error>,
     (reply, mark): (&mut Reply, usize),
-    start: Instant,
+    timing: (Instant, Duration),
 ) {
     if let Err(error) = result {
         reply.truncate(mark);
         reply.error(&error);
     }
-    cx.record(Some(part.known), part.request, &reply.out[mark..], start);
+    cx.record(Some(part.known), part.request, &reply.out[mark..], timing);
 }

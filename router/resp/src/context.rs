@@ -1,6 +1,6 @@
 //! The connection, the router and the deadline that a command runs with.
 
-use std::borrow::Cow;
+use std::{borrow::Cow, time::Duration};
 
 use ringhold_commands::Error;
 use ringhold_model::{
@@ -67,8 +67,14 @@ impl Context<'_> {
     }
 
     /// Records a finished command in the metrics, the accounts, the slow log and the access log.
-    pub(super) fn record(&self, known: Option<&Known>, request: &Request, reply: &[u8], start: Instant) {
-        let (shared, duration) = (&self.front.shared, start.elapsed());
+    pub(super) fn record(
+        &self,
+        known: Option<&Known>,
+        request: &Request,
+        reply: &[u8],
+        (start, duration): (Instant, Duration),
+    ) {
+        let shared = &self.front.shared;
         let code = reply.strip_prefix(b"-").map(|error| {
             let code = error.split(|byte| matches!(byte, b' ' | b'\r')).next().unwrap_or_default();
             std::str::from_utf8(code).unwrap_or("ERR")

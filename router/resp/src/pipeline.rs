@@ -107,7 +107,7 @@ async fn run_batch(cx: &Context<'_>, parts: &[BatchCommand<'_>], is_paid: bool, 
         tokio::time::sleep(REFUSAL_PAUSE).await;
         for part in unpaid {
             let mut own = Reply::default();
-            batch::finish(cx, part, Err(Error::from(&failure)), (&mut own, 0), start);
+            batch::finish(cx, part, Err(Error::from(&failure)), (&mut own, 0), (start, start.elapsed()));
             later.push(Backlog::Finished(own.out));
         }
     }
@@ -138,7 +138,7 @@ pub(super) async fn one(cx: &mut Context<'_>, request: &Request, is_paid: bool, 
     // A command may have built its reply in the router, from nothing that was counted.
     usage::hold_anyway(reply.out.len() - mark);
     if cx.session.blocked.is_none() {
-        cx.record(commands::find(&request.args[0]), request, &reply.out[mark..], start);
+        cx.record(commands::find(&request.args[0]), request, &reply.out[mark..], (start, start.elapsed()));
     }
 }
 

@@ -38,8 +38,8 @@ pub use meter::{Scope, assign, end_request, hold, hold_anyway, inherit, scope};
 pub(crate) use meter::{hold_applied, may_shed};
 pub use reports::{CommandTotals, RateRow};
 pub use requests::{
-    Finished, as_command, begin_http_request, begin_request, client_id, count_error, describe_client, finish_command,
-    finish_http_request,
+    Finished, Stopwatch, as_command, begin_http_request, begin_request, client_id, count_error, describe_client,
+    finish_command, finish_http_request,
 };
 pub(crate) use requests::{Origin, count_bytes, note_key, note_selector, with_origin};
 pub use reservation::Reservation;

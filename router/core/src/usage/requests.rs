@@ -85,6 +85,33 @@ pub struct Finished {
     pub is_failed: bool,
 }
 
+/// Times requests that started together. It reads the clock once per poll, because the requests that finish in one poll
+/// have waited for the same response.
+#[derive(Clone, Copy, Debug)]
+pub struct Stopwatch {
+    start: Instant,
+    /// The start of the poll in which `elapsed` was read.
+    poll_ns: Option<u64>,
+    elapsed: Duration,
+}
+
+impl Stopwatch {
+    /// Returns a stopwatch for requests that started at `start`.
+    pub const fn since(start: Instant) -> Self {
+        Self { start, poll_ns: None, elapsed: Duration::ZERO }
+    }
+
+    /// Returns the start, and the time that has passed since.
+    #[inline]
+    pub fn read(&mut self) -> (Instant, Duration) {
+        let poll_ns = with_meter(|meter| meter.since_ns);
+        if poll_ns.is_none() || poll_ns != self.poll_ns {
+            (self.poll_ns, self.elapsed) = (poll_ns, self.start.elapsed());
+        }
+        (self.start, self.elapsed)
+    }
+}
+
 impl CurrentRequest {
     pub(super) fn new(command: CommandName) -> Self {
         let (namespace, key, selector, bytes) = Default::default();

@@ -142,7 +142,7 @@ impl Blocked {
             Ok(is_connected) => cx.session.is_closing |= !is_connected,
             Err(failure) => reply.error(&failure.into()),
         }
-        cx.record(Some(self.known), &self.request, &reply.out[mark..], Instant::now());
+        cx.record(Some(self.known), &self.request, &reply.out[mark..], (Instant::now(), Duration::ZERO));
     }
 
     /// Waits and retries until the command has a reply. Returns false if the client has disconnected.

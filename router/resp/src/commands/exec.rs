@@ -129,7 +129,7 @@ pub(super) async fn exec(
                     reply.out.extend_from_slice(own.ok_or(Error::of("ERR a node has sent a malformed reply"))?);
                 }
             }
-            cx.record(Some(known), request, &reply.out[own..], start);
+            cx.record(Some(known), request, &reply.out[own..], (start, start.elapsed()));
         }
         cx.begin_step();
         (rest, is_first) = (&rest[length..], false);
