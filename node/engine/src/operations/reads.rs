@@ -158,7 +158,8 @@ impl Engine {
             }
             return shown.map_or(Outcome::Miss, Outcome::Hit);
         }
-        let mut found = shard.find_live(shared, info.number, op.hash, op.key.as_bytes(), now.mono_ms);
+        let stored = shard.find(info.number, op.hash, op.key.as_bytes());
+        let mut found = stored.and_then(|at| shard.keep_if_live(shared, (at, op.hash), now.mono_ms));
         if found.is_none() && takes_stale {
             let kept = shard.find(info.number, op.hash, op.key.as_bytes());
             found = kept.filter(|at| shard.is_kept(shard.slots.get(*at), now.mono_ms));
@@ -176,7 +177,10 @@ impl Engine {
         shard.space(shared, info).count_read(op.hash, op.key.as_bytes(), found.is_some(), now.mono_ms);
         shard.sample_read(shared, (info, op.hash), EventKind::of_read(found), found, now.mono_ms);
         let Some(at) = found else {
-            shard.count_miss(shared, (info, op.hash), op.key.as_bytes(), now.mono_ms);
+            match stored {
+                Some(_) => shard.count_miss(shared, (info, op.hash), op.key.as_bytes(), now.mono_ms),
+                None => shard.count_absence(shared, (info, op.hash), now.mono_ms),
+            }
             return Outcome::Miss;
         };
         shard.access_at_primary((info, part), at, tick, now.wall_ms);

@@ -26,6 +26,12 @@ impl Shard {
         now_ms: u64,
     ) -> Option<u32> {
         let at = self.find(number, hash, key)?;
+        self.keep_if_live(shared, (at, hash), now_ms)
+    }
+
+    /// Like [`Self::find_live`], for a record that has already been found.
+    #[inline]
+    pub(crate) fn keep_if_live(&mut self, shared: &Shared, (at, hash): (u32, u64), now_ms: u64) -> Option<u32> {
         let slot = self.slots.get(at);
         if self.is_live(slot, now_ms) {
             return Some(at);

@@ -54,8 +54,14 @@ impl Shard {
         self.space(shared, info).misses.0[cause as usize] += 1;
     }
 
-    /// Returns the last removal of a missing key if it is known, and the time since which any removal would be known.
+    /// Like [`Self::count_miss`], for a key that is known to have no record, not even a hidden one.
     #[inline]
+    pub(crate) fn count_absence(&mut self, shared: &Shared, (info, hash): (&SpaceInfo, u64), now_ms: u64) {
+        let cause = self.explain_absence(shared, (info, hash), now_ms).0.map_or(MissCause::Unknown, |last| last.cause);
+        self.space(shared, info).misses.0[cause as usize] += 1;
+    }
+
+    /// Returns the last removal of a missing key if it is known, and the time since which any removal would be known.
     pub(crate) fn explain_miss(
         &self,
         shared: &Shared,
@@ -63,14 +69,25 @@ impl Shard {
         key: &[u8],
         now_ms: u64,
     ) -> (Option<PastRemoval>, u64) {
+        let (last, reach_ms) = self.explain_absence(shared, (info, hash), now_ms);
+        let stored = self.find(info.number, hash, key).map(|at| self.slots.get(at));
+        let hidden = stored.filter(|slot| !self.is_live(slot, now_ms)).zip(self.space_at(info.number));
+        let hidden = hidden.map(|(slot, space)| {
+            space.describe_removal((slot.generation(), slot.deadline_ms()), MissCause::Expired, now_ms)
+        });
+        (hidden.or(last), reach_ms)
+    }
+
+    #[inline]
+    fn explain_absence(
+        &self,
+        shared: &Shared,
+        (info, hash): (&SpaceInfo, u64),
+        now_ms: u64,
+    ) -> (Option<PastRemoval>, u64) {
         let part = &self.parts[self.part_index(shared, hash)];
         let (last, forgotten_ms) = self.removals.last_removal(hash, info.backend);
         let reach_ms = forgotten_ms.max(part.in_sync_since_ms);
-        let stored = self.find(info.number, hash, key).map(|at| self.slots.get(at));
-        if let Some((slot, space)) = stored.filter(|slot| !self.is_live(slot, now_ms)).zip(self.space_at(info.number)) {
-            let hidden = space.describe_removal((slot.generation(), slot.deadline_ms()), MissCause::Expired, now_ms);
-            return (Some(hidden), reach_ms);
-        }
         let loss = || {
             let at_ms = part.lost_at_ms.filter(|at_ms| *at_ms >= reach_ms && now_ms < at_ms + LOSS_KEPT_MS)?;
             Some(PastRemoval { at_ms, cause: MissCause::Lost, backend: info.backend, detail: 0 })
