@@ -27,8 +27,8 @@ mod signals;
 mod telemetry;
 mod terminal;
 mod traces;
-mod units;
 
+use ringhold_model::units;
 use std::{collections::BTreeMap, process::ExitCode};
 
 use cli::{Cli, Command};

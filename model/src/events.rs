@@ -153,6 +153,17 @@ const ALL_CLASSES: u16 = (1 << 10) - 1;
 pub struct UnknownFlag;
 
 impl NotifyFlags {
+    /// All flags together.
+    pub(crate) const ALL: Self = Self((1 << FLAGS.len()) - 1);
+
+    pub(crate) const fn from_bits(bits: u16) -> Self {
+        Self(bits)
+    }
+
+    pub(crate) const fn bits(self) -> u16 {
+        self.0
+    }
+
     /// Returns whether `flag` is set.
     pub fn has(self, flag: char) -> bool {
         FLAGS.find(flag).is_some_and(|bit| self.0 & (1 << bit) != 0)

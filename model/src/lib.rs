@@ -5,10 +5,12 @@
 //! tokio, openraft or HTTP.
 //!
 //! Reading order: `ids` → `key` → `pattern` → `config` → `members` → `value` → `structure` → `ring` → `cluster` →
-//! `stats` → `wire`. `text`, `json_text`, `events`, `metadata` and `limits` can be read on their own.
+//! `document` → `stats` → `wire`. `text`, `json_text`, `events`, `metadata`, `limits` and `units` can be read on their
+//! own.
 
 pub mod cluster;
 pub mod config;
+pub mod document;
 pub mod events;
 #[doc(hidden)]
 pub mod fail_point;
@@ -23,6 +25,7 @@ pub mod ring;
 pub mod stats;
 pub mod structure;
 pub mod text;
+pub mod units;
 pub mod value;
 pub mod wire;
 

@@ -12,10 +12,11 @@ use openraft::{
 };
 use ringhold_model::{
     NodeId,
+    cluster::ClusterState,
     wire::{
         self, AnnounceRequest, AuditReply, AuditRequest, BarrierReply, BarrierRequest, ConsentReply, ConsentRequest,
-        Fault, LeaderSilenceReply, LeaderSilenceRequest, LeaseRequest, LeasesReply, Method, PreVoteReply, ProposeReply,
-        ProposeRequest, RenewRequest, WatchReply, WatchRequest,
+        Fault, HistoryReply, HistoryRequest, LeaderSilenceReply, LeaderSilenceRequest, LeaseRequest, LeasesReply,
+        Method, PreVoteReply, ProposeReply, ProposeRequest, RenewRequest, WatchReply, WatchRequest,
     },
 };
 use ringhold_rpc::{Call, Deadline, Handled, Hello, Service, not_for_routers, tls::Role};
@@ -117,6 +118,7 @@ impl Service for Control {
             Method::Leases => Handled::later(async move { encode(&leases(&shared).await?) }),
             Method::Barrier => later(&body, async move |request| barrier(&shared, request, deadline).await),
             Method::Audit => later(&body, async move |request| audit(&shared, request, deadline).await),
+            Method::Revisions => later(&body, async move |request| history(&shared, request, deadline).await),
             Method::JoinObstacle => Handled::later(async move { encode(&shared.join_obstacle()) }),
             _ => Handled::Failed(Fault::Malformed),
         }
@@ -293,13 +295,21 @@ async fn barrier(shared: &Shared, request: BarrierRequest, deadline: Deadline) -
 }
 
 async fn audit(shared: &Shared, request: AuditRequest, deadline: Deadline) -> Result<AuditReply, Fault> {
-    let deadline = wait_deadline(request.timeout_ms, deadline);
+    let state = state_from(shared, request.view, wait_deadline(request.timeout_ms, deadline)).await?;
+    let entries = state.audit.page(request.before, request.entries_max as usize);
+    Ok(AuditReply { entries, total: state.audit.len() as u64 })
+}
+
+async fn history(shared: &Shared, request: HistoryRequest, deadline: Deadline) -> Result<HistoryReply, Fault> {
+    let state = state_from(shared, request.view, wait_deadline(request.timeout_ms, deadline)).await?;
+    Ok(request.answer(&state))
+}
+
+/// Returns this node's state once it has applied the log entry at `index`.
+async fn state_from(shared: &Shared, index: u64, deadline: Deadline) -> Result<Arc<ClusterState>, Fault> {
     let mut changes = shared.view.subscribe_own();
-    match timeout_at(deadline.instant(), changes.wait_for(|state| state.applied >= request.view)).await {
-        Ok(Ok(state)) => {
-            let (audit, max) = (&state.audit, request.entries_max as usize);
-            Ok(AuditReply { entries: audit.page(request.before, max), total: audit.len() as u64 })
-        }
+    match timeout_at(deadline.instant(), changes.wait_for(|state| state.applied >= index)).await {
+        Ok(Ok(state)) => Ok(state.clone()),
         Ok(Err(_)) => Err(Fault::ShuttingDown),
         Err(_) => Err(Fault::DeadlinePassed),
     }

@@ -194,7 +194,11 @@ impl World {
         while self.state().nearest_reads.len() < self.state().namespaces.len() {
             assert!(now_ms() < 2 * FORMED_MAX_MS, "read_from was not set");
             for &namespace in self.state().namespaces.keys().filter(|_| now_ms().is_multiple_of(RETRY_MS)) {
-                self.submit(Command::SetReadFrom { namespace, read_from: ReadFrom::Nearest });
+                self.submit(Command::patch(
+                    namespace,
+                    Backend::Memory,
+                    &[(ringhold_model::cluster::Field::ReadFrom, Some(ReadFrom::Nearest as u64))],
+                ));
             }
             self.step();
         }

@@ -7,7 +7,7 @@ use std::{cell::Cell, cmp::Reverse, collections::VecDeque, sync::Arc};
 
 use serde::{Deserialize, Deserializer, Serialize, de::Error};
 
-use super::command::Command;
+use super::{command::Command, configuration::Guard};
 
 /// The maximum number of administrative changes that the audit log keeps.
 pub const AUDIT_CHANGES_MAX: usize = 1_000;
@@ -76,20 +76,30 @@ impl Command {
         Self::Audited { caller, command: PlainCommand::new(self) }
     }
 
-    /// Returns the command without its [`Command::Audited`] wrapper, if it has one.
+    /// Makes this command depend on `guard`. It keeps its caller, if it has one.
+    pub fn guarded(self, guard: Guard) -> Self {
+        match self {
+            Self::Audited { caller, command } | Self::Guarded { caller, command, .. } => {
+                Self::Guarded { caller, guard, command }
+            }
+            plain => Self::Guarded { caller: Caller::default(), guard, command: PlainCommand::new(plain) },
+        }
+    }
+
+    /// Returns the command without its [`Command::Audited`] or [`Command::Guarded`] wrapper, if it has one.
     pub fn plain(&self) -> &Self {
         match self {
-            Self::Audited { command, .. } => command.get(),
+            Self::Audited { command, .. } | Self::Guarded { command, .. } => command.get(),
             plain => plain,
         }
     }
 }
 
 impl PlainCommand {
-    /// Wraps `command`, first removing its [`Command::Audited`] wrapper if it has one.
+    /// Wraps `command`, first removing its wrapper if it has one.
     pub fn new(command: Command) -> Self {
         match command {
-            Command::Audited { command, .. } => command,
+            Command::Audited { command, .. } | Command::Guarded { command, .. } => command,
             plain => Self(Box::new(plain)),
         }
     }
@@ -138,16 +148,7 @@ impl AuditLog {
         if self.clears.len() <= AUDIT_CLEARS_MAX {
             return;
         }
-        // Find the caller with the most entries. Among callers with equally many, choose the one whose first entry is
-        // oldest.
-        let mut callers: Vec<(usize, Reverse<usize>, &str)> = Vec::new();
-        for (at, entry) in self.clears.iter().enumerate() {
-            match callers.iter_mut().find(|(.., who)| *who == entry.caller.who) {
-                Some((count, ..)) => *count += 1,
-                None => callers.push((1, Reverse(at), &entry.caller.who)),
-            }
-        }
-        if let Some((_, Reverse(oldest), _)) = callers.into_iter().max() {
+        if let Some(oldest) = oldest_of_busiest(self.clears.iter().map(|entry| &*entry.caller.who).enumerate()) {
             self.clears.remove(oldest);
         }
     }
@@ -172,6 +173,19 @@ impl AuditLog {
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
+}
+
+/// Takes the positions and callers of some entries, oldest first, and returns the position of the oldest entry of the
+/// caller that has the most. Among callers with equally many, it chooses the one whose first entry is oldest.
+pub(super) fn oldest_of_busiest<'a>(entries: impl Iterator<Item = (usize, &'a str)>) -> Option<usize> {
+    let mut callers: Vec<(usize, Reverse<usize>, &str)> = Vec::new();
+    for (at, caller) in entries {
+        match callers.iter_mut().find(|(.., who)| *who == caller) {
+            Some((count, ..)) => *count += 1,
+            None => callers.push((1, Reverse(at), caller)),
+        }
+    }
+    callers.into_iter().max().map(|(_, Reverse(oldest), _)| oldest)
 }
 
 #[cfg(test)]

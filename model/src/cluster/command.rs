@@ -8,6 +8,7 @@ use thiserror::Error;
 use super::{
     access::{AccessCommand, AccessRejection},
     audit::{Caller, PlainCommand},
+    configuration::{Edits, Guard, Purpose},
     quota::Quota,
     saved_ranges::SavedRanges,
     state::{Addresses, SettingsPatch},
@@ -15,7 +16,7 @@ use super::{
     value_keys::ValueKeys,
 };
 use crate::{
-    config::{Backend, CacheConfig, ConfigPatch, ReadFrom},
+    config::{Backend, CacheConfig, ConfigPatch},
     events::NotifyFlags,
     ids::{ClusterId, FeatureLevel, Generation, Incarnation, NamespaceId, NodeId},
 };
@@ -145,7 +146,7 @@ pub enum Command {
         config: CacheConfig,
     },
     /// Changes some fields of a namespace's configuration for one backend. A namespace without its own configuration
-    /// starts from the inherited one.
+    /// gets a frozen copy of the inherited one. From feature level 4 on, routers propose `Configure` instead.
     PatchConfig {
         /// The namespace to configure.
         namespace: NamespaceId,
@@ -321,12 +322,26 @@ pub enum Command {
         /// The memberships that the node has loaded.
         saved: SavedRanges,
     },
-    /// Chooses the replica that serves a namespace's reads.
-    SetReadFrom {
-        /// The namespace to configure.
-        namespace: NamespaceId,
-        /// The new value.
-        read_from: ReadFrom,
+    /// Sets and unsets any fields of the configuration, all or none. A namespace inherits the cache fields that it has
+    /// not set.
+    Configure {
+        /// The new values.
+        edits: Edits,
+        /// The [fingerprint](super::fingerprint) of the old values of the edited fields, if the command depends on them.
+        expected: Option<u64>,
+        /// The kind of request.
+        purpose: Purpose,
+        /// The caller's message for the history, or an empty string.
+        message: String,
+    },
+    /// Like [`Command::Audited`], but the command is rejected unless the guard holds.
+    Guarded {
+        /// The origin of the request.
+        caller: Caller,
+        /// The settings that must not have changed.
+        guard: Guard,
+        /// The command to apply.
+        command: PlainCommand,
     },
 }
 
@@ -428,6 +443,9 @@ pub enum Rejection {
         "not all nodes run a release that can do this: upgrade the others, and remove those that are gone for good"
     )]
     NeedsUpgrade,
+    /// A setting that the command depends on has changed. Only commands of feature level 4 are rejected like this.
+    #[error("someone else has changed the configuration in the meantime")]
+    Outdated,
 }
 
 /// The result of a command, as it is returned to the proposer and remembered for retries.

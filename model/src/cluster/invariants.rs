@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::{
     apply::WEIGHT_MAX,
     audit::{AUDIT_CHANGES_MAX, AUDIT_CLEARS_MAX},
+    configuration::Section,
     state::{ClusterState, NodeState, RangeRecord},
 };
 use crate::{
@@ -163,6 +164,16 @@ impl ClusterState {
         let mut with_settings = self.reservations.keys().chain(self.notifications.keys()).chain(&self.nearest_reads);
         if let Some(id) = with_settings.find(|id| !self.namespaces.contains_key(id)) {
             broken.push(format!("namespace {id} has settings but does not exist"));
+        }
+        let default = self.namespace_id(DEFAULT_NAMESPACE).unwrap_or_default();
+        for (&(id, backend), own) in &self.own_fields {
+            let [config, parent] = [id, default].map(|id| self.config_of(id, backend).0);
+            let mut inherited = Section::Cache.fields().filter(|field| !own.contains(field));
+            if id == default || own.is_empty() || !self.configs.contains_key(&(id, backend)) {
+                broken.push(format!("namespace {id} lists own fields on {backend:?} that it cannot have"));
+            } else if let Some(field) = inherited.find(|field| field.in_config(&config) != field.in_config(&parent)) {
+                broken.push(format!("namespace {id} has not inherited {field:?} on {backend:?}"));
+            }
         }
         for ((namespace, backend), record) in &self.configs {
             if !self.namespaces.contains_key(namespace) || record.config.backend != *backend {

@@ -50,6 +50,7 @@ impl FeatureLevel {
     /// has saved, replicas tell each other about reads, and a namespace can be read from the nearest replica. The
     /// fields of a hash can have TTLs, the strategy can be `auto`, and nodes report simulated hit ratios.
     /// Requests that may remove keys name their client, and nodes explain misses and relay queries between routers.
+    /// Namespaces inherit single fields, and the configuration has a history and conditional changes.
     pub const V4: Self = Self(4);
     /// The level that this build supports and announces to its peers. It changes with each release, so a feature gate
     /// must compare with the level that introduced the feature, never with this constant.
@@ -138,7 +139,7 @@ impl Command {
             },
             Self::SetQuotaAndReservation { .. } | Self::SetNotifications { .. } => FeatureLevel::V3,
             Self::Exclude { .. } => FeatureLevel::V2,
-            Self::NodeResume { .. } | Self::SetReadFrom { .. } => FeatureLevel::V4,
+            Self::NodeResume { .. } | Self::Configure { .. } | Self::Guarded { .. } => FeatureLevel::V4,
             // `RaiseLevel` must be allowed at level 0, or a cluster could never leave that level. This is safe, because
             // the leader proposes it only when all nodes can decode it.
             Self::RaiseLevel { .. } => FeatureLevel::V0,

@@ -12,12 +12,14 @@
 //! - A start keeps only the saved memberships that are still in sync, and voids the node's file (C7).
 //! - A clear starts a new generation (O1).
 //!
-//! Reading order: `state` → `command`, `step` → `apply` → `invariants` → `target`, `moves`, `zones` → `level`, `format`.
+//! Reading order: `state` → `command`, `step` → `apply` → `invariants` → `target`, `moves`, `zones` →
+//! `configuration` → `level`, `format`.
 
 mod access;
 mod apply;
 mod audit;
 mod command;
+mod configuration;
 pub(crate) mod format;
 mod invariants;
 mod level;
@@ -43,6 +45,11 @@ pub use audit::{
     AUDIT_CHANGES_MAX, AUDIT_CLEARS_MAX, AUDIT_TEXT_BYTES_MAX, AuditEntry, AuditLog, Caller, FieldChange, PlainCommand,
 };
 pub use command::{Command, Outcome, Proposal, Rejection, Reply, RequestId, Seed};
+pub(crate) use configuration::Kind;
+pub use configuration::{
+    Configuration, Desired, Difference, Edits, Field, Guard, HISTORY_BYTES_MAX, History, MESSAGE_CHARS_MAX, Owner,
+    Past, Purpose, REVISIONS_MAX, Revision, Section, Setting, TENANT_REVISIONS_MAX, differences, fingerprint,
+};
 pub use format::{FORMAT_VERSION, FormatFault};
 pub use moves::PlannedMove;
 pub use quota::Quota;

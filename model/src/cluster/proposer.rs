@@ -37,9 +37,9 @@ impl Command {
             | Self::SetQuota { .. }
             | Self::SetQuotaAndReservation { .. }
             | Self::SetNotifications { .. }
-            | Self::SetReadFrom { .. }
+            | Self::Configure { .. }
             | Self::Access(_) => false,
-            Self::Audited { command, .. } => command.get().is_for_nodes(),
+            Self::Audited { command, .. } | Self::Guarded { command, .. } => command.get().is_for_nodes(),
         }
     }
 }

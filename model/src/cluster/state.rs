@@ -8,6 +8,7 @@ use super::{
     access::AccessKey,
     audit::AuditLog,
     command::{Outcome, RequestId},
+    configuration::{Field, History},
     quota::Quota,
     reservation::Reservation,
     value_keys::ValueKeys,
@@ -211,8 +212,8 @@ pub struct ClusterState {
     pub plan: Option<Plan>,
     /// All namespaces.
     pub namespaces: BTreeMap<NamespaceId, Namespace>,
-    /// The cache configurations by namespace and backend. A namespace without an entry inherits from the namespace
-    /// `default`.
+    /// The effective cache configurations by namespace and backend. A namespace without an entry inherits all fields
+    /// from the namespace `default`.
     pub configs: BTreeMap<(NamespaceId, Backend), ConfigRecord>,
     /// The backend for requests that do not specify one.
     pub default_backend: Option<Backend>,
@@ -241,8 +242,12 @@ pub struct ClusterState {
     /// For each node, the log index at which it last stopped being the primary of a range. This is recorded only from
     /// feature level 3 on.
     pub deposed_at: BTreeMap<NodeId, u64>,
-    /// The namespaces with `read_from=nearest`. Format version 4 omits this field.
+    /// The namespaces with `read_from=nearest`. Format version 4 omits this field and the following ones.
     pub nearest_reads: BTreeSet<NamespaceId>,
+    /// The fields that are set in those entries of `configs` that inherit their other fields from the namespace `default`.
+    pub own_fields: BTreeMap<(NamespaceId, Backend), BTreeSet<Field>>,
+    /// The recent revisions of the configuration.
+    pub history: History,
 }
 
 /// Deserializes `range_bits` and rejects values above 16, because the input may be corrupt and the value is used as a
@@ -271,10 +276,11 @@ impl ClusterState {
         self.cluster != ClusterId(0)
     }
 
-    /// Returns a copy of this state for routers, without the audit log and the remembered outcomes of recent proposals.
+    /// Returns a copy of this state for routers, without the audit log, the history and the remembered outcomes of recent
+    /// proposals.
     ///
-    /// The outcomes can be larger than the rest of the state, and only the state machine needs them. Routers read the
-    /// audit log with a separate RPC method.
+    /// Each of these can be larger than the rest of the state. Only the state machine needs the outcomes, and routers read
+    /// the other two with separate RPC methods.
     pub fn without_memory(&self) -> Self {
         // Name every field here and in the result, so that a new field of the state does not compile until someone has
         // decided whether routers get it.
@@ -316,6 +322,8 @@ impl ClusterState {
             notifications: self.notifications.clone(),
             deposed_at: self.deposed_at.clone(),
             nearest_reads: self.nearest_reads.clone(),
+            own_fields: self.own_fields.clone(),
+            history: History::default(),
         }
     }
 

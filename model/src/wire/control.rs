@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{fault::Fault, watch};
 use crate::{
-    cluster::{Addresses, AuditEntry, ClusterState, Proposal, Reply},
+    cluster::{Addresses, AuditEntry, ClusterState, Past, Proposal, Reply, Revision},
     ids::{ClusterId, NodeId},
 };
 
@@ -177,4 +177,54 @@ pub struct AuditReply {
     pub entries: Vec<Arc<AuditEntry>>,
     /// The number of entries in the whole audit log.
     pub total: u64,
+}
+
+/// A request for a page of the configuration's history, and optionally for the configuration at one revision.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HistoryRequest {
+    /// The caller's applied index. The node first waits until it has applied this index too.
+    pub view: u64,
+    /// The maximum time to wait for the node to reach `view`, in milliseconds.
+    pub timeout_ms: u32,
+    /// An exclusive upper bound on the numbers of the returned revisions.
+    pub before: u64,
+    /// The maximum number of revisions to return. The page ends earlier if they are large.
+    pub revisions_max: u32,
+    /// The revision whose configuration is wanted.
+    pub at: Option<u64>,
+}
+
+/// A page of the configuration's history.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HistoryReply {
+    /// The number of the revision that is in force in the caller's view.
+    pub current: u64,
+    /// The lowest revision number whose configuration is still known.
+    pub oldest: u64,
+    /// The revisions, newest first.
+    pub revisions: Vec<Arc<Revision>>,
+    /// The configuration at the requested revision, if it is known.
+    pub past: Option<Past>,
+}
+
+impl HistoryRequest {
+    /// The size of revisions after which a page ends.
+    const PAGE_BYTES: usize = 1 << 20;
+
+    /// Builds the response from a node's state.
+    pub fn answer(&self, state: &ClusterState) -> HistoryReply {
+        let mut bytes = 0;
+        let page =
+            state.history.newest_first().filter(|revision| revision.number < self.before).take_while(|revision| {
+                let has_room = bytes < Self::PAGE_BYTES;
+                bytes += revision.bytes();
+                has_room
+            });
+        HistoryReply {
+            current: state.history.number_at(self.view),
+            oldest: state.history.oldest(),
+            revisions: page.take(self.revisions_max as usize).cloned().collect(),
+            past: self.at.and_then(|number| state.configuration_at(number)),
+        }
+    }
 }

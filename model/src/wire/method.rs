@@ -127,6 +127,8 @@ methods! {
     /// Returns the reason why a node has not joined a cluster yet, as an optional string (control channel). Such a node
     /// has no known feature level, so callers must expect older nodes to reject this method.
     JoinObstacle = 17,
+    /// Reads the history of the configuration. Needs feature level 4 (control channel).
+    Revisions = 18,
     /// Raises or lifts the fence around a clear or an invalidation. Needs feature level 4 (data channel).
     Fence = 56,
     /// Like `Point`, with one byte of [`PointOptions`](super::PointOptions) before the request. Needs feature level 4
@@ -196,6 +198,7 @@ impl Method {
             | Self::Barrier
             | Self::Leases
             | Self::Audit
+            | Self::Revisions
             | Self::JoinObstacle
             | Self::Point
             | Self::Scan

@@ -6,6 +6,7 @@ use ringhold_model::{
     ClusterId, FeatureLevel, Generation, NamespaceId,
     cluster::ClusterState,
     config::Backend,
+    document::Document,
     key::{key_bytes, key_text},
     pattern::Pattern,
     wire,
@@ -45,6 +46,7 @@ pub(crate) const TARGETS: &[Target] = &[
     ("raft-log", ringhold_raft::any_bytes::log_entry),
     ("raft-snapshot", ringhold_raft::any_bytes::snapshot),
     ("rows", rows),
+    ("documents", documents),
 ];
 
 /// Request limits that are low enough for fuzzed inputs to exceed.
@@ -172,6 +174,14 @@ fn patterns(input: &[u8]) {
     }
 }
 
+fn documents(input: &[u8]) {
+    let text = String::from_utf8_lossy(input);
+    if let Err(mistakes) = Document::parse(&text) {
+        let lines = 1..=text.split(['\n', '\r']).count();
+        assert!(!mistakes.is_empty() && mistakes.iter().all(|mistake| lines.contains(&mistake.line)), "{mistakes:?}");
+    }
+}
+
 fn cursors(input: &[u8]) {
     let walk = Walk { cluster_seed: 7, namespace: NamespaceId(3), backend: Backend::Memory, pattern: None };
     let Ok(text) = std::str::from_utf8(input) else { return };
@@ -252,6 +262,8 @@ fn messages(input: &[u8]) {
         wire::LargestKeysRequest<'_>,
         wire::LargestKeysReply,
         wire::RelayRequest,
+        wire::HistoryRequest,
+        wire::HistoryReply,
     );
 }
 

@@ -4,7 +4,8 @@ use crate::{
     cluster::{
         access::AccessCommand,
         audit::{AUDIT_TEXT_BYTES_MAX, AuditEntry, Caller, FieldChange},
-        command::{Command, Outcome},
+        command::{Command, Outcome, Rejection},
+        configuration::{Guard, Purpose},
         state::{ClusterState, NodeState},
     },
     config::Backend,
@@ -23,22 +24,25 @@ enum Subject {
     Key(KeyId),
     Node(NodeId),
     Cluster,
+    /// The whole configuration. The history has the details of its changes.
+    Configuration,
 }
 
 impl ClusterState {
-    /// Applies a command and appends an audit entry with its caller and the changed fields. Rejected commands are
-    /// recorded too.
-    pub(super) fn audited(&mut self, index: u64, caller: &Caller, command: &Command) -> Outcome {
+    /// Applies a command unless its guard fails, and appends an audit entry with its caller and the changed fields.
+    /// Rejected commands are recorded too.
+    pub(super) fn audited(&mut self, index: u64, caller: &Caller, guard: Option<&Guard>, command: &Command) -> Outcome {
         let subject = Subject::of(command);
         let (name, before) = (subject.name(self), subject.fields(self));
-        let outcome = self.decide(index, command);
+        let caller =
+            Caller { who: truncated(&caller.who), request_id: truncated(&caller.request_id), at_ms: caller.at_ms };
+        let outcome = match guard {
+            Some(guard) if !guard.holds(self) => Err(Rejection::Outdated),
+            _ => self.decide_and_record(index, &caller, command),
+        };
         let entry = AuditEntry {
             index,
-            caller: Caller {
-                who: truncated(&caller.who),
-                request_id: truncated(&caller.request_id),
-                at_ms: caller.at_ms,
-            },
+            caller,
             action: action(command).to_owned(),
             subject: truncated(&name),
             changes: changes(before, subject.fields(self)),
@@ -54,10 +58,6 @@ impl ClusterState {
         }
         outcome
     }
-
-    fn namespace_name(&self, id: NamespaceId) -> String {
-        self.namespaces.get(&id).map_or_else(|| id.to_string(), |namespace| namespace.name.clone())
-    }
 }
 
 impl Subject {
@@ -65,11 +65,14 @@ impl Subject {
         match command {
             Command::PutConfig { namespace, config } => Self::Config(*namespace, config.backend),
             Command::PatchConfig { namespace, backend, .. } => Self::Config(*namespace, *backend),
+            Command::Configure { purpose: Purpose::Patch(namespace, backend), .. } => {
+                Self::Config(*namespace, *backend)
+            }
+            Command::Configure { .. } => Self::Configuration,
             Command::Clear { namespace, backend } => Self::Space(*namespace, *backend),
             Command::RemoveNamespace { namespace }
             | Command::SetQuota { namespace, .. }
             | Command::SetNotifications { namespace, .. }
-            | Command::SetReadFrom { namespace, .. }
             | Command::SetQuotaAndReservation { namespace, .. } => Self::Namespace(*namespace),
             Command::Access(
                 AccessCommand::Put { id, .. }
@@ -93,7 +96,7 @@ impl Subject {
             Self::Namespace(namespace) => state.namespace_name(namespace),
             Self::Key(key) => format!("{:016x}", key.0),
             Self::Node(node) => node.to_string(),
-            Self::Cluster => "cluster".to_owned(),
+            Self::Cluster | Self::Configuration => "cluster".to_owned(),
         }
     }
 
@@ -107,14 +110,20 @@ impl Subject {
             Self::Key(key) => key_fields(state, key),
             Self::Node(node) => node_fields(state, node),
             Self::Cluster => settings_fields(state),
+            Self::Configuration => vec![("revision", state.history.number_at(u64::MAX).to_string())],
         }
     }
 }
 
-fn action(command: &Command) -> &'static str {
+pub(super) fn action(command: &Command) -> &'static str {
     match command {
         Command::PutConfig { .. } => "config.replace",
-        Command::PatchConfig { .. } | Command::SetReadFrom { .. } => "config.change",
+        Command::PatchConfig { .. } => "config.change",
+        Command::Configure { purpose, .. } => match purpose {
+            Purpose::Patch(..) => "config.change",
+            Purpose::Apply => "config.apply",
+            Purpose::Rollback(_) => "config.rollback",
+        },
         Command::Clear { .. } => "namespace.clear",
         Command::RemoveNamespace { .. } => "namespace.remove",
         Command::SetQuota { .. } | Command::SetQuotaAndReservation { .. } => "quota.set",
@@ -136,7 +145,7 @@ fn action(command: &Command) -> &'static str {
 fn config_fields(state: &ClusterState, namespace: NamespaceId, backend: Backend) -> Fields {
     let (config, _) = state.config_of(namespace, backend);
     let default_backend = state.default_backend.unwrap_or(Backend::Memory);
-    vec![
+    let mut fields = vec![
         ("strategy", config.strategy.to_string()),
         ("max_memory", config.max_memory.to_string()),
         ("max_items", config.max_items.to_string()),
@@ -146,7 +155,11 @@ fn config_fields(state: &ClusterState, namespace: NamespaceId, backend: Backend)
         ("encryption_enabled", config.encryption_enabled.to_string()),
         ("lfu_aging", config.lfu_aging.to_string()),
         ("default_backend", default_backend.to_string()),
-    ]
+    ];
+    if state.level >= FeatureLevel::V4 {
+        fields.push(("read_from", state.read_from(namespace).to_string()));
+    }
+    fields
 }
 
 fn namespace_fields(state: &ClusterState, id: NamespaceId) -> Fields {

@@ -3,6 +3,7 @@
 use crate::{
     cluster::{
         command::{Outcome, Rejection, Reply},
+        configuration::Section,
         state::{ClusterState, ConfigRecord},
     },
     config::{Backend, CacheConfig, ConfigPatch, check_config},
@@ -39,6 +40,8 @@ impl ClusterState {
         self.check_encryption(namespace, config)?;
         let record = ConfigRecord { config: config.clone(), version: index };
         self.store_config(namespace, record)?;
+        self.own_fields.remove(&(namespace, config.backend));
+        self.inherit(index);
         Ok(Reply::Config(config.clone(), index))
     }
 
@@ -62,6 +65,12 @@ impl ClusterState {
             let record = ConfigRecord { config: patched.clone(), version: index };
             self.store_config(namespace, record).map(|()| Reply::Config(patched, index))
         };
+        if outcome.is_ok() {
+            if let Some(own) = self.own_fields.get_mut(&(namespace, backend)) {
+                own.extend(Section::Cache.fields().filter(|field| field.in_patch(patch).is_some()));
+            }
+            self.inherit(index);
+        }
         // Below feature level 4, change the default backend even if the patch was rejected. Older releases do so, and
         // all nodes must reach the same state.
         if default_backend.is_some() && (outcome.is_ok() || self.level < FeatureLevel::V4) {
@@ -70,7 +79,7 @@ impl ClusterState {
         outcome
     }
 
-    fn check_namespace(&self, namespace: NamespaceId) -> Result<(), Rejection> {
+    pub(super) fn check_namespace(&self, namespace: NamespaceId) -> Result<(), Rejection> {
         if self.namespaces.contains_key(&namespace) { Ok(()) } else { Err(Rejection::UnknownNamespace) }
     }
 }

@@ -14,6 +14,7 @@
 mod access;
 mod audit;
 mod configs;
+mod configure;
 mod encryption;
 mod form;
 mod level;
@@ -24,6 +25,7 @@ mod nodes;
 mod plan;
 mod ranges;
 mod reservations;
+mod revisions;
 mod roles;
 mod settings;
 
@@ -31,6 +33,7 @@ pub use nodes::{WEIGHT_MAX, WEIGHT_PLAIN, ZONE_BYTES_MAX};
 pub use settings::{COPIES_MAX, WAIT_MAX_S};
 
 use super::{
+    audit::Caller,
     command::{Command, Outcome, Proposal, Rejection, RequestId},
     state::ClusterState,
 };
@@ -52,7 +55,7 @@ impl ClusterState {
         if let Some(outcome) = self.answer_to(proposal.request) {
             return outcome.clone();
         }
-        let outcome = self.decide(index, &proposal.command);
+        let outcome = self.decide_and_record(index, &Caller::default(), &proposal.command);
         if outcome.is_ok() && is_barrier(proposal.command.plain()) {
             self.barrier_at = index;
         }
@@ -110,8 +113,9 @@ impl ClusterState {
                 self.set_quota_and_reservation(*namespace, *quota, *reserved_memory, *reserved_items)
             }
             Command::SetNotifications { namespace, flags } => self.set_notifications(*namespace, *flags),
-            Command::SetReadFrom { namespace, read_from } => self.set_read_from(*namespace, *read_from),
-            Command::Audited { caller, command } => self.audited(index, caller, command.get()),
+            Command::Audited { caller, command } => self.audited(index, caller, None, command.get()),
+            Command::Guarded { caller, guard, command } => self.audited(index, caller, Some(guard), command.get()),
+            Command::Configure { edits, expected, .. } => self.configure(index, edits, *expected),
         }
     }
 
@@ -147,6 +151,7 @@ fn is_barrier(command: &Command) -> bool {
             | Command::PatchConfig { .. }
             | Command::PatchSettings { .. }
             | Command::SetNotifications { .. }
+            | Command::Configure { .. }
     )
 }
 

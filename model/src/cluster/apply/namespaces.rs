@@ -6,7 +6,7 @@ use crate::{
         quota::Quota,
         state::{ClusterState, Namespace},
     },
-    config::{Backend, ReadFrom},
+    config::Backend,
     events::NotifyFlags,
     ids::{Generation, NamespaceId},
     key::{DEFAULT_NAMESPACE, NAMESPACES_MAX, is_namespace},
@@ -37,6 +37,7 @@ impl ClusterState {
                 self.reservations.remove(&id);
                 self.notifications.remove(&id);
                 self.nearest_reads.remove(&id);
+                self.own_fields.retain(|(namespace, _), _| *namespace != id);
                 self.configs.retain(|(namespace, _), _| *namespace != id);
                 Ok(Reply::Done)
             }
@@ -54,17 +55,6 @@ impl ClusterState {
         }
         self.notifications.insert(id, flags);
         self.notifications.retain(|_, flags| *flags != NotifyFlags::default());
-        Ok(Reply::Done)
-    }
-
-    pub(super) fn set_read_from(&mut self, id: NamespaceId, read_from: ReadFrom) -> Outcome {
-        if !self.namespaces.contains_key(&id) {
-            return Err(Rejection::UnknownNamespace);
-        }
-        match read_from {
-            ReadFrom::Nearest => self.nearest_reads.insert(id),
-            ReadFrom::Primary => self.nearest_reads.remove(&id),
-        };
         Ok(Reply::Done)
     }
 

@@ -46,7 +46,7 @@ impl ClusterState {
         })
     }
 
-    fn store_reservation(&mut self, id: NamespaceId, reservation: Reservation) {
+    pub(super) fn store_reservation(&mut self, id: NamespaceId, reservation: Reservation) {
         if reservation == Reservation::default() {
             self.reservations.remove(&id);
         } else {
@@ -54,7 +54,7 @@ impl ClusterState {
         }
     }
 
-    fn check_not_worse(&self, before: &[Overbooking]) -> Result<(), Rejection> {
+    pub(super) fn check_not_worse(&self, before: &[Overbooking]) -> Result<(), Rejection> {
         let is_worse = |now: &Overbooking| {
             !before
                 .iter()

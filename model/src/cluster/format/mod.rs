@@ -62,7 +62,7 @@ impl ClusterState {
             FeatureLevel::V0 => postcard::to_extend(&v2::ClusterState::from(self.clone()), vec![v2::VERSION]),
             FeatureLevel::V1 | FeatureLevel::V2 => prefixes::encode(self, prefixes::V3),
             // Version 4 is kept while it holds the whole state, so that the previous release can still read backups.
-            _ if level == FeatureLevel::V3 || self.nearest_reads.is_empty() => prefixes::encode(self, prefixes::V4),
+            _ if level == FeatureLevel::V3 || prefixes::fits_version_4(self) => prefixes::encode(self, prefixes::V4),
             _ => postcard::to_extend(self, vec![FORMAT_VERSION]),
         };
         bytes.map_err(FormatFault::Unwritable)

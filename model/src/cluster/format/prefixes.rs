@@ -10,9 +10,14 @@ pub(super) const V3: u8 = 3;
 /// The version for feature level 3, which ends before `nearest_reads`.
 pub(super) const V4: u8 = 4;
 
+/// Returns whether version 4 can hold all of `state`.
+pub(super) fn fits_version_4(state: &ClusterState) -> bool {
+    state.nearest_reads.is_empty() && state.own_fields.is_empty() && state.history.is_empty()
+}
+
 /// Encodes `state` in one of these versions, with the version byte.
 pub(super) fn encode(state: &ClusterState, version: u8) -> postcard::Result<Vec<u8>> {
-    let mut newer = postcard::to_extend(&state.nearest_reads, Vec::new())?;
+    let mut newer = postcard::to_extend(&(&state.nearest_reads, &state.own_fields, &state.history), Vec::new())?;
     if version == V3 {
         newer = postcard::to_extend(&(&state.reservations, &state.notifications, &state.deposed_at), newer)?;
     }
@@ -24,6 +29,6 @@ pub(super) fn encode(state: &ClusterState, version: u8) -> postcard::Result<Vec<
 /// Converts an encoded state of one of these versions, without its version byte, to the current encoding. The missing
 /// fields are all collections, and an empty collection is encoded as one zero byte.
 pub(super) fn upgrade(body: &[u8], version: u8) -> Vec<u8> {
-    let empty_fields: &[u8] = if version == V3 { &[0; 4] } else { &[0] };
+    let empty_fields: &[u8] = if version == V3 { &[0; 6] } else { &[0; 3] };
     [body, empty_fields].concat()
 }

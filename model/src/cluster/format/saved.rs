@@ -6,7 +6,7 @@ use super::FormatFault;
 use crate::cluster::state::ClusterState;
 
 impl ClusterState {
-    /// Serializes this state as a backup, without the audit log and the outcomes of recent proposals.
+    /// Serializes this state as a backup, without the audit log, the history and the outcomes of recent proposals.
     pub fn to_saved(&self) -> Result<Vec<u8>, FormatFault> {
         let mut bytes = self.without_memory().to_bytes()?;
         bytes.extend(xxh3_64(&bytes).to_le_bytes());

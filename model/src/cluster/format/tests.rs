@@ -309,7 +309,7 @@ fn the_fifth_format_is_written_only_if_it_is_needed_and_can_be_read() {
     state.nearest_reads.insert(NamespaceId(6));
     assert_eq!(hex(&state.to_bytes_for(FeatureLevel::V2).unwrap()), GOLDEN_V3);
     assert_eq!(hex(&state.to_bytes_for(FeatureLevel::V3).unwrap()), fourth);
-    let golden = format!("05{}0106", &fourth[2..]);
+    let golden = format!("05{}01060000", &fourth[2..]);
     assert_eq!(hex(&state.to_bytes_for(FeatureLevel::V4).unwrap()), golden);
     assert_eq!(ClusterState::from_bytes(&unhex(&golden)), Ok(state));
 }

@@ -113,6 +113,13 @@ impl Pool {
         self.has_own_limits.store(true, Relaxed);
     }
 
+    /// Removes the limits that [`Self::limit_by`] has applied, if any.
+    pub(crate) fn lift_limits(&self) {
+        if self.has_own_limits.swap(false, Relaxed) {
+            self.budget.as_ref().expect("only the default pool has none").limit(0, 0);
+        }
+    }
+
     /// Whether a config limits this pool by itself, rather than only as a part of the node.
     pub(crate) fn has_own_limits(&self) -> bool {
         self.has_own_limits.load(Relaxed)

@@ -173,8 +173,12 @@ impl Registry {
                 let pool = if has_limits || reservation.is_some() || known.is_some_and(|known| self.is_own(&known.pool))
                 {
                     let pool = self.own_pool(known, !is_external);
-                    if has_limits {
+                    // A space that returns to inheriting all fields must lose its former limits. On an external backend,
+                    // only its own pool can enforce the inherited ones.
+                    if has_limits || is_external {
                         pool.limit_by(&config);
+                    } else {
+                        pool.lift_limits();
                     }
                     pool.configure(&config, policy);
                     if is_external { &mut view.external } else { &mut view.pools }.push(pool.clone());

@@ -11,7 +11,7 @@ const SIZE_PREFIXES: [&str; 4] = ["k", "m", "g", "t"];
 const DECIMAL_PLACES_MAX: usize = 13;
 
 /// Parses a number of bytes, such as `1048576`, `512mb` or `1.5 GiB`. A fraction of a byte is dropped.
-pub(crate) fn parse_size(text: &str) -> Option<u64> {
+pub fn parse_size(text: &str) -> Option<u64> {
     let Some(unit_at) = text.find(|letter: char| letter.is_ascii_alphabetic()) else { return digits(text) };
     let (number, unit) = (text[..unit_at].trim_end(), size_unit(&text[unit_at..].to_ascii_lowercase())?);
     let (whole, fraction) = number.split_once('.').unwrap_or((number, "0"));
@@ -37,17 +37,17 @@ fn size_unit(unit: &str) -> Option<u64> {
 }
 
 /// Parses whole seconds: a number of them, or a duration such as `10m`.
-pub(crate) fn parse_seconds(text: &str) -> Option<u64> {
+pub fn parse_seconds(text: &str) -> Option<u64> {
     digits(text).or_else(|| parse_duration(text).filter(|time| time.subsec_millis() == 0).map(|time| time.as_secs()))
 }
 
 /// Parses milliseconds: a number of them, or a duration such as `5s`.
-pub(crate) fn parse_millis(text: &str) -> Option<u64> {
+pub fn parse_millis(text: &str) -> Option<u64> {
     digits(text).or_else(|| u64::try_from(parse_duration(text)?.as_millis()).ok())
 }
 
 /// Parses a duration such as `500ms`, `1h30m` or `1 hour 30 min`. Every number needs a unit, and the units must get smaller.
-pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
+pub fn parse_duration(text: &str) -> Option<Duration> {
     let (mut rest, mut total_ms, mut previous_unit) = (text.trim(), 0_u64, u64::MAX);
     while !rest.is_empty() {
         let (number, after) = rest.split_at(rest.find(|letter: char| !letter.is_ascii_digit())?);
@@ -81,7 +81,7 @@ fn digits(text: &str) -> Option<u64> {
 }
 
 /// Formats bytes with a binary unit, as [`parse_size`] reads them: `480 B`, `1.2 MiB`.
-pub(crate) fn bytes(count: u64) -> String {
+pub fn bytes(count: u64) -> String {
     const UNITS: [&str; 5] = ["B", "KiB", "MiB", "GiB", "TiB"];
     let mut amount = count as f64;
     let mut unit = 0;
@@ -97,7 +97,7 @@ pub(crate) fn bytes(count: u64) -> String {
 }
 
 /// Formats a time in its two largest units: `19 s`, `3 min 20 s`, `2 h 5 min`, `1 d 3 h`.
-pub(crate) fn span(seconds: u64) -> String {
+pub fn span(seconds: u64) -> String {
     let (minutes, hours, days) = (seconds / 60, seconds / 3_600, seconds / 86_400);
     match (days, hours, minutes) {
         (0, 0, 0) => format!("{seconds} s"),
@@ -108,7 +108,7 @@ pub(crate) fn span(seconds: u64) -> String {
 }
 
 /// Formats a time like [`span`], or a dash if it is unknown.
-pub(crate) fn span_or_dash(seconds: Option<u64>) -> String {
+pub fn span_or_dash(seconds: Option<u64>) -> String {
     seconds.map_or_else(|| "-".to_owned(), span)
 }
 

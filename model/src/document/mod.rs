@@ -1,0 +1,64 @@
+//! The configuration document, which describes the cluster settings and the namespaces in YAML or JSON.
+//!
+//! Reading order: this file → `tree` (syntax) → `read` (meaning) → `write` → `schema`.
+
+mod read;
+mod schema;
+mod tree;
+mod write;
+
+use std::{collections::BTreeMap, fmt};
+
+pub use self::{
+    schema::schema,
+    write::{Format, export},
+};
+use crate::cluster::{Desired, Setting};
+
+/// The version of the document's format.
+const VERSION: u64 = 1;
+/// The maximum size of a document, in bytes.
+pub const DOCUMENT_BYTES_MAX: usize = 2 << 20;
+
+/// A valid document.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Document {
+    /// The settings that the document names, with their values.
+    pub desired: Desired,
+    /// The line on which each of these settings is named.
+    pub lines: BTreeMap<Setting, usize>,
+    /// The namespaces that the document names, with their lines.
+    pub namespaces: BTreeMap<String, usize>,
+}
+
+/// A mistake in a document.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Mistake {
+    /// The line, counted from 1.
+    pub line: usize,
+    /// What is wrong, and how to correct it.
+    pub message: String,
+}
+
+impl Document {
+    /// Parses and validates a document. If its syntax is valid, the error lists all its mistakes, up to a limit.
+    pub fn parse(text: &str) -> Result<Self, Vec<Mistake>> {
+        let root = tree::parse(text).map_err(|mistake| vec![mistake])?;
+        read::document(&root)
+    }
+}
+
+impl Mistake {
+    fn new(line: usize, message: impl Into<String>) -> Self {
+        Self { line, message: message.into() }
+    }
+}
+
+impl fmt::Display for Mistake {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "line {}: {}", self.line, self.message)
+    }
+}
+
+#[cfg(test)]
+mod tests;
