@@ -12,6 +12,7 @@ from collections.abc import Callable
 from typing import Any
 
 import browsing
+import history
 import monitoring
 import screens
 from api import Api, quoted
@@ -234,6 +235,7 @@ def main(url: str, guarded_url: str, key: str, other: str, pid: str, second_pid:
         (screens.everybody_sees_the_screens_that_are_theirs, (guarded,)),
         (screens.keys_are_made_renewed_and_revoked, (guarded, key)),
         (screens.limits_say_what_they_evict_and_namespaces_go_with_their_name, (api,)),
+        (history.a_rollback_is_previewed_and_overwrites_nothing_unseen, (api,)),
         (screens.all_items_are_looked_at_only_when_asked_for, (api,)),
         (screens.the_adviser_draws_its_predictions, (api,)),
         (screens.what_a_backend_refuses_is_tried_again_or_deleted, (api,)),

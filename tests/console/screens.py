@@ -16,6 +16,7 @@ SCREENS = {
     "Activity": ("activity", "Slow log"),
     "Namespaces": ("spaces", "Default TTL"),
     "Write-behind": ("behind", "Pending writes"),
+    "History": ("history", "Revisions"),
     "Access": ("access", "Audit log"),
 }
 CHANGES = ["New item", "Drain node", "Remove node", "Pause rebalancing", "Change replicas", "Edit quota", "Preview change", "Close"]
@@ -59,7 +60,7 @@ def everybody_sees_the_screens_that_are_theirs(page: Page, api: Api) -> None:
     everything = [screen for screen in SCREENS if screen != "Write-behind"]
     for name, about, screens in [
         ("operator", {"scopes": ["admin"]}, everything),
-        ("viewer", {"scopes": ["read"]}, everything[:-1]),
+        ("viewer", {"scopes": ["read"]}, everything[:-2]),
         ("writer", {"scopes": ["write"]}, ["Keys"]),
         ("tenant", {"scopes": ["read", "write"], "namespaces": ["shop"]}, ["Keys", "Overview", "Usage", "Activity", "Namespaces"]),
         ("narrow", {"scopes": ["read", "write"], "key_patterns": ["shop:*"]}, ["Keys", "Activity"]),

@@ -15,6 +15,7 @@ const ICONS = {
   activity: 'M13 3 5 13.5h6L10.5 21 19 10h-6z',
   spaces: 'M12 3 3 8l9 5 9-5zM3 12.5l9 5 9-5M3 16.5l9 5 9-5',
   behind: `${circlePath(12, 12, 9)}M12 7v5l3 2`,
+  history: 'M4 12a8 8 0 1 0 2.6-5.9L4 8.5M4 4v4.5h4.5M12 8v4l2.5 2',
   access: 'M5 11h14v9H5zM8 11V8a4 4 0 0 1 8 0v3',
   docs: 'M6 3h8l5 5v13H6zM14 3v5h5M9.5 13h6M9.5 17h6',
   theme: 'M20 14.5A8.5 8.5 0 1 1 9.5 4 7 7 0 0 0 20 14.5z',

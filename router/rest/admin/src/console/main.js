@@ -6,6 +6,7 @@ import { call, home, identify, may, seesCluster, seesSpace, session, told } from
 import { behindScreen, usesWriteBehind } from './behind.js';
 import { clusterScreen } from './cluster.js';
 import { choice, h, labelled, part, show } from './dom.js';
+import { historyScreen } from './history.js';
 import { icon } from './icons.js';
 import { keysScreen } from './keys.js';
 import { overviewScreen } from './overview.js';
@@ -35,6 +36,7 @@ const SCREENS = [
   { id: 'activity', name: 'Activity', open: activityScreen, isAllowed: () => may('read'), polls: true },
   { id: 'spaces', name: 'Namespaces', open: spacesScreen, isAllowed: seesSpace, isScoped: true },
   { id: 'behind', name: 'Write-behind', open: behindScreen, isAllowed: seesCluster, isScoped: true, polls: true },
+  { id: 'history', name: 'History', open: historyScreen, isAllowed: () => may('admin') },
   { id: 'access', name: 'Access', open: accessScreen, isAllowed: () => may('admin') },
 ];
 

@@ -20,7 +20,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::assets::Asset;
 
 /// The JavaScript modules. They are concatenated into one script, so their top-level names must be unique.
-const MODULES: [&str; 31] = [
+const MODULES: [&str; 32] = [
     include_str!("text.js"),
     include_str!("dom.js"),
     include_str!("icons.js"),
@@ -48,6 +48,7 @@ const MODULES: [&str; 31] = [
     include_str!("usage.js"),
     include_str!("activity.js"),
     include_str!("spaces.js"),
+    include_str!("history.js"),
     include_str!("behind.js"),
     include_str!("access.js"),
     include_str!("shortcuts.js"),

@@ -156,7 +156,7 @@ function setQuota(name, quota) {
 /** @param {AbortSignal} signal */
 async function configure(signal) {
   const query = { backend: session.backend };
-  const { config } = await call('GET', 'cache/config', { query, signal });
+  const { config, sources = {} } = await call('GET', 'cache/config', { query, signal });
   const isFixed = !may('admin');
   const inputs = Object.fromEntries(
     NUMBERS.map(([field, , measure]) => [
@@ -179,11 +179,17 @@ async function configure(signal) {
       else if (await changeConfig(config, Object.fromEntries(changed))) await configure(signal);
     });
   };
+  const isOwn = (/** @type {string} */ field) => session.namespace !== 'default' && sources[field] === 'own';
+  const ownFields = Object.keys(sources).filter(isOwn);
+  /** @type {(field: string, name: string) => string} */
+  const withSource = (field, name) => (sources[field] === 'inherited' ? `${name} (inherited)` : name);
+  const inherit = () => attempt(async () => (await inheritAgain(ownFields)) && configure(signal));
   part('#config').replaceChildren(
     card(
       {
         title: 'Configuration',
         about: ['Namespace ', h('code', {}, session.namespace), ', backend ', h('code', {}, config.backend)],
+        tools: !isFixed && ownFields.length > 0 && button('Inherit again', inherit),
       },
       h(
         'form',
@@ -191,13 +197,35 @@ async function configure(signal) {
         h(
           'div',
           { class: 'fields' },
-          labelled('Strategy', strategy, 'The eviction policy, or write-through or write-behind.'),
-          NUMBERS.map(([field, name, , about]) => labelled(name, inputs[field], about)),
+          labelled(
+            withSource('strategy', 'Strategy'),
+            strategy,
+            'The eviction policy, or write-through or write-behind.',
+          ),
+          NUMBERS.map(([field, name, , about]) => labelled(withSource(field, name), inputs[field], about)),
         ),
         !isFixed && h('button', { class: 'main' }, 'Preview change'),
       ),
     ),
   );
+}
+
+/** @param {string[]} fields The fields that the namespace has set. */
+function inheritAgain(fields) {
+  const boxes = fields.map((field) => h('input', { type: 'checkbox', name: field }));
+  return ask({
+    title: 'Inherit from the namespace default?',
+    body: [
+      h('p', {}, 'The chosen fields follow the namespace default from now on. A lower limit evicts items.'),
+      boxes.map((box) => h('label', { class: 'option' }, box, h('code', {}, box.name))),
+    ],
+    action: 'Inherit',
+    work: async () => {
+      const unset = boxes.filter((box) => box.checked).map((box) => box.name);
+      const request = { query: { backend: session.backend }, body: JSON.stringify({ unset }) };
+      say(unset.length ? (await call('PATCH', 'cache/config', request)).message : 'Nothing has changed');
+    },
+  });
 }
 
 /**
