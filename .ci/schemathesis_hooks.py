@@ -102,6 +102,13 @@ def before_call(_context, case, _kwargs):
     if case.path == MEMBERS and is_valid(ParameterLocation.HEADER):
         # Structures are refused there too.
         case.headers = {**(case.headers or {}), "X-Cache-Namespace": "isolated"}
+    if isinstance(case.body, dict) and is_valid(ParameterLocation.BODY):
+        if "document" in case.body:
+            # The text has a schema of its own.
+            case.body = {**case.body, "document": "namespaces: {limited: {quota: {max_items: 5}}}"}
+        if case.body.get("unset"):
+            # A field cannot be both set and unset.
+            case.body = {name: value for name, value in case.body.items() if name not in case.body["unset"]}
     scopes = case.body.get("scopes") if case.path == "/api/keys" and isinstance(case.body, dict) else None
     if isinstance(scopes, list) and "admin" in scopes:
         # A key for everything is bound to nothing, as no schema says.

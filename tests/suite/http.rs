@@ -41,7 +41,7 @@ const ROUTES: &[(&str, &str)] = &[
     ("/api/cluster/pause", "POST"),
     ("/api/cluster/resume", "POST"),
     ("/api/cluster/cancel", "POST"),
-    ("/api/cluster/settings", "PATCH"),
+    ("/api/cluster/settings", "GET PATCH"),
     ("/api/cluster/backup", "GET"),
     ("/api/cluster/nodes/9", "PATCH"),
     ("/api/cluster/nodes/9/drain", "POST"),

@@ -7,8 +7,10 @@ mod api_keys;
 mod audit;
 mod backup;
 pub mod cluster;
+mod conditions;
 pub mod config;
 mod diagnostics;
+mod document;
 mod health;
 mod namespaces;
 mod notifications;
@@ -24,6 +26,7 @@ pub fn definitions(limits: &Limits) -> impl Iterator<Item = Endpoint> {
     let groups: [Vec<Endpoint>; _] = [
         stats::definitions().into(),
         config::definitions(limits).into(),
+        document::definitions().into(),
         analytics::definitions().into(),
         diagnostics::definitions(limits).collect(),
         write_behind::definitions().into(),

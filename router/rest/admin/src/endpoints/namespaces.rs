@@ -6,11 +6,11 @@ use http::Method;
 use ringhold_model::{
     FeatureLevel, NamespaceId,
     cluster::{self, ClusterState, Command},
-    key::DEFAULT_NAMESPACE,
+    key::{DEFAULT_NAMESPACE, NO_NAMESPACE},
 };
 use ringhold_rest_core::{
     context::state::{ApiState, coverage_counts, require_any_node, require_complete},
-    definition::{Covered, Endpoint, EndpointBuilder, Input, Success},
+    definition::{Covered, Endpoint, EndpointBuilder, Input, Success, Tagged},
     error::{ApiError, CallKind, FieldFault},
     openapi::{example::COVERAGE, schema},
     parse,
@@ -20,7 +20,9 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::json;
 use utoipa::ToSchema;
 
-pub(super) fn definitions() -> [Endpoint; 3] {
+use super::conditions::Resource;
+
+pub(super) fn definitions() -> [Endpoint; 4] {
     let seen = Permission::Granted(Scope::Read, Reach::Namespaces);
     let replaces = "Replaces all limits of the namespace, and creates it if necessary. Requests that exceed them are refused: 413 for a \
         value, 429 for operations, 507 for items and memory. While the namespace is within `reserved_memory` and `reserved_items`, \
@@ -43,14 +45,28 @@ pub(super) fn definitions() -> [Endpoint; 3] {
                 Removed::response("team-a", true),
                 &[422, 500, 5030, 504],
             ),
+        EndpointBuilder::new(Method::GET, "/api/namespaces/{namespace}/quota", ADMIN, quota)
+            .about(
+                "getQuota",
+                "cluster",
+                "Read the quota of a namespace",
+                "A namespace that does not exist has no limits.",
+            )
+            .path("namespace", schema::namespace(), "The name of the namespace.")
+            .responds(
+                "The quota.",
+                Tagged(Success(QuotaRead { namespace: "team-a".into(), quota: Quota::EXAMPLE }), 7),
+                &[422, 500, 503, 504],
+            ),
         EndpointBuilder::new(Method::PUT, "/api/namespaces/{namespace}/quota", ADMIN, set_quota)
             .about("setQuota", "cluster", "Set the quota of a namespace", replaces)
+            .if_match()
             .path("namespace", schema::namespace(), "The name of the namespace.")
             .required_body(json!({"max_memory": 1 << 30, "max_operations_per_second": 5_000, "max_value_size": 65_536}))
             .responds(
                 "The quota is in force on every serving node.",
-                Covered(QuotaSet::new("team-a", Quota::EXAMPLE), COVERAGE),
-                &[400, 408, 4093, 413, 415, 422, 500, 503, 504],
+                Tagged(Covered(QuotaSet::new("team-a", Quota::EXAMPLE), COVERAGE), 7),
+                &[400, 408, 4093, 412, 413, 415, 422, 500, 503, 504],
             ),
     ]
 }
@@ -120,6 +136,13 @@ struct Removed {
 struct QuotaSet {
     /// A human-readable message; its wording may change.
     message: &'static str,
+    namespace: String,
+    quota: Quota,
+}
+
+#[derive(Serialize, ToSchema)]
+#[schema(as = NamespaceQuota)]
+struct QuotaRead {
     namespace: String,
     quota: Quota,
 }
@@ -247,16 +270,30 @@ async fn remove(api: Arc<ApiState>, input: Input) -> Result<Success<Removed>, Ap
     Ok(Removed::response(&name, true))
 }
 
+async fn quota(api: Arc<ApiState>, input: Input) -> Result<Tagged<Success<QuotaRead>>, ApiError> {
+    let name = parse::namespace::from_path(input.path_parameter())?;
+    api.catch_up(CallKind::Read, input.deadline).await?;
+    let view = api.shared.view.load();
+    let id = view.namespace(&name).unwrap_or(NO_NAMESPACE);
+    let quota = QuotaRead { namespace: name.to_string(), quota: Quota::of(&view.state, id) };
+    Ok(Tagged(Success(quota), Resource::Quota(id).tag(&view.state)))
+}
+
 /// Sets a namespace's quota, creating the namespace if necessary. Responds once every serving node has applied the
 /// quota.
-async fn set_quota(api: Arc<ApiState>, input: Input<Quota>) -> Result<Covered<QuotaSet>, ApiError> {
+async fn set_quota(api: Arc<ApiState>, input: Input<Quota>) -> Result<Tagged<Covered<QuotaSet>>, ApiError> {
     let deadline = input.deadline;
     let name = parse::namespace::from_path(input.path_parameter())?;
     let namespace = api.to_api_error(api.cache.present_namespace(&name, deadline).await, CallKind::Write)?;
-    let command = input.audited(input.body.command(namespace, api.shared.view.load().state.level));
+    let (view, resource) = (api.shared.view.load_full(), Resource::Quota(namespace));
+    let command = input.audited(input.body.command(namespace, view.state.level));
+    let command = resource.if_match(&input.head.headers, &view.state, command)?;
     let (_, coverage) = api.to_api_error(api.cache.change(command, deadline).await, CallKind::Write)?;
-    let reservation = api.shared.view.load().state.reservations.get(&namespace).copied().unwrap_or_default();
-    Ok(Covered(QuotaSet::new(&name, Quota::new(input.body.into(), reservation)), coverage_counts(&coverage)))
+    let state = &api.shared.view.load_full().state;
+    Ok(Tagged(
+        Covered(QuotaSet::new(&name, Quota::of(state, namespace)), coverage_counts(&coverage)),
+        resource.tag(state),
+    ))
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use utoipa::{
         path::OperationBuilder,
         request_body::{RequestBody, RequestBodyBuilder},
         response::ResponseBuilder,
-        schema::Schema,
+        schema::{Schema, Type},
     },
 };
 
@@ -107,6 +107,12 @@ impl<A: IntoResponse, B: FromBody> EndpointBuilder<A, B> {
         self.in_namespace().shared_parameter("IfMatch").shared_parameter("IfNoneMatch")
     }
 
+    /// Documents the header `If-Match` for a part of the configuration.
+    pub fn if_match(self) -> Self {
+        let about = "Proceed only if the `ETag` is still one of these entity tags; otherwise 412.";
+        self.header("If-Match", schema::entity_tags(), about)
+    }
+
     fn shared_parameter(mut self, name: &str) -> Self {
         self.endpoint.operation =
             self.endpoint.operation.parameter_ref(Ref::new(format!("#/components/parameters/{name}")));
@@ -170,7 +176,11 @@ impl<A: IntoResponse, B: FromBody> EndpointBuilder<A, B> {
         self.endpoint.schemas.append(&mut schemas);
         let (name, example) = (E::Body::name(), serde_json::from_slice(&example.json()).unwrap_or_default());
         let response = if E::IS_COVERED { operation::covered } else { operation::json_response };
-        self.responds_with(response(description, &name, example), errors)
+        let mut response = response(description, &name, example);
+        if E::IS_TAGGED {
+            response = response.header("ETag", operation::header(Type::String, "The entity tag, for `If-Match`."));
+        }
+        self.responds_with(response, errors)
     }
 }
 

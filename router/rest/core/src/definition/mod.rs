@@ -33,7 +33,7 @@ pub(crate) use self::validator::Raw;
 pub use self::{
     builder::EndpointBuilder,
     item_endpoint::ItemEndpoint,
-    response::{Covered, JsonResponse, Plain, Success},
+    response::{Covered, JsonResponse, Plain, Success, Tagged},
     validator::{BackendParam, FromBody, Nothing, Validator, word},
 };
 

@@ -1,6 +1,7 @@
 //! Responses whose JSON body and OpenAPI schema are both derived from a Rust type.
 
 use axum::response::{IntoResponse, Response};
+use http::header::ETAG;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -16,6 +17,8 @@ pub trait JsonResponse: IntoResponse {
     type Body: Serialize + ToSchema;
     /// Whether the response reports its coverage.
     const IS_COVERED: bool = false;
+    /// Whether the response has an `ETag` header.
+    const IS_TAGGED: bool = false;
 
     /// Returns the schema of the complete response, given the schema of `Body`.
     fn response_schema(body: AnySchema) -> AnySchema {
@@ -32,6 +35,24 @@ pub struct Success<T>(pub T);
 pub struct Covered<T>(pub T, pub Coverage);
 /// A response with only the fields of `T`.
 pub struct Plain<T>(pub T);
+/// The response `R` with an `ETag` header that holds this number.
+pub struct Tagged<R>(pub R, pub u64);
+
+impl<R: JsonResponse> JsonResponse for Tagged<R> {
+    type Body = R::Body;
+    const IS_COVERED: bool = R::IS_COVERED;
+    const IS_TAGGED: bool = true;
+
+    fn json(&self) -> Vec<u8> {
+        self.0.json()
+    }
+}
+
+impl<R: IntoResponse> IntoResponse for Tagged<R> {
+    fn into_response(self) -> Response {
+        ([(ETAG, format!("\"{}\"", self.1))], self.0).into_response()
+    }
+}
 
 impl<T: Serialize + ToSchema> JsonResponse for Success<T> {
     type Body = T;

@@ -86,6 +86,7 @@ impl ApiError {
             | Self::BadRequest(text)
             | Self::Forbidden(text)
             | Self::Conflict(text)
+            | Self::Outdated(text)
             | Self::TooLarge(text)
             | Self::NotJson(text)
             | Self::Unreadable(text)

@@ -144,6 +144,8 @@ pub enum ApiError {
         /// The index of the change that failed, counted from 0.
         index: Option<usize>,
     },
+    /// 412: the configuration has changed since the caller read it.
+    Outdated(String),
 }
 
 impl ApiError {
@@ -238,6 +240,7 @@ impl ApiError {
             Rejection::NotFormed | Rejection::UnknownNamespace => {
                 return Self::unavailable(rejection.to_string(), call);
             }
+            Rejection::Outdated => return Self::Outdated(format!("Nothing was changed, because {rejection}")),
             Rejection::UnknownNode(node) => return Self::UnknownNode(node.to_string()),
             Rejection::Access(AccessRejection::Bad(_)) => &["body"],
             _ => return Self::Conflict(rejection.to_string()),
@@ -254,7 +257,7 @@ impl ApiError {
             Self::UnknownRoute | Self::UnknownNode(_) | Self::UnknownKey(_) => StatusCode::NOT_FOUND,
             Self::MethodNotAllowed => StatusCode::METHOD_NOT_ALLOWED,
             Self::RequestTimeout => StatusCode::REQUEST_TIMEOUT,
-            Self::Unmet { what: Unmet::Header, .. } => StatusCode::PRECONDITION_FAILED,
+            Self::Unmet { what: Unmet::Header, .. } | Self::Outdated(_) => StatusCode::PRECONDITION_FAILED,
             Self::Conflict(_) | Self::Unmet { .. } | Self::UnmetInTransaction { .. } | Self::Structure { .. } => {
                 StatusCode::CONFLICT
             }
@@ -282,6 +285,7 @@ impl ApiError {
             Self::MethodNotAllowed => "method_not_allowed",
             Self::RequestTimeout => "request_timeout",
             Self::Conflict(_) => "conflict",
+            Self::Outdated(_) => "precondition_failed",
             Self::Unmet { what, .. } | Self::UnmetInTransaction { what, .. } => match what {
                 Unmet::Body => "condition_not_met",
                 Unmet::Header => "precondition_failed",

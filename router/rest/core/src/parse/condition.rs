@@ -11,6 +11,8 @@
 //! A malformed header is rejected with 422, because ignoring it could overwrite the item that the client meant to
 //! protect.
 
+use std::str::FromStr;
+
 use http::{HeaderMap, HeaderName, header};
 use ringhold_model::{Version, wire::Condition};
 
@@ -35,14 +37,25 @@ pub fn in_headers(headers: &HeaderMap) -> Result<Vec<Condition>, ApiError> {
             None => {}
             Some(Ok(Tags::Any)) => conditions.push(any),
             Some(Ok(Tags::These(versions))) => conditions.push(of(versions)),
-            Some(Err(msg)) => {
-                let text = headers.get(&name).map_or_else(Default::default, |value| value.as_bytes().to_vec());
-                let fault = FieldFault::new("value_error", &["header", shown], msg);
-                faults.push(fault.with_text(&String::from_utf8_lossy(&text)));
-            }
+            Some(Err(msg)) => faults.push(malformed(headers, &name, shown, msg)),
         }
     }
     body::into_result(faults).map(|()| conditions)
+}
+
+/// Returns whether `If-Match` holds for a resource that always exists and whose entity tag is the number `current`, or
+/// `None` if the header is missing or `*`.
+pub fn matches_number(headers: &HeaderMap, current: u64) -> Result<Option<bool>, ApiError> {
+    match tags(headers, &header::IF_MATCH) {
+        None | Some(Ok(Tags::Any)) => Ok(None),
+        Some(Ok(Tags::These(numbers))) => Ok(Some(numbers.contains(&current))),
+        Some(Err(msg)) => Err(ApiError::invalid(malformed(headers, &header::IF_MATCH, "If-Match", msg))),
+    }
+}
+
+fn malformed(headers: &HeaderMap, name: &HeaderName, shown: &str, msg: String) -> FieldFault {
+    let text = headers.get(name).map_or(&[][..], |value| value.as_bytes());
+    FieldFault::new("value_error", &["header", shown], msg).with_text(&String::from_utf8_lossy(text))
 }
 
 /// Parses the raw `if_absent` and `if_version` fields, and appends any validation errors to `faults`.
@@ -66,7 +79,7 @@ pub(crate) fn in_body(
             // tolerated.
             Ok(text) => {
                 let text = text.strip_prefix("W/").unwrap_or(&text).trim_matches('"');
-                conditions.push(Condition::OneOf(version(text.as_bytes()).into_iter().collect()));
+                conditions.push(Condition::OneOf(version::<Version>(text.as_bytes()).into_iter().collect()));
             }
             Err(fault) => faults.push(fault),
         }
@@ -75,13 +88,13 @@ pub(crate) fn in_body(
 }
 
 #[derive(Debug, PartialEq, Eq)]
-enum Tags {
+enum Tags<V = Version> {
     Any,
-    These(Vec<Version>),
+    These(Vec<V>),
 }
 
 /// Parses all lines of one conditional header. Returns `None` if the header is missing.
-fn tags(headers: &HeaderMap, name: &HeaderName) -> Option<Result<Tags, String>> {
+fn tags<V: FromStr>(headers: &HeaderMap, name: &HeaderName) -> Option<Result<Tags<V>, String>> {
     if !headers.contains_key(name) {
         return None;
     }
@@ -101,7 +114,7 @@ fn tags(headers: &HeaderMap, name: &HeaderName) -> Option<Result<Tags, String>> 
 }
 
 /// Parses one header line of comma-separated entity tags, skipping empty elements (RFC 9110, section 5.6.1).
-fn list(line: &[u8], versions: &mut Vec<Version>, count: &mut usize) -> Result<(), String> {
+fn list<V: FromStr>(line: &[u8], versions: &mut Vec<V>, count: &mut usize) -> Result<(), String> {
     let mut rest = line;
     loop {
         while let Some((b' ' | b'\t' | b',', after)) = rest.split_first() {
@@ -116,7 +129,7 @@ fn list(line: &[u8], versions: &mut Vec<Version>, count: &mut usize) -> Result<(
         if *count > TAGS_MAX {
             return Err(format!("Input should have at most {TAGS_MAX} entity tags"));
         }
-        versions.extend(version(opaque));
+        versions.extend(version::<V>(opaque));
         rest = after.trim_ascii_start();
         if !matches!(rest.first(), None | Some(b',')) {
             return Err("Input should have commas between its entity tags".to_owned());
@@ -125,7 +138,7 @@ fn list(line: &[u8], versions: &mut Vec<Version>, count: &mut usize) -> Result<(
 }
 
 /// Parses the version in an entity tag, ignoring a suffix that a compressing proxy has added.
-fn version(opaque: &[u8]) -> Option<Version> {
+fn version<V: FromStr>(opaque: &[u8]) -> Option<V> {
     let text = std::str::from_utf8(opaque).ok()?;
     let plain = CODINGS.iter().find_map(|coding| text.strip_suffix(coding)).unwrap_or(text);
     plain.parse().ok()

@@ -17,6 +17,7 @@ use ringhold_rest_core::definition::Endpoint;
 use ringhold_router_core::cache::{Permission, Reach, Scope};
 
 use self::change::Change;
+pub(super) use self::plan::moves_of;
 
 /// The permission for the read-only cluster endpoints.
 const READ_CLUSTER: Permission = Permission::Granted(Scope::Read, Reach::Cluster);

@@ -154,6 +154,11 @@ async fn propose_all<B>(api: &ApiState, input: &Input<B>, commands: Vec<Command>
     forecast.respond(message)
 }
 
+/// Returns the moves that a command would cause, without applying it.
+pub(in crate::endpoints) async fn moves_of(api: &ApiState, command: Command, kind: CallKind) -> Result<Plan, ApiError> {
+    Ok(forecast(api, vec![command], Layout::Present, kind).await?.plan)
+}
+
 /// Computes the moves that `commands` would cause, or fails like the first command that would be rejected.
 pub(super) async fn forecast(
     api: &ApiState,

@@ -2,32 +2,56 @@
 
 use std::sync::Arc;
 
-use http::Method;
-use ringhold_model::cluster::{Command, SettingsPatch};
+use http::{Method, header::IF_MATCH};
+use ringhold_model::cluster::{Command, Settings, SettingsPatch};
 use ringhold_rest_core::{
     context::state::{ApiState, coverage_counts},
-    definition::{Covered, Endpoint, EndpointBuilder, Input},
+    definition::{Covered, Endpoint, EndpointBuilder, Input, Success, Tagged},
     error::{ApiError, CallKind},
 };
 use ringhold_router_core::cache::ADMIN;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 use utoipa::ToSchema;
 
-use super::{example, response::SettingsChangeResponse};
+use super::{
+    READ_CLUSTER, example,
+    response::{ClusterSettings, SettingsChangeResponse},
+};
+use crate::endpoints::conditions::Resource;
 
-pub(super) fn definitions() -> [Endpoint; 1] {
-    let about = "Changes only the settings that are given. `GET /api/cluster` shows the current ones.";
+pub(super) fn definitions() -> [Endpoint; 2] {
+    let about = "Changes only the settings that are given.";
+    let reading = EndpointBuilder::new(Method::GET, "/api/cluster/settings", READ_CLUSTER, read)
+        .about("getClusterSettings", "operations", "Read the replication settings", "")
+        .responds(
+            "The settings.",
+            Tagged(Success(Current { settings: (&Settings::default()).into() }), 7),
+            &[500, 503, 504],
+        );
     let endpoint = EndpointBuilder::new(Method::PATCH, "/api/cluster/settings", ADMIN, patch)
         .about("patchClusterSettings", "operations", "Change the replication settings", about)
+        .if_match()
         .required_body(json!({"replication_factor": 3, "fill_bytes_per_s": 67_108_864}))
         .at_least_one("At least one setting must be given.", &[])
         .responds(
             "Every serving node has applied the new settings.",
-            example::settings_changed(),
-            &[400, 408, 4093, 413, 415, 422, 500, 503, 504],
+            Tagged(example::settings_changed(), 7),
+            &[400, 408, 4093, 412, 413, 415, 422, 500, 503, 504],
         );
-    [endpoint]
+    [reading, endpoint]
+}
+
+#[derive(Serialize, ToSchema)]
+#[schema(as = ClusterSettingsResponse)]
+struct Current {
+    settings: ClusterSettings,
+}
+
+async fn read(api: Arc<ApiState>, input: Input) -> Result<Tagged<Success<Current>>, ApiError> {
+    api.catch_up(CallKind::Read, input.deadline).await?;
+    let state = &api.shared.view.load_full().state;
+    Ok(Tagged(Success(Current { settings: (&state.settings).into() }), Resource::Settings.tag(state)))
 }
 
 /// The settings to change.
@@ -56,7 +80,7 @@ struct ClusterSettingsPatch {
 async fn patch(
     api: Arc<ApiState>,
     input: Input<ClusterSettingsPatch>,
-) -> Result<Covered<SettingsChangeResponse>, ApiError> {
+) -> Result<Tagged<Covered<SettingsChangeResponse>>, ApiError> {
     let (deadline, given) = (input.deadline, &input.body);
     let patch = SettingsPatch {
         replication_factor: given.replication_factor,
@@ -70,8 +94,13 @@ async fn patch(
         return Err(input.invalid_body("Give at least one setting to change"));
     }
     api.await_view(deadline, CallKind::Write).await?;
-    let (index, _) = api.propose(input.audited(Command::PatchSettings { patch }), deadline).await?;
+    if input.head.headers.contains_key(IF_MATCH) {
+        api.catch_up(CallKind::Write, deadline).await?;
+    }
+    let command = input.audited(Command::PatchSettings { patch });
+    let command = Resource::Settings.if_match(&input.head.headers, &api.shared.view.load().state, command)?;
+    let (index, _) = api.propose(command, deadline).await?;
     let coverage = coverage_counts(&api.cache.barrier(index, deadline).await);
-    let settings = &api.shared.view.load_full().state.settings;
-    Ok(Covered(SettingsChangeResponse::new(settings, index), coverage))
+    let state = &api.shared.view.load_full().state;
+    Ok(Tagged(Covered(SettingsChangeResponse::new(&state.settings, index), coverage), Resource::Settings.tag(state)))
 }

@@ -7,16 +7,16 @@ use std::{borrow::Cow, sync::Arc};
 use http::{HeaderMap, Method};
 use ringhold_model::{
     FeatureLevel, NamespaceId,
-    cluster::{Command, Reply},
+    cluster::{ClusterState, Command, Field as Setting, Owner, Section},
     config::{
         Backend, CLEANUP_INTERVAL_MAX_SECONDS, CacheConfig, ConfigPatch, DEFAULT_TTL_MAX_SECONDS, LfuAging, ReadFrom,
         Strategy,
     },
-    key::DEFAULT_NAMESPACE,
+    key::{DEFAULT_NAMESPACE, NO_NAMESPACE},
 };
 use ringhold_rest_core::{
     context::state::{ApiState, coverage_counts, namespace_name},
-    definition::{BackendParam, Covered, Endpoint, EndpointBuilder, Input, Nothing, Success, word},
+    definition::{BackendParam, Covered, Endpoint, EndpointBuilder, Input, Nothing, Success, Tagged, word},
     error::{ApiError, CallKind, FieldFault},
     openapi::{
         example::COVERAGE,
@@ -30,7 +30,8 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use utoipa::{PartialSchema, ToSchema};
 
-use self::response::{ConfigBody, ConfigChangeResponse, ConfigResponse, lfu_aging};
+use self::response::{ConfigBody, ConfigChangeResponse, ConfigResponse, Source, Sources, lfu_aging};
+use super::conditions::{Resource, is_in_config};
 
 /// The maximum of `max_memory` and `max_items`: 2^53 - 1, the largest integer that every JSON parser reads exactly.
 const LIMIT_MAX: u64 = 9_007_199_254_740_991;
@@ -39,9 +40,10 @@ pub(super) fn definitions(limits: &Limits) -> [Endpoint; 3] {
     let (path, tag) = ("/api/cache/config", "configuration");
     let ttl_max = limits.ttl_seconds.min(DEFAULT_TTL_MAX_SECONDS);
     let config = CacheConfig::default();
-    let changed = || Covered(response::config_changed(&CacheConfig::default(), Backend::Memory, 18), COVERAGE);
+    let changed =
+        || Tagged(Covered(response::config_changed(&CacheConfig::default(), Backend::Memory, 18), COVERAGE), 18);
     let (holds_everywhere, errors) =
-        ("Every serving node has applied the new configuration.", &[400, 408, 413, 415, 422, 500, 503, 504]);
+        ("Every serving node has applied the new configuration.", &[400, 408, 4093, 412, 413, 415, 422, 500, 503, 504]);
     [
         EndpointBuilder::new(Method::GET, path, Permission::Granted(Scope::Read, Reach::Namespace), read)
             .about("getConfig", tag, "Read the configuration", "")
@@ -49,7 +51,7 @@ pub(super) fn definitions(limits: &Limits) -> [Endpoint; 3] {
             .backend_param()
             .responds(
                 "The configuration that is in force.",
-                Success(response::config(&config, Backend::Memory, 17)),
+                Tagged(Success(response::config(&config, Backend::Memory, 17)), 17),
                 &[422, 500, 503, 504],
             ),
         EndpointBuilder::new(Method::POST, path, ADMIN, replace)
@@ -58,14 +60,21 @@ pub(super) fn definitions(limits: &Limits) -> [Endpoint; 3] {
                 tag,
                 "Replace the configuration",
                 "Replaces the configuration of the backend that the body names (`memory` if it names none). Omitted \
-                 fields take their default values.",
+                 fields take their default values, and the namespace then inherits none of them.",
             )
+            .if_match()
             .in_namespace()
             .required_body(json!(ConfigBody::from(&config)))
             .at_most("default_ttl", ttl_max)
             .responds(holds_everywhere, changed(), errors),
         EndpointBuilder::new(Method::PATCH, path, ADMIN, patch)
-            .about("patchConfig", tag, "Change fields of the configuration", "")
+            .about(
+                "patchConfig",
+                tag,
+                "Change fields of the configuration",
+                "The namespace keeps inheriting the fields that it has not set.",
+            )
+            .if_match()
             .in_namespace()
             .backend_param()
             .required_body(json!({"max_items": 20_000, "default_ttl": 600}))
@@ -93,6 +102,8 @@ struct Fields {
     default_backend: Option<Backend>,
     #[serde(default, deserialize_with = "word")]
     read_from: Option<ReadFrom>,
+    #[serde(default)]
+    unset: Vec<String>,
 }
 
 #[derive(Deserialize)]
@@ -120,7 +131,11 @@ impl PartialSchema for Change {
         let about = "The backend for requests that name none. It applies to the whole cluster.";
         let default_backend = optional("default_backend", schema::backend_word().description(Some(about)));
         let read_from = optional("read_from", response::read_from());
-        schema::object("The fields to change.", fields(false).into_iter().chain([default_backend, read_from])).into()
+        let names = schema::word("The name of a field.", changeable().map(Setting::name));
+        let about = "The fields that return to their inherited values, or to their built-in defaults if they are not inherited.";
+        let unset = optional("unset", schema::list(about, names).min_items(Some(1)));
+        schema::object("The fields to change.", fields(false).into_iter().chain([default_backend, read_from, unset]))
+            .into()
     }
 }
 
@@ -188,41 +203,70 @@ impl Fields {
             lfu_aging: self.lfu_aging,
         }
     }
+
+    /// Returns the new values of the fields that the request sets or unsets. A field that it names both ways appears twice.
+    fn values(&self) -> Vec<(Setting, Option<u64>)> {
+        let patch = self.patch();
+        let value = |field: Setting| match field {
+            Setting::DefaultBackend => self.default_backend.map(|backend| backend as u64),
+            Setting::ReadFrom => self.read_from.map(|read_from| read_from as u64),
+            _ => field.in_patch(&patch),
+        };
+        let set = changeable().filter_map(|field| Some((field, Some(value(field)?))));
+        let unset = changeable().filter(|field| self.unset.iter().any(|name| name == field.name()));
+        set.chain(unset.map(|field| (field, None))).collect()
+    }
 }
 
-async fn read(api: Arc<ApiState>, input: Input<Nothing, BackendParam>) -> Result<Success<ConfigResponse>, ApiError> {
+/// Returns the fields that `PATCH` can change.
+fn changeable() -> impl Iterator<Item = Setting> {
+    Setting::ALL.iter().copied().filter(|field| is_in_config(*field))
+}
+
+type Changed = Result<Tagged<Covered<ConfigChangeResponse>>, ApiError>;
+
+async fn read(
+    api: Arc<ApiState>,
+    input: Input<Nothing, BackendParam>,
+) -> Result<Tagged<Success<ConfigResponse>>, ApiError> {
     // Another router may have changed the configuration a moment ago.
     api.catch_up(CallKind::Read, input.deadline).await?;
-    let namespace = api.namespace(&input.head.headers, input.deadline, CallKind::Read).await?;
-    let view = api.shared.view.load_full();
-    let backend = api.backend_now(input.query.backend);
-    let read_from = namespace.map_or(ReadFrom::Primary, |namespace| view.state.read_from(namespace));
-    let namespace = namespace.or_else(|| view.namespace(DEFAULT_NAMESPACE)).unwrap_or_default();
+    let namespace = api.namespace(&input.head.headers, input.deadline, CallKind::Read).await?.unwrap_or(NO_NAMESPACE);
+    let (view, backend) = (api.shared.view.load_full(), api.backend_now(input.query.backend));
     let (config, version) = view.state.config_of(namespace, backend);
     let mut response = response::config(&config, view.default_backend(), version);
-    response.read_from = read_from.as_str();
-    Ok(Success(response))
+    (response.read_from, response.sources) =
+        (view.state.read_from(namespace).as_str(), sources(&view.state, namespace, backend));
+    Ok(Tagged(Success(response), version))
 }
 
-async fn replace(api: Arc<ApiState>, input: Input<Whole>) -> Result<Covered<ConfigChangeResponse>, ApiError> {
+/// Returns where each field of a configuration gets its value from.
+fn sources(state: &ClusterState, namespace: NamespaceId, backend: Backend) -> Sources {
+    let unset =
+        if state.namespace_id(DEFAULT_NAMESPACE) == Some(namespace) { Source::BuiltIn } else { Source::Inherited };
+    let source = |field| state.own_value(Owner::Space(namespace, backend), field).map_or(unset, |_| Source::Own);
+    Section::Cache.fields().map(|field| (field.name(), source(field))).collect()
+}
+
+async fn replace(api: Arc<ApiState>, input: Input<Whole>) -> Changed {
     let (deadline, Whole(given)) = (input.deadline, &input.body);
     let backend = given.backend.unwrap_or(Backend::Memory);
     let config = given.patch().applied_to(&CacheConfig { backend, ..CacheConfig::default() });
     let namespace = current_namespace(&api, &input.head.headers, deadline).await?;
     api.check_configured(backend, &["body", "backend"], deadline).await?;
-    change(&api, (namespace, backend), input.audited(Command::PutConfig { namespace, config }), deadline).await
+    let command = input.audited(Command::PutConfig { namespace, config });
+    change(&api, (namespace, backend), (command, &input.head.headers), deadline).await
 }
 
-async fn patch(
-    api: Arc<ApiState>,
-    input: Input<Change, BackendParam>,
-) -> Result<Covered<ConfigChangeResponse>, ApiError> {
+async fn patch(api: Arc<ApiState>, input: Input<Change, BackendParam>) -> Changed {
     let (deadline, Change(given)) = (input.deadline, &input.body);
-    let (patch, default_backend) = (given.patch(), given.default_backend);
+    let (values, default_backend) = (given.values(), given.default_backend);
     let (in_body, in_query) = (given.backend, input.query.backend);
-    let changes_config = !patch.is_empty() || default_backend.is_some();
-    if !changes_config && given.read_from.is_none() {
+    if values.is_empty() {
         return Err(input.invalid_body("Give at least one field to change"));
+    }
+    if let Some((field, _)) = values.iter().find(|(field, value)| value.is_some() && values.contains(&(*field, None))) {
+        return Err(input.invalid_body(&format!("{} cannot be both set and unset", field.name())));
     }
     if let Some((in_body, _)) = in_body.zip(in_query).filter(|(in_body, in_query)| in_body != in_query) {
         let fault =
@@ -235,19 +279,15 @@ async fn patch(
     if let Some(backend) = default_backend {
         api.check_configured(backend, &["body", "default_backend"], deadline).await?;
     }
-    let (space, command) = ((namespace, backend), Command::PatchConfig { namespace, backend, patch, default_backend });
-    let Some(read_from) = given.read_from else { return change(&api, space, input.audited(command), deadline).await };
-    // `read_from` needs a command of its own. Run the other command first, because only it can be invalid, unless the
-    // cluster's feature level is too low for `read_from`. So a rejected request changes nothing.
-    let mut commands = [command, Command::SetReadFrom { namespace, read_from }];
-    if changes_config && api.shared.view.load().state.level < FeatureLevel::V4 {
-        commands.reverse();
-    }
-    let [first, last] = commands;
-    if changes_config {
-        change(&api, space, input.audited(first), deadline).await?;
-    }
-    change(&api, space, input.audited(last), deadline).await
+    // Until all nodes are upgraded, use the earlier command if it can express the change.
+    let needs_upgrade = !given.unset.is_empty() || given.read_from.is_some();
+    let command =
+        if needs_upgrade || api.to_api_error(api.cache.supports(FeatureLevel::V4, deadline).await, CallKind::Write)? {
+            Command::patch(namespace, backend, &values)
+        } else {
+            Command::PatchConfig { namespace, backend, patch: given.patch(), default_backend }
+        };
+    change(&api, (namespace, backend), (input.audited(command), &input.head.headers), deadline).await
 }
 
 /// Looks up the request's namespace in an up-to-date view, and creates it if necessary.
@@ -259,18 +299,17 @@ async fn current_namespace(api: &ApiState, headers: &HeaderMap, deadline: Deadli
 async fn change(
     api: &ApiState,
     (namespace, backend): (NamespaceId, Backend),
-    command: Command,
+    (command, headers): (Command, &HeaderMap),
     deadline: Deadline,
-) -> Result<Covered<ConfigChangeResponse>, ApiError> {
-    let (reply, coverage) = api.to_api_error(api.cache.change(command, deadline).await, CallKind::Write)?;
+) -> Changed {
+    let command = Resource::Config(namespace, backend).if_match(headers, &api.shared.view.load().state, command)?;
+    let (_, coverage) = api.to_api_error(api.cache.change(command, deadline).await, CallKind::Write)?;
     let view = api.shared.view.load();
-    let (config, version) = match reply {
-        Reply::Config(config, version) => (config, version),
-        _ => view.state.config_of(namespace, backend),
-    };
+    let (config, version) = view.state.config_of(namespace, backend);
     let mut response = response::config_changed(&config, view.default_backend(), version);
-    response.read_from = view.state.read_from(namespace).as_str();
-    Ok(Covered(response, coverage_counts(&coverage)))
+    (response.read_from, response.sources) =
+        (view.state.read_from(namespace).as_str(), sources(&view.state, namespace, backend));
+    Ok(Tagged(Covered(response, coverage_counts(&coverage)), version))
 }
 
 #[cfg(test)]

@@ -1,6 +1,8 @@
 //! The responses of the configuration endpoints.
 #![expect(missing_docs, reason = "a comment would be published in the OpenAPI document")]
 
+use std::collections::BTreeMap;
+
 use ringhold_model::config::{Backend, CacheConfig, LfuAging, ReadFrom};
 use serde::Serialize;
 use utoipa::{
@@ -10,6 +12,18 @@ use utoipa::{
         schema::{ObjectBuilder, Type},
     },
 };
+
+pub(super) type Sources = BTreeMap<&'static str, Source>;
+
+/// The origin of a value: set for this namespace, inherited from the namespace `default`, or the built-in default.
+#[derive(Clone, Copy, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+#[schema(as = ValueSource)]
+pub(super) enum Source {
+    Own,
+    Inherited,
+    BuiltIn,
+}
 
 /// The configuration of one backend in a namespace.
 #[derive(Serialize, ToSchema)]
@@ -42,6 +56,9 @@ pub struct ConfigResponse {
     default_backend: &'static str,
     #[schema(schema_with = read_from)]
     pub(super) read_from: &'static str,
+    /// Where each field of `config` gets its value from. Routers of earlier releases omit it.
+    #[schema(required = false, value_type = BTreeMap<String, Source>)]
+    pub(super) sources: Sources,
     /// The version of the configuration, which changes whenever the configuration does.
     version: u64,
 }
@@ -55,6 +72,9 @@ pub struct ConfigChangeResponse {
     default_backend: &'static str,
     #[schema(schema_with = read_from)]
     pub(super) read_from: &'static str,
+    /// Where each field of `config` gets its value from. Routers of earlier releases omit it.
+    #[schema(required = false, value_type = BTreeMap<String, Source>)]
+    pub(super) sources: Sources,
     /// The version of the configuration, which changes whenever the configuration does.
     version: u64,
 }
@@ -62,14 +82,21 @@ pub struct ConfigChangeResponse {
 /// Builds the response to reading the configuration. `version` is 0 if the configuration was never changed.
 pub fn config(config: &CacheConfig, default_backend: Backend, version: u64) -> ConfigResponse {
     let (default_backend, read_from) = (default_backend.as_str(), ReadFrom::Primary.as_str());
-    ConfigResponse { config: config.into(), default_backend, read_from, version }
+    ConfigResponse { config: config.into(), default_backend, read_from, sources: Sources::new(), version }
 }
 
 /// Builds the response to a configuration change that every serving node has applied.
 pub fn config_changed(config: &CacheConfig, default_backend: Backend, version: u64) -> ConfigChangeResponse {
     let message = "The configuration is in force on every serving node";
     let (default_backend, read_from) = (default_backend.as_str(), ReadFrom::Primary.as_str());
-    ConfigChangeResponse { message, config: config.into(), default_backend, read_from, version }
+    ConfigChangeResponse {
+        message,
+        config: config.into(),
+        default_backend,
+        read_from,
+        sources: Sources::new(),
+        version,
+    }
 }
 
 fn backend() -> Ref {
