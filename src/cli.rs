@@ -14,6 +14,7 @@ mod certs;
 mod client;
 mod cluster;
 mod completions;
+mod config;
 mod diagnostics;
 mod examples;
 mod flags;
@@ -40,10 +41,11 @@ pub(crate) use self::{
         HealthArgs, ImportArgs, IncrArgs, InvalidateArgs, KeysArgs, SetArgs, StatsArgs, TouchArgs, WarmArgs,
     },
     cluster::{
-        ApplyArgs, ChangeArgs, ClusterCommand, ConfigCommand, DrainArgs, NamespacesArgs, QuotaArgs, RecoverArgs,
-        RemoveArgs, RestoreArgs, ScaleInArgs, SettingsArgs, StatusArgs, WeightArgs,
+        ApplyArgs, ChangeArgs, ClusterCommand, DrainArgs, NamespacesArgs, QuotaArgs, RecoverArgs, RemoveArgs,
+        RestoreArgs, ScaleInArgs, SettingsArgs, StatusArgs, WeightArgs,
     },
     completions::CompletionsArgs,
+    config::{ConfigCommand, DocumentArgs, FieldCommand, RevisionArgs, Syntax},
     diagnostics::{ClientsCommand, Grouping, SlowLogArgs, SlowLogCommand, TopArgs, WhyArgs},
     flags::{ForDev, ForNode, ForRouter, ForShow, SettingFlags},
     key_template::KeyTemplate,
@@ -151,6 +153,9 @@ pub(crate) enum Command {
     /// Inspect, scale and configure the cluster
     #[command(subcommand)]
     Cluster(ClusterCommand),
+    /// Show, change, export, apply or roll back the configuration
+    #[command(subcommand)]
+    Config(ConfigCommand),
     /// Create, list, rotate and revoke API keys
     #[command(name = "apikeys", subcommand)]
     ApiKeys(AccessCommand),

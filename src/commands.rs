@@ -11,6 +11,7 @@ mod behind;
 mod bench;
 mod certs;
 mod cluster;
+pub(crate) mod config;
 mod diagnostics;
 mod doctor;
 mod export;
@@ -91,6 +92,7 @@ async fn dispatch(command: Command, client: &Client, global: &Global) -> Result<
         Command::WhoAmI => client.show_all(&client.call(Method::GET, &Path::new("/api/whoami")).await?),
         Command::Audit(arguments) => access::audit(&arguments, client).await,
         Command::WriteBehind(command) => behind::run(command, client).await,
+        Command::Config(command) => config::run(command, client, global.namespace.as_deref()).await,
         Command::Cluster(command) => cluster::run(command, client).await,
         Command::Dev(_)
         | Command::Node(_)

@@ -12,19 +12,22 @@ pub(crate) enum Failure {
     /// A check such as `safe-to-stop` ran correctly, and its result is negative.
     Negative(String),
     Failed(anyhow::Error),
+    /// `config diff --exit-code` has found differences, and has already printed them.
+    Drift,
     /// The reader of standard output has closed the pipe, as `head` does. Nothing is printed.
     BrokenPipe,
 }
 
 impl Failure {
-    /// Returns the exit code: 1 for a failure or a negative result, 2 for wrong usage, 3 for not found, and 0 for a
-    /// closed pipe.
+    /// Returns the exit code: 1 for a failure or a negative result, 2 for wrong usage, 3 for not found, 4 for
+    /// drift, and 0 for a closed pipe.
     pub(crate) const fn code(&self) -> u8 {
         match self {
             Self::BrokenPipe => 0,
             Self::Failed(_) | Self::Negative(_) => 1,
             Self::Usage(_) => 2,
             Self::NotFound(_) => 3,
+            Self::Drift => 4,
         }
     }
 
@@ -33,7 +36,7 @@ impl Failure {
         match self {
             Self::Usage(_) | Self::Failed(_) => print_note(&format!("error: {}", self.text())),
             Self::NotFound(_) | Self::Negative(_) => print_note(&self.text()),
-            Self::BrokenPipe => {}
+            Self::BrokenPipe | Self::Drift => {}
         }
         ExitCode::from(self.code())
     }
@@ -43,7 +46,7 @@ impl Failure {
         match self {
             Self::Usage(error) | Self::Failed(error) => with_causes(error),
             Self::NotFound(what) | Self::Negative(what) => what.clone(),
-            Self::BrokenPipe => String::new(),
+            Self::BrokenPipe | Self::Drift => String::new(),
         }
     }
 
@@ -54,7 +57,7 @@ impl Failure {
             Self::Failed(error) => Self::Failed(error.context(subject.to_string())),
             Self::NotFound(what) => Self::NotFound(format!("{subject}: {what}")),
             Self::Negative(what) => Self::Negative(format!("{subject}: {what}")),
-            Self::BrokenPipe => self,
+            Self::BrokenPipe | Self::Drift => self,
         }
     }
 

@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 use ringhold_raft::StoreKind;
 use serde::Serialize;
 
-use super::{client::Target, help, parse};
+use super::{config::FieldCommand, parse};
 
 /// What can be done with a cluster.
 #[derive(Clone, Debug, Subcommand)]
@@ -42,9 +42,9 @@ pub(crate) enum ClusterCommand {
     },
     /// Show or change the replication settings
     Settings(SettingsArgs),
-    /// Show or change the configuration of a namespace and backend
+    /// The same as `ringhold config get`, `set` and `unset`
     #[command(subcommand)]
-    Config(ConfigCommand),
+    Config(FieldCommand),
     /// Save the configuration, namespaces and API keys, without items; `ringhold backup` saves both
     Backup {
         /// File to write
@@ -167,25 +167,6 @@ pub(crate) struct SettingsArgs {
     /// Time until a range without any live replica is reset to empty, as seconds or a duration such as 1m
     #[arg(long, value_name = "TIME", value_parser = parse::seconds)]
     pub(crate) reset_after_s: Option<u32>,
-}
-
-/// What can be done with the configuration.
-#[derive(Clone, Debug, Subcommand)]
-pub(crate) enum ConfigCommand {
-    /// Show the configuration, or one field of it
-    Get {
-        /// Show only this field, such as max_items
-        field: Option<String>,
-        #[command(flatten)]
-        target: Target,
-    },
-    /// Change some fields and keep the others
-    Set {
-        #[arg(required = true, help = help::fields(), value_name = "FIELD=VALUE", value_parser = parse::pair)]
-        fields: Vec<(String, String)>,
-        #[command(flatten)]
-        target: Target,
-    },
 }
 
 /// `cluster restore`.

@@ -11,8 +11,8 @@ const INTRODUCTION: &str = "\
 # Command-line reference
 
 `ringhold COMMAND --help` prints the same information as this page. The exit code is 0 for success, 1 for a failure, 2 for invalid usage or
-settings, and 3 if a key or node was not found. `dev`, `node`, `router` and `settings` also take a flag for each of their
-[settings](settings.md).
+settings, 3 if a key or node was not found, and 4 for the drift that `config diff --exit-code` finds. `dev`, `node`, `router` and `settings`
+also take a flag for each of their [settings](settings.md).
 
 <!-- Generated. To update it: RINGHOLD_UPDATE_DOCS=1 cargo test --bin ringhold reference -->
 ";

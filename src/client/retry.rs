@@ -26,6 +26,8 @@ pub(crate) struct Retrying {
     /// Whether the router has ever responded. Until it has, a connection failure is not retried, because the URL is
     /// probably wrong.
     was_reached: Cell<bool>,
+    /// How long to wait for a cluster that is starting or being upgraded, if at all.
+    wait: Option<Duration>,
 }
 
 /// Why an attempt failed.
@@ -52,11 +54,22 @@ pub(crate) struct Retries {
 
 impl Retrying {
     pub(crate) const fn new(client: Client) -> Self {
-        Self { client, was_reached: Cell::new(false) }
+        Self { client, was_reached: Cell::new(false), wait: None }
     }
 
-    pub(crate) const fn retries(&self) -> Retries {
-        Retries { retry_for: self.client.timeout, first_failure: None, failures: 0, rate_limited: Duration::ZERO }
+    /// Returns a client that also retries, for this many seconds, while the router is not up yet, lacks the route (404), or
+    /// refuses because some nodes are not upgraded yet (409).
+    pub(crate) const fn waiting(client: Client, seconds: u64) -> Self {
+        Self { client, was_reached: Cell::new(true), wait: Some(Duration::from_secs(seconds)) }
+    }
+
+    pub(crate) fn retries(&self) -> Retries {
+        Retries {
+            retry_for: self.wait.unwrap_or(self.client.timeout),
+            first_failure: None,
+            failures: 0,
+            rate_limited: Duration::ZERO,
+        }
     }
 
     /// Builds a request for `namespace`, overriding the one from the command line.
@@ -111,6 +124,7 @@ impl Retrying {
             StatusCode::BAD_GATEWAY | StatusCode::SERVICE_UNAVAILABLE | StatusCode::GATEWAY_TIMEOUT => {
                 AttemptError::Transient(failure)
             }
+            StatusCode::NOT_FOUND | StatusCode::CONFLICT if self.wait.is_some() => AttemptError::Transient(failure),
             _ if explain::is_unconfigured(&body) => AttemptError::Unconfigured(failure),
             _ => AttemptError::Permanent(failure),
         })

@@ -96,7 +96,9 @@ pub(super) async fn doctor(arguments: &DoctorArgs, client: &Client, global: &Glo
             let relayed = std::mem::take(&mut places[0].node_warnings);
             places.extend(join_all(living.map(|node| check_node(&http, node, &relayed))).await);
         }
-        places.push(check_cluster(cluster, &places));
+        let mut whole = check_cluster(cluster, &places);
+        whole.notes.extend(super::config::frozen_note(client).await);
+        places.push(whole);
     }
     // Check only the settings file, not the environment, where `CACHE_API_KEY` may be this client's own credential.
     let file = global.env_file.as_deref().or_else(|| Some(Path::new(ENV_FILE)).filter(|file| file.is_file()));

@@ -105,13 +105,17 @@ pub(super) fn last_line(path: &Path) -> Option<String> {
     String::from_utf8(line.to_vec()).ok()
 }
 
-pub(super) fn read_text(path: &Path) -> Result<String, Failure> {
+/// The remedy for a value that is not text.
+pub(super) const AS_BINARY: &str = "store binary data as base64, with --type binary";
+
+/// Reads a whole text. `remedy` ends the error message if it is not text.
+pub(super) fn read_text(path: &Path, remedy: &str) -> Result<String, Failure> {
     let mut source = Source::open(path)?;
     let mut bytes = Vec::new();
     source.reader.read_to_end(&mut bytes).with_context(|| format!("{} cannot be read", path.display()))?;
     let text = text::decode(&bytes).map_err(|error| {
         let shown = path.display();
-        Failure::failed(format!("{shown}: {error}; store binary data as base64, with --type binary"))
+        Failure::failed(format!("{shown}: {error}; {remedy}"))
     });
     text.map(Cow::into_owned)
 }

@@ -44,8 +44,8 @@ pub(super) async fn set(arguments: &SetArgs, client: &Client) -> Result<(), Fail
 pub(super) fn body(arguments: &SetArgs) -> Result<String, Failure> {
     let text = match (&arguments.value, &arguments.file) {
         (Some(value), None) if value != "-" => Cow::Borrowed(value.as_str()),
-        (_, Some(file)) => Cow::Owned(input::read_text(file)?),
-        _ => Cow::Owned(input::read_text("-".as_ref())?),
+        (_, Some(file)) => Cow::Owned(input::read_text(file, input::AS_BINARY)?),
+        _ => Cow::Owned(input::read_text("-".as_ref(), input::AS_BINARY)?),
     };
     let body = Body {
         key: &arguments.key,

@@ -74,6 +74,7 @@ fn message(ended: Result<(), Failure>) -> String {
         Failure::Usage(error) | Failure::Failed(error) => format!("{error:#}"),
         Failure::NotFound(text) | Failure::Negative(text) => text,
         Failure::BrokenPipe => "reader gone".to_owned(),
+        Failure::Drift => "drift".to_owned(),
     }
 }
 

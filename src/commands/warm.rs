@@ -32,7 +32,7 @@ pub(super) async fn warm(arguments: &WarmArgs, client: &Client) -> Result<(), Fa
 }
 
 async fn store(file: &FilePath, arguments: &WarmArgs, client: &Client) -> Result<(), Failure> {
-    let text = input::read_text(file)?;
+    let text = input::read_text(file, input::AS_BINARY)?;
     let shown = file.display();
     if holds_items(&text) {
         return Err(Failure::failed(format!(

@@ -17,9 +17,14 @@ use tokio_util::sync::CancellationToken;
 use super::{
     parts::{self, NodeLocation},
     port,
+    private_router::with_router,
     snapshot::Snapshot,
 };
 use crate::{
+    cli::{DocumentArgs, RevisionArgs},
+    client::Retrying,
+    commands::config::Change,
+    failure::Failure,
     memory,
     output::print_line,
     settings::{DevRedisPort, REDIS_PORT, Settings},
@@ -30,12 +35,18 @@ const NODE_PORT: u16 = 7_400;
 /// The offset from a node's internal port to its health and metrics port.
 const HEALTH_PORT_OFFSET: u16 = 80;
 
+/// The seconds that `--config` waits for the nodes, which first read the items on their disks.
+const CONFIG_WAIT_SECONDS: u64 = 600;
+
 /// Starts the nodes and the router, prints their addresses, and runs them until `cancel` is triggered.
 ///
 /// The router drains before the nodes stop, so that requests in flight complete.
 pub(super) fn run(settings: &Settings, cancel: &CancellationToken) -> anyhow::Result<()> {
     let address = port::free(settings.router.listen_addr()?, settings.dev.is_port_given, "ringhold dev")?;
     let (redis, note) = redis_address(settings)?;
+    let read = |file: &PathBuf| Change::of_file(&DocumentArgs { file: file.clone(), prune: false });
+    let config =
+        settings.dev.config.as_ref().map(read).transpose().map_err(|failure| anyhow::anyhow!(failure.text()))?;
     memory::purge_while_quiet()?;
     let nodes = build_nodes(settings)?;
     let options = Options {
@@ -62,15 +73,18 @@ pub(super) fn run(settings: &Settings, cancel: &CancellationToken) -> anyhow::Re
     let redis = router.redis_address().map(|address| redis_url(address, settings.router.options.tls.is_some()));
     let redis = redis.unwrap_or(note);
     let banner = banner((&api, &redis), nodes.len(), &settings.dev.data, settings.dev.persist);
-    let snapshot = Snapshot::new(&settings.dev.data, options, !settings.node.sealing.keys.is_empty());
+    let snapshot = Snapshot::new(&settings.dev.data, options.clone(), !settings.node.sealing.keys.is_empty());
     let handles: Vec<_> = nodes.iter().map(|(_, node)| node.handle()).collect();
     let serve = || {
         if !snapshot.consume(settings.dev.persist, &handles, cancel)? {
             return Ok(());
         }
-        // Ignore a closed standard output, because the cluster must run even if the banner is not read.
-        let _ = print_line(&banner);
-        let served = router.run(cancel.clone()).context("the router failed");
+        // Apply the document after the snapshot, which brings the configuration of the last run with it.
+        let served = config.map_or(Ok(()), |config| configure(config, &options, cancel)).and_then(|()| {
+            // Ignore a closed standard output, because the cluster must run even if the banner is not read.
+            let _ = print_line(&banner);
+            router.run(cancel.clone()).context("the router failed")
+        });
         // The items exist only in the nodes' memory, so save them even if the router failed.
         let saved = if settings.dev.persist { snapshot.save() } else { Ok(()) };
         served.and(saved)
@@ -101,6 +115,19 @@ pub(super) fn run(settings: &Settings, cancel: &CancellationToken) -> anyhow::Re
         }
         outcome
     })
+}
+
+/// Applies the document of `--config`, unless `cancel` is triggered first.
+fn configure(config: Change, router: &Options, cancel: &CancellationToken) -> anyhow::Result<()> {
+    let arguments = RevisionArgs { message: Some("ringhold dev --config".into()), revision: None, yes: true };
+    let applied = with_router(router, async |api| {
+        let api = Retrying::waiting(api.client.clone(), CONFIG_WAIT_SECONDS);
+        cancel.run_until_cancelled(config.apply(&arguments, &api)).await.unwrap_or(Ok(()))
+    });
+    match applied {
+        Ok(()) | Err(Failure::BrokenPipe) => Ok(()),
+        Err(failure) => Err(anyhow::anyhow!(failure.text())),
+    }
 }
 
 /// Returns the data folder of a node. `number` counts from 0.

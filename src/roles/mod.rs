@@ -7,6 +7,7 @@ mod dev;
 mod node;
 mod parts;
 mod port;
+mod private_router;
 mod router;
 mod snapshot;
 

@@ -4,26 +4,24 @@
 //! So a later start never loads data that is older than what a client has seen, even after a crash. It is deleted only
 //! if it was loaded completely. Otherwise either the start fails, or the file is set aside under another name.
 //!
-//! Loading and saving go through a private router on loopback. That router needs none of the user's credentials or
-//! certificates and has no rate limit, and no client can write while it works.
+//! Loading and saving go through a private router, so no client can write while they are in progress.
 
 use std::{
     fs::{self, File},
-    net::{Ipv4Addr, SocketAddr},
     path::{Path, PathBuf},
-    thread,
     time::{Duration, Instant},
 };
 
 use anyhow::{Context, anyhow};
 use ringhold_model::config::Backend;
 use ringhold_node::Handle;
-use ringhold_router::{Authentication, Options, Router, Secret};
+use ringhold_router::Options;
 use tokio_util::sync::CancellationToken;
 
+use super::private_router::with_router;
 use crate::{
     cli::Conflict,
-    client::{Client, Retrying},
+    client::Retrying,
     commands::backup::{Restore, Rules, counted, is_down, save},
     failure::Failure,
     terminal::print_note,
@@ -79,7 +77,7 @@ impl Snapshot {
             return Ok(true);
         }
         print_note(&format!("Loading {}.", file.display()));
-        let loaded = self.with_router(async |api| {
+        let loaded = with_router(&self.router, async |api| {
             let usable = async {
                 self.wait_for(nodes).await?;
                 Restore::check_encryption_key(api, &file).await
@@ -119,7 +117,7 @@ impl Snapshot {
             self.set_aside("A snapshot appeared while the cluster was running")?;
         }
         print_note("Saving the items; a second Ctrl-C stops at once and loses them.");
-        let saved = self.with_router(async |api| {
+        let saved = with_router(&self.router, async |api| {
             // Skip backends that are down. They keep their own items, and must not prevent the items in memory from
             // being saved.
             let saved = async { save(api, &file, &backends_that_respond(api).await?).await };
@@ -176,35 +174,6 @@ impl Snapshot {
              ringhold restore {aside} --on-conflict skip"
         ));
         Ok(())
-    }
-
-    /// Starts a private router, runs `work` against it, and stops it.
-    fn with_router<T>(&self, work: impl AsyncFnOnce(&Retrying) -> Result<T, Failure>) -> Result<T, Failure> {
-        let secret = Secret(format!("{:032x}{:032x}", rand::random::<u128>(), rand::random::<u128>()));
-        let Options { nodes, limits, request_timeout, inside, .. } = self.router.clone();
-        let router = Router::build(Options {
-            address: SocketAddr::from((Ipv4Addr::LOCALHOST, 0)),
-            authentication: Some(Authentication { api_key: Some(secret.clone()), ..Authentication::default() }),
-            workers: 1,
-            access_log: false,
-            nodes,
-            limits,
-            request_timeout,
-            inside,
-            ..Options::default()
-        });
-        let router = router.map_err(anyhow::Error::new)?;
-        let api = Retrying::new(Client::of_own_router(router.address(), secret)?);
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(anyhow::Error::new)?;
-        let stop = CancellationToken::new();
-        thread::scope(|scope| {
-            let _stop_router = stop.clone().drop_guard();
-            scope.spawn(|| router.run(stop.clone()));
-            let outcome = runtime.block_on(work(&api));
-            // Close the client's connections, because the router would wait for them before it stops.
-            drop((api, runtime));
-            outcome
-        })
     }
 }
 

@@ -61,6 +61,7 @@ pub(crate) fn build(given: &Given) -> Result<Settings, SettingErrors> {
                 .then(|| reader.integer("RINGHOLD_DEV_NODE_PORT", 0..=65_440) as u16),
             data: path(&mut reader, "RINGHOLD_DATA"),
             persist: reader.boolean("RINGHOLD_DEV_PERSIST"),
+            config: reader.is_given("RINGHOLD_CONFIG").then(|| path(&mut reader, "RINGHOLD_CONFIG")),
             is_port_given: reader.is_given("PORT"),
             redis: dev_redis_port(&mut reader),
             access_log_enabled: reader.is_given("CACHE_ACCESS_LOG_ENABLED")
@@ -71,7 +72,6 @@ pub(crate) fn build(given: &Given) -> Result<Settings, SettingErrors> {
         router: router(&mut reader, machine, limits, &mut warnings),
         log: log(&mut reader),
         traces: traces(given, &mut warnings),
-        machine,
         warnings,
     };
     if reader.errors.is_empty() { Ok(settings) } else { Err(SettingErrors(reader.errors)) }

@@ -121,6 +121,7 @@ const EFFECTS: &[(&str, &str, Effect)] = &[
     ("RINGHOLD_RANGES", "64", Sets(|s| s.node.founding.range_bits == 6)),
     ("RINGHOLD_DEV_NODES", "5", Sets(|s| s.dev.nodes == 5)),
     ("RINGHOLD_DEV_PERSIST", "true", Sets(|s| s.dev.persist)),
+    ("RINGHOLD_CONFIG", "c.yaml", Sets(|s| s.dev.config == Some("c.yaml".into()))),
     ("RINGHOLD_DEV_NODE_PORT", "17400", Sets(|s| s.dev.first_port == Some(17_400))),
     ("RINGHOLD_LISTEN", "10.0.0.1:1", Sets(|s| s.node.listen == "10.0.0.1:1" && s.node.advertise == "10.0.0.1:1")),
     ("RINGHOLD_ADVERTISE", "node-1:7400", Sets(|s| s.node.advertise == "node-1:7400" && s.node.listen == "127.0.0.1:7400")),

@@ -12,7 +12,7 @@ use ringhold_node::{
 };
 use ringhold_rpc::tls::Files;
 
-use super::{initial::InitialSettings, machine::Machine, variables::Role};
+use super::{initial::InitialSettings, variables::Role};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
@@ -21,7 +21,6 @@ pub(crate) struct Settings {
     pub(crate) router: RouterSettings,
     pub(crate) log: LogSettings,
     pub(crate) traces: TraceSettings,
-    pub(crate) machine: Machine,
     /// The warnings that apply to every role.
     pub(crate) warnings: Vec<String>,
 }
@@ -55,6 +54,8 @@ pub(crate) struct DevSettings {
     pub(crate) redis: DevRedisPort,
     /// Whether a clean stop saves the items, and a start loads them.
     pub(crate) persist: bool,
+    /// The configuration document to apply at each start.
+    pub(crate) config: Option<PathBuf>,
     /// Whether each request is logged. In `dev` this is off unless it is enabled explicitly.
     pub(crate) access_log_enabled: bool,
     /// The names of the settings that are set but apply only to separately started nodes.

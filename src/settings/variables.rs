@@ -203,6 +203,7 @@ pub(crate) const VARIABLES: &[Variable] = &[
     open(["RINGHOLD_RANGES", "ranges", "1024"], &[Role::Dev, Role::Node], "Number of ranges into which the key space is divided; fixed when the cluster forms", "a power of two from 2 to 8192"),
     open(["RINGHOLD_DEV_NODES", "nodes", "3"], DEV, "How many nodes to run", "a whole number from 1 to 16"),
     open(["RINGHOLD_DEV_PERSIST", "persist", "false"], DEV, "Save the items on a clean stop, and load them at the next start", BOOLEAN),
+    open(["RINGHOLD_CONFIG", "config", ""], DEV, "Configuration document in YAML or JSON, which is applied at each start", PATH),
     open(["RINGHOLD_DEV_NODE_PORT", "node-port", "7400"], DEV, "First of the nodes' ports; each health port is 80 higher; 0: any free ones. If unset, other ports are used when these are taken", "a port from 0 to 65440"),
     open(["RINGHOLD_LISTEN", "listen", "127.0.0.1:7400"], NODE, "Internal address for routers and other nodes", HOST_PORT),
     open(["RINGHOLD_ADVERTISE", "advertise", ""], NODE, "Address at which others reach this node; {hostname} is the machine's name (default: --listen)", HOST_PORT),

@@ -18,6 +18,7 @@ mod broken_streams;
 mod claims;
 mod conditions;
 mod config;
+mod configuration;
 mod degraded;
 mod diagnostics;
 mod docs;

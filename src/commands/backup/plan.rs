@@ -6,7 +6,8 @@
 use std::collections::BTreeMap;
 
 use ringhold_model::{
-    cluster::{ClusterState, NodeState, Quota, Reservation, SettingsPatch},
+    FeatureLevel,
+    cluster::{ClusterState, Field, NodeState, Owner, Quota, Reservation, Section, SettingsPatch},
     config::{Backend, CacheConfig},
     key::DEFAULT_NAMESPACE,
 };
@@ -112,6 +113,11 @@ fn own_config(state: &ClusterState, space: &Space) -> Option<CacheConfig> {
     is_own.then(|| state.config_of(id, space.backend).0)
 }
 
+/// Returns the value that a space has set for a field, or `None` if it is unset.
+fn own_value(state: &ClusterState, space: &Space, field: Field) -> Option<u64> {
+    state.own_value(Owner::Space(state.namespace_id(&space.namespace)?, space.backend), field)
+}
+
 /// Returns the configuration that applies to a space. A namespace that does not exist yet inherits that of `default`.
 fn config_in_force(state: &ClusterState, space: &Space) -> CacheConfig {
     let id = state.namespace_id(&space.namespace).or(state.namespace_id(DEFAULT_NAMESPACE)).unwrap_or_default();
@@ -169,8 +175,8 @@ impl Planner<'_> {
     }
 
     /// Returns the new configuration for a space that has its own configuration in the target, but inherited that of
-    /// `default` in the backup. A namespace cannot go back to inheriting, so it gets a copy of the backup's `default`
-    /// configuration. It keeps its current `max_items` and `max_memory`.
+    /// `default` in the backup. It gets the values of the backup's `default`, but keeps its current `max_items` and
+    /// `max_memory`.
     fn inherited_config(&self, space: &Space) -> Option<CacheConfig> {
         let (own, backup) = (own_config(&self.target.state, space)?, &self.backup.state);
         let inherited = backup.namespace_id(DEFAULT_NAMESPACE).and_then(|id| backup.configs.get(&(id, space.backend)));
@@ -207,10 +213,35 @@ impl Planner<'_> {
             ));
             config.default_ttl = target.max_ttl;
         }
-        if own.as_ref() == Some(&config) {
+        let inherited = self.fields_to_inherit(&space, &config);
+        let is_same = |field: Field| match own_value(&self.state, &space, field) {
+            Some(value) => !inherited.contains(&field) && value == field.in_config(&config),
+            None if space.namespace == DEFAULT_NAMESPACE => field.in_config(&config) == field.built_in(),
+            None => inherited.contains(&field),
+        };
+        if Section::Cache.fields().all(is_same) {
             return Ok(());
         }
-        self.push(Step::Config { namespace: space.namespace, config })
+        let Space { namespace, backend } = space;
+        self.push(Step::Config { namespace: namespace.clone(), config })?;
+        if inherited.is_empty() { Ok(()) } else { self.push(Step::Inherit { namespace, backend, fields: inherited }) }
+    }
+
+    /// Returns the fields that a space inherited in the backup, and that it can inherit again instead of holding the values
+    /// in `config`. A field stays set if the restore had to deviate from the backup, for example to keep encryption on.
+    fn fields_to_inherit(&self, space: &Space, config: &CacheConfig) -> Vec<Field> {
+        if space.namespace == DEFAULT_NAMESPACE || self.state.level < FeatureLevel::V4 {
+            return Vec::new();
+        }
+        let parent =
+            config_in_force(&self.state, &Space { backend: space.backend, namespace: DEFAULT_NAMESPACE.to_owned() });
+        let saved = config_in_force(&self.backup.state, space);
+        let is_unchanged =
+            |field: Field| [&parent, &saved].iter().any(|other| field.in_config(other) == field.in_config(config));
+        Section::Cache
+            .fields()
+            .filter(|field| own_value(&self.backup.state, space, *field).is_none() && is_unchanged(*field))
+            .collect()
     }
 
     /// Returns whether the items of `space` count against the limits of `limited`.

@@ -6,7 +6,7 @@ use reqwest::Method;
 use ringhold_model::{
     KeyId,
     cluster::{
-        AccessCommand, AccessKey, ClusterState, Command, Proposal, Quota, Rejection, RequestId, Reservation,
+        AccessCommand, AccessKey, ClusterState, Command, Field, Proposal, Quota, Rejection, RequestId, Reservation,
         SettingsPatch,
     },
     config::{Backend, CacheConfig, ConfigPatch, ReadFrom},
@@ -37,6 +37,12 @@ pub(super) enum Step {
         namespace: String,
         flags: NotifyFlags,
     },
+    /// Lets a namespace inherit these fields of its configuration.
+    Inherit {
+        namespace: String,
+        backend: Backend,
+        fields: Vec<Field>,
+    },
     NearestReads(String),
     DefaultBackend(Backend),
     Settings(SettingsPatch),
@@ -64,7 +70,12 @@ impl Step {
             },
             Self::Config { config, .. } => Command::PutConfig { namespace, config },
             Self::Notifications { flags, .. } => Command::SetNotifications { namespace, flags },
-            Self::NearestReads(_) => Command::SetReadFrom { namespace, read_from: ReadFrom::Nearest },
+            Self::Inherit { backend, fields, .. } => {
+                Command::patch(namespace, backend, &fields.into_iter().map(|field| (field, None)).collect::<Vec<_>>())
+            }
+            Self::NearestReads(_) => {
+                Command::patch(namespace, Backend::Memory, &[(Field::ReadFrom, Some(ReadFrom::Nearest as u64))])
+            }
             Self::DefaultBackend(backend) => Command::PatchConfig {
                 namespace,
                 backend,
@@ -98,6 +109,10 @@ impl Step {
                 Path::new("/api/namespaces").namespace(namespace).segment("notifications"),
                 json!({"flags": flags.to_string()}),
             ),
+            Self::Inherit { backend, fields, .. } => {
+                let names: Vec<_> = fields.iter().map(|field| field.name()).collect();
+                (Method::PATCH, Path::new("/api/cache/config"), json!({"backend": backend.as_str(), "unset": names}))
+            }
             Self::NearestReads(_) => (Method::PATCH, Path::new("/api/cache/config"), json!({"read_from": "nearest"})),
             Self::DefaultBackend(backend) => {
                 (Method::PATCH, Path::new("/api/cache/config"), json!({"default_backend": backend.as_str()}))
@@ -117,6 +132,7 @@ impl Step {
         match self {
             Self::Namespace { name: namespace, .. }
             | Self::Config { namespace, .. }
+            | Self::Inherit { namespace, .. }
             | Self::NearestReads(namespace)
             | Self::Notifications { namespace, .. } => namespace,
             Self::DefaultBackend(_) | Self::Settings(_) | Self::ApiKey { .. } => DEFAULT_NAMESPACE,
@@ -132,6 +148,9 @@ impl std::fmt::Display for Step {
                 write!(f, "the configuration of namespace {namespace} on backend {}", config.backend)
             }
             Self::Notifications { namespace, .. } => write!(f, "the keyspace notifications of namespace {namespace}"),
+            Self::Inherit { namespace, backend, .. } => {
+                write!(f, "the inherited fields of namespace {namespace} on backend {backend}")
+            }
             Self::NearestReads(namespace) => write!(f, "read_from of namespace {namespace}"),
             Self::DefaultBackend(backend) => write!(f, "the default backend {backend}"),
             Self::Settings(_) => f.write_str("the cluster settings"),

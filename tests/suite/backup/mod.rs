@@ -31,12 +31,12 @@ impl Shell {
         Self { folder: TempDir::new().expect("a temporary folder"), api_key: String::new() }
     }
 
-    fn path(&self, name: &str) -> PathBuf {
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.folder.path().join(name)
     }
 
     /// Starts `ringhold` with the words of `line`, against the router at `url`.
-    fn start(&self, url: &str, line: &str) -> Process {
+    pub(crate) fn start(&self, url: &str, line: &str) -> Process {
         let (name, words) = (format!("run-{}", rand::random::<u32>()), line.split_whitespace().collect::<Vec<_>>());
         let environment = [("RINGHOLD_URL", url), ("CACHE_API_KEY", &self.api_key)];
         Process::start_with(&name, self.folder.path(), &words, &environment)
@@ -48,7 +48,7 @@ impl Shell {
     }
 }
 
-async fn finish(mut process: Process, code: i32) -> String {
+pub(crate) async fn finish(mut process: Process, code: i32) -> String {
     wait::until("the command to end", || std::future::ready((!process.is_running()).then_some(()))).await;
     let said = process.printed() + &process.logged();
     assert_eq!(process.wait().code(), Some(code), "{said}");
@@ -56,7 +56,7 @@ async fn finish(mut process: Process, code: i32) -> String {
 }
 
 #[track_caller]
-fn assert_says(said: &str, parts: &[&str]) {
+pub(crate) fn assert_says(said: &str, parts: &[&str]) {
     for part in parts {
         assert!(said.contains(part), "{part:?} is not in:\n{said}");
     }
@@ -73,7 +73,7 @@ fn one_node() -> Options {
 }
 
 /// Stores the items `k0`, `k1` and so on, each with its number as its value.
-async fn fill(api: &Api, count: usize) {
+pub(crate) async fn fill(api: &Api, count: usize) {
     let items: Vec<Value> = (0..count).map(|number| json!({"key": format!("k{number}"), "value": number})).collect();
     assert_eq!(api.post("/api/cache/import", &json!(items)).await.ok()["successful_count"], count);
 }

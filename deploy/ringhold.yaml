@@ -1,0 +1,18 @@
+# yaml-language-server: $schema=ringhold.schema.json
+#
+# An example of the configuration document; see docs/configuration.md. `ringhold config export` writes that of a running cluster.
+version: 1
+cluster:
+  replication_factor: 2
+namespaces:
+  default:
+    backends:
+      memory:
+        max_memory: 256MiB  # per node, including replicas
+        max_items: 0        # no limit
+  shop:
+    quota:
+      max_memory: 64MiB     # in the whole cluster
+    backends:
+      memory:
+        default_ttl: 10m

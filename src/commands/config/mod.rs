@@ -1,0 +1,79 @@
+//! The `config` command. This file dispatches the subcommands and implements `export`.
+
+mod change;
+pub(super) mod fields;
+mod history;
+
+use std::{fs, path};
+
+use anyhow::Context;
+use reqwest::Method;
+use ringhold_model::document::schema;
+
+pub(crate) use self::change::Change;
+use crate::{
+    cli::{ConfigCommand, Output, Syntax, word},
+    client::{Client, Path, Retrying},
+    failure::Failure,
+    output::{print, print_line},
+    terminal::print_note,
+};
+
+/// The number of frozen configurations that `doctor` names.
+const FROZEN_SHOWN: usize = 10;
+
+pub(super) async fn run(command: ConfigCommand, client: &Client, namespace: Option<&str>) -> Result<(), Failure> {
+    if namespace.is_some() && !matches!(command, ConfigCommand::Fields(_) | ConfigCommand::Schema) {
+        return Err(Failure::usage("this command covers all namespaces; leave out --namespace and RINGHOLD_NAMESPACE"));
+    }
+    let api = Retrying::new(client.clone());
+    match command {
+        ConfigCommand::Fields(command) => fields::run(command, client).await,
+        ConfigCommand::Export { file, format } => {
+            export(file.as_deref().filter(|file| *file != "-"), format, client).await
+        }
+        ConfigCommand::Diff { document, exit_code } => match Change::of_file(&document)?.preview(&api).await? {
+            true if exit_code => Err(Failure::Drift),
+            _ => Ok(()),
+        },
+        ConfigCommand::Apply { document, change, wait } => {
+            let api = wait.map_or(api, |seconds| Retrying::waiting(client.clone(), seconds));
+            Change::of_file(&document)?.apply(&change, &api).await
+        }
+        ConfigCommand::History { revision, limit } => history::history(revision, limit, client).await,
+        ConfigCommand::Rollback { to, dry_run: true, .. } => Change::of_revision(to).preview(&api).await.map(drop),
+        ConfigCommand::Rollback { to, change, .. } => Change::of_revision(to).apply(&change, &api).await,
+        ConfigCommand::Schema => print_line(&format!("{:#}", schema())),
+    }
+}
+
+async fn export(file: Option<&path::Path>, syntax: Option<Syntax>, client: &Client) -> Result<(), Failure> {
+    let is_json =
+        client.output == Output::Json || file.and_then(path::Path::extension).is_some_and(|end| end == "json");
+    let syntax = syntax.unwrap_or(if is_json { Syntax::Json } else { Syntax::Yaml });
+    let response = client.call(Method::GET, &Path::new("/api/config").query("format", Some(word(&syntax)))).await?;
+    let document: String =
+        serde_json::from_str(response.field("document")?.get()).context("the document is not text")?;
+    let Some(file) = file else { return print(&document) };
+    fs::write(file, document).with_context(|| format!("{} cannot be written", file.display()))?;
+    print_note(&format!("Wrote revision {} to {}.", response.field("revision")?, file.display()));
+    Ok(())
+}
+
+/// Returns the note of `doctor` about namespaces that hold a frozen copy. There is none if the router is too old to list
+/// them, or if the caller may not see them.
+pub(super) async fn frozen_note(client: &Client) -> Option<String> {
+    let response = client.call(Method::GET, &Path::new("/api/config")).await.ok()?;
+    let frozen = response.list("frozen").ok().filter(|frozen| !frozen.is_empty())?;
+    let names = frozen
+        .iter()
+        .take(FROZEN_SHOWN)
+        .filter_map(|one| Some(format!("{} on {}", one.text("namespace")?, one.text("backend")?)));
+    let more = frozen.len().checked_sub(FROZEN_SHOWN).filter(|more| *more > 0).map(|more| format!(" and {more} more"));
+    Some(format!(
+        "these namespaces hold a frozen copy of the configuration, and do not follow changes of `default`: {}{}. To let one inherit a \
+         field, run `ringhold -n NAME config unset FIELD`",
+        names.collect::<Vec<_>>().join(", "),
+        more.unwrap_or_default()
+    ))
+}
