@@ -6,6 +6,7 @@
 #   docker compose -f docker-compose.cluster.yml up -d --scale node=2          # two more nodes, which join by themselves
 #   docker compose -f docker-compose.cluster.yml --profile watch up -d prometheus grafana       # on 9090 and 3000
 #   docker compose -f docker-compose.cluster.yml --profile backup up -d backup                  # a backup every day
+#   docker compose -f docker-compose.cluster.yml run --rm config                                # apply deploy/ringhold.yaml
 #
 # While there are added nodes, every `up -d` needs the same --scale; otherwise they are stopped without being drained.
 #
@@ -13,7 +14,7 @@
 #
 # Every setting in `.env` or the environment reaches the containers, except the addresses, zones and data folder, which this file and
 # the image fix. Compose itself reads RINGHOLD_PORT, RINGHOLD_REDIS_BIND, RINGHOLD_IMAGE, RINGHOLD_BASE, RINGHOLD_TARGET, HAPROXY_IMAGE,
-# PROMETHEUS_IMAGE, GRAFANA_IMAGE, GRAFANA_PASSWORD, BACKUP_EVERY and BACKUP_KEEP.
+# PROMETHEUS_IMAGE, GRAFANA_IMAGE, GRAFANA_PASSWORD, RINGHOLD_CONFIG, BACKUP_EVERY and BACKUP_KEEP.
 
 x-ringhold: &ringhold
   image: ${RINGHOLD_IMAGE:-ringhold:local}
@@ -50,7 +51,7 @@ x-shared-settings: &shared-settings
 
 x-node-settings: &node-settings
   <<: *shared-settings
-  # The first eight only seed a new cluster; later use `ringhold cluster config set`. Limits are per node.
+  # The first eight only seed a new cluster; later use the service `config`. Limits are per node.
   CACHE_BACKEND: ${CACHE_BACKEND:-}
   CACHE_STRATEGY: ${CACHE_STRATEGY:-}
   CACHE_MAX_MEMORY: ${CACHE_MAX_MEMORY:-268435456}
@@ -202,6 +203,18 @@ services:
     depends_on:
       router-1: {condition: service_healthy}
       router-2: {condition: service_healthy}
+
+  # Applies the configuration document at RINGHOLD_CONFIG, which must be an absolute path or begin with `./`, and exits.
+  config:
+    <<: *ringhold
+    profiles: [config]
+    restart: "no"
+    command: [config, apply, /etc/ringhold.yaml, --yes, --wait, 5m]
+    environment:
+      RINGHOLD_URL: http://balancer:8000
+      CACHE_API_KEY: ${CACHE_API_KEY:-}
+    volumes: ["${RINGHOLD_CONFIG:-./deploy/ringhold.yaml}:/etc/ringhold.yaml:ro"]
+    healthcheck: {disable: true}
 
   # Scheduled backups, on a volume of their own. docs/runbook.md shows how to restore one.
   backup:

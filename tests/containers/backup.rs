@@ -7,12 +7,14 @@ use crate::{compose::Project, seen};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs a container engine: cargo test-slow --test containers -- --include-ignored"]
-async fn a_scheduled_backup_of_the_compose_file_restores_a_cleared_cache() {
+async fn the_compose_file_applies_a_document_and_its_scheduled_backup_restores_a_cleared_cache() {
     let project = Project::up().await;
     let api = project.api();
     seen::wait_until(&api, "the cluster to form", |cluster| status::is_settled(cluster) && seen::holders(cluster) == 3)
         .await;
     api.set("kept", json!("by a backup")).await;
+    project.compose(&["run", "--rm", "-T", "config"]);
+    assert_eq!(api.in_namespace("shop").get("/api/cache/config").await.ok()["config"]["default_ttl"], 600);
 
     let backup = |arguments: &[&str]| project.compose(&[&["--profile", "backup"], arguments, &["backup"]].concat());
     backup(&["up", "-d", "--no-deps", "--no-build"]);

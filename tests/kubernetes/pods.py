@@ -117,14 +117,21 @@ class Pods:
         # The image sets these variables, but listens on all addresses.
         environment = {"HOST": address, "RINGHOLD_LISTEN": f"{address}:7400", "RINGHOLD_HEALTH_LISTEN": f"{address}:7480"}
         environment |= self.environment(pod)
+        arguments = container["args"]
         for volume in spec.get("volumes", []):
-            environment["RINGHOLD_DATA"] = str(self.plane.folder / volume["persistentVolumeClaim"]["claimName"])
+            if "configMap" in volume:
+                [mount] = [mount["mountPath"] for mount in container["volumeMounts"] if mount["name"] == volume["name"]]
+                for file, text in self.plane.call("GET", f"{NAMESPACE}/configmaps/{volume['configMap']['name']}")["data"].items():
+                    (self.plane.folder / file).write_text(text)
+                    arguments = [file if argument == f"{mount}/{file}" else argument for argument in arguments]
+            else:
+                environment["RINGHOLD_DATA"] = str(self.plane.folder / volume["persistentVolumeClaim"]["claimName"])
         if "RINGHOLD_URL" in environment and self.routers:
             service, _, port = environment["RINGHOLD_URL"].removeprefix("http://").partition(":")
             assert self.plane.call("GET", f"{NAMESPACE}/services/{service}")["spec"]["ports"][0]["port"] == int(port)
             environment["RINGHOLD_URL"] = f"http://{self.routers[0]}:8000"
         with open(self.log(name), "ab") as log:
-            command = [self.binary, *container["args"]]
+            command = [self.binary, *arguments]
             return Pod(address, subprocess.Popen(command, env=environment, stdout=log, stderr=log, cwd=self.plane.folder))
 
     def environment(self, pod: Object) -> dict[str, str]:

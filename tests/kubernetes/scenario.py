@@ -98,13 +98,18 @@ def scenario(plane: ControlPlane, pods: Pods) -> None:
     release = Release(plane, pods)
     values = "existingSecret=access,backup.enabled=true,node.zoneFromMachine=true,service.trafficDistribution=PreferClose"
     settings = "settings.RINGHOLD_WORKERS=1,settings.RINGHOLD_PERSIST=true"
-    assert release.helm("install", f"--set={values},router.shutdownDelaySeconds=1", f"--set-string={settings}")
+    memory = "config.namespaces.default.backends.memory.max_memory"
+    assert release.helm("install", f"--set={values},router.shutdownDelaySeconds=1,{memory}=600000000", f"--set-string={settings}")
+    assert release.api("GET", "/cache/config")["config"]["max_memory"] == 600_000_000
+    assert "CACHE_MAX_MEMORY" not in plane.call("GET", f"{NAMESPACE}/configmaps/cache")["data"]
     for start in range(0, ITEMS, 1000):
         release.api("POST", "/cache/set-batch", [{"key": f"item:{number}", "value": number} for number in range(start, start + 1000)])
     zones = release.check(3)["zones"]
     assert [(zone["zone"], zone["is_loss_survived"]) for zone in zones] == [("a", True), ("b", True), ("c", True)], zones
 
-    assert release.upgrade("settings.RUST_LOG=debug,router.autoscaling.enabled=true,node.zone=all")
+    assert release.upgrade(f"settings.RUST_LOG=debug,router.autoscaling.enabled=true,node.zone=all,{memory}=512MiB")
+    newest = release.api("GET", "/config/history")["revisions"][0]
+    assert (newest["message"], newest["changes"][0]["after"]) == ("Helm release cache", 512 << 20), newest
     assert {node["zone"] for node in release.check(3)["nodes"]} == {"all"}
     assert release.upgrade("node.replicas=5,settings.RUST_LOG=info,node.zone=")
     release.check(5)

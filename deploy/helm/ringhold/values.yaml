@@ -53,7 +53,7 @@ router:
   tolerations: []
 
 # Environment variables of nodes and routers (docs/settings.md). Those of the cache itself, such as CACHE_MAX_MEMORY, only seed a new
-# cluster; later use `ringhold cluster config set`. CACHE_MAX_MEMORY is per node: at most 70 % of its memory.
+# cluster; `config` below also changes a running one. CACHE_MAX_MEMORY is per node: at most 70 % of its memory.
 # Values are strings: quote them, or use --set-string.
 settings:
   CACHE_MAX_MEMORY: "700000000"
@@ -62,6 +62,16 @@ settings:
   # RINGHOLD_PERSIST: "true"
   RUST_LOG: info
   RINGHOLD_LOG_FORMAT: json
+
+# The configuration document (docs/configuration.md), which a job applies after each install, upgrade and rollback. The chart omits the
+# settings above that it overrides. With authentication on, the job needs an admin key as CACHE_API_KEY in existingSecret.
+config: {}
+#  namespaces:
+#    default:
+#      backends:
+#        memory: {max_memory: 640MiB, strategy: auto}
+# Whether to unset everything that `config` omits. The document must then set the limits, or they return to 10,000 items and 100 MiB.
+configPrune: false
 
 # An existing secret whose entries become environment variables of nodes and routers, such as CACHE_API_KEY.
 existingSecret: ""

@@ -56,6 +56,28 @@ readOnlyRootFilesystem: true
 capabilities: {drop: [ALL]}
 {{- end -}}
 
+{{- /* The settings as JSON, without those for new clusters that `config` overrides. Nodes would warn that these have no effect. */ -}}
+{{- define "ringhold.settings" -}}
+{{- $settings := .Values.settings }}
+{{- with .Values.config }}
+{{- $prunes := $.Values.configPrune }}
+{{- $backend := get (get . "cluster" | default dict) "default_backend" | default (ternary "memory" "" (not (not $prunes))) }}
+{{- if and $backend (ne $backend (get $settings "CACHE_BACKEND")) }}
+{{- $settings = omit $settings "CACHE_BACKEND" }}
+{{- end }}
+{{- $fields := . }}
+{{- range list "namespaces" "default" "backends" (get $settings "CACHE_BACKEND" | default "memory") }}
+{{- $fields = get $fields . | default dict }}
+{{- end }}
+{{- range list "strategy" "max_memory" "max_items" "default_ttl" "cleanup_interval" "compression_enabled" "encryption_enabled" }}
+{{- if or $prunes (hasKey $fields .) }}
+{{- $settings = omit $settings (printf "CACHE_%s" (upper .)) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- toJson $settings }}
+{{- end -}}
+
 {{- define "ringhold.envFrom" -}}
 - configMapRef: {name: {{ include "ringhold.name" . }}}
 {{- if .Values.existingSecret }}
@@ -98,7 +120,7 @@ volumes:
     secret: {secretName: {{ . }}, defaultMode: 0440}
 {{- end -}}
 
-{{- /* The pod of a job that runs one `ringhold` command. The arguments are `root`, `component`, `args` and optionally `claim`. */ -}}
+{{- /* The pod of a job that runs one `ringhold` command. The arguments are `root`, `component`, `args` and optionally `claim` or `configMap`. */ -}}
 {{- define "ringhold.commandPod" -}}
 metadata:
   labels:
@@ -138,6 +160,13 @@ spec:
   volumes:
     - name: claim
       persistentVolumeClaim: {claimName: {{ . }}}
+  {{- end }}
+  {{- with get . "configMap" }}
+      volumeMounts:
+        - {name: config, mountPath: /config, readOnly: true}
+  volumes:
+    - name: config
+      configMap: {name: {{ . }}}
   {{- end }}
 {{- end -}}
 

@@ -5,6 +5,6 @@ metadata:
   labels:
     {{- include "ringhold.labels" . | nindent 4 }}
 data:
-  {{- range $name, $value := .Values.settings }}
+  {{- range $name, $value := include "ringhold.settings" . | fromJson }}
   {{ $name }}: {{ $value | quote }}
   {{- end }}

@@ -41,7 +41,7 @@ spec:
         {{- include "ringhold.labels" . | nindent 8 }}
         app.kubernetes.io/component: node
       annotations:
-        checksum/settings: {{ toJson .Values.settings | sha256sum }}
+        checksum/settings: {{ include "ringhold.settings" . | sha256sum }}
     spec:
       terminationGracePeriodSeconds: {{ .Values.node.terminationGracePeriodSeconds }}
       enableServiceLinks: false

@@ -42,7 +42,7 @@ spec:
         {{- include "ringhold.labels" . | nindent 8 }}
         app.kubernetes.io/component: router
       annotations:
-        checksum/settings: {{ toJson .Values.settings | sha256sum }}
+        checksum/settings: {{ include "ringhold.settings" . | sha256sum }}
     spec:
       # The delay, and then the requests under way.
       terminationGracePeriodSeconds: {{ add .Values.router.shutdownDelaySeconds 15 }}
