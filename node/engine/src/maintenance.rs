@@ -131,8 +131,9 @@ impl Engine {
 impl Shard {
     /// Frees cleared records, and those of ranges that are being wiped. Returns `true` if the budget ran out.
     fn clean(&mut self, shared: &Shared, now_ms: u64, budget: &mut u32) -> bool {
-        for number in 0..self.spaces.len() as u16 {
-            self.purge(shared, number, now_ms, budget);
+        if self.needs_purge {
+            (0..self.spaces.len() as u16).for_each(|number| self.purge(shared, number, now_ms, budget));
+            self.needs_purge = *budget == 0;
         }
         for at in 0..self.parts.len() {
             // Ranges are wiped one at a time, because the shard stores only one wipe position.

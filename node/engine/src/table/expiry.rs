@@ -105,6 +105,7 @@ impl Shard {
         }
         if let Some(Some(space)) = self.spaces.get_mut(usize::from(number)) {
             space.clear(generation, led, now_ms);
+            self.needs_purge = true;
         }
         self.claims.end_all(|(space, _)| space == number);
         self.holds.invalidate(number, &[], |_| true);

@@ -124,6 +124,8 @@ pub(crate) struct Shard {
     pub(crate) removals: Removals,
     /// The position at which the current wipe continues.
     pub(crate) wipe: Wipe,
+    /// Whether a space may still have records of a cleared generation. It saves looking at thousands of spaces.
+    pub(crate) needs_purge: bool,
     /// A lower bound on this shard's earliest expiry.
     pub next_due: u64,
     /// The most slots that an expiry or a walk has examined in one lock acquisition, and the number of such
@@ -163,6 +165,7 @@ impl Shard {
             read_totals: ReadTotals::default(),
             removals: Removals::default(),
             wipe: Wipe::default(),
+            needs_purge: false,
             next_due: u64::MAX,
             #[cfg(test)]
             examined: (0, 0),
