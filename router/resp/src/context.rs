@@ -82,7 +82,7 @@ impl Context<'_> {
         shared.metrics.record_command(known.map(|known| known.number), code.is_none());
         code.into_iter().for_each(usage::count_error);
         let command = known.map_or(CommandName::OTHER, |known| CommandName::redis(known.name));
-        let received = request.args.iter().map(|arg| arg.len() as u64).sum();
+        let received = request.bytes as u64;
         let finished =
             Finished { command, start, duration, received, sent: reply.len() as u64, is_failed: code.is_some() };
         usage::finish_command(finished, || slow_log_details(known, request, code.is_some()));

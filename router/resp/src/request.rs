@@ -32,6 +32,8 @@ pub(crate) struct Request {
     pub(crate) args: Args,
     /// Set if an argument was discarded, in which case the command must not run.
     pub(super) dropped: Option<Dropped>,
+    /// The request's size, for the accounts and the slow log.
+    pub(super) bytes: usize,
 }
 
 /// The size limit that a request has exceeded.
@@ -110,7 +112,9 @@ impl Parser {
                 }
                 Some(_) => match inline_command(inbox)? {
                     Some(args) if args.is_empty() => {}
-                    Some(args) => return Ok(Some(Request { args, dropped: None })),
+                    Some(args) => {
+                        return Ok(Some(Request { bytes: args.iter().map(Bytes::len).sum(), args, dropped: None }));
+                    }
                     None => return Ok(None),
                 },
             }
@@ -124,7 +128,8 @@ impl Parser {
         let args = self.spans.iter().map(|(begin, end)| frame.slice(*begin as usize..*end as usize)).collect();
         self.spans.clear();
         self.spans.shrink_to(64);
-        Ok(Some(Request { args, dropped: self.dropped.take() }))
+        let discarded = if let Some(Dropped::Argument(bytes)) = self.dropped { bytes } else { 0 };
+        Ok(Some(Request { args, dropped: self.dropped.take(), bytes: frame.len() + discarded }))
     }
 
     /// Returns whether the parser is between requests.
