@@ -61,7 +61,7 @@ function historyCard(history, reload) {
 /** @param {any[]} changes */
 function changeList(changes) {
   const line = (/** @type {any} */ change) =>
-    h('div', {}, h('code', {}, change.path), ` ${change.before_text} → ${change.after_text}`);
+    h('div', { class: 'change' }, h('code', {}, change.path), ` ${change.before_text} → ${change.after_text}`);
   const rest = changes.slice(CHANGES_SHOWN);
   if (rest.length === 0) return changes.map(line);
   // A revision can have thousands of changes, so the rest is drawn only when it is asked for.

@@ -59,13 +59,13 @@ impl Effects {
             let patch = SettingsPatch { replication_factor, min_in_sync, ..SettingsPatch::default() };
             let plan = moves_of(api, Command::PatchSettings { patch }, kind).await?;
             effects.moved_bytes = plan.bytes;
-            effects.sentences.push(format!(
-                "{} replicas of ranges are created and {} are dropped, which moves about {} in {} items.",
-                plan.ranges,
-                plan.dropped.iter().map(|dropped| dropped.ranges).sum::<u32>(),
-                bytes(plan.bytes),
-                plan.keys
-            ));
+            let (dropped, size) = (plan.dropped.iter().map(|dropped| dropped.ranges).sum::<u32>(), bytes(plan.bytes));
+            let created = format!(
+                "{} replicas of ranges are created, which moves about {size} in {} items.",
+                plan.ranges, plan.keys
+            );
+            effects.sentences.extend((plan.ranges > 0).then_some(created));
+            effects.sentences.extend((dropped > 0).then(|| format!("{dropped} replicas of ranges are dropped.")));
         }
         let nodes = then.nodes.values().filter(|node| node.state == NodeState::Active).count();
         if has(&[Field::MinInSync]) && usize::from(then.settings.min_in_sync) > nodes {
