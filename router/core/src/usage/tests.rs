@@ -85,3 +85,17 @@ async fn namespaces_that_do_not_exist_share_one_account() {
     accounts.sort();
     assert_eq!(accounts, [(String::new(), String::new()), (String::new(), "address 192.0.2.1".into())]);
 }
+
+#[tokio::test]
+async fn work_on_a_blocking_thread_counts_for_the_command_that_waits_for_it() {
+    const WORK: Duration = Duration::from_millis(50);
+    let command = async {
+        off_worker(|| {
+            let start = std::time::Instant::now();
+            while start.elapsed() < WORK {}
+        })
+        .await;
+        meter::with_meter(|meter| meter.tally.busy_ns)
+    };
+    assert!(usage().meter(None, command).await >= Some(WORK.as_nanos() as u64));
+}

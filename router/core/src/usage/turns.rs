@@ -79,11 +79,15 @@ pub async fn off_worker<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'st
     let timed = move || {
         let (start, _permit) = (now_ns(), permit);
         let result = work();
-        holder.account.add_time(now_ns() - start);
-        result
+        let time_ns = now_ns() - start;
+        holder.account.add_time(time_ns);
+        (result, time_ns)
     };
     match tokio::task::spawn_blocking(timed).await {
-        Ok(result) => result,
+        Ok((result, time_ns)) => {
+            with_meter(|meter| meter.tally.busy_ns += time_ns);
+            result
+        }
         Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
         // The runtime is shutting down, and is about to drop this task too.
         Err(_) => std::future::pending().await,
