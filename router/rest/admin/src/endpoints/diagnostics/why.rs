@@ -175,7 +175,9 @@ impl Why {
             MissCause::Lost => format!(
                 "The key's range lost all its replicas at {at}. If the key existed then, it was lost with them."
             ),
-            MissCause::Unknown => format!("The key was never stored, or it was removed before {since}."),
+            MissCause::Unknown => {
+                format!("The key was not stored since this namespace was created, or it was removed before {since}.")
+            }
         };
         (self.removal, self.remembered_since) = (Some(missing), Some(since));
     }

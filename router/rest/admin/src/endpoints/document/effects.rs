@@ -68,6 +68,11 @@ impl Effects {
             effects.sentences.extend((dropped > 0).then(|| format!("{dropped} replicas of ranges are dropped.")));
         }
         let nodes = then.nodes.values().filter(|node| node.state == NodeState::Active).count();
+        if has(&[Field::ReplicationFactor]) && usize::from(then.settings.replication_factor) > nodes {
+            effects
+                .sentences
+                .push(format!("A range cannot have more replicas than there are nodes, which is {nodes}."));
+        }
         if has(&[Field::MinInSync]) && usize::from(then.settings.min_in_sync) > nodes {
             effects
                 .sentences
