@@ -6,9 +6,10 @@ use serde_json::json;
 use crate::churn::{Churn, mib};
 
 const MIB: u64 = 1 << 20;
-/// A node's fixed overhead beyond its reported usage: code, threads, buffers and partly used pages. In debug builds the
-/// code is several times larger than in release builds, so both this constant and the measurement exclude it.
-const FIXED: u64 = if cfg!(debug_assertions) { 40 * MIB } else { 64 * MIB };
+/// A node's fixed overhead beyond its reported usage: code, threads, buffers, the table of recent removals and partly used
+/// pages. In debug builds the code is several times larger than in release builds, so both this constant and the
+/// measurement exclude it.
+const FIXED: u64 = if cfg!(debug_assertions) { 44 * MIB } else { 68 * MIB };
 
 /// The limits for the median and the worst resident memory, in percent of the reported usage.
 const EXACT: (u64, u64) = (115, 125);
