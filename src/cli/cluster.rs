@@ -42,7 +42,7 @@ pub(crate) enum ClusterCommand {
     },
     /// Show or change the replication settings
     Settings(SettingsArgs),
-    /// The same as `ringhold config get`, `set` and `unset`
+    /// Show or change single configuration fields, like `ringhold config`
     #[command(subcommand)]
     Config(FieldCommand),
     /// Save the configuration, namespaces and API keys, without items; `ringhold backup` saves both

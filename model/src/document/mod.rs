@@ -36,7 +36,7 @@ pub struct Document {
 pub struct Mistake {
     /// The line, counted from 1.
     pub line: usize,
-    /// What is wrong, and how to correct it.
+    /// The error message, with a suggested correction if there is one.
     pub message: String,
 }
 

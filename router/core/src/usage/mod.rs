@@ -11,7 +11,7 @@
 //!
 //! Code that runs without a meter, such as the router's own background work, is not limited.
 //!
-//! The same meter tells operators who does what: it feeds the traffic by command, the slow log and the list of clients.
+//! The meter also records the per-command traffic statistics, the slow log and the list of client connections.
 //!
 //! Reading order: `accounts` → `budget` → `reservation` → `meter` → `turns` → `metrics`, and then `traffic` → `tally` →
 //! `requests` → `slow_log`, `clients` → `reports`.

@@ -23,7 +23,7 @@ pub(super) struct Diff {
     changes: Vec<Change>,
     /// The namespaces that are created.
     new_namespaces: Vec<String>,
-    /// What the changes do to items and clients, in sentences for people.
+    /// Human-readable descriptions of the effects on items and clients.
     effects: Vec<String>,
     /// The estimated number of items that no longer fit, not counting replicas.
     evicted_items: u64,
