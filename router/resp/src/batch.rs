@@ -10,6 +10,7 @@
 
 use std::{borrow::Cow, collections::HashMap, time::Duration};
 
+use bytes::Bytes;
 use futures_util::future::{join, join_all};
 use ringhold_commands::{CommandSpec, Error, Reply};
 use ringhold_model::wire::Action;
@@ -54,6 +55,22 @@ enum Route<'r> {
     Script(Cow<'r, str>, ScriptProgram),
     /// A command that needs its own round trips.
     Compound(&'static CommandSpec),
+}
+
+impl Route<'_> {
+    /// Returns whether the command could meet a [watched key that was missing](crate::watches) without showing that in
+    /// its outcome. Such a command runs outside a batch, where it gets a condition.
+    #[cold]
+    fn hides_watched_key(&self, cx: &Context<'_>, args: &[Bytes], known: &Known) -> bool {
+        match self {
+            Self::Direct(_, action, _) if action.is_read() => false,
+            Self::Script(..) => true,
+            _ => {
+                let keys = known.keys().of(args).map(|key| (cx.session.namespace(), &key[..]));
+                !cx.session.watched.missing_among(keys).is_empty()
+            }
+        }
+    }
 }
 
 impl Operation for BatchCommand<'_> {
@@ -115,6 +132,9 @@ impl<'r> BatchCommand<'r> {
                 }
             }
         };
+        if cx.session.watched.has_missing() && route.hides_watched_key(cx, args, known) {
+            return None;
+        }
         Some(Self { known, request, route })
     }
 
@@ -269,7 +289,10 @@ fn write_reply(
 ) {
     let mark = reply.out.len();
     let result = match (&part.route, outcome) {
-        (Route::Direct(.., write_reply), outcome) => write_reply(outcome, reply),
+        (Route::Direct(.., write_reply), outcome) => {
+            cx.observe(&part.request.args[1], &outcome);
+            write_reply(outcome, reply)
+        }
         (_, Outcome::Ran { replies, .. }) => {
             reply.out.extend_from_slice(&replies);
             Ok(())

@@ -63,7 +63,21 @@ impl Context<'_> {
         (reads, action): (Reads, Action<'_>),
         convert: impl FnOnce(Outcome<'_>) -> Result<T, Error> + Send,
     ) -> Result<T, Error> {
+        let convert = |outcome: Outcome<'_>| {
+            self.observe(key, &outcome);
+            convert(outcome)
+        };
         self.cache.one(self.call(reads), &One { key: &cache_key(key)?, backend: None, action }, convert).await?
+    }
+
+    /// Tells the connection's [watches](crate::watches) if an operation has found or stored its key.
+    #[inline]
+    pub(super) fn observe(&self, key: &[u8], outcome: &Outcome<'_>) {
+        if self.session.watched.has_missing()
+            && matches!(outcome, Outcome::Hit(_) | Outcome::Stored { .. } | Outcome::Deleted { found: true })
+        {
+            self.session.watched.note_exists(self.session.namespace(), key);
+        }
     }
 
     /// Records a finished command in the metrics, the accounts, the slow log and the access log.

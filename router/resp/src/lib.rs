@@ -32,6 +32,7 @@ mod settable;
 pub mod simulated;
 #[cfg(test)]
 mod tests;
+mod watches;
 
 pub use commands::{command_names, has_command};
 pub use front::{Common, Redis};

@@ -1,15 +1,10 @@
 //! The state that a connection keeps between commands.
 
-use std::{
-    collections::{BTreeMap, VecDeque},
-    net::SocketAddr,
-    sync::Arc,
-};
+use std::{collections::VecDeque, net::SocketAddr, sync::Arc};
 
 use bytes::Bytes;
 use ringhold_commands::{Error, Protocol};
 use ringhold_model::{
-    Version,
     key::{DEFAULT_NAMESPACE, key_text},
     wire::Topic,
 };
@@ -23,6 +18,7 @@ use crate::{
     blocking::Blocked,
     changes::{InvalidationQueue, Tracking, check_notification_channel},
     errors,
+    watches::Watches,
 };
 
 /// The namespace of each Redis database, indexed by database number.
@@ -101,20 +97,6 @@ pub(super) struct Queue {
     pub(super) memory: Reservation,
     /// Whether a command was rejected while being queued, so that `EXEC` will abort.
     pub(super) is_broken: bool,
-}
-
-/// The keys that a connection watches.
-#[derive(Debug, Default)]
-pub(super) struct Watches {
-    /// The keys by namespace and key, with the version that each must still have at `EXEC`.
-    pub(super) versions: BTreeMap<(String, String), Option<Version>>,
-    pub(super) memory: Reservation,
-}
-
-impl Watches {
-    pub(super) fn clear(&mut self) {
-        *self = Self::default();
-    }
 }
 
 impl Session {

@@ -1,6 +1,11 @@
 //! Tests `MULTI`, `EXEC` and `WATCH`.
 
 use ::redis::{Value, cmd, pipe};
+use ringhold_harness::{
+    cluster::{Cluster, Options},
+    resp::Client,
+};
+use ringhold_model::FeatureLevel;
 
 use super::connection;
 use crate::{raw::Raw, shared};
@@ -88,4 +93,44 @@ async fn who_watches_never_overwrites_what_another_wrote() {
     futures_util::future::join_all((0..CLIENTS).map(|_| add())).await;
     let sum: u32 = cmd("GET").arg("counter").query_async(&mut connection(4).await).await.unwrap();
     assert_eq!(sum, CLIENTS * ROUNDS);
+}
+
+/// Commands that use the key `k`, each after a command that creates it. They cover every path to the nodes.
+const USES: [(&str, &str); 16] = [
+    ("SET k 1", "GET k"),
+    ("SET k 1", "MGET absent k"),
+    ("SET k 1", "EXISTS k"),
+    ("SET k 1", "GETRANGE k 0 5"),
+    ("SET k 1", "GETDEL k"),
+    ("SET k 1", "SET k 2 XX"),
+    ("SET k 1", "COPY k copy REPLACE"),
+    ("SET k 1", "MEMORY USAGE k"),
+    ("SET k 1", "RINGHOLD.GET k"),
+    ("SET k 1", "EVAL return(redis.call([[GET]],KEYS[1])) 1 k"),
+    ("SET k 1", "EVAL return(redis.call([[GET]],[[k]])) 0"),
+    ("HSET k f v", "HGETALL k"),
+    ("HSET k f v", "HGET k f"),
+    ("HSET k f v", "GET k"),
+    ("SADD k m", "SUNION absent k"),
+    ("ZADD k 1 m", "BZPOPMIN k 0.01"),
+];
+
+#[tokio::test]
+async fn exec_aborts_if_its_connection_saw_a_missing_key_come_and_go() {
+    // At level 2 the router runs the commands itself, as it does with write-through.
+    for level in [FeatureLevel::CURRENT, FeatureLevel::V2] {
+        let cluster = Cluster::start_with(Options { nodes: 1, level, ..Options::default() }).await;
+        let address = cluster.redis_addresses()[0];
+        let (mut watcher, mut other) = (Client::connect(address).await, Client::connect(address).await);
+        for (create, command) in USES {
+            for (change, exec) in [(create, "nil"), ("PING", "[OK]")] {
+                let unwatched = other.pipeline(&format!("DEL k\n{change}\n{command}\nDEL k")).await.remove(2);
+                watcher.call("WATCH k").await;
+                other.call(change).await;
+                assert_eq!(watcher.call(command).await, unwatched, "{command} after {change}");
+                other.call("DEL k").await;
+                assert_eq!(watcher.pipeline("MULTI\nSET k back\nEXEC").await[2], exec, "{command} after {change}");
+            }
+        }
+    }
 }

@@ -208,9 +208,9 @@ impl Blocked {
         let mut terms = cx.terms();
         terms.deadline = ringhold_rpc::Deadline::after(terms.timeout);
         let outer = std::mem::replace(&mut reply.bytes_max, mark + commands::REPLY_BYTES_MAX);
-        let result = cx.cache.execute(terms, &[command], &[], reply).await;
+        let result = data::execute(cx, terms, command, reply).await;
         reply.bytes_max = outer;
-        result.map(|_| !take_back_empty(reply, mark))
+        result.map(|()| !take_back_empty(reply, mark))
     }
 
     async fn timed_out(&self) {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use ringhold_commands::{CommandSpec, Error, Permission, Reply, copy_database};
 use ringhold_model::key::KEY_BYTES_LIMIT;
-use ringhold_router_core::cache::{self, Command};
+use ringhold_router_core::cache::{self, Command, Failure, Terms};
 use smallvec::SmallVec;
 
 use super::{
@@ -66,7 +66,20 @@ pub(crate) async fn run(
     if multi_key::is_atomic_per_key(spec.name) {
         return multi_key::run(cx, spec.name, args, reply).await;
     }
-    let command = command(cx.session, cx.session.database(), spec, args);
-    cx.cache.execute(cx.terms(), &[command], &[], reply).await?;
+    Ok(execute(cx, cx.terms(), command(cx.session, cx.session.database(), spec, args), reply).await?)
+}
+
+/// Runs one command atomically, and notices if it meets a [watched key that was missing](crate::watches).
+pub(crate) async fn execute(
+    cx: &Context<'_>,
+    terms: Terms<'_>,
+    command: Command<'_>,
+    reply: &mut Reply,
+) -> Result<(), Failure> {
+    let mut missing = cx.session.watched.missing_among(command.keys());
+    while !cx.cache.execute(terms, std::slice::from_ref(&command), &missing, reply).await? && !missing.is_empty() {
+        cx.session.watched.mark_lost();
+        missing.clear();
+    }
     Ok(())
 }

@@ -57,10 +57,11 @@ impl Queued<'_> {
     }
 }
 
+/// Runs the queued commands. `watched` is `None` if a watched key is already known to have changed.
 pub(super) async fn exec(
     cx: &mut Context<'_>,
     queue: Queue,
-    watched: Vec<Watched>,
+    watched: Option<Vec<Watched>>,
     reply: &mut Reply,
 ) -> Result<(), Error> {
     if queue.is_broken {
@@ -69,7 +70,7 @@ pub(super) async fn exec(
     let queued = queue.requests.iter().filter_map(|request| Some(Queued { known: find(&request.args[0])?, request }));
     let queued: Vec<Queued<'_>> = queued.collect();
     // Check permissions again, because the connection may have switched to another credential since WATCH.
-    watched.iter().try_for_each(|watched| cx.session.caller.check(READ, Some(&watched.namespace)))?;
+    watched.iter().flatten().try_for_each(|watched| cx.session.caller.check(READ, Some(&watched.namespace)))?;
     // The extra request is for MULTI, which was not counted against the rate limit.
     let (requests, demands) = (queued.len() as u64 + 1, demands(cx.session, &queued));
     let _prepaid = match cx.cache.charge_transaction(&mut cx.session.caller, requests, demands).await {
@@ -78,6 +79,10 @@ pub(super) async fn exec(
             tokio::time::sleep(REFUSAL_PAUSE).await;
             return Err(failure.into());
         }
+    };
+    let Some(watched) = watched else {
+        reply.null_array();
+        return Ok(());
     };
     let was_tracking = cx.session.tracking.is_some();
     if was_tracking {

@@ -63,6 +63,7 @@ pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply:
     let op = One { key: &cache_key(key)?, backend: None, action: Action::Get };
     let mut result = Ok(());
     let mut on_outcome = |_: usize, outcome: Outcome<'_>, token: Option<Version>| {
+        cx.observe(key, &outcome);
         reply.array(2);
         result = value_or_nil(outcome, reply);
         match token {

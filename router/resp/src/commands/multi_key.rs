@@ -114,6 +114,7 @@ pub(super) async fn each<'k>(
         let ops: Vec<One<'_>> = chunk.iter().map(one).collect();
         let mut error = None;
         let mut on_place = |place: usize, outcome: Outcome<'_>| {
+            cx.observe(keys[chunk[place]], &outcome);
             if matches!(&outcome, Outcome::Failed(failure) if failure.is_declined()) {
                 again.push(chunk[place]);
             } else if let Err(first) = on_outcome(chunk[place], outcome) {

@@ -30,8 +30,6 @@ pub(super) const COMMANDS: &[Command] = &[
 
 /// The maximum number of keys that one connection may watch.
 const WATCHED_MAX: usize = 10_000;
-/// The memory of one watched key apart from its name, in bytes.
-const WATCHED_KEY_BYTES: usize = 128;
 /// The maximum memory used by a transaction's queued commands in bytes, including their overhead.
 const QUEUE_BYTES_MAX: usize = 256 * 1024 * 1024;
 
@@ -48,10 +46,7 @@ pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply:
         "watch" => watch(cx, args).await?,
         "exec" => {
             let queue = cx.session.queue.take().ok_or_else(|| Error::new("EXEC without MULTI"))?;
-            let watched = std::mem::take(&mut cx.session.watched.versions);
-            cx.session.watched.clear();
-            let watched =
-                watched.into_iter().map(|((namespace, key), version)| Watched { namespace, key, version }).collect();
+            let watched = cx.session.watched.take();
             return Box::pin(exec(cx, queue, watched, reply)).await;
         }
         _ => return Err(Error::arity(name)),
@@ -101,11 +96,10 @@ async fn watch(cx: &mut Context<'_>, keys: &[Bytes]) -> Result<(), Error> {
     for key in keys {
         let text = cache_key(key)?;
         cx.session.caller.check_key(&text)?;
-        let place = (namespace.clone(), text.into_owned());
-        if !cx.session.watched.versions.contains_key(&place) {
-            new.insert(place, &key[..]);
+        if !cx.session.watched.contains(&namespace, &text) {
+            new.insert(text.into_owned(), &key[..]);
         }
-        if cx.session.watched.versions.len() + new.len() > WATCHED_MAX {
+        if cx.session.watched.len() + new.len() > WATCHED_MAX {
             return Err(Error::new(format!("a connection may watch {WATCHED_MAX} keys")));
         }
     }
@@ -120,10 +114,6 @@ async fn watch(cx: &mut Context<'_>, keys: &[Bytes]) -> Result<(), Error> {
     };
     let keys = new.values().copied().collect();
     multi_key::each(cx, keys, Reads::PrimaryFirst, &|_| Action::Pick(Pick::Nothing), &mut on_outcome).await?;
-    let watched = &mut cx.session.watched;
-    let bytes: usize = new.keys().map(|(namespace, key)| namespace.len() + key.len() + WATCHED_KEY_BYTES).sum();
-    watched.memory.reassign();
-    watched.memory.resize(watched.memory.bytes() + bytes)?;
-    watched.versions.extend(new.into_keys().zip(versions));
-    Ok(())
+    let watched = |(key, version)| Watched { namespace: namespace.clone(), key, version };
+    Ok(cx.session.watched.add(new.into_keys().zip(versions).map(watched).collect())?)
 }

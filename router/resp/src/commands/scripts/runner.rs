@@ -11,7 +11,7 @@ use ringhold_router_core::cache::{Abort, Attempt, Isolation, Reason, Terms, Tran
 use super::{Eval, calls::Calls, driver::drive, tenant};
 use crate::{
     changes::Tracking,
-    commands::data,
+    commands::{data, table::READ},
     context::{Context, cache_key},
 };
 
@@ -57,7 +57,21 @@ pub(super) async fn run(cx: &mut Context<'_>, eval: Eval<'_>, reply: &mut Reply)
     let _slot = front.common.scripts.slots.take(tenant(cx), cx.deadline).await?;
     let (items, mut calls) = ([Item::Script { database, eval }], Calls::new());
     calls.prepay(cx).await?;
-    if let (Ending::Walks, [Item::Script { eval, .. }]) = (isolate(cx, &items, &[], &mut calls, reply).await?, &items) {
+    // A script may use keys that it has not declared, so it looks out for all watched keys that were missing.
+    let mut missing = cx.session.watched.missing();
+    // The connection may have switched to another credential since `WATCH`.
+    let caller = &cx.session.caller;
+    missing.retain(|one| caller.check(READ, Some(&one.namespace)).is_ok() && caller.check_key(&one.key).is_ok());
+    let ending = loop {
+        match isolate(cx, &items, &missing, &mut calls, reply).await? {
+            Ending::WatchLost if !missing.is_empty() => {
+                cx.session.watched.mark_lost();
+                missing.clear();
+            }
+            ending => break ending,
+        }
+    };
+    if let (Ending::Walks, [Item::Script { eval, .. }]) = (ending, &items) {
         calls.restart(false);
         let result = drive(cx, None, &mut calls, (database, eval), reply).await;
         calls.publish(cx).await;
