@@ -1,6 +1,6 @@
 //! The Redis connections of a router, as `CLIENT TRACKING … REDIRECT` looks them up and `CLIENT LIST` describes them.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, mem, sync::Arc};
 
 use parking_lot::Mutex;
 use ringhold_commands::Protocol;
@@ -32,17 +32,8 @@ impl Clients {
 
     /// Updates the current connection's name, database, protocol, credential and invalidation queue.
     pub(super) fn update(&self, session: &Session) {
-        let lossy = String::from_utf8_lossy;
-        let [library, version] = &session.library;
-        let details = format!(
-            "db={} resp={} lib-name={} lib-ver={}",
-            session.database(),
-            if session.protocol == Protocol::Resp3 { 3 } else { 2 },
-            lossy(library),
-            lossy(version),
-        );
         usage::assign(session.namespace(), &session.caller);
-        usage::describe_client(lossy(&session.name).into_owned(), details);
+        describe(session);
         let entry = (session.caller.payer().to_string(), session.invalidations.clone());
         let former = self.0.lock().insert(session.id, entry).map(|(_, former)| former);
         former
@@ -59,13 +50,61 @@ impl Clients {
     }
 }
 
-/// Returns a connection's line in `CLIENT LIST`.
-pub(super) fn line(client: &ClientReport, router: &str, has_users: bool) -> String {
+/// The states of a connection that `CLIENT LIST` shows as its flags.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Flags([bool; 4]);
+
+impl Flags {
+    /// Redis' letter for each state, in Redis' order.
+    const LETTERS: [char; 4] = ['P', 'x', 'b', 't'];
+
+    #[inline]
+    const fn of(session: &Session) -> Self {
+        let Session { subscriptions, queue, blocked, tracking, .. } = session;
+        Self([subscriptions.is_some(), queue.is_some(), blocked.is_some(), tracking.is_some()])
+    }
+
+    fn letters(self) -> String {
+        Self::LETTERS.into_iter().zip(self.0).filter_map(|(letter, is_set)| is_set.then_some(letter)).collect()
+    }
+}
+
+/// Updates the current connection's flags in listings, if they have changed.
+#[inline]
+pub(super) fn update_flags(session: &mut Session) {
+    let flags = Flags::of(session);
+    if mem::replace(&mut session.listed_flags, flags) != flags {
+        describe(session);
+    }
+}
+
+/// Publishes the current connection's name and details. The details begin with the flags, if any are set.
+fn describe(session: &Session) {
+    let lossy = String::from_utf8_lossy;
+    let [library, version] = &session.library;
+    let letters = session.listed_flags.letters();
+    let details = format!(
+        "{}db={} resp={} lib-name={} lib-ver={}",
+        if letters.is_empty() { letters } else { format!("flags={letters} ") },
+        session.database(),
+        if session.protocol == Protocol::Resp3 { 3 } else { 2 },
+        lossy(library),
+        lossy(version),
+    );
+    usage::describe_client(lossy(&session.name).into_owned(), details);
+}
+
+/// Returns a connection's line in `CLIENT LIST`, or without a `router` in `CLIENT INFO`. Some libraries fail that command
+/// on a field that Redis does not have.
+pub(super) fn line(client: &ClientReport, router: Option<&str>, has_users: bool) -> String {
     let ClientReport { id, age_seconds, address, name, details, idle_seconds, requests, received, sent, .. } = client;
+    let (flags, details) =
+        details.strip_prefix("flags=").and_then(|rest| rest.split_once(' ')).unwrap_or(("N", details));
     let user = if has_users { client.caller_as_word() } else { "default".to_owned() };
     let command = if client.last_command.is_empty() { "NULL" } else { &client.last_command };
+    let router = router.map(|router| format!(" router={router}")).unwrap_or_default();
     format!(
-        "id={id} age={age_seconds} flags=N addr={address} name={name} {details} user={user} idle={idle_seconds} cmd={command} \
-         tot-cmds={requests} tot-net-in={received} tot-net-out={sent} router={router}\n"
+        "id={id} age={age_seconds} flags={flags} addr={address} name={name} {details} user={user} idle={idle_seconds} \
+         cmd={command} tot-cmds={requests} tot-net-in={received} tot-net-out={sent}{router}\n"
     )
 }

@@ -19,6 +19,7 @@ use ringhold_rpc::Deadline;
 use tokio::{io::AsyncWriteExt, time::Instant};
 
 use super::{
+    clients,
     context::Context,
     front::Redis,
     pipeline,
@@ -166,6 +167,7 @@ impl<S: Stream> Connection<'_, S> {
                     None => pipeline::run(&mut cx, rest, &mut self.reply, OUT_BYTES).await,
                     Some(own) => Box::pin(own.record(pipeline::run(&mut cx, rest, &mut self.reply, OUT_BYTES))).await,
                 };
+                clients::update_flags(&mut self.session);
                 self.io.activity.set_subscriber(self.session.is_listening());
                 self.io.activity.assign(self.session.caller.tenant()).await;
                 if let Some(blocked) = self.session.blocked.take() {
@@ -173,6 +175,7 @@ impl<S: Stream> Connection<'_, S> {
                     self.send().await?;
                     let mut cx = Context { cache: &front.cache, session: &mut self.session, deadline, front };
                     Box::pin(blocked.finish(&mut cx, &mut self.io, &mut self.reply)).await;
+                    clients::update_flags(&mut self.session);
                 }
                 if self.reply.out.len() >= OUT_BYTES {
                     self.send().await?;

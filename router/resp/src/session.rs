@@ -17,6 +17,7 @@ use super::{pubsub::Subscriptions, request::Request};
 use crate::{
     blocking::Blocked,
     changes::{InvalidationQueue, Tracking, check_notification_channel},
+    clients::Flags,
     errors,
     watches::Watches,
 };
@@ -72,6 +73,8 @@ pub(super) struct Session {
     pub(super) tracking: Option<Box<Tracking>>,
     /// The pending invalidations for this connection, including those that other connections redirect to it.
     pub(super) invalidations: Arc<InvalidationQueue>,
+    /// The flags that listings of clients show for this connection.
+    pub(super) listed_flags: Flags,
     /// Whether the connection must be closed once the buffered replies are sent.
     pub(super) is_closing: bool,
 }
@@ -117,6 +120,7 @@ impl Session {
             subscriptions: None,
             tracking: None,
             invalidations: Arc::default(),
+            listed_flags: Flags::default(),
             is_closing: false,
         }
     }

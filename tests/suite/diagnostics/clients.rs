@@ -108,3 +108,30 @@ async fn routers_stay_visible_when_a_node_dies() {
         site.cluster.wait_healthy().await;
     }
 }
+
+#[tokio::test]
+async fn client_list_shows_flags_and_only_it_names_the_router() {
+    let site = TwoRouters::start(1).await;
+    let mut job = site.application("job", json!({})).await;
+    let info = job.redis.call("CLIENT INFO").await;
+    assert!(info.contains(" flags=N ") && !info.contains("router="), "{info}");
+    let list = format!("CLIENT LIST ID {}", job.redis.call("CLIENT ID").await);
+    let shows = async |flags: &str| {
+        let line = until(&format!("the flags {flags}"), async || {
+            Some(site.admin_redis().await.call(&list).await).filter(|line| line.contains(&format!(" flags={flags} ")))
+        })
+        .await;
+        assert!(line.matches("flags=").count() == 1 && line.contains(" router="), "{line}");
+    };
+    for (commands, flags) in [
+        ("SUBSCRIBE news", "P"),
+        ("UNSUBSCRIBE", "N"),
+        ("MULTI", "x"),
+        ("DISCARD\nHELLO 3\nCLIENT TRACKING ON\nBLPOP queue 0", "bt"),
+    ] {
+        job.redis.send(commands).await;
+        shows(flags).await;
+    }
+    site.admin_redis().await.call("RPUSH queue job").await;
+    shows("t").await;
+}

@@ -13,7 +13,10 @@ use super::{
     table::{Command, NO_KEYS, command},
     tracking,
 };
-use crate::{clients::line, context::Context};
+use crate::{
+    clients::{line, update_flags},
+    context::Context,
+};
 
 /// The most connections that `CLIENT LIST` shows.
 const LISTED_MAX: u64 = 100_000;
@@ -25,6 +28,7 @@ pub(super) const COMMANDS: &[Command] = &[command("client", -2, Permission::Know
 pub(super) async fn run(cx: &mut Context<'_>, args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
     let Some((subcommand, args)) = args.split_first() else { return Err(Error::arity("client")) };
     let name = String::from_utf8_lossy(subcommand).to_lowercase();
+    update_flags(cx.session);
     match (&name[..], args) {
         ("id", []) => reply.integer(cx.session.id as i64),
         ("getname", []) if cx.session.name.is_empty() => reply.null(),
@@ -37,7 +41,8 @@ pub(super) async fn run(cx: &mut Context<'_>, args: &[Bytes], reply: &mut Reply)
         }
         ("setinfo", [option, given]) => set_info(cx, option, given, reply)?,
         ("info", []) => {
-            reply.verbatim(&local_lines(cx, &ClientFilter { ids: vec![cx.session.id], ..ClientFilter::default() }))
+            let own = ClientFilter { ids: vec![cx.session.id], ..ClientFilter::default() };
+            reply.verbatim(&local_lines(cx, &own, None));
         }
         ("list", args) => Box::pin(list(cx, args, reply)).await?,
         ("kill", [_, ..]) => Box::pin(kill(cx, args, reply)).await?,
@@ -98,21 +103,21 @@ async fn list(cx: &Context<'_>, args: &[Bytes], reply: &mut Reply) -> Result<(),
         _ => return Err(Error::SYNTAX),
     }
     if !is_administrator(&cx.session.caller) {
-        reply
-            .verbatim(&local_lines(cx, &ClientFilter { owner: Some(cx.session.caller.payer().to_string()), ..filter }));
+        let own = ClientFilter { owner: Some(cx.session.caller.payer().to_string()), ..filter };
+        reply.verbatim(&local_lines(cx, &own, Some(&cx.front.shared.identity().name)));
         return Ok(());
     }
     let (_, mut clients) = cx.routers().clients(filter, LISTED_MAX, cx.deadline).await.value;
     clients.sort_by_key(|(_, client)| client.id);
     let has_users = cx.front.shared.admission.is_on;
-    reply.verbatim(&clients.iter().map(|(router, client)| line(client, router, has_users)).collect::<String>());
+    reply.verbatim(&clients.iter().map(|(router, client)| line(client, Some(router), has_users)).collect::<String>());
     Ok(())
 }
 
-fn local_lines(cx: &Context<'_>, filter: &ClientFilter) -> String {
+fn local_lines(cx: &Context<'_>, filter: &ClientFilter, router: Option<&str>) -> String {
     let shared = &cx.front.shared;
     let clients = shared.usage.clients.list(filter);
-    clients.iter().map(|client| line(client, &shared.identity().name, shared.admission.is_on)).collect()
+    clients.iter().map(|client| line(client, router, shared.admission.is_on)).collect()
 }
 
 /// Implements `CLIENT KILL`, for the Redis connections of all routers.
