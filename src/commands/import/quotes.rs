@@ -14,6 +14,8 @@ enum State {
     Quoted,
     /// A quote in a quoted cell either closes the cell or is the first of a pair.
     AfterQuote,
+    /// Blanks follow the closing quote. They cannot hide a row or a cell, and become part of the cell.
+    Padding,
 }
 
 /// Fails if a quoted cell is not closed, or has text after its closing quote. `text` must start at the beginning of a
@@ -30,13 +32,14 @@ pub(super) fn check(text: &[u8], separator: u8, first_line: u64) -> Result<()> {
                 State::Quoted
             }
             _ if byte == separator || matches!(byte, b'\r' | b'\n') => State::CellStart,
-            (State::AfterQuote, _) if line(opened_at) < line(at) => bail!(
+            (State::AfterQuote | State::Padding, b' ' | b'\t') => State::Padding,
+            (State::AfterQuote | State::Padding, _) if line(opened_at) < line(at) => bail!(
                 "a quoted cell begins in line {} and ends at a quote in line {} that is followed by text; close the first quote, or \
                  double each quote within the cell",
                 line(opened_at),
                 line(at)
             ),
-            (State::AfterQuote, _) => bail!(
+            (State::AfterQuote | State::Padding, _) => bail!(
                 "line {} has text after the closing quote of a cell; put quotes around the whole cell, and double each quote within it",
                 line(at)
             ),

@@ -154,6 +154,14 @@ fn malformed_quoting_is_refused_with_its_line() {
 }
 
 #[test]
+fn only_blanks_may_follow_a_closing_quote() {
+    let rows = items("id,name,city\n1,\"Lee, Ann\" ,\"Oslo\"\t \n2,Bob,Rome\n");
+    assert_eq!(rows[0]["value"], serde_json::json!({"id": "1", "name": "Lee, Ann ", "city": "Oslo\t "}));
+    assert_eq!(rows[1]["value"]["name"], "Bob");
+    assert!(users("id,name\n1,\"Ann\" \"Lee\"\n").unwrap_err().contains("line 2 has text after the closing quote"));
+}
+
+#[test]
 fn a_quote_that_opens_no_cell_is_text() {
     assert_eq!(items("\"Best\" users\nid,name\n1,Ann \"A\" 6\"\n")[0]["value"]["name"], "Ann \"A\" 6\"");
 }
