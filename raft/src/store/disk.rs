@@ -60,8 +60,12 @@ pub trait LogDisk: Send + Sync + 'static {
     fn last(&self) -> Result<Option<Record>, StoreError>;
     /// Stores a metadata value.
     fn put_meta(&self, meta: Meta, bytes: Vec<u8>) -> Result<(), StoreError>;
-    /// Removes a metadata value.
-    fn remove_meta(&self, meta: Meta) -> Result<(), StoreError>;
+    /// Removes a metadata value. A node needs this only to start after a crash during the installation of its first
+    /// snapshot. The default implementation fails, and so does that start.
+    fn remove_meta(&self, meta: Meta) -> Result<(), StoreError> {
+        let message = format!("this storage engine does not implement `remove_meta`, so `{}` stays", meta.key());
+        Err(StoreError::Engine { action: "remove a metadata value", message })
+    }
     /// Reads a metadata value.
     fn meta(&self, meta: Meta) -> Result<Option<Vec<u8>>, StoreError>;
     /// Makes all earlier writes durable, even against a loss of power. Only one thread calls it.

@@ -164,9 +164,6 @@ impl LogDisk for Failing {
     fn put_meta(&self, _: Meta, _: Vec<u8>) -> Result<(), StoreError> {
         Ok(())
     }
-    fn remove_meta(&self, _: Meta) -> Result<(), StoreError> {
-        Ok(())
-    }
     fn meta(&self, _: Meta) -> Result<Option<Vec<u8>>, StoreError> {
         Ok(None)
     }
