@@ -159,7 +159,7 @@ impl CommandSpec {
 
     /// Returns the reason why a cluster at this feature level must refuse the command, if it must.
     pub const fn refusal(&self, level: FeatureLevel) -> Option<&'static str> {
-        if self.needs_field_ttls && level.0 < FeatureLevel::V4.0 { Some(FIELD_TTLS_NOT_UPGRADED) } else { None }
+        if self.needs_field_ttls && level.0 < FeatureLevel::FIELD_TTLS.0 { Some(FIELD_TTLS_NOT_UPGRADED) } else { None }
     }
 
     /// Returns the permission that the command needs with these arguments.

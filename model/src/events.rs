@@ -123,7 +123,7 @@ impl EventNames {
     #[must_use]
     pub fn for_level(self, level: FeatureLevel) -> Self {
         let known = |name| match name {
-            _ if level >= FeatureLevel::V4 => Some(name),
+            _ if level >= FeatureLevel::FIELD_TTLS => Some(name),
             EventName::HExpired => Some(EventName::HDel),
             EventName::HExpire | EventName::HPersist => None,
             _ => Some(name),

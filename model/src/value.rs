@@ -95,9 +95,9 @@ impl Kind {
     /// such values converted to JSON.
     pub const fn level(self) -> FeatureLevel {
         match self {
-            Self::Sequence => FeatureLevel::V3,
-            _ if self.is_json() => FeatureLevel::V0,
-            _ => FeatureLevel::V2,
+            Self::Sequence => FeatureLevel::LISTS,
+            _ if self.is_json() => FeatureLevel::BASELINE,
+            _ => FeatureLevel::TYPED_VALUES,
         }
     }
 

@@ -36,7 +36,8 @@ pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
         // Releases below feature level 1 cannot read the report of keys, so the report is postponed until all nodes are
         // upgraded. Nothing is encrypted until then.
         let state = shared.view.state();
-        let is_mixed = state.level < FeatureLevel::V1 && state.nodes.values().any(|node| node.incarnation.is_some());
+        let is_mixed =
+            state.level < FeatureLevel::SEALED_VALUES && state.nodes.values().any(|node| node.incarnation.is_some());
         if !is_mixed && !report_keys(&shared, node).await {
             continue;
         }
@@ -75,7 +76,7 @@ pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
             () = shared.cancel.cancelled() => {}
             // `wait_for` returns a guard that locks the state. The async block drops that guard, so that the lock is
             // not held while the keys are reported.
-            true = async { states.wait_for(|state| state.level >= FeatureLevel::V1).await.is_ok() } => {
+            true = async { states.wait_for(|state| state.level >= FeatureLevel::SEALED_VALUES).await.is_ok() } => {
                 if !report_keys(&shared, node).await {
                     tokio::time::sleep(PAUSE).await;
                 }

@@ -216,7 +216,7 @@ impl<S: Stream> Session<S> {
             }
             Handled::Delayed(reply) => {
                 self.deferred.add(id, deadline, reply, method.may_take_long());
-                if self.hello.level >= FeatureLevel::V4 { self.notify(id, Status::Delayed) } else { Ok(()) }
+                if self.hello.level >= FeatureLevel::DELAY_NOTICES { self.notify(id, Status::Delayed) } else { Ok(()) }
             }
         }
     }

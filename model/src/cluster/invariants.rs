@@ -90,7 +90,7 @@ impl ClusterState {
             Some(node) if node.state == NodeState::Gone => broken(format!("member {id} is gone")),
             // A restart loses the node's data, so a membership must not be older than the node's current incarnation.
             // From level 4 on, the node may have saved its data (rule C7).
-            Some(_) if self.level >= FeatureLevel::V4 => {}
+            Some(_) if self.level >= FeatureLevel::WARM_RESTARTS => {}
             Some(node) if node.incarnation.is_some_and(|Incarnation(began)| membership.0 < began) => {
                 broken(format!("member {id} was added at {membership}, before its process began"));
             }

@@ -23,7 +23,11 @@
 //! - `PROTOCOL_VERSION` covers only the framing and the handshake, and peers with different versions cannot connect.
 //!   Changes to messages do not raise it.
 //! - [`FeatureLevel::CURRENT`] rises once per release, with the first change that needs it. The new level gets its own
-//!   constant.
+//!   constant in `numbers`.
+//! - **A gate names its feature**, with a constant from `features`. Only tests use the numbered levels.
+
+mod features;
+mod numbers;
 
 use std::borrow::Cow;
 
@@ -32,40 +36,6 @@ use crate::{
     config::{Backend, CacheConfig, ConfigPatch, Strategy},
     ids::FeatureLevel,
 };
-
-impl FeatureLevel {
-    /// Level 0, the level of builds that predate feature levels.
-    pub const V0: Self = Self(0);
-    /// Level 1 (since commit 1168c6a), which adds quotas, the audit log, sealed values, write-through and write-behind.
-    pub const V1: Self = Self(1);
-    /// Level 2 (since commit 1f45d4b), which adds typed values, binary keys, structures, claims on missing values, and
-    /// pub/sub.
-    pub const V2: Self = Self(2);
-    /// Level 3 (release 0.2.0), which adds reservations, lists, the change feed, and Redis commands that run on a key's
-    /// primary.
-    pub const V3: Self = Self(3);
-    /// Level 4 (release 0.3.0). It adds fences around clears and invalidations. Also, nodes report whether a held key
-    /// has a staged write, and a full audit log drops the entries of the busiest tenant first. Single-key calls may
-    /// carry options, and a router may wait for any number of keys at a node. A node can resume the ranges that it
-    /// has saved, replicas tell each other about reads, and a namespace can be read from the nearest replica. The
-    /// fields of a hash can have TTLs, the strategy can be `auto`, and nodes report simulated hit ratios.
-    /// Requests that may remove keys name their client, and nodes explain misses and relay queries between routers.
-    /// Namespaces inherit single fields, and the configuration has a history and conditional changes.
-    pub const V4: Self = Self(4);
-    /// The level that this build supports and announces to its peers. It changes with each release, so a feature gate
-    /// must compare with the level that introduced the feature, never with this constant.
-    pub const CURRENT: Self = Self::V4;
-
-    /// The former name of [`Self::V0`].
-    #[deprecated(since = "0.2.0", note = "use `FeatureLevel::V0`")]
-    pub const FIRST: Self = Self::V0;
-    /// The former name of [`Self::V1`].
-    #[deprecated(since = "0.2.0", note = "use `FeatureLevel::V1`")]
-    pub const SECOND: Self = Self::V1;
-    /// The former name of [`Self::CURRENT`].
-    #[deprecated(since = "0.2.0", note = "use `FeatureLevel::CURRENT`, or in a gate the level of its feature")]
-    pub const NEWEST: Self = Self::CURRENT;
-}
 
 impl Command {
     /// Returns whether the state machine must check the feature level of this command when it applies it.
@@ -81,7 +51,7 @@ impl Command {
         match self {
             Self::PutConfig { config: CacheConfig { strategy, .. }, .. }
             | Self::PatchConfig { patch: ConfigPatch { strategy: Some(strategy), .. }, .. }
-                if strategy.level().0 > FeatureLevel::V1.0 =>
+                if strategy.level().0 > FeatureLevel::STORAGE_OPTIONS.0 =>
             {
                 strategy.level()
             }
@@ -93,18 +63,18 @@ impl Command {
                     || config.strategy.is_in_tiers()
                     || matches!(config.backend, Backend::Database) =>
             {
-                FeatureLevel::V1
+                FeatureLevel::STORAGE_OPTIONS
             }
             Self::PatchConfig { backend: Backend::Database, .. }
             | Self::PatchConfig { default_backend: Some(Backend::Database), .. }
             | Self::Clear { backend: Backend::Database, .. }
-            | Self::Silence { backend: Backend::Database, .. } => FeatureLevel::V1,
+            | Self::Silence { backend: Backend::Database, .. } => FeatureLevel::DATABASE_BACKEND,
             Self::PatchConfig { patch, .. }
                 if matches!(patch.compression_enabled, Some(true))
                     || matches!(patch.encryption_enabled, Some(true))
                     || matches!(patch.strategy, Some(Strategy::WriteThrough | Strategy::WriteBehind)) =>
             {
-                FeatureLevel::V1
+                FeatureLevel::STORAGE_OPTIONS
             }
             Self::Form { .. }
             | Self::Register { .. }
@@ -128,21 +98,25 @@ impl Command {
             | Self::SetWeight { .. }
             | Self::Silence { .. }
             | Self::CancelMoves
-            | Self::EndSilence { .. } => FeatureLevel::V0,
+            | Self::EndSilence { .. } => FeatureLevel::BASELINE,
             Self::Access(command) => command.level(),
-            Self::NoteValueKeys { .. } | Self::SetQuota { .. } => FeatureLevel::V1,
+            Self::NoteValueKeys { .. } => FeatureLevel::SEALED_VALUES,
+            Self::SetQuota { .. } => FeatureLevel::QUOTAS,
             // An audited command needs the level of the command that it wraps, and at least level 1, which introduced
             // the audit log.
             Self::Audited { command, .. } => match command.get().level() {
-                FeatureLevel::V0 => FeatureLevel::V1,
+                FeatureLevel::BASELINE => FeatureLevel::AUDIT_LOG,
                 level => level,
             },
-            Self::SetQuotaAndReservation { .. } | Self::SetNotifications { .. } => FeatureLevel::V3,
-            Self::Exclude { .. } => FeatureLevel::V2,
-            Self::NodeResume { .. } | Self::Configure { .. } | Self::Guarded { .. } => FeatureLevel::V4,
+            Self::SetQuotaAndReservation { .. } => FeatureLevel::RESERVATIONS,
+            Self::SetNotifications { .. } => FeatureLevel::CHANGE_FEED,
+            Self::Exclude { .. } => FeatureLevel::MEMBER_EXCLUSION,
+            Self::NodeResume { .. } => FeatureLevel::WARM_RESTARTS,
+            Self::Configure { .. } => FeatureLevel::CONFIG_FIELDS,
+            Self::Guarded { .. } => FeatureLevel::GUARDED_COMMANDS,
             // `RaiseLevel` must be allowed at level 0, or a cluster could never leave that level. This is safe, because
             // the leader proposes it only when all nodes can decode it.
-            Self::RaiseLevel { .. } => FeatureLevel::V0,
+            Self::RaiseLevel { .. } => FeatureLevel::BASELINE,
         }
     }
 }
@@ -151,11 +125,11 @@ impl Strategy {
     /// Returns the feature level that introduced this strategy.
     pub const fn level(self) -> FeatureLevel {
         match self {
-            Self::Auto => FeatureLevel::V4,
-            Self::Gdsf => FeatureLevel::V2,
-            Self::WriteThrough | Self::WriteBehind => FeatureLevel::V1,
+            Self::Auto => FeatureLevel::AUTO_STRATEGY,
+            Self::Gdsf => FeatureLevel::GDSF_STRATEGY,
+            Self::WriteThrough | Self::WriteBehind => FeatureLevel::WRITE_STRATEGIES,
             Self::Lru | Self::Lfu | Self::Fifo | Self::Ttl | Self::S3Fifo | Self::WTinyLfu | Self::Sieve => {
-                FeatureLevel::V0
+                FeatureLevel::BASELINE
             }
         }
     }
@@ -199,9 +173,11 @@ impl ClusterState {
 impl AccessCommand {
     const fn level(&self) -> FeatureLevel {
         match self {
-            Self::Put { .. } | Self::Rotate { .. } | Self::Revoke { .. } | Self::NoteUses { .. } => FeatureLevel::V0,
-            Self::PutLimited { .. } => FeatureLevel::V1,
-            Self::Restore { .. } => FeatureLevel::V3,
+            Self::Put { .. } | Self::Rotate { .. } | Self::Revoke { .. } | Self::NoteUses { .. } => {
+                FeatureLevel::BASELINE
+            }
+            Self::PutLimited { .. } => FeatureLevel::RATE_LIMITS,
+            Self::Restore { .. } => FeatureLevel::BACKUPS,
         }
     }
 }

@@ -195,11 +195,11 @@ impl Fault {
     /// it can.
     pub fn for_level(&self, level: FeatureLevel) -> Cow<'_, Self> {
         if let Self::TransactionTooLarge { needed, max, .. } = *self
-            && level < FeatureLevel::V4
+            && level < FeatureLevel::TRANSACTION_SIZE_FAULT
         {
             return Cow::Owned(Self::TooLarge { bytes: needed, max });
         }
-        if level < FeatureLevel::V3 {
+        if level < FeatureLevel::HOLD_AND_LIMIT_FAULTS {
             match *self {
                 Self::TooManyLeases => return Cow::Owned(Self::Overloaded),
                 Self::Held => return Cow::Owned(Self::Busy),
@@ -207,7 +207,7 @@ impl Fault {
                 _ => {}
             }
         }
-        if level > FeatureLevel::V0 {
+        if level >= FeatureLevel::STORAGE_FAULTS {
             return Cow::Borrowed(self);
         }
         Cow::Owned(match self {

@@ -1,5 +1,5 @@
-//! The encoding of statistics at [`FeatureLevel::V0`](crate::FeatureLevel::V0). Routers request it while the cluster is
-//! at that level. It omits the compression and write-behind fields, which are always zero at level 0.
+//! The encoding of statistics that routers request below [`STORAGE_STATS`](crate::FeatureLevel::STORAGE_STATS). It
+//! omits the compression and write-behind fields, which are always zero at that level.
 
 use serde::{Deserialize, Serialize};
 

@@ -46,13 +46,13 @@ pub enum PubSubRequest<'a> {
     /// Lists the subscriptions of all mailboxes.
     Survey,
     /// Lists the subscriptions of one namespace. Unlike with `Survey`, other namespaces' subscriptions cannot make the
-    /// response too large. Needs `FeatureLevel::V3`.
+    /// response too large. Needs `FeatureLevel::NAMESPACE_TOPICS`.
     SurveyNamespace {
         /// The name of the namespace.
         namespace: Cow<'a, str>,
     },
     /// Like `Listen`, but the response also warns the router when this node is about to stop, so that the router can
-    /// move its mailbox to another node in time. Needs `FeatureLevel::V3`.
+    /// move its mailbox to another node in time. Needs `FeatureLevel::MOVABLE_MAILBOXES`.
     ListenMovable {
         /// The id of the mailbox.
         feed: u64,
@@ -61,7 +61,7 @@ pub enum PubSubRequest<'a> {
         /// The maximum time to wait for a message, in milliseconds.
         wait_ms: u32,
     },
-    /// Closes a mailbox that the router has moved to another node. Needs `FeatureLevel::V3`.
+    /// Closes a mailbox that the router has moved to another node. Needs `FeatureLevel::MOVABLE_MAILBOXES`.
     Close {
         /// The id of the mailbox.
         feed: u64,

@@ -42,7 +42,7 @@ pub enum ScanContent {
     Info,
     /// The whole record.
     Full,
-    /// Everything except the value. Needs [`FeatureLevel::V2`](crate::FeatureLevel::V2).
+    /// Everything except the value. Needs [`FeatureLevel::DESCRIBED_SCANS`](crate::FeatureLevel::DESCRIBED_SCANS).
     Described,
     /// The whole record, for an export. The [`ScanReply`] is followed by a `Vec<u64>` with the milliseconds for which
     /// each entry may be served as stale after its TTL. Needs feature level 3.

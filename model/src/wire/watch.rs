@@ -31,7 +31,7 @@ impl WatchReply {
     pub fn for_level(&self, level: FeatureLevel) -> Result<impl Serialize + use<>, FormatFault> {
         let state = match self.state.as_ref().map(|state| state.with_strategies_of(level)) {
             None => State::NothingNew,
-            Some(state) if level == FeatureLevel::V0 => State::FormatV2(Box::new(state.into_owned().into())),
+            Some(state) if level < FeatureLevel::STATE_FORMAT_3 => State::FormatV2(Box::new(state.into_owned().into())),
             Some(state) => State::Bytes(state.to_bytes_for(level)?),
         };
         Ok(Written { state, status: self.status.clone() })

@@ -1,10 +1,12 @@
-//! Checks the structure of the workspace: the dependencies between crates and modules, the length of files, and the
-//! manual's links.
+//! Checks the structure of the workspace: the dependencies between crates and modules, the length of files, the
+//! names of feature gates, and the manual's links.
 
 mod engine;
 mod files;
+mod gates;
 mod layers;
 mod manual;
+mod source;
 
 use std::path::{Path, PathBuf};
 

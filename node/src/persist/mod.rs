@@ -95,7 +95,7 @@ impl Loaded {
 /// Returns whether the node will save its ranges when it stops. Nodes of older releases cannot read the Raft entry that
 /// resumes them.
 pub(crate) fn is_enabled(node: &Node) -> bool {
-    node.persists && node.control.state().level >= FeatureLevel::V4
+    node.persists && node.control.state().level >= FeatureLevel::WARM_RESTARTS
 }
 
 /// Writes the node's in-sync replicas to the file that `create` returns. If there are none, it creates no file and

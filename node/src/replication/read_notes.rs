@@ -32,7 +32,7 @@ impl ReadNotes {
             }
         });
         for (to, notes) in batches {
-            let Some(peer) = state.nodes.get(&to).filter(|_| state.level >= FeatureLevel::V4) else { continue };
+            let Some(peer) = state.nodes.get(&to).filter(|_| state.level >= FeatureLevel::READ_NOTES) else { continue };
             let caller = callers.to(&peer.addresses.rpc, Channel::Data, Some(to));
             let call =
                 caller.start(Method::ReadNotes, (Deadline::after(TIMEOUT), None), |out| encode_onto(&notes, out));

@@ -43,7 +43,7 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
         };
         let (namespace, backend) = key;
         let mut outcome = run(&node, Request { method, body, namespace, backend }, view, deadline).await;
-        if method == Method::Scan && level < FeatureLevel::V4 {
+        if method == Method::Scan && level < FeatureLevel::FIELD_TTLS {
             outcome = outcome.and_then(field_ttls::page_without_deadlines).and_then(|page| for_level(&page, level));
         }
         if let Some(engine) = node.engine() {

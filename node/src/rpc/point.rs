@@ -39,7 +39,7 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     let Call { method, mut body, reply, deadline, hello, .. } = call;
     let start = Instant::now();
     let options = if method == Method::PointWith { body.try_get_u8().unwrap_or_default() } else { 0 };
-    let waits = method == Method::PointWait || hello.level < FeatureLevel::V3;
+    let waits = method == Method::PointWait || hello.level < FeatureLevel::HOLDS;
     let terms = Terms { deadline, level: hello.level, waits, options: PointOptions::from_byte(options) };
     let Ok((request, attribution)) = PointRequest::read_next(&body) else { return Handled::Failed(Fault::Malformed) };
     if !attribution.is_empty() {

@@ -62,7 +62,8 @@ pub(super) fn put(
     reply: &mut ReplyBuffer,
 ) -> Result<(), Fault> {
     open(engine, job, outcomes);
-    if job.level < FeatureLevel::V4 {
+    // No fault or strategy in an outcome is newer than `auto`.
+    if job.level < FeatureLevel::AUTO_STRATEGY {
         downgrade(outcomes, job.level);
     }
     let head = PointAnswer { view: engine.applied_index(), results: outcomes.len() };
@@ -112,7 +113,7 @@ fn open(engine: &Engine, job: Job, outcomes: &mut [Outcome]) {
             let left = room.checked_sub(item.info().size).ok_or(Fault::ReplyFull { max: REPLY_BYTES_MAX as u64 });
             let opened = left.and_then(|left| {
                 room = left;
-                match job.level < FeatureLevel::V4 && item.block.has_field_ttls() {
+                match job.level < FeatureLevel::FIELD_TTLS && item.block.has_field_ttls() {
                     true => super::field_ttls::open(engine, job, item),
                     false => engine.open(job.key, item),
                 }
@@ -126,7 +127,7 @@ fn open(engine: &Engine, job: Job, outcomes: &mut [Outcome]) {
             // A router that does not know this value type gets JSON. The result of a `Pick` (a read of selected
             // members) only has its type changed. Routers below feature level 2 never send a `Pick`, so their values
             // are always converted.
-            if is_picked && job.level >= FeatureLevel::V2 { item.make_kind_json() } else { item.make_json() }
+            if is_picked && job.level >= FeatureLevel::PICKS { item.make_kind_json() } else { item.make_json() }
         }
     }
 }

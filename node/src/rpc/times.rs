@@ -85,7 +85,7 @@ impl Job {
             },
             _ => Operation::Batch,
         };
-        let is_older_fetch = level < FeatureLevel::V4 && super::field_ttls::is_fetch(&request.ops);
+        let is_older_fetch = level < FeatureLevel::FIELD_TTLS && super::field_ttls::is_fetch(&request.ops);
         Self { start, key: (request.namespace, request.backend), operation, level, is_older_fetch }
     }
 }

@@ -98,7 +98,11 @@ impl HoldWaiters {
             let now = clock.now();
             // The time spent waiting is deducted from a new hold's duration. Routers of older releases are exempt,
             // because they expect the full duration to start at the response.
-            let waited_ms = if level >= FeatureLevel::V4 { now.mono_ms.saturating_sub(arrived_ms) } else { 0 };
+            let waited_ms = if level >= FeatureLevel::HOLDS_TIMED_FROM_ARRIVAL {
+                now.mono_ms.saturating_sub(arrived_ms)
+            } else {
+                0
+            };
             let executed =
                 slices::execute(node, engine, &request.with_ops(ops), Execution::after_wait(queued.turn, waited_ms))
                     .await;

@@ -353,7 +353,7 @@ impl Shared {
 
     /// Returns whether every node supports the `PreVote` and `StepDown` messages.
     fn supports_pre_vote(&self) -> bool {
-        self.view.state().level >= FeatureLevel::V2
+        self.view.state().level >= FeatureLevel::PRE_VOTE
     }
 }
 

@@ -128,7 +128,7 @@ impl Preparation {
 /// Returns the range's primary if it is alive and can have holds.
 fn primary_to_ask(facts: &Facts<'_>, step: &Move) -> Option<NodeId> {
     let primary = facts.state.range(step.range)?.primary?;
-    let has_holds = facts.state.level >= FeatureLevel::V3 && !FailPoint::HandOverOpenHolds.is_set();
+    let has_holds = facts.state.level >= FeatureLevel::HOLDS && !FailPoint::HandOverOpenHolds.is_set();
     (has_holds && facts.leases.holds(primary)).then_some(primary)
 }
 

@@ -204,6 +204,6 @@ async fn wait_until_applied(shared: &Shared, index: u64) {
 impl Shared {
     /// Returns whether every node, and therefore any leader, supports [`Method::RenewLease`].
     fn supports_renew_lease(&self) -> bool {
-        self.view.state().level >= FeatureLevel::V2
+        self.view.state().level >= FeatureLevel::RENEW_LEASE
     }
 }

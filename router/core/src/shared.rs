@@ -72,7 +72,7 @@ impl Shared {
     pub fn redis_version(&self) -> &str {
         let view = self.view.load();
         match self.options.redis_version.as_str() {
-            "" if view.state.level < FeatureLevel::V4 && view.state.plan.is_some() => REDIS_VERSION,
+            "" if view.state.level < FeatureLevel::FIELD_TTLS && view.state.plan.is_some() => REDIS_VERSION,
             "" => REDIS_VERSION_WITH_FIELD_TTLS,
             configured => configured,
         }

@@ -65,7 +65,9 @@ impl Redis {
     /// then.
     pub(super) async fn await_level(&self) {
         // A timeout is ignored here, because each command then reports that the cluster is unavailable.
-        drop(self.cache.supports(FeatureLevel::V2, Deadline::after(self.shared.options.request_timeout)).await);
+        drop(
+            self.cache.supports(FeatureLevel::TYPED_VALUES, Deadline::after(self.shared.options.request_timeout)).await,
+        );
     }
 
     /// Creates the front end for the worker that owns `cache`.

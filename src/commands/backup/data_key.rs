@@ -22,7 +22,7 @@ pub(super) fn is_needed(state: &ClusterState) -> bool {
 
 /// Generates a random data key, and asks the cluster to wrap it.
 pub(super) async fn create(api: &Retrying, state: &ClusterState) -> Result<(DataKey, WrappedKey), Failure> {
-    if state.level < FeatureLevel::V3 {
+    if state.level < FeatureLevel::BACKUPS {
         return Err(Failure::failed("encryption is on, and backups can be encrypted only once all nodes are upgraded"));
     }
     let key: [u8; DATA_KEY_BYTES] = rand::random();

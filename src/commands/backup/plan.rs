@@ -230,7 +230,7 @@ impl Planner<'_> {
     /// Returns the fields that a space inherited in the backup, and that it can inherit again instead of holding the values
     /// in `config`. A field stays set if the restore had to deviate from the backup, for example to keep encryption on.
     fn fields_to_inherit(&self, space: &Space, config: &CacheConfig) -> Vec<Field> {
-        if space.namespace == DEFAULT_NAMESPACE || self.state.level < FeatureLevel::V4 {
+        if space.namespace == DEFAULT_NAMESPACE || self.state.level < FeatureLevel::CONFIG_FIELDS {
             return Vec::new();
         }
         let parent =

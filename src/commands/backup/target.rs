@@ -41,7 +41,7 @@ pub(super) enum Importance {
 
 pub(super) async fn inspect(api: &Retrying, importance: impl Fn(Backend) -> Importance) -> Result<Target, Failure> {
     let state = formed_state(api).await?;
-    if state.level < FeatureLevel::V3 {
+    if state.level < FeatureLevel::BACKUPS {
         return Err(Failure::failed("a backup can be restored only once all nodes and this router are upgraded"));
     }
     // Count the items in memory first, which waits until all ranges are served. Otherwise a backend would appear to be

@@ -51,7 +51,7 @@ impl ClusterState {
         match command {
             // From feature level 4 on, a full audit log drops an entry of the busiest caller instead of the oldest
             // entry. The new rule waits for that level because all nodes must drop the same entries.
-            Command::Clear { .. } | Command::SetNotifications { .. } if self.level >= FeatureLevel::V4 => {
+            Command::Clear { .. } | Command::SetNotifications { .. } if self.level >= FeatureLevel::FAIR_AUDIT_LOG => {
                 self.audit.append_tenant_action(entry);
             }
             _ => self.audit.append(entry, matches!(command, Command::Clear { .. })),
@@ -156,7 +156,7 @@ fn config_fields(state: &ClusterState, namespace: NamespaceId, backend: Backend)
         ("lfu_aging", config.lfu_aging.to_string()),
         ("default_backend", default_backend.to_string()),
     ];
-    if state.level >= FeatureLevel::V4 {
+    if state.level >= FeatureLevel::NEAREST_READS {
         fields.push(("read_from", state.read_from(namespace).to_string()));
     }
     fields
@@ -173,13 +173,13 @@ fn namespace_fields(state: &ClusterState, id: NamespaceId) -> Fields {
     ];
     // Record the following fields only from feature level 3 on. Older nodes do not know them, and all nodes must write
     // identical audit entries.
-    if state.level >= FeatureLevel::V3 {
+    if state.level >= FeatureLevel::RESERVATIONS {
         let reservation = state.reservations.get(&id).copied().unwrap_or_default();
         fields.push(("reserved_memory", reservation.memory.to_string()));
         fields.push(("reserved_items", reservation.items.to_string()));
         fields.extend(state.notifications.get(&id).map(|flags| ("notify-keyspace-events", flags.to_string())));
     }
-    if state.level >= FeatureLevel::V4 {
+    if state.level >= FeatureLevel::NEAREST_READS {
         fields.push(("read_from", state.read_from(id).to_string()));
     }
     fields

@@ -73,7 +73,7 @@ impl ClusterState {
         }
         // Below feature level 4, change the default backend even if the patch was rejected. Older releases do so, and
         // all nodes must reach the same state.
-        if default_backend.is_some() && (outcome.is_ok() || self.level < FeatureLevel::V4) {
+        if default_backend.is_some() && (outcome.is_ok() || self.level < FeatureLevel::ATOMIC_CONFIG_PATCHES) {
             self.default_backend = default_backend;
         }
         outcome

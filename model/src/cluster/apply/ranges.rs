@@ -83,7 +83,7 @@ impl ClusterState {
     /// draining nodes qualify too, because a stopping node may have nowhere else to evacuate its last replicas to.
     pub fn may_get_replicas(&self, id: NodeId) -> bool {
         let is_draining = self.nodes.get(&id).is_some_and(|node| node.state == NodeState::Leaving);
-        self.is_active(id) || (is_draining && self.level >= FeatureLevel::V4)
+        self.is_active(id) || (is_draining && self.level >= FeatureLevel::EVACUATION_TO_DRAINING_NODES)
     }
 
     pub(super) fn is_active(&self, id: NodeId) -> bool {

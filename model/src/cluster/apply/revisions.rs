@@ -50,7 +50,7 @@ impl ClusterState {
     /// Returns the part of the configuration that a command may change, or `None` if the command is not recorded.
     fn configuration_touched_by(&self, command: &Command) -> Option<Configuration> {
         let namespaces = match command {
-            _ if self.level < FeatureLevel::V4 => return None,
+            _ if self.level < FeatureLevel::CONFIG_HISTORY => return None,
             Command::Configure { edits, .. } => {
                 edits.iter().filter_map(|(owner, _)| owner.namespace().copied()).collect()
             }

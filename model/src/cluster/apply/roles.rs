@@ -27,7 +27,9 @@ impl ClusterState {
         }
         let before = std::mem::replace(place, record);
         let after = &*place;
-        if let Some(former) = before.primary.filter(|_| before.epoch != after.epoch && self.level >= FeatureLevel::V3) {
+        if let Some(former) =
+            before.primary.filter(|_| before.epoch != after.epoch && self.level >= FeatureLevel::CHANGE_FEED)
+        {
             self.deposed_at.insert(former, index);
         }
         for id in members(&before).chain(members(after)) {

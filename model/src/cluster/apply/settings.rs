@@ -23,7 +23,7 @@ impl ClusterState {
         // Check the plan's size only above feature level 0. Builds of level 0 lack this check, and all nodes must reach
         // the same decision.
         let is_raised = settings.replication_factor > self.settings.replication_factor;
-        if is_raised && self.level > FeatureLevel::V0 {
+        if is_raised && self.level >= FeatureLevel::PLAN_SIZE_CHECK {
             check_plan_size(self.ranges.len(), settings.replication_factor).map_err(Rejection::BadSettings)?;
         }
         if settings.replication_factor != self.settings.replication_factor {

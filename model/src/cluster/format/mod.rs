@@ -59,10 +59,14 @@ impl ClusterState {
     /// Serializes this state for a process at feature level `level`, omitting the fields that it does not know.
     pub fn to_bytes_for(&self, level: FeatureLevel) -> Result<Vec<u8>, FormatFault> {
         let bytes = match level {
-            FeatureLevel::V0 => postcard::to_extend(&v2::ClusterState::from(self.clone()), vec![v2::VERSION]),
-            FeatureLevel::V1 | FeatureLevel::V2 => prefixes::encode(self, prefixes::V3),
+            _ if level < FeatureLevel::STATE_FORMAT_3 => {
+                postcard::to_extend(&v2::ClusterState::from(self.clone()), vec![v2::VERSION])
+            }
+            _ if level < FeatureLevel::STATE_FORMAT_4 => prefixes::encode(self, prefixes::V3),
             // Version 4 is kept while it holds the whole state, so that the previous release can still read backups.
-            _ if level == FeatureLevel::V3 || prefixes::fits_version_4(self) => prefixes::encode(self, prefixes::V4),
+            _ if level < FeatureLevel::STATE_FORMAT_5 || prefixes::fits_version_4(self) => {
+                prefixes::encode(self, prefixes::V4)
+            }
             _ => postcard::to_extend(self, vec![FORMAT_VERSION]),
         };
         bytes.map_err(FormatFault::Unwritable)

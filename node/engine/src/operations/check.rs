@@ -34,7 +34,7 @@ pub(crate) fn check_new_record(context: &RequestContext<'_>, key: &str, record: 
     }
     if record.data_type.is_structure() {
         check_memory_only(context.info, record.strategy, STRUCTURES)?;
-        if context.level < FeatureLevel::V4 && !split_deadlines(record.data_type, record.value).1.is_empty() {
+        if context.level < FeatureLevel::FIELD_TTLS && !split_deadlines(record.data_type, record.value).1.is_empty() {
             return Err(Fault::Unsupported(FIELD_TTLS_NOT_UPGRADED.into()));
         }
         return members(record.value).flatten().try_for_each(|member| check_member(context.info, &member));
@@ -93,11 +93,11 @@ fn check_member(info: &SpaceInfo, member: &Member<'_>) -> Result<(), Fault> {
 fn check_record(key: &str, record: &NewRecord<'_>, level: FeatureLevel) -> Result<(), Fault> {
     // Reject a per-item write strategy that replicas on an older release could not decode. The strategies of feature
     // level 1 pass here, because the tiering code checks them.
-    if let Some(own) = record.strategy.filter(|own| own.level() > level.max(FeatureLevel::V1)) {
+    if let Some(own) = record.strategy.filter(|own| own.level() > level.max(FeatureLevel::WRITE_STRATEGIES)) {
         return Err(Fault::Unsupported(format!("{own} works when all nodes are upgraded")));
     }
     check_kind(record.data_type, level)?;
-    if record.ttl.stale_ms() > 0 && level < FeatureLevel::V2 {
+    if record.ttl.stale_ms() > 0 && level < FeatureLevel::STALE_ITEMS {
         return Err(Fault::Unsupported("stale items are kept when all nodes are upgraded".into()));
     }
     let fits = (1..=KEY_BYTES_LIMIT).contains(&key.len())

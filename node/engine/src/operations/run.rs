@@ -77,7 +77,7 @@ impl Engine {
         waits: &mut Waits<'_>,
     ) -> Result<Outcome, Fault> {
         check_conditions(when)?;
-        if context.level < FeatureLevel::V3 {
+        if context.level < FeatureLevel::PROGRAMS {
             return Err(Fault::NotInMemory);
         }
         let reply_bytes = context.reply_bytes.get();

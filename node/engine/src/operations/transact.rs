@@ -86,7 +86,7 @@ impl Engine {
                 }
                 Ok(Outcome::Miss)
             }
-            _ if context.level < FeatureLevel::V3 => Err(Fault::NotInMemory),
+            _ if context.level < FeatureLevel::HOLDS => Err(Fault::NotInMemory),
             // The first attempt may have been executed. Restarting the transaction is simpler than finding out, and
             // equally safe.
             _ if context.retry => Err(Fault::HoldLost),

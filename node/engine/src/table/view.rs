@@ -120,7 +120,7 @@ impl Registry {
             held_ranges: 0,
             is_led: Vec::new(),
             min_in_sync: 1,
-            level: FeatureLevel::V0,
+            level: FeatureLevel::BASELINE,
             usual: 0,
         }
     }

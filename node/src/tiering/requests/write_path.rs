@@ -162,7 +162,7 @@ impl Serving<'_> {
     /// # Errors
     /// A node's release is too old for such items, or the journal could not record that they are in use.
     pub(super) async fn check_level(&self, write_path: WritePath) -> Result<(), Fault> {
-        let can_all = |state: &Arc<ClusterState>| state.level >= FeatureLevel::V1;
+        let can_all = |state: &Arc<ClusterState>| state.level >= FeatureLevel::WRITE_STRATEGIES;
         // Record in the journal that `memory` has items in a backend. Otherwise the backend would not be scanned for
         // them after a restart of all nodes.
         let is_noted = !write_path.is_in_tiers()

@@ -117,7 +117,7 @@ impl Cache {
     }
 
     /// Closes a mailbox whose subscriptions have moved to another node, so that its node can stop. Needs
-    /// `FeatureLevel::V3`.
+    /// `FeatureLevel::MOVABLE_MAILBOXES`.
     pub async fn close_feed(&self, mailbox: &Mailbox, deadline: Deadline) -> Result<(), Failure> {
         self.call_mailbox(mailbox, &PubSubRequest::Close { feed: mailbox.id }, deadline).await.map(drop)
     }
@@ -136,7 +136,7 @@ impl Cache {
         mut on_message: impl FnMut(&Message<'_>, Option<MessageId>) + Send,
     ) -> Result<bool, Failure> {
         let (is_movable, wait_ms) =
-            (self.dispatcher.view.load().state.level >= FeatureLevel::V3, wait.as_millis() as u32);
+            (self.dispatcher.view.load().state.level >= FeatureLevel::MOVABLE_MAILBOXES, wait.as_millis() as u32);
         let request = match is_movable {
             true => PubSubRequest::ListenMovable { feed: mailbox.id, from: *from, wait_ms },
             false => PubSubRequest::Listen { feed: mailbox.id, from: *from, wait_ms },
@@ -157,7 +157,7 @@ impl Cache {
     pub async fn topics(&self, namespace: &str, deadline: Deadline) -> Result<Vec<(Topic, u64)>, Failure> {
         self.check_pubsub(deadline).await?;
         let view = &self.dispatcher.view.load_full();
-        let request = &match view.state.level >= FeatureLevel::V3 {
+        let request = &match view.state.level >= FeatureLevel::NAMESPACE_TOPICS {
             true => PubSubRequest::SurveyNamespace { namespace: namespace.into() },
             false => PubSubRequest::Survey,
         };
@@ -193,7 +193,7 @@ impl Cache {
     }
 
     async fn check_pubsub(&self, deadline: Deadline) -> Result<(), Failure> {
-        if self.supports(FeatureLevel::V2, deadline).await? {
+        if self.supports(FeatureLevel::PUBSUB, deadline).await? {
             return Ok(());
         }
         let fault = Fault::Unsupported("publish and subscribe work when all nodes are upgraded".into());

@@ -61,7 +61,7 @@ impl Routers<'_> {
         let mut routers =
             BTreeMap::from([((own.name.clone(), own.id), (own.clone(), query.respond(self.shared).ok()))]);
         let mut gaps = Vec::new();
-        if self.shared.view.load().state.level < FeatureLevel::V4 {
+        if self.shared.view.load().state.level < FeatureLevel::ROUTER_RELAY {
             gaps.push(
                 "other routers are included once this one has reached a cluster whose nodes are all upgraded".into(),
             );
@@ -92,7 +92,7 @@ impl Routers<'_> {
         loop {
             let view = self.shared.view.load_full();
             let nodes: Vec<NodeId> = view.active_nodes().collect();
-            if view.state.level < FeatureLevel::V4 || nodes.is_empty() {
+            if view.state.level < FeatureLevel::ROUTER_RELAY || nodes.is_empty() {
                 self.shared.view.newer_than(view.index()).await;
                 continue;
             }

@@ -49,7 +49,7 @@ impl Notifications {
         }
         // If the client has named the database, start its change feed even while notifications are off, so that no
         // change is missed when they are switched on later.
-        let has_feed = cx.front.shared.view.load().state.level >= FeatureLevel::V3;
+        let has_feed = cx.front.shared.view.load().state.level >= FeatureLevel::CHANGE_FEED;
         let awaited =
             joined.iter().filter(|(_, listener, is_named)| (*is_named && has_feed) || listener.state.flags().is_on());
         let deadline = cx.deadline;

@@ -81,7 +81,7 @@ async fn set_notifications(cx: &Context<'_>, value: &[u8]) -> Result<(), Error> 
     if cx.front.shared.view.load().notify_flags(name) == flags {
         return Ok(());
     }
-    if !cx.cache.supports(FeatureLevel::V3, cx.deadline).await? {
+    if !cx.cache.supports(FeatureLevel::CHANGE_FEED, cx.deadline).await? {
         return Err(failed(&"keyspace notifications work when all nodes are upgraded"));
     }
     let namespace = cx.cache.make_namespace(name, cx.deadline).await?;

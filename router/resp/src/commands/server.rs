@@ -104,7 +104,7 @@ fn check_samples(options: &[Bytes]) -> Result<(), Error> {
 
 async fn memory_usage(cx: &Context<'_>, key: &[u8], reply: &mut Reply) -> Result<(), Error> {
     // Older nodes report the size only together with the value.
-    let has_size = cx.cache.supports(FeatureLevel::V3, cx.deadline).await?;
+    let has_size = cx.cache.supports(FeatureLevel::VALUE_SIZES, cx.deadline).await?;
     let action = if has_size { Action::Pick(Pick::Nothing) } else { Action::Peek };
     let convert = |outcome: Outcome<'_>| match outcome {
         Outcome::Hit(item) => {

@@ -28,7 +28,7 @@ pub(super) async fn switch(cx: &mut Context<'_>, state: &[u8], args: &[Bytes]) -
     let options = arguments.combined_with(cx.session.tracking.as_ref().map(|tracking| tracking.options()))?;
     let namespace = cx.session.namespace().to_owned();
     cx.session.caller.check(READ, Some(&namespace))?;
-    if !cx.cache.supports(FeatureLevel::V3, cx.deadline).await? {
+    if !cx.cache.supports(FeatureLevel::CHANGE_FEED, cx.deadline).await? {
         return Err(Error::new("CLIENT TRACKING works when all nodes are upgraded"));
     }
     let session = &mut *cx.session;

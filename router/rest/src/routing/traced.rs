@@ -31,7 +31,7 @@ impl Api {
         status: impl Fn(&A) -> StatusCode,
     ) -> A {
         // Nodes at feature level 0 cannot parse a trace context, so it is not propagated to them.
-        let response = if self.state.shared.view.load().state.level > FeatureLevel::V0 {
+        let response = if self.state.shared.view.load().state.level >= FeatureLevel::TRACE_CONTEXT {
             span.run(handler).await
         } else {
             handler.await

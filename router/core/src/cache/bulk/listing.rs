@@ -35,7 +35,7 @@ impl Cache {
         if tagged.tags.is_empty() {
             return self.dispatcher.first_keys(filter, keys_max, deadline).await;
         }
-        if !self.supports(FeatureLevel::V2, deadline).await? {
+        if !self.supports(FeatureLevel::LISTING_BY_TAG, deadline).await? {
             let fault = Fault::Unsupported("items can be found by tag when all nodes are upgraded".into());
             return Err(Failure::not_applied(Reason::Refused(fault)));
         }

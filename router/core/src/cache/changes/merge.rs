@@ -79,7 +79,7 @@ impl Merge {
     /// not support the change feed yet.
     pub(super) async fn from_now(dispatcher: &Arc<Dispatcher>, namespace: &Arc<str>) -> Option<Self> {
         let view = dispatcher.view.load_full();
-        if view.state.level < FeatureLevel::V3 || view.holders() == 0 {
+        if view.state.level < FeatureLevel::CHANGE_FEED || view.holders() == 0 {
             return None;
         }
         let (feed, feed_index) = (Position::feed_id(view.state.cluster, namespace), view.state.feed_index());

@@ -31,7 +31,7 @@ impl Cache {
         request: &(impl Serialize + Sync),
         deadline: Deadline,
     ) -> Result<(NodeId, T), Failure> {
-        if !self.supports(FeatureLevel::V3, deadline).await? {
+        if !self.supports(FeatureLevel::BACKUPS, deadline).await? {
             return Err(Failure::from_fault(&Fault::Rejected(Rejection::NeedsUpgrade)));
         }
         let ask = |node| async move {

@@ -38,7 +38,7 @@ pub(super) fn add_remover(runs: &mut Removers, n: u64, command: Option<&'static 
 /// Appends the attribution of the current request to an encoded request. It appends nothing for work that has no client,
 /// or if a node could not decode it.
 pub(super) fn append_attribution(view: &View, runs: &[(u64, u64, Option<&'static str>)], out: &mut Vec<u8>) {
-    if view.state.level < FeatureLevel::V4 {
+    if view.state.level < FeatureLevel::ATTRIBUTION {
         return;
     }
     usage::with_origin(|origin| {

@@ -73,7 +73,7 @@ impl Batch<'_> {
         let options = PointOptions { may_shed: !retry && usage::may_shed(), ..self.ops.options() }.to_byte();
         let method = match waits {
             true => Method::PointWait,
-            false if options != 0 && view.state.level >= FeatureLevel::V4 => Method::PointWith,
+            false if options != 0 && view.state.level >= FeatureLevel::POINT_OPTIONS => Method::PointWith,
             false => Method::Point,
         };
         connection.data.start(method, (self.scope.deadline, Some(slow_at)), |out| {

@@ -50,7 +50,7 @@ impl Dispatcher {
         if let Some(end) = known.get(&place).and_then(WeakShared::upgrade) {
             return Some(end);
         }
-        let is_limited = view.state.level < FeatureLevel::V4;
+        let is_limited = view.state.level < FeatureLevel::UNLIMITED_WAITS;
         if is_limited || known.len() == known.capacity() {
             known.retain(|_, end| end.upgrade().is_some());
         }

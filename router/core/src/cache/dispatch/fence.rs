@@ -68,7 +68,7 @@ impl Dispatcher {
         deadline: Deadline,
         removal: impl Future<Output = T>,
     ) -> T {
-        let is_supported = self.view.load().state.level >= FeatureLevel::V4;
+        let is_supported = self.view.load().state.level >= FeatureLevel::FENCES;
         if namespaces.is_empty() || !is_supported || FailPoint::RemoveWithoutFence.is_set() {
             return removal.await;
         }

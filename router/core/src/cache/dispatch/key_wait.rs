@@ -72,7 +72,7 @@ impl Dispatcher {
     async fn wait_at_primary(&self, view: &View, request: &KeyWaitRequest<'_>) -> Result<Waited, CallError> {
         let primary = view.route(request.hash).primary.ok_or(CallError::Lost)?;
         let connection = self.nodes.connection(view, primary)?;
-        if view.state.level < FeatureLevel::V4 && connection.waits.waiting() >= OLD_NODE_WAITS_MAX {
+        if view.state.level < FeatureLevel::UNLIMITED_WAITS && connection.waits.waiting() >= OLD_NODE_WAITS_MAX {
             return Ok(Waited::NoSlot);
         }
         let is_there = connection.waits.call_typed(Method::KeyWait, request, Deadline::after(CALL_TIME)).await?;

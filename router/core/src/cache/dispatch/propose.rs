@@ -57,7 +57,7 @@ impl Dispatcher {
             }
             // Nodes below feature level 1 have no audit log and cannot decode an audited command. A new cluster is also
             // briefly below that level, so wait before dropping the audit information.
-            let is_mixed = !candidates.is_empty() && view.state.level < FeatureLevel::V1;
+            let is_mixed = !candidates.is_empty() && view.state.level < FeatureLevel::AUDIT_LOG;
             if is_mixed
                 && give_up_at.has_passed()
                 && let Command::Audited { command, .. } = proposal.command
@@ -67,7 +67,7 @@ impl Dispatcher {
             // Check the level here, because a leader that cannot decode the command could not report that it needs an
             // upgrade.
             let level = proposal.command.level();
-            let is_undecodable = is_mixed || (!candidates.is_empty() && level >= FeatureLevel::V3);
+            let is_undecodable = is_mixed || (!candidates.is_empty() && level >= FeatureLevel::ROUTER_LEVEL_CHECK);
             if is_undecodable && level > view.state.level {
                 if give_up_at.has_passed() {
                     return Err(Failure::not_applied(Reason::Refused(Fault::Rejected(Rejection::NeedsUpgrade))));

@@ -233,7 +233,7 @@ impl Cache {
     /// time left in the window.
     async fn count(&self, payer: &Payer, amount: u64, window: Duration) -> Option<CounterState> {
         // Nodes below feature level 1 do not support counters.
-        if self.dispatcher.view.load().state.level < FeatureLevel::V1 {
+        if self.dispatcher.view.load().state.level < FeatureLevel::RATE_LIMITS {
             return None;
         }
         let ttl = Ttl::Millis(window.as_millis() as u64);

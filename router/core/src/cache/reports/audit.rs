@@ -26,7 +26,7 @@ impl Cache {
 
     /// Reads the configuration's history, which is empty below feature level 4. The request's `timeout_ms` is ignored.
     pub async fn revisions(&self, request: HistoryRequest, deadline: Deadline) -> Result<HistoryReply, Failure> {
-        if !self.supports(FeatureLevel::V4, deadline).await? {
+        if !self.supports(FeatureLevel::CONFIG_HISTORY, deadline).await? {
             return Ok(HistoryReply::default());
         }
         self.ask_any_node(Method::Revisions, |timeout_ms| HistoryRequest { timeout_ms, ..request }, deadline).await

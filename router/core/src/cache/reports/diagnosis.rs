@@ -80,7 +80,7 @@ impl Findings {
 impl Cache {
     /// Returns the nodes' findings.
     pub async fn findings(&self, request: DiagnosisRequest, deadline: Deadline) -> Findings {
-        if self.dispatcher.view.load().state.level < FeatureLevel::V4 {
+        if self.dispatcher.view.load().state.level < FeatureLevel::DIAGNOSTICS {
             return Findings::default();
         }
         let ask = |node| async move {

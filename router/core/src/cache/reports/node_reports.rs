@@ -19,7 +19,7 @@ impl Cache {
     /// Returns each node's statistics for one namespace, or for all namespaces.
     pub async fn node_stats(&self, namespace: Option<NamespaceId>, deadline: Deadline) -> PerNode<NodeStats> {
         // Nodes at feature level 0 support only the original statistics format.
-        let is_first = self.dispatcher.view.load().state.level == FeatureLevel::V0;
+        let is_first = self.dispatcher.view.load().state.level < FeatureLevel::STORAGE_STATS;
         let ask = |node| async move {
             let request = StatsRequest { namespace };
             if is_first {
@@ -69,7 +69,7 @@ impl Cache {
     pub async fn node_behind(&self, request: &BehindRequest, deadline: Deadline) -> PerNode<BehindReply> {
         let view = self.dispatcher.view.load_full();
         // At feature level 0, some nodes lack this call and write-behind is not in use, so return empty reports.
-        let (is_first, index) = (view.state.level == FeatureLevel::V0, view.state.applied);
+        let (is_first, index) = (view.state.level < FeatureLevel::WRITE_STRATEGIES, view.state.applied);
         let ask = |node| async move {
             if is_first {
                 return Ok(BehindReply::default());

@@ -96,7 +96,7 @@ impl Cache {
         loading: Loading<'_>,
         on_outcome: &mut ClaimSink<'_>,
     ) -> Result<Coverage, Failure> {
-        if !self.supports(FeatureLevel::V2, call.deadline).await? {
+        if !self.supports(FeatureLevel::CLAIMS, call.deadline).await? {
             let fault = Fault::Unsupported("leases work when all nodes are upgraded".into());
             return Err(Failure::not_applied(Reason::Refused(fault)));
         }

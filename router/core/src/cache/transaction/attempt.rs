@@ -286,7 +286,7 @@ impl<'a> Transaction<'a> {
         while self.resolved < self.keys.namespaces.len() {
             let name = self.keys.namespaces[self.resolved].name.clone();
             let mut id = cache.find_namespace(&name, deadline).await.map_err(Abort::Failed)?;
-            if !cache.supports(FeatureLevel::V3, deadline).await.map_err(Abort::Failed)? {
+            if !cache.supports(FeatureLevel::HOLDS, deadline).await.map_err(Abort::Failed)? {
                 self.give_up_isolation("some nodes still run an older release")?;
             } else if !cache.runs_programs(&name) {
                 self.give_up_isolation("the namespace's items are kept by a backend, not in memory alone")?;

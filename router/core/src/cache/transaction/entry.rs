@@ -241,7 +241,7 @@ impl Entry {
     /// Like [`Entry::write`], for a held key. An updated item keeps its history and its stale window, as it would if the
     /// commands had run at its owner.
     pub(super) fn write_under_hold(&self) -> Option<Write> {
-        let mut write = self.write(FeatureLevel::V3)?;
+        let mut write = self.write(FeatureLevel::HOLDS)?;
         if let (Write::Put { ttl, history, .. }, Some(Some(record))) = (&mut write, &self.record)
             && let Some(created_at_ms) = record.created_at_ms
         {
@@ -258,7 +258,7 @@ impl Entry {
     pub(super) fn write(&self, level: FeatureLevel) -> Option<Write> {
         let Some(record) = self.record.as_ref()? else { return self.is_replaced.then_some(Write::Remove) };
         let (kind, ttl) = match (record.meta.kind, record.ttl) {
-            (kind, Ttl::Copied { ttl_ms, .. }) if level < FeatureLevel::V3 => (kind, Ttl::Millis(ttl_ms)),
+            (kind, Ttl::Copied { ttl_ms, .. }) if level < FeatureLevel::COPIED_TTLS => (kind, Ttl::Millis(ttl_ms)),
             both => both,
         };
         let put = |value| {

@@ -17,7 +17,7 @@ impl Cache {
     pub fn runs_programs(&self, namespace: &str) -> bool {
         let view = self.dispatcher.view.load();
         let is_in_tiers = |id| view.state.config_of(id, Backend::Memory).0.strategy.is_in_tiers();
-        view.state.level >= FeatureLevel::V3
+        view.state.level >= FeatureLevel::PROGRAMS
             && view.default_backend() == Backend::Memory
             && !is_in_tiers(view.namespace(namespace).unwrap_or_default())
     }

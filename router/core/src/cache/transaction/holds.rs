@@ -202,7 +202,7 @@ impl Transaction<'_> {
     fn note_outcomes(&mut self, ops: &[Op<'_>], outcomes: &[OwnedOutcome]) {
         // Only from feature level 4 do nodes report whether a program has staged a write. Below that level, assume that
         // every program of a writing transaction has staged one.
-        let is_reported = self.cache.dispatcher.view.load().state.level >= FeatureLevel::V4;
+        let is_reported = self.cache.dispatcher.view.load().state.level >= FeatureLevel::STAGED_WRITE_REPORTS;
         let now = Instant::now();
         for ((key, _), outcome) in ops.iter().zip(outcomes) {
             let Some(held) = self.holds.keys.get_mut(key) else { continue };
@@ -271,7 +271,7 @@ impl Transaction<'_> {
     /// Returns the keys and the step that renew all holds. A script with very many holds sends one step to each node.
     fn renewals(&self) -> Result<(Vec<KeyIndex>, Step<'static>), Abort> {
         let view = self.cache.dispatcher.view.load();
-        if self.keys.all.len() <= ISOLATED_KEYS_MAX || view.state.level < FeatureLevel::V4 {
+        if self.keys.all.len() <= ISOLATED_KEYS_MAX || view.state.level < FeatureLevel::BULK_HOLD_RENEWAL {
             return Ok((self.holds.keys.keys().copied().collect(), Step::Hold));
         }
         let mut by_node = BTreeMap::new();

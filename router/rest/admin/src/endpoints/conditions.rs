@@ -42,7 +42,7 @@ impl Resource {
                 "If-Match does not hold, because the entity tag is now \"{tag}\"; nothing was changed"
             ))),
             // Older nodes cannot decode a guard. Until they are upgraded, the comparison above is the only check.
-            Some(true) if state.level >= FeatureLevel::V4 => Ok(command.guarded(self.guard(state))),
+            Some(true) if state.level >= FeatureLevel::GUARDED_COMMANDS => Ok(command.guarded(self.guard(state))),
             Some(true) | None => Ok(command),
         }
     }

@@ -179,7 +179,8 @@ impl Quota {
     /// level 3 accept.
     fn command(self, namespace: NamespaceId, level: FeatureLevel) -> Command {
         let Self { reserved_memory, reserved_items, .. } = self;
-        let changes = |figure: Option<u64>| figure.is_some_and(|figure| figure != 0 || level >= FeatureLevel::V3);
+        let changes =
+            |figure: Option<u64>| figure.is_some_and(|figure| figure != 0 || level >= FeatureLevel::RESERVATIONS);
         if changes(reserved_memory) || changes(reserved_items) {
             Command::SetQuotaAndReservation { namespace, quota: self.into(), reserved_memory, reserved_items }
         } else {

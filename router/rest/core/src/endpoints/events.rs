@@ -125,7 +125,7 @@ async fn events(api: Arc<ApiState>, input: Input<Nothing, EventsParams>) -> Resu
     let (headers, deadline) = (&input.head.headers, input.deadline);
     let filter = Filter::new(admitted_caller(&input.head.extensions)?.clone(), input.query)?;
     let namespace = namespace_name(headers)?;
-    if !api.to_api_error(api.cache.supports(FeatureLevel::V3, deadline).await, CallKind::Read)? {
+    if !api.to_api_error(api.cache.supports(FeatureLevel::CHANGE_FEED, deadline).await, CallKind::Read)? {
         let fault = Fault::Unsupported("change events work when all nodes are upgraded".into());
         return Err(api.error(&Failure::not_applied(Reason::Refused(fault)), CallKind::Read));
     }

@@ -220,7 +220,7 @@ impl EntityTag {
     /// count change while the version stays the same. Up to feature level 1 it is strong, because routers of that level
     /// do not accept weak tags in `If-Match`.
     pub(crate) fn of_item(version: Version, level: FeatureLevel) -> Self {
-        Self { version, is_weak: level > FeatureLevel::V1 }
+        Self { version, is_weak: level >= FeatureLevel::WEAK_ETAGS }
     }
 }
 

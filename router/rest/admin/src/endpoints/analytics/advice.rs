@@ -126,7 +126,7 @@ fn situation<'a>(state: &'a ClusterState, nodes: &[SimulationsReply]) -> Situati
         config,
         counts,
         misses: MissCounts::default(),
-        is_upgraded: state.level >= FeatureLevel::V4,
+        is_upgraded: state.level >= FeatureLevel::ADVISER,
         is_enabled: nodes.iter().any(|node| node.is_enabled),
         items: nodes.iter().map(|node| node.items).max().unwrap_or(0),
         bytes: nodes.iter().map(|node| node.bytes).max().unwrap_or(0),
@@ -136,7 +136,8 @@ fn situation<'a>(state: &'a ClusterState, nodes: &[SimulationsReply]) -> Situati
 }
 
 async fn advice(api: Arc<ApiState>, input: Input) -> Result<Covered<AdviceResponse>, ApiError> {
-    let is_upgraded = api.to_api_error(api.cache.supports(FeatureLevel::V4, input.deadline).await, CallKind::Read)?;
+    let is_upgraded =
+        api.to_api_error(api.cache.supports(FeatureLevel::ADVISER, input.deadline).await, CallKind::Read)?;
     let mut reads = BTreeMap::new();
     let (nodes, coverage) = match is_upgraded {
         true => {

@@ -281,12 +281,13 @@ async fn patch(api: Arc<ApiState>, input: Input<Change, BackendParam>) -> Change
     }
     // Until all nodes are upgraded, use the earlier command if it can express the change.
     let needs_upgrade = !given.unset.is_empty() || given.read_from.is_some();
-    let command =
-        if needs_upgrade || api.to_api_error(api.cache.supports(FeatureLevel::V4, deadline).await, CallKind::Write)? {
-            Command::patch(namespace, backend, &values)
-        } else {
-            Command::PatchConfig { namespace, backend, patch: given.patch(), default_backend }
-        };
+    let command = if needs_upgrade
+        || api.to_api_error(api.cache.supports(FeatureLevel::CONFIG_FIELDS, deadline).await, CallKind::Write)?
+    {
+        Command::patch(namespace, backend, &values)
+    } else {
+        Command::PatchConfig { namespace, backend, patch: given.patch(), default_backend }
+    };
     change(&api, (namespace, backend), (input.audited(command), &input.head.headers), deadline).await
 }
 

@@ -38,7 +38,7 @@ pub(super) fn gaps() -> ArrayBuilder {
 
 /// Fails with 409 unless all nodes run a release that has these diagnostics.
 pub(super) async fn require_upgraded(api: &ApiState, deadline: Deadline) -> Result<(), ApiError> {
-    match api.to_api_error(api.cache.supports(FeatureLevel::V4, deadline).await, CallKind::Read)? {
+    match api.to_api_error(api.cache.supports(FeatureLevel::DIAGNOSTICS, deadline).await, CallKind::Read)? {
         true => Ok(()),
         false => Err(ApiError::Conflict("This call works when all nodes are upgraded".into())),
     }

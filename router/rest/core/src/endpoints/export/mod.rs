@@ -194,7 +194,7 @@ impl Export {
             return Ok(());
         };
         let filter = Filter { namespace, backend: self.backend, pattern: self.pattern.as_deref() };
-        let is_upgraded = self.api.shared.view.load().state.level >= FeatureLevel::V3;
+        let is_upgraded = self.api.shared.view.load().state.level >= FeatureLevel::EXPORT_SCANS;
         let content = if is_upgraded { ScanContent::Exported } else { ScanContent::Full };
         let request = PageRequest { filter, from_hash, records_max: PAGE_ITEMS, content };
         // Take the export time before the nodes measure the remaining TTLs. An import counts the TTLs from that time,

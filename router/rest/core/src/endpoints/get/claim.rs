@@ -36,7 +36,7 @@ impl ApiState {
     }
 
     async fn has_stale_items(&self, kind: CallKind) -> Result<bool, ApiError> {
-        self.to_api_error(self.cache.supports(FeatureLevel::V2, self.deadline()).await, kind)
+        self.to_api_error(self.cache.supports(FeatureLevel::STALE_ITEMS, self.deadline()).await, kind)
     }
 
     /// Returns the claim settings of a read with `lease`, which also needs the scope `write`. Returns `None` for a read

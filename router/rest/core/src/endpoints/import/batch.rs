@@ -122,7 +122,7 @@ impl Import<'_> {
                 .map_err(|error| ItemFault { key: Some(item.set.key.clone()), error })?;
         }
         if let ImportPiece::Item(item) = &piece
-            && self.api.shared.view.load().state.level < FeatureLevel::V4
+            && self.api.shared.view.load().state.level < FeatureLevel::FIELD_TTLS
             && !split_deadlines(item.set.data_type, &item.set.value).1.is_empty()
         {
             let fault = FieldFault::new("not_available", &["body", "field_ttls_ms"], FIELD_TTLS_NOT_UPGRADED);

@@ -170,8 +170,8 @@ impl<'c> Import<'c> {
         on_conflict: OnConflict,
     ) -> Result<Self, ApiError> {
         let supports = async |level| api.to_api_error(api.cache.supports(level, api.deadline()).await, CallKind::Write);
-        let takes_bytes = supports(FeatureLevel::V2).await?;
-        if mode != Mode::Evict && !supports(FeatureLevel::V3).await? {
+        let takes_bytes = supports(FeatureLevel::TYPED_VALUES).await?;
+        if mode != Mode::Evict && !supports(FeatureLevel::IMPORT_MODES).await? {
             let text = "Previews and on_full=refuse work when all nodes are upgraded";
             return Err(ApiError::invalid(FieldFault::new("not_available", &["query"], text)));
         }

@@ -206,7 +206,8 @@ async fn scan(
     };
     let records_max = limit as usize;
     // Below feature level 2, nodes return tags only together with values.
-    let content = if view.state.level < FeatureLevel::V2 { ScanContent::Full } else { ScanContent::Described };
+    let content =
+        if view.state.level < FeatureLevel::DESCRIBED_SCANS { ScanContent::Full } else { ScanContent::Described };
     let request = PageRequest { filter, from_hash: start.from_hash, records_max, content };
     let failed = |failure| api.error(&failure, CallKind::Read);
     let page = api.cache.whole_page(request, deadline).await.map_err(failed)?;

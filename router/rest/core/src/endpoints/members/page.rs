@@ -59,7 +59,7 @@ pub(super) async fn get(api: Arc<ApiState>, input: Input<Nothing, PageQuery>) ->
         for structure in structures {
             commands.extend([KeyCommand::new(structure.size_command(), &[]), selection.command(structure)]);
         }
-        let has_field_ttls = own_api.shared.view.load().state.level >= FeatureLevel::V4;
+        let has_field_ttls = own_api.shared.view.load().state.level >= FeatureLevel::FIELD_TTLS;
         commands.extend(has_field_ttls.then(|| selection.ttls_command()));
         let respond = |replies: &[Value<'_>]| {
             let ttls = replies.last().filter(|_| has_field_ttls).and_then(|ttls| ttls.items().ok());

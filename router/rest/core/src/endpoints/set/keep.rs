@@ -40,7 +40,7 @@ pub(super) async fn set(
     mut keep: Keep,
 ) -> Result<ItemResponse, ApiError> {
     let WriteContext { caller, parsed, deadline } = context;
-    if keep.ttl && api.to_api_error(api.cache.supports(FeatureLevel::V3, deadline).await, CallKind::Write)? {
+    if keep.ttl && api.to_api_error(api.cache.supports(FeatureLevel::KEEP_TTL, deadline).await, CallKind::Write)? {
         (request.ttl, keep.ttl) = (request.ttl.or_keep(), false);
     }
     let conditions = &request.when;
@@ -77,7 +77,7 @@ pub(super) async fn set(
 }
 
 async fn read_existing(api: &ApiState, call: Call<'_>, request: &SetRequest<'_>) -> Result<Option<Existing>, ApiError> {
-    let has_clock = api.to_api_error(api.cache.supports(FeatureLevel::V2, call.deadline).await, CallKind::Write)?;
+    let has_clock = api.to_api_error(api.cache.supports(FeatureLevel::PICKS, call.deadline).await, CallKind::Write)?;
     let (action, start) = (if has_clock { Action::Pick(Pick::Nothing) } else { Action::Peek }, Instant::now());
     let existing = |outcome: Outcome<'_>| match outcome {
         Outcome::Hit(item) => {
