@@ -13,9 +13,11 @@ impl FeatureLevel {
     pub const V3: Self = Self(3);
     /// Level 4, the level of release 0.3.0.
     pub const V4: Self = Self(4);
+    /// Level 5, the level of release 0.4.0.
+    pub const V5: Self = Self(5);
     /// The level that this build supports and announces to its peers. It changes with each release, so a feature gate
     /// must compare with the level that introduced the feature, never with this constant.
-    pub const CURRENT: Self = Self::V4;
+    pub const CURRENT: Self = Self::V5;
 
     /// The former name of [`Self::V0`].
     #[deprecated(since = "0.2.0", note = "use `FeatureLevel::V0`")]
