@@ -8,11 +8,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    Options,
-    cache::{Admission, ViewCell},
-    connections::AccessLog,
-    metrics::Metrics,
-    usage::Usage,
+    cache::Admission, connections::AccessLog, metrics::Metrics, options::Options, usage::Usage, view::ViewCell,
 };
 
 /// The state that all workers and front ends of a router share.

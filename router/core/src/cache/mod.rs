@@ -13,10 +13,10 @@
 //!
 //! | module | contents |
 //! | --- | --- |
-//! | `request` | the [`Cache`] itself, single-key operations, their outcomes and failures |
-//! | `admission` | authentication and permissions |
+//! | `request` | the [`Cache`] itself, single-key operations and their outcomes |
+//! | `admission` | authentication |
 //! | `rate_limit` | rate limits and operations quotas |
-//! | `cluster` | the view of the cluster state, proposals and namespaces |
+//! | `cluster` | following the cluster state, proposals and namespaces |
 //! | `dispatch` | routing to nodes, retries and hedged reads |
 //! | `transaction` | Redis commands and transactions |
 //! | `bulk` | scans, listings, invalidations and clears |
@@ -39,35 +39,31 @@ mod request;
 mod tests;
 mod transaction;
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
-pub(crate) use admission::Tenant;
-pub use admission::{ADMIN, Admission, Caller, Permission, Reach, Scope, hash, id_text, new_id, new_text, parse_id};
-pub use admission::{Authentication, Secret};
+pub use admission::{Admission, Authentication};
 pub use bulk::Removed;
 pub use capacity::{Capacity, Estimate, Estimator, Evicted, Evictions, Footprint, Limit, LimitScope};
 pub use changes::{Batch, Event, Listener, Notice, Position, ResetCause};
 /// Another name for [`poll_state`].
 pub use cluster::poll_state as watch;
-pub use cluster::{ViewCell, poll_state};
+pub use cluster::poll_state;
 #[cfg(any(test, feature = "mock-cluster"))]
 #[doc(hidden)]
 pub use dispatch::mock_cluster;
 pub use dispatch::{Afterwards, Counters, Coverage, Entry, Filter, OwnWrites, Page, PageRequest, Reads, Tagged};
 pub use pubsub::{Feed, Mailbox, MessageId};
-pub use rate_limit::{Demand, RateLimit, RateLimitStatus};
-pub(crate) use rate_limit::{Payer, network_of};
+pub use rate_limit::Demand;
 pub use reports::{Findings, ReadSums};
 pub use request::{
-    Access, Applied, Cache, Call, Failure, Independent, Item, Loading, NO_AUTH, One, Operation, Operations, Outcome,
-    OwnedOutcome, REPLY_TOO_LARGE, Reason, Sink, StringReads, Subject, WhenHeld, held,
+    Access, Cache, Call, Independent, Item, Loading, One, Operation, Operations, Outcome, OwnedOutcome, Sink,
+    StringReads, Subject, WhenHeld, held,
 };
 pub use transaction::{
     Abort, Attempt, Command, CommandProgram, ISOLATED_KEYS_MAX, Isolation, KeyIndex, Terms, Transaction, Watched,
 };
 
-/// Returns the wall-clock time in milliseconds since the Unix epoch.
-#[inline]
-pub fn wall_ms() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64
-}
+pub use crate::{
+    clock::wall_ms,
+    failure::{Applied, Failure, NO_AUTH, REPLY_TOO_LARGE, RateLimit, RateLimitStatus, Reason},
+    identity::{ADMIN, Caller, Permission, Reach, Scope, Secret, hash, id_text, new_id, new_text, parse_id},
+    view::ViewCell,
+};

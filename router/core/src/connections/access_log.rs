@@ -20,7 +20,7 @@ use std::{
 use parking_lot::Mutex;
 
 use crate::{
-    cache::Payer,
+    identity::Payer,
     usage::{Origin, with_origin},
 };
 

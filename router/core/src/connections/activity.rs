@@ -23,7 +23,7 @@ use tokio::{task::AbortHandle, time::Instant};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
 use super::connection_limiter::ConnectionLimiter;
-use crate::{cache::Tenant, usage::Connection};
+use crate::{identity::Tenant, usage::Connection};
 
 /// How long a connection must have been idle before the router closes it without notice. On a more active connection,
 /// the router announces the close in the next response.

@@ -11,7 +11,7 @@ use super::{
     activity::LAST_CALL,
     table::{OpenConnection, check_last_call},
 };
-use crate::cache::Tenant;
+use crate::identity::Tenant;
 
 /// How long the counts of connections per tenant are reused after they have shown that no connection can be evicted.
 const VALID_FOR: Duration = Duration::from_millis(100);

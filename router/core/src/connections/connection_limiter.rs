@@ -15,7 +15,7 @@ use super::{
     activity::Activity,
     table::{ConnectionTable, OpenConnection, Slot},
 };
-use crate::cache::{Tenant, network_of};
+use crate::identity::{Tenant, network_of};
 
 /// How long the limiter waits for an idle connection to close before it asks another one. The first connection may have
 /// just received a request, and then stays open longer.

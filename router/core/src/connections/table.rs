@@ -8,7 +8,7 @@ use super::{
     activity::{Activity, LAST_CALL},
     census::{Census, Victim},
 };
-use crate::cache::Tenant;
+use crate::identity::Tenant;
 
 /// A connection's permission to be open.
 #[derive(Debug)]

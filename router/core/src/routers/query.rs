@@ -5,7 +5,7 @@ use ringhold_rpc::process_times;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Shared,
+    shared::Shared,
     usage::{ClientFilter, ClientProtocol, SlowLogPatch},
 };
 

@@ -11,7 +11,7 @@ use ringhold_rpc::{Backoff, CallError, Deadline};
 use serde::de::DeserializeOwned;
 
 use super::query::Query;
-use crate::{Shared, cache::Cache};
+use crate::{cache::Cache, shared::Shared};
 
 /// The timeout of a query. Operators ask when something is wrong, so a silent router or node must not hold them up.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);

@@ -11,7 +11,7 @@ use super::{
     relay::{Merged, Routers},
 };
 use crate::{
-    cache::{ADMIN, Caller, Permission, Reach, Scope},
+    identity::{ADMIN, Caller, Permission, Reach, Scope},
     usage::{
         ClientFilter, ClientReport, CommandTotals, RateRow, SlowEntry, SlowLogPatch, SlowLogSettings,
         oldest_of_busiest_caller,

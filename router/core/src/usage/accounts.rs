@@ -18,7 +18,7 @@ use super::{
     slow_log::{SlowLogPatch, SlowLogSettings, SlowLogs},
     traffic::Traffic,
 };
-use crate::cache::{Payer, ViewCell};
+use crate::{identity::Payer, view::ViewCell};
 
 /// The number of accounts above which those without a connection are dropped. Their namespaces keep their totals.
 const ACCOUNTS_MAX: usize = 16_384;

@@ -6,18 +6,14 @@
 //! | up to fifteen sixteenths | everyone but the namespace that holds the most, and a connection that is nearly alone |
 //! | up to the budget | namespaces that hold little, and the replies of writes that have been applied |
 
-use std::{
-    fmt,
-    sync::atomic::{
-        AtomicUsize,
-        Ordering::{Relaxed, SeqCst},
-    },
+use std::sync::atomic::{
+    AtomicUsize,
+    Ordering::{Relaxed, SeqCst},
 };
 
 use tokio::sync::Notify;
 
 use super::accounts::{Tenant, Usage};
-use crate::cache::{Failure, Reason};
 
 /// A namespace holds little if it has at most the budget divided by this.
 const LITTLE_DIVISOR: usize = 64;
@@ -47,35 +43,6 @@ impl<'a> Waiter<'a> {
 impl Drop for Waiter<'_> {
     fn drop(&mut self) {
         self.0.waiters.fetch_sub(1, SeqCst);
-    }
-}
-
-/// The router's memory budget is short, and the caller's namespace gets no more of it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct OutOfMemory {
-    /// The budget, in bytes.
-    pub limit: usize,
-}
-
-impl fmt::Display for OutOfMemory {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "the router's memory budget of {} bytes (RINGHOLD_ROUTER_MEMORY) is nearly used up, and this namespace holds too much of it",
-            self.limit
-        )
-    }
-}
-
-impl From<OutOfMemory> for Failure {
-    fn from(error: OutOfMemory) -> Self {
-        Self::not_applied(Reason::OutOfMemory(error))
-    }
-}
-
-impl From<OutOfMemory> for ringhold_commands::Error {
-    fn from(error: OutOfMemory) -> Self {
-        Failure::from(error).into()
     }
 }
 

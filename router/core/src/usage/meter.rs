@@ -11,14 +11,17 @@ use std::{
 use ringhold_rpc::fair::{Share, now_ns};
 
 use super::{
-    OutOfMemory, Reservation, Usage,
+    Reservation, Usage,
     clients::{Client, Registration},
     requests::CurrentRequest,
     reservation::Holder,
     tally::Tally,
     traffic::CommandName,
 };
-use crate::cache::{Caller, Payer};
+use crate::{
+    failure::OutOfMemory,
+    identity::{Caller, Payer},
+};
 
 /// The interval at which a connection looks its namespace up again, in nanoseconds. A namespace that is removed and
 /// created again has the same name, but another share.

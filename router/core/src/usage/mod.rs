@@ -32,7 +32,6 @@ mod traffic;
 mod turns;
 
 pub use accounts::{Usage, Used};
-pub use budget::OutOfMemory;
 pub use clients::{ClientFilter, ClientProtocol, ClientReport, Clients, Connection, Registration};
 pub use meter::{Scope, assign, end_request, hold, hold_anyway, inherit, scope};
 pub(crate) use meter::{hold_applied, may_shed};
@@ -48,3 +47,5 @@ pub use slow_log::{SLOW_ENTRIES_MAX, SlowEntry, SlowLogPatch, SlowLogSettings};
 pub use traffic::{CommandName, Load};
 pub(crate) use turns::begin_round_trip;
 pub use turns::{admit, off_worker, pause, turn};
+
+pub use crate::failure::OutOfMemory;

@@ -11,7 +11,7 @@ use super::{
     slow_log::{SlowEntry, SlowLogSettings},
     traffic::Load,
 };
-use crate::cache::Payer;
+use crate::identity::Payer;
 
 /// The most rows of rates that one router reports. It keeps those with the most CPU time.
 const RATE_ROWS_MAX: usize = 5_000;

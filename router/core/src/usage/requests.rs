@@ -18,7 +18,7 @@ use super::{
     slow_log::SlowEntry,
     traffic::CommandName,
 };
-use crate::cache::Payer;
+use crate::identity::Payer;
 
 /// The longest key, tag or pattern that is kept for the logs, in bytes.
 const TEXT_BYTES_MAX: usize = 256;

@@ -14,7 +14,8 @@ use std::{
 use ringhold_rpc::Deadline;
 use tokio::time::timeout_at;
 
-use super::{OutOfMemory, Usage, accounts::Account, budget::Waiter, meter::with_meter};
+use super::{Usage, accounts::Account, budget::Waiter, meter::with_meter};
+use crate::failure::OutOfMemory;
 
 /// The unit in which memory is reserved, in bytes. Changes within a unit touch no shared counter.
 pub(super) const UNIT_BYTES: usize = 8 << 10;

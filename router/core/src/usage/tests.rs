@@ -3,7 +3,7 @@ use std::{sync::Arc, time::Duration};
 use ringhold_rpc::{Deadline, fair::Share};
 
 use super::{reservation::Holder, *};
-use crate::cache::{Caller, ViewCell};
+use crate::{identity::Caller, view::ViewCell};
 
 const MIB: usize = 1 << 20;
 

@@ -150,7 +150,7 @@ impl Traffic {
     #[cold]
     fn check_minute(&mut self, now_ms: u64) {
         self.check_minute_ms = now_ms + MINUTE_CHECK_MS;
-        let minute = crate::cache::wall_ms() / 60_000;
+        let minute = crate::clock::wall_ms() / 60_000;
         if self.minutes.front().is_none_or(|(newest, ..)| *newest != minute) {
             self.minutes.truncate(MINUTES_KEPT as usize - 1);
             self.minutes.push_front((minute, 0, 0));

@@ -5,7 +5,7 @@ use std::{mem, sync::atomic::Ordering::Relaxed};
 use ringhold_rpc::fair::{Share, Shed, now_ns};
 
 use super::meter::with_meter;
-use crate::cache::{Failure, Reason};
+use crate::failure::{Failure, Reason};
 
 /// The time, in nanoseconds, that a request may use before a [`pause`] sends it to the back of its namespace's queue.
 const SLICE_NS: u64 = 500_000;

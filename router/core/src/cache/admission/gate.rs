@@ -5,14 +5,11 @@ use std::{sync::Arc, time::Duration};
 use ringhold_model::cluster::SecretHash;
 use tokio::sync::Semaphore;
 
-use super::{
-    caller::Identity,
-    grant::Grant,
-    keys::Keys,
-    secret::{self, Secret},
-    token::Tokens,
+use super::token::Tokens;
+use crate::{
+    cache::rate_limit::Ledger,
+    identity::{Grant, Identity, Keys, Secret, secret},
 };
-use crate::cache::rate_limit::Ledger;
 
 /// The maximum number of concurrent view updates that unknown API keys may trigger.
 const VIEW_UPDATES_MAX: usize = 2;

@@ -5,10 +5,9 @@ use std::{net::IpAddr, time::Duration};
 use ringhold_model::cluster::{AccessCommand, Command};
 use ringhold_rpc::Deadline;
 
-use crate::cache::{
-    Cache, Caller, Failure, Reason,
-    admission::{Identity, id_in},
-    wall_ms,
+use crate::{
+    cache::{Cache, Caller, Failure, Reason, wall_ms},
+    identity::{Identity, secret::id_in},
 };
 
 /// The longest wait for a newer view that may contain an unknown API key.

@@ -21,11 +21,7 @@ use ringhold_model::{
 };
 use serde::{Deserialize, de::DeserializeOwned};
 
-use super::{
-    caller::Identity,
-    grant::Grant,
-    secret::{self, Secret},
-};
+use crate::identity::{Grant, Identity, Secret, secret};
 
 /// The maximum number of verified tokens that are cached. A full cache is emptied, because verifying a token again is
 /// cheap.

@@ -17,7 +17,10 @@ use ringhold_model::{
 use ringhold_rpc::Deadline;
 
 use super::estimator::{self, Estimator, LimitScope};
-use crate::cache::{Cache, Failure, Reason, cluster::View};
+use crate::{
+    cache::{Cache, Failure, Reason},
+    view::View,
+};
 
 // These constants mirror the engine's memory accounting. A test checks that they agree.
 /// The bytes of a record besides its key, metadata, tags and value.

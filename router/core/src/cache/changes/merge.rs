@@ -24,7 +24,7 @@ use super::{
     Batch, Event, Position, ResetCause,
     source::{READ_TIMEOUT, Response, Source, read},
 };
-use crate::cache::{cluster::View, dispatch::Dispatcher};
+use crate::{cache::dispatch::Dispatcher, view::View};
 
 /// The longest wait for a primary's change log or for a newer cluster state. After that the listeners get a reset,
 /// which they are guaranteed within 3 seconds.

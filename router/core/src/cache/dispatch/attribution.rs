@@ -6,10 +6,7 @@ use ringhold_model::{
 };
 use serde::{Serialize, Serializer};
 
-use crate::{
-    cache::{Payer, cluster::View},
-    usage,
-};
+use crate::{identity::Payer, usage, view::View};
 
 /// The operations of a frame that may remove keys, in runs of the same command: the first and the last operation id, and
 /// the command's name unless it is the current request's.

@@ -14,10 +14,7 @@ use super::{
     nodes::NodeConnection,
     op_window::OpenIds,
 };
-use crate::{
-    cache::{Operations, cluster::View},
-    usage,
-};
+use crate::{cache::Operations, usage, view::View};
 
 pub(super) struct Batch<'b> {
     pub(super) dispatcher: &'b Dispatcher,

@@ -16,7 +16,7 @@ use ringhold_model::{
 use ringhold_rpc::{CallError, Deadline};
 
 use super::dispatcher::Dispatcher;
-use crate::cache::cluster::View;
+use crate::view::View;
 
 /// The maximum number of claims that one worker waits for at a time while some nodes are below feature level 4.
 /// Further requests poll instead.

@@ -3,7 +3,7 @@
 use prometheus_client::{metrics::counter::Counter, registry::Registry};
 use ringhold_model::NodeId;
 
-use crate::cache::cluster::View;
+use crate::view::View;
 
 /// The dispatch counters. Clones share the same values.
 #[derive(Clone, Debug, Default)]

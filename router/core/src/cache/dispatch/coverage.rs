@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use ringhold_model::{NodeId, RangeId};
 
-use crate::cache::cluster::View;
+use crate::view::View;
 
 /// The nodes and ranges that contributed to a response.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

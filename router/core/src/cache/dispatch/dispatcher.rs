@@ -17,7 +17,7 @@ use super::{
     pending::Reads,
     propose::Proposals,
 };
-use crate::cache::{cluster::ViewCell, transaction::KeyLocks};
+use crate::{cache::transaction::KeyLocks, view::ViewCell};
 
 /// The delay after which a call that cannot be hedged starts to check whether its range has a new primary.
 const VIEW_CHECK_AFTER: Duration = Duration::from_millis(100);

@@ -17,7 +17,10 @@ use ringhold_rpc::{Backoff, CallError, Deadline};
 use serde::Serialize;
 
 use super::{coverage::Coverage, dispatcher::Dispatcher};
-use crate::cache::{Failure, Reason, cluster::View};
+use crate::{
+    cache::{Failure, Reason},
+    view::View,
+};
 
 /// How long a fan-out retries ranges whose primary is changing before it reports them as missing. A failover takes up
 /// to 3 seconds.

@@ -26,9 +26,9 @@ use super::{
     response::Response,
     run::RetryLoop,
 };
-use crate::cache::{
-    cluster::View,
-    request::{Access, Operations, Sink, WhenHeld},
+use crate::{
+    cache::request::{Access, Operations, Sink, WhenHeld},
+    view::View,
 };
 
 /// The destination of one operation.

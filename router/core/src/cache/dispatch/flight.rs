@@ -11,7 +11,7 @@ use ringhold_rpc::{CallError, PendingCall, Progress};
 use tokio::time::{Instant, Sleep, sleep_until};
 
 use super::{batch::FrameKind, nodes::NodeConnection, plan::Group, response::Response};
-use crate::cache::cluster::ViewCell;
+use crate::view::ViewCell;
 
 /// An in-flight call that carries a group of operations.
 #[derive(Debug)]

@@ -12,7 +12,7 @@ use ringhold_rpc::{CallError, Deadline};
 use tokio::time::sleep;
 
 use super::dispatcher::Dispatcher;
-use crate::cache::{Cache, cluster::View};
+use crate::{cache::Cache, view::View};
 
 /// The maximum number of calls with which one worker waits at a node below feature level 4. Such a node allows 1,024 open
 /// calls on a connection, which also carries the waits for claims. For newer nodes, only the memory budget limits the waits.

@@ -24,10 +24,9 @@ use super::{
     nodes::Nodes,
     pending::Reads,
 };
-use crate::cache::{
-    Access, Admission, Cache, Operation, OwnedOutcome, Subject,
-    cluster::{View, ViewCell},
-    held,
+use crate::{
+    cache::{Access, Admission, Cache, Operation, OwnedOutcome, Subject, held},
+    view::{View, ViewCell},
 };
 
 const CLUSTER: ClusterId = ClusterId(1);

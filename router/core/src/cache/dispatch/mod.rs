@@ -17,7 +17,7 @@
 //! 1. `dispatcher` and `nodes`: a worker's state and connections.
 //! 2. `first`, with `batch`, `response` and `op_window`: the first attempt, which completes nearly every request.
 //! 3. `run` and `flight`: retries and hedged reads. `pending`, `plan` and `verdict` make the decisions, using `health`,
-//!    `latency`, `recent_holds` and `budget`.
+//!    `latency` and `budget`.
 //! 4. `fan_out`, `scan` and `coverage`: calls to the primaries of all ranges. `ask`: calls to particular nodes.
 //! 5. `claims` and `key_wait`: long waits at a key's primary.
 //! 6. `propose`, `lease_holders`, `catch_up`, `clear` and `fence`: changes of the cluster state, and waiting for the
@@ -50,7 +50,6 @@ mod own_writes;
 mod pending;
 mod plan;
 mod propose;
-mod recent_holds;
 mod response;
 mod run;
 mod scan;
@@ -69,7 +68,6 @@ pub(crate) use fan_out::NodeResult;
 pub(crate) use nodes::Nodes;
 pub use own_writes::OwnWrites;
 pub use pending::Reads;
-pub(super) use recent_holds::RecentHolds;
 pub(crate) use scan::PAGE_BYTES_MAX;
 pub use scan::{Entry, Page, PageRequest, Tagged};
 pub(crate) use scan::{FirstKeys, Total};

@@ -13,7 +13,7 @@ use serde::Serialize;
 use tokio::time::Instant;
 
 use super::health::Health;
-use crate::cache::cluster::View;
+use crate::view::View;
 
 /// Caches the data connection to each node by node id, so that a call needs no lookup by address.
 #[derive(Debug)]

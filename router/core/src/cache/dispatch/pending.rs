@@ -3,7 +3,7 @@
 use ringhold_model::{Epoch, NodeId, config::Backend};
 use tokio::time::Instant;
 
-use crate::cache::{Reason, cluster::Route};
+use crate::{cache::Reason, view::Route};
 
 /// Selects the replicas that may serve a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use super::{
     batch::FrameKind,
     pending::{Pending, Phase},
 };
-use crate::cache::cluster::{Route, View};
+use crate::view::{Route, View};
 
 /// The operations that are sent to one node in one frame, in the client's order.
 #[derive(Debug, PartialEq, Eq)]

@@ -30,10 +30,12 @@ use super::{
     response::Response,
     verdict::{Next, Verdict},
 };
-use crate::cache::{
-    Failure,
-    cluster::View,
-    request::{Access, Item, OwnedOutcome, Sink, WhenHeld},
+use crate::{
+    cache::{
+        Failure,
+        request::{Access, Item, OwnedOutcome, Sink, WhenHeld},
+    },
+    view::View,
 };
 
 /// The minimum and maximum backoff before a retry.

@@ -16,9 +16,10 @@ use ringhold_model::{
 use ringhold_rpc::Deadline;
 use tokio::time::Instant;
 
-use crate::cache::{
-    Cache, Caller, Failure, One, Operations, Outcome, Reads, Reason,
-    rate_limit::{CounterState, Payer, Prepaid, RateLimit, RateLimitStatus},
+use crate::{
+    cache::{Cache, Caller, Failure, One, Operations, Outcome, Reads, Reason, rate_limit::CounterState},
+    failure::{RateLimit, RateLimitStatus},
+    identity::{Payer, Prepaid},
 };
 
 /// The pause before long-running work retries a charge that the quota has rejected.

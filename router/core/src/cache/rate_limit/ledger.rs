@@ -5,9 +5,10 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::{
-    payer::Payer,
-    window::{RateLimit, RateLimitStatus, Step, Window},
+use super::window::{Step, Window};
+use crate::{
+    failure::{RateLimit, RateLimitStatus},
+    identity::Payer,
 };
 
 /// The maximum number of rate limit accounts that a router keeps. Dropping one is harmless, because the nodes keep the

@@ -17,17 +17,12 @@
 //!
 //! Quotas on stored items and bytes are enforced elsewhere: by each node, for the ranges of which it is the primary.
 //!
-//! Reading order: `charge` (the price of each call) → `payer` → `window` (no IO) → `ledger` → `prepaid`.
+//! Reading order: `charge` (the price of each call) → `window` (no IO) → `ledger`.
 
 mod charge;
 mod ledger;
-mod payer;
-mod prepaid;
 mod window;
 
 pub use charge::Demand;
 pub(crate) use ledger::CounterState;
 pub(crate) use ledger::Ledger;
-pub(crate) use payer::{Payer, network_of};
-pub(crate) use prepaid::Prepaid;
-pub use window::{RateLimit, RateLimitStatus};

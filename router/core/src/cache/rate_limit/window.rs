@@ -5,38 +5,13 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::failure::{RateLimit, RateLimitStatus};
+
 /// The number of equal parts, called allowances, into which a limit is divided. A router reserves one allowance at a
 /// time from the cluster-wide counter, so it leaves at most one unused.
 const ALLOWANCES: u64 = 50;
 /// The pause before the counter is called again after a failure.
 const PAUSE: Duration = Duration::from_secs(1);
-
-/// A limit on the number of requests or operations per window.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RateLimit {
-    /// The maximum number per window. At least 1.
-    pub limit: u64,
-    /// The length of the window, which starts with its first request.
-    pub window: Duration,
-}
-
-/// The state of a payer's rate limit after a request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RateLimitStatus {
-    /// The limit that applies to the payer.
-    pub rate_limit: RateLimit,
-    /// The approximate amount that is left in this window.
-    pub remaining: u64,
-    /// The time until the window ends and the full limit is available again.
-    pub resets_in: Duration,
-}
-
-impl RateLimitStatus {
-    /// Returns the seconds until the window ends, rounded up, so that a client that waits this long is admitted.
-    pub const fn resets_in_s(&self) -> u64 {
-        self.resets_in.as_secs() + (self.resets_in.subsec_nanos() > 0) as u64
-    }
-}
 
 /// This router's view of one payer's current window.
 #[derive(Debug)]

@@ -13,7 +13,10 @@ use ringhold_model::{
 };
 use ringhold_rpc::{CallError, Deadline};
 
-use crate::cache::{Cache, Coverage, Failure, cluster::View, dispatch::PerNode};
+use crate::{
+    cache::{Cache, Coverage, Failure, dispatch::PerNode},
+    view::View,
+};
 
 impl Cache {
     /// Returns each node's statistics for one namespace, or for all namespaces.

@@ -3,8 +3,11 @@
 
 use ringhold_model::wire::Action;
 
-use super::{Failure, Operations, Outcome, Reason};
-use crate::usage::{self, OutOfMemory};
+use super::{Operations, Outcome};
+use crate::{
+    failure::{Failure, OutOfMemory, Reason},
+    usage,
+};
 
 /// A value is held twice: in the node's response, and in the reply that the front end builds from it.
 const COPIES: usize = 2;

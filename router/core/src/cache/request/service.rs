@@ -14,13 +14,14 @@ use super::memory;
 use crate::{
     cache::{
         Failure, Reason,
-        admission::{Admission, Caller},
+        admission::Admission,
         changes::SharedFeeds,
-        cluster::ViewCell,
         dispatch::{Counters, Coverage, Dispatcher, Nodes, OwnWrites, Reads, Scope},
         request::{Access, Item, One, Operations, Outcome, OwnedOutcome, Selected, Sink, held},
     },
+    identity::Caller,
     usage,
+    view::ViewCell,
 };
 
 /// The maximum number of times that one request resolves its namespace again because the namespace was removed

@@ -18,7 +18,10 @@ use super::{
     holds::{Held, failure_of},
     keys::Keys,
 };
-use crate::cache::{Applied, Failure, OwnedOutcome, WhenHeld, cluster::View};
+use crate::{
+    cache::{Applied, Failure, OwnedOutcome, WhenHeld},
+    view::View,
+};
 
 /// If a key's owner last responded at least this long ago, the router checks before the commit that the hold still
 /// exists. Only an attempt that had to wait takes this long.

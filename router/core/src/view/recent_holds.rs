@@ -20,7 +20,7 @@ const SLOTS: usize = 64;
 /// The namespaces with recent transactions, shared by all workers. Relaxed ordering suffices, because this is only a
 /// hint.
 #[derive(Debug)]
-pub(in crate::cache) struct RecentHolds {
+pub(crate) struct RecentHolds {
     origin: Instant,
     /// The time until which each slot is marked, in whole seconds since `origin`, or 0 if it never was.
     until_s: [AtomicU64; SLOTS],
@@ -33,12 +33,12 @@ impl Default for RecentHolds {
 }
 
 impl RecentHolds {
-    pub(in crate::cache) fn note(&self, namespace: NamespaceId) {
+    pub(crate) fn note(&self, namespace: NamespaceId) {
         self.slot(namespace).fetch_max((self.origin.elapsed() + REMEMBERED).as_secs(), Relaxed);
     }
 
     #[inline]
-    pub(in crate::cache) fn has(&self, namespace: NamespaceId) -> bool {
+    pub(crate) fn has(&self, namespace: NamespaceId) -> bool {
         let until_s = self.slot(namespace).load(Relaxed);
         until_s != 0 && self.origin.elapsed().as_secs() <= until_s
     }

@@ -14,7 +14,7 @@ use ringhold_model::{
     pattern::Pattern,
 };
 
-use super::{caller::Identity, grant::Grant, secret};
+use super::{Grant, Identity, secret};
 
 /// The resolution of an API key's last-use time. It is coarse because each update is a Raft log entry.
 const USE_STEP_MS: u64 = 60_000;
@@ -52,7 +52,7 @@ impl Keys {
 
     /// Returns the identity of the API key with this id and secret hash, if the key is valid. A timing attack can learn
     /// only whether the id exists, and ids are not secret.
-    pub(super) fn find(&self, id: KeyId, hash: &SecretHash, now_ms: u64) -> Option<Identity> {
+    pub(crate) fn find(&self, id: KeyId, hash: &SecretHash, now_ms: u64) -> Option<Identity> {
         let (entry, ends_at_ms) = self.valid(id, hash, now_ms)?;
         Some(Identity::Holder(entry.grant.clone(), ends_at_ms, Some((id, *hash))))
     }

@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use ringhold_model::{cluster::Scopes, pattern::Pattern};
 
-use super::permission::{Reach, Scope};
-use crate::cache::{Failure, Reason};
+use super::{Reach, Scope};
+use crate::failure::{Failure, Reason};
 
 /// The permissions of an API key or token.
 #[derive(Debug, Default)]
 pub struct Grant {
     /// The name of the credential's owner in the audit log and in rate limit accounts.
-    pub(super) holder: Arc<str>,
+    pub(crate) holder: Arc<str>,
     /// The credential's limit of requests per minute. 0 means unlimited, and `None` selects the router's default.
     pub per_minute: Option<u32>,
     /// The kinds of access that are allowed.
@@ -25,7 +25,7 @@ pub struct Grant {
 impl Grant {
     /// Returns the grant of the bootstrap key, which allows everything.
     #[inline]
-    pub(super) fn everything() -> Self {
+    pub(crate) fn everything() -> Self {
         let scopes = Scopes { read: true, write: true, admin: true };
         Self { holder: "key of the settings".into(), scopes, ..Self::default() }
     }
@@ -53,7 +53,7 @@ impl Grant {
 
     /// Returns whether the grant includes this namespace.
     #[inline]
-    pub(super) fn sees(&self, namespace: &str) -> bool {
+    pub(crate) fn sees(&self, namespace: &str) -> bool {
         self.namespaces.as_ref().is_none_or(|names| names.iter().any(|name| name == namespace))
     }
 

@@ -1,6 +1,9 @@
 //! The router's view of the cluster: a snapshot of the cluster state with lookup tables. A view is only ever replaced
 //! by a newer one.
 
+mod node_troubles;
+mod recent_holds;
+
 use std::{
     collections::{BTreeMap, HashMap, HashSet},
     sync::Arc,
@@ -18,8 +21,8 @@ use ringhold_model::{
 use ringhold_rpc::Deadline;
 use tokio::sync::watch;
 
-use super::node_troubles::NodeTroubles;
-use crate::cache::{admission::Keys, dispatch::RecentHolds};
+use self::{node_troubles::NodeTroubles, recent_holds::RecentHolds};
+use crate::identity::Keys;
 
 /// The maximum number of replicas besides the primary that reads are sent to. A range has more only briefly, while it
 /// moves.
@@ -218,8 +221,8 @@ pub struct ViewCell {
     /// The router's zone, or an empty string if it has none.
     zone: Arc<str>,
     /// The namespaces that have recently had transactions.
-    pub(in crate::cache) recent_holds: Arc<RecentHolds>,
-    pub(super) troubles: Arc<NodeTroubles>,
+    pub(crate) recent_holds: Arc<RecentHolds>,
+    pub(crate) troubles: Arc<NodeTroubles>,
 }
 
 impl Default for ViewCell {

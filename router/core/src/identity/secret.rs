@@ -53,7 +53,7 @@ pub fn new_text(id: KeyId) -> Option<Secret> {
 }
 
 /// Returns the id inside an API key, or `None` if the text does not have the format of one.
-pub(in crate::cache) fn id_in(text: &str) -> Option<KeyId> {
+pub(crate) fn id_in(text: &str) -> Option<KeyId> {
     let (id, secret) = text.strip_prefix(PREFIX)?.split_once('_')?;
     parse_id(id).filter(|_| !secret.is_empty())
 }
@@ -66,7 +66,7 @@ pub fn hash(text: &str) -> SecretHash {
 }
 
 /// Compares two hashes in constant time.
-pub(super) fn is_same(one: &SecretHash, other: &SecretHash) -> bool {
+pub(crate) fn is_same(one: &SecretHash, other: &SecretHash) -> bool {
     one.0.ct_eq(&other.0).into()
 }
 

@@ -12,12 +12,12 @@ const EXPLANATION_TIMEOUT: Duration = Duration::from_millis(500);
 /// The latest problem of each configured node, by address. Only the state poll writes it, and only until the first
 /// state arrives.
 #[derive(Debug, Default)]
-pub(super) struct NodeTroubles(Mutex<BTreeMap<String, String>>);
+pub(crate) struct NodeTroubles(Mutex<BTreeMap<String, String>>);
 
 impl NodeTroubles {
     /// Records the outcome of a poll that returned no state. If the node responded, asks it why it has not joined a
     /// cluster.
-    pub(super) async fn record(&self, callers: &Callers, address: &str, error: Option<&CallError>) {
+    pub(crate) async fn record(&self, callers: &Callers, address: &str, error: Option<&CallError>) {
         let trouble = match error {
             Some(CallError::Unreachable(cause)) => format!("is unreachable ({cause})"),
             Some(error) => format!("does not respond ({error})"),

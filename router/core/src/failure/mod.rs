@@ -1,8 +1,19 @@
 //! The errors that the cache layer returns to the front ends.
+//!
+//! Reading order: this file → `out_of_memory` and `rate_limit` (the details of two causes) → `error_reply` (failures as
+//! Redis errors).
+
+mod error_reply;
+mod out_of_memory;
+mod rate_limit;
 
 use ringhold_model::wire::Fault;
 
-use crate::{cache::rate_limit::RateLimitStatus, usage::OutOfMemory};
+pub use self::{
+    error_reply::{NO_AUTH, REPLY_TOO_LARGE},
+    out_of_memory::OutOfMemory,
+    rate_limit::{RateLimit, RateLimitStatus},
+};
 
 /// Whether a failed write was applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

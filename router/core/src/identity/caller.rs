@@ -10,11 +10,10 @@ use ringhold_model::{
     cluster::{self, SecretHash},
 };
 
-use super::{grant::Grant, keys::Keys, permission::Permission};
-use crate::cache::{
-    Failure, Reason,
-    rate_limit::{Payer, Prepaid, network_of},
-    wall_ms,
+use super::{Grant, Keys, Payer, Permission, Prepaid, network_of};
+use crate::{
+    clock::wall_ms,
+    failure::{Failure, Reason},
 };
 
 /// A client that makes requests, as identified by its credential and address.
@@ -24,12 +23,12 @@ pub struct Caller {
     identity: Identity,
     /// The prepaid charges of the transaction that the caller is executing. The reference is weak, so the prepayment
     /// ends when the transaction does.
-    pub(in crate::cache) prepaid: Weak<Prepaid>,
+    pub(crate) prepaid: Weak<Prepaid>,
 }
 
 /// The result of authentication.
 #[derive(Clone, Debug)]
-pub(in crate::cache) enum Identity {
+pub(crate) enum Identity {
     /// Authentication is off, so everything is allowed.
     Anyone,
     /// A caller with a valid API key or token. The fields are its grant, its expiry in milliseconds since the Unix
@@ -48,7 +47,7 @@ impl Caller {
         Self::new(address, Identity::Anyone)
     }
 
-    pub(in crate::cache) const fn new(address: IpAddr, identity: Identity) -> Self {
+    pub(crate) const fn new(address: IpAddr, identity: Identity) -> Self {
         Self { address, identity, prepaid: Weak::new() }
     }
 
@@ -64,7 +63,7 @@ impl Caller {
     }
 
     /// Returns whether the credential has been revoked or has expired since it was accepted.
-    pub(in crate::cache) fn has_lapsed(&self, keys: &Keys) -> bool {
+    pub(crate) fn has_lapsed(&self, keys: &Keys) -> bool {
         match &self.identity {
             Identity::Holder(_, _, Some((id, hash))) => !keys.accepts(*id, hash, wall_ms()),
             Identity::Holder(_, Some(ends_at_ms), None) => wall_ms() >= *ends_at_ms,
@@ -73,7 +72,7 @@ impl Caller {
     }
 
     /// Turns the caller into an unauthenticated one.
-    pub(in crate::cache) fn log_out(&mut self) {
+    pub(crate) fn log_out(&mut self) {
         self.identity = Identity::Unknown;
     }
 

@@ -10,12 +10,12 @@ use ringhold_model::NamespaceId;
 pub struct Prepaid(Mutex<HashMap<NamespaceId, usize>>);
 
 impl Prepaid {
-    pub(in crate::cache) const fn new(operations: HashMap<NamespaceId, usize>) -> Self {
+    pub(crate) const fn new(operations: HashMap<NamespaceId, usize>) -> Self {
         Self(Mutex::new(operations))
     }
 
     /// Consumes prepaid operations, and returns how many of `count` they do not cover.
-    pub(in crate::cache) fn spend(&self, namespace: NamespaceId, count: usize) -> usize {
+    pub(crate) fn spend(&self, namespace: NamespaceId, count: usize) -> usize {
         let mut operations = self.0.lock();
         let Some(left) = operations.get_mut(&namespace) else { return count };
         let covered = count.min(*left);

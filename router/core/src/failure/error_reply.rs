@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use ringhold_commands::Error;
 use ringhold_model::wire::{Allotted, Fault};
 
-use crate::cache::{Applied, Failure, Reason};
+use super::{Applied, Failure, Reason};
 
 /// The error for a caller that has not authenticated.
 pub const NO_AUTH: Error = Error::of("NOAUTH Authentication required.");
