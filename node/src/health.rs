@@ -8,7 +8,6 @@
 //! | `GET /metrics` | Prometheus text |
 
 mod encrypted;
-mod warnings;
 
 use std::{io, sync::Arc, time::Duration};
 
@@ -26,8 +25,7 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use self::encrypted::Encrypted;
-pub(crate) use self::warnings::Warnings;
-use crate::{filled, metrics, rpc::Node};
+use crate::{base::Base, diagnostics::Warnings, filled, metrics, node::Node};
 
 /// Grace period for in-flight requests at shutdown.
 const GRACE: Duration = Duration::from_secs(2);
@@ -38,7 +36,7 @@ pub(crate) async fn serve(
     (node, warnings): (Arc<Node>, Warnings),
     cancel: CancellationToken,
 ) -> io::Result<()> {
-    node.warnings.get_or_init(|| warnings.clone());
+    node.diagnostics.warnings.get_or_init(|| warnings.clone());
     let app = Router::new()
         .route("/livez", get(|| async { "ok\n" }))
         .route("/readyz", get(ready))
@@ -55,7 +53,7 @@ pub(crate) async fn serve(
         }
     };
     let logging = async {
-        warnings.log_at_start(&node).await;
+        warnings.log_at_start(&node.base).await;
         std::future::pending().await
     };
     tokio::select! {
@@ -78,7 +76,7 @@ struct Check {
 }
 
 async fn ready(State(node): State<Arc<Node>>, Query(query): Query<ReadyQuery>) -> Response {
-    let checks = checks(&node);
+    let checks = checks(&node.base);
     let ready = checks.iter().all(|check| check.ok);
     let status = if ready { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     if query.verbose.is_some() {
@@ -107,13 +105,13 @@ struct Health {
 }
 
 async fn health(State(node): State<Arc<Node>>, Extension(warnings): Extension<Warnings>) -> Json<Health> {
-    let checks = checks(&node);
-    let status = node.control.status();
+    let checks = checks(&node.base);
+    let status = node.base.control.status();
     let stats = node.stats(None);
-    let progress = node.progress().unwrap_or_default();
+    let progress = node.base.progress().unwrap_or_default();
     Json(Health {
         status: if checks.iter().all(|check| check.ok) { "healthy" } else { "unhealthy" },
-        version: node.release,
+        version: node.settings.release,
         node: status.node.map(|node| node.0),
         leader: status.leader.map(|leader| leader.0),
         term: status.term,
@@ -124,41 +122,41 @@ async fn health(State(node): State<Arc<Node>>, Extension(warnings): Extension<Wa
         items: stats.as_ref().map_or(0, |stats| stats.total_records),
         bytes: stats.as_ref().map_or(0, |stats| stats.total_bytes),
         checks,
-        warnings: warnings.current(&node),
+        warnings: warnings.current(&node.base),
     })
 }
 
-fn checks(node: &Node) -> Vec<Check> {
-    let status = node.control.status();
+fn checks(base: &Base) -> Vec<Check> {
+    let status = base.control.status();
     let leader = match status.leader {
         Some(leader) => format!("node {leader} leads in term {}", status.term),
         None => "no leader is known; is a majority of the voters running?".into(),
     };
-    let member = match (node.control.join_obstacle(), status.node, node.control.incarnation()) {
+    let member = match (base.control.join_obstacle(), status.node, base.control.incarnation()) {
         (Some(obstacle), ..) => format!("not a member yet: {obstacle}"),
         (None, Some(id), Some(_)) => format!("node {id} has started"),
         (None, Some(id), None) => format!("node {id} waits for its start to be committed"),
         (None, None, _) => "not a member yet; waiting for the seeds".into(),
     };
     vec![
-        Check { name: "leader", ok: status.leader.is_some() && node.control.is_ready(), detail: leader },
-        Check { name: "member", ok: node.control.incarnation().is_some(), detail: member },
-        lease(node),
-        filled(node),
-        Check { name: "staying", ok: !node.is_leaving(), detail: staying(node).into() },
+        Check { name: "leader", ok: status.leader.is_some() && base.control.is_ready(), detail: leader },
+        Check { name: "member", ok: base.control.incarnation().is_some(), detail: member },
+        lease(base),
+        filled(base),
+        Check { name: "staying", ok: !base.is_leaving(), detail: staying(base).into() },
     ]
 }
 
-fn lease(node: &Node) -> Check {
-    let ok = node.control.lease().holds_now();
+fn lease(base: &Base) -> Check {
+    let ok = base.control.lease().holds_now();
     let detail =
         if ok { "the leader lets this node serve" } else { "no lease: this node refuses to serve until it has one" };
     Check { name: "lease", ok, detail: detail.into() }
 }
 
-fn filled(node: &Node) -> Check {
-    let ok = node.is_filled();
-    let missing = node.control.node_id().map_or(0, |id| filled::missing(&node.control.state(), id));
+fn filled(base: &Base) -> Check {
+    let ok = base.is_filled();
+    let missing = base.control.node_id().map_or(0, |id| filled::missing(&base.control.state(), id));
     let detail = match (ok, missing) {
         (true, 0) => "all replicas of this node are in sync".into(),
         (true, missing) => {
@@ -170,15 +168,15 @@ fn filled(node: &Node) -> Check {
     Check { name: "filled", ok, detail }
 }
 
-fn staying(node: &Node) -> &'static str {
-    if node.is_leaving() { "shutting down, and handing over its ranges" } else { "not shutting down" }
+fn staying(base: &Base) -> &'static str {
+    if base.is_leaving() { "shutting down, and handing over its ranges" } else { "not shutting down" }
 }
 
 async fn metrics_text(State(node): State<Arc<Node>>) -> Response {
-    if !node.metrics_enabled {
+    if !node.settings.metrics_enabled {
         return StatusCode::NOT_FOUND.into_response();
     }
-    match metrics::render(&node, metrics::lease_holders(&node).await.as_ref()) {
+    match metrics::render(&node, metrics::lease_holders(&node.base).await.as_ref()) {
         Ok(text) => ([(header::CONTENT_TYPE, metrics::CONTENT_TYPE)], text).into_response(),
         Err(error) => {
             tracing::warn!(%error, "could not write the metrics");

@@ -15,8 +15,10 @@ use tokio::{runtime, time::timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    filled, proposals,
-    rpc::{Node, blocking},
+    execution::threads::{END_MAX, blocking},
+    filled,
+    node::Node,
+    proposals,
     tiering::{clean, local::Disks},
 };
 
@@ -26,9 +28,6 @@ const SWEEP_EVERY: Duration = Duration::from_millis(100);
 const FORGET_EVERY: Duration = Duration::from_secs(60);
 /// Retry interval for the ledger (the record of which rows on disk are valid) after it could not be written.
 const WRITE_EVERY: Duration = Duration::from_secs(1);
-
-/// Maximum time that a hanging disk call can delay the node's shutdown.
-pub(crate) const END_MAX: Duration = Duration::from_secs(1);
 
 /// Runs the housekeeping on its own runtime until `cancel`. Blocks the calling thread.
 pub(crate) fn run(node: &Arc<Node>, cancel: &CancellationToken) -> io::Result<()> {
@@ -46,10 +45,10 @@ pub(crate) async fn run_tasks(node: &Arc<Node>, cancel: &CancellationToken) {
             follow_states(node),
             sweep(node),
             switch_policies(node),
-            proposals::run(node),
-            clean(node),
+            proposals::run(&node.base, &node.tiering),
+            clean(&node.tiering),
             close_for_handovers(node),
-            node.pace.watch()
+            node.base.pace.watch()
         )
     };
     cancel.run_until_cancelled(tasks).await;
@@ -57,19 +56,19 @@ pub(crate) async fn run_tasks(node: &Arc<Node>, cancel: &CancellationToken) {
 
 /// Applies each new cluster state to the engine and publishes the applied index.
 async fn follow_states(node: &Arc<Node>) {
-    let mut states = node.control.watch();
-    let mut disks = Disks::new(std::mem::take(&mut *node.leftovers.lock()));
+    let mut states = node.base.control.watch();
+    let mut disks = Disks::new(std::mem::take(&mut *node.tiering.leftovers.lock()));
     let mut previous: Option<Arc<ClusterState>> = None;
     loop {
-        drop(node.apply_gate.lock().await);
+        drop(node.settings.apply_gate.lock().await);
         let state = states.borrow_and_update().clone();
-        node.pace.note_activity();
+        node.base.pace.note_activity();
         apply_state(node, &state, &mut disks).await;
         // Before it has an engine, the node may be replaying changes that are long past.
         if node.engine().is_some()
             && let Some(before) = previous.replace(state.clone())
         {
-            node.events.note_changes(&before, &state, node.clock.now().wall_ms);
+            node.diagnostics.events.note_changes(&before, &state, node.base.clock.now().wall_ms);
         }
         // Retry a failed write of the disk ledger on a timer, because a quiet cluster may not produce a new state for a
         // long time.
@@ -79,7 +78,7 @@ async fn follow_states(node: &Arc<Node>) {
             }
             match timeout(WRITE_EVERY, states.changed()).await {
                 Ok(changed) => break changed,
-                Err(_) => disks.write(node).await,
+                Err(_) => disks.write(&node.tiering).await,
             }
         };
         if changed.is_err() {
@@ -91,39 +90,40 @@ async fn follow_states(node: &Arc<Node>) {
 /// Applies one cluster state, unless it predates this incarnation's start. The roles in such a state belong to an
 /// earlier process, whose memory is lost.
 async fn apply_state(node: &Node, state: &Arc<ClusterState>, disks: &mut Disks) {
-    let Some(id) = node.control.node_id() else { return };
-    let mine = node.control.incarnation();
+    let Some(id) = node.base.control.node_id() else { return };
+    let mine = node.base.control.incarnation();
     let is_mine = state.nodes.get(&id).is_some_and(|record| mine.is_some() && record.incarnation == mine);
     if !is_mine {
         return;
     }
     let engine = node.engine_for(state, id);
-    node.stores.apply_state(state, id, engine.applied_index());
-    disks.apply_state((node, engine), state, id).await;
-    engine.apply_view(state, id, node.clock.now());
-    node.stores.codec.apply_state(state, engine);
-    node.set_applied_index(state.applied);
-    if !node.is_filled() && filled::is_filled(state, id) {
-        node.set_filled();
+    node.tiering.stores.apply_state(state, id, engine.applied_index());
+    disks.apply_state((&node.tiering, engine), state, id).await;
+    engine.apply_view(state, id, node.base.clock.now());
+    node.tiering.stores.codec.apply_state(state, engine);
+    node.executor.accounts.retain(&node.base.control.state());
+    node.base.set_applied_index(state.applied);
+    if !node.base.is_filled() && filled::is_filled(state, id) {
+        node.base.set_filled();
     }
 }
 
 /// Stops granting transaction holds in the ranges that the leader is about to hand over.
 async fn close_for_handovers(node: &Node) {
-    let close = |ranges: &[_]| node.engine().is_none_or(|engine| engine.close_to_holds(ranges, node.clock.now()));
-    node.control.serve_handovers(close).await;
+    let close = |ranges: &[_]| node.engine().is_none_or(|engine| engine.close_to_holds(ranges, node.base.clock.now()));
+    node.base.control.serve_handovers(close).await;
 }
 
 /// Moves records to the eviction lists of a newly configured policy. This can take seconds, so it runs on a blocking
 /// thread.
 async fn switch_policies(node: &Arc<Node>) {
     loop {
-        node.pace.next(SWEEP_EVERY).await;
+        node.base.pace.next(SWEEP_EVERY).await;
         if node.engine().is_some_and(Engine::is_switching) {
             let moving = node.clone();
             let work = move || Ok(moving.engine().map(Engine::finish_switches));
             // This fails only on a panic, which has already been reported.
-            let _ = blocking(node, work).await;
+            let _ = blocking(&node.executor, work).await;
         }
     }
 }
@@ -132,27 +132,27 @@ async fn sweep(node: &Arc<Node>) {
     let mut forget_at = Instant::now();
     let mut has_warned = false;
     loop {
-        node.pace.next(SWEEP_EVERY).await;
+        node.base.pace.next(SWEEP_EVERY).await;
         let Some(engine) = node.engine() else { continue };
-        while engine.step(node.clock.now()) {
+        while engine.step(node.base.clock.now()) {
             tokio::task::yield_now().await;
         }
         free_spare_blocks();
-        if node.history.is_due(node.clock.now()) {
+        if node.diagnostics.history.is_due(node.base.clock.now()) {
             let noted = node.clone();
             let note = move || {
-                noted.history.note(&noted);
+                noted.diagnostics.history.note(&noted.base, &noted.diagnostics.times);
                 Ok(())
             };
             // This fails only on a panic, which has already been reported.
-            let _ = blocking(node, note).await;
+            let _ = blocking(&node.executor, note).await;
         }
         if !has_warned {
             has_warned = warn_of_item_limit(engine);
         }
         if forget_at.elapsed() >= FORGET_EVERY {
             forget_at = Instant::now();
-            engine.forget_silent_routers(node.clock.now());
+            engine.forget_silent_routers(node.base.clock.now());
         }
     }
 }

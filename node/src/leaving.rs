@@ -19,7 +19,7 @@ use self::{
     burden::{Burden, last_replicas},
     peers::{Peers, Status},
 };
-use crate::{persist, proposals, rpc::Node, tiering::behind::drain};
+use crate::{node::Node, proposals, tiering::behind::drain};
 
 /// Timeout of the whole handover.
 const LEAVE_MAX: Duration = Duration::from_secs(60);
@@ -58,17 +58,17 @@ struct Handover<'a> {
 
 /// Hands over as many ranges as other nodes can take. Returns early if `end` is cancelled.
 pub(crate) async fn leave(node: &Arc<Node>, end: &CancellationToken) {
-    if let Some(engine) = node.engine().filter(|_| persist::is_enabled(node)) {
+    if let Some(engine) = node.engine().filter(|_| node.persistence.is_enabled()) {
         engine.fill_without_evicting();
     }
-    node.set_leaving();
+    node.base.set_leaving();
     // Flush write-behind items while the ranges are handed over. Unflushed items move with their ranges, but the last
     // node has no successor and must flush them before it stops.
-    let relieved = async { tokio::join!(hand_over(node), drain(node)) };
+    let relieved = async { tokio::join!(hand_over(node), drain(&node.tiering)) };
     if end.run_until_cancelled(relieved).await.is_none() {
         return;
     }
-    if end.run_until_cancelled(node.control.pass_vote_on()).await == Some(false) {
+    if end.run_until_cancelled(node.base.control.pass_vote_on()).await == Some(false) {
         tracing::warn!(
             "this node was removed but still has a vote; if the cluster has no leader without it, start it again with its data folder"
         );
@@ -84,15 +84,16 @@ pub(crate) async fn leave(node: &Arc<Node>, end: &CancellationToken) {
 async fn hand_over(node: &Arc<Node>) {
     // Without an engine, this process has never held data and has nothing to hand over, even if the cluster state
     // assigns ranges to its node id.
-    let (Some(me), Some(engine)) = (node.control.node_id(), node.engine()) else { return };
-    let saves = persist::is_enabled(node);
-    let mut handover = Handover { node, me, peers: Peers::new(node, me), began: Instant::now(), saves };
-    let before = node.control.state();
+    let (Some(me), Some(engine)) = (node.base.control.node_id(), node.engine()) else { return };
+    let saves = node.persistence.is_enabled();
+    let mut handover =
+        Handover { node, me, peers: Peers::new(&node.base, &node.replication.reach, me), began: Instant::now(), saves };
+    let before = node.base.control.state();
     match handover.run().await {
         Ok(()) => {
             // Log a successful handover only if no range was reset to empty meanwhile. A reset also leaves this node
             // without the range, but it loses the data instead of moving it.
-            if before.primaries_of(me).next().is_some() && resets(&before) == resets(&node.control.state()) {
+            if before.primaries_of(me).next().is_some() && resets(&before) == resets(&node.base.control.state()) {
                 let elapsed_ms = handover.began.elapsed().as_millis() as u64;
                 tracing::info!(elapsed_ms, "all ranges were handed over to other nodes");
             }
@@ -107,7 +108,7 @@ async fn hand_over(node: &Arc<Node>) {
 impl Handover<'_> {
     /// Waits until this node is a replica of no range.
     async fn run(&mut self) -> Result<(), Obstacle> {
-        let mut states = self.node.control.watch();
+        let mut states = self.node.base.control.watch();
         let (mut before, mut filled, mut moved_at) = (Burden::NONE, 0, self.began);
         loop {
             self.peers.refresh().await;
@@ -159,32 +160,32 @@ impl Handover<'_> {
         }
         let retiring = async {
             // Wait until the engine has applied the handovers, because it accepts writes as a primary until then.
-            self.node.wait_until_applied(state.applied).await;
+            self.node.base.wait_until_applied(state.applied).await;
             // Let this node's in-flight writes finish before it gives up its replicas. The new primary reports commits
             // only to members, so afterwards those writes would never learn that they are committed.
-            self.node.writing.wait_until_idle().await;
+            self.node.executor.writing.wait_until_idle().await;
             if self.peers.confirm_primaries(state, |_| true).await
-                && self.burden(&self.node.control.state()) == Burden::NONE
+                && self.burden(&self.node.base.control.state()) == Burden::NONE
             {
                 self.propose_retirement(|_| true).await;
             }
         };
         drop(timeout(STALL_MAX, retiring).await);
-        !burden::holds_replicas(&self.node.control.state(), self.me)
+        !burden::holds_replicas(&self.node.base.control.state(), self.me)
     }
 
     /// Proposes the removal of this node's replicas from the ranges of the selected primaries. The proposal has no effect
     /// on ranges whose primary changes in the meantime.
     async fn propose_retirement(&self, is_selected: impl Fn(NodeId) -> bool) {
         let changes = self.node.engine().map(|engine| engine.retire_copies_of(is_selected)).unwrap_or_default();
-        if !changes.is_empty() && proposals::remove(self.node, &changes).await {
+        if !changes.is_empty() && proposals::remove(&self.node.base, &changes).await {
             tracing::info!(copies = changes.len(), "retired this node's replicas");
         }
     }
 
     /// Delays this node's exit while other stopping nodes need its Raft vote to commit their own handovers.
     async fn keep_majority(&mut self) {
-        while self.began.elapsed() < LEAVE_MAX && self.peers.need_vote(&self.node.control.state()) {
+        while self.began.elapsed() < LEAVE_MAX && self.peers.need_vote(&self.node.base.control.state()) {
             sleep(POLL_INTERVAL).await;
             self.peers.refresh().await;
         }
@@ -193,7 +194,7 @@ impl Handover<'_> {
     /// Abandons the handover: logs which ranges are lost when this node exits, and still tries to retire its other
     /// replicas.
     async fn give_up(&self, obstacle: Obstacle) {
-        let state = self.node.control.state();
+        let state = self.node.base.control.state();
         let last = last_replicas(&state, self.me, |id| self.peers.status(id));
         let statuses = self.node.engine().map(|engine| engine.range_statuses()).unwrap_or_default();
         let items: u64 = statuses.iter().filter(|status| last.contains(&status.range)).map(|status| status.items).sum();
@@ -220,7 +221,7 @@ impl Handover<'_> {
     /// their writes do not wait for this node, and lets open transactions finish, so that none is saved in part.
     async fn prepare_to_save(&self, engine: &Engine, obstacle: Obstacle) {
         tracing::info!("this node keeps its remaining ranges, because {obstacle}");
-        let state = self.node.control.state();
+        let state = self.node.base.control.state();
         let staying = state.nodes.keys().copied().filter(|id| self.peers.status(*id) == Status::Staying);
         let staying: BTreeSet<NodeId> = staying.filter(|_| self.peers.has_leader()).collect();
         let retiring = async {
@@ -230,7 +231,7 @@ impl Handover<'_> {
         };
         drop(timeout(STALL_MAX, retiring).await);
         let (ranges, began): (Vec<_>, _) = (state.primaries_of(self.me).map(|(id, _)| id).collect(), Instant::now());
-        while !engine.close_to_holds(&ranges, self.node.clock.now()) && began.elapsed() < HOLDS_MAX {
+        while !engine.close_to_holds(&ranges, self.node.base.clock.now()) && began.elapsed() < HOLDS_MAX {
             sleep(POLL_INTERVAL).await;
         }
     }
@@ -239,8 +240,8 @@ impl Handover<'_> {
 /// Waits until the routers have read the node's last change events and moved their pub/sub mailboxes to other nodes.
 /// Returns immediately if this node is still a primary, which means that its handover has failed.
 async fn release_listeners(node: &Node) {
-    let (Some(engine), Some(me)) = (node.engine(), node.control.node_id()) else { return };
-    while node.control.state().primaries_of(me).next().is_none()
+    let (Some(engine), Some(me)) = (node.engine(), node.base.control.node_id()) else { return };
+    while node.base.control.state().primaries_of(me).next().is_none()
         && (!engine.are_changes_drained() || node.pubsub.has_movable_mailboxes())
     {
         sleep(POLL_INTERVAL).await;
@@ -249,7 +250,7 @@ async fn release_listeners(node: &Node) {
 
 /// Returns the total bytes sent in completed and running fills.
 fn filled_bytes(node: &Node) -> u64 {
-    let progress = node.progress().unwrap_or_default();
+    let progress = node.base.progress().unwrap_or_default();
     progress.filled.bytes + progress.fills.iter().map(|fill| fill.bytes).sum::<u64>()
 }
 

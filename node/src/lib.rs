@@ -7,20 +7,26 @@
 //! The cache itself is in `ringhold-engine`, and the drivers of external backends are in `ringhold-backends`. This
 //! crate runs them.
 //!
-//! Reading order: `service` (build and run) → `rpc` (incoming calls) → `replication` (connections to replicas) →
-//! `tiering` (values in backends) → `housekeeping` and `proposals` → `leaving` → `persist` → `health` and `metrics`.
+//! `ARCHITECTURE.md` lists the layers of the modules. Reading order: `service` (build and run) → `node` and `base`
+//! (shared state) → `rpc` (incoming calls) → `execution` → `replication` (connections to replicas) → `tiering` (values
+//! in backends) → `housekeeping` and `proposals` → `leaving` → `persist` → `diagnostics`, `health` and `metrics`.
 
 pub mod backend;
+mod base;
 mod clock;
+mod diagnostics;
+mod execution;
 mod filled;
 mod health;
 mod housekeeping;
 mod lease;
 mod leaving;
 mod metrics;
+mod node;
 mod options;
 mod persist;
 mod proposals;
+mod pubsub;
 mod replication;
 mod rpc;
 mod service;

@@ -7,12 +7,7 @@ use std::{collections::BTreeSet, fmt, sync::atomic::AtomicU64};
 
 use prometheus_client::{
     encoding::text::encode,
-    metrics::{
-        counter::Counter,
-        family::Family,
-        gauge::Gauge,
-        histogram::{Histogram, exponential_buckets},
-    },
+    metrics::{counter::Counter, family::Family, gauge::Gauge},
     registry::{Registry, Unit},
 };
 use ringhold_model::{
@@ -22,7 +17,7 @@ use ringhold_model::{
 use ringhold_rpc::tls::certificate_ends;
 
 use self::operations::Durations;
-use crate::rpc::Node;
+use crate::node::Node;
 
 mod backends;
 mod cluster;
@@ -84,21 +79,15 @@ const REPLICATION_COUNTERS: &[Column<ProgressReply>] = &[
     ),
 ];
 
-/// Creates the histogram of replication round trips. Its buckets span 100 microseconds to about 3 seconds, which is
-/// more than the timeout of a replication request.
-pub(crate) fn replication() -> Histogram {
-    Histogram::new(exponential_buckets(0.0001, 2.0, 16))
-}
-
 /// Renders one scrape. `holders` are the nodes that have a lease, or `None` if the leader did not respond.
 pub(crate) fn render(node: &Node, holders: Option<&BTreeSet<NodeId>>) -> Result<String, fmt::Error> {
     let mut registry = Registry::default();
-    let status = node.control.status();
+    let status = node.base.control.status();
     gauge(
         &mut registry,
         "ringhold_node_ready",
         "1 when the node knows a leader, has started and holds a lease",
-        node.control.is_ready().into(),
+        node.base.control.is_ready().into(),
     );
     gauge(&mut registry, "ringhold_raft_term", "The Raft term", status.term);
     gauge(&mut registry, "ringhold_raft_last_log_index", "Index of the last entry in the log", status.last_log);
@@ -107,14 +96,14 @@ pub(crate) fn render(node: &Node, holders: Option<&BTreeSet<NodeId>>) -> Result<
     gauge(&mut registry, "ringhold_raft_is_leader", "1 on the leader", leads.into());
     // A node knows its incarnation once it has applied the log entry of its own start. Its state is then at least as
     // new as before its restart.
-    let is_current = node.control.incarnation().is_some();
-    cluster::register(&mut registry, (&node.control.state(), holders), &status, is_current);
-    cluster::register_zones(&mut registry, node, holders);
-    cluster::register_release(&mut registry, node.release);
+    let is_current = node.base.control.incarnation().is_some();
+    cluster::register(&mut registry, (&node.base.control.state(), holders), &status, is_current);
+    cluster::register_zones(&mut registry, &node.base, holders);
+    cluster::register_release(&mut registry, node.settings.release);
     register_replication(&mut registry, node);
-    backends::register(&mut registry, node);
+    backends::register(&mut registry, &node.tiering);
     let busy = Family::<[(&str, String); 1], Counter<f64, AtomicU64>>::default();
-    for (namespace, time) in node.accounts.report(&node.control.state()) {
+    for (namespace, time) in node.executor.accounts.report(&node.base.control.state()) {
         busy.get_or_create(&[("namespace", namespace)]).inc_by(time.as_secs_f64());
     }
     registry.register_with_unit(
@@ -150,7 +139,7 @@ pub(crate) fn render(node: &Node, holders: Option<&BTreeSet<NodeId>>) -> Result<
     gauge(&mut registry, "ringhold_node_change_logs", "Namespaces whose changes are logged for listeners", logs as u64);
     bytes_gauge(&mut registry, "ringhold_node_change_logs_size", "Memory of the logs of changes").set(log_bytes as i64);
     let help = "Time from a call's arrival to its encoded answer, by operation";
-    let durations = Durations(node.times.all());
+    let durations = Durations(node.diagnostics.times.all());
     registry.register_with_unit("ringhold_node_operation_duration", help, Unit::Seconds, durations);
     let ends = Family::<Shown, Gauge>::default();
     for (name, end) in certificate_ends() {
@@ -166,10 +155,15 @@ pub(crate) fn render(node: &Node, holders: Option<&BTreeSet<NodeId>>) -> Result<
 /// Registers the metrics of the node's lease, replica roles and replication traffic.
 fn register_replication(registry: &mut Registry, node: &Node) {
     let help = "Round-trip time of replication messages";
-    registry.register_with_unit("ringhold_node_replication_duration", help, Unit::Seconds, node.replication.clone());
-    let Some(progress) = node.progress() else { return };
+    registry.register_with_unit(
+        "ringhold_node_replication_duration",
+        help,
+        Unit::Seconds,
+        node.replication.round_trips.clone(),
+    );
+    let Some(progress) = node.base.progress() else { return };
     let remaining = Gauge::<f64, AtomicU64>::default();
-    remaining.set(node.control.lease().remaining_ms() as f64 / 1_000.0);
+    remaining.set(node.base.control.lease().remaining_ms() as f64 / 1_000.0);
     let help = "Remaining time of the node's lease";
     registry.register_with_unit("ringhold_node_lease_remaining", help, Unit::Seconds, remaining);
     for (name, help, read) in RANGES {
@@ -198,7 +192,7 @@ fn bytes_gauge(registry: &mut Registry, name: &str, help: &str) -> Gauge {
 }
 
 fn per_space(registry: &mut Registry, node: &Node, spaces: &[SpaceStats]) {
-    let state = node.control.state();
+    let state = node.base.control.state();
     let labels = |space: &SpaceStats| -> Labels {
         let name =
             state.namespaces.get(&space.namespace).map_or_else(|| space.namespace.to_string(), |ns| ns.name.clone());

@@ -1,14 +1,17 @@
 //! Proposes this node's membership changes to Raft: promoting filled replicas (rule C1) and removing retired ones (rule
 //! C3). Also reports unreachable replicas that block a request (rule L9).
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use ringhold_engine::{MembershipProposal, Silences};
 use ringhold_model::cluster::{Change, Command};
 use ringhold_raft::ProposeError;
 use ringhold_rpc::Deadline;
 
-use crate::{rpc::Node, tiering::local};
+use crate::{
+    base::Base,
+    tiering::{Tiering, local},
+};
 
 /// Maximum number of membership changes in one log entry or lease renewal. It keeps both messages far below their size
 /// limits.
@@ -21,31 +24,31 @@ const PAUSE: Duration = Duration::from_millis(50);
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// Sends the engine's membership changes to Raft, and reports replicas that block a range, until the future is dropped.
-pub(crate) async fn run(node: &Arc<Node>) {
-    tokio::join!(propose_changes(node), report_exclusions(node));
+pub(crate) async fn run(base: &Base, tiering: &Tiering) {
+    tokio::join!(propose_changes(base, tiering), report_exclusions(base));
 }
 
 /// Proposes promotions of filled replicas and removals of retired ones, one batch at a time.
-async fn propose_changes(node: &Arc<Node>) {
-    let mut tick = node.pace.next(POLL_INTERVAL);
+async fn propose_changes(base: &Base, tiering: &Tiering) {
+    let mut tick = base.pace.next(POLL_INTERVAL);
     loop {
         tick.await;
         // The timer starts before the work, so that the loop does not pause after an iteration that took longer than
         // the interval.
-        tick = node.pace.next(POLL_INTERVAL);
-        let Some(engine) = node.engine() else { continue };
+        tick = base.pace.next(POLL_INTERVAL);
+        let Some(engine) = base.engine() else { continue };
         let (promoted, mut removed) = partition(engine.proposals(CHANGES_MAX));
-        if node.is_leaving() {
+        if base.is_leaving() {
             // A stopping node does not remove other nodes' replicas. Even a replica that the plan no longer wants may
             // have to take over as primary.
             removed.clear();
         }
-        let promoted = local::ready(node, promoted).await;
+        let promoted = local::ready(tiering, promoted).await;
         for command in [Command::Promote { changes: promoted }, Command::Removed { changes: removed }] {
             // `propose` waits until the engine has applied the result, so the next iteration does not propose the same
             // change again.
             if !is_empty(&command) {
-                propose(node, command).await;
+                propose(base, command).await;
             }
         }
     }
@@ -53,23 +56,23 @@ async fn propose_changes(node: &Arc<Node>) {
 
 /// Tells the leader which unresponsive replicas are blocking a range, so that the leader can remove them from it (rule
 /// L9).
-async fn report_exclusions(node: &Arc<Node>) {
+async fn report_exclusions(base: &Base) {
     let mut silences = Silences::new();
     loop {
-        node.pace.next(POLL_INTERVAL).await;
-        if let Some(engine) = node.engine().filter(|_| node.control.state().keeps_members()) {
+        base.pace.next(POLL_INTERVAL).await;
+        if let Some(engine) = base.engine().filter(|_| base.control.state().keeps_members()) {
             let mut members = engine.exclusions(&mut silences);
             members.truncate(CHANGES_MAX);
-            node.control.set_waits_for(members);
+            base.control.set_waits_for(members);
         }
     }
 }
 
 /// Proposes the removal of retired replicas, and waits until this node has applied it. Returns false if it was not
 /// applied.
-pub(crate) async fn remove(node: &Arc<Node>, changes: &[Change]) -> bool {
+pub(crate) async fn remove(base: &Base, changes: &[Change]) -> bool {
     for changes in changes.chunks(CHANGES_MAX) {
-        if !propose(node, Command::Removed { changes: changes.to_vec() }).await {
+        if !propose(base, Command::Removed { changes: changes.to_vec() }).await {
             return false;
         }
     }
@@ -78,12 +81,12 @@ pub(crate) async fn remove(node: &Arc<Node>, changes: &[Change]) -> bool {
 
 /// Retries a proposal under the same id until its outcome is known, and then waits until this node has applied it.
 /// Returns false if it was not applied.
-async fn propose(node: &Arc<Node>, command: Command) -> bool {
-    let proposal = node.control.name(command);
+async fn propose(base: &Base, command: Command) -> bool {
+    let proposal = base.control.name(command);
     loop {
-        match node.control.propose_named(proposal.clone(), Deadline::after(PROPOSE_TIMEOUT)).await {
+        match base.control.propose_named(proposal.clone(), Deadline::after(PROPOSE_TIMEOUT)).await {
             Ok((index, _)) => {
-                node.wait_until_applied(index).await;
+                base.wait_until_applied(index).await;
                 return true;
             }
             Err(ProposeError::NoLeader | ProposeError::Overloaded) => {}

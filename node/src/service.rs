@@ -16,11 +16,14 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    Options,
-    health::{self, Warnings},
-    housekeeping, leaving, persist,
+    diagnostics::Warnings,
+    execution::threads::END_MAX,
+    health, housekeeping, leaving,
+    node::{self, Settings},
+    options::Options,
+    persist,
     replication::ReplicationTasks,
-    rpc::{self, DataService, spawn_workers},
+    rpc::{DataService, spawn_workers},
     tiering::{RowCodec, Stores, local::LeftoverRows},
 };
 
@@ -58,17 +61,13 @@ pub struct Node {
     workers: usize,
     /// The grace period for draining data connections.
     grace: Duration,
-    metrics: bool,
-    tracking: bool,
-    has_adviser: bool,
-    release: &'static str,
+    settings: Settings,
     stores: Stores,
     sealer: Arc<Sealer>,
     tls: Option<Arc<Tls>>,
     encrypts_health: bool,
     warnings: Warnings,
     saved: persist::Folder,
-    apply_gate: Arc<Mutex<()>>,
 }
 
 impl Node {
@@ -106,17 +105,13 @@ impl Node {
             health_address,
             workers,
             grace,
-            metrics,
-            tracking,
-            has_adviser: true,
-            release,
+            settings: Settings { release, metrics_enabled: metrics, tracks_latency: tracking, ..Settings::default() },
             stores,
             sealer,
             tls,
             encrypts_health,
             warnings,
             saved,
-            apply_gate: Arc::default(),
         })
     }
 
@@ -131,7 +126,7 @@ impl Node {
     /// Sets whether the node simulates other policies and sizes on a sample of its traffic, as it does by default.
     #[must_use]
     pub fn with_adviser(mut self, has_adviser: bool) -> Self {
-        self.has_adviser = has_adviser;
+        self.settings.has_adviser = has_adviser;
         self
     }
 
@@ -144,7 +139,7 @@ impl Node {
     /// short of CPU time.
     #[doc(hidden)]
     pub fn apply_gate(&self) -> Arc<Mutex<()>> {
-        self.apply_gate.clone()
+        self.settings.apply_gate.clone()
     }
 
     /// Returns the address at which health checks and metrics are served.
@@ -164,10 +159,8 @@ impl Node {
     /// minutes. At shutdown, the node hands over, drains its data connections, closes the health port, saves its
     /// remaining ranges if it [persists](Self::persisting) them, and stops Raft, in that order. It thus reports that it is alive for as long as it serves requests.
     pub fn run_until(self, leave: CancellationToken, end: CancellationToken) -> Result<(), Error> {
-        let mut node = rpc::Node::new(self.handle.clone(), self.stores, self.sealer, self.tracking, self.metrics);
-        (node.release, node.apply_gate) = (self.release, self.apply_gate);
-        (node.persists, node.has_adviser) = (self.warnings.saved.is_some(), self.has_adviser);
-        let node = Arc::new(node);
+        let settings = Settings { persists: self.warnings.saved.is_some(), ..self.settings };
+        let node = Arc::new(node::Node::new(self.handle.clone(), self.stores, self.sealer, settings));
         let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
         let health_cancel = CancellationToken::new();
         let serving = {
@@ -181,7 +174,7 @@ impl Node {
         match runtime.block_on(read_disks(&node, &self.saved, [&leave, &end])) {
             Some(Ok(())) => {}
             ended => {
-                runtime.shutdown_timeout(housekeeping::END_MAX);
+                runtime.shutdown_timeout(END_MAX);
                 return ended.map_or(Ok(()), |read| read.map_err(Error::Disk));
             }
         }
@@ -193,11 +186,11 @@ impl Node {
         let mut workers = spawn_workers(
             self.workers,
             self.connections,
-            (Arc::new(DataService(node.clone())), limits),
-            &node.accounts,
+            (Arc::new(DataService::new(node.clone())), limits),
+            &node.executor.accounts,
             &cancel,
         )?;
-        let replication = ReplicationTasks::spawn(node.clone(), self.tls.clone(), workers.runtimes());
+        let replication = ReplicationTasks::spawn(node.replication.clone(), self.tls.clone(), workers.runtimes());
         let keeper_cancel = CancellationToken::new();
         let keeping = {
             let (node, cancel) = (node.clone(), keeper_cancel.clone());
@@ -222,7 +215,7 @@ impl Node {
         // All threads that could acknowledge a write have ended. After a panic in one of them, the engine may be
         // inconsistent. Raft still runs, because it holds the data folder's lock and others may need this node's vote.
         let is_intact = replication_stopped.is_ok() && kept.is_ok();
-        let saved = if is_intact { self.saved.save(&node) } else { Ok(()) };
+        let saved = if is_intact { self.saved.save(&node.persistence) } else { Ok(()) };
         control.stop()?;
         drained?;
         replication_stopped?;
@@ -234,14 +227,15 @@ impl Node {
 /// Reads the rows and the saved ranges that the previous incarnation left. Returns `None` if one of `stops` is cancelled
 /// first.
 async fn read_disks(
-    node: &Arc<rpc::Node>,
+    node: &Arc<node::Node>,
     saved: &persist::Folder,
     stops: [&CancellationToken; 2],
 ) -> Option<Result<(), String>> {
     let reading = async {
-        *node.leftovers.lock() = LeftoverRows::read(&node.stores).await?;
+        *node.tiering.leftovers.lock() = LeftoverRows::read(&node.tiering.stores).await?;
         let (node, saved, stops) = (node.clone(), saved.clone(), stops.map(CancellationToken::clone));
-        let load = move || saved.load(&node, || stops.iter().any(CancellationToken::is_cancelled));
+        let is_stopped = move || stops.iter().any(CancellationToken::is_cancelled);
+        let load = move || saved.load(&node.persistence, |range_bits| node.new_engine(range_bits), is_stopped);
         spawn_blocking(load).await.map_err(|error| error.to_string())?
     };
     tokio::select! {
@@ -253,8 +247,8 @@ async fn read_disks(
 }
 
 /// Deletes the file of saved ranges once the node has joined its cluster, which voids that file. Never returns.
-async fn delete_void_file<T>(node: &rpc::Node, saved: &persist::Folder) -> T {
-    node.wait_until_applied(1).await;
+async fn delete_void_file<T>(node: &node::Node, saved: &persist::Folder) -> T {
+    node.base.wait_until_applied(1).await;
     saved.delete();
     std::future::pending().await
 }
@@ -268,10 +262,10 @@ async fn reload_certificates(tls: Option<&Tls>) {
 }
 
 /// Waits until the node should stop serving: after its handover, on `end`, or when the control plane ends.
-async fn until_drained(node: &Arc<rpc::Node>, leave: &CancellationToken, end: &CancellationToken) {
+async fn until_drained(node: &Arc<node::Node>, leave: &CancellationToken, end: &CancellationToken) {
     tokio::select! {
         () = end.cancelled() => {}
-        () = node.control.ending() => {}
+        () = node.base.control.ending() => {}
         () = async { leave.cancelled().await; leaving::leave(node, end).await } => {}
     }
 }

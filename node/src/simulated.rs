@@ -15,15 +15,18 @@ use tokio::runtime;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    housekeeping, leaving, persist, replication,
-    rpc::{self, DataService},
+    housekeeping, leaving,
+    node::{Node, Settings},
+    persist, replication,
+    rpc::DataService,
     tiering::Stores,
 };
 
 /// One incarnation of a simulated node.
 #[derive(Clone, Debug)]
 pub struct Simulated {
-    node: Arc<rpc::Node>,
+    node: Arc<Node>,
+    service: Arc<DataService>,
 }
 
 impl Simulated {
@@ -34,24 +37,24 @@ impl Simulated {
 
     /// Like [`Self::new`]. With `persists`, the node stops like one that saves its ranges.
     pub fn persisting(control: Handle, chunk_bytes: usize, persists: bool) -> Self {
-        let mut node = rpc::Node::new(control, Stores::default(), Arc::default(), false, false);
-        (node.is_single_threaded, node.chunk_bytes, node.persists) = (true, chunk_bytes, persists);
-        Self { node: Arc::new(node) }
+        let settings = Settings { is_single_threaded: true, chunk_bytes, persists, ..Settings::default() };
+        let node = Arc::new(Node::new(control, Stores::default(), Arc::default(), settings));
+        Self { service: Arc::new(DataService::new(node.clone())), node }
     }
 
     /// Returns the file that the node would write if it stopped now, if any.
     pub fn save(&self) -> Option<Vec<u8>> {
-        persist::save(&self.node, || Ok(Vec::new())).ok().flatten().map(|(file, _)| file)
+        persist::save(&self.node.persistence, || Ok(Vec::new())).ok().flatten().map(|(file, _)| file)
     }
 
     /// Loads a file from [`Self::save`] before the node runs. Returns whether it could be read.
     pub fn load(&self, file: &[u8]) -> bool {
-        persist::load(&self.node, file).is_ok()
+        persist::load(&self.node.persistence, file, |range_bits| self.node.new_engine(range_bits)).is_ok()
     }
 
     /// Returns the service of the data channel.
     pub fn service(&self) -> Arc<dyn Service> {
-        Arc::new(DataService(self.node.clone()))
+        self.service.clone()
     }
 
     /// Returns the engine, or `None` until this incarnation has joined the cluster.
@@ -77,7 +80,7 @@ impl Simulated {
             any_copy: true,
             ops: vec![PointOp { hash, epoch, key, action: Action::Peek }],
         };
-        match self.node.engine()?.execute(&request, self.node.clock.now()).outcomes.pop()? {
+        match self.node.engine()?.execute(&request, self.node.base.clock.now()).outcomes.pop()? {
             Outcome::Hit(item) => Some(Some((item.full().value.to_vec(), item.full().version))),
             Outcome::Miss => Some(None),
             _ => None,
@@ -87,13 +90,13 @@ impl Simulated {
     /// Identifies the transaction attempt that holds the key with this hash on this node, by its router's id and its
     /// attempt number.
     pub fn holder(&self, hash: u64) -> Option<(RouterId, u64)> {
-        self.node.engine()?.holder(hash, self.node.clock.now())
+        self.node.engine()?.holder(hash, self.node.base.clock.now())
     }
 
     /// Runs replication and housekeeping until `cancel`.
     pub async fn run(&self, connector: Arc<dyn Connector>, cancel: &CancellationToken) {
         let here = [runtime::Handle::current()];
-        let replicating = replication::replicate(self.node.clone(), connector, &here, cancel);
+        let replicating = replication::replicate(self.node.replication.clone(), connector, &here, cancel);
         tokio::join!(housekeeping::run_tasks(&self.node, cancel), replicating);
     }
 

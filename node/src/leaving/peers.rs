@@ -14,7 +14,7 @@ use ringhold_model::{
 use ringhold_rpc::{Caller, Callers, CallersOptions, Deadline};
 
 use super::burden::{holds_replicas, replicas};
-use crate::rpc::Node;
+use crate::{base::Base, replication::Reach};
 
 /// Timeout of a call to another node. It allows for a distant leader, which must also confirm its leadership with a
 /// majority.
@@ -35,7 +35,8 @@ pub(super) enum Status {
 
 /// The status of the other nodes, according to the leader's leases and this node's own connections.
 pub(super) struct Peers<'a> {
-    node: &'a Node,
+    base: &'a Base,
+    reach: &'a Reach,
     me: NodeId,
     callers: Option<Callers>,
     /// The nodes' leases as the leader last reported them. They are not cleared when the leader stops responding,
@@ -45,10 +46,10 @@ pub(super) struct Peers<'a> {
 }
 
 impl<'a> Peers<'a> {
-    pub(super) fn new(node: &'a Node, me: NodeId) -> Self {
-        let options = CallersOptions { cluster: node.control.cluster_id(), from: Some(me) };
-        let callers = node.connector.get().map(|connector| Callers::new(options, connector.clone()));
-        Self { node, me, callers, leases: BTreeMap::new(), has_leader: false }
+    pub(super) fn new(base: &'a Base, reach: &'a Reach, me: NodeId) -> Self {
+        let options = CallersOptions { cluster: base.control.cluster_id(), from: Some(me) };
+        let callers = base.connector.get().map(|connector| Callers::new(options, connector.clone()));
+        Self { base, reach, me, callers, leases: BTreeMap::new(), has_leader: false }
     }
 
     /// Asks the leader which nodes have a lease and which are stopping.
@@ -68,7 +69,7 @@ impl<'a> Peers<'a> {
     pub(super) fn status(&self, id: NodeId) -> Status {
         match self.leases.get(&id) {
             _ if id == self.me => Status::Stopping,
-            _ if self.node.reach.is_unreachable(id) => Status::Down,
+            _ if self.reach.is_unreachable(id) => Status::Down,
             Some(lease) if !lease.is_held => Status::WithoutLease,
             Some(lease) if lease.is_stopping => Status::Stopping,
             _ => Status::Staying,
@@ -86,7 +87,7 @@ impl<'a> Peers<'a> {
     /// Returns whether this node must stay up to keep a Raft majority. That is so if another stopping node still has
     /// replicas to hand over, and the voters that are not stopping are too few for a majority.
     pub(super) fn need_vote(&self, state: &ClusterState) -> bool {
-        let voters = self.node.control.status().voters;
+        let voters = self.base.control.status().voters;
         let staying = voters.iter().filter(|id| self.status(**id) == Status::Staying).count();
         let is_handing_over = |id: &NodeId| self.status(*id) == Status::Stopping && holds_replicas(state, *id);
         self.has_leader
@@ -107,8 +108,8 @@ impl<'a> Peers<'a> {
         let Some(newest) = views.into_iter().try_fold(0, |newest, view| Some(view?.max(newest))) else { return false };
         // A response does not prove that a primary still has its data, because it may have restarted. Catch up with the
         // newest view among the responses, in which a restarted node is no longer the primary.
-        self.node.wait_until_applied(newest).await;
-        primaries(&self.node.control.state()).is_subset(&asked)
+        self.base.wait_until_applied(newest).await;
+        primaries(&self.base.control.state()).is_subset(&asked)
     }
 
     pub(super) async fn close(self) {
@@ -118,7 +119,7 @@ impl<'a> Peers<'a> {
     }
 
     async fn ask_leader(&self) -> Option<LeasesReply> {
-        let caller = self.caller(&self.node.control.state(), self.node.control.status().leader?)?;
+        let caller = self.caller(&self.base.control.state(), self.base.control.status().leader?)?;
         caller.call_typed(Method::Leases, &(), Deadline::after(CALL_TIMEOUT)).await.ok()
     }
 

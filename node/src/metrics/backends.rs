@@ -10,10 +10,7 @@ use prometheus_client::{
 use ringhold_engine::Engine;
 use ringhold_model::wire::BehindQueue;
 
-use crate::{
-    rpc::Node,
-    tiering::{StoreStats, behind},
-};
+use crate::tiering::{StoreStats, Tiering, behind};
 
 type Label = [(&'static str, &'static str); 1];
 
@@ -56,12 +53,12 @@ const BEHIND_COUNTERS: &[Column<BehindQueue>] = &[
 #[derive(Debug)]
 struct Durations(Vec<(&'static str, StoreStats)>);
 
-pub(super) fn register(registry: &mut Registry, node: &Node) {
-    let stats: Vec<_> = node.stores.all().map(|store| (store.backend().as_str(), store.stats())).collect();
+pub(super) fn register(registry: &mut Registry, tiering: &Tiering) {
+    let stats: Vec<_> = tiering.stores.all().map(|store| (store.backend().as_str(), store.stats())).collect();
     if stats.is_empty() {
         return;
     }
-    let queues = behind::queues(node);
+    let queues = behind::queues(tiering);
     for (name, help, read) in COUNTERS {
         let family = Family::<Label, Counter>::default();
         for (backend, stats) in &stats {
@@ -76,9 +73,9 @@ pub(super) fn register(registry: &mut Registry, node: &Node) {
         }
         registry.register(*name, *help, family);
     }
-    if node.stores.local().next().is_some() {
+    if tiering.stores.local().next().is_some() {
         let help = "Items whose values wait in memory for this node's disk to take them";
-        let unwritten = node.engine().map_or(0, Engine::unwritten_count);
+        let unwritten = tiering.engine().map_or(0, Engine::unwritten_count);
         super::gauge(registry, "ringhold_backend_unwritten_items", help, unwritten as u64);
     }
     for (name, help, read) in BEHIND {

@@ -15,16 +15,16 @@ use ringhold_model::{
 use ringhold_rpc::{Callers, CallersOptions, Deadline};
 
 use super::gauge;
-use crate::rpc::Node;
+use crate::base::Base;
 
 /// Timeout of the call to the leader, which must confirm its leadership with a possibly distant majority.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Asks the leader which nodes hold a lease. Returns `None` if it does not respond in time.
-pub(crate) async fn lease_holders(node: &Node) -> Option<BTreeSet<NodeId>> {
-    let (state, leader) = (node.control.state(), node.control.status().leader?);
-    let options = CallersOptions { cluster: state.cluster, from: node.control.node_id() };
-    let callers = Callers::new(options, node.connector.get()?.clone());
+pub(crate) async fn lease_holders(base: &Base) -> Option<BTreeSet<NodeId>> {
+    let (state, leader) = (base.control.state(), base.control.status().leader?);
+    let options = CallersOptions { cluster: state.cluster, from: base.control.node_id() };
+    let callers = Callers::new(options, base.connector.get()?.clone());
     let caller = callers.to(&state.nodes.get(&leader)?.addresses.rpc, Channel::Control, Some(leader));
     let response = caller.call_typed::<_, LeasesReply>(Method::Leases, &(), Deadline::after(LEADER_TIMEOUT)).await;
     callers.close().await;
@@ -70,11 +70,11 @@ pub(super) fn register(
 
 /// Registers what the cluster would lack after the loss of each zone. The size of the cluster's data is estimated from
 /// this node's own ranges.
-pub(super) fn register_zones(registry: &mut Registry, node: &Node, holders: Option<&BTreeSet<NodeId>>) {
-    let (state, status) = (node.control.state(), node.control.status());
+pub(super) fn register_zones(registry: &mut Registry, base: &Base, holders: Option<&BTreeSet<NodeId>>) {
+    let (state, status) = (base.control.state(), base.control.status());
     let members = state.ranges.iter().flat_map(|range| range.in_sync.iter().chain(&range.pending));
     let ranges = members.filter(|member| Some(member.node) == status.node).count() as u64;
-    let (items, bytes) = node.engine().map_or((0, 0), |engine| engine.held());
+    let (items, bytes) = base.engine().map_or((0, 0), |engine| engine.held());
     let is_living = |node| holders.is_none_or(|holders| holders.contains(&node));
     let family = Family::<[(&'static str, String); 2], Gauge>::default();
     for (zone, shortfalls) in state.zone_shortfalls(&status.voters, is_living, Sample { ranges, items, bytes }) {

@@ -8,10 +8,10 @@ use std::{
     time::Instant,
 };
 
+use ringhold_engine::Engine;
 use rustix::fs::statvfs;
 
-use super::{ReadError, Totals};
-use crate::rpc::Node;
+use super::{Persistence, ReadError, Totals};
 
 /// The two names that a node's file of saved ranges has while and after it is written.
 #[derive(Clone, Debug)]
@@ -30,7 +30,7 @@ impl Folder {
     ///
     /// # Errors
     /// The file cannot be written; the message tells the operator what is lost.
-    pub(crate) fn save(&self, node: &Node) -> Result<(), String> {
+    pub(crate) fn save(&self, persistence: &Persistence) -> Result<(), String> {
         let began = Instant::now();
         let create = || {
             tracing::info!(file = %self.complete.display(), "saving the ranges that were not handed over");
@@ -46,7 +46,7 @@ impl Folder {
             tracing::info!(ranges, items, bytes, elapsed_ms, "saved the ranges for the next start");
             Ok(())
         };
-        super::save(node, create).and_then(|saved| saved.map_or(Ok(()), publish)).map_err(|error| {
+        super::save(persistence, create).and_then(|saved| saved.map_or(Ok(()), publish)).map_err(|error| {
             format!(
                 "{} cannot be written: {error}; the items of the ranges that it lacks are lost, unless another node or a backend has them",
                 self.complete.display()
@@ -59,11 +59,17 @@ impl Folder {
     ///
     /// # Errors
     /// The file may be intact, but cannot be read; the message tells the operator what to do.
-    pub(crate) fn load(&self, node: &Node, is_stopped: impl Fn() -> bool) -> Result<(), String> {
+    pub(crate) fn load(
+        &self,
+        persistence: &Persistence,
+        new_engine: impl FnOnce(u8) -> Engine,
+        is_stopped: impl Fn() -> bool,
+    ) -> Result<(), String> {
         let Some(path) = [&self.complete, &self.partial].into_iter().find(|path| path.exists()) else { return Ok(()) };
         let began = Instant::now();
         let file = File::open(path).map_err(ReadError::Io);
-        let loaded = file.and_then(|file| super::load(node, BufReader::new(Stoppable { file, is_stopped })));
+        let loaded =
+            file.and_then(|file| super::load(persistence, BufReader::new(Stoppable { file, is_stopped }), new_engine));
         let Totals { ranges, items } = loaded.map_err(|error| {
             format!("{} cannot be loaded: {error}, or move the file away to start without its items", path.display())
         })?;

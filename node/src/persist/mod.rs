@@ -21,7 +21,8 @@ use std::{
     sync::Arc,
 };
 
-use ringhold_engine::{Engine, Loader, SavedPart};
+use parking_lot::Mutex;
+use ringhold_engine::{Engine, Loader, SavedPart, seal::Sealer};
 use ringhold_model::{
     ClusterId, FeatureLevel, NodeId, RangeId,
     cluster::{ClusterState, RangeRecord, SavedRanges},
@@ -31,7 +32,35 @@ use serde::{Deserialize, Serialize};
 
 use self::blocks::{Reader, Writer};
 pub(crate) use self::{blocks::ReadError, folder::Folder};
-use crate::rpc::Node;
+use crate::base::Base;
+
+/// The part of a node that saving and loading use.
+pub(crate) struct Persistence {
+    base: Arc<Base>,
+    sealer: Arc<Sealer>,
+    /// Whether the node is configured to save its ranges when it stops cleanly.
+    persists: bool,
+    /// The ranges that the previous incarnation saved, until this one has joined the cluster.
+    loaded: Mutex<Option<Loaded>>,
+}
+
+impl Persistence {
+    pub(crate) fn new(base: Arc<Base>, sealer: Arc<Sealer>, persists: bool) -> Self {
+        Self { base, sealer, persists, loaded: Mutex::default() }
+    }
+
+    /// Returns whether the node will save its ranges when it stops. Nodes of older releases cannot read the Raft entry
+    /// that resumes them.
+    pub(crate) fn is_enabled(&self) -> bool {
+        self.persists && self.base.control.state().level >= FeatureLevel::WARM_RESTARTS
+    }
+
+    /// Takes the loaded engine, and returns it if `state` has kept any of its ranges.
+    pub(crate) fn resume(&self, state: &ClusterState, me: NodeId) -> Option<Engine> {
+        let loaded = self.loaded.lock().take();
+        loaded?.resume(state, me)
+    }
+}
 
 /// The first message of a file.
 #[derive(Debug, Serialize, Deserialize)]
@@ -50,7 +79,7 @@ struct Header {
 
 /// An engine that was loaded from a file, and waits for the node to join its cluster.
 #[derive(Debug)]
-pub(crate) struct Loaded {
+struct Loaded {
     engine: Engine,
     state: Arc<ClusterState>,
     saved: SavedRanges,
@@ -72,7 +101,7 @@ impl Totals {
 
 impl Loaded {
     /// Returns the engine for the incarnation that `state` has started, unless none of its ranges is still valid.
-    pub(crate) fn resume(self, state: &ClusterState, me: NodeId) -> Option<Engine> {
+    fn resume(self, state: &ClusterState, me: NodeId) -> Option<Engine> {
         let Self { mut engine, saved, .. } = self;
         let is_kept = |(range, record): &(RangeId, &RangeRecord)| {
             record.in_sync.iter().any(|member| member.node == me && saved.contains(*range, *member))
@@ -92,31 +121,28 @@ impl Loaded {
     }
 }
 
-/// Returns whether the node will save its ranges when it stops. Nodes of older releases cannot read the Raft entry that
-/// resumes them.
-pub(crate) fn is_enabled(node: &Node) -> bool {
-    node.persists && node.control.state().level >= FeatureLevel::WARM_RESTARTS
-}
-
 /// Writes the node's in-sync replicas to the file that `create` returns. If there are none, it creates no file and
 /// returns `None`.
 ///
 /// A node that stops before it has joined its cluster writes its loaded ranges again. Its start may be in the Raft log
 /// without its knowledge, which would void the old file.
-pub(crate) fn save<W: Write>(node: &Node, create: impl FnOnce() -> io::Result<W>) -> io::Result<Option<(W, Totals)>> {
-    let loaded = node.loaded.lock();
-    let (engine, state) = match (&*loaded, node.engine()) {
+pub(crate) fn save<W: Write>(
+    persistence: &Persistence,
+    create: impl FnOnce() -> io::Result<W>,
+) -> io::Result<Option<(W, Totals)>> {
+    let loaded = persistence.loaded.lock();
+    let (engine, state) = match (&*loaded, persistence.base.engine()) {
         (Some(loaded), _) => (&loaded.engine, loaded.state.clone()),
-        (None, Some(engine)) if is_enabled(node) => (engine, node.control.state()),
+        (None, Some(engine)) if persistence.is_enabled() => (engine, persistence.base.control.state()),
         (None, _) => return Ok(None),
     };
-    let (totals, now) = (Totals::of(engine), node.clock.now());
-    let Some(me) = node.control.node_id().filter(|_| totals.ranges > 0) else { return Ok(None) };
-    let mut writer = Writer::new(create()?, &node.sealer)?;
+    let (totals, now) = (Totals::of(engine), persistence.base.clock.now());
+    let Some(me) = persistence.base.control.node_id().filter(|_| totals.ranges > 0) else { return Ok(None) };
+    let mut writer = Writer::new(create()?, &persistence.sealer)?;
     writer.write(&Header {
         cluster: state.cluster,
         node: me,
-        boot: node.control.boot(),
+        boot: persistence.base.control.boot(),
         saved_at_ms: now.wall_ms,
         ranges: totals.ranges,
         state: state.to_saved().map_err(io::Error::other)?,
@@ -126,12 +152,17 @@ pub(crate) fn save<W: Write>(node: &Node, create: impl FnOnce() -> io::Result<W>
 }
 
 /// Loads a file, and makes the node's start resume its ranges. Of a damaged file, it loads the ranges before the damage.
+/// `new_engine` creates an empty engine for a number of range bits.
 ///
 /// # Errors
 /// The file may be intact, but this process cannot read it.
-pub(crate) fn load(node: &Node, file: impl Read) -> Result<Totals, ReadError> {
+pub(crate) fn load(
+    persistence: &Persistence,
+    file: impl Read,
+    new_engine: impl FnOnce(u8) -> Engine,
+) -> Result<Totals, ReadError> {
     let mut totals = Totals::default();
-    match load_ranges(node, file, &mut totals) {
+    match load_ranges(persistence, file, new_engine, &mut totals) {
         Err(ReadError::Damaged(how)) => {
             tracing::error!(
                 loaded_ranges = totals.ranges,
@@ -143,17 +174,24 @@ pub(crate) fn load(node: &Node, file: impl Read) -> Result<Totals, ReadError> {
     }
 }
 
-fn load_ranges(node: &Node, file: impl Read, totals: &mut Totals) -> Result<(), ReadError> {
+fn load_ranges(
+    persistence: &Persistence,
+    file: impl Read,
+    new_engine: impl FnOnce(u8) -> Engine,
+    totals: &mut Totals,
+) -> Result<(), ReadError> {
     const MALFORMED: ReadError = ReadError::Damaged("has malformed content");
-    let mut reader = Reader::new(file, &node.sealer)?;
+    let mut reader = Reader::new(file, &persistence.sealer)?;
     let header: Header = decode(reader.next_message()?).map_err(|_| MALFORMED)?;
-    if (header.cluster, Some(header.node)) != (node.control.cluster_id(), node.control.node_id()) {
+    if (header.cluster, Some(header.node))
+        != (persistence.base.control.cluster_id(), persistence.base.control.node_id())
+    {
         return Err(ReadError::Damaged("belongs to another cluster or node"));
     }
     let state = ClusterState::from_saved(&header.state).map_err(|_| ReadError::NewerFormat)?;
-    let now = node.clock.now();
+    let now = persistence.base.clock.now();
     let elapsed_ms = now.wall_ms.saturating_sub(header.saved_at_ms);
-    let mut loader = Loader::new(node.new_engine(state.range_bits), &state, header.node, elapsed_ms, now);
+    let mut loader = Loader::new(new_engine(state.range_bits), &state, header.node, elapsed_ms, now);
     let mut saved = SavedRanges::new(header.boot);
     let mut load_range = || loop {
         let part = decode(reader.next_message()?).map_err(|_| MALFORMED)?;
@@ -168,8 +206,8 @@ fn load_ranges(node: &Node, file: impl Read, totals: &mut Totals) -> Result<(), 
     let engine = loader.finish();
     *totals = Totals::of(&engine);
     if matches!(ended, Ok(()) | Err(ReadError::Damaged(_))) && totals.ranges > 0 {
-        node.control.resume(saved.clone());
-        *node.loaded.lock() = Some(Loaded { engine, state: Arc::new(state), saved });
+        persistence.base.control.resume(saved.clone());
+        *persistence.loaded.lock() = Some(Loaded { engine, state: Arc::new(state), saved });
     }
     ended
 }

@@ -13,7 +13,7 @@
 //! a quiet one is not delayed. The engine also enforces the ordering (rule S1); the tasks handle only connections,
 //! failures and rate limits. Unreachable peers are reported to the control plane, whose leader reassigns their roles.
 //!
-//! Reading order: `run` → `peer` → `in_flight` → `wakes` → `reach` → `bucket` → `read_notes`.
+//! Reading order: `state` → `run` → `peer` → `in_flight` → `wakes` → `reach` → `bucket` → `read_notes`.
 
 mod bucket;
 mod in_flight;
@@ -21,8 +21,9 @@ mod peer;
 mod reach;
 mod read_notes;
 mod run;
+mod state;
 mod wakes;
 
 pub(crate) use reach::Reach;
 pub(crate) use run::{ReplicationTasks, replicate};
-pub(crate) use wakes::Wakes;
+pub(crate) use state::Replication;

@@ -127,13 +127,13 @@ impl Peer {
                 () = self.wake.notified() => {}
             }
         }
-        self.shared.node.reach.mark_reachable(self.id);
+        self.shared.replication.reach.mark_reachable(self.id);
     }
 
     /// Sends pending messages until the limit of bytes in flight is reached.
     fn send(&mut self) {
-        let node = self.shared.node.clone();
-        let Some(engine) = node.engine() else { return };
+        let replication = self.shared.replication.clone();
+        let Some(engine) = replication.base.engine() else { return };
         let now = Instant::now();
         while self.in_flight < IN_FLIGHT_BYTES_MAX {
             let limits = GatherLimits {
@@ -141,7 +141,7 @@ impl Peer {
                 fill_bytes_max: self.shared.may_fill(now),
                 tells: now - self.commit_notice_at >= COMMIT_NOTICE_INTERVAL,
             };
-            let Some(mut batch) = engine.gather(self.id, node.clock.now(), limits) else { break };
+            let Some(mut batch) = engine.gather(self.id, replication.base.clock.now(), limits) else { break };
             if batch.tells {
                 self.commit_notice_at = now;
             }
@@ -157,7 +157,7 @@ impl Peer {
     /// Sends an empty request to an idle peer to learn whether it is reachable. That is needed only if the peer is
     /// marked unreachable or this node is stopping.
     fn probe(&mut self, engine: &Engine) {
-        if !self.shared.node.reach.is_unreachable(self.id) {
+        if !self.shared.replication.reach.is_unreachable(self.id) {
             if !self.shared.probes_idle_peers() {
                 return self.failing.reset();
             }
@@ -173,7 +173,7 @@ impl Peer {
     fn send_request(&mut self, batch: Option<Batch>, body: &[u8]) {
         let sent = Sent { batch, bytes: body.len(), sent_at: Instant::now() };
         self.in_flight += weight_of(sent.bytes);
-        self.shared.node.pace.note_activity();
+        self.shared.replication.base.pace.note_activity();
         let call = self.caller.start(Method::Replicate, (Deadline::after(REQUEST_TIMEOUT), None), |out| {
             out.extend_from_slice(body);
             Ok(())
@@ -185,9 +185,9 @@ impl Peer {
         self.in_flight -= weight_of(bytes);
         let taken = reply.and_then(|frame| {
             let reply = Reply::read(&frame)?;
-            if let (Some(batch), Some(engine)) = (&batch, self.shared.node.engine()) {
-                engine.handle_responses(self.id, batch, &reply, self.shared.node.clock.now());
-                self.shared.node.replication.observe(sent_at.elapsed().as_secs_f64());
+            if let (Some(batch), Some(engine)) = (&batch, self.shared.replication.base.engine()) {
+                engine.handle_responses(self.id, batch, &reply, self.shared.replication.base.clock.now());
+                self.shared.replication.round_trips.observe(sent_at.elapsed().as_secs_f64());
             }
             Ok(())
         });
@@ -201,14 +201,14 @@ impl Peer {
         self.responded_at = Instant::now();
         self.backoff.reset();
         self.failing.reset();
-        self.shared.node.reach.mark_reachable(self.id);
+        self.shared.replication.reach.mark_reachable(self.id);
     }
 
     /// Handles a failed request: treats everything in flight as unsent, and backs off before the retry.
     async fn failed(&mut self, sent_at: Instant, error: &CallError) {
         tracing::debug!(node.id = self.id.0, %error, "a message to a peer failed");
         if self.failing.failed(sent_at, Instant::now()) {
-            self.shared.node.reach.mark_unreachable(self.id);
+            self.shared.replication.reach.mark_unreachable(self.id);
         }
         if matches!(error, CallError::TimedOut) {
             // After a timeout the connection may be half-open, so replace it.
@@ -224,7 +224,7 @@ impl Peer {
 
     fn abandon_requests(&mut self) {
         (self.requests, self.in_flight) = (InFlight::new(), 0);
-        if let Some(engine) = self.shared.node.engine() {
+        if let Some(engine) = self.shared.replication.base.engine() {
             engine.lost(self.id);
         }
     }
@@ -236,7 +236,7 @@ impl Peer {
         self.abandon_requests();
         self.backoff.reset();
         self.failing.reset();
-        self.shared.node.reach.mark_reachable(self.id);
+        self.shared.replication.reach.mark_reachable(self.id);
     }
 
     fn reconnect(&mut self) {

@@ -12,7 +12,7 @@ use ringhold_model::{
 };
 use ringhold_rpc::{Callers, Deadline, PendingCall};
 
-use crate::rpc::Node;
+use crate::base::Base;
 
 const TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -22,10 +22,10 @@ pub(super) struct ReadNotes(BTreeMap<NodeId, PendingCall>);
 
 impl ReadNotes {
     /// Sends the notes that have accumulated since the last call.
-    pub(super) fn send(&mut self, node: &Node, callers: &Callers) {
-        let (Some(engine), Some(me)) = (node.engine(), node.control.node_id()) else { return };
+    pub(super) fn send(&mut self, base: &Base, callers: &Callers) {
+        let (Some(engine), Some(me)) = (base.engine(), base.control.node_id()) else { return };
         self.0.retain(|_, call| call.now_or_never().is_none());
-        let (state, mut batches) = (node.control.state(), BTreeMap::<NodeId, Vec<ReadNote>>::new());
+        let (state, mut batches) = (base.control.state(), BTreeMap::<NodeId, Vec<ReadNote>>::new());
         engine.take_read_notes(|note| {
             for to in recipients(&state, note).filter(|to| *to != me && !self.0.contains_key(to)) {
                 batches.entry(to).or_default().push(note);

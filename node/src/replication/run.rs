@@ -28,18 +28,18 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use super::{
+    Replication,
     bucket::Bucket,
     peer::{Peer, Target},
     read_notes::ReadNotes,
 };
-use crate::rpc::Node;
 
 /// Interval at which the engine checks for time-based work, throttled fills resume, and notes about reads are sent.
 const TICK: Duration = Duration::from_millis(50);
 
 /// The state shared by all peer tasks.
 pub(super) struct Shared {
-    pub(super) node: Arc<Node>,
+    pub(super) replication: Arc<Replication>,
     pub(super) callers: Callers,
     /// The rate limiter for fills. All peers share it, because the limit applies per node.
     bucket: Mutex<Bucket>,
@@ -68,7 +68,7 @@ impl Shared {
 
     /// Returns whether idle peers should be probed too. A stopping node needs to know which of them are reachable.
     pub(super) fn probes_idle_peers(&self) -> bool {
-        self.node.is_leaving()
+        self.replication.base.is_leaving()
     }
 }
 
@@ -82,11 +82,11 @@ pub(crate) struct ReplicationTasks {
 impl ReplicationTasks {
     /// Starts the tasks on the workers' runtimes, so that the writes of a request are sent together and without waking
     /// another thread.
-    pub(crate) fn spawn(node: Arc<Node>, tls: Option<Arc<Tls>>, runtimes: Vec<runtime::Handle>) -> Self {
+    pub(crate) fn spawn(replication: Arc<Replication>, tls: Option<Arc<Tls>>, runtimes: Vec<runtime::Handle>) -> Self {
         let cancel = CancellationToken::new();
         let stop = cancel.clone();
         let first = runtimes[0].clone();
-        let task = first.spawn(async move { replicate(node, connector(tls), &runtimes, &stop).await });
+        let task = first.spawn(async move { replicate(replication, connector(tls), &runtimes, &stop).await });
         Self { task, cancel }
     }
 
@@ -99,17 +99,17 @@ impl ReplicationTasks {
 
 /// Replicates to all peers until `cancel`, spreading their tasks over `runtimes`.
 pub(crate) async fn replicate(
-    node: Arc<Node>,
+    replication: Arc<Replication>,
     connector: Arc<dyn Connector>,
     runtimes: &[runtime::Handle],
     cancel: &CancellationToken,
 ) {
     // Share the connector with the rest of the node. If it is already set, it is this same connector, so the error is
     // ignored.
-    let _ = node.connector.set(connector.clone());
+    let _ = replication.base.connector.set(connector.clone());
     let callers = Callers::new(CallersOptions::default(), connector);
     let shared = Arc::new(Shared {
-        node,
+        replication,
         callers,
         bucket: Mutex::new(Bucket::new(Instant::now())),
         fill_rate: AtomicU64::new(0),
@@ -121,15 +121,15 @@ pub(crate) async fn replicate(
 
 /// Starts and stops peer tasks as the cluster state changes.
 async fn follow(shared: &Arc<Shared>, runtimes: &[runtime::Handle], cancel: &CancellationToken) {
-    let node = &shared.node;
+    let base = &shared.replication.base;
     let mut tasks = JoinSet::new();
     let mut peers: BTreeMap<NodeId, watch::Sender<Target>> = BTreeMap::new();
-    let mut applied_index = node.applied_index();
+    let mut applied_index = base.applied_index();
     loop {
         if *applied_index.borrow_and_update() > 0 {
-            let state = node.control.state();
+            let state = base.control.state();
             shared.fill_rate.store(state.settings.fill_bytes_per_s, Relaxed);
-            let me = node.control.node_id();
+            let me = base.control.node_id();
             // Tell the connections which cluster and node they call from. Repeating this for each new state is
             // harmless, because only the first call has an effect and neither id ever changes.
             shared.callers.identify(CallersOptions { cluster: state.cluster, from: me });
@@ -156,7 +156,7 @@ fn update_peers(
     peers.retain(|id, _| {
         let stays = targets.contains_key(id);
         if !stays {
-            shared.node.wakes.unregister(*id);
+            shared.replication.wakes.unregister(*id);
         }
         stays
     });
@@ -171,7 +171,7 @@ fn update_peers(
             }
             None => {
                 let (sender, receiver) = watch::channel(target);
-                let wake = shared.node.wakes.register(id);
+                let wake = shared.replication.wakes.register(id);
                 let runtime = &runtimes[id.0 as usize % runtimes.len()];
                 tasks.spawn_on(Peer::new(id, shared.clone(), wake, receiver).run(), runtime);
                 peers.insert(id, sender);
@@ -194,15 +194,15 @@ async fn tick(shared: &Arc<Shared>, cancel: &CancellationToken) {
     loop {
         tokio::select! {
             () = cancel.cancelled() => return,
-            () = shared.node.pace.next(TICK) => {}
+            () = shared.replication.base.pace.next(TICK) => {}
         }
-        if let Some(engine) = shared.node.engine() {
+        if let Some(engine) = shared.replication.base.engine() {
             engine.nudge();
         }
-        read_notes.send(&shared.node, &shared.callers);
+        read_notes.send(&shared.replication.base, &shared.callers);
         if shared.has_waiting.swap(false, Relaxed) || shared.probes_idle_peers() {
-            shared.node.pace.note_activity();
-            shared.node.wakes.wake_all();
+            shared.replication.base.pace.note_activity();
+            shared.replication.wakes.wake_all();
         }
     }
 }

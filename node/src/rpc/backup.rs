@@ -9,8 +9,11 @@ use ringhold_model::{
 };
 use ringhold_rpc::{Call, Deadline, Handled};
 
-use super::{Node, many::read, walk_result::write};
-use crate::tiering::{Store, fault_of};
+use super::{many::read, walk_result::write};
+use crate::{
+    node::Node,
+    tiering::{Store, fault_of},
+};
 
 /// Number of rows in one page of a scan.
 const ROWS_MAX: usize = 512;
@@ -31,10 +34,10 @@ pub(super) fn foreign_rows(node: &Arc<Node>, call: Call<'_>) -> Handled {
     let (node, body, deadline) = (node.clone(), call.body, call.deadline);
     Handled::later(async move {
         let ForeignRowsRequest { namespace } = read(&body)?;
-        let cluster = node.control.state().cluster;
+        let cluster = node.base.control.state().cluster;
         let mut backends = Vec::new();
-        for store in node.stores.all().filter(|store| store.can_rebuild_index()) {
-            for (_, folder) in node.stores.folders(store, &namespace) {
+        for store in node.tiering.stores.all().filter(|store| store.can_rebuild_index()) {
+            for (_, folder) in node.tiering.stores.folders(store, &namespace) {
                 if begins_with_foreign_rows(store, &folder, cluster, deadline).await? {
                     backends.push(store.backend());
                     break;

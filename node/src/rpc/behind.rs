@@ -5,8 +5,10 @@ use std::sync::Arc;
 use ringhold_model::wire::{BehindReply, BehindRequest, Fault, Letters, decode, encode};
 use ringhold_rpc::{Call, Handled};
 
-use super::Node;
-use crate::tiering::behind::{drop_dead_letters, queues};
+use crate::{
+    node::Node,
+    tiering::behind::{drop_dead_letters, queues},
+};
 
 /// Maximum number of dead letters (write-behind items that a backend has rejected) in one response.
 const LETTERS_MAX: usize = 10_000;
@@ -17,7 +19,7 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     Handled::later(async move {
         let BehindRequest { namespace, letters } = decode(&body).map_err(|_| Fault::Malformed)?;
         let engine = node.engine().ok_or(Fault::NotFormed)?;
-        let (dead_letters, mut reply) = (&node.stores.behind.dead_letters, BehindReply::default());
+        let (dead_letters, mut reply) = (&node.tiering.stores.behind.dead_letters, BehindReply::default());
         match letters {
             Letters::Leave => {}
             Letters::List { max } => {
@@ -25,10 +27,10 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
             }
             Letters::Replay { key } => reply.done = dead_letters.replay(engine, namespace, key.as_deref()),
             Letters::Drop { key } => {
-                reply.done = drop_dead_letters(&node, engine, (namespace, key.as_deref()), deadline).await?;
+                reply.done = drop_dead_letters(&node.tiering, engine, (namespace, key.as_deref()), deadline).await?;
             }
         }
-        reply.queues = queues(&node);
+        reply.queues = queues(&node.tiering);
         encode(&reply).map_err(|_| Fault::Malformed)
     })
 }

@@ -7,7 +7,8 @@ use ringhold_model::wire::{CHANGES_WAIT_MS, ChangesPage, ChangesRequest, Changes
 use ringhold_rpc::{Call, Deadline, Handled, fair::Share};
 use tokio::time::timeout;
 
-use super::{Node, many::read, walk_result::write};
+use super::{many::read, walk_result::write};
+use crate::node::Node;
 
 /// Handles `Method::Changes`.
 pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
@@ -15,9 +16,9 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     let level = call.hello.level;
     Handled::later(async move {
         let request = request?;
-        let engine = node.caught_up(request.stamp, deadline).await?;
-        engine.open_changes(&request, node.clock.now())?;
-        let namespace = node.control.state().namespace_id(&request.namespace);
+        let engine = node.base.caught_up(request.stamp, deadline).await?;
+        engine.open_changes(&request, node.base.clock.now())?;
+        let namespace = node.base.control.state().namespace_id(&request.namespace);
         let share = namespace.map_or(Share::NO_NAMESPACE, Share::from);
         let _ = share.turn(false).await;
         let reading = async {
@@ -53,9 +54,9 @@ async fn next_page(
     request: &ChangesRequest,
     cursor: Option<LogCursor>,
 ) -> Result<Option<ChangesPage>, Fault> {
-    let news = poll_fn(|context| engine.poll_changes(request, cursor, Some(context.waker()), node.clock.now()));
+    let news = poll_fn(|context| engine.poll_changes(request, cursor, Some(context.waker()), node.base.clock.now()));
     match timeout(Duration::from_millis(CHANGES_WAIT_MS), news).await {
         Ok(page) => page,
-        Err(_) => poll_fn(|_| engine.poll_changes(request, cursor, None, node.clock.now())).await,
+        Err(_) => poll_fn(|_| engine.poll_changes(request, cursor, None, node.base.clock.now())).await,
     }
 }

@@ -6,7 +6,7 @@ use ringhold_engine::RecordLocation;
 use ringhold_model::wire::{ClaimEndRequest, Fault, decode};
 use ringhold_rpc::{Call, Handled};
 
-use super::Node;
+use crate::node::Node;
 
 /// Handles `Method::ClaimEnd`.
 pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
@@ -14,7 +14,7 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
         return Handled::Failed(Fault::Malformed);
     };
     let Some(engine) = node.engine() else { return Handled::Failed(Fault::NotFormed) };
-    match engine.claim_end(RecordLocation { namespace, backend, hash }, token, node.clock.now()) {
+    match engine.claim_end(RecordLocation { namespace, backend, hash }, token, node.base.clock.now()) {
         None => Handled::Replied,
         Some((end, left_ms)) => Handled::later(async move {
             // Whether the claim ends or expires, the caller should read the key again.

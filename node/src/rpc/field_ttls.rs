@@ -6,24 +6,14 @@
 use ringhold_engine::{Engine, Item};
 use ringhold_model::{
     members::split_deadlines,
-    wire::{Action, Fault, Pick, PointOp, ScanReply, decode_next},
+    wire::{Fault, ScanReply, decode_next},
 };
 
-use super::{times::Job, walk_result::write};
+use super::walk_result::write;
+use crate::execution::Job;
 
 fn refusal() -> Fault {
     Fault::Unsupported("a hash with TTLs on its fields can be copied or exported only by an upgraded router".into())
-}
-
-/// Returns whether these operations fetch whole records for a router's transaction. Without holds, such a fetch is a read
-/// that follows a read of the primary's clock.
-pub(super) fn is_fetch(ops: &[PointOp<'_>]) -> bool {
-    let follows_clock = |[clock, read]: &[PointOp<'_>; 2]| {
-        clock.hash == read.hash
-            && matches!((&clock.action, &read.action), (Action::Pick(Pick::Nothing), Action::Get | Action::Peek))
-    };
-    ops.iter().any(|op| matches!(op.action, Action::Transact { .. }))
-        || ops.windows(2).filter_map(<[_]>::first_chunk).any(follows_clock)
 }
 
 /// Opens a hash with field TTLs for an older router.

@@ -6,7 +6,8 @@ use ringhold_model::wire::{KEY_WAIT_MARGIN_MS, KeyWaitRequest};
 use ringhold_rpc::{Call, Handled, fair::Share};
 use tokio::time::timeout_at;
 
-use super::{Node, many::read, walk_result::write};
+use super::{many::read, walk_result::write};
+use crate::node::Node;
 
 /// Handles `Method::KeyWait`.
 pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
@@ -17,9 +18,9 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
         let share = Share::from(request.namespace);
         let _ = share.turn(false).await;
         let waiting = async {
-            let engine = node.caught_up(request.view, deadline).await?;
+            let engine = node.base.caught_up(request.view, deadline).await?;
             let end = deadline.instant() - Duration::from_millis(KEY_WAIT_MARGIN_MS).min(deadline.remaining() / 2);
-            while let Some(written) = engine.key_wait(&request, node.clock.now())? {
+            while let Some(written) = engine.key_wait(&request, node.base.clock.now())? {
                 if timeout_at(end, written).await.is_err() {
                     return write(&false);
                 }

@@ -18,14 +18,19 @@ use ringhold_rpc::{Call, Deadline, Handled, fair::ThreadPermit};
 use tokio::time::Instant;
 
 use super::{
-    Node,
     bounds::Bounds,
     diagnosis, field_ttls,
-    threads::{blocking, charged},
-    times::Job,
     walk_result::{ExternalPage, WalkResult, write},
 };
-use crate::tiering::{index_rebuild, local, removals, requests};
+use crate::{
+    base::Base,
+    execution::{
+        Job,
+        threads::{blocking, charged},
+    },
+    node::Node,
+    tiering::{index_rebuild, local, removals, requests},
+};
 
 /// A walk over a space with at most this many records takes about a millisecond, so it bypasses the limit on concurrent
 /// walks.
@@ -39,7 +44,7 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     let (start, level) = (Instant::now(), call.hello.level);
     Handled::later(async move {
         let Some(Subject { view, key, operation }) = subject(method, &body)? else {
-            return blocking(&node.clone(), move || serve_stats(&node, method, &body, deadline)).await;
+            return blocking(&node.executor.clone(), move || serve_stats(&node, method, &body, deadline)).await;
         };
         let (namespace, backend) = key;
         let mut outcome = run(&node, Request { method, body, namespace, backend }, view, deadline).await;
@@ -47,7 +52,7 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
             outcome = outcome.and_then(field_ttls::page_without_deadlines).and_then(|page| for_level(&page, level));
         }
         if let Some(engine) = node.engine() {
-            node.times.note_call(
+            node.diagnostics.times.note_call(
                 engine,
                 Job { start, key, operation, level, is_older_fetch: false },
                 outcome.as_ref().err(),
@@ -85,13 +90,13 @@ struct Request {
 /// permit to run one of the few concurrent walks).
 async fn run(node: &Arc<Node>, request: Request, view: u64, deadline: Deadline) -> Result<Vec<u8>, Fault> {
     let Request { method, namespace, backend, .. } = request;
-    let engine = node.caught_up(view, deadline).await?;
+    let engine = node.base.caught_up(view, deadline).await?;
     if backend != Backend::Memory && !matches!(method, Method::Remove | Method::Purge) {
-        node.stores.require(backend)?;
+        node.tiering.stores.require(backend)?;
     }
     let is_short = engine.records_about(namespace, backend) <= SHORT_RECORDS_MAX;
     if method != Method::Purge {
-        index_rebuild::wait_until_complete(node, backend, deadline).await?;
+        index_rebuild::wait_until_complete(&node.tiering, backend, deadline).await?;
     }
     if is_short {
         return respond(node, request, None, deadline).await;
@@ -99,9 +104,9 @@ async fn run(node: &Arc<Node>, request: Request, view: u64, deadline: Deadline) 
     if matches!(method, Method::FirstKeys | Method::TaggedKeys | Method::Count) {
         let (shared, list) = (node.clone(), (method, request.body.clone()));
         let walk = async move |turn| respond(&shared, request, turn, deadline).await;
-        return node.walks.share(list, namespace, deadline, walk).await;
+        return node.executor.walks.share(list, namespace, deadline, walk).await;
     }
-    let turn = node.walks.take(method, namespace, deadline).await?;
+    let turn = node.executor.walks.take(method, namespace, deadline).await?;
     respond(node, request, turn, deadline).await
 }
 
@@ -118,20 +123,20 @@ async fn respond(
     let bounds = Bounds::of(method, deadline);
     let walked = {
         let body = body.clone();
-        run_walk(node, namespace, bounds, move |node, stop| walk(node, method, &body, stop)).await?
+        run_walk(node, namespace, bounds, move |base, stop| walk(base, method, &body, stop)).await?
     };
     drop(turn);
     match walked {
         Walked::Done(reply) => Ok(reply),
         Walked::Waits { view, mut found, commit } => {
             if let Some(commit) = commit {
-                let written = node.writing.begin();
+                let written = node.executor.writing.begin();
                 let outcome = commit.await;
                 drop(written);
-                found.settle(&outcome, node.control.state().range_bits)?;
+                found.settle(&outcome, node.base.control.state().range_bits)?;
             }
             if let Some(ExternalPage { page, namespace, backend }) = found.needs_rows(&body)? {
-                requests::fill(node, backend, namespace, page, deadline).await?;
+                requests::fill(&node.tiering, backend, namespace, page, deadline).await?;
             }
             if let WalkResult::Removal(removal) = &mut found {
                 resume_removal(node, removal, &request, bounds, deadline).await?;
@@ -141,15 +146,15 @@ async fn respond(
                 // A removal waits until the replicas have deleted the rows from their local disks. Skip that if this
                 // node's disk has never held a row: theirs then have none either, and a replica that is down would
                 // delay the response for nothing.
-                let is_local = match node.stores.get(backend) {
+                let is_local = match node.tiering.stores.get(backend) {
                     Some(store) if !store.is_shared() => store.ledger.has_rows().await,
                     _ => false,
                 };
                 if has_journal || (has_rows && is_local) {
-                    local::settled(node, backend, &[], true, deadline).await?;
+                    local::settled(&node.tiering, backend, &[], true, deadline).await?;
                 }
             }
-            charged(node, namespace.into(), move |node| encode_response(node, found, &body, view)).await
+            charged(&node.executor, namespace.into(), move |base| encode_response(base, found, &body, view)).await
         }
     }
 }
@@ -160,11 +165,11 @@ async fn run_walk<T: Send + 'static>(
     node: &Arc<Node>,
     namespace: NamespaceId,
     bounds: Bounds,
-    walk: impl FnOnce(&Node, Stop<'_>) -> Result<T, Fault> + Send + 'static,
+    walk: impl FnOnce(&Base, Stop<'_>) -> Result<T, Fault> + Send + 'static,
 ) -> Result<T, Fault> {
     let walking = node.clone();
-    let (walk, _wanted) = bounds.wrap(move |stop| walk(&walking, stop));
-    charged(node, namespace.into(), |_| walk()).await
+    let (walk, _wanted) = bounds.wrap(move |stop| walk(&walking.base, stop));
+    charged(&node.executor, namespace.into(), |_| walk()).await
 }
 
 /// Resumes a removal by tag or pattern in the ranges where backpressure from replicas or a backend had paused it.
@@ -179,13 +184,13 @@ async fn resume_removal(
     let &Request { ref body, namespace, backend, .. } = request;
     while !removal.unfinished.is_empty() && !bounds.until.has_passed() {
         rows_gone(node, backend, deadline).await?;
-        let Ok(turn) = node.walks.take(Method::Remove, namespace, bounds.until).await else { break };
+        let Ok(turn) = node.executor.walks.take(Method::Remove, namespace, bounds.until).await else { break };
         let (ranges, body) = (std::mem::take(&mut removal.unfinished), body.clone());
         let mut more =
-            run_walk(node, namespace, bounds, move |node, stop| remove_from(node, &body, &ranges, stop)).await?;
+            run_walk(node, namespace, bounds, move |base, stop| remove_from(base, &body, &ranges, stop)).await?;
         drop(turn);
         if let Some(commit) = more.commit.take() {
-            let written = node.writing.begin();
+            let written = node.executor.writing.begin();
             let outcome = commit.await;
             drop(written);
             more.settle(&outcome);
@@ -199,18 +204,18 @@ async fn resume_removal(
 
 /// Waits until the rows of the removed records have been deleted.
 async fn rows_gone(node: &Node, backend: Backend, deadline: Deadline) -> Result<(), Fault> {
-    removals::settled(node, backend, deadline).await?;
+    removals::settled(&node.tiering, backend, deadline).await?;
     match node.engine().is_some_and(Engine::has_behind) {
-        true => removals::settled(node, Rows::Journal, deadline).await,
+        true => removals::settled(&node.tiering, Rows::Journal, deadline).await,
         false => Ok(()),
     }
 }
 
-fn remove_from(node: &Node, body: &Bytes, ranges: &[RangeId], stop: Stop<'_>) -> Result<Removal, Fault> {
-    let engine = node.engine().ok_or(Fault::NotFormed)?;
+fn remove_from(base: &Base, body: &Bytes, ranges: &[RangeId], stop: Stop<'_>) -> Result<Removal, Fault> {
+    let engine = base.engine().ok_or(Fault::NotFormed)?;
     let (mut request, client) = read_removal(body)?;
     request.selection.ranges.retain(|wanted| ranges.contains(&wanted.range));
-    engine.remove_for(client.as_ref(), &request, node.clock.now(), stop)
+    engine.remove_for(client.as_ref(), &request, base.clock.now(), stop)
 }
 
 /// Decodes a removal by tag or pattern, and the attribution that follows it from feature level 4 on.
@@ -270,21 +275,27 @@ fn serve_stats(node: &Node, method: Method, body: &Bytes, deadline: Deadline) ->
             let usage = node.usage(&read(body)?).ok_or(Fault::NotFormed)?;
             write(&AnalyticsReply { view, usage })
         }
-        Method::History => write(&node.history.report(node, &read(body)?).ok_or(Fault::NotFormed)?),
-        Method::Simulations => write(&node.engine().ok_or(Fault::NotFormed)?.simulations(node.clock.now())),
+        Method::History => write(
+            &node
+                .diagnostics
+                .history
+                .report(&node.base, &node.diagnostics.times, &read(body)?)
+                .ok_or(Fault::NotFormed)?,
+        ),
+        Method::Simulations => write(&node.engine().ok_or(Fault::NotFormed)?.simulations(node.base.clock.now())),
         Method::Diagnosis => write(&diagnosis::report(node, read(body)?).ok_or(Fault::NotFormed)?),
-        Method::Release => write(&node.release),
+        Method::Release => write(&node.settings.release),
         _ => Err(Fault::Malformed),
     }
 }
 
-fn walk(node: &Node, method: Method, body: &Bytes, stop: Stop<'_>) -> Result<Walked, Fault> {
+fn walk(base: &Base, method: Method, body: &Bytes, stop: Stop<'_>) -> Result<Walked, Fault> {
     // The call may have waited a long time for a blocking thread, so check that it is still wanted before starting.
     if stop() {
         return Err(Fault::DeadlinePassed);
     }
-    let engine = node.engine().ok_or(Fault::NotFormed)?;
-    let (view, now) = (engine.applied_index(), node.clock.now());
+    let engine = base.engine().ok_or(Fault::NotFormed)?;
+    let (view, now) = (engine.applied_index(), base.clock.now());
     let mut found = match method {
         Method::Scan => {
             let request: ScanRequest<'_> = read(body)?;
@@ -313,12 +324,12 @@ fn walk(node: &Node, method: Method, body: &Bytes, stop: Stop<'_>) -> Result<Wal
     if commit.is_some() || matches!(found, WalkResult::Removal(_)) || found.needs_rows(body)?.is_some() {
         return Ok(Walked::Waits { view, found, commit });
     }
-    encode_response(node, found, body, view).map(Walked::Done)
+    encode_response(base, found, body, view).map(Walked::Done)
 }
 
 /// Unseals the values in the result and encodes the response.
-fn encode_response(node: &Node, mut found: WalkResult, body: &Bytes, view: u64) -> Result<Vec<u8>, Fault> {
-    found.open(node.engine().ok_or(Fault::NotFormed)?, body)?;
+fn encode_response(base: &Base, mut found: WalkResult, body: &Bytes, view: u64) -> Result<Vec<u8>, Fault> {
+    found.open(base.engine().ok_or(Fault::NotFormed)?, body)?;
     found.encode(view)
 }
 

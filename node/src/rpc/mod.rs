@@ -6,38 +6,26 @@
 //! runs in slices, and expensive operations and multi-key calls run on a few blocking threads. Replication messages
 //! from other nodes arrive here too, and never wait for a turn.
 //!
-//! Reading order: `worker` → `node` (shared state and dispatch) → `point` → `slices`, `threads` → `waiting` →
-//! `response` → `many` → `walks`, `bounds`, `walk_result` → `replicate` → the files for single methods and statistics.
+//! Reading order: `worker` → `dispatch` → `point` → `response` → `many` → `bounds`, `walk_result` → `replicate` → the
+//! files for single methods.
 
-mod accounts;
 mod backup;
 mod behind;
 mod bounds;
 mod changes;
 mod claims;
 mod diagnosis;
+mod dispatch;
 mod fence;
 mod field_ttls;
-mod history;
 mod key_wait;
-mod latency;
 mod many;
-mod node;
-pub(crate) mod point;
-mod pubsub;
+mod point;
 mod relay;
 mod replicate;
-pub(crate) mod response;
-pub(crate) mod slices;
-mod threads;
-pub(crate) mod times;
-mod waiting;
+mod response;
 mod walk_result;
-mod walks;
 mod worker;
-mod writing;
 
-pub(crate) use node::{DataService, Node};
-pub(crate) use pubsub::PubSub;
-pub(crate) use threads::blocking;
+pub(crate) use dispatch::DataService;
 pub(crate) use worker::spawn_workers;

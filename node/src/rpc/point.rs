@@ -11,28 +11,19 @@ use ringhold_model::{
     key::OWN_NAMESPACE,
     wire::{Action, Fault, Method, PointOp, PointOptions, PointRequest, Step, decode},
 };
-use ringhold_rpc::{Call, Deadline, Handled, fair::Share};
+use ringhold_rpc::{Call, Handled, fair::Share};
 use tokio::time::Instant;
 
-use super::{
-    Node, response,
-    slices::Slices,
-    times::Job,
-    waiting::{RESPONSE_TIME, is_held},
+use super::response;
+use crate::{
+    execution::{
+        Job, Terms,
+        slices::Slices,
+        waiting::{RESPONSE_TIME, is_held},
+    },
+    node::Node,
+    tiering::requests,
 };
-use crate::tiering::requests;
-
-/// The per-request settings that come from the router: its deadline and what its release supports.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Terms {
-    pub(crate) deadline: Deadline,
-    /// The feature level of the sender's release.
-    pub(crate) level: FeatureLevel,
-    /// Whether operations on held keys wait for the hold to end. Always true for older routers, which do not know about
-    /// holds.
-    pub(crate) waits: bool,
-    pub(crate) options: PointOptions,
-}
 
 /// Handles `Method::Point`, `Method::PointWith` and `Method::PointWait`.
 pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
@@ -55,7 +46,7 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     let Some(engine) = node.engine().filter(is_ready) else {
         return Handled::later(share.measure(serve(node.clone(), body.clone(), job, terms)));
     };
-    let mut slices = Slices::begin(node, engine, &request, Execution::default(), start);
+    let mut slices = Slices::begin(&node.base, engine, &request, Execution::default(), start);
     let is_slow = !slices.is_done() || response::prepare(slices.outcomes(), terms.options);
     let handled = if is_slow {
         Handled::delayed(share.measure(finish(node.clone(), body.clone(), job, slices, terms)))
@@ -83,7 +74,7 @@ fn continues_hold(op: &PointOp<'_>) -> bool {
 /// Returns whether a request needs an external backend. One for the `memory` backend does so for write-through or
 /// write-behind items, unless it is in the cluster's internal namespace.
 fn needs_backend(node: &Node, engine: &Engine, request: &PointRequest<'_>) -> bool {
-    let may_lack = node.stores.may_lack_items() || node.stores.replicas_lacking_since() != 0;
+    let may_lack = node.tiering.stores.may_lack_items() || node.tiering.stores.replicas_lacking_since() != 0;
     request.backend != Backend::Memory
         || (request.namespace != OWN_NAMESPACE && (may_lack || engine.writes_through(request)))
 }
@@ -115,20 +106,22 @@ async fn serve(node: Arc<Node>, body: Bytes, job: Job, terms: Terms) -> Result<V
     let (request, _) = PointRequest::read_next(&body).map_err(|_| Fault::Malformed)?;
     let engine = match node.engine().filter(|engine| request.view <= engine.applied_index()) {
         Some(engine) => engine,
-        None => node.caught_up(request.view, terms.deadline).await?,
+        None => node.base.caught_up(request.view, terms.deadline).await?,
     };
     if needs_backend(&node, engine, &request) {
-        return requests::call(&node, engine, request, job, terms).await;
+        let _written = node.executor.writing.begin();
+        let outcomes = requests::call(&node.tiering, engine, request, terms).await;
+        return response::encode(&node, job, outcomes, terms.options).await;
     }
     let start = Instant::now();
-    let slices = Slices::begin(&node, engine, &request, Execution::default(), start);
+    let slices = Slices::begin(&node.base, engine, &request, Execution::default(), start);
     Share::from(request.namespace).charge(start.elapsed());
     finish_request((&node, engine), (&request, &body), job, slices, terms).await
 }
 
 /// The fast path for writes: waits for the commit, and then encodes the response.
 async fn settled(node: Arc<Node>, job: Job, mut outcomes: Vec<Outcome>, commit: Commit) -> Result<Vec<u8>, Fault> {
-    let _written = node.writing.begin();
+    let _written = node.executor.writing.begin();
     commit.await.settle(&mut outcomes);
     response::encoded(&node, job, &mut outcomes)
 }
@@ -148,14 +141,14 @@ async fn finish_request(
     slices: Slices,
     terms: Terms,
 ) -> Result<Vec<u8>, Fault> {
-    let _written = node.writing.begin();
+    let _written = node.executor.writing.begin();
     // A retry must not be declined, because an earlier attempt may have executed its operations.
     let may_decline = terms.options.is_pipeline && !request.retry;
     let decline_at = may_decline.then(|| job.start + terms.deadline.instant().saturating_duration_since(job.start) / 2);
-    let executed = slices.finish((node, engine), (request, Some(body.clone())), decline_at).await;
-    let mut outcomes = node.waiting.finish(node, engine, request, executed, terms).await;
+    let executed = slices.finish((&node.executor, engine), (request, Some(body.clone())), decline_at).await;
+    let mut outcomes = node.executor.waiting.finish(&node.executor, engine, request, executed, terms).await;
     if lacks_values(&outcomes) {
-        requests::load(node, engine, request, &mut outcomes, terms).await?;
+        requests::load(&node.tiering, engine, request, &mut outcomes, terms).await?;
     }
     response::encode(node, job, outcomes, terms.options).await
 }

@@ -11,7 +11,8 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use super::{Node, walk_result::write};
+use super::walk_result::write;
+use crate::node::Node;
 
 /// The most routers that may be registered.
 const ROUTERS_MAX: usize = 1_024;
@@ -22,7 +23,7 @@ const SILENCE_MAX: Duration = Duration::from_millis(3 * RELAY_POLL_MS);
 
 /// The routers that poll this node for queries.
 #[derive(Debug, Default)]
-pub(crate) struct Relay(Mutex<State>);
+pub(super) struct Relay(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
@@ -56,18 +57,18 @@ impl Drop for Polling<'_> {
 }
 
 /// Handles `Method::Relay`.
-pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
+pub(super) fn call(node: &Arc<Node>, relay: &Arc<Relay>, call: Call<'_>) -> Handled {
     let Ok(request) = decode::<RelayRequest>(&call.body) else { return Handled::Failed(Fault::Malformed) };
-    let (node, deadline) = (node.clone(), call.deadline);
+    let (node, relay, deadline) = (node.clone(), relay.clone(), call.deadline);
     Handled::later(async move {
         match request {
-            RelayRequest::Poll(identity) if node.is_leaving() => {
-                node.relay.0.lock().routers.remove(&identity.id);
+            RelayRequest::Poll(identity) if node.base.is_leaving() => {
+                relay.0.lock().routers.remove(&identity.id);
                 Err(Fault::Busy)
             }
-            RelayRequest::Poll(identity) => write(&node.relay.poll(identity).await?),
-            RelayRequest::Respond { router, number, response } => write(&node.relay.respond(router, number, response)),
-            RelayRequest::Query { router, query } => write(&node.relay.query(router, &query, deadline).await),
+            RelayRequest::Poll(identity) => write(&relay.poll(identity).await?),
+            RelayRequest::Respond { router, number, response } => write(&relay.respond(router, number, response)),
+            RelayRequest::Query { router, query } => write(&relay.query(router, &query, deadline).await),
         }
     })
 }

@@ -17,8 +17,7 @@ use ringhold_model::{
 use ringhold_rpc::{Call, Handled, Hello, ReplyBuffer, fair::Share};
 use tokio::{sync::Mutex as FairMutex, time::Instant};
 
-use super::{Node, threads::charged};
-use crate::tiering::local;
+use crate::{base::Base, execution::threads::charged, node::Node, tiering::local};
 
 /// The size in bytes of the structures in one request above which building them would block a worker for milliseconds.
 const WORKER_STRUCTURE_BYTES_MAX: usize = 256 << 10;
@@ -57,18 +56,18 @@ impl Lanes {
 }
 
 /// Handles `Method::Replicate`.
-pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
-    if !is_peer(call.hello, node.control.cluster_id()) {
+pub(super) fn call(node: &Arc<Node>, lanes: &Lanes, call: Call<'_>) -> Handled {
+    if !is_peer(call.hello, node.base.control.cluster_id()) {
         return Handled::Failed(Fault::WrongPeer);
     }
     let start = Instant::now();
     let Ok(request) = Request::read(&call.body) else { return Handled::Failed(Fault::Malformed) };
     let is_large =
         call.body.len() > WORKER_STRUCTURE_BYTES_MAX && request.structure_bytes() > WORKER_STRUCTURE_BYTES_MAX;
-    let lane = node.lanes.of(call.hello.from, request.messages.iter().map(|message| message.range), is_large);
+    let lane = lanes.of(call.hello.from, request.messages.iter().map(|message| message.range), is_large);
     match (node.engine(), lane) {
         (Some(engine), None) if request.view <= engine.applied_index() => {
-            let written = engine.follow(&request, node.clock.at(start), |reply| reply.write(call.reply.end()));
+            let written = engine.follow(&request, node.base.clock.at(start), |reply| reply.write(call.reply.end()));
             charge(&request, start.elapsed());
             request.recycle();
             written.map_or(Handled::Failed(Fault::Malformed), |()| Handled::Replied)
@@ -106,27 +105,31 @@ async fn late(
         let request = Request::read(&body).map_err(|_| Fault::Malformed)?;
         (request.view, request.messages.iter().rev().find_map(share_of).unwrap_or(Share::NO_NAMESPACE))
     };
-    node.wait_until_applied(view).await;
-    let apply = move |node: &Node| {
+    node.base.wait_until_applied(view).await;
+    let apply = move |base: &Base| {
         // The lane stays locked until the request is applied, even if the call times out first.
         let _head = head;
-        let engine = node.engine().ok_or(Fault::NotFormed)?;
+        let engine = base.engine().ok_or(Fault::NotFormed)?;
         let request = Request::read(&body).map_err(|_| Fault::Malformed)?;
         let mut encoded = Vec::new();
         let write = |reply: &Reply<'_>| reply.write(&mut encoded);
-        engine.follow(&request, node.clock.now(), write).map_err(|_| Fault::Malformed)?;
+        engine.follow(&request, base.clock.now(), write).map_err(|_| Fault::Malformed)?;
         Ok(encoded)
     };
-    if is_large { charged(&node, share, apply).await } else { share.measure(async { apply(&node) }).await }
+    if is_large {
+        charged(&node.executor, share, apply).await
+    } else {
+        share.measure(async { apply(&node.base) }).await
+    }
 }
 
 /// Handles `Method::Settle`.
 pub(super) fn settle(node: &Arc<Node>, call: Call<'_>) -> Handled {
-    if !is_peer(call.hello, node.control.cluster_id()) {
+    if !is_peer(call.hello, node.base.control.cluster_id()) {
         return Handled::Failed(Fault::WrongPeer);
     }
     let (node, body, deadline) = (node.clone(), call.body.clone(), call.deadline);
-    Handled::later(async move { local::serve(&node, &body, deadline).await })
+    Handled::later(async move { local::serve(&node.tiering, &body, deadline).await })
 }
 
 /// Returns whether the caller is a node of this cluster. Both sides must already know their cluster id.
@@ -136,17 +139,17 @@ fn is_peer(hello: &Hello, own: ClusterId) -> bool {
 
 /// Handles `Method::ReadNotes`.
 pub(super) fn read_notes(node: &Node, call: &Call<'_>) -> Handled {
-    if !is_peer(call.hello, node.control.cluster_id()) {
+    if !is_peer(call.hello, node.base.control.cluster_id()) {
         return Handled::Failed(Fault::WrongPeer);
     }
     let Ok(notes) = decode::<Vec<ReadNote>>(&call.body) else { return Handled::Failed(Fault::Malformed) };
-    node.engine().into_iter().for_each(|engine| engine.apply_read_notes(&notes, node.clock.now()));
+    node.engine().into_iter().for_each(|engine| engine.apply_read_notes(&notes, node.base.clock.now()));
     Handled::Replied
 }
 
 /// Handles `Method::Progress`.
 pub(super) fn progress(node: &Node, reply: &mut ReplyBuffer) -> Handled {
-    let Some(progress) = node.progress() else { return Handled::Failed(Fault::NotFormed) };
+    let Some(progress) = node.base.progress() else { return Handled::Failed(Fault::NotFormed) };
     match reply.write(&progress) {
         Ok(()) => Handled::Replied,
         Err(_) => Handled::Failed(Fault::Malformed),

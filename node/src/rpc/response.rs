@@ -9,7 +9,10 @@ use ringhold_model::{
 };
 use ringhold_rpc::ReplyBuffer;
 
-use super::{Node, threads::off_worker, times::Job};
+use crate::{
+    execution::{Job, threads::off_worker},
+    node::Node,
+};
 
 /// The highest [encoding cost](Item::encoding_cost) of a response that a worker encodes, which takes about a
 /// millisecond.
@@ -35,14 +38,17 @@ pub(super) fn prepare(outcomes: &mut [Outcome], options: PointOptions) -> bool {
 }
 
 /// Encodes a response, on a blocking thread if it is expensive.
-pub(crate) async fn encode(
+pub(super) async fn encode(
     node: &Arc<Node>,
     job: Job,
     mut outcomes: Vec<Outcome>,
     options: PointOptions,
 ) -> Result<Vec<u8>, Fault> {
     match prepare(&mut outcomes, options) {
-        true => off_worker(node, job.key.0.into(), move |node| encoded(node, job, &mut outcomes)).await,
+        true => {
+            let encoding = node.clone();
+            off_worker(&node.executor, job.key.0.into(), move |_| encoded(&encoding, job, &mut outcomes)).await
+        }
         false => encoded(node, job, &mut outcomes),
     }
 }
@@ -69,7 +75,7 @@ pub(super) fn put(
     let head = PointAnswer { view: engine.applied_index(), results: outcomes.len() };
     let written = reply.write(&head).and_then(|()| bounded(outcomes).try_for_each(|result| result.write(reply.end())));
     written.map_err(|_| Fault::Malformed)?;
-    node.times.note(engine, job, outcomes);
+    node.diagnostics.times.note(engine, job, outcomes);
     Ok(())
 }
 

@@ -11,8 +11,10 @@ use tokio::{
 };
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-use super::{accounts::Accounts, threads::THREADS_MAX};
-use crate::housekeeping::END_MAX;
+use crate::execution::{
+    accounts::Accounts,
+    threads::{END_MAX, THREADS_MAX},
+};
 
 /// Interval at which a worker frees the spare buffers that it keeps from overwritten records, and reports the
 /// time that it has spent on each namespace.

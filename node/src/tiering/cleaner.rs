@@ -18,13 +18,12 @@ use ringhold_rpc::Deadline;
 use tokio::time::MissedTickBehavior;
 
 use super::{
-    behind,
+    Tiering, behind,
     folder::Folder,
     index_rebuild::{self, Index},
     local, removals,
     store::Store,
 };
-use crate::rpc::Node;
 
 /// Interval between health checks of a backend.
 const CHECK_EVERY: Duration = Duration::from_secs(2);
@@ -37,28 +36,28 @@ const ROWS_MAX: usize = 256;
 
 /// Runs all background tasks of the backends until the future is dropped. Returns immediately if no backend is
 /// configured.
-pub(crate) async fn clean(node: &Node) {
-    if node.stores.all().next().is_none() {
+pub(crate) async fn clean(tiering: &Tiering) {
+    if tiering.stores.all().next().is_none() {
         return;
     }
-    let served = node.stores.served().map(|(backend, store)| (backend.into(), store));
-    let served = served.chain(node.stores.journal.iter().map(|journal| (Rows::Journal, journal)));
-    let removing = join_all(served.map(|served| removals::run(node, served)));
-    let behind = node.stores.served().filter(|(_, store)| store.is_shared());
-    let flushing = join_all(behind.map(|served| behind::run(node, served)));
-    let rebuilding = node.stores.served().filter(|(_, store)| store.can_rebuild_index());
-    let rebuilding = join_all(rebuilding.map(|served| index_rebuild::run(node, served)));
-    let rest = async { tokio::join!(check(node), sweep(node), local::run(node)) };
+    let served = tiering.stores.served().map(|(backend, store)| (backend.into(), store));
+    let served = served.chain(tiering.stores.journal.iter().map(|journal| (Rows::Journal, journal)));
+    let removing = join_all(served.map(|served| removals::run(tiering, served)));
+    let behind = tiering.stores.served().filter(|(_, store)| store.is_shared());
+    let flushing = join_all(behind.map(|served| behind::run(tiering, served)));
+    let rebuilding = tiering.stores.served().filter(|(_, store)| store.can_rebuild_index());
+    let rebuilding = join_all(rebuilding.map(|served| index_rebuild::run(tiering, served)));
+    let rest = async { tokio::join!(check(tiering), sweep(tiering), local::run(tiering)) };
     tokio::join!(removing, rebuilding, flushing, rest);
 }
 
 /// Checks each backend periodically, so that `/health` reports outages and recoveries even without traffic.
-async fn check(node: &Node) {
+async fn check(tiering: &Tiering) {
     let mut ticks = tokio::time::interval(CHECK_EVERY);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        for store in node.stores.all().chain(&node.stores.journal) {
+        for store in tiering.stores.all().chain(&tiering.stores.journal) {
             // The result can be ignored, because `check` itself records a failure in the store's health status.
             let _ = store.check(Deadline::after(CALL_TIMEOUT)).await;
         }
@@ -68,23 +67,23 @@ async fn check(node: &Node) {
 /// Sweeps the backends for orphaned rows, which remain when a node fails in the middle of a write or a removal is lost.
 ///
 /// Local disks are swept soon after startup, because the unused rows of the previous incarnation waste space.
-async fn sweep(node: &Node) {
+async fn sweep(tiering: &Tiering) {
     let mut is_first = true;
     loop {
-        let state = node.control.state();
+        let state = tiering.base.control.state();
         let configs = state.configs.values().map(|record| record.config.cleanup_interval);
         let interval = Duration::from_secs(configs.min().unwrap_or(300).max(1));
         let interval = if is_first { interval.min(FIRST_SWEEP_AFTER) } else { interval };
         let asked = async {
             tokio::time::sleep(PAUSE).await;
-            node.stores.sweep.notified().await;
+            tiering.stores.sweep.notified().await;
         };
         let is_asked = tokio::time::timeout(interval, asked).await.is_ok();
         let began = Instant::now();
         let mut removed = 0;
         let is_due = |store: &&Store| is_asked || !is_first || !store.is_shared();
-        for store in node.stores.all().chain(&node.stores.journal).filter(is_due) {
-            removed += sweep_store(node, store).await;
+        for store in tiering.stores.all().chain(&tiering.stores.journal).filter(is_due) {
+            removed += sweep_store(tiering, store).await;
         }
         is_first = false;
         if removed > 0 {
@@ -97,17 +96,17 @@ async fn sweep(node: &Node) {
     }
 }
 
-async fn sweep_store(node: &Node, store: &Store) -> u64 {
-    let lost = |rows| Some((rows, node.engine()?.lost_rows(rows)?));
-    let lost: Vec<(Rows, u64)> = node.stores.rows_in(store).filter_map(lost).collect();
+async fn sweep_store(tiering: &Tiering, store: &Store) -> u64 {
+    let lost = |rows| Some((rows, tiering.engine()?.lost_rows(rows)?));
+    let lost: Vec<(Rows, u64)> = tiering.stores.rows_in(store).filter_map(lost).collect();
     let (mut removed, mut is_complete) = (0, true);
-    for (&namespace, record) in &node.control.state().namespaces {
-        for (backend, name) in node.stores.folders(store, &record.name) {
+    for (&namespace, record) in &tiering.base.control.state().namespaces {
+        for (backend, name) in tiering.stores.folders(store, &record.name) {
             let folder = Folder { namespace, backend, name: &name };
-            is_complete &= sweep_folder(node, store, folder, &mut removed).await.is_some();
+            is_complete &= sweep_folder(tiering, store, folder, &mut removed).await.is_some();
         }
     }
-    if let Some(engine) = node.engine().filter(|_| is_complete) {
+    if let Some(engine) = tiering.engine().filter(|_| is_complete) {
         lost.into_iter().for_each(|(rows, lost)| engine.rows_swept(rows, lost));
     }
     store.removed.notify_waiters();
@@ -116,12 +115,12 @@ async fn sweep_store(node: &Node, store: &Store) -> u64 {
 
 /// Sweeps one folder and adds the number of deleted rows to `removed`. Returns `None` if some rows could not be
 /// checked; the next sweep starts from the beginning.
-async fn sweep_folder(node: &Node, store: &Store, folder: Folder<'_>, removed: &mut u64) -> Option<()> {
+async fn sweep_folder(tiering: &Tiering, store: &Store, folder: Folder<'_>, removed: &mut u64) -> Option<()> {
     let (mut after, mut is_complete) = (None::<String>, true);
     loop {
         let page = store.scan(folder.name, after.as_deref(), ROWS_MAX, Deadline::after(CALL_TIMEOUT)).await.ok()?;
         for rows in page.rows.chunks(ROWS_MAX) {
-            let swept = sweep_rows(node, store, folder, rows).await;
+            let swept = sweep_rows(tiering, store, folder, rows).await;
             is_complete &= swept.is_some();
             *removed += swept.unwrap_or(0);
         }
@@ -134,13 +133,13 @@ async fn sweep_folder(node: &Node, store: &Store, folder: Folder<'_>, removed: &
 
 /// Deletes the orphans among `rows` and returns their number, or `None` on an error. In a shared backend, only ranges
 /// that this node leads are checked.
-async fn sweep_rows(node: &Node, store: &Store, folder: Folder<'_>, rows: &[(Box<str>, Stamp)]) -> Option<u64> {
+async fn sweep_rows(tiering: &Tiering, store: &Store, folder: Folder<'_>, rows: &[(Box<str>, Stamp)]) -> Option<u64> {
     if !store.is_shared() {
-        return local::sweep_rows(node, store, folder, rows, Deadline::after(CALL_TIMEOUT)).await;
+        return local::sweep_rows(tiering, store, folder, rows, Deadline::after(CALL_TIMEOUT)).await;
     }
     let Folder { namespace, backend, name } = folder;
-    let (engine, state) = (node.engine()?, node.control.state());
-    let (me, cluster) = (node.control.node_id()?, node.control.cluster_id());
+    let (engine, state) = (tiering.engine()?, tiering.base.control.state());
+    let (me, cluster) = (tiering.base.control.node_id()?, tiering.base.control.cluster_id());
     let op = |key: &'_ str| {
         let hash = key_hash(state.hash_seed, namespace, key);
         let record = state.range(state.range_of(hash)).filter(|record| record.primary == Some(me))?;
@@ -152,14 +151,14 @@ async fn sweep_rows(node: &Node, store: &Store, folder: Folder<'_>, rows: &[(Box
     // be mistaken for orphans.
     let ranges = mine.iter().map(|(_, _, (hash, _))| state.range_of(*hash));
     let incomplete =
-        Index::at(node, engine, backend, state.clone()).map(|index| index.incomplete(ranges)).unwrap_or_default();
+        Index::at(tiering, engine, backend, state.clone()).map(|index| index.incomplete(ranges)).unwrap_or_default();
     mine.retain(|(_, _, (hash, _))| !incomplete.contains_key(&state.range_of(*hash)));
     // Lock the keys to wait for writes in progress. A write stores its row before its stub, and in between the row
     // would be mistaken for an orphan.
-    let _locks = node.stores.lock(mine.iter().map(|(_, _, (hash, _))| *hash)).await;
+    let _locks = tiering.stores.lock(mine.iter().map(|(_, _, (hash, _))| *hash)).await;
     let ops = mine.iter().map(|&(key, _, (hash, epoch))| PointOp { hash, epoch, key, action: Action::Peek });
-    let request = node.stores.operations.request(state.applied, (namespace, backend), 0, ops.collect());
-    let outcomes = engine.execute(&request, node.clock.now()).outcomes;
+    let request = tiering.stores.operations.request(state.applied, (namespace, backend), 0, ops.collect());
+    let outcomes = engine.execute(&request, tiering.base.clock.now()).outcomes;
     let is_orphan = |outcome: &Outcome, stamp: &Stamp| match outcome {
         Outcome::Miss => true,
         Outcome::Hit(item) => item.block.stub().map_or(backend == Backend::Memory, |stub| stamp.number < stub.stamp),

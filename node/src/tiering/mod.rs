@@ -20,8 +20,8 @@
 //!
 //! This module handles rows as JSON. `form` converts them to and from their stored encoding.
 //!
-//! Reading order: `ringhold_backends` → `form` → `store` → `stores` → `folder` → `keys` → `removals` → `index_rebuild`
-//! → `cleaner` → `local` → `behind` → `requests`.
+//! Reading order: `ringhold_backends` → `form` → `store` → `stores` → `state` → `folder` → `keys` → `removals` →
+//! `index_rebuild` → `cleaner` → `local` → `behind` → `requests`.
 
 pub(crate) mod behind;
 mod cleaner;
@@ -34,6 +34,7 @@ pub(crate) mod local;
 mod own_operations;
 pub(crate) mod removals;
 pub(crate) mod requests;
+mod state;
 mod store;
 mod stores;
 
@@ -43,6 +44,7 @@ pub(crate) use self::{
     folder::journal_folder,
     form::RowCodec,
     own_operations::OwnOperations,
+    state::Tiering,
     store::{Store, StoreStats},
     stores::{Stores, fault_of},
 };

@@ -13,8 +13,7 @@ use ringhold_engine::{DroppedRow, Engine, Rows};
 use ringhold_model::{config::Backend, wire::Fault};
 use ringhold_rpc::Deadline;
 
-use super::{folder::journal_folder, local, store::Store, stores::fault_of};
-use crate::rpc::Node;
+use super::{Tiering, folder::journal_folder, local, store::Store, stores::fault_of};
 
 /// Poll interval for dropped rows. A request that waits for a removal wakes the task immediately.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -23,20 +22,20 @@ const PAUSE: Duration = Duration::from_millis(250);
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 const ROWS_MAX: usize = 256;
 
-pub(super) async fn run(node: &Node, (rows, store): (Rows, &Store)) {
+pub(super) async fn run(tiering: &Tiering, (rows, store): (Rows, &Store)) {
     let backend = backend_of(rows);
     loop {
         tokio::select! {
-            () = node.pace.next(POLL_INTERVAL) => {}
+            () = tiering.base.pace.next(POLL_INTERVAL) => {}
             () = store.removals(backend).notified() => {}
         }
-        let Some(engine) = node.engine() else { continue };
-        remove(node, engine, (rows, store)).await;
+        let Some(engine) = tiering.engine() else { continue };
+        remove(tiering, engine, (rows, store)).await;
     }
 }
 
 /// Deletes all queued rows, retrying until the backend succeeds. Failures of memcached are not retried.
-async fn remove(node: &Node, engine: &Engine, (of, store): (Rows, &Store)) {
+async fn remove(tiering: &Tiering, engine: &Engine, (of, store): (Rows, &Store)) {
     loop {
         let dropped = engine.take_dropped(of, ROWS_MAX);
         if dropped.is_empty() {
@@ -47,16 +46,16 @@ async fn remove(node: &Node, engine: &Engine, (of, store): (Rows, &Store)) {
         // same stamp, and uses the same row.
         let needs_recheck = |row: &&DroppedRow| row.in_tiers && !store.is_shared();
         let to_recheck =
-            dropped.iter().filter(needs_recheck).filter_map(|row| Some((row.location, row_key_of(node, of, row)?)));
+            dropped.iter().filter(needs_recheck).filter_map(|row| Some((row.location, row_key_of(tiering, of, row)?)));
         let to_recheck: Vec<_> = to_recheck.collect();
-        while local::sweep_located(node, (of, store), &to_recheck, Deadline::after(CALL_TIMEOUT)).await.is_none() {
+        while local::sweep_located(tiering, (of, store), &to_recheck, Deadline::after(CALL_TIMEOUT)).await.is_none() {
             tokio::time::sleep(PAUSE).await;
         }
         let others: Vec<&DroppedRow> = dropped.iter().filter(|row| !needs_recheck(row)).collect();
-        let rows: Vec<(RowKey, Stamp)> = others.iter().filter_map(|row| row_key_of(node, of, row)).collect();
+        let rows: Vec<(RowKey, Stamp)> = others.iter().filter_map(|row| row_key_of(tiering, of, row)).collect();
         while !rows.is_empty() {
             // Without the row locks, an in-flight write-behind flush could recreate a row after its deletion.
-            let locks = node.stores.lock_rows(others.iter().map(|row| row.location.hash)).await;
+            let locks = tiering.stores.lock_rows(others.iter().map(|row| row.location.hash)).await;
             // Retry until the rows are deleted, except in memcached. Items are never restored from memcached, so a row
             // that stays there is harmless.
             if store.remove(&rows, Deadline::after(CALL_TIMEOUT)).await.is_ok() || !store.outlives_nodes() {
@@ -79,23 +78,23 @@ fn backend_of(rows: Rows) -> Backend {
     }
 }
 
-fn row_key_of(node: &Node, of: Rows, row: &DroppedRow) -> Option<(RowKey, Stamp)> {
-    let namespace = node.stores.name_of(row.location.namespace, &node.control.state())?;
+fn row_key_of(tiering: &Tiering, of: Rows, row: &DroppedRow) -> Option<(RowKey, Stamp)> {
+    let namespace = tiering.stores.name_of(row.location.namespace, &tiering.base.control.state())?;
     let namespace = match of {
         Rows::Journal => journal_folder(&namespace, row.location.backend),
-        Rows::Of(backend) => node.stores.folder(&namespace, backend, row.in_tiers),
+        Rows::Of(backend) => tiering.stores.folder(&namespace, backend, row.in_tiers),
     };
     let key = RowKey { namespace, key: row.block.key().into() };
-    Some((key, Stamp { cluster: node.control.cluster_id(), number: row.stamp }))
+    Some((key, Stamp { cluster: tiering.base.control.cluster_id(), number: row.stamp }))
 }
 
 /// Waits until the rows of all records that were removed before this call have been deleted.
 ///
 /// # Errors
 /// The backend did not delete them before the deadline. The background task keeps retrying.
-pub(crate) async fn settled(node: &Node, rows: impl Into<Rows>, deadline: Deadline) -> Result<(), Fault> {
+pub(crate) async fn settled(tiering: &Tiering, rows: impl Into<Rows>, deadline: Deadline) -> Result<(), Fault> {
     let rows = rows.into();
-    let (Some(engine), Some(store)) = (node.engine(), node.stores.store_of(rows)) else { return Ok(()) };
+    let (Some(engine), Some(store)) = (tiering.engine(), tiering.stores.store_of(rows)) else { return Ok(()) };
     if !store.outlives_nodes() {
         return Ok(());
     }
@@ -109,7 +108,7 @@ pub(crate) async fn settled(node: &Node, rows: impl Into<Rows>, deadline: Deadli
                 return;
             }
             if engine.lost_rows(rows).is_some() {
-                node.stores.sweep.notify_one();
+                tiering.stores.sweep.notify_one();
             }
             store.removals(backend).notify_one();
             removed.await;

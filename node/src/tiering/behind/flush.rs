@@ -11,10 +11,7 @@ use ringhold_model::{
 };
 use ringhold_rpc::{Backoff, Deadline};
 
-use crate::{
-    rpc::Node,
-    tiering::{Store, local::row_of},
-};
+use crate::tiering::{Store, Tiering, local::row_of};
 
 /// Poll interval for dirty records.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -32,15 +29,15 @@ const BYTES_MAX: usize = 4 << 20;
 const DRAIN_MAX: Duration = Duration::from_secs(20);
 const STALL_MAX: Duration = Duration::from_secs(2);
 
-pub(in crate::tiering) async fn run(node: &Node, (backend, store): (Backend, &Store)) {
+pub(in crate::tiering) async fn run(tiering: &Tiering, (backend, store): (Backend, &Store)) {
     let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
     loop {
-        node.pace.next(POLL_INTERVAL).await;
-        let Some(engine) = node.engine().filter(|engine| engine.has_behind()) else { continue };
-        match pass(node, engine, (backend, store)).await {
+        tiering.base.pace.next(POLL_INTERVAL).await;
+        let Some(engine) = tiering.engine().filter(|engine| engine.has_behind()) else { continue };
+        match pass(tiering, engine, (backend, store)).await {
             Ok(()) => backoff.reset(),
             Err(error) => {
-                node.stores.behind.count_retry(backend);
+                tiering.stores.behind.count_retry(backend);
                 tracing::debug!(%backend, %error, "pending write-behind items cannot be written yet");
                 tokio::time::sleep(backoff.pause()).await;
             }
@@ -50,10 +47,10 @@ pub(in crate::tiering) async fn run(node: &Node, (backend, store): (Backend, &St
 
 /// Flushes all records that are due for a backend. Stops at the first outage of the whole backend, but continues if
 /// only an item or one of several servers fails.
-async fn pass(node: &Node, engine: &Engine, (backend, store): (Backend, &Store)) -> Result<(), Error> {
-    let now = node.clock.now();
-    let until_ms = if node.is_leaving() { u64::MAX } else { now.mono_ms.saturating_sub(COALESCE_MS) };
-    let (state, me, mut after) = (node.control.state(), node.control.node_id(), None);
+async fn pass(tiering: &Tiering, engine: &Engine, (backend, store): (Backend, &Store)) -> Result<(), Error> {
+    let now = tiering.base.clock.now();
+    let until_ms = if tiering.base.is_leaving() { u64::MAX } else { now.mono_ms.saturating_sub(COALESCE_MS) };
+    let (state, me, mut after) = (tiering.base.control.state(), tiering.base.control.node_id(), None);
     let mut failure = None;
     let is_mine =
         |location: &RecordLocation| state.range(state.range_of(location.hash)).is_some_and(|range| range.primary == me);
@@ -64,7 +61,7 @@ async fn pass(node: &Node, engine: &Engine, (backend, store): (Backend, &Store))
         let led: Vec<RecordLocation> = locations.into_iter().filter(is_mine).collect();
         let mut rest = &led[..];
         while !rest.is_empty() {
-            let (done, outage) = flush(node, engine, (backend, store), rest).await;
+            let (done, outage) = flush(tiering, engine, (backend, store), rest).await;
             rest = &rest[done..];
             failure = outage.or(failure);
             if let Some(error) = failure.take_if(|_| !store.is_partly_down()) {
@@ -77,29 +74,31 @@ async fn pass(node: &Node, engine: &Engine, (backend, store): (Backend, &Store))
 /// Writes the dirty records at `locations` to the backend, up to the byte limit of one batch. Returns the number of
 /// locations that it handled, and the error if the backend had an outage.
 async fn flush(
-    node: &Node,
+    tiering: &Tiering,
     engine: &Engine,
     (backend, store): (Backend, &Store),
     locations: &[RecordLocation],
 ) -> (usize, Option<Error>) {
-    let behind = &node.stores.behind;
+    let behind = &tiering.stores.behind;
     // Lock the rows, so that none of them is deleted during this flush. Otherwise a put could reach the backend after
     // the delete and recreate the row.
-    let _locks = node.stores.lock_rows(locations.iter().map(|location| location.hash)).await;
+    let _locks = tiering.stores.lock_rows(locations.iter().map(|location| location.hash)).await;
     let (mut records, mut bytes, mut done) = (Vec::new(), 0, 0);
     for location in locations {
         if bytes >= BYTES_MAX {
             break;
         }
-        for record in
-            engine.dirty(*location, node.clock.now()).into_iter().filter(|record| behind.dead_letters.is_due(record))
+        for record in engine
+            .dirty(*location, tiering.base.clock.now())
+            .into_iter()
+            .filter(|record| behind.dead_letters.is_due(record))
         {
             bytes += record.block.value().len();
             records.push(record);
         }
         done += 1;
     }
-    let row = |record: Unwritten| row_of(node, &record, false).map(|row| (record, row));
+    let row = |record: Unwritten| row_of(tiering, &record, false).map(|row| (record, row));
     let (records, rows): (Vec<Unwritten>, Vec<Row>) = records.into_iter().filter_map(row).unzip();
     if rows.is_empty() {
         return (done, None);
@@ -118,10 +117,10 @@ async fn flush(
                 // again.
                 engine.clean(record.location, &record.block);
             }
-            Put::Outdated => rewrite_with_new_stamp(node, engine, record),
+            Put::Outdated => rewrite_with_new_stamp(tiering, engine, record),
             Put::Refused(error) if error.is_outage() => failure = Some(error),
             Put::Refused(error) => {
-                if behind.dead_letters.add(record, &error, node.clock.now().wall_ms) {
+                if behind.dead_letters.add(record, &error, tiering.base.clock.now().wall_ms) {
                     tracing::warn!(%backend, %error, "the backend rejects a write-behind item");
                 }
             }
@@ -132,12 +131,12 @@ async fn flush(
 
 /// Writes a dirty record again with a higher stamp, so that its next flush succeeds. This is needed when the backend
 /// has rejected the flush because it holds a newer row, left by a write that was never committed.
-fn rewrite_with_new_stamp(node: &Node, engine: &Engine, record: &Unwritten) {
-    let state = node.control.state();
+fn rewrite_with_new_stamp(tiering: &Tiering, engine: &Engine, record: &Unwritten) {
+    let state = tiering.base.control.state();
     let (location, block) = (record.location, &record.block);
     let Some(epoch) = state.range(state.range_of(location.hash)).map(|range| range.epoch) else { return };
-    let stub = Stub { stamp: node.stores.next_stamp(epoch), size: block.value().len() as u64, tier: Tier::Dirty };
-    let (operation, now) = (node.stores.operations.begin(), node.clock.now());
+    let stub = Stub { stamp: tiering.stores.next_stamp(epoch), size: block.value().len() as u64, tier: Tier::Dirty };
+    let (operation, now) = (tiering.stores.operations.begin(), tiering.base.clock.now());
     let history = History { created_at_ms: block.created_at_ms(), accessed_at_ms: now.wall_ms, access_count: 0 };
     let new = NewRecord {
         form: stub.into(),
@@ -149,7 +148,7 @@ fn rewrite_with_new_stamp(node: &Node, engine: &Engine, record: &Unwritten) {
     let action = Action::Set { n: operation.n, record: new };
     let ops = vec![PointOp { hash: location.hash, epoch, key: block.key(), action }];
     let space = (location.namespace, location.backend);
-    let request = node.stores.operations.request(state.applied, space, operation.lowest_open, ops);
+    let request = tiering.stores.operations.request(state.applied, space, operation.lowest_open, ops);
     // The result is ignored. If the record does not get its new stamp, its next flush is rejected again and repeats
     // this call.
     drop(engine.execute(&request, now));
@@ -157,9 +156,9 @@ fn rewrite_with_new_stamp(node: &Node, engine: &Engine, record: &Unwritten) {
 
 /// Waits, before the node stops, until the write-behind items of the ranges that it leads are flushed. Gives up if the
 /// flush stalls or takes too long.
-pub(crate) async fn drain(node: &Node) {
-    let Some(engine) = node.engine() else { return };
-    let waiting = || engine.lags(node.clock.now()).iter().map(|lag| lag.records).sum::<u64>();
+pub(crate) async fn drain(tiering: &Tiering) {
+    let Some(engine) = tiering.engine() else { return };
+    let waiting = || engine.lags(tiering.base.clock.now()).iter().map(|lag| lag.records).sum::<u64>();
     let (began, mut before) = (tokio::time::Instant::now(), waiting());
     let mut moved_at = began;
     while before > 0 && began.elapsed() < DRAIN_MAX && moved_at.elapsed() < STALL_MAX {

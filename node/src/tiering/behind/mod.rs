@@ -33,10 +33,10 @@ pub(crate) use self::dead_letters::DeadLetters;
 pub(crate) use self::flush::drain;
 pub(super) use self::flush::run;
 use super::{
+    Tiering,
     local::{self, LocalKey},
     removals,
 };
-use crate::rpc::Node;
 
 #[derive(Debug, Default)]
 pub(crate) struct Behind {
@@ -74,37 +74,37 @@ impl Behind {
 /// # Errors
 /// The deletion could not be confirmed as durable.
 pub(crate) async fn drop_dead_letters(
-    node: &Node,
+    tiering: &Tiering,
     engine: &Engine,
     (namespace, key): (NamespaceId, Option<&str>),
     deadline: Deadline,
 ) -> Result<u64, Fault> {
     let (mut count, mut backends) = (0, BTreeSet::new());
-    for (location, key) in node.stores.behind.dead_letters.names(engine, namespace, key) {
-        let records = engine.dirty(location, node.clock.now());
+    for (location, key) in tiering.stores.behind.dead_letters.names(engine, namespace, key) {
+        let records = engine.dirty(location, tiering.base.clock.now());
         let Some(record) = records.iter().find(|record| record.block.key() == &*key) else { continue };
-        let key = LocalKey { node, engine, location, key: &key };
+        let key = LocalKey { tiering, engine, location, key: &key };
         if key.delete_if_version(record.block.version()).await? {
             backends.insert(location.backend);
             count += 1;
         }
     }
     for backend in backends {
-        removals::settled(node, backend, deadline).await?;
-        removals::settled(node, Rows::Journal, deadline).await?;
-        local::settled(node, backend, &[], true, deadline).await?;
+        removals::settled(tiering, backend, deadline).await?;
+        removals::settled(tiering, Rows::Journal, deadline).await?;
+        local::settled(tiering, backend, &[], true, deadline).await?;
     }
     Ok(count)
 }
 
 /// Returns the write-behind statistics of each shared backend, for the items of which this node is the primary.
-pub(crate) fn queues(node: &Node) -> Vec<BehindQueue> {
-    let Some(engine) = node.engine() else { return Vec::new() };
-    let lags = engine.lags(node.clock.now());
-    let dead_letters = node.stores.behind.dead_letters.counts(engine);
+pub(crate) fn queues(tiering: &Tiering) -> Vec<BehindQueue> {
+    let Some(engine) = tiering.engine() else { return Vec::new() };
+    let lags = engine.lags(tiering.base.clock.now());
+    let dead_letters = tiering.stores.behind.dead_letters.counts(engine);
     let queue = |backend: Backend| {
         let own = || lags.iter().filter(|lag| lag.space.1 == backend);
-        let counts = &node.stores.behind.counts[backend as usize];
+        let counts = &tiering.stores.behind.counts[backend as usize];
         BehindQueue {
             backend,
             waiting: own().map(|lag| lag.records).sum(),
@@ -114,6 +114,6 @@ pub(crate) fn queues(node: &Node) -> Vec<BehindQueue> {
             dead_letters: dead_letters.get(&backend).copied().unwrap_or(0),
         }
     };
-    let shared = node.stores.served().filter(|(_, store)| store.is_shared());
+    let shared = tiering.stores.served().filter(|(_, store)| store.is_shared());
     shared.map(|(backend, _)| queue(backend)).collect()
 }

@@ -49,7 +49,7 @@ impl Index<'_> {
                 _ => {}
             }
         }
-        let name = self.node.stores.name_of(namespace, &self.state).ok_or(Fault::UnknownNamespace)?;
+        let name = self.tiering.stores.name_of(namespace, &self.state).ok_or(Fault::UnknownNamespace)?;
         let name = self.folder(&name);
         let names: Vec<RowKey> =
             lacking.iter().map(|op| RowKey { namespace: name.clone(), key: op.key.into() }).collect();
@@ -70,7 +70,7 @@ impl Index<'_> {
     }
 
     async fn insert_stubs(&self, namespace: NamespaceId, found: &[(&PointOp<'_>, Bytes)]) -> Result<u64, Fault> {
-        let now = self.node.clock.now();
+        let now = self.tiering.base.clock.now();
         let stub = |row: &Envelope<'_>, stamp: Stamp| {
             // A write-through or write-behind item also starts as a stub. Its value is loaded into memory on its first
             // read.
@@ -81,7 +81,7 @@ impl Index<'_> {
         };
         let rows = found.iter().filter_map(|(op, body)| Some((*op, self.current(namespace, op.hash, body, now)?)));
         let rows: Vec<_> = rows.filter_map(|(op, (row, stamp))| Some((op, stub(&row, stamp)?, row))).collect();
-        let operations: Vec<_> = rows.iter().map(|_| self.node.stores.operations.begin()).collect();
+        let operations: Vec<_> = rows.iter().map(|_| self.tiering.stores.operations.begin()).collect();
         let Some(first) = operations.first() else { return Ok(0) };
         let ops = rows
             .iter()

@@ -32,8 +32,7 @@ use ringhold_rpc::Deadline;
 pub(crate) use self::adopt::record_of;
 pub(crate) use self::scan::record_tiers;
 pub(super) use self::scan::run;
-use super::store::Store;
-use crate::rpc::Node;
+use super::{Tiering, store::Store};
 
 /// Maximum time that a request waits for the rebuild. It then fails and can be retried.
 const REBUILD_WAIT_MAX: Duration = Duration::from_secs(2);
@@ -46,7 +45,7 @@ pub(crate) type IncompleteRanges = BTreeMap<RangeId, Epoch>;
 /// write-through and write-behind items.
 #[derive(Debug)]
 pub(crate) struct Index<'a> {
-    node: &'a Node,
+    tiering: &'a Tiering,
     engine: &'a Engine,
     backend: Backend,
     /// The store that holds the backend's rows.
@@ -56,15 +55,20 @@ pub(crate) struct Index<'a> {
 
 impl<'a> Index<'a> {
     /// Returns the backend's index as of the newest cluster state. `None` if it is never rebuilt.
-    pub(crate) fn of(node: &'a Node, engine: &'a Engine, backend: Backend) -> Option<Self> {
-        Self::at(node, engine, backend, node.control.state())
+    pub(crate) fn of(tiering: &'a Tiering, engine: &'a Engine, backend: Backend) -> Option<Self> {
+        Self::at(tiering, engine, backend, tiering.base.control.state())
     }
 
     /// Returns the backend's index as of `state`, for a caller that takes its epochs from that state. `None` if it is
     /// never rebuilt.
-    pub(crate) fn at(node: &'a Node, engine: &'a Engine, backend: Backend, state: Arc<ClusterState>) -> Option<Self> {
-        let store = node.stores.get(backend).filter(|store| store.can_rebuild_index())?;
-        Some(Self { node, engine, backend, store, state })
+    pub(crate) fn at(
+        tiering: &'a Tiering,
+        engine: &'a Engine,
+        backend: Backend,
+        state: Arc<ClusterState>,
+    ) -> Option<Self> {
+        let store = tiering.stores.get(backend).filter(|store| store.can_rebuild_index())?;
+        Some(Self { tiering, engine, backend, store, state })
     }
 
     /// Returns whether the engine lags behind `self.state` and one of these ranges has ever been reset.
@@ -88,21 +92,21 @@ impl<'a> Index<'a> {
         deadline: Deadline,
     ) -> Result<(), Fault> {
         if self.is_ahead_of_engine(ranges) {
-            self.node.caught_up(self.state.applied, deadline).await?;
+            self.tiering.base.caught_up(self.state.applied, deadline).await?;
         }
         Ok(())
     }
 
     /// Returns those of `ranges` that this node leads and whose index may be incomplete.
     pub(crate) fn incomplete(&self, ranges: impl Iterator<Item = RangeId>) -> IncompleteRanges {
-        let me = self.node.control.node_id();
+        let me = self.tiering.base.control.node_id();
         self.unmarked(ranges, |record| record.primary == me, false)
     }
 
     /// Returns those of `ranges` in which this node is a non-primary or pending replica and whose index may be
     /// incomplete.
     pub(crate) fn incomplete_replicas(&self, ranges: impl Iterator<Item = RangeId>) -> IncompleteRanges {
-        let me = self.node.control.node_id();
+        let me = self.tiering.base.control.node_id();
         let follows = |record: &RangeRecord| {
             record.primary != me && record.in_sync.iter().chain(&record.pending).any(|member| Some(member.node) == me)
         };
@@ -132,8 +136,9 @@ impl<'a> Index<'a> {
             let ops =
                 incomplete.iter().map(|(range, epoch)| self.marker_op(&name, *range, *epoch, Action::Peek)).collect();
             let peek =
-                self.node.stores.operations.request(self.state.applied, (OWN_NAMESPACE, Backend::Memory), 0, ops);
-            let markers = self.engine.execute(&PointRequest { any_copy, ..peek }, self.node.clock.now()).outcomes;
+                self.tiering.stores.operations.request(self.state.applied, (OWN_NAMESPACE, Backend::Memory), 0, ops);
+            let markers =
+                self.engine.execute(&PointRequest { any_copy, ..peek }, self.tiering.base.clock.now()).outcomes;
             let mut markers = markers.iter();
             incomplete.retain(|_, _| !matches!(markers.next(), Some(Outcome::Hit(_))));
         }
@@ -142,7 +147,7 @@ impl<'a> Index<'a> {
 
     /// Returns the folder that holds a namespace's rows.
     fn folder(&self, namespace: &Arc<str>) -> Arc<str> {
-        self.node.stores.folder(namespace, self.backend, self.backend == Backend::Memory)
+        self.tiering.stores.folder(namespace, self.backend, self.backend == Backend::Memory)
     }
 
     pub(crate) fn range_of(&self, hash: u64) -> RangeId {
@@ -151,7 +156,7 @@ impl<'a> Index<'a> {
 
     /// Writes the markers that declare the index of these ranges complete.
     async fn mark_complete(&self, incomplete: &IncompleteRanges) {
-        let (name, operation) = (self.marker_key(), self.node.stores.operations.begin());
+        let (name, operation) = (self.marker_key(), self.tiering.stores.operations.begin());
         let record = NewRecord { ttl: Ttl::Never, ..NewRecord::new(b"1", Kind::Number) };
         // Each range deduplicates operation ids separately, so the writes to all ranges can share one id.
         let set = || Action::Set { n: operation.n, record: record.clone() };
@@ -176,8 +181,8 @@ impl<'a> Index<'a> {
 
     /// Executes internal operations of this node in the engine.
     fn execute(&self, space: (NamespaceId, Backend), lowest_open: u64, ops: Vec<PointOp<'_>>) -> Executed {
-        let request = self.node.stores.operations.request(self.state.applied, space, lowest_open, ops);
-        self.engine.execute(&request, self.node.clock.now())
+        let request = self.tiering.stores.operations.request(self.state.applied, space, lowest_open, ops);
+        self.engine.execute(&request, self.tiering.base.clock.now())
     }
 }
 
@@ -185,13 +190,13 @@ impl<'a> Index<'a> {
 ///
 /// # Errors
 /// After a timeout: `BackendDown` if the backend has a problem, and `Busy` otherwise.
-pub(crate) async fn wait_until_complete(node: &Node, backend: Backend, deadline: Deadline) -> Result<(), Fault> {
-    let Some(engine) = node.engine() else { return Ok(()) };
-    if backend == Backend::Memory && !node.stores.may_lack_items() {
+pub(crate) async fn wait_until_complete(tiering: &Tiering, backend: Backend, deadline: Deadline) -> Result<(), Fault> {
+    let Some(engine) = tiering.engine() else { return Ok(()) };
+    if backend == Backend::Memory && !tiering.stores.may_lack_items() {
         return Ok(());
     }
     let deadline = Deadline::after(REBUILD_WAIT_MAX).earlier(deadline);
-    while let Some(index) = Index::of(node, engine, backend) {
+    while let Some(index) = Index::of(tiering, engine, backend) {
         if !index.is_ahead_of_engine(index.ranges()) && index.incomplete(index.ranges()).is_empty() {
             break;
         }

@@ -11,10 +11,7 @@ use ringhold_model::{NamespaceId, config::Backend, key::key_hash, wire::Fault};
 use ringhold_rpc::Deadline;
 
 use super::{IncompleteRanges, Index, adopt::Key};
-use crate::{
-    rpc::Node,
-    tiering::{local::note_tiers, store::Store, stores::fault_of},
-};
+use crate::tiering::{Tiering, local::note_tiers, store::Store, stores::fault_of};
 
 /// Poll interval for ranges that were reset.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -31,16 +28,16 @@ const ROWS_MAX: usize = 32;
 /// Maximum number of concurrent reads.
 const READS: usize = 4;
 
-pub(in crate::tiering) async fn run(node: &Node, (backend, store): (Backend, &Store)) {
+pub(in crate::tiering) async fn run(tiering: &Tiering, (backend, store): (Backend, &Store)) {
     let mut last_complete: Option<(u64, Instant)> = None;
     loop {
-        node.pace.next(POLL_INTERVAL).await;
-        let lacking_since = node.stores.lacking_since();
-        let Some(engine) = node.engine() else { continue };
+        tiering.base.pace.next(POLL_INTERVAL).await;
+        let lacking_since = tiering.stores.lacking_since();
+        let Some(engine) = tiering.engine() else { continue };
         let applied_index = engine.applied_index();
-        let Some(index) = Index::of(node, engine, backend) else { continue };
+        let Some(index) = Index::of(tiering, engine, backend) else { continue };
         if backend == Backend::Memory && engine.has_tiers() {
-            record_tiers(node).await;
+            record_tiers(tiering).await;
         }
         // Skip this round until the engine has applied the newest cluster state. A range that has just moved away no
         // longer counts as incomplete here, although the engine may still serve it with missing stubs.
@@ -57,7 +54,7 @@ pub(in crate::tiering) async fn run(node: &Node, (backend, store): (Backend, &St
             continue;
         }
         let mut incomplete = index.incomplete(index.ranges());
-        if backend == Backend::Memory && !incomplete.is_empty() && !node.stores.may_lack_items() {
+        if backend == Backend::Memory && !incomplete.is_empty() && !tiering.stores.may_lack_items() {
             // No write-through or write-behind item of `memory` can be missing, so mark the ranges as complete without
             // scanning the backend. Leave out ranges whose epoch the engine has not applied yet, because that is not
             // known for them.
@@ -68,7 +65,7 @@ pub(in crate::tiering) async fn run(node: &Node, (backend, store): (Backend, &St
         store.set_rebuilding(backend, !incomplete.is_empty());
         if incomplete.is_empty() {
             if backend == Backend::Memory && index.state.applied >= lacking_since {
-                node.stores.mark_complete(lacking_since);
+                tiering.stores.mark_complete(lacking_since);
             }
             last_complete = Some((index.state.applied, Instant::now()));
             continue;
@@ -90,11 +87,11 @@ pub(in crate::tiering) async fn run(node: &Node, (backend, store): (Backend, &St
 
 /// Records in the journal, once, that `memory` has write-through or write-behind items. Returns false if that write
 /// fails.
-pub(crate) async fn record_tiers(node: &Node) -> bool {
-    let Some(journal) = node.stores.journal.as_ref().filter(|_| !node.stores.had_tiers()) else { return true };
-    let is_noted = note_tiers(journal, node.control.cluster_id()).await;
+pub(crate) async fn record_tiers(tiering: &Tiering) -> bool {
+    let Some(journal) = tiering.stores.journal.as_ref().filter(|_| !tiering.stores.had_tiers()) else { return true };
+    let is_noted = note_tiers(journal, tiering.base.control.cluster_id()).await;
     if is_noted {
-        node.stores.set_had_tiers(true);
+        tiering.stores.set_had_tiers(true);
     }
     is_noted
 }
@@ -106,10 +103,10 @@ impl Index<'_> {
     /// `applied_index` must be the engine's, because a range that was reset looks complete until the engine has applied
     /// the reset.
     fn check_replicas(&self, applied_index: u64) {
-        let since = self.node.stores.replicas_lacking_since();
+        let since = self.tiering.stores.replicas_lacking_since();
         let is_current = (1..=applied_index.min(self.state.applied)).contains(&since);
         if is_current && self.incomplete_replicas(self.ranges()).is_empty() {
-            self.node.stores.mark_replicas_complete(since);
+            self.tiering.stores.mark_replicas_complete(since);
         }
     }
 
@@ -162,7 +159,7 @@ impl Index<'_> {
         let mut attempts = 0;
         loop {
             attempts += 1;
-            let locks = self.node.stores.lock(keys.iter().map(|(hash, _)| *hash)).await;
+            let locks = self.tiering.stores.lock(keys.iter().map(|(hash, _)| *hash)).await;
             let adopted = self.adopt(namespace, keys, incomplete, Deadline::after(CALL_TIMEOUT)).await;
             drop(locks);
             match adopted {

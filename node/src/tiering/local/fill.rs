@@ -9,7 +9,7 @@ use ringhold_model::{RangeId, Version, config::Backend};
 use ringhold_rpc::Deadline;
 
 use super::LocalKey;
-use crate::rpc::Node;
+use crate::tiering::Tiering;
 
 /// Bounds of the interval at which the engine is polled for rows that replication needs from disk. The interval is
 /// short while a fill is running.
@@ -19,32 +19,32 @@ const PAUSE_MAX: Duration = Duration::from_millis(50);
 const PAUSE: Duration = Duration::from_millis(500);
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
-pub(super) async fn run(node: &Node) {
+pub(super) async fn run(tiering: &Tiering) {
     let mut pause = PAUSE_MAX;
     loop {
         if pause < PAUSE_MAX {
             tokio::time::sleep(pause).await;
         } else {
-            node.pace.next(PAUSE_MAX).await;
+            tiering.base.pace.next(PAUSE_MAX).await;
         }
         pause = (pause * 2).min(PAUSE_MAX);
-        let Some(engine) = node.engine() else { continue };
+        let Some(engine) = tiering.engine() else { continue };
         let wanted: Vec<_> = std::iter::from_fn(|| engine.wanted_rows()).collect();
         if !wanted.is_empty() {
             pause = PAUSE_MIN;
-            join_all(wanted.into_iter().map(|(range, rows)| read(node, engine, range, rows))).await;
+            join_all(wanted.into_iter().map(|(range, rows)| read(tiering, engine, range, rows))).await;
         }
     }
 }
 
-async fn read(node: &Node, engine: &Engine, range: RangeId, wanted: Vec<WantedRow>) {
+async fn read(tiering: &Tiering, engine: &Engine, range: RangeId, wanted: Vec<WantedRow>) {
     let mut by_backend = BTreeMap::<Backend, Vec<WantedRow>>::new();
     for row in wanted {
         by_backend.entry(row.location.backend).or_default().push(row);
     }
     let mut records = Vec::new();
     for (backend, rows) in by_backend {
-        let (read, is_complete) = read_rows(node, engine, backend, &rows).await;
+        let (read, is_complete) = read_rows(tiering, engine, backend, &rows).await;
         records.extend(read);
         if !is_complete {
             tokio::time::sleep(PAUSE).await;
@@ -59,14 +59,14 @@ async fn read(node: &Node, engine: &Engine, range: RangeId, wanted: Vec<WantedRo
 /// If a row is missing because it was overwritten, the engine requests the new one. If the disk has lost it, it is
 /// fetched from another replica.
 async fn read_rows(
-    node: &Node,
+    tiering: &Tiering,
     engine: &Engine,
     backend: Backend,
     rows: &[WantedRow],
 ) -> (Vec<(Version, Block)>, bool) {
-    let Some(store) = node.stores.get(backend) else { return (Vec::new(), true) };
+    let Some(store) = tiering.stores.get(backend) else { return (Vec::new(), true) };
     let rows: Vec<_> =
-        rows.iter().filter_map(|row| Some((row, local_key(node, engine, row).row_key(&row.block).ok()?))).collect();
+        rows.iter().filter_map(|row| Some((row, local_key(tiering, engine, row).row_key(&row.block).ok()?))).collect();
     let keys: Vec<_> = rows.iter().map(|(_, key)| key.clone()).collect();
     let bodies = store.get_each(&keys, Deadline::after(CALL_TIMEOUT)).await;
     let (mut records, mut is_complete) = (Vec::new(), true);
@@ -76,19 +76,19 @@ async fn read_rows(
             continue;
         };
         let Some(stub) = row.block.absent() else { continue };
-        let value = body.as_ref().and_then(|body| value_in(body, local_key(node, engine, row).stamp(stub.stamp)));
+        let value = body.as_ref().and_then(|body| value_in(body, local_key(tiering, engine, row).stamp(stub.stamp)));
         match value {
             Some(value) => {
                 if let Ok(whole) = engine.whole(row.location, &row.block, &value) {
                     records.push((stub.stamp, whole));
                 }
             }
-            None => drop(local_key(node, engine, row).read(store, Deadline::after(CALL_TIMEOUT)).await),
+            None => drop(local_key(tiering, engine, row).read(store, Deadline::after(CALL_TIMEOUT)).await),
         }
     }
     (records, is_complete)
 }
 
-fn local_key<'a>(node: &'a Node, engine: &'a Engine, row: &'a WantedRow) -> LocalKey<'a> {
-    LocalKey { node, engine, location: row.location, key: row.block.key() }
+fn local_key<'a>(tiering: &'a Tiering, engine: &'a Engine, row: &'a WantedRow) -> LocalKey<'a> {
+    LocalKey { tiering, engine, location: row.location, key: row.block.key() }
 }

@@ -27,10 +27,10 @@ pub(crate) async fn fetch_from_replicas(
     version: Version,
     deadline: Deadline,
 ) -> Result<Option<Vec<u8>>, Fault> {
-    let (control, hash) = (&key.node.control, key.location.hash);
+    let (control, hash) = (&key.tiering.base.control, key.location.hash);
     let (state, me) = (control.state(), control.node_id());
     let record = state.range(state.range_of(hash)).ok_or(Fault::NotFormed)?;
-    let connector = key.node.connector.get().ok_or(Fault::Busy)?.clone();
+    let connector = key.tiering.base.connector.get().ok_or(Fault::Busy)?.clone();
     // Open connections just for this fetch. A disk loses a value too rarely to justify keeping them open.
     let callers = Callers::new(CallersOptions { cluster: state.cluster, from: me }, connector);
     let mut unreachable = false;
@@ -72,10 +72,10 @@ async fn ask(
     let mut reason = String::new();
     let RecordLocation { namespace, backend, hash } = key.location;
     for _ in 0..ATTEMPTS {
-        let state = key.node.control.state();
+        let state = key.tiering.base.control.state();
         let epoch = state.range(state.range_of(hash)).map_or_else(Default::default, |record| record.epoch);
         let ops = vec![PointOp { hash, epoch, key: key.key, action: Action::Peek }];
-        let request = key.node.stores.operations.request(state.applied, (namespace, backend), 0, ops);
+        let request = key.tiering.stores.operations.request(state.applied, (namespace, backend), 0, ops);
         let request = PointRequest { any_copy: true, ..request };
         let body = encode(&request).unwrap_or_default();
         let reply = caller.call(Method::Point, &body, deadline).await.map_err(|error| error.to_string())?;

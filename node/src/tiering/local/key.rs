@@ -12,10 +12,7 @@ use ringhold_rpc::Deadline;
 use tokio::sync::MutexGuard;
 
 use super::heal::fetch_from_replicas;
-use crate::{
-    rpc::Node,
-    tiering::{Store, fault_of},
-};
+use crate::tiering::{Store, Tiering, fault_of};
 
 /// Maximum number of attempts to read a record whose row is missing.
 const ATTEMPTS_MAX: usize = 4;
@@ -23,7 +20,7 @@ const ATTEMPTS_MAX: usize = 4;
 /// One key of an external backend, with the context needed to access it on this node.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LocalKey<'a> {
-    pub(crate) node: &'a Node,
+    pub(crate) tiering: &'a Tiering,
     pub(crate) engine: &'a Engine,
     pub(crate) location: RecordLocation,
     pub(crate) key: &'a str,
@@ -55,7 +52,7 @@ impl LocalKey<'_> {
     }
 
     async fn lock(&self, deadline: Deadline) -> Result<Vec<MutexGuard<'_, ()>>, Fault> {
-        let lock = self.node.stores.lock([self.location.hash].into_iter());
+        let lock = self.tiering.stores.lock([self.location.hash].into_iter());
         tokio::time::timeout(deadline.remaining(), lock).await.map_err(|_| Fault::Overloaded)
     }
 
@@ -64,7 +61,7 @@ impl LocalKey<'_> {
     pub(crate) async fn load_into_memory(&self, store: &Store, deadline: Deadline) -> Result<(), Fault> {
         let Some(block) = self.engine.settled(self.location, self.key) else { return Ok(()) };
         match self.with_value(&block, store, deadline).await? {
-            Some(whole) => self.engine.unsettle(self.location, &whole, self.node.clock.now()),
+            Some(whole) => self.engine.unsettle(self.location, &whole, self.tiering.base.clock.now()),
             // The disk has lost the value. This read fetches it from another replica or deletes the item.
             None => drop(self.read_locked(store, deadline).await?),
         }
@@ -90,7 +87,7 @@ impl LocalKey<'_> {
             let version = item.block.version();
             if let Some(value) = fetch_from_replicas(self, version, deadline).await? {
                 let whole = self.engine.whole(self.location, &item.block, &value)?;
-                self.engine.unsettle(self.location, &whole, self.node.clock.now());
+                self.engine.unsettle(self.location, &whole, self.tiering.base.clock.now());
             } else if self.delete_if_version(version).await? {
                 tracing::error!(backend = %self.location.backend, "the disks of all replicas lost an item's value, so the item is removed");
             }
@@ -100,7 +97,7 @@ impl LocalKey<'_> {
 
     /// Deletes the item if it still has this version. Returns whether it was deleted.
     pub(crate) async fn delete_if_version(&self, version: Version) -> Result<bool, Fault> {
-        let operation = self.node.stores.operations.begin();
+        let operation = self.tiering.stores.operations.begin();
         let action = Action::Delete { n: operation.n, when: vec![Condition::OneOf(vec![version])] };
         let Executed { mut outcomes, commit } = self.execute(action, operation.lowest_open)?;
         if let Some(commit) = commit {
@@ -113,23 +110,23 @@ impl LocalKey<'_> {
     }
 
     fn execute(&self, action: Action<'_>, lowest_open: u64) -> Result<Executed, Fault> {
-        let state = self.node.control.state();
+        let state = self.tiering.base.control.state();
         let RecordLocation { namespace, backend, hash } = self.location;
         let epoch = state.range(state.range_of(hash)).ok_or(Fault::NotFormed)?.epoch;
         let ops = vec![PointOp { hash, epoch, key: self.key, action }];
-        let request = self.node.stores.operations.request(state.applied, (namespace, backend), lowest_open, ops);
-        Ok(self.engine.execute(&request, self.node.clock.now()))
+        let request = self.tiering.stores.operations.request(state.applied, (namespace, backend), lowest_open, ops);
+        Ok(self.engine.execute(&request, self.tiering.base.clock.now()))
     }
 
     pub(crate) fn row_key(&self, block: &Block) -> Result<RowKey, Fault> {
-        let stores = &self.node.stores;
-        let namespace = stores.name_of(self.location.namespace, &self.node.control.state());
+        let stores = &self.tiering.stores;
+        let namespace = stores.name_of(self.location.namespace, &self.tiering.base.control.state());
         let namespace: Arc<str> = namespace.ok_or(Fault::UnknownNamespace)?;
         let namespace = stores.folder(&namespace, self.location.backend, block.is_in_tiers());
         Ok(RowKey { namespace, key: self.key.into() })
     }
 
     pub(crate) fn stamp(&self, number: Version) -> Stamp {
-        Stamp { cluster: self.node.control.cluster_id(), number }
+        Stamp { cluster: self.tiering.base.control.cluster_id(), number }
     }
 }

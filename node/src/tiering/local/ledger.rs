@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 
 use super::leftover_rows::LeftoverRows;
-use crate::{rpc::Node, tiering::Store};
+use crate::tiering::{Store, Tiering};
 
 /// Timeout of a disk operation. The node cannot apply a new cluster state while it waits.
 const CALL_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);
@@ -86,12 +86,17 @@ impl Disks {
 
     /// Restores the previous incarnation's rows and records new memberships in the ledger. Must be called before the
     /// engine applies `state`.
-    pub(crate) async fn apply_state(&mut self, (node, engine): (&Node, &Engine), state: &ClusterState, me: NodeId) {
-        if node.stores.disks().next().is_none() {
+    pub(crate) async fn apply_state(
+        &mut self,
+        (tiering, engine): (&Tiering, &Engine),
+        state: &ClusterState,
+        me: NodeId,
+    ) {
+        if tiering.stores.disks().next().is_none() {
             return;
         }
         let leftovers = self.leftovers.take();
-        let run = node.control.incarnation().unwrap_or_default().0;
+        let run = tiering.base.control.incarnation().unwrap_or_default().0;
         let is_mine = |epoch: Epoch, resets| leftovers.is_some() && epoch.0 == run && resets > 0;
         let began = state.primaries_of(me).filter(|(_, record)| is_mine(record.epoch, record.resets));
         let inherited: BTreeMap<RangeId, Epoch> = began.map(|(range, record)| (range, record.epoch)).collect();
@@ -121,9 +126,9 @@ impl Disks {
             // effects, so a fill that had already begun would miss them. The fills start afterwards and include them.
             let mut alone = state.clone();
             inherited.keys().for_each(|range| alone.ranges[usize::from(range.0)].pending = None);
-            engine.apply_view(&alone, me, node.clock.now());
+            engine.apply_view(&alone, me, tiering.base.clock.now());
             let leftovers = leftovers.into_iter().flatten();
-            let items: u64 = leftovers.map(|leftovers| leftovers.restore((node, engine), &alone, &inherited)).sum();
+            let items: u64 = leftovers.map(|leftovers| leftovers.restore((tiering, engine), &alone, &inherited)).sum();
             tracing::info!(
                 items,
                 ranges = inherited.len(),
@@ -132,12 +137,12 @@ impl Disks {
         }
         if !self.is_written || ledger != self.ledger {
             self.ledger = ledger;
-            self.write(node).await;
+            self.write(tiering).await;
         }
     }
 
-    pub(crate) async fn write(&mut self, node: &Node) {
-        let (ledger, run) = (&self.ledger, node.control.incarnation().unwrap_or_default().0);
+    pub(crate) async fn write(&mut self, tiering: &Tiering) {
+        let (ledger, run) = (&self.ledger, tiering.base.control.incarnation().unwrap_or_default().0);
         self.writes += 1;
         let stamp = Stamp { cluster: ledger.cluster, number: Version { epoch: Epoch(run), seq: self.writes } };
         let body = to_raw_value(ledger).and_then(|value| envelope(stamp, &value).to_body());
@@ -147,7 +152,7 @@ impl Disks {
         // which tests whether the disk works, and the retry of a failed write.
         let may_defer = self.writes > 1 && self.is_written;
         let mut is_written = true;
-        for store in node.stores.disks() {
+        for store in tiering.stores.disks() {
             let why = match store.put_ledger(&rows, may_defer, Deadline::after(CALL_TIMEOUT)).await {
                 Ok(puts) => puts.into_iter().find(|put| *put != Put::Stored).map(|put| match put {
                     Put::Refused(error) => error.to_string(),

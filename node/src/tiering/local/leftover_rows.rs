@@ -20,10 +20,7 @@ use ringhold_rpc::Deadline;
 use serde_json::value::RawValue;
 
 use super::ledger::{Ledger, had_tiers};
-use crate::{
-    rpc::Node,
-    tiering::{Store, Stores, index_rebuild::record_of},
-};
+use crate::tiering::{Store, Stores, Tiering, index_rebuild::record_of};
 
 /// Number of rows that are read or restored in one batch.
 const ROWS_MAX: usize = 64;
@@ -114,7 +111,7 @@ impl LeftoverRows {
     /// items.
     pub(super) fn restore(
         self,
-        (node, engine): (&Node, &Engine),
+        (tiering, engine): (&Tiering, &Engine),
         state: &ClusterState,
         ranges: &BTreeMap<RangeId, Epoch>,
     ) -> u64 {
@@ -131,7 +128,7 @@ impl LeftoverRows {
                     let is_current = row.stamp.cluster == state.cluster
                         && home == Home { namespace, generation, since: home.since }
                         && home.since.0 >= self.ledger.floor(range)
-                        && envelope.expires_at_ms.is_none_or(|at| at > node.clock.now().wall_ms);
+                        && envelope.expires_at_ms.is_none_or(|at| at > tiering.base.clock.now().wall_ms);
                     let epoch = ranges.get(&range).filter(|_| is_current)?;
                     Some((hash, *epoch))
                 };
@@ -140,9 +137,9 @@ impl LeftoverRows {
                     locations.iter().filter_map(|(row, _)| serde_json::from_slice(&row.body).ok()).collect();
                 let values: Vec<(Form, Cow<'_, [u8]>)> =
                     locations.iter().zip(&envelopes).map(|((row, _), it)| row.value(it)).collect();
-                let operations: Vec<_> = locations.iter().map(|_| node.stores.operations.begin()).collect();
+                let operations: Vec<_> = locations.iter().map(|_| tiering.stores.operations.begin()).collect();
                 let Some(first) = operations.first() else { continue };
-                let now = node.clock.now();
+                let now = tiering.base.clock.now();
                 let op = |at: usize| {
                     let (_, (hash, epoch)) = locations[at];
                     let (form, value) = &values[at];
@@ -151,7 +148,7 @@ impl LeftoverRows {
                     PointOp { hash, epoch, key: &envelopes[at].key, action }
                 };
                 let ops = (0..locations.len()).map(op).collect();
-                let own = &node.stores.operations;
+                let own = &tiering.stores.operations;
                 let request = own.request(state.applied, (namespace, backend), first.lowest_open, ops);
                 let outcomes = engine.restore(&request, now);
                 let stored = outcomes.iter().filter(|outcome| matches!(outcome, Outcome::Stored { .. })).count();

@@ -32,11 +32,11 @@ pub(crate) use self::{
     replicas::{SettleCallers, ready, serve, settled},
     write::{row_of, write},
 };
-use crate::rpc::Node;
+use super::Tiering;
 
 /// Runs the background tasks that write pending rows to disk and read the values that a fill needs.
-pub(super) async fn run(node: &Node) {
-    if node.stores.disks().next().is_some() {
-        tokio::join!(write::run(node), fill::run(node));
+pub(super) async fn run(tiering: &Tiering) {
+    if tiering.stores.disks().next().is_some() {
+        tokio::join!(write::run(tiering), fill::run(tiering));
     }
 }

@@ -19,10 +19,7 @@ use ringhold_rpc::{CallError, Callers, CallersOptions, Deadline};
 use serde::{Deserialize, Serialize};
 
 use super::write;
-use crate::{
-    rpc::Node,
-    tiering::{Store, removals},
-};
+use crate::tiering::{Store, Tiering, removals};
 
 /// Pause before a failed `Settle` call is retried.
 const PAUSE: Duration = Duration::from_millis(20);
@@ -52,18 +49,18 @@ struct SettleRequest {
 /// # Errors
 /// `Unknown` if a replica that is still a member does not confirm before the deadline.
 pub(crate) async fn settled(
-    node: &Node,
+    tiering: &Tiering,
     backend: Backend,
     locations: &[RecordLocation],
     removals: bool,
     deadline: Deadline,
 ) -> Result<(), Fault> {
-    let state = node.control.state();
+    let state = tiering.base.control.state();
     let ranges: BTreeSet<usize> = match removals && locations.is_empty() {
         true => (0..state.ranges.len()).collect(),
         false => locations.iter().map(|location| usize::from(state.range_of(location.hash).0)).collect(),
     };
-    let replicas = replicas_of(&state, node.control.node_id(), &ranges);
+    let replicas = replicas_of(&state, tiering.base.control.node_id(), &ranges);
     if replicas.is_empty() {
         return Ok(());
     }
@@ -72,8 +69,9 @@ pub(crate) async fn settled(
     let ask = |replica| {
         let (request, ranges) = (&request, &ranges);
         async move {
-            while replicas_of(&node.control.state(), node.control.node_id(), ranges).contains(&replica) {
-                if request_settle(node, replica, request, deadline).await {
+            while replicas_of(&tiering.base.control.state(), tiering.base.control.node_id(), ranges).contains(&replica)
+            {
+                if request_settle(tiering, replica, request, deadline).await {
                     return Ok(());
                 }
                 if deadline.has_passed() {
@@ -88,17 +86,17 @@ pub(crate) async fn settled(
 }
 
 /// Keeps only the promotions whose pending members have all their records on disk. The others are checked again later.
-pub(crate) async fn ready(node: &Node, changes: Vec<Change>) -> Vec<Change> {
+pub(crate) async fn ready(tiering: &Tiering, changes: Vec<Change>) -> Vec<Change> {
     let mut late = BTreeSet::new();
-    let has_rows = node.stores.local().next().is_some()
-        || (node.stores.journal.is_some() && node.engine().is_some_and(Engine::has_tiers));
+    let has_rows = tiering.stores.local().next().is_some()
+        || (tiering.stores.journal.is_some() && tiering.engine().is_some_and(Engine::has_tiers));
     if has_rows && !changes.is_empty() {
         let replicas: BTreeSet<NodeId> = changes.iter().map(|change| change.member.node).collect();
         let request = SettleRequest { backend: Backend::Memory, locations: Vec::new(), all: true, removals: true };
         let request = encode(&request).unwrap_or_default();
         let asked = replicas.into_iter().map(|replica| {
             let request = &request;
-            async move { (replica, request_settle(node, replica, request, Deadline::after(READY_MAX)).await) }
+            async move { (replica, request_settle(tiering, replica, request, Deadline::after(READY_MAX)).await) }
         });
         late.extend(join_all(asked).await.into_iter().filter(|(_, has_it)| !has_it).map(|(replica, _)| replica));
     }
@@ -113,11 +111,13 @@ fn replicas_of(state: &ClusterState, me: Option<NodeId>, ranges: &BTreeSet<usize
 }
 
 /// Sends a `Settle` request to a replica and returns whether the replica confirmed it.
-async fn request_settle(node: &Node, replica: NodeId, request: &[u8], deadline: Deadline) -> bool {
-    let state = node.control.state();
-    let (Some(connector), Some(record)) = (node.connector.get(), state.nodes.get(&replica)) else { return false };
-    let options = CallersOptions { cluster: state.cluster, from: node.control.node_id() };
-    let callers = node.settle_callers.0.get_or_init(|| Callers::new(options, connector.clone()));
+async fn request_settle(tiering: &Tiering, replica: NodeId, request: &[u8], deadline: Deadline) -> bool {
+    let state = tiering.base.control.state();
+    let (Some(connector), Some(record)) = (tiering.base.connector.get(), state.nodes.get(&replica)) else {
+        return false;
+    };
+    let options = CallersOptions { cluster: state.cluster, from: tiering.base.control.node_id() };
+    let callers = tiering.settle_callers.0.get_or_init(|| Callers::new(options, connector.clone()));
     let caller = callers.to(&record.addresses.rpc, Channel::Data, Some(replica));
     match caller.call(Method::Settle, request, deadline).await {
         // A node of the previous release does not support `Settle` and could never confirm, so treat its `Unsupported`
@@ -127,14 +127,14 @@ async fn request_settle(node: &Node, replica: NodeId, request: &[u8], deadline: 
     }
 }
 
-pub(crate) async fn serve(node: &Node, body: &Bytes, deadline: Deadline) -> Result<Vec<u8>, Fault> {
+pub(crate) async fn serve(tiering: &Tiering, body: &Bytes, deadline: Deadline) -> Result<Vec<u8>, Fault> {
     let request: SettleRequest = decode(body).map_err(|_| Fault::Malformed)?;
-    let (engine, backend) = (node.engine().ok_or(Fault::NotFormed)?, request.backend);
+    let (engine, backend) = (tiering.engine().ok_or(Fault::NotFormed)?, request.backend);
     let location = |(namespace, hash)| RecordLocation { namespace, backend, hash };
     let locations: Vec<RecordLocation> = request.locations.into_iter().map(location).collect();
     // A failed disk write fails the request only if a write-behind value is missing from the journal. Any other value
     // may stay in memory until the disk accepts it.
-    if !write(node, engine, &locations, deadline).await
+    if !write(tiering, engine, &locations, deadline).await
         && locations.iter().any(|location| engine.lacks_journal(*location))
     {
         return Err(Fault::Busy);
@@ -144,7 +144,7 @@ pub(crate) async fn serve(node: &Node, body: &Bytes, deadline: Deadline) -> Resu
         let locations = engine.unwritten_locations(after, LOCATIONS_MAX);
         after = locations.last().copied();
         is_over = locations.is_empty();
-        if !write(node, engine, &locations, deadline).await {
+        if !write(tiering, engine, &locations, deadline).await {
             if locations.iter().any(|location| engine.lacks_journal(*location)) {
                 return Err(Fault::Busy);
             }
@@ -154,14 +154,14 @@ pub(crate) async fn serve(node: &Node, body: &Bytes, deadline: Deadline) -> Resu
     if request.all {
         // Other tasks may still be writing rows, each under its key's lock. Acquiring all key locks waits for them to
         // finish.
-        drop(node.stores.lock_all().await);
+        drop(tiering.stores.lock_all().await);
     }
     let is_asked_for = |(served, store): &(Backend, &Store)| !store.is_shared() && (request.all || *served == backend);
-    for (served, _) in node.stores.served().filter(is_asked_for).filter(|_| request.removals) {
-        removals::settled(node, served, deadline).await?;
+    for (served, _) in tiering.stores.served().filter(is_asked_for).filter(|_| request.removals) {
+        removals::settled(tiering, served, deadline).await?;
     }
     if request.removals {
-        removals::settled(node, Rows::Journal, deadline).await?;
+        removals::settled(tiering, Rows::Journal, deadline).await?;
     }
     if deadline.has_passed() { Err(Fault::DeadlinePassed) } else { encode(&()).map_err(|_| Fault::Malformed) }
 }

@@ -7,40 +7,37 @@ use ringhold_engine::{RecordLocation, Rows};
 use ringhold_model::key::key_hash;
 use ringhold_rpc::Deadline;
 
-use crate::{
-    rpc::Node,
-    tiering::{Store, folder::Folder},
-};
+use crate::tiering::{Store, Tiering, folder::Folder};
 
 /// Deletes the orphans among `rows`. Returns their number, or `None` on an error.
 pub(in crate::tiering) async fn sweep_rows(
-    node: &Node,
+    tiering: &Tiering,
     store: &Store,
     Folder { namespace, backend, name }: Folder<'_>,
     rows: &[(Box<str>, Stamp)],
     deadline: Deadline,
 ) -> Option<u64> {
-    let (state, name) = (node.control.state(), Arc::<str>::from(name));
-    let of = if node.stores.is_journal(store) { Rows::Journal } else { backend.into() };
+    let (state, name) = (tiering.base.control.state(), Arc::<str>::from(name));
+    let of = if tiering.stores.is_journal(store) { Rows::Journal } else { backend.into() };
     let named = |(key, stamp): &(Box<str>, Stamp)| {
         let location = RecordLocation { namespace, backend, hash: key_hash(state.hash_seed, namespace, key) };
         (location, (RowKey { namespace: name.clone(), key: key.clone() }, *stamp))
     };
-    sweep_located(node, (of, store), &rows.iter().map(named).collect::<Vec<_>>(), deadline).await
+    sweep_located(tiering, (of, store), &rows.iter().map(named).collect::<Vec<_>>(), deadline).await
 }
 
 /// Deletes the orphans among rows whose record locations are already known. Returns their number, or `None` on an
 /// error.
 pub(in crate::tiering) async fn sweep_located(
-    node: &Node,
+    tiering: &Tiering,
     (of, store): (Rows, &Store),
     rows: &[(RecordLocation, (RowKey, Stamp))],
     deadline: Deadline,
 ) -> Option<u64> {
-    let (engine, cluster) = (node.engine()?, node.control.cluster_id());
+    let (engine, cluster) = (tiering.engine()?, tiering.base.control.cluster_id());
     // Lock the keys to wait for writes in progress. A write stores its row before its stub, and in between the row
     // would be mistaken for an orphan.
-    let _locks = node.stores.lock(rows.iter().map(|(location, _)| location.hash)).await;
+    let _locks = tiering.stores.lock(rows.iter().map(|(location, _)| location.hash)).await;
     let is_orphan = |(location, (key, stamp)): &&(RecordLocation, (RowKey, Stamp))| {
         let is_named = match of {
             Rows::Of(_) => engine.names_row(*location, &key.key, stamp.number),

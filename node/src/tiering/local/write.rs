@@ -8,7 +8,7 @@ use ringhold_engine::{Engine, RecordLocation, Rows, Unwritten};
 use ringhold_model::{Epoch, Version};
 use ringhold_rpc::Deadline;
 
-use crate::{rpc::Node, tiering::journal_folder};
+use crate::tiering::{Tiering, journal_folder};
 
 /// Poll interval for records that have no row yet.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
@@ -23,20 +23,20 @@ const BATCHES: usize = 4;
 /// Target size of the values in one batch, in bytes. The last value may exceed it.
 const BATCH_BYTES: usize = 1 << 20;
 
-pub(super) async fn run(node: &Node) {
-    let mut tick = node.pace.next(POLL_INTERVAL);
+pub(super) async fn run(tiering: &Tiering) {
+    let mut tick = tiering.base.pace.next(POLL_INTERVAL);
     loop {
         tick.await;
         // The timer starts before the work, so that the loop does not pause after an iteration that took longer than
         // the interval.
-        tick = node.pace.next(POLL_INTERVAL);
-        let Some(engine) = node.engine() else { continue };
+        tick = tiering.base.pace.next(POLL_INTERVAL);
+        let Some(engine) = tiering.engine() else { continue };
         let (mut after, mut is_complete) = (None, true);
         while is_complete {
             let locations = engine.unwritten_locations(after, LOCATIONS_MAX);
             let Some(last) = locations.last() else { break };
             after = Some(*last);
-            let batch = |part| write(node, engine, part, Deadline::after(CALL_TIMEOUT));
+            let batch = |part| write(tiering, engine, part, Deadline::after(CALL_TIMEOUT));
             let batches: Vec<_> = locations.chunks(BATCH_LOCATIONS).map(batch).collect();
             let written = stream::iter(batches).buffer_unordered(BATCHES);
             is_complete = written.all(async |is_complete| is_complete).await;
@@ -48,18 +48,23 @@ pub(super) async fn run(node: &Node) {
 }
 
 /// Writes the missing rows of the records at these locations. Returns false if the disk failed or the deadline passed.
-pub(crate) async fn write(node: &Node, engine: &Engine, locations: &[RecordLocation], deadline: Deadline) -> bool {
+pub(crate) async fn write(
+    tiering: &Tiering,
+    engine: &Engine,
+    locations: &[RecordLocation],
+    deadline: Deadline,
+) -> bool {
     let (mut rest, mut is_complete) = (locations, true);
     while !rest.is_empty() {
         let part = &rest[..rest.len().min(BATCH_LOCATIONS)];
-        let lock = node.stores.lock(part.iter().map(|location| location.hash));
+        let lock = tiering.stores.lock(part.iter().map(|location| location.hash));
         let Ok(_locks) = tokio::time::timeout(deadline.remaining(), lock).await else { return false };
         let (mut batch, mut bytes, mut done) = (BTreeMap::<Rows, Vec<Unwritten>>::new(), 0, 0);
         for location in part {
             if bytes >= BATCH_BYTES {
                 break;
             }
-            for record in engine.unwritten(*location, node.clock.now()) {
+            for record in engine.unwritten(*location, tiering.base.clock.now()) {
                 bytes += record.block.value().len();
                 let rows = if record.is_dirty { Rows::Journal } else { location.backend.into() };
                 batch.entry(rows).or_default().push(record);
@@ -67,16 +72,22 @@ pub(crate) async fn write(node: &Node, engine: &Engine, locations: &[RecordLocat
             done += 1;
         }
         for (rows, records) in batch {
-            is_complete &= write_batch(node, engine, rows, records, deadline).await;
+            is_complete &= write_batch(tiering, engine, rows, records, deadline).await;
         }
         rest = &rest[done..];
     }
     is_complete
 }
 
-async fn write_batch(node: &Node, engine: &Engine, rows_of: Rows, records: Vec<Unwritten>, deadline: Deadline) -> bool {
-    let Some(store) = node.stores.store_of(rows_of) else { return true };
-    let row = |record: Unwritten| row_of(node, &record, true).map(|row| (record, row));
+async fn write_batch(
+    tiering: &Tiering,
+    engine: &Engine,
+    rows_of: Rows,
+    records: Vec<Unwritten>,
+    deadline: Deadline,
+) -> bool {
+    let Some(store) = tiering.stores.store_of(rows_of) else { return true };
+    let row = |record: Unwritten| row_of(tiering, &record, true).map(|row| (record, row));
     let (records, rows): (Vec<Unwritten>, Vec<Row>) = records.into_iter().filter_map(row).unzip();
     if rows.is_empty() {
         return true;
@@ -148,16 +159,16 @@ impl Drop for InFlight<'_> {
 
 /// Builds a record's row for this node's disk (`is_local`) or for a shared backend. Returns `None` if the namespace no
 /// longer exists.
-pub(crate) fn row_of(node: &Node, record: &Unwritten, is_local: bool) -> Option<Row> {
+pub(crate) fn row_of(tiering: &Tiering, record: &Unwritten, is_local: bool) -> Option<Row> {
     let Unwritten { location, block, ttl_ms, row, generation, since, in_tiers, is_dirty } = record;
-    let namespace = node.stores.name_of(location.namespace, &node.control.state())?;
+    let namespace = tiering.stores.name_of(location.namespace, &tiering.base.control.state())?;
     let namespace = match is_local && *is_dirty {
         true => journal_folder(&namespace, location.backend),
-        false => node.stores.folder(&namespace, location.backend, *in_tiers),
+        false => tiering.stores.folder(&namespace, location.backend, *in_tiers),
     };
-    let stamp = Stamp { cluster: node.control.cluster_id(), number: *row };
+    let stamp = Stamp { cluster: tiering.base.control.cluster_id(), number: *row };
     let home = Home { namespace: location.namespace, generation: *generation, since: *since };
-    let times = (node.clock.now().wall_ms, *ttl_ms);
+    let times = (tiering.base.clock.now().wall_ms, *ttl_ms);
     Some(Row {
         key: RowKey { namespace, key: block.key().into() },
         stamp,

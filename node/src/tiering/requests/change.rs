@@ -46,7 +46,7 @@ impl Serving<'_> {
         // Check again whether this write was already applied. An earlier attempt may have stored its row just before
         // its primary failed, and the read above then completed that attempt.
         let ttl_ms = self.admit(op).await?;
-        let stamp = self.node.stores.next_stamp(op.epoch);
+        let stamp = self.tiering.stores.next_stamp(op.epoch);
         let mut outcomes = [None];
         let (mut rows, mut value) = (Vec::new(), Vec::new());
         if let Some((row, new)) =
@@ -80,14 +80,15 @@ impl Serving<'_> {
         (form, value): (Form, &[u8]),
     ) -> Option<Outcome> {
         let stub_write = StubWrite { former, form, value };
-        let executed = self.engine.write_stub(&self.request_with(vec![op.clone()]), &stub_write, self.node.clock.now());
+        let executed =
+            self.engine.write_stub(&self.request_with(vec![op.clone()]), &stub_write, self.tiering.base.clock.now());
         self.settled(executed).await.pop()
     }
 
     /// Checks whether the write may proceed, and returns the TTL that its record would get. `Err` is the write's final
     /// outcome.
     async fn admit(&self, op: &PointOp<'_>) -> Result<Option<u64>, Outcome> {
-        match self.engine.prepare(&self.request_with(vec![op.clone()]), self.node.clock.now()).pop() {
+        match self.engine.prepare(&self.request_with(vec![op.clone()]), self.tiering.base.clock.now()).pop() {
             Some(Prepared::Go(ttl_ms)) => Ok(ttl_ms),
             Some(Prepared::Told(outcome)) => Err(outcome),
             Some(Prepared::Known) => Err(match (self.execute_one(op.clone()).await, &op.action) {

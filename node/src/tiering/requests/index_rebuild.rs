@@ -22,10 +22,11 @@ impl Serving<'_> {
     /// # Errors
     /// The backend could not be checked, so none of the operations can be executed.
     pub(super) async fn complete_index(&self) -> Result<Vec<usize>, Fault> {
-        let (stores, is_memory) = (&self.node.stores, self.request.backend == Backend::Memory);
+        let (stores, is_memory) = (&self.tiering.stores, self.request.backend == Backend::Memory);
         let primaries_lack = !is_memory || stores.may_lack_items();
         let replicas_lack = is_memory && stores.replicas_lacking_since() != 0;
-        let index = (primaries_lack || replicas_lack).then(|| Index::of(self.node, self.engine, self.request.backend));
+        let index =
+            (primaries_lack || replicas_lack).then(|| Index::of(self.tiering, self.engine, self.request.backend));
         let Some(index) = index.flatten() else { return Ok(Vec::new()) };
         let ranges = self.request.ops.iter().map(|op| index.range_of(op.hash));
         index.wait_for_engine(ranges.clone(), self.deadline).await?;
@@ -51,7 +52,7 @@ impl Serving<'_> {
         let lacking = wanted().filter(|op| incomplete.contains_key(&index.range_of(op.hash)));
         let keys: BTreeSet<(u64, &str)> = lacking.map(|op| (op.hash, op.key)).collect();
         let keys: Vec<_> = keys.into_iter().collect();
-        let lock = self.node.stores.lock(keys.iter().map(|(hash, _)| *hash));
+        let lock = self.tiering.stores.lock(keys.iter().map(|(hash, _)| *hash));
         let _locks = tokio::time::timeout(self.deadline.remaining(), lock).await.map_err(|_| Fault::Overloaded)?;
         index.adopt(self.request.namespace, &keys, &incomplete, self.deadline).await.map(drop)
     }

@@ -37,9 +37,9 @@ impl Serving<'_> {
 
     async fn load_all(&self, ops: Vec<PointOp<'_>>) -> Result<Vec<Outcome>, Fault> {
         let _locks = self.lock(&ops, WritePath::Behind).await?;
-        let turn = tokio::time::timeout(self.deadline.remaining(), self.node.stores.loads.acquire());
+        let turn = tokio::time::timeout(self.deadline.remaining(), self.tiering.stores.loads.acquire());
         let _turn = turn.await.map_err(|_| Fault::Overloaded)?;
-        let mut outcomes = self.engine.execute(&self.request_with(ops.clone()), self.node.clock.now()).outcomes;
+        let mut outcomes = self.engine.execute(&self.request_with(ops.clone()), self.tiering.base.clock.now()).outcomes;
         let uncached = |(at, outcome): (usize, &Outcome)| match outcome {
             Outcome::Hit(item) if item.block.is_uncached() => Some((at, item.block.absent()?)),
             _ => None,
@@ -66,7 +66,7 @@ impl Serving<'_> {
     /// its value.
     pub(super) fn cache_value(&self, op: &PointOp<'_>, uncached: &Item, found: &Item) -> Result<(), Fault> {
         let whole = self.engine.whole(self.location(op), &uncached.block, found.block.value())?;
-        self.engine.cache_value(self.location(op), &whole, self.node.clock.now());
+        self.engine.cache_value(self.location(op), &whole, self.tiering.base.clock.now());
         Ok(())
     }
 }

@@ -25,13 +25,13 @@ impl Serving<'_> {
         let locations: Vec<RecordLocation> = written.map(|(op, _)| self.local_key(op).location).collect();
         // If the disk rejects a row, the value stays in the memory of all replicas and is retried, but the write is not
         // reported as successful.
-        let writing = local::write(self.node, self.engine, &locations, self.deadline);
+        let writing = local::write(self.tiering, self.engine, &locations, self.deadline);
         if let Some(commit) = commit {
             let (outcome, _) = tokio::join!(commit, writing);
             outcome.settle(&mut outcomes);
             // Write again after the commit. The first pass skipped rows that would overwrite a key's old row, because
             // readers are served the old value until the new one is committed.
-            local::write(self.node, self.engine, &locations, self.deadline).await;
+            local::write(self.tiering, self.engine, &locations, self.deadline).await;
         } else {
             writing.await;
         }
@@ -54,22 +54,22 @@ impl Serving<'_> {
         if locations.is_empty() {
             return;
         }
-        let (node, backend) = (self.node, self.request.backend);
+        let (tiering, backend) = (self.tiering, self.request.backend);
         let here = async {
-            let is_written = local::write(node, self.engine, &locations, self.deadline).await;
+            let is_written = local::write(tiering, self.engine, &locations, self.deadline).await;
             if !is_written && locations.iter().any(|location| self.engine.is_unwritten(*location)) {
                 return Err(Fault::Unknown);
             }
             if is_removal {
-                removals::settled(node, backend, self.deadline).await?;
+                removals::settled(tiering, backend, self.deadline).await?;
             }
-            if stale.journal { removals::settled(node, Rows::Journal, self.deadline).await } else { Ok(()) }
+            if stale.journal { removals::settled(tiering, Rows::Journal, self.deadline).await } else { Ok(()) }
         };
         let replicas = async {
             if self.store.is_shared() && !self.engine.has_behind() {
                 return Ok(());
             }
-            local::settled(node, backend, &locations, is_removal || stale.journal, self.deadline).await
+            local::settled(tiering, backend, &locations, is_removal || stale.journal, self.deadline).await
         };
         if let (Err(_), _) | (_, Err(_)) = tokio::join!(here, replicas) {
             let changed = outcomes.iter_mut().filter(|outcome| is_changed(outcome));
@@ -80,12 +80,12 @@ impl Serving<'_> {
     /// Executes operations in the engine, after loading the current value into memory for those that need it.
     async fn execute_with_values(&self, ops: &[PointOp<'_>]) -> Result<Executed, Fault> {
         let needy: Vec<&PointOp<'_>> = ops.iter().filter(|op| needs_value(&op.action)).collect();
-        let locks = self.node.stores.lock(needy.iter().map(|op| op.hash));
+        let locks = self.tiering.stores.lock(needy.iter().map(|op| op.hash));
         let locks = tokio::time::timeout(self.deadline.remaining(), locks).await.map_err(|_| Fault::Overloaded)?;
         for op in needy {
             self.local_key(op).load_into_memory(self.store, self.deadline).await?;
         }
-        let executed = self.engine.execute(&self.request_with(ops.to_vec()), self.node.clock.now());
+        let executed = self.engine.execute(&self.request_with(ops.to_vec()), self.tiering.base.clock.now());
         drop(locks);
         Ok(executed)
     }
@@ -105,7 +105,7 @@ impl Serving<'_> {
     }
 
     pub(super) fn local_key<'a>(&'a self, op: &'a PointOp<'_>) -> LocalKey<'a> {
-        LocalKey { node: self.node, engine: self.engine, location: self.location(op), key: op.key }
+        LocalKey { tiering: self.tiering, engine: self.engine, location: self.location(op), key: op.key }
     }
 }
 

@@ -38,14 +38,15 @@ mod write_path;
 
 pub(crate) use self::rows::fill;
 use self::write_path::{StaleRows, WritePath};
+use super::Tiering;
 use crate::{
-    rpc::{Node, point::Terms, response, slices, times::Job},
+    execution::{Terms, slices},
     tiering::Store,
 };
 
 /// The context of a point request that is being served.
 struct Serving<'a> {
-    node: &'a Arc<Node>,
+    tiering: &'a Tiering,
     engine: &'a Engine,
     store: &'a Store,
     request: &'a PointRequest<'a>,
@@ -79,37 +80,34 @@ impl Class {
     }
 }
 
-/// Serves a point request that involves an external backend, and returns the encoded response.
+/// Serves a point request that involves an external backend, and returns its outcomes.
 pub(crate) async fn call(
-    node: &Arc<Node>,
+    tiering: &Tiering,
     engine: &Engine,
     mut request: PointRequest<'_>,
-    job: Job,
     terms: Terms,
-) -> Result<Vec<u8>, Fault> {
-    let _written = node.writing.begin();
+) -> Vec<Outcome> {
     // The strategy is stored with each item, so that a write-through or write-behind item keeps it when the config
     // changes.
     let strategy = engine.config_strategy(request.namespace, request.backend).filter(|own| own.is_in_tiers());
     if let Some(strategy) = strategy {
         request.ops.iter_mut().for_each(|op| name_strategy(&mut op.action, strategy));
     }
-    let outcomes = match serving(node, engine, &request, terms) {
+    match serving(tiering, engine, &request, terms) {
         Ok(serving) => serving.run().await,
         Err(fault) => request.ops.iter().map(|_| Outcome::Failed(fault.clone())).collect(),
-    };
-    response::encode(node, job, outcomes, terms.options).await
+    }
 }
 
 /// Completes the outcomes of in-memory reads by loading evicted cached values from the backend.
 pub(crate) async fn load(
-    node: &Arc<Node>,
+    tiering: &Tiering,
     engine: &Engine,
     request: &PointRequest<'_>,
     outcomes: &mut [Outcome],
     terms: Terms,
 ) -> Result<(), Fault> {
-    serving(node, engine, request, terms)?.load(&request.ops, outcomes).await;
+    serving(tiering, engine, request, terms)?.load(&request.ops, outcomes).await;
     Ok(())
 }
 
@@ -120,15 +118,15 @@ fn name_strategy(action: &mut Action<'_>, strategy: Strategy) {
 }
 
 fn serving<'a>(
-    node: &'a Arc<Node>,
+    tiering: &'a Tiering,
     engine: &'a Engine,
     request: &'a PointRequest<'a>,
     terms: Terms,
 ) -> Result<Serving<'a>, Fault> {
-    let state = node.control.state();
-    let store = node.stores.require(request.backend)?;
-    let namespace = node.stores.name_of(request.namespace, &state).ok_or(Fault::UnknownNamespace)?;
-    Ok(Serving { node, engine, store, request, namespace, cluster: state.cluster, deadline: terms.deadline, terms })
+    let state = tiering.base.control.state();
+    let store = tiering.stores.require(request.backend)?;
+    let namespace = tiering.stores.name_of(request.namespace, &state).ok_or(Fault::UnknownNamespace)?;
+    Ok(Serving { tiering, engine, store, request, namespace, cluster: state.cluster, deadline: terms.deadline, terms })
 }
 
 impl Serving<'_> {
@@ -209,9 +207,9 @@ impl Serving<'_> {
     async fn lock(&self, ops: &[PointOp<'_>], write_path: WritePath) -> Result<Vec<MutexGuard<'_, ()>>, Fault> {
         let hashes = || ops.iter().map(|op| op.hash);
         let lock = async {
-            let mut locks = self.node.stores.lock(hashes()).await;
+            let mut locks = self.tiering.stores.lock(hashes()).await;
             if write_path != WritePath::Behind && self.engine.has_behind() {
-                locks.extend(self.node.stores.lock_rows(hashes()).await);
+                locks.extend(self.tiering.stores.lock_rows(hashes()).await);
             }
             locks
         };
@@ -238,14 +236,14 @@ impl Serving<'_> {
 
     /// Executes a request in the engine and waits until its writes are committed.
     async fn execute(&self, request: &PointRequest<'_>) -> Vec<Outcome> {
-        slices::execute(self.node, self.engine, request, Execution::default()).await.settled().await
+        slices::execute(&self.tiering.executor, self.engine, request, Execution::default()).await.settled().await
     }
 
     /// Executes operations that may wait for held keys. The caller must not hold the keys' locks.
     async fn execute_in_turn(&self, ops: &[PointOp<'_>]) -> Vec<Outcome> {
         let request = self.request_with(ops.to_vec());
-        let executed = slices::execute(self.node, self.engine, &request, Execution::default()).await;
-        self.node.waiting.finish(self.node, self.engine, &request, executed, self.terms).await
+        let executed = slices::execute(&self.tiering.executor, self.engine, &request, Execution::default()).await;
+        self.tiering.executor.waiting.finish(&self.tiering.executor, self.engine, &request, executed, self.terms).await
     }
 
     async fn settled(&self, Executed { mut outcomes, commit }: Executed) -> Vec<Outcome> {
@@ -264,7 +262,7 @@ impl Serving<'_> {
     }
 
     fn key(&self, key: &str, in_tiers: bool) -> RowKey {
-        let folder = self.node.stores.folder(&self.namespace, self.request.backend, in_tiers);
+        let folder = self.tiering.stores.folder(&self.namespace, self.request.backend, in_tiers);
         RowKey { namespace: folder, key: key.into() }
     }
 

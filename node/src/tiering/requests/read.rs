@@ -77,7 +77,7 @@ impl Serving<'_> {
                     self.cache_value(op, item, &found)?;
                     return Ok(Outcome::Hit(found));
                 }
-                let operation = self.node.stores.operations.begin();
+                let operation = self.tiering.stores.operations.begin();
                 let when = vec![Condition::OneOf(vec![item.block.version()])];
                 let action = Action::Delete { n: operation.n, when };
                 self.execute_internal(PointOp { action, ..op.clone() }, operation.lowest_open).await?;
@@ -107,7 +107,7 @@ impl Serving<'_> {
             || Fault::BackendDown { backend: self.store.backend(), reason: "the item is damaged there".into() };
         let row: Envelope<'_> = serde_json::from_slice(body).map_err(|_| damaged())?;
         let stamp = Stamp::of(body).ok_or_else(damaged)?;
-        let now = self.node.clock.now();
+        let now = self.tiering.base.clock.now();
         let write_path = if item.block.is_in_tiers() { WritePath::Tiers } else { WritePath::Shared };
         let value = row.plain().ok_or_else(damaged)?;
         let kept = write_path.kept(stamp.number, &value);
@@ -118,7 +118,7 @@ impl Serving<'_> {
                 return Ok(());
             }
         }
-        let operation = self.node.stores.operations.begin();
+        let operation = self.tiering.stores.operations.begin();
         let action = Action::Set { n: operation.n, record };
         self.execute_internal(PointOp { action, ..op.clone() }, operation.lowest_open).await
     }
@@ -138,13 +138,13 @@ impl Serving<'_> {
         let stub_write = StubWrite { former: Some(former), form, value };
         let part = self.request_with(vec![PointOp { action, ..op.clone() }]);
         let request = PointRequest { router: maker.router, lowest_open: 0, retry: false, ..part };
-        let executed = self.engine.write_stub(&request, &stub_write, self.node.clock.now());
+        let executed = self.engine.write_stub(&request, &stub_write, self.tiering.base.clock.now());
         !matches!(self.settled(executed).await.pop(), None | Some(Outcome::Failed(_)))
     }
 
     /// Executes an internal write of this node. An unmet condition is not an error.
     async fn execute_internal(&self, op: PointOp<'_>, lowest_open: u64) -> Result<(), Fault> {
-        let router: RouterId = self.node.stores.operations.run();
+        let router: RouterId = self.tiering.stores.operations.run();
         let request = PointRequest { router, lowest_open, retry: false, ..self.request_with(vec![op]) };
         match self.execute(&request).await.pop() {
             Some(Outcome::Failed(fault)) => Err(fault),

@@ -12,14 +12,11 @@ use ringhold_model::{
 use ringhold_rpc::Deadline;
 
 use super::write_path::WritePath;
-use crate::{
-    rpc::Node,
-    tiering::{Store, fault_of, local::LocalKey},
-};
+use crate::tiering::{Store, Tiering, fault_of, local::LocalKey};
 
 /// Loads the values for a page of a scan. Items whose rows are gone are left out.
 pub(crate) async fn fill(
-    node: &Node,
+    tiering: &Tiering,
     backend: Backend,
     namespace: NamespaceId,
     page: &mut Page,
@@ -28,14 +25,14 @@ pub(crate) async fn fill(
     if page.items.is_empty() {
         return Ok(());
     }
-    let state = node.control.state();
-    let store = node.stores.require(backend)?;
-    let name = node.stores.name_of(namespace, &state).ok_or(Fault::UnknownNamespace)?;
+    let state = tiering.base.control.state();
+    let store = tiering.stores.require(backend)?;
+    let name = tiering.stores.name_of(namespace, &state).ok_or(Fault::UnknownNamespace)?;
     let stub = |(at, item): (usize, &Item)| Some((at, item.block.absent()?));
     let stubs: Vec<(usize, Stub)> = page.items.iter().enumerate().filter_map(stub).collect();
     let key = |(at, _): &(usize, Stub)| {
         let block = &page.items[*at].block;
-        RowKey { namespace: node.stores.folder(&name, backend, block.is_in_tiers()), key: block.key().into() }
+        RowKey { namespace: tiering.stores.folder(&name, backend, block.is_in_tiers()), key: block.key().into() }
     };
     let keys: Vec<RowKey> = stubs.iter().map(key).collect();
     let bodies = store.get(&keys, deadline).await.map_err(|error| fault_of(store.backend(), error, false))?;
@@ -44,7 +41,7 @@ pub(crate) async fn fill(
         let Some(item) = items[at].take() else { continue };
         let stamp = Stamp { cluster: state.cluster, number: stub.stamp };
         items[at] = match body.and_then(|body| filled(&item, &body, stamp)) {
-            None if !store.is_shared() => read_again(node, store, (namespace, backend), &item, deadline).await?,
+            None if !store.is_shared() => read_again(tiering, store, (namespace, backend), &item, deadline).await?,
             filled => filled,
         };
     }
@@ -54,15 +51,15 @@ pub(crate) async fn fill(
 
 /// Re-reads an item whose local row has been lost, or overwritten since the page was built.
 async fn read_again(
-    node: &Node,
+    tiering: &Tiering,
     store: &Store,
     (namespace, backend): (NamespaceId, Backend),
     item: &Item,
     deadline: Deadline,
 ) -> Result<Option<Item>, Fault> {
-    let engine = node.engine().ok_or(Fault::NotFormed)?;
+    let engine = tiering.engine().ok_or(Fault::NotFormed)?;
     let location = RecordLocation { namespace, backend, hash: item.hash };
-    match (LocalKey { node, engine, location, key: item.block.key() }).read(store, deadline).await? {
+    match (LocalKey { tiering, engine, location, key: item.block.key() }).read(store, deadline).await? {
         Outcome::Hit(item) => Ok(Some(item)),
         Outcome::Failed(fault) => Err(fault),
         _ => Ok(None),

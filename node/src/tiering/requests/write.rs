@@ -28,10 +28,10 @@ impl Serving<'_> {
             Ok(locks) => locks,
             Err(fault) => return ops.iter().map(|_| Outcome::Failed(fault.clone())).collect(),
         };
-        let stamps: Vec<Version> = ops.iter().map(|op| self.node.stores.next_stamp(op.epoch)).collect();
+        let stamps: Vec<Version> = ops.iter().map(|op| self.tiering.stores.next_stamp(op.epoch)).collect();
         let mut staged: Vec<PointOp<'_>> =
             ops.iter().zip(&stamps).map(|(op, stamp)| staged(op, *stamp, write_path)).collect();
-        let prepared = self.engine.prepare(&self.request_with(staged.clone()), self.node.clock.now());
+        let prepared = self.engine.prepare(&self.request_with(staged.clone()), self.tiering.base.clock.now());
         let mut outcomes: Vec<Option<Outcome>> = ops.iter().map(|_| None).collect();
         let (mut rows, mut removals) = (Vec::new(), Vec::new());
         for (at, prepared) in prepared.into_iter().enumerate() {
@@ -138,7 +138,7 @@ impl Serving<'_> {
     /// Returns whether the key may have a record. The caller must hold the key's lock.
     fn has_record(&self, op: &PointOp<'_>) -> bool {
         let peek = PointOp { action: Action::Peek, ..op.clone() };
-        let found = self.engine.execute(&self.request_with(vec![peek]), self.node.clock.now()).outcomes;
+        let found = self.engine.execute(&self.request_with(vec![peek]), self.tiering.base.clock.now()).outcomes;
         !matches!(found[..], [Outcome::Miss])
     }
 
@@ -183,7 +183,7 @@ impl Serving<'_> {
         number: Version,
         (ttl_ms, write_path): (Option<u64>, WritePath),
     ) -> Option<Row> {
-        let (stamp, wall_ms) = (self.stamp(number), self.node.clock.now().wall_ms);
+        let (stamp, wall_ms) = (self.stamp(number), self.tiering.base.clock.now().wall_ms);
         let location =
             RecordLocation { namespace: self.request.namespace, backend: self.request.backend, hash: op.hash };
         let home = self.engine.home(location).map(|(generation, since)| Home {

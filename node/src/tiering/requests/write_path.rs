@@ -82,7 +82,7 @@ impl Serving<'_> {
     /// and a set or swap follows the strategy of its new value.
     pub(super) fn write_path(&self, op: &PointOp<'_>) -> WritePath {
         let asks = |record: &NewRecord<'_>| record.strategy.filter(|strategy| strategy.is_in_tiers());
-        let there = || self.engine.in_tiers(self.location(op), op.key, self.node.clock.now());
+        let there = || self.engine.in_tiers(self.location(op), op.key, self.tiering.base.clock.now());
         let strategy = match &op.action {
             Action::Get | Action::Peek | Action::Pick(_) | Action::Latest | Action::Claim { .. } => None,
             Action::Query(_) => None,
@@ -110,7 +110,7 @@ impl Serving<'_> {
 
     /// Returns whether the existing record is a write-through or write-behind item, or `None` if there is no record.
     pub(super) fn is_in_tiers(&self, op: &PointOp<'_>) -> Option<bool> {
-        let there = self.engine.in_tiers(self.location(op), op.key, self.node.clock.now());
+        let there = self.engine.in_tiers(self.location(op), op.key, self.tiering.base.clock.now());
         there.map(|strategy| strategy.is_some())
     }
 
@@ -119,7 +119,7 @@ impl Serving<'_> {
     /// # Errors
     /// `Overloaded` if too many items are dirty, and `BackendDown` if the journal is unavailable.
     pub(super) fn check_behind(&self, op: &PointOp<'_>) -> Result<(), Fault> {
-        let (stores, backend) = (&self.node.stores, self.request.backend);
+        let (stores, backend) = (&self.tiering.stores, self.request.backend);
         if !self.engine.has_room_behind(self.request.namespace, stores.behind.max)
             && !self.engine.is_dirty(self.location(op))
         {
@@ -167,15 +167,15 @@ impl Serving<'_> {
         // them after a restart of all nodes.
         let is_noted = !write_path.is_in_tiers()
             || self.request.backend != Backend::Memory
-            || index_rebuild::record_tiers(self.node).await;
+            || index_rebuild::record_tiers(self.tiering).await;
         if !is_noted {
             let reason = "the journal does not take a note".into();
             return Err(Fault::BackendDown { backend: self.request.backend, reason });
         }
-        if !write_path.is_in_tiers() || can_all(&self.node.control.state()) {
+        if !write_path.is_in_tiers() || can_all(&self.tiering.base.control.state()) {
             return Ok(());
         }
-        let (mut states, wait) = (self.node.control.watch(), LEVEL_TIMEOUT.min(self.deadline.remaining() / 2));
+        let (mut states, wait) = (self.tiering.base.control.watch(), LEVEL_TIMEOUT.min(self.deadline.remaining() / 2));
         if matches!(tokio::time::timeout(wait, states.wait_for(can_all)).await, Ok(Ok(_))) {
             return Ok(());
         }

@@ -15,8 +15,7 @@ use ringhold_model::{
 };
 
 use super::{
-    Node,
-    point::Terms,
+    Executor, Terms,
     slices::{self, Uncommitted},
 };
 
@@ -27,7 +26,7 @@ use super::{
 /// connection and block the commit that would release their keys.
 const WAITING_MAX: usize = 512;
 /// A wait ends this long before the request's deadline, so that the router still learns that nothing was applied.
-pub(super) const RESPONSE_TIME: Duration = Duration::from_millis(100);
+pub(crate) const RESPONSE_TIME: Duration = Duration::from_millis(100);
 
 /// The number of requests that are waiting for held keys.
 #[derive(Debug, Default)]
@@ -64,13 +63,13 @@ impl HoldWaiters {
     /// a time. Returns the outcomes of the whole request once the replicas have acknowledged its writes.
     pub(crate) async fn finish(
         &self,
-        node: &Arc<Node>,
+        executor: &Arc<Executor>,
         engine: &Engine,
         request: &PointRequest<'_>,
         Uncommitted { mut outcomes, commits }: Uncommitted,
         Terms { deadline, waits, level, .. }: Terms,
     ) -> Vec<Outcome> {
-        let clock = &node.clock;
+        let clock = &executor.base.clock;
         let mut later: Vec<(Vec<usize>, Commit)> = Vec::new();
         // Count the request towards `WAITING_MAX`, even if it turns out not to be allowed to wait. The count is
         // decremented when `waiter` is dropped, which happens before the request waits for its replicas.
@@ -103,9 +102,13 @@ impl HoldWaiters {
             } else {
                 0
             };
-            let executed =
-                slices::execute(node, engine, &request.with_ops(ops), Execution::after_wait(queued.turn, waited_ms))
-                    .await;
+            let executed = slices::execute(
+                executor,
+                engine,
+                &request.with_ops(ops),
+                Execution::after_wait(queued.turn, waited_ms),
+            )
+            .await;
             indexes.iter().zip(executed.outcomes).for_each(|(at, outcome)| outcomes[*at] = outcome);
             later.extend(executed.commits.into_iter().map(|commit| (indexes.clone(), commit)));
         }

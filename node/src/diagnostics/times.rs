@@ -13,14 +13,13 @@ use std::{
 use parking_lot::RwLock;
 use ringhold_engine::{Engine, Outcome};
 use ringhold_model::{
-    FeatureLevel, NamespaceId,
+    NamespaceId,
     config::Backend,
-    wire::{Action, Fault, HistogramParts, Operation, OperationTimes, PointRequest},
+    wire::{Fault, HistogramParts, Operation, OperationTimes},
 };
 
-use tokio::time::Instant;
-
 use super::latency::Latency;
+use crate::execution::Job;
 
 /// Number of buckets per doubling of the latency, so that a bucket's bound is at most an eighth above the true value.
 const STEPS: u64 = 8;
@@ -53,50 +52,13 @@ struct Buckets {
     counts: [AtomicU64; BUCKETS],
 }
 
-/// A call that is being executed.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Job {
-    pub(super) start: Instant,
-    pub(super) key: Key,
-    pub(super) operation: Operation,
-    /// The feature level of the caller's release.
-    pub(super) level: FeatureLevel,
-    /// Whether a router below feature level 4 fetches records for a transaction.
-    pub(super) is_older_fetch: bool,
-}
-
-impl Job {
-    /// Describes a point request that arrived at `start`.
-    pub(crate) fn of(request: &PointRequest<'_>, level: FeatureLevel, start: Instant) -> Self {
-        let operation = match &*request.ops {
-            [op] => match op.action {
-                Action::Get
-                | Action::Peek
-                | Action::Pick(_)
-                | Action::Latest
-                | Action::Claim { .. }
-                | Action::Query(_) => Operation::Get,
-                Action::Set { .. } | Action::Edit { .. } | Action::Run { .. } => Operation::Set,
-                Action::Transact { .. } => Operation::Batch,
-                Action::Swap { .. } => Operation::Swap,
-                Action::Increment { .. } => Operation::Increment,
-                Action::Delete { .. } => Operation::Delete,
-                Action::Touch { .. } => Operation::Touch,
-            },
-            _ => Operation::Batch,
-        };
-        let is_older_fetch = level < FeatureLevel::FIELD_TTLS && super::field_ttls::is_fetch(&request.ops);
-        Self { start, key: (request.namespace, request.backend), operation, level, is_older_fetch }
-    }
-}
-
 impl Times {
     pub(crate) fn new(is_tracking: bool) -> Self {
         Self { latency: is_tracking.then(Latency::new), spaces: RwLock::default() }
     }
 
     /// Records an executed point request and its failed operations.
-    pub(super) fn note(&self, engine: &Engine, job: Job, outcomes: &[Outcome]) {
+    pub(crate) fn note(&self, engine: &Engine, job: Job, outcomes: &[Outcome]) {
         let took = self.latency.as_ref().map(|latency| {
             let took = job.start.elapsed();
             latency.record(took);
@@ -113,7 +75,7 @@ impl Times {
     }
 
     /// Records a multi-key call.
-    pub(super) fn note_call(&self, engine: &Engine, job: Job, fault: Option<&Fault>) {
+    pub(crate) fn note_call(&self, engine: &Engine, job: Job, fault: Option<&Fault>) {
         self.at_space(engine, job.key, |space| match fault {
             None => space.note(job.operation, self.latency.is_some().then(|| job.start.elapsed())),
             Some(fault) => space.fail(fault),

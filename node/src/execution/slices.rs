@@ -9,7 +9,8 @@ use ringhold_model::wire::{Fault, PointRequest, REPLY_BYTES_MAX, encode};
 use ringhold_rpc::fair::Share;
 use tokio::time::Instant;
 
-use super::{Node, threads::off_worker};
+use super::{Executor, threads::off_worker};
+use crate::base::Base;
 
 /// The time after which a request lets others use the worker.
 const WORKER_SLICE: Duration = Duration::from_micros(500);
@@ -36,21 +37,21 @@ impl Slices {
     /// Executes the first slice of a request on this worker, counting its time from `start`. The caller charges it.
     #[inline(always)]
     pub(crate) fn begin(
-        node: &Node,
+        base: &Base,
         engine: &Engine,
         request: &PointRequest<'_>,
         execution: Execution,
         start: Instant,
     ) -> Self {
         let mut slices = Self { execution, commits: (Vec::new(), None), next: None };
-        slices.run(node, engine, request, Place::Worker, start);
+        slices.run(base, engine, request, Place::Worker, start);
         slices
     }
 
     #[inline(always)]
-    fn run(&mut self, node: &Node, engine: &Engine, request: &PointRequest<'_>, place: Place, start: Instant) {
+    fn run(&mut self, base: &Base, engine: &Engine, request: &PointRequest<'_>, place: Place, start: Instant) {
         let is_over = || start.elapsed() >= if place == Place::Worker { WORKER_SLICE } else { THREAD_SLICE };
-        let slice = engine.execute_slice(request, &mut self.execution, (place, &is_over), node.clock.at(start));
+        let slice = engine.execute_slice(request, &mut self.execution, (place, &is_over), base.clock.at(start));
         if let Some(earlier) = slice.commit.and_then(|commit| self.commits.1.replace(commit)) {
             self.commits.0.push(earlier);
         }
@@ -75,7 +76,7 @@ impl Slices {
     /// begun by `decline_at` are declined, so that the router sends them again.
     pub(crate) async fn finish(
         mut self,
-        (node, engine): (&Arc<Node>, &Engine),
+        (executor, engine): (&Arc<Executor>, &Engine),
         (request, mut body): (&PointRequest<'_>, Option<Bytes>),
         decline_at: Option<Instant>,
     ) -> Uncommitted {
@@ -91,12 +92,12 @@ impl Slices {
                 break;
             }
             if place == Place::Worker {
-                self.run(node, engine, request, place, start);
+                self.run(&executor.base, engine, request, place, start);
                 share.charge(start.elapsed());
                 continue;
             }
             let body = body.get_or_insert_with(|| encode(request).unwrap_or_default().into()).clone();
-            self = match off_worker(node, share, move |node| self.run_encoded(node, &body)).await {
+            self = match off_worker(executor, share, move |base| self.run_encoded(base, &body)).await {
                 Ok(slices) => slices,
                 // The slice has panicked, and the outcomes so far were lost with it.
                 Err(_) => {
@@ -110,24 +111,24 @@ impl Slices {
         Uncommitted { outcomes: self.execution.outcomes, commits }
     }
 
-    fn run_encoded(mut self, node: &Node, body: &[u8]) -> Result<Self, Fault> {
+    fn run_encoded(mut self, base: &Base, body: &[u8]) -> Result<Self, Fault> {
         let (request, _) = PointRequest::read_next(body).map_err(|_| Fault::Malformed)?;
-        self.run(node, node.engine().ok_or(Fault::NotFormed)?, &request, Place::Thread, Instant::now());
+        self.run(base, base.engine().ok_or(Fault::NotFormed)?, &request, Place::Thread, Instant::now());
         Ok(self)
     }
 }
 
 /// Executes a request that already has its turn.
 pub(crate) async fn execute(
-    node: &Arc<Node>,
+    executor: &Arc<Executor>,
     engine: &Engine,
     request: &PointRequest<'_>,
     execution: Execution,
 ) -> Uncommitted {
     let start = Instant::now();
-    let slices = Slices::begin(node, engine, request, execution, start);
+    let slices = Slices::begin(&executor.base, engine, request, execution, start);
     Share::from(request.namespace).charge(start.elapsed());
-    slices.finish((node, engine), (request, None), None).await
+    slices.finish((executor, engine), (request, None), None).await
 }
 
 impl Uncommitted {

@@ -1,17 +1,20 @@
 //! Runs the work that would block a worker on a few threads, which the namespaces share by time.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use ringhold_model::wire::Fault;
 use ringhold_rpc::fair::{Share, Threads};
 use tokio::time::Instant;
 
-use super::Node;
+use super::Executor;
+use crate::base::Base;
 
 /// Maximum number of threads that do expensive work at once. The rest of the CPU is left to the workers and to Raft.
-pub(super) const THREADS_MAX: usize = 4;
+pub(crate) const THREADS_MAX: usize = 4;
 /// Maximum number of those threads that one namespace uses for one kind of work.
 const LANE_THREADS_MAX: usize = 2;
+/// Maximum time that a hanging disk call can delay the node's shutdown.
+pub(crate) const END_MAX: Duration = Duration::from_secs(1);
 
 /// The kinds of work. Each has its own queue within a namespace, so that listings delay neither removals nor cursors.
 #[derive(Clone, Copy, Debug)]
@@ -32,29 +35,29 @@ pub(super) fn new() -> Threads {
 }
 
 /// Runs an expensive part of a single-key request on a blocking thread, once it is its namespace's turn.
-pub(super) async fn off_worker<T: Send + 'static>(
-    node: &Arc<Node>,
+pub(crate) async fn off_worker<T: Send + 'static>(
+    executor: &Arc<Executor>,
     share: Share,
-    work: impl FnOnce(&Node) -> Result<T, Fault> + Send + 'static,
+    work: impl FnOnce(&Base) -> Result<T, Fault> + Send + 'static,
 ) -> Result<T, Fault> {
-    let permit = node.threads.take(share, Lane::Operations as u8).await;
-    charged(node, share, move |node| {
+    let permit = executor.threads.take(share, Lane::Operations as u8).await;
+    charged(executor, share, move |base| {
         let _permit = permit;
-        work(node)
+        work(base)
     })
     .await
 }
 
 /// Runs work on a blocking thread without waiting for a permit, and adds its time to the namespace's account.
-pub(super) async fn charged<T: Send + 'static>(
-    node: &Arc<Node>,
+pub(crate) async fn charged<T: Send + 'static>(
+    executor: &Arc<Executor>,
     share: Share,
-    work: impl FnOnce(&Node) -> Result<T, Fault> + Send + 'static,
+    work: impl FnOnce(&Base) -> Result<T, Fault> + Send + 'static,
 ) -> Result<T, Fault> {
-    let working = node.clone();
-    blocking(node, move || {
+    let working = executor.clone();
+    blocking(executor, move || {
         let start = Instant::now();
-        let result = work(&working);
+        let result = work(&working.base);
         working.accounts.add(share, start.elapsed());
         result
     })
@@ -63,10 +66,10 @@ pub(super) async fn charged<T: Send + 'static>(
 
 /// Runs work on a blocking thread, or inline in a simulation.
 pub(crate) async fn blocking<T: Send + 'static>(
-    node: &Node,
+    executor: &Executor,
     work: impl FnOnce() -> Result<T, Fault> + Send + 'static,
 ) -> Result<T, Fault> {
-    if node.is_single_threaded {
+    if executor.is_single_threaded {
         return work();
     }
     // A blocking task fails only on a panic, which has already been reported.

@@ -4,9 +4,9 @@ use ringhold_model::{cluster::ClusterState, config::Backend, key::DEFAULT_NAMESP
 use ringhold_rpc::tls::certificate_warnings;
 
 use crate::{
+    base::Base,
     options::{IgnoredSettings, MachineWarnings},
     persist,
-    rpc::Node,
 };
 
 /// The warning callbacks that the embedding program provides.
@@ -20,24 +20,24 @@ pub(crate) struct Warnings {
 
 impl Warnings {
     /// Returns all warnings that currently apply.
-    pub(crate) fn current(&self, node: &Node) -> Vec<String> {
-        let control = &node.control;
+    pub(crate) fn current(&self, base: &Base) -> Vec<String> {
+        let control = &base.control;
         let foreign = control.foreign_peers().into_iter().map(|address| {
             format!(
                 "{address} in RINGHOLD_SEEDS or RINGHOLD_JOIN is ignored, because it belongs to another cluster than this node's data \
                  folder. To join that cluster, start this node with an empty data folder"
             )
         });
-        let settings = self.about_settings(node).unwrap_or_default();
+        let settings = self.about_settings(base).unwrap_or_default();
         [(self.machine)(max_memory(&control.state())), certificate_warnings(), settings, foreign.collect()].concat()
     }
 
     /// Waits until the node has joined its cluster, and logs the warnings about its settings and its machine.
-    pub(super) async fn log_at_start(&self, node: &Node) {
-        let mut states = node.control.watch();
+    pub(crate) async fn log_at_start(&self, base: &Base) {
+        let mut states = base.control.watch();
         loop {
-            if let Some(warnings) = self.about_settings(node) {
-                let machine = (self.machine)(max_memory(&node.control.state()));
+            if let Some(warnings) = self.about_settings(base) {
+                let machine = (self.machine)(max_memory(&base.control.state()));
                 return machine.iter().chain(&warnings).for_each(|warning| tracing::warn!("{warning}"));
             }
             if states.changed().await.is_err() {
@@ -48,11 +48,11 @@ impl Warnings {
 
     /// Returns the warnings about ignored settings and about the disk space for saving, or `None` until the node has
     /// applied its own start. Before that, it may still be replaying outdated configurations from its log.
-    fn about_settings(&self, node: &Node) -> Option<Vec<String>> {
-        node.control.incarnation()?;
-        let state = node.control.state();
-        let mut warnings = (self.settings)(&state, node.control.node_id()?);
-        let bytes = max_memory(&state).max(node.engine().map_or(0, |engine| engine.held().1));
+    fn about_settings(&self, base: &Base) -> Option<Vec<String>> {
+        base.control.incarnation()?;
+        let state = base.control.state();
+        let mut warnings = (self.settings)(&state, base.control.node_id()?);
+        let bytes = max_memory(&state).max(base.engine().map_or(0, |engine| engine.held().1));
         warnings.extend(self.saved.as_ref().and_then(|saved| saved.space_warning(bytes)));
         Some(warnings)
     }

@@ -30,7 +30,7 @@ use tokio::time::timeout_at;
 use super::threads::Lane;
 
 /// A method and its encoded request.
-pub(super) type ListRequest = (Method, Bytes);
+pub(crate) type ListRequest = (Method, Bytes);
 
 type ResponseFuture = BoxFuture<'static, Result<Bytes, Fault>>;
 
@@ -53,7 +53,7 @@ struct SharedWalk {
 }
 
 impl WalkQueue {
-    pub(super) fn new(threads: Threads) -> Self {
+    pub(crate) fn new(threads: Threads) -> Self {
         Self { threads, waiting: Mutex::default() }
     }
 
@@ -62,7 +62,7 @@ impl WalkQueue {
     /// # Errors
     /// `Overloaded` once half of the remaining time has passed, because the walk would then probably not finish in
     /// time.
-    pub(super) async fn take(
+    pub(crate) async fn take(
         &self,
         method: Method,
         namespace: NamespaceId,
@@ -85,7 +85,7 @@ impl WalkQueue {
     ///
     /// # Errors
     /// `Overloaded`, as for [`WalkQueue::take`].
-    pub(super) async fn share<F>(
+    pub(crate) async fn share<F>(
         self: &Arc<Self>,
         request: ListRequest,
         namespace: NamespaceId,

@@ -12,7 +12,8 @@ use ringhold_model::{
     wire::{AnalyticsRequest, HistogramParts, MinuteEnd},
 };
 
-use super::Node;
+use super::times::Times;
+use crate::base::Base;
 
 /// The samples of the last hour, oldest first.
 #[derive(Debug, Default)]
@@ -39,17 +40,17 @@ impl History {
     }
 
     /// Takes the sample for the minute that has just ended.
-    pub(crate) fn note(&self, node: &Node) {
-        let ended = minute(node.clock.now()).saturating_sub(1);
-        if let Some(sample) = Sample::at(node, None, ended) {
+    pub(crate) fn note(&self, base: &Base, times: &Times) {
+        let ended = minute(base.clock.now()).saturating_sub(1);
+        if let Some(sample) = Sample::at(base, times, None, ended) {
             self.keep(sample);
         }
     }
 
     /// Returns the figures for each minute of the last hour, including the current one. Returns `None` if the node has
     /// not joined a cluster yet.
-    pub(crate) fn report(&self, node: &Node, asked: &AnalyticsRequest) -> Option<Vec<MinuteEnd>> {
-        let now = Sample::at(node, Some(asked.namespace), minute(node.clock.now()))?;
+    pub(crate) fn report(&self, base: &Base, times: &Times, asked: &AnalyticsRequest) -> Option<Vec<MinuteEnd>> {
+        let now = Sample::at(base, times, Some(asked.namespace), minute(base.clock.now()))?;
         Some(self.until(&now, (asked.namespace, asked.backend)))
     }
 
@@ -77,16 +78,16 @@ impl History {
 }
 
 impl Sample {
-    fn at(node: &Node, namespace: Option<NamespaceId>, minute: u64) -> Option<Self> {
-        let engine = node.engine()?;
-        let counts = engine.counts(namespace, node.clock.now());
+    fn at(base: &Base, times: &Times, namespace: Option<NamespaceId>, minute: u64) -> Option<Self> {
+        let engine = base.engine()?;
+        let counts = engine.counts(namespace, base.clock.now());
         let spaces = counts.spaces.iter().filter(|space| space.items > 0);
         Some(Self {
             minute,
             ranges: counts.primary_ranges.into(),
             items: spaces.map(|space| ((space.namespace, space.backend), space.items)).collect(),
             held: (counts.total_bytes, engine.limits().1),
-            times_us: node.times.latency().unwrap_or_default(),
+            times_us: times.latency().unwrap_or_default(),
         })
     }
 }

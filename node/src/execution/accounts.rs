@@ -15,12 +15,12 @@ use ringhold_rpc::fair::{Share, now_ns};
 pub(crate) struct Accounts(Mutex<BTreeMap<Share, Rates<1>>>);
 
 impl Accounts {
-    pub(super) fn add(&self, share: Share, time: Duration) {
+    pub(crate) fn add(&self, share: Share, time: Duration) {
         self.0.lock().entry(share).or_default().add([time.as_nanos() as u64], now_ns() / 1_000_000);
     }
 
     /// Returns the microseconds per second that each namespace has recently used.
-    pub(super) fn recent_load(&self) -> Vec<(NamespaceId, u64)> {
+    pub(crate) fn recent_load(&self) -> Vec<(NamespaceId, u64)> {
         let now_ms = now_ns() / 1_000_000;
         let load =
             |(share, time): (&Share, &Rates<1>)| (NamespaceId(share.0), time.per_second(now_ms)[0] as u64 / 1_000);

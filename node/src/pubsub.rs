@@ -25,7 +25,7 @@ use ringhold_rpc::{Call, Handled};
 use tokio::time::Instant;
 
 use self::mailbox::{Mailbox, Published};
-use super::Node;
+use crate::base::Base;
 
 /// Maximum number of mailboxes. Each router worker has one.
 const MAILBOXES_MAX: usize = 4_096;
@@ -56,9 +56,9 @@ struct State {
 }
 
 /// Handles `Method::PubSub`.
-pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
+pub(crate) fn call(base: &Arc<Base>, pubsub: &Arc<PubSub>, call: Call<'_>) -> Handled {
     let Ok(request) = decode::<PubSubRequest<'_>>(&call.body) else { return Handled::Failed(Fault::Malformed) };
-    let (pubsub, lease) = (&node.pubsub, node.control.lease());
+    let lease = base.control.lease();
     let written = match request {
         PubSubRequest::Publish { id, message } => {
             let mut state = pubsub.0.lock();
@@ -67,11 +67,11 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
             }
             let receivers = state.publish(&lease, id, message);
             drop(state);
-            call.reply.write(&PublishReply { view: *node.applied_index().borrow(), receivers })
+            call.reply.write(&PublishReply { view: *base.applied_index().borrow(), receivers })
         }
         PubSubRequest::Subscribe { feed: mailbox, is_new, topics } => {
             let is_open =
-                !(is_new && node.is_leaving()) && pubsub.0.lock().subscribe(&lease, (mailbox, is_new), topics);
+                !(is_new && base.is_leaving()) && pubsub.0.lock().subscribe(&lease, (mailbox, is_new), topics);
             call.reply.write(&FeedReply { is_open, messages: Vec::new() })
         }
         PubSubRequest::Close { feed: mailbox } => {
@@ -80,19 +80,27 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
         }
         PubSubRequest::Survey => call.reply.write(&pubsub.0.lock().survey(None)),
         PubSubRequest::SurveyNamespace { namespace } => call.reply.write(&pubsub.0.lock().survey(Some(&namespace))),
-        PubSubRequest::Listen { feed: mailbox, from, wait_ms } => return listen(node, (mailbox, from), wait_ms, false),
+        PubSubRequest::Listen { feed: mailbox, from, wait_ms } => {
+            return listen(base, pubsub, (mailbox, from), wait_ms, false);
+        }
         PubSubRequest::ListenMovable { feed: mailbox, from, wait_ms } => {
-            return listen(node, (mailbox, from), wait_ms, true);
+            return listen(base, pubsub, (mailbox, from), wait_ms, true);
         }
     };
     written.map_or(Handled::Failed(Fault::Malformed), |()| Handled::Replied)
 }
 
-fn listen(node: &Arc<Node>, (mailbox, from): (u64, u64), wait_ms: u32, is_movable: bool) -> Handled {
-    let (node, wait) = (node.clone(), Duration::from_millis(wait_ms.into()).min(WAIT_MAX));
-    node.pubsub.0.lock().mailboxes.entry(mailbox).and_modify(|mailbox| mailbox.is_movable = is_movable);
+fn listen(
+    base: &Arc<Base>,
+    pubsub: &Arc<PubSub>,
+    (mailbox, from): (u64, u64),
+    wait_ms: u32,
+    is_movable: bool,
+) -> Handled {
+    let (base, pubsub, wait) = (base.clone(), pubsub.clone(), Duration::from_millis(wait_ms.into()).min(WAIT_MAX));
+    pubsub.0.lock().mailboxes.entry(mailbox).and_modify(|mailbox| mailbox.is_movable = is_movable);
     Handled::later(async move {
-        let messages = node.pubsub.listen(&node.control.lease(), (mailbox, from), wait).await;
+        let messages = pubsub.listen(&base.control.lease(), (mailbox, from), wait).await;
         let all = || messages.iter().flatten().map(|published| &**published);
         let borrowed = all().map(|(_, message)| Message {
             namespace: (&*message.namespace).into(),
@@ -104,7 +112,7 @@ fn listen(node: &Arc<Node>, (mailbox, from): (u64, u64), wait_ms: u32, is_movabl
             true => encode(&MovableFeedReply {
                 feed: response,
                 ids: all().map(|(id, _)| *id).collect(),
-                is_leaving: node.is_leaving(),
+                is_leaving: base.is_leaving(),
             }),
             false => encode(&response),
         };

@@ -1,0 +1,129 @@
+//! The state that every part of a running node needs: the engine, the control plane and the clocks.
+
+use std::{
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use ringhold_engine::Engine;
+use ringhold_model::wire::{Fault, ProgressReply};
+use ringhold_raft::Handle;
+use ringhold_rpc::{Connector, Deadline, Pace};
+use tokio::sync::watch;
+
+use crate::clock::Clock;
+
+/// Maximum time to wait for a cluster state that a router has already seen. After that, the router retries.
+const CATCH_UP_WAIT: Duration = Duration::from_millis(50);
+/// The node is idle after this long without a request, a replication message or a new cluster state. This is longer
+/// than any failover or transaction hold lasts.
+const IDLE_AFTER: Duration = Duration::from_secs(5);
+/// The interval at which background tasks, such as the expiry sweep, run on an idle node.
+const IDLE_PERIOD: Duration = Duration::from_millis(400);
+
+/// The state on which all parts of a node build. It knows none of them.
+pub(crate) struct Base {
+    /// Created by the housekeeping thread, once the first cluster state gives the number of ranges.
+    engine: OnceLock<Engine>,
+    /// The applied index of the engine's cluster state. Only the housekeeping thread writes it, and requests can wait
+    /// on it.
+    applied_index: watch::Sender<u64>,
+    pub(crate) control: Handle,
+    pub(crate) clock: Clock,
+    /// The timers of the background tasks, which slow down while the node is idle.
+    pub(crate) pace: Pace,
+    /// The connector for calls to other nodes. It is set once, when replication starts.
+    pub(crate) connector: OnceLock<Arc<dyn Connector>>,
+    /// Whether the node has been asked to stop. It is never cleared.
+    leaving: AtomicBool,
+    /// Whether all planned replicas have been in sync at some point since startup. It is never cleared.
+    filled: AtomicBool,
+}
+
+impl Base {
+    pub(crate) fn new(control: Handle) -> Self {
+        Self {
+            engine: OnceLock::new(),
+            applied_index: watch::Sender::new(0),
+            control,
+            clock: Clock::new(),
+            pace: Pace::new(IDLE_AFTER, IDLE_PERIOD),
+            connector: OnceLock::new(),
+            leaving: AtomicBool::new(false),
+            filled: AtomicBool::new(false),
+        }
+    }
+
+    /// Returns the engine, or `None` until this incarnation has joined a cluster.
+    pub(crate) fn engine(&self) -> Option<&Engine> {
+        self.engine.get()
+    }
+
+    /// Returns the engine, which the first call takes from `create`.
+    pub(crate) fn engine_or_init(&self, create: impl FnOnce() -> Engine) -> &Engine {
+        self.engine.get_or_init(create)
+    }
+
+    /// Publishes that the engine has applied the state at `index`.
+    pub(crate) fn set_applied_index(&self, index: u64) {
+        self.pace.note_activity();
+        self.applied_index.send_replace(index);
+        self.control.set_data_plane_index(index);
+    }
+
+    /// Subscribes to the engine's applied index, which is zero until the first state is applied.
+    pub(crate) fn applied_index(&self) -> watch::Receiver<u64> {
+        self.applied_index.subscribe()
+    }
+
+    /// Waits until the engine has applied the state at `index`, for at most [`CATCH_UP_WAIT`] and not beyond
+    /// `deadline`.
+    ///
+    /// # Errors
+    /// `Busy` on a timeout, after which the caller retries. `NotFormed` if this incarnation has not joined a cluster.
+    pub(crate) async fn caught_up(&self, index: u64, deadline: Deadline) -> Result<&Engine, Fault> {
+        let wait = Deadline::after(CATCH_UP_WAIT).earlier(deadline).remaining();
+        let mut applied_index = self.applied_index.subscribe();
+        let caught_up = tokio::time::timeout(wait, applied_index.wait_for(|reached| *reached >= index)).await;
+        match caught_up {
+            Ok(Ok(_)) => self.engine().ok_or(Fault::NotFormed),
+            _ => Err(Fault::Busy),
+        }
+    }
+
+    /// Waits, without a timeout, until the engine has applied the state at `index`.
+    pub(crate) async fn wait_until_applied(&self, index: u64) {
+        // The sender lives in `self`, so the wait cannot fail.
+        let _ = self.applied_index.subscribe().wait_for(|reached| *reached >= index).await;
+    }
+
+    /// Marks this node as stopping, and reports that to the leader.
+    pub(crate) fn set_leaving(&self) {
+        self.leaving.store(true, Relaxed);
+        self.control.set_stopping();
+    }
+
+    /// Returns whether this node is stopping.
+    pub(crate) fn is_leaving(&self) -> bool {
+        self.leaving.load(Relaxed)
+    }
+
+    /// Records that all planned replicas on this node are in sync.
+    pub(crate) fn set_filled(&self) {
+        self.filled.store(true, Relaxed);
+    }
+
+    /// Returns whether all planned replicas have been in sync at some point since startup.
+    pub(crate) fn is_filled(&self) -> bool {
+        self.filled.load(Relaxed)
+    }
+
+    /// Returns the status of the node's replicas and fills, or `None` before it has joined a cluster.
+    pub(crate) fn progress(&self) -> Option<ProgressReply> {
+        let progress = self.engine()?.progress(self.clock.now());
+        Some(ProgressReply { has_lease: self.control.lease().holds_now(), ..progress })
+    }
+}

@@ -1,0 +1,36 @@
+//! What a node records about itself for operators. Nothing here affects how requests are served.
+//!
+//! Reading order: `times`, `latency` → `history` → `events` → `warnings`.
+
+mod events;
+mod history;
+mod latency;
+mod times;
+mod warnings;
+
+use std::{sync::OnceLock, time::Instant};
+
+pub(crate) use self::warnings::Warnings;
+use self::{events::Events, history::History, times::Times};
+
+/// The records behind a node's statistics, health report and metrics.
+pub(crate) struct Diagnostics {
+    pub(crate) times: Times,
+    pub(crate) history: History,
+    pub(crate) events: Events,
+    /// The sources of the node's warnings. They are set once, when the health port starts.
+    pub(crate) warnings: OnceLock<Warnings>,
+    pub(crate) started: Instant,
+}
+
+impl Diagnostics {
+    pub(crate) fn new(tracks_latency: bool) -> Self {
+        Self {
+            times: Times::new(tracks_latency),
+            history: History::default(),
+            events: Events::default(),
+            warnings: OnceLock::new(),
+            started: Instant::now(),
+        }
+    }
+}

@@ -1,0 +1,41 @@
+//! The state that the backends' requests and background tasks share.
+
+use std::{fmt, sync::Arc};
+
+use parking_lot::Mutex;
+use ringhold_engine::Engine;
+
+use super::{
+    Stores,
+    local::{LeftoverRows, SettleCallers},
+};
+use crate::{base::Base, execution::Executor};
+
+/// The part of a node that tiering uses.
+pub(crate) struct Tiering {
+    pub(super) base: Arc<Base>,
+    pub(super) executor: Arc<Executor>,
+    /// The external backends.
+    pub(crate) stores: Stores,
+    /// The connections for asking replicas to sync their disks.
+    pub(super) settle_callers: SettleCallers,
+    /// The rows that the previous incarnation left on this node's disks, until the housekeeping thread takes them.
+    pub(crate) leftovers: Mutex<Vec<LeftoverRows>>,
+}
+
+impl fmt::Debug for Tiering {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Tiering").finish_non_exhaustive()
+    }
+}
+
+impl Tiering {
+    pub(crate) fn new(base: Arc<Base>, executor: Arc<Executor>, stores: Stores) -> Self {
+        Self { base, executor, stores, settle_callers: SettleCallers::default(), leftovers: Mutex::default() }
+    }
+
+    /// Returns the engine, or `None` until this incarnation has joined a cluster.
+    pub(crate) fn engine(&self) -> Option<&Engine> {
+        self.base.engine()
+    }
+}
