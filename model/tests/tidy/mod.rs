@@ -1,11 +1,12 @@
 //! Checks the structure of the workspace: the dependencies between crates and modules, the length of files, the
 //! names of feature gates, and the manual's links.
 
-mod engine;
 mod files;
 mod gates;
+mod imports;
 mod layers;
 mod manual;
+mod modules;
 mod source;
 
 use std::path::{Path, PathBuf};

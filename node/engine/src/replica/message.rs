@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::{follow::Refusal, operations::OpResult};
-use crate::Reason;
+use crate::records::Reason;
 
 /// A batch of replication messages for one node. Each message gets one response, in the same order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
