@@ -127,6 +127,20 @@ def test_a_proxy_from_the_environment_is_used(connect: Connect, relay: Relay, mo
     assert relay.requests == [f"GET {URL}/api/cache/get/k"]
 
 
+@pytest.mark.parametrize("ipv6_range", ["", ",fd00::/8"])
+def test_no_proxy_takes_address_ranges(
+    connect: Connect, library: dict[str, Any], relay: Relay, monkeypatch: pytest.MonkeyPatch, ipv6_range: str
+) -> None:
+    relay.respond = lambda _: response(200, b'{"found": false}')
+    monkeypatch.setenv("http_proxy", relay.url)
+    monkeypatch.setenv("no_proxy", f"10.0.0.0/8, 127.0.0.0/8{ipv6_range}")
+    assert connect(**library).get("k") is None and relay.requests == []
+    by_name = URL.replace("127.0.0.1", "localhost")
+    both = connect([URL, by_name], **library)
+    assert both.get("k") is both.get("k") is None
+    assert relay.requests == [f"GET {by_name}/api/cache/get/k"]
+
+
 def test_certificates_are_verified(connect: Connect, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     class Proxy(http.server.BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"
