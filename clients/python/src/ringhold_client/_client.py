@@ -1,7 +1,6 @@
 """The two public clients, which share all of their logic."""
 
 import functools
-import os
 from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator, Iterable, Mapping, Sequence
 from typing import Any, Concatenate, ParamSpec, Protocol, Self, TypedDict, TypeVar, Unpack
 
@@ -14,6 +13,7 @@ from ._http.choice import asyncio_http, blocking_http
 from ._load import Load, Settings
 from ._loading import Loading
 from ._local import LocalCache, LocalStore
+from ._process import PerProcess
 from ._runtime import AsyncioRuntime, BlockingRuntime, iterate, run
 from ._structures import Structures
 from ._transport import Transport
@@ -53,10 +53,16 @@ class _Core(Structures, Loading):
         if not all(value.isascii() and value.isprintable() and value == value.strip() for value in headers.values()):
             raise ValueError("the API key and the namespace must be printable ASCII, without spaces or line breaks around them")
         parsed, http_options = [httpx.URL(url) for url in urls], options.get("http_options")
-        runtime = AsyncioRuntime(asyncio_http(parsed, http_options)) if is_async else BlockingRuntime(blocking_http(parsed, http_options))
-        self._transport = Transport(runtime, parsed, headers, options.get("timeout", 10), options.get("retries", 2))
-        settings = options.get("local_cache")
-        self._local = LocalStore(settings, self._transport) if settings else None
+
+        def connect() -> tuple[Transport, LocalStore | None]:
+            runtime = (
+                AsyncioRuntime(asyncio_http(parsed, http_options)) if is_async else BlockingRuntime(blocking_http(parsed, http_options))
+            )
+            transport = Transport(runtime, parsed, headers, options.get("timeout", 10), options.get("retries", 2))
+            settings = options.get("local_cache")
+            return transport, LocalStore(settings, transport) if settings else None
+
+        self._connection = PerProcess(connect)
 
     def _load(
         self, key: Key, loader: Callable[[], Any], settings: Settings, tags: list[str], variant: str | None = None
@@ -128,7 +134,7 @@ class AsyncClient(_Core):
 
 def _blocking(method: Callable[Concatenate[Any, P], Coroutine[Any, Any, T]]) -> Callable[Concatenate["Client", P], T]:
     def call(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> T:
-        return run(method(self._core(), *args, **kwargs))
+        return run(method(self._core, *args, **kwargs))
 
     functools.update_wrapper(call, method)
     return call
@@ -138,7 +144,7 @@ def _iterating(
     method: Callable[Concatenate[Any, P], AsyncGenerator[T, None]],
 ) -> Callable[Concatenate["Client", P], Generator[T, None, None]]:
     def call(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> Generator[T, None, None]:
-        return iterate(method(self._core(), *args, **kwargs))
+        return iterate(method(self._core, *args, **kwargs))
 
     functools.update_wrapper(call, method)
     return call
@@ -148,13 +154,7 @@ class Client:
     """A blocking client, which threads may share. `urls` names one router, or several as a list or separated by commas."""
 
     def __init__(self, urls: str | Sequence[str] = _DEFAULT_URL, **options: Unpack[Options]) -> None:
-        self._create: Callable[[], _Core] = lambda: _Core(False, urls, options)
-        self._cores = {os.getpid(): self._create()}
-
-    def _core(self) -> _Core:
-        # A forked process must not use its parent's connections, and does not have its threads.
-        pid = os.getpid()
-        return self._cores.get(pid) or self._cores.setdefault(pid, self._create())
+        self._core = _Core(False, urls, options)
 
     def get_or_load(
         self,
@@ -177,7 +177,7 @@ class Client:
         return value
 
     def _load(self, key: Key, loader: Callable[[], Any], settings: Settings, tags: list[str], variant: str | None = None) -> Any:
-        return run(self._core()._load(key, loader, settings, tags, variant))
+        return run(self._core._load(key, loader, settings, tags, variant))
 
     def cached(
         self,
@@ -198,7 +198,7 @@ class Client:
 
     def close(self) -> None:
         """Waits up to `timeout` for background refreshes, and closes the connections."""
-        run(self._core()._close())
+        run(self._core._close())
 
     def __enter__(self) -> Self:
         return self

@@ -25,6 +25,7 @@ from ._encoding import (
 from ._errors import BatchError, RingholdError, api_error, may_retry
 from ._events import Event, follow
 from ._local import LocalStore
+from ._process import PerProcess
 from ._transaction import Transaction
 from ._transport import Transport, decode_response
 
@@ -38,8 +39,15 @@ _RESULT_FIELDS = {"set": "version", "delete": "found", "incr": "value"}
 
 
 class Items:
-    _transport: Transport
-    _local: LocalStore | None
+    _connection: PerProcess[tuple[Transport, LocalStore | None]]
+
+    @property
+    def _transport(self) -> Transport:
+        return self._connection.get()[0]
+
+    @property
+    def _local(self) -> LocalStore | None:
+        return self._connection.get()[1]
 
     async def get(self, key: Key, default: Any = None) -> Any:
         """Returns the value of a key, or `default` if it is missing."""

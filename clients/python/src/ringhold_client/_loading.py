@@ -16,6 +16,7 @@ from ._errors import ConflictError, RingholdError, UnavailableError
 from ._items import Items
 from ._load import ForeignItem, Load
 from ._outage import log
+from ._process import PerProcess
 from ._transport import Transport, decode_response
 
 REFRESHES_MAX = 16
@@ -97,12 +98,17 @@ class _Lease:
             await self._delete(token, is_first=False)
 
 
+class _RunningLoads:
+    def __init__(self) -> None:
+        self.lock = threading.Lock()
+        self.flights: dict[Hashable, _Flight] = {}
+        self.refreshes: dict[str, Callable[[], bool]] = {}
+        """For each key, the function that says whether its refresh still runs."""
+
+
 class Loading(Items):
     def __init__(self) -> None:
-        self._lock = threading.Lock()
-        self._flights: dict[tuple[Hashable, str], _Flight] = {}
-        self._refreshes: dict[str, Callable[[], bool]] = {}
-        """For each key, the function that says whether its refresh still runs."""
+        self._running = PerProcess(_RunningLoads)
 
     async def _get_or_load(self, load: Load) -> Any:
         if not load.is_nested():
@@ -146,9 +152,10 @@ class Loading(Items):
                 response = None
             if response and response["found"]:
                 return self._serve(load, response)
+            running = self._running.get()
             own, place = _Flight(self._transport.runtime.signal()), (self._transport.runtime.scope(), load.name)
-            with self._lock:
-                flight = self._flights.setdefault(place, own)
+            with running.lock:
+                flight = running.flights.setdefault(place, own)
             if flight is own:
                 try:
                     return await self._lead(load, flight, deadline if response else 0)
@@ -156,8 +163,8 @@ class Loading(Items):
                     flight.error = None if isinstance(error, ForeignItem) else error
                     raise
                 finally:
-                    with self._lock:
-                        del self._flights[place]
+                    with running.lock:
+                        del running.flights[place]
                     flight.done.set()
             await self._transport.runtime.wait(flight.done, remaining)
             if flight.error:
@@ -202,10 +209,11 @@ class Loading(Items):
     def _serve(self, load: Load, response: Mapping[str, Any]) -> Any:
         value = load.result(response["cache_item"])
         if response.get("stale"):
-            with self._lock:
-                self._refreshes = {name: is_running for name, is_running in self._refreshes.items() if is_running()}
-                if load.name not in self._refreshes and len(self._refreshes) < REFRESHES_MAX:
-                    self._refreshes[load.name] = self._transport.runtime.spawn(self._refresh(load), daemon=False)
+            running = self._running.get()
+            with running.lock:
+                running.refreshes = {name: is_running for name, is_running in running.refreshes.items() if is_running()}
+                if load.name not in running.refreshes and len(running.refreshes) < REFRESHES_MAX:
+                    running.refreshes[load.name] = self._transport.runtime.spawn(self._refresh(load), daemon=False)
         return value
 
     async def _refresh(self, load: Load) -> None:
