@@ -53,6 +53,12 @@ def cache(connect: Connect) -> Client:
     return connect()
 
 
+@pytest.fixture
+def blocking(namespace: str) -> Iterator[Client]:
+    with Client(URL, api_key=API_KEY, namespace=namespace) as client:
+        yield client
+
+
 @pytest.fixture(params=["default", "httpx"])
 def library(request: pytest.FixtureRequest) -> dict[str, Any]:
     """The options of a client that make it use each HTTP library."""

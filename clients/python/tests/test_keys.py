@@ -192,7 +192,7 @@ def test_arguments_that_print_alike_have_their_own_results() -> None:
     assert [pair for pair in pairs if not (cached(pair[0]) == cached(pair[0]) != cached(pair[1]) == cached(pair[1]))] == []
 
 
-def test_a_function_that_its_name_does_not_identify_is_refused() -> None:
+def test_functions_that_share_a_name_have_their_own_results(caplog: pytest.LogCaptureFixture) -> None:
     def renamed(suffix: str) -> Callable[[int], str]:
         def inner(number: int) -> str:
             return suffix
@@ -200,20 +200,28 @@ def test_a_function_that_its_name_does_not_identify_is_refused() -> None:
         inner.__qualname__ = "renamed"
         return inner
 
-    anonymous = type("Anonymous", (), {"load": echo})()
-    for function in (suffixed("?")(unique), functools.partial(echo, second=1), renamed("?"), anonymous.load, "text".center):
+    functions = [suffixed("?")(unique), suffixed("!")(unique), unique, renamed("?"), renamed("!")]
+    cached = [shared.cached(ttl=60)(function) for function in functions]
+    results = [function(1) for function in cached]
+    assert results == [function(1) for function in cached] and len(set(results)) == len(results)
+    assert caplog.text.count("another function has the same name") == 2
+
+
+def test_a_function_without_a_name_is_refused() -> None:
+    functions: list[Callable[..., str]] = [lambda _: "", functools.partial(echo, second=1), "text".center]
+    for function in functions:
         with pytest.raises(TypeError, match="key="):
             shared.cached(ttl=60)(function)(1)
 
 
-def test_a_name_may_be_defined_again_only_by_a_reload(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_name_that_is_defined_again_keeps_its_key_only_in_a_reload(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     source = "from test_keys import shared\n@shared.cached(ttl=60)\ndef load(): return 1\n"
     (tmp_path / "once.py").write_text(source)
-    (tmp_path / "twice.py").write_text(source * 2)
+    (tmp_path / "twice.py").write_text(source + "first = load\n" + source.replace("1", "2"))
     monkeypatch.syspath_prepend(tmp_path)
-    assert importlib.reload(importlib.import_module("once")).load() == 1
-    with pytest.raises(TypeError, match="key="):
-        importlib.import_module("twice")
+    once, twice = importlib.import_module("once"), importlib.import_module("twice")
+    assert once.load.key() == importlib.reload(once).load.key() and once.load() == 1
+    assert (twice.first(), twice.load()) == (1, 2)
 
 
 def test_scripts_do_not_share_results(tmp_path: Path, namespace: str) -> None:

@@ -10,7 +10,7 @@ from ._codecs import PLAIN, Codec, Serializer, SerializerCodec
 from ._decorator import Cached, Tags, decorator
 from ._encoding import Key, encode_key, given, tag_list
 from ._http.choice import asyncio_http, blocking_http
-from ._load import Load, Settings
+from ._load import Load, Settings, Variant
 from ._loading import Loading
 from ._local import LocalCache, LocalStore
 from ._process import PerProcess
@@ -65,7 +65,7 @@ class _Core(Structures, Loading):
         self._connection = PerProcess(connect)
 
     def _load(
-        self, key: Key, loader: Callable[[], Any], settings: Settings, tags: list[str], variant: str | None = None
+        self, key: Key, loader: Callable[[], Any], settings: Settings, tags: list[str], variant: Variant | None = None
     ) -> Coroutine[Any, Any, Any]:
         return self._get_or_load(Load(self._transport.keyspace, encode_key(key), loader, self._is_async, settings, tags, variant))
 
@@ -176,7 +176,7 @@ class Client:
         value: T = self._load(key, loader, Settings(ttl, stale_ttl, lease, _codec(serializer)), tag_list(tags))
         return value
 
-    def _load(self, key: Key, loader: Callable[[], Any], settings: Settings, tags: list[str], variant: str | None = None) -> Any:
+    def _load(self, key: Key, loader: Callable[[], Any], settings: Settings, tags: list[str], variant: Variant | None = None) -> Any:
         return run(self._core._load(key, loader, settings, tags, variant))
 
     def cached(

@@ -11,7 +11,7 @@ from typing import Any, Protocol
 
 from . import _models
 from ._encoding import decode_json, encode_json, encode_value
-from ._names import signature_of
+from ._keys.names import signature_of
 
 
 class Serializer(Protocol):

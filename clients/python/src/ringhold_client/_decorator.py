@@ -1,13 +1,15 @@
 """The parts of `@cached` that both clients share."""
 
+import contextlib
 import functools
 import inspect
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, ParamSpec, Protocol, TypeAlias, TypeVar
 
 from ._codecs import Serializer, SerializerCodec, codec_of
 from ._encoding import Key, tag_list
-from ._keys import DefaultKey
+from ._errors import RingholdError
+from ._keys.default import DefaultKey
 from ._load import Settings
 from ._methods import Method, expect_object, is_method
 
@@ -66,16 +68,40 @@ def decorator(
             expect_object(function, args)
             return key_of(*args, **kwargs)
 
+        def earlier_keys(args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> list[str]:
+            return key_of.earlier_keys(args, kwargs) if isinstance(key_of, DefaultKey) else []
+
+        delete = functools.partial(_delete_async if is_async else _delete, client)
         wrapper: Any = functools.wraps(function)(call_async if is_async else call)
         wrapper.key = checked_key
-        wrapper.invalidate = lambda *args, **kwargs: client.delete(checked_key(*args, **kwargs))
-        wrapper._ringhold_delete, wrapper._ringhold_wrapped = delete_async if is_async else delete, function
+        wrapper.invalidate = lambda *args, **kwargs: delete([checked_key(*args, **kwargs)], earlier_keys(args, kwargs))
+        wrapper._ringhold_delete, wrapper._ringhold_earlier_keys, wrapper._ringhold_wrapped = delete, earlier_keys, function
         return wrapper
 
-    def delete(keys: list[Key]) -> bool:
-        return sum(client.delete(one) for one in keys) > 0
-
-    async def delete_async(keys: list[Key]) -> bool:
-        return sum([await client.delete(one) for one in keys]) > 0
-
     return decorate
+
+
+def _delete(client: Any, keys: list[Key], earlier_keys: list[str]) -> bool:
+    found = [client.delete(key) for key in keys]
+    for key in set(earlier_keys).difference(keys):
+        with _unless_forbidden():
+            found.append(client.delete(key))
+    return any(found)
+
+
+async def _delete_async(client: Any, keys: list[Key], earlier_keys: list[str]) -> bool:
+    found = [await client.delete(key) for key in keys]
+    for key in set(earlier_keys).difference(keys):
+        with _unless_forbidden():
+            found.append(await client.delete(key))
+    return any(found)
+
+
+@contextlib.contextmanager
+def _unless_forbidden() -> Iterator[None]:
+    """The key of an earlier release may start with another module name, which the key patterns of the credential need not allow."""
+    try:
+        yield
+    except RingholdError as error:
+        if error.status != 403:
+            raise

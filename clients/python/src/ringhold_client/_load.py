@@ -1,14 +1,16 @@
 """One call of `get_or_load`: its arguments, its loader, and the item that holds its result."""
 
 import contextvars
+import hashlib
+import secrets
 from collections.abc import Callable, Hashable, Mapping
-from dataclasses import dataclass
-from typing import Any
+from dataclasses import dataclass, replace
+from typing import Any, NamedTuple
 
 from ._codecs import Codec
 from ._encoding import decode_json, decode_value, encode_json, encode_value, item_options
 
-_FORMAT, _VARIANT = "ringhold_format", "ringhold_variant"
+_FORMAT, _VARIANT, _GENERATION = "ringhold_format", "ringhold_variant", "ringhold_generation"
 _enclosing = contextvars.ContextVar[tuple["Load", ...]]("ringhold_loads", default=())
 """The loads whose loaders have led to the code that is running."""
 
@@ -20,6 +22,31 @@ class ForeignItem(Exception):
         super().__init__(reason)
         self.version: str | None = item.get("version")
         """None if the item was never stored."""
+
+
+class OtherVariant(ForeignItem):
+    """The key holds the result of another variant. `load` keeps this call's result under a second key, so that neither evicts the other.
+
+    The second key is derived from the item's *generation*, which is random for each load. Once the item is deleted, nobody can derive that key
+    again, so deleting one key invalidates all variants.
+    """
+
+    def __init__(self, load: "Load", item: Mapping[str, Any]) -> None:
+        super().__init__("it was loaded for another variant of the call", item)
+        self.load = load
+
+
+class Variant(NamedTuple):
+    """Tells apart the calls that have the same key and may have different results."""
+
+    mark: str
+    is_required: bool
+    """Whether an item without any mark is a miss."""
+
+    def second_key(self, key: str, generation: str) -> str:
+        """Replaces the hash of a default key, so that the result fits the same key patterns and length limit."""
+        function, _, digest = key.rpartition(":")
+        return f"{function}:{hashlib.sha256(f'{digest}{generation}{self.mark}'.encode()).hexdigest()[: len(digest)]}"
 
 
 @dataclass(slots=True)
@@ -45,8 +72,7 @@ class Load:
     is_async: bool
     settings: Settings
     tags: list[str]
-    variant: str | None = None
-    """Tells apart the calls that have the same key and different results."""
+    variant: Variant | None = None
     is_running: bool = False
 
     def is_nested(self) -> bool:
@@ -63,7 +89,10 @@ class Load:
             self.is_running = False
             _enclosing.reset(token)
         item: dict[str, Any] = {"key": self.name} | encode_value(data) | item_options(self.settings.ttl, self.settings.stale_ttl, self.tags)
-        if marks := {name: mark for name, mark in ((_FORMAT, form), (_VARIANT, self.variant)) if mark}:
+        marks = {_FORMAT: form} if form else {}
+        if self.variant:
+            marks |= {_VARIANT: self.variant.mark, _GENERATION: secrets.token_hex(8)}
+        if marks:
             item["metadata"] = item.get("metadata", {}) | marks
         # The cache refuses a lone surrogate, but the caller still gets the result.
         return encode_json(item, errors="backslashreplace")
@@ -76,8 +105,11 @@ class Load:
     def result(self, item: Mapping[str, Any]) -> Any:
         """Decodes an item that another call has loaded. Raises `ForeignItem`."""
         marks = item.get("metadata") or {}
-        if self.variant and marks.get(_VARIANT, self.variant) != self.variant:
-            raise ForeignItem("it was loaded for an argument of another class with the same name", item)
+        if self.variant and marks.get(_VARIANT) != self.variant.mark:
+            if generation := marks.get(_GENERATION):
+                raise OtherVariant(replace(self, name=self.variant.second_key(self.name, generation), variant=None), item)
+            if _VARIANT in marks or self.variant.is_required:
+                raise ForeignItem("it may have been loaded for another variant of the call", item)
         try:
             return self.settings.codec.decode(decode_value(item), marks.get(_FORMAT))
         except Exception as error:

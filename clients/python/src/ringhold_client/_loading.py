@@ -14,13 +14,15 @@ from typing import Any
 from ._encoding import decode_json, encode_json, key_path
 from ._errors import ConflictError, RingholdError, UnavailableError
 from ._items import Items
-from ._load import ForeignItem, Load
+from ._load import ForeignItem, Load, OtherVariant
 from ._outage import log
 from ._process import PerProcess
 from ._transport import Transport, decode_response
 
 REFRESHES_MAX = 16
 """The most background refreshes at a time. Other stale values are served as they are."""
+_LOOKUPS_MAX = 3
+"""Allows for one foreign item and one item of another variant. After that, the loader runs without the cache."""
 _WAIT_SECONDS_MAX = 2
 """The longest wait of one request, which also bounds how long a cancelled caller's request goes on."""
 
@@ -111,14 +113,17 @@ class Loading(Items):
         self._running = PerProcess(_RunningLoads)
 
     async def _get_or_load(self, load: Load) -> Any:
-        if not load.is_nested():
-            for _ in range(2):
-                try:
-                    if self._local and (content := self._local.get(load.name)):
-                        return load.result(decode_json(content)["cache_item"])
-                    return await self._find_or_load(load)
-                except ForeignItem as foreign:
-                    await self._discard(load, foreign)
+        for _ in range(_LOOKUPS_MAX):
+            if load.is_nested():
+                break
+            try:
+                if (local := self._local) and (content := local.get(load.name)):
+                    return load.result(decode_json(content)["cache_item"])
+                return await self._find_or_load(load)
+            except OtherVariant as other:
+                load = other.load
+            except ForeignItem as foreign:
+                await self._discard(load, foreign)
         return load.own_result(await load.run())
 
     async def _discard(self, load: Load, foreign: ForeignItem) -> None:
@@ -153,7 +158,7 @@ class Loading(Items):
             if response and response["found"]:
                 return self._serve(load, response)
             running = self._running.get()
-            own, place = _Flight(self._transport.runtime.signal()), (self._transport.runtime.scope(), load.name)
+            own, place = _Flight(self._transport.runtime.signal()), (self._transport.runtime.scope(), load.name, load.variant)
             with running.lock:
                 flight = running.flights.setdefault(place, own)
             if flight is own:

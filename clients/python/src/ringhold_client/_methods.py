@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from ._encoding import Key
-from ._names import signature_of
+from ._keys.names import signature_of
 
 
 def is_method(function: Callable[..., Any]) -> bool:
@@ -22,6 +22,7 @@ def expect_object(function: Callable[..., Any], args: tuple[Any, ...]) -> None:
     if (
         args
         and type(args[0]) in (str, bytes, int, float, bool, list, tuple, dict)
+        and not inspect.ismethod(function)
         and _is_in_class(function)
         and (name := _first_parameter(function))
     ):
@@ -100,15 +101,16 @@ class _BoundMethod(_Proxy):
         return key
 
     def invalidate(self, /, *args: Any, **kwargs: Any) -> Any:
-        keys, errors = [], []
+        keys, earlier_keys, errors = [], [], []
         for reading in self._readings(args, kwargs):
             try:
                 keys.append(self._target.key(*reading, **kwargs))
+                earlier_keys += self._target._ringhold_earlier_keys(reading, kwargs)
             except Exception as error:  # noqa: BLE001
                 errors.append(error)
         if not keys:
             raise errors[0]
-        return self._target._ringhold_delete(keys)
+        return self._target._ringhold_delete(keys, earlier_keys)
 
     def _readings(self, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> list[tuple[Any, ...]]:
         """Callers may also pass the object, or None, themselves. Returns the argument lists that a call may mean, the likelier first."""

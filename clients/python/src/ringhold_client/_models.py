@@ -16,7 +16,7 @@ import uuid
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from ._keys import hidden_state
+from ._keys.description import hidden_state, is_pydantic
 
 _TEXTS: dict[Any, tuple[Callable[[Any], Any], Callable[[Any], Any]]] = {
     datetime.datetime: (datetime.datetime.isoformat, datetime.datetime.fromisoformat),
@@ -36,7 +36,7 @@ _SEQUENCES |= dict.fromkeys([collections.abc.Sequence, collections.abc.Collectio
 def has_model(annotation: Any, owner: object, seen: tuple[Any, ...] = ()) -> bool:
     """Whether an annotation names a dataclass or a Pydantic model at any depth. `owner` is the class that `Self` stands for."""
     kind: Any = owner if annotation is typing.Self else typing.get_origin(annotation) or annotation
-    if _is_pydantic(kind) or dataclasses.is_dataclass(kind):
+    if is_pydantic(kind) or dataclasses.is_dataclass(kind):
         return True
     if annotation in seen:
         return False
@@ -48,7 +48,7 @@ def has_model(annotation: Any, owner: object, seen: tuple[Any, ...] = ()) -> boo
 
 def dump(value: Any) -> Any:
     model: Any = type(value)
-    if _is_pydantic(model):
+    if is_pydantic(model):
         return value.model_dump(mode="json", by_alias=not _reads_names(model), round_trip=True)
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
         return {field.name: dump(getattr(value, field.name)) for field in dataclasses.fields(value)}
@@ -75,7 +75,7 @@ def restore(data: Any, annotation: Any, variables: Mapping[Any, Any]) -> Any:
     own = {name: (one, variables) for name, one in zip(getattr(kind, "__parameters__", ()), args, strict=False)}
     if alias := getattr(kind, "__value__", None) or getattr(kind, "__supertype__", None):
         return restore(data, alias, own)
-    if _is_pydantic(kind):
+    if is_pydantic(kind):
         return kind.model_validate_json(json.dumps(data), **({"by_alias": False, "by_name": True} if _reads_names(kind) else {}))
     if dataclasses.is_dataclass(kind) or typing.is_typeddict(kind) or _is_named_tuple(kind):
         return _restore_record(data, kind, own | {typing.Self: (annotation, variables)})
@@ -99,7 +99,7 @@ def difference(value: Any, restored: Any) -> str | None:
         pairs = [*keys, *zip(value.values(), restored.values(), strict=True)]
     elif type(value) is not type(restored):
         return None if isinstance(value, int | float) and value == restored else f"a {name} that is not annotated as one"
-    elif _is_pydantic(type(value)):
+    elif is_pydantic(type(value)):
         fields = dict(restored)
         pairs = [(item, fields.get(field)) for field, item in value] + [(value.__pydantic_private__, restored.__pydantic_private__)]
     elif dataclasses.is_dataclass(value):
@@ -119,7 +119,7 @@ def _restore_union(data: Any, options: tuple[Any, ...], variables: Mapping[Any, 
             value = restore(data, option, variables)
         except Exception:  # noqa: BLE001, S112
             continue
-        if not (_is_pydantic(option) and isinstance(data, dict)) or dump(value).keys() >= data.keys():
+        if not (is_pydantic(option) and isinstance(data, dict)) or dump(value).keys() >= data.keys():
             return value
     raise ValueError(f"a {type(data).__name__} fits none of {options}")
 
@@ -182,10 +182,6 @@ def _hints(kind: type) -> dict[str, Any]:
             except (NameError, TypeError, AttributeError):
                 hints[name] = Any
     return hints
-
-
-def _is_pydantic(kind: Any) -> bool:
-    return isinstance(kind, type) and hasattr(kind, "model_validate_json")
 
 
 @functools.lru_cache(maxsize=1024)

@@ -1,20 +1,35 @@
 """The part of a default cache key that identifies the function, and the function's signature."""
 
+import functools
 import inspect
 import os
 import sys
 import uuid
 from collections.abc import Callable, Iterator, Mapping
-from typing import Any
+from typing import Any, NamedTuple
+
+from .identity import token_of
 
 _decorated: dict[tuple[str, str], tuple[Any, Any, Any]] = {}
 """The function that each name stands for in default keys, with the globals and the spec of its module."""
-_PROCESS = uuid.uuid4().hex
 _SCRIPTS = ("__main__", "__mp_main__")
 
 
+class Origin(NamedTuple):
+    """What tells a function or a class from others of the same name. It is empty for an importable module."""
+
+    stable: str = ""
+    """Goes into the key. For a script it is the file name, which is the same in every deployment."""
+    exact: str = ""
+    """Goes into the variant. For a script it is the path."""
+    is_ambiguous: bool = False
+
+
+_INTERACTIVE = Origin("<interactive>", uuid.uuid4().hex)
+
+
 class Name:
-    """A function's module and qualified name, if no other function can have them. Raises `TypeError` otherwise."""
+    """A function's module and qualified name. Raises `TypeError` for a function that has none of its own."""
 
     def __init__(self, function: Any) -> None:
         if not isinstance(getattr(function, "__qualname__", None), str) or not function.__module__:
@@ -22,33 +37,33 @@ class Name:
         self._function = function = inspect.unwrap(function, stop=lambda layer: not _is_cache(layer))
         original = inspect.unwrap(function)
         self._scope: Mapping[str, Any] = getattr(original, "__globals__", {})
-        module, self.origin = locate(function.__module__, self._scope)
-        """What tells the function from those of the same name in other programs. It is empty for an importable module."""
+        module, self._origin = locate(function.__module__, self._scope)
         self.text = f"{module}.{function.__qualname__}"
         if "<" in self.text:
             raise TypeError(f"{self.text} needs key=, because lambdas and nested functions can share a name and return different results")
-        if self.origin == _PROCESS:
-            # An interactive session defines the same name again and again. No id comes twice, because `_claim` keeps the function.
-            self.origin += f".{id(function)}"
-        self._claim()
+        if self._origin is _INTERACTIVE:
+            # An interactive session defines the same name again and again.
+            self._origin = _INTERACTIVE._replace(exact=token_of(function))
         holders = list(self._holders())
-        is_variant = function not in holders and original in holders
-        self._is_in_doubt = is_variant or _is_renamed_closure(function)
+        self._is_borrowed = (function not in holders and original in holders) or _is_renamed_closure(function)
+        self._is_claimed = not self._is_borrowed and self._claim()
 
-    def confirm(self) -> None:
-        """Runs before each call. A wrapper with a borrowed name is accepted only if that name has been bound to it, as in `f = wrap(f)`."""
-        if self._is_in_doubt:
-            if self._function not in self._holders():
-                raise self._shared()
-            self._is_in_doubt = False
+    @functools.cached_property
+    def origin(self) -> Origin:
+        """Is settled by the first call. A wrapper owns a borrowed name only if that name has been bound to it, as in `f = wrap(f)`."""
+        if self._is_claimed or (self._is_borrowed and self._function in self._holders() and self._claim()):
+            return self._origin
+        return Origin(f"{self._origin.stable}<ambiguous>", token_of(self._function), is_ambiguous=True)
 
-    def _claim(self) -> None:
-        spec, place = self._scope.get("__spec__"), (self.text, self.origin)
+    def _claim(self) -> bool:
+        """Returns false if another function has claimed the name."""
+        spec, place = self._scope.get("__spec__"), (self.text, self._origin.exact)
         earlier, earlier_scope, earlier_spec = _decorated.get(place, (None, None, None))
         # A module that is reloaded or run again has a new spec or new globals, and replaces its functions.
         if earlier_scope is self._scope and earlier_spec is spec and not _does_the_same(earlier, self._function):
-            raise self._shared()
+            return False
         _decorated[place] = (self._function, self._scope, spec)
+        return True
 
     def _holders(self) -> Iterator[Any]:
         """Yields what the name is bound to at the moment, and each function that this wraps."""
@@ -57,9 +72,6 @@ class Name:
         for part in rest:
             holder = getattr(holder, part, None)
         return _layers(getattr(holder, "__func__", holder))
-
-    def _shared(self) -> TypeError:
-        return TypeError(f"{self.text} needs key=, because another function has the same name and may return different results")
 
 
 def signature_of(function: Callable[..., Any]) -> inspect.Signature:
@@ -71,15 +83,22 @@ def signature_of(function: Callable[..., Any]) -> inspect.Signature:
     return inspect.signature(function)
 
 
-def locate(module: str, scope: Mapping[str, Any] | None = None) -> tuple[str, str]:
+def locate(module: str, scope: Mapping[str, Any] | None = None) -> tuple[str, Origin]:
     """Returns a module's name, and for a script, whose name says nothing, what identifies it."""
     if module not in _SCRIPTS:
-        return module, ""
+        return module, Origin()
     scope = scope or vars(sys.modules[module])
     if (name := getattr(scope.get("__spec__"), "name", module)) not in _SCRIPTS:
-        return name, ""
+        return name, Origin()
     path = scope.get("__file__")
-    return "__main__", os.path.realpath(path) if path and not path.startswith("<") else _PROCESS
+    return "__main__", _script_origin(path) if path and not path.startswith("<") else _INTERACTIVE
+
+
+@functools.cache
+def _script_origin(path: str) -> Origin:
+    """Resolves the path once, because a deployment may point a link in it to another folder while this process runs."""
+    resolved = os.path.realpath(path)
+    return Origin(os.path.basename(resolved), resolved)
 
 
 def _layers(function: Any) -> Iterator[Any]:

@@ -1,0 +1,101 @@
+"""The default cache key of `@cached`: the function's name, and a hash of its object and its arguments."""
+
+import contextlib
+import functools
+import hashlib
+import inspect
+import types
+import uuid
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from .._load import Variant
+from .._outage import log
+from .description import PLAIN_TYPES, Description, OpaqueOwner
+from .earlier import describe_as_0_2, describe_as_0_3
+from .names import Name, signature_of
+from .variant import VariantDescription
+
+
+class DefaultKey:
+    def __init__(self, function: Callable[..., Any]) -> None:
+        self._owner = _owner_of(function)
+        self._name = Name(function.__func__ if inspect.ismethod(function) else function)
+        self._declared_name = f"{function.__module__}.{function.__qualname__}"
+        self._signature = signature_of(function)
+        parameters = self._signature.parameters.values()
+        is_positional = all(one.kind in (one.POSITIONAL_ONLY, one.POSITIONAL_OR_KEYWORD) for one in parameters)
+        # The text that `Description` writes for plain positional arguments, which a template makes several times faster.
+        fields = sorted(f"{name!r}:{{{at}!r}}" for at, name in enumerate(self._signature.parameters))
+        self._template = f"dict({','.join(fields)})"
+        self._arity = len(fields) if is_positional and self._owner is None else None
+
+    def __call__(self, /, *args: Any, **kwargs: Any) -> str:
+        return self._key(Description().of(self._inputs(self._bind(args, kwargs))))
+
+    def derive(self, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> tuple[str, Variant | None]:
+        """Returns the key, and the variant if the key alone does not identify the call."""
+        if len(args) == self._arity and not kwargs and PLAIN_TYPES.issuperset(map(type, args)):
+            return self._key(self._template.format(*args)), self._function_variant
+        inputs, description = self._inputs(self._bind(args, kwargs)), Description()
+        key = self._key(description.of(inputs))
+        return key, self._variant(inputs) if description.is_partial else self._function_variant
+
+    def earlier_keys(self, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> list[str]:
+        """Returns the keys that earlier releases give this call. A release that fails to derive one has stored nothing."""
+        arguments, keys = self._bind(args, kwargs), []
+        with contextlib.suppress(Exception):
+            keys.append(f"{self._declared_name}:{_hash(describe_as_0_2(arguments))}")
+        with contextlib.suppress(Exception):
+            keys.append(f"{self._name.text}:{_hash(self._name.origin.exact + describe_as_0_3(self._inputs(arguments)))}")
+        return keys
+
+    def _bind(self, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> dict[str, Any]:
+        bound = self._signature.bind(*args, **kwargs)
+        bound.apply_defaults()
+        return bound.arguments
+
+    def _inputs(self, arguments: dict[str, Any]) -> object:
+        return arguments if self._owner is None else (self._owner, arguments)
+
+    def _key(self, inputs: str) -> str:
+        return f"{self._name.text}:{_hash(self._name.origin.stable + inputs)}"
+
+    @functools.cached_property
+    def _function_variant(self) -> Variant | None:
+        origin = self._name.origin
+        if origin.is_ambiguous:
+            _warn_once(self._name.text, "another function has the same name")
+        return Variant(_hash(origin.exact), is_required=True) if origin.exact else None
+
+    def _variant(self, inputs: object) -> Variant:
+        description = VariantDescription()
+        try:
+            text = description.of(inputs)
+        except RuntimeError:
+            # An attribute is nested too deeply, or another thread is changing it. No stored result is known to fit.
+            _warn_once(self._name.text, "an attribute of its object or arguments cannot be compared")
+            return Variant(uuid.uuid4().hex, is_required=True)
+        if description.opaque_type:
+            _warn_once(self._name.text, f"they may depend on a {description.opaque_type}, which cannot be compared by value")
+        return Variant(_hash(self._name.origin.exact + text), is_required=bool(self._function_variant) or description.has_state)
+
+
+def _owner_of(function: Callable[..., Any]) -> object:
+    owner = getattr(function, "__self__", None)
+    if isinstance(owner, types.ModuleType):
+        return None
+    try:
+        Description().of(owner)
+    except (TypeError, AttributeError, RecursionError):
+        return OpaqueOwner(owner)
+    return owner
+
+
+@functools.lru_cache(maxsize=1024)
+def _warn_once(function: str, reason: str) -> None:
+    log.warning("The results of %s are not shared with other processes, because %s. Pass key= to @cached.", function, reason)
+
+
+def _hash(text: str) -> str:
+    return hashlib.sha256(text.encode(errors="backslashreplace")).hexdigest()[:32]

@@ -1,0 +1,165 @@
+"""Calls that share a default key and may have different results, and the keys of earlier releases."""
+
+import asyncio
+import collections
+import hashlib
+import logging
+import os
+import re
+import runpy
+import sqlite3
+import threading
+from collections.abc import Callable
+from contextlib import closing
+from dataclasses import InitVar, dataclass
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pydantic
+import pytest
+from harness import API_KEY, URL, api
+
+from ringhold_client import AsyncClient, Client
+
+SCRIPT = """
+import os
+class Tenant:
+    def __cache_key__(self): return 1
+@cache.cached(ttl=600)
+def load(value): return os.urandom(8).hex()
+"""
+
+
+@dataclass
+class Shop:
+    name: str
+    helper: InitVar[object]
+
+    def __post_init__(self, helper: object) -> None:
+        self._helper = helper
+
+    def page(self, value: object) -> str:
+        return load(value)
+
+
+class Repository:
+    def __init__(self, table: str) -> None:
+        self.table = table
+
+    def find(self) -> str:
+        return load(self)
+
+
+class Search(pydantic.BaseModel, extra="allow"):
+    words: list[str] = []
+    _user: str = ""
+
+
+def load(value: object) -> str:
+    return os.urandom(8).hex()
+
+
+async def load_async(value: object) -> str:
+    return load(value)
+
+
+def key_of(name: str, description: str) -> str:
+    return f"{name}:{hashlib.sha256(description.encode()).hexdigest()[:32]}"
+
+
+def deploy(cache: Client, folder: Path) -> dict[str, Any]:
+    """Runs the script from a folder, and returns its globals."""
+    folder.mkdir(exist_ok=True)
+    (folder / "app.py").write_text(SCRIPT + "tenant_key = load.key(Tenant())")
+    return runpy.run_path(str(folder / "app.py"), {"cache": cache}, "__main__")
+
+
+def test_invalidate_reaches_a_script_in_another_folder(blocking: Client, tmp_path: Path) -> None:
+    scripts = [deploy(blocking, tmp_path / day) for day in ("monday", "tuesday")]
+    assert scripts[0]["tenant_key"] == scripts[1]["tenant_key"]
+    monday, tuesday = (script["load"] for script in scripts)
+    for writer in (monday, tuesday):
+        before = [monday(7), tuesday(7)]
+        assert before == [monday(7), tuesday(7)] and before[0] != before[1]
+        assert writer.invalidate(7) and {monday(7), tuesday(7)}.isdisjoint(before)
+
+
+@pytest.mark.parametrize("create", [threading.Lock, threading.RLock, asyncio.Lock, logging.getLogger, lambda: {"a": [re.compile("a")]}])
+def test_equal_objects_with_helpers_share_a_result(blocking: Client, create: Callable[[], object]) -> None:
+    cached = blocking.cached(ttl=600)(load)
+    assert cached(Shop("a", create())) == cached(Shop("a", create())) != cached(Shop("b", create()))
+
+
+def test_variants_are_cached_apart_and_invalidated_together(blocking: Client) -> None:
+    cached = blocking.cached(ttl=600)(load)
+    with closing(sqlite3.connect(":memory:")) as first, closing(sqlite3.connect(":memory:")) as second:
+        shops = [Shop("a", helper) for helper in (0, 1, first, second, lambda: 1, lambda: 2, SimpleNamespace(a=1), None)]
+        shops[-1]._helper = [shops[-1]]
+        before = [cached(shop) for shop in shops]
+        assert before == [cached(shop) for shop in shops] and len(set(before)) == len(shops)
+        assert cached.invalidate(shops[-1]) and set(before).isdisjoint(cached(shop) for shop in shops)
+
+
+def test_a_helper_that_contains_itself_does_not_fail_the_call(blocking: Client) -> None:
+    cached, helper = blocking.cached(ttl=600)(load), list[object]()
+    helper.append(helper)
+    assert cached(Shop("a", helper)) and cached.invalidate(Shop("a", helper))
+
+
+def test_a_bound_method_of_any_object_has_its_own_results(blocking: Client, caplog: pytest.LogCaptureFixture) -> None:
+    repositories = [Repository("users"), Repository("orders")]
+    users, orders = (blocking.cached(ttl=600)(one.find) for one in repositories)
+    assert (first := users()) == users() != orders() == orders()
+    repositories[0].table = "guests"
+    assert (second := users()) != first
+    assert orders.invalidate() and users() != second
+    assert caplog.text.count("Repository.find are not shared") == 1
+
+
+def test_a_pydantic_argument_is_identified_by_its_content(blocking: Client) -> None:
+    cached, private = blocking.cached(ttl=600)(load), Search()
+    private._user = "ann"
+    searches = [Search(), Search(words=[]), Search(words=["a"]), Search.model_validate({"page": 2}), private]
+    results = [cached(search) for search in searches]
+    assert results == [cached(search.model_copy()) for search in searches] and len(set(results)) == len(results)
+
+
+def test_keys_of_earlier_releases_are_deleted_but_never_read(blocking: Client, tmp_path: Path) -> None:
+    cached, script = blocking.cached(ttl=600)(load), deploy(blocking, tmp_path)["load"]
+    shop = type("Outlet", (Shop,), {"page": blocking.cached(ttl=600)(Shop.page)})("a", 1)
+    calls: list[tuple[Any, object, str]] = [
+        (script, 7, "dict('value':7)"),
+        (script, 7, f"{tmp_path.resolve()}/app.pydict('value':7)"),
+        (cached, Shop("a", 1), "dict('value':Shop('a'))"),
+        (cached, Shop("a", 1), "dict('value':Shop('a')+dict('_helper':1))"),
+        (cached, collections.OrderedDict(b=1, a=2), "dict('value':OrderedDict('a':2,'b':1))"),
+        (cached, type("UserId", (int,), {})(1), "dict('value':1)"),
+        (blocking.cached(ttl=600)(Shop("a", 1).page), 7, "dict('value':7)"),
+        (shop.page, 7, "dict('self':Outlet('a')+dict('_helper':1),'value':7)"),
+    ]
+    for function, argument, description in calls:
+        key = key_of(f"{function.__module__}.{function.__qualname__}", description)
+        blocking.set(key, "earlier")
+        assert function(argument) != "earlier"
+        assert function.invalidate(argument) and blocking.get(key) is None
+
+
+def test_an_async_function_deletes_the_keys_of_earlier_releases(namespace: str) -> None:
+    async def main() -> None:
+        async with AsyncClient(URL, api_key=API_KEY, namespace=namespace) as cache:
+            key = key_of("test_variants.load_async", "dict('value':OrderedDict('a':2,'b':1))")
+            await cache.set(key, "earlier")
+            assert await cache.cached(ttl=600)(load_async).invalidate(collections.OrderedDict(b=1, a=2))
+            assert await cache.get(key) is None
+
+    asyncio.run(main())
+
+
+def test_a_credential_need_not_allow_the_keys_of_earlier_releases(namespace: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    credential = api("POST", "keys", {"name": namespace, "scopes": ["read", "write"], "key_patterns": ["service.*"]})
+    (tmp_path / "service.py").write_text(SCRIPT)
+    monkeypatch.syspath_prepend(tmp_path)
+    with Client(URL, api_key=credential["api_key"], namespace=namespace) as cache:
+        cached = runpy.run_module("service", {"cache": cache}, "__main__")["load"]
+        assert cached(7) and cached.invalidate(7)
