@@ -7,13 +7,14 @@ import json
 import pickle
 import uuid
 import zoneinfo
-from collections.abc import Callable, Iterator, Sequence
+from collections import Counter, OrderedDict, defaultdict
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, make_dataclass
 from typing import Any, Generic, Literal, NamedTuple, NewType, Self, TypedDict, TypeVar
 
 import pydantic
 import pytest
-from harness import API_KEY, URL, api, fail, until
+from harness import api, fail, until
 
 from ringhold_client import Client, Transaction
 
@@ -95,12 +96,6 @@ ANN = User(UserId(1), manager=User(UserId(2)))
 AT = datetime.datetime(2020, 1, 2, tzinfo=datetime.UTC)
 
 
-@pytest.fixture
-def blocking(namespace: str) -> Iterator[Client]:
-    with Client(URL, api_key=API_KEY, namespace=namespace) as client:
-        yield client
-
-
 def cached(cache: Client, annotation: object, loader: Callable[[], object], **options: Any) -> Callable[[], Any]:
     def function() -> object:
         return loader()
@@ -124,6 +119,26 @@ def cached(cache: Client, annotation: object, loader: Callable[[], object], **op
         (Envelope, {"user": ANN}),
         (User, {"id": 1, "in spite of": "the annotation"}),
         ("Unknown", [1]),
+        (dict[int, float], {7: 9.5}),
+        (list[Mapping[UserId, dict[float, dict[bool, int]]]] | None, [{7: {1.5: {True: 1}}}]),
+        (dict[int | str | None, int], {7: 1, "a": 2, None: 3}),
+        (dict[int | str, int], {"7": 1}),
+        ("dict[int, Unknown]", {7: [1]}),
+        (Counter[int], Counter([7])),
+        (OrderedDict[int, int], OrderedDict({2: 1, 1: 2})),
+        (defaultdict[int, int], {7: 1}),
+        (Page[Counter[int]], Page([Counter([7])])),
+        (tuple[int, str], (1, "a")),
+        (dict[Role, set[int]], {Role.ADMIN: {1}}),
+        (dict[str, datetime.datetime], {"at": AT}),
+        (bytes | str, b"abcd"),
+        (bytes | str, "abcd"),
+        # These results contradict their annotations.
+        (dict[int, float], {7: None}),
+        (dict[int, float], {"7": 9.5}),
+        (dict[int, User], {7: {"name": "Ann"}}),
+        (set[int], [1, 1]),
+        (datetime.date, "2020-01-02"),
     ],
 )
 def test_results_are_restored_from_the_annotation(blocking: Client, annotation: object, value: object) -> None:
@@ -133,6 +148,11 @@ def test_results_are_restored_from_the_annotation(blocking: Client, annotation: 
 def test_a_model_is_stored_as_its_fields(blocking: Client) -> None:
     first = blocking.cached(ttl=60)(User.first)
     assert (first(), first(), blocking.get(first.key())) == (User.first(), User.first(), {"id": 1, "role": "admin", "manager": None})
+
+
+def test_integer_keys_are_restored_from_a_plain_item(blocking: Client) -> None:
+    blocking.set("k", {7: 9.5})
+    assert cached(blocking, dict[int, float], fail)() == {7: 9.5}
 
 
 def test_a_time_in_a_repeated_hour_is_restored(blocking: Client) -> None:

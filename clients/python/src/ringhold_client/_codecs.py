@@ -2,6 +2,8 @@
 
 An item's metadata names its *format* unless it is plain JSON or bytes. A deployment that changes a function's result type or serializer
 finds the old items under the same keys, and must not take them for results.
+
+The formats are `serializer`, `model` (restored from the annotation), `keys` (only dictionary keys are restored) and `json` (nothing is).
 """
 
 import inspect
@@ -10,7 +12,7 @@ from collections.abc import Callable
 from typing import Any, Protocol
 
 from . import _models
-from ._encoding import decode_json, encode_json, encode_value
+from ._encoding import decode_json, decode_value, encode_json, encode_value
 from ._keys.names import signature_of
 
 
@@ -34,7 +36,7 @@ class Codec:
     def decode(self, data: Any, form: str | None) -> Any:
         """Raises an exception of any type if the data is not a result."""
         if form:
-            _expect(form, "json")
+            _expect(form, "json", "keys")
         return data
 
 
@@ -66,12 +68,23 @@ class _ModelCodec(Codec):
         except TypeError:
             # A function may return plain JSON in spite of its annotation, such as a dictionary that a web framework converts later.
             if _is_plain(value):
-                return value, "json"
+                return value, self._best_format(value, "json", "keys")
             raise
 
     def decode(self, data: Any, form: str | None) -> Any:
-        _expect(form, "model", "json")
+        _expect(form, "model", "json", "keys")
+        if form == "keys":
+            return _models.restore_keys(data, self._annotation)
         return _models.restore(data, self._annotation, self._variables) if form == "model" else data
+
+    def _best_format(self, value: object, *forms: str | None) -> str | None:
+        """Returns the first format in which a JSON value comes back equal, or else one that keeps as many of its keys as is safe."""
+        data = decode_value(decode_json(encode_json(encode_value(value), errors="backslashreplace")))
+        for form in forms:
+            if self.decode(data, form) == value:
+                return form
+        restored = self.decode(data, "keys")
+        return "json" if restored == data or _models.difference(value, restored) else "keys"
 
     def _dump(self, value: object) -> object:
         """Restores the value once, so that one that would come back changed is refused before anybody gets it."""
@@ -85,19 +98,53 @@ class _ModelCodec(Codec):
         return data
 
 
+class _TypedCodec(_ModelCodec):
+    """Serves annotations without models, such as `dict[int, float]`.
+
+    A result that JSON can hold is stored as plain JSON, so earlier releases, `set` and `get_or_load` can share its item.
+    """
+
+    def encode(self, value: object) -> tuple[object, str | None]:
+        if isinstance(value, bytes | bytearray | memoryview):
+            return value, None
+        return (value, self._best_format(value, None, "json", "keys")) if _is_plain(value) else (self._dump(value), "model")
+
+    def decode(self, data: Any, form: str | None) -> Any:
+        if form:
+            return super().decode(data, form)
+        try:
+            value = super().decode(data, "model")
+            # A plain item has never been a date or bytes, even if its text looks like one.
+            return value if decode_json(encode_json(value, errors="backslashreplace")) == data else data
+        except Exception:  # noqa: BLE001
+            return data
+
+
 def codec_of(function: Callable[..., Any]) -> Codec:
     """Returns the codec for a function's return annotation. One that cannot be resolved is ignored."""
-
-    def holder() -> None: ...
-
     scope = getattr(inspect.unwrap(function), "__globals__", {})
     owner = scope.get(getattr(function, "__qualname__", "").rpartition(".")[0])
     try:
-        holder.__annotations__ = {"return": signature_of(function).return_annotation}
-        annotation = typing.get_type_hints(holder, scope)["return"]
-        return _ModelCodec(annotation, owner) if _models.has_model(annotation, owner) else PLAIN
+        annotation = _resolve(signature_of(function).return_annotation, scope)
+        if _models.has_model(annotation, owner):
+            return _ModelCodec(annotation, owner)
+        return _TypedCodec(annotation, owner) if _models.exceeds_json(annotation, owner) else PLAIN
     except Exception:  # noqa: BLE001
         return PLAIN
+
+
+def _resolve(annotation: object, scope: dict[str, Any]) -> Any:
+    """An unknown name, such as one imported only for type checkers, counts as `Any`."""
+
+    def holder() -> None: ...
+
+    holder.__annotations__ = {"return": annotation}
+    try:
+        return typing.get_type_hints(holder, scope, {})["return"]
+    except NameError as error:
+        if not error.name or error.name in scope:
+            raise
+        return _resolve(annotation, scope | {error.name: Any})
 
 
 def _is_plain(value: object) -> bool:

@@ -1,4 +1,4 @@
-"""Converts dataclasses and Pydantic models to JSON values, and restores them from a type annotation. Pydantic is never imported."""
+"""Converts dataclasses, Pydantic models and other types to JSON values, and restores them from a type annotation. Pydantic is never imported."""
 
 import base64
 import collections.abc
@@ -13,7 +13,7 @@ import pathlib
 import types
 import typing
 import uuid
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 from ._keys.description import hidden_state, is_pydantic
@@ -31,19 +31,36 @@ _TEXTS: dict[Any, tuple[Callable[[Any], Any], Callable[[Any], Any]]] = {
 """How to write and read the types that JSON lacks. A subclass comes before its base class."""
 _SEQUENCES = {list: list, set: set, frozenset: frozenset, collections.abc.Set: set}
 _SEQUENCES |= dict.fromkeys([collections.abc.Sequence, collections.abc.Collection, collections.abc.Iterable], list)
+_DICTIONARIES = (collections.Counter, collections.OrderedDict)
+"""The subclasses of `dict` that are restored. A `defaultdict` is not, because its annotation does not name its factory."""
+_MAPPINGS = (dict, collections.abc.Mapping, collections.abc.MutableMapping, collections.defaultdict, *_DICTIONARIES)
 
 
 def has_model(annotation: Any, owner: object, seen: tuple[Any, ...] = ()) -> bool:
     """Whether an annotation names a dataclass or a Pydantic model at any depth. `owner` is the class that `Self` stands for."""
+    return any(is_pydantic(kind) or dataclasses.is_dataclass(kind) for kind, _ in _named_types(annotation, owner))
+
+
+def exceeds_json(annotation: Any, owner: object) -> bool:
+    """Whether an annotation names another type that JSON lacks and `restore` knows, or dictionary keys other than text."""
+    return any(
+        kind in (*_TEXTS, *_DICTIONARIES, set, frozenset, collections.abc.Set)
+        or (isinstance(kind, type) and issubclass(kind, tuple | enum.Enum))
+        or (kind in _MAPPINGS and args and args[0] not in (str, Any))
+        for kind, args in _named_types(annotation, owner)
+    )
+
+
+def _named_types(annotation: Any, owner: object, seen: tuple[Any, ...] = ()) -> Iterator[tuple[Any, tuple[Any, ...]]]:
     kind: Any = owner if annotation is typing.Self else typing.get_origin(annotation) or annotation
-    if is_pydantic(kind) or dataclasses.is_dataclass(kind):
-        return True
+    yield kind, typing.get_args(annotation)
     if annotation in seen:
-        return False
+        return
     inner = [getattr(kind, name) for name in ("__value__", "__supertype__") if hasattr(kind, name)]
-    if typing.is_typeddict(kind) or _is_named_tuple(kind):
+    if _is_typed_dict(kind) or _is_named_tuple(kind):
         inner += _hints(kind).values()
-    return any(has_model(one, owner, (*seen, annotation)) for one in (*typing.get_args(annotation), *inner))
+    for one in (*typing.get_args(annotation), *inner):
+        yield from _named_types(one, owner, (*seen, annotation))
 
 
 def dump(value: Any) -> Any:
@@ -77,13 +94,31 @@ def restore(data: Any, annotation: Any, variables: Mapping[Any, Any]) -> Any:
         return restore(data, alias, own)
     if is_pydantic(kind):
         return kind.model_validate_json(json.dumps(data), **({"by_alias": False, "by_name": True} if _reads_names(kind) else {}))
-    if dataclasses.is_dataclass(kind) or typing.is_typeddict(kind) or _is_named_tuple(kind):
+    if dataclasses.is_dataclass(kind) or _is_typed_dict(kind) or _is_named_tuple(kind):
         return _restore_record(data, kind, own | {typing.Self: (annotation, variables)})
     if isinstance(kind, enum.EnumType):
         return kind(tuple(data) if isinstance(data, list) else data)
     if kind in _TEXTS:
         return _TEXTS[kind][1](data)
     return _restore_builtin(data, kind, args, variables)
+
+
+def restore_keys(data: Any, annotation: Any) -> Any:
+    """Restores only the keys of dictionaries, in data that need not fit. Unlike `restore`, it prefers a number to text."""
+    kind, args = typing.get_origin(annotation) or annotation, typing.get_args(annotation)
+    if kind in (typing.Union, types.UnionType):
+        return functools.reduce(restore_keys, args, data)
+    if alias := getattr(kind, "__value__", None) or getattr(kind, "__supertype__", None):
+        return restore_keys(data, alias)
+    if isinstance(data, dict) and _is_typed_dict(kind):
+        return {name: restore_keys(item, _hints(kind).get(name)) for name, item in data.items()}
+    if isinstance(data, dict) and kind in _MAPPINGS:
+        names, items = (*args, Any, Any)[:2]
+        return {name if names in (str, Any) else _parse_key(name): restore_keys(item, items) for name, item in data.items()}
+    if isinstance(data, list) and args:
+        is_fixed = kind is tuple and len(args) == len(data) and args[-1] is not ...
+        return [restore_keys(item, args[at if is_fixed else 0]) for at, item in enumerate(data)]
+    return data
 
 
 def difference(value: Any, restored: Any) -> str | None:
@@ -129,7 +164,7 @@ def _restore_record(data: Any, kind: Any, variables: Mapping[Any, Any]) -> Any:
     if _is_named_tuple(kind):
         return kind(*(restore(item, hints.get(name, Any), variables) for name, item in zip(kind._fields, _expect(data, list), strict=True)))
     values = {name: restore(item, hints.get(name, Any), variables) for name, item in _expect(data, dict).items()}
-    if typing.is_typeddict(kind):
+    if _is_typed_dict(kind):
         return values
     if values.keys() != {field.name for field in dataclasses.fields(kind)}:
         raise ValueError(f"the fields are not those of {kind.__name__}")
@@ -145,9 +180,10 @@ def _restore_builtin(data: Any, kind: Any, args: tuple[Any, ...], variables: Map
         return tuple(restore(item, one, variables) for item, one in zip(_expect(data, list), args, strict=True))
     if kind is tuple or kind in _SEQUENCES:
         return _SEQUENCES.get(kind, tuple)(restore(item, args[0] if args else Any, variables) for item in _expect(data, list))
-    if kind in (dict, collections.abc.Mapping, collections.abc.MutableMapping):
-        names, items = args or (Any, Any)
-        return {_restore_key(name, names, variables): restore(item, items, variables) for name, item in _expect(data, dict).items()}
+    if kind in _MAPPINGS:
+        names, items = (*args, Any, Any)[:2]
+        entries = {_restore_key(name, names, variables): restore(item, items, variables) for name, item in _expect(data, dict).items()}
+        return kind(entries) if kind in _DICTIONARIES else entries
     if kind in (str, bool, int, float, type(None)):
         return _expect(data, int | float if kind in (int, float) else kind)
     return data
@@ -159,6 +195,15 @@ def _restore_key(name: str, annotation: Any, variables: Mapping[Any, Any]) -> An
     except (ValueError, LookupError):
         # JSON has turned a number into text.
         return restore(json.loads(name), annotation, variables)
+
+
+def _parse_key(name: Any) -> Any:
+    """Returns the number, boolean or None that JSON writes as this key, or else the key."""
+    try:
+        parsed = json.loads(name)
+        return parsed if isinstance(parsed, int | float | None) and json.dumps(parsed, allow_nan=False) == name else name
+    except (ValueError, TypeError):
+        return name
 
 
 def _expect(data: Any, kind: Any) -> Any:
@@ -188,6 +233,11 @@ def _hints(kind: type) -> dict[str, Any]:
 def _reads_names(model: Any) -> bool:
     """Before version 2.11, Pydantic reads only aliases, which may differ from those that it writes."""
     return "by_name" in inspect.signature(model.model_validate_json).parameters
+
+
+def _is_typed_dict(kind: Any) -> bool:
+    """Also true for the `TypedDict` of `typing_extensions`, which Pydantic requires before Python 3.12."""
+    return isinstance(kind, type) and issubclass(kind, dict) and hasattr(kind, "__required_keys__")
 
 
 def _is_named_tuple(kind: Any) -> bool:
