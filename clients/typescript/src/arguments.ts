@@ -1,7 +1,16 @@
 /** Checks arguments at run time, because plain JavaScript has no compiler to do it, and an ignored argument can delete the wrong keys. */
 
+import { forOneKey, forSelections, forSettings, forWrites, type Rule } from './unknown-options.js';
+import type { Warn } from './warnings.js';
+
+/** What the checks need from the client. */
+interface Context {
+  warn: Warn;
+  namespace?: string;
+}
+
 /** Returns the argument to use, or throws a `TypeError`. `name` says which argument it is. */
-type Check = (value: unknown, name: string) => unknown;
+type Check = (value: unknown, name: string, context: Context) => unknown;
 
 function refuse(name: string, expected: string, value: unknown): never {
   // The value may be a secret, so only its type is named.
@@ -16,8 +25,8 @@ const is =
 
 const optional =
   (check: Check): Check =>
-  (value, name) =>
-    value === undefined || value === null ? undefined : check(value, name);
+  (value, name, context) =>
+    value === undefined || value === null ? undefined : check(value, name, context);
 
 const isObject = (value: unknown): value is Record<string | symbol, unknown> =>
   typeof value === 'object' && value !== null;
@@ -42,24 +51,36 @@ const setting: Check = (value, name) => {
   return typeof amount === 'number' && amount >= 0 ? amount : refuse(name, 'a number from 0', value);
 };
 
-/** An object with these properties and no others. One that is null or undefined counts as absent, unless it is `required`. */
-function options(checks: Record<string, Check>, ...required: string[]): Check {
+/** An object with these properties, and those that `rule` ignores. One that is null or undefined counts as absent, unless it is `required`. */
+function options(checks: Record<string, Check>, rule: Rule, ...required: string[]): Check {
   const names = Object.keys(checks);
-  return (value, name) => {
-    if (!isObject(value) || Symbol.iterator in value || 'then' in value)
+  return (value, name, context) => {
+    const given: Record<string, unknown> = Object(value);
+    const isRecord = isObject(value) && !(Symbol.iterator in value) && typeof given.then !== 'function';
+    const hasStaticOptions = typeof value === 'function' && names.some((field) => field in value);
+    if (!isRecord && !hasStaticOptions)
       return refuse(name, `an object such as { ${names.slice(0, 2).join(', ')} }`, value);
-    const unknown = Object.keys(value).find((field) => !names.includes(field) && value[field] !== undefined);
-    if (unknown) throw new TypeError(`${name} has the unknown option ${unknown}; the options are ${names.join(', ')}`);
+    for (const field of Object.keys(given)) {
+      if (names.includes(field) || given[field] === undefined) continue;
+      const objection = rule({ name: field, given, known: names, namespace: context.namespace });
+      const message = `${name} has the unknown option ${field}, which ${objection ?? 'is ignored'}; the options are ${names.join(', ')}`;
+      if (objection) throw new TypeError(message);
+      context.warn(`option ${field}`, message);
+    }
     const checked: Record<string, unknown> = {};
     for (const field of names) {
-      if (required.includes(field) || (value[field] !== undefined && value[field] !== null))
-        checked[field] = checks[field](value[field], `The option ${field} in ${name[0].toLowerCase()}${name.slice(1)}`);
+      if (required.includes(field) || (given[field] !== undefined && given[field] !== null))
+        checked[field] = checks[field](
+          given[field],
+          `The option ${field} in ${name[0].toLowerCase()}${name.slice(1)}`,
+          context,
+        );
     }
     return checked;
   };
 }
 
-const some = (checks: Record<string, Check>) => optional(options(checks));
+const some = (checks: Record<string, Check>, rule = forWrites) => optional(options(checks, rule));
 
 const entries: Check = (value, name) => {
   const expected = 'an iterable of [key, value] pairs';
@@ -68,10 +89,10 @@ const entries: Check = (value, name) => {
   return pairs.every((pair) => Array.isArray(pair) && pair.length === 2) ? pairs : refuse(name, expected, value);
 };
 
-const fields: Check = (value, name) => {
+const fields: Check = (value, name, context) => {
   if (!isObject(value) || 'then' in Object(Object.getPrototypeOf(value)))
     return refuse(name, 'an object or pairs', value);
-  return Symbol.iterator in value ? entries(value, name) : value;
+  return Symbol.iterator in value ? entries(value, name, context) : value;
 };
 
 const serializer = is(
@@ -84,7 +105,7 @@ const conditions = { ifAbsent: flag, ifVersion: text };
 const item = { ttl: finite, staleTtl: finite, tags, lease: any };
 const load = { ttl: any, staleTtl: any, tags, lease: any, serializer };
 const change = some({ ttl: finite });
-const range = some({ limit: number, reverse: flag });
+const range = some({ limit: number, reverse: flag }, forOneKey);
 const amount = optional(number);
 
 const OPERATIONS = new Map<unknown, Check>(
@@ -93,43 +114,50 @@ const OPERATIONS = new Map<unknown, Check>(
     delete: {},
     set: { value: any, ...item },
     incr: { by: any, ttl: finite },
-  }).map(([op, own]) => [op, options({ op: any, key, ...conditions, ...own }, 'key', 'value')]),
+  }).map(([op, own]) => [
+    op,
+    options({ op: any, key, ...conditions, ...own }, op === 'delete' ? forOneKey : forWrites, 'key', 'value'),
+  ]),
 );
 
-const operations: Check = (value, name) =>
-  (keys(value, name) as unknown[]).map((operation, at) => {
+const operations: Check = (value, name, context) =>
+  (keys(value, name, context) as unknown[]).map((operation, at) => {
     const check = OPERATIONS.get(Object(operation).op);
     if (!check) throw new TypeError(`Operation ${at} of transact needs an op of ${[...OPERATIONS.keys()].join(', ')}`);
-    return check(operation, `Operation ${at} of transact`);
+    return check(operation, `Operation ${at} of transact`, context);
   });
 
-const localCache = options({ maxItems: setting, maxBytes: setting, maxAge: setting, prefix: text });
+const localCache = options({ maxItems: setting, maxBytes: setting, maxAge: setting, prefix: text }, forSettings);
 
-export const clientOptions = some({
-  apiKey: text,
-  namespace: (value, name) => (typeof value === 'number' ? `${value}` : text(value, name)),
-  timeout: setting,
-  retries: setting,
-  localCache: (value, name) => (value === true ? {} : value === false ? undefined : localCache(value, name)),
-  onError: callable,
-  fetch: callable,
-});
+export const clientOptions = some(
+  {
+    apiKey: text,
+    namespace: (value, name, context) => (typeof value === 'number' ? `${value}` : text(value, name, context)),
+    timeout: setting,
+    retries: setting,
+    localCache: (value, name, context) =>
+      value === true ? {} : value === false ? undefined : localCache(value, name, context),
+    onError: callable,
+    fetch: callable,
+  },
+  forSettings,
+);
 
 /** The parameters of the methods that return a promise. */
 const ASYNC_METHODS: Record<string, Check[]> = {
   get: [key],
   getItem: [key],
   set: [key, any, some({ ...item, ...conditions })],
-  delete: [key, some({ ifVersion: text })],
+  delete: [key, some({ ifVersion: text }, forOneKey)],
   touch: [key, optional(finite)],
   incr: [key, any, change],
   getMany: [keys],
   setMany: [entries, some(item)],
   deleteMany: [keys],
   transact: [operations],
-  invalidate: [options({ tags, pattern: text })],
+  invalidate: [options({ tags, pattern: text }, forSelections)],
   clear: [],
-  getOrLoad: [key, callable, options(load)],
+  getOrLoad: [key, callable, options(load, forWrites)],
   hset: [key, fields, change],
   hget: [key, key],
   hgetall: [key],
@@ -145,7 +173,7 @@ const ASYNC_METHODS: Record<string, Check[]> = {
   zscore: [key, key],
   zrange: [key, range],
   push: [key, keys, some({ side, ttl: finite })],
-  pop: [key, some({ side })],
+  pop: [key, some({ side }, forOneKey)],
   lrange: [key, range],
   size: [key],
 };
@@ -154,17 +182,17 @@ const signal = is('an AbortSignal', (value) => typeof Object(value).addEventList
 const tagsOf = is('an array of strings, or a function', (value) => isTags(value) || typeof value === 'function');
 
 const OTHER_METHODS: Record<string, Check[]> = {
-  keys: [some({ pattern: text, tag: text })],
-  events: [some({ pattern: text, kinds: is('an array of strings', isTexts), signal, reconnect: flag })],
-  cached: [callable, options({ key: callable, ...load, tags: tagsOf }, 'key')],
+  keys: [some({ pattern: text, tag: text }, forSelections)],
+  events: [some({ pattern: text, kinds: is('an array of strings', isTexts), signal, reconnect: flag }, forSelections)],
+  cached: [callable, options({ key: callable, ...load, tags: tagsOf }, forWrites, 'key')],
 };
 
 /** Makes each method of the client check its arguments first. A method that returns a promise rejects it instead of throwing. */
-export function checkArguments(prototype: object): void {
+export function checkArguments<C extends object>(prototype: C, contextOf: (client: C) => Context): void {
   for (const [name, checks] of Object.entries({ ...ASYNC_METHODS, ...OTHER_METHODS })) {
     const method = (prototype as Record<string, (...args: unknown[]) => unknown>)[name];
     const labels = checks.map((_, at) => `Argument ${at + 1} of ${name}`);
-    function call(this: object, ...given: unknown[]): unknown {
+    function call(this: C, ...given: unknown[]): unknown {
       const args = isArrayCallback(given) ? given.slice(0, 1) : given;
       if (args.some((value, at) => at >= checks.length && value !== undefined))
         throw new TypeError(
@@ -172,10 +200,10 @@ export function checkArguments(prototype: object): void {
         );
       return method.apply(
         this,
-        checks.map((check, at) => check(args[at], labels[at])),
+        checks.map((check, at) => check(args[at], labels[at], contextOf(this))),
       );
     }
-    async function callAsync(this: object, ...given: unknown[]): Promise<unknown> {
+    async function callAsync(this: C, ...given: unknown[]): Promise<unknown> {
       return call.apply(this, given);
     }
     const value = Object.defineProperty(name in ASYNC_METHODS ? callAsync : call, 'name', { value: name });

@@ -7,6 +7,7 @@ import { Loading } from './loading.js';
 import { type LocalCacheOptions, LocalStore } from './local.js';
 import { within } from './time.js';
 import { Transport } from './transport.js';
+import { warnOnce } from './warnings.js';
 
 export interface ClientOptions {
   /** An API key or a JSON Web Token. */
@@ -18,7 +19,7 @@ export interface ClientOptions {
   retries?: number;
   /** Turns the in-process cache on. Its event stream keeps the process alive until `close` is called. */
   localCache?: LocalCacheOptions;
-  /** Gets the errors that no caller sees, such as a failed background refresh, and the first of an outage. The default is `console.warn`. */
+  /** Gets warnings, the errors that no caller sees, such as a failed background refresh, and the first of an outage. The default is `console.warn`. */
   onError?: (error: unknown) => void;
   /** Replaces the global `fetch`. */
   fetch?: typeof fetch;
@@ -47,10 +48,14 @@ const MISSING_OBJECT = new Proxy(
   },
 );
 
+const logToConsole = (error: unknown) => console.warn(`Ringhold: ${error}`);
+
 export class Client extends Loading {
   /** `urls` names one router, or several as an array or separated by commas. */
   constructor(urls: string | readonly string[] = 'http://localhost:8000', given: ClientOptions = {}) {
-    const options: ClientOptions = (clientOptions(given, 'Argument 2 of Client') as ClientOptions) ?? {};
+    const onError = typeof given?.onError === 'function' ? given.onError : logToConsole;
+    const warn = warnOnce(onError, given);
+    const options = (clientOptions(given, 'Argument 2 of Client', { warn }) as ClientOptions) ?? {};
     const { apiKey, namespace, timeout = 10, retries = 2, localCache } = options;
     const list = typeof urls === 'string' ? urls.split(',').map((url) => url.trim()) : urls;
     if (
@@ -73,7 +78,8 @@ export class Client extends Loading {
       timeout,
       retries,
       fetch: options.fetch ?? ((...args) => fetch(...args)),
-      onError: options.onError ?? ((error) => console.warn(`Ringhold: ${error}`)),
+      onError: onError.bind(given),
+      warn,
     });
     super(transport, localCache && new LocalStore(localCache, transport));
   }
@@ -101,6 +107,8 @@ export class Client extends Loading {
     await within(this.transport.options.timeout, Promise.all(this.background));
     this.transport.routers.stopProbes();
   }
-}
 
-checkArguments(Client.prototype);
+  static {
+    checkArguments(Client.prototype, (client) => client.transport);
+  }
+}

@@ -5,6 +5,7 @@ import { Http, type HttpRequest, NoResponse, type Reply } from './http.js';
 import { reporter } from './outage.js';
 import { type Router, Routers } from './routers.js';
 import { now } from './time.js';
+import type { Warn } from './warnings.js';
 
 const FIRST_PAUSE = 0.1;
 const API = '/api/cache/';
@@ -15,6 +16,7 @@ export interface TransportOptions {
   retries: number;
   fetch: typeof fetch;
   onError: (error: unknown) => void;
+  warn: Warn;
 }
 
 export interface RequestOptions extends Pick<HttpRequest, 'body' | 'headers' | 'signal' | 'isStream'> {
@@ -31,6 +33,8 @@ export class Transport {
   readonly routers: Routers;
   /** Takes the errors that are not thrown to a caller. */
   readonly report: (error: unknown) => void;
+  readonly warn: Warn;
+  readonly namespace: string | undefined;
   /** Is equal for clients that see the same keys. */
   readonly keyspace: string;
   readonly #http: Http;
@@ -42,7 +46,9 @@ export class Transport {
     this.#http = new Http(options.fetch, options.headers);
     this.routers = new Routers(urls, this.#http, options.timeout);
     this.report = reporter(this.routers, options.onError);
-    this.keyspace = `${[...urls].sort()} ${options.headers['X-Cache-Namespace']}`;
+    this.warn = options.warn;
+    this.namespace = options.headers['X-Cache-Namespace'];
+    this.keyspace = `${[...urls].sort()} ${this.namespace}`;
   }
 
   /** Sends a request, and returns the decoded response. */
