@@ -1,6 +1,6 @@
 /** Converts keys, values and members to and from their forms in the REST API. */
 
-import { checkJson } from './json.js';
+import { checkJson, type OnConversion } from './json.js';
 
 /** A key, field or member. It comes back as a string if it is valid UTF-8, and as bytes otherwise. */
 export type Key = string | Uint8Array;
@@ -89,9 +89,9 @@ export function decodeText(text: string): Key {
 
 export const keyPath = (endpoint: string, encodedKey: string) => `${endpoint}/${encodeURIComponent(encodedKey)}`;
 
-export function encodeValue(value: unknown): EncodedValue {
+export function encodeValue(value: unknown, onConversion?: OnConversion): EncodedValue {
   if (value instanceof Uint8Array) return { value: btoa(toBinary(value)), data_type: 'binary' };
-  checkJson(value);
+  checkJson(value, onConversion);
   return { value };
 }
 
@@ -106,9 +106,14 @@ export function decodeItem<T>(response: GetResponse): Item<T> | undefined {
 }
 
 /** The body of `set`. JSON.stringify leaves out the fields that are undefined. */
-export function encodeItem(encodedKey: string, value: unknown, { ttl, staleTtl, tags }: ItemOptions) {
+export function encodeItem(
+  encodedKey: string,
+  value: unknown,
+  { ttl, staleTtl, tags }: ItemOptions,
+  onConversion?: OnConversion,
+) {
   const metadata = tags?.length ? { tags: distinctTags(tags) } : undefined;
-  return { key: encodedKey, ...encodeValue(value), ttl, stale_ttl: staleTtl || undefined, metadata };
+  return { key: encodedKey, ...encodeValue(value, onConversion), ttl, stale_ttl: staleTtl || undefined, metadata };
 }
 
 /** A single string, which untyped callers may pass, is one tag and not a sequence of letters. */

@@ -1,12 +1,15 @@
 /** Refuses the values that `JSON.stringify` would silently empty, drop or turn into null. */
 
+/** Is told where a value has an object that JSON stores as a string or a number, such as a Date. */
+export type OnConversion = (place: string, what: string) => void;
+
 /** Throws a `TypeError` that names the part of the value that would be lost. A property that is undefined counts as absent. */
-export function checkJson(value: unknown): void {
+export function checkJson(value: unknown, onConversion?: OnConversion): void {
   const path: (string | number)[] = [];
   const ancestors = new Set<object>();
+  const place = () => `value${path.map((step) => (typeof step === 'number' ? `[${step}]` : `.${step}`)).join('')}`;
   const refuse = (what: string, advice = 'convert it, or give getOrLoad or cached a serializer'): never => {
-    const place = path.map((step) => (typeof step === 'number' ? `[${step}]` : `.${step}`)).join('');
-    throw new TypeError(`A value must be JSON or a Uint8Array, but value${place} is ${what}; ${advice}`);
+    throw new TypeError(`A value must be JSON or a Uint8Array, but ${place()} is ${what}; ${advice}`);
   };
 
   function visit(given: unknown): void {
@@ -20,6 +23,7 @@ export function checkJson(value: unknown): void {
     if (typeof item === 'number' && !Number.isFinite(item)) refuse(`${item}`);
     if (['function', 'symbol', 'bigint'].includes(typeof item)) refuse(`a ${typeof item}`);
     if (typeof item === 'object' && item !== null) visitParts(item);
+    else if (typeof toJson === 'function') onConversion?.(place(), describe(given as object));
   }
 
   function visitParts(item: object): void {
@@ -41,7 +45,30 @@ export function checkJson(value: unknown): void {
 /** An instance of a class is stored as its properties, unless what it holds is elsewhere, as with a Map, an Error or a Promise. */
 function hidesItsContent(item: object): boolean {
   if (isPlainObject(item)) return false;
-  return Symbol.iterator in item || item instanceof Error || 'then' in item || Object.keys(item).length === 0;
+  if (item instanceof Error || typeof (item as { then?: unknown }).then === 'function') return true;
+  if (Symbol.iterator in item) return !iteratesOverProperty(item as Iterable<unknown>);
+  return Object.keys(item).length === 0 && hasMembers(item);
+}
+
+/** Getters, methods and hidden properties may give access to content that JSON does not see. */
+function hasMembers(item: object): boolean {
+  for (let layer = item; Object.getPrototypeOf(layer) !== null; layer = Object.getPrototypeOf(layer)) {
+    if (Reflect.ownKeys(layer).some((name) => name !== 'constructor')) return true;
+  }
+  return false;
+}
+
+/** Whether an iterable yields just the elements of one of its public arrays, as a page of results may. */
+function iteratesOverProperty(item: Iterable<unknown>): boolean {
+  // Looking at the elements of an iterator would use them up.
+  if (typeof (item as { next?: unknown }).next === 'function') return false;
+  return Object.values(item)
+    .filter(Array.isArray)
+    .some((array) => {
+      let count = 0;
+      for (const element of item) if (count === array.length || element !== array[count++]) return false;
+      return count === array.length;
+    });
 }
 
 /** Also true for the objects of another realm, such as those of a test runner's sandbox. */

@@ -6,6 +6,7 @@
  */
 
 import { decodeValue, type EncodedItem, encodeItem, type ItemOptions } from './encoding.js';
+import type { Warn } from './warnings.js';
 
 /** Converts the results that JSON cannot hold. */
 export interface Serializer {
@@ -58,6 +59,7 @@ export class Load {
     readonly name: string,
     private readonly loader: () => unknown,
     private readonly options: LoadOptions,
+    private readonly warn: Warn,
   ) {
     const { ttl, staleTtl = 0, lease = 30 } = options;
     if (![ttl, staleTtl, lease - 1].every((seconds) => Number.isInteger(seconds) && seconds >= 0) || lease > 3600) {
@@ -76,7 +78,9 @@ export class Load {
   async run(): Promise<string> {
     const { serializer } = this.options;
     const value = await this.#callLoader();
-    const item = encodeItem(this.name, serializer ? serializer.stringify(value) : value, this.options);
+    const item = serializer
+      ? encodeItem(this.name, serializer.stringify(value), this.options)
+      : encodeItem(this.name, value, this.options, (place, what) => this.#warnOfConversion(place, what));
     return JSON.stringify(
       serializer ? { ...item, metadata: { ...item.metadata, ringhold_format: 'serializer' } } : item,
     );
@@ -96,6 +100,11 @@ export class Load {
     } catch {
       throw new ForeignItem(item.version);
     }
+  }
+
+  #warnOfConversion(place: string, what: string): void {
+    const advice = 'convert it in the loader, or give getOrLoad or cached a serializer';
+    this.warn(what, `In a loader's result, ${place} is ${what}, but callers get what its toJSON returns; ${advice}`);
   }
 
   #decode<T>(item: EncodedItem): T {

@@ -97,7 +97,7 @@ export class Loading extends Structures {
    * Any other result needs a `serializer`.
    */
   async getOrLoad<T>(key: Key, loader: () => T | Promise<T>, options: LoadOptions): Promise<T> {
-    const load = new Load(this.transport.keyspace, encodeKey(key), loader, options);
+    const load = new Load(this.transport.keyspace, encodeKey(key), loader, options, this.transport.warn);
     for (let attempt = 0; attempt < 2 && !load.isNested(); attempt++) {
       try {
         return await this.#findOrLoad(load);

@@ -65,6 +65,37 @@ clusterTest('dates, instances and absent properties are converted', async ({ cac
   );
 });
 
+clusterTest('an instance is stored if it hides nothing', async ({ cache }) => {
+  class Preferences {
+    declare theme?: string;
+  }
+  class Page {
+    readonly #items: number[];
+    constructor(
+      readonly items: number[],
+      hidden = items,
+    ) {
+      this.#items = hidden;
+    }
+    [Symbol.iterator]() {
+      return this.#items.values();
+    }
+  }
+  const rule = JSON.parse('{"then": "stop"}');
+  await cache.set('k', [new (class extends Preferences {})(), new Page([1]), Object.assign(new Preferences(), rule)]);
+  deepEqual(await cache.get('k'), [{}, { items: [1] }, rule]);
+  for (const value of [new (class extends Opaque {})(), new Page([], [1])])
+    await rejects(cache.set('k', value), TypeError);
+});
+
+clusterTest('a loaded Date warns once, unless a serializer restores it', async ({ cache, errors }) => {
+  const load = () => ({ orders: [{ at: new Date(0) }] });
+  deepEqual([await cache.getOrLoad('a', load, { ttl, serializer }), errors], [load(), []]);
+  for (const key of ['b', 'c']) equal((await cache.getOrLoad(key, load, { ttl })).orders[0].at, new Date(0).toJSON());
+  equal(errors.length, 1);
+  ok(`${errors[0]}`.includes('value.orders[0].at is an instance of Date'));
+});
+
 clusterTest('JSON that the cache refuses reaches the caller', async ({ cache }) => {
   for (const value of ['\ud83d', JSON.parse('['.repeat(200) + ']'.repeat(200))]) {
     deepEqual(await cache.getOrLoad('k', () => value, { ttl }), value);
