@@ -48,7 +48,7 @@ FROM ${BUILDER} AS build
 RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates g++ gcc libc6-dev
 WORKDIR /src
 COPY . .
-# What `ringhold --version` says, such as 0.3.0+3f2a1bc4d.
+# What `ringhold --version` says, such as 0.4.0+3f2a1bc4d.
 ARG RINGHOLD_VERSION
 RUN cargo build --profile dist --locked && cp target/dist/ringhold /ringhold
 

@@ -9,7 +9,7 @@ metadata:
   labels:
     app.kubernetes.io/name: ringhold
     app.kubernetes.io/instance: ringhold
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 data:
   CACHE_MAX_ITEMS: "0"
@@ -26,7 +26,7 @@ metadata:
   labels:
     app.kubernetes.io/name: ringhold
     app.kubernetes.io/instance: ringhold
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   maxUnavailable: 1
@@ -43,7 +43,7 @@ metadata:
   labels:
     app.kubernetes.io/name: ringhold
     app.kubernetes.io/instance: ringhold
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   maxUnavailable: 1
@@ -61,7 +61,7 @@ metadata:
   labels:
     app.kubernetes.io/name: ringhold
     app.kubernetes.io/instance: ringhold
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   podSelector:
@@ -91,7 +91,7 @@ metadata:
   labels:
     app.kubernetes.io/name: ringhold
     app.kubernetes.io/instance: ringhold
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   podSelector:
@@ -112,7 +112,7 @@ metadata:
   labels:
     app.kubernetes.io/name: ringhold
     app.kubernetes.io/instance: ringhold
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: node
 spec:
@@ -134,7 +134,7 @@ metadata:
   labels:
     app.kubernetes.io/name: ringhold
     app.kubernetes.io/instance: ringhold
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: node
 spec:
@@ -155,7 +155,7 @@ spec:
       labels:
         app.kubernetes.io/name: ringhold
         app.kubernetes.io/instance: ringhold
-        app.kubernetes.io/version: "0.3.0"
+        app.kubernetes.io/version: "0.4.0"
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/component: node
       annotations:
@@ -192,7 +192,7 @@ spec:
               app.kubernetes.io/component: node
       containers:
         - name: node
-          image: ringhold:0.3.0
+          image: ringhold:0.4.0
           imagePullPolicy: IfNotPresent
           args: [node]
           envFrom:
@@ -259,7 +259,7 @@ metadata:
   labels:
     app.kubernetes.io/name: ringhold
     app.kubernetes.io/instance: ringhold
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: router
 spec:
@@ -279,7 +279,7 @@ metadata:
   labels:
     app.kubernetes.io/name: ringhold
     app.kubernetes.io/instance: ringhold
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: router
 spec:
@@ -296,7 +296,7 @@ spec:
       labels:
         app.kubernetes.io/name: ringhold
         app.kubernetes.io/instance: ringhold
-        app.kubernetes.io/version: "0.3.0"
+        app.kubernetes.io/version: "0.4.0"
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/component: router
       annotations:
@@ -334,7 +334,7 @@ spec:
               app.kubernetes.io/component: router
       containers:
         - name: router
-          image: ringhold:0.3.0
+          image: ringhold:0.4.0
           imagePullPolicy: IfNotPresent
           args: [router]
           envFrom:
