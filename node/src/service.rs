@@ -5,7 +5,7 @@ use std::{io, net::SocketAddr, sync::Arc, thread, time::Duration};
 
 use ringhold_engine::seal::Sealer;
 use ringhold_raft::{Handle, Options as RaftOptions};
-use ringhold_rpc::{ServeLimits, tls::Tls};
+use ringhold_rpc::{ServeLimits, fair::SHED_AFTER, tls::Tls};
 use thiserror::Error;
 use tokio::{
     net::TcpListener,
@@ -61,6 +61,7 @@ pub struct Node {
     workers: usize,
     /// The grace period for draining data connections.
     grace: Duration,
+    shed_after: Duration,
     settings: Settings,
     stores: Stores,
     sealer: Arc<Sealer>,
@@ -105,6 +106,7 @@ impl Node {
             health_address,
             workers,
             grace,
+            shed_after: SHED_AFTER,
             settings: Settings { release, metrics_enabled: metrics, tracks_latency: tracking, ..Settings::default() },
             stores,
             sealer,
@@ -127,6 +129,13 @@ impl Node {
     #[must_use]
     pub fn with_adviser(mut self, has_adviser: bool) -> Self {
         self.settings.has_adviser = has_adviser;
+        self
+    }
+
+    /// Sets how long a namespace must overload a worker before its REST requests are refused. The default is one second.
+    #[must_use]
+    pub const fn shedding_after(mut self, overload: Duration) -> Self {
+        self.shed_after = overload;
         self
     }
 
@@ -185,6 +194,7 @@ impl Node {
         let limits = ServeLimits { drain_grace: self.grace, in_flight_max: IN_FLIGHT_MAX, ..ServeLimits::default() };
         let mut workers = spawn_workers(
             self.workers,
+            self.shed_after,
             self.connections,
             (Arc::new(DataService::new(node.clone())), limits),
             &node.executor.accounts,

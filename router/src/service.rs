@@ -59,6 +59,7 @@ struct Common {
     shared: Arc<Shared>,
     rest: Arc<ringhold_rest::Common>,
     redis: Arc<ringhold_resp::Common>,
+    shed_after: Duration,
 }
 
 /// A router whose ports are bound, but which does not serve yet.
@@ -71,6 +72,7 @@ pub struct Router {
     redis_address: Option<SocketAddr>,
     view: ViewCell,
     tls: Option<Arc<Tls>>,
+    shed_after: Duration,
 }
 
 impl Router {
@@ -96,7 +98,14 @@ impl Router {
         // If the system has chosen the port, the router is still named after it.
         options.address.set_port(address.port());
         let view = ViewCell::in_zone(&options.zone);
-        Ok(Self { options, listeners, address, redis_address, view, tls })
+        Ok(Self { options, listeners, address, redis_address, view, tls, shed_after: fair::SHED_AFTER })
+    }
+
+    /// Sets how long a namespace must overload a worker before its REST requests are refused. The default is one second.
+    #[must_use]
+    pub const fn shedding_after(mut self, overload: Duration) -> Self {
+        self.shed_after = overload;
+        self
     }
 
     /// Returns the bound address of the REST API.
@@ -111,7 +120,7 @@ impl Router {
 
     /// Serves until `cancel` is triggered and the shutdown delay has passed, then drains. Blocks the calling thread.
     pub fn run(self, cancel: CancellationToken) -> Result<(), BuildError> {
-        let Self { options, listeners, view, tls, .. } = self;
+        let Self { options, listeners, view, tls, shed_after, .. } = self;
         let (access, writer) = options.access_log.then(AccessLog::start).transpose()?.unzip();
         let access = access.map(|access| access.only_failed_or_slower_than(options.access_log_slow_after));
         let commands = if options.redis.is_some() { ringhold_resp::command_names() } else { Vec::new() };
@@ -133,6 +142,7 @@ impl Router {
             rest: Arc::new(ringhold_rest::Common::new(&shared)),
             redis: Arc::default(),
             shared: shared.clone(),
+            shed_after,
         };
         let control = runtime::Builder::new_current_thread().enable_all().build()?;
         let poll_cancel = CancellationToken::new();
@@ -188,7 +198,7 @@ fn run_worker(
     cancel: CancellationToken,
 ) -> io::Result<()> {
     let shared = common.shared;
-    let runtime = fair::worker_runtime(runtime::Builder::new_current_thread().enable_all())?;
+    let runtime = fair::worker_runtime_with(runtime::Builder::new_current_thread().enable_all(), common.shed_after)?;
     runtime.block_on(async {
         let [rest, redis] = [listeners.rest, listeners.redis]
             .map(|listeners| listeners.into_iter().map(TcpListener::from_std).collect::<io::Result<Vec<_>>>());

@@ -61,6 +61,7 @@ impl Workers {
 /// Starts `count` workers that serve the connections from `connections` until `cancel`.
 pub(crate) fn spawn_workers(
     count: usize,
+    shed_after: Duration,
     connections: mpsc::Receiver<DataConnection>,
     (service, limits): (Arc<dyn Service>, ServeLimits),
     accounts: &Arc<Accounts>,
@@ -70,8 +71,9 @@ pub(crate) fn spawn_workers(
     let (drained, draining) = mpsc::channel(1);
     let mut workers = Workers { threads: Vec::new(), runtimes: Vec::new(), draining, end: CancellationToken::new() };
     for at in 0..count.max(1) {
-        let runtime = fair::worker_runtime(
+        let runtime = fair::worker_runtime_with(
             runtime::Builder::new_current_thread().enable_all().max_blocking_threads(BLOCKING_THREADS_MAX),
+            shed_after,
         )?;
         workers.runtimes.push(runtime.handle().clone());
         let (queue, service, cancel) = (queue.clone(), service.clone(), cancel.clone());
@@ -143,7 +145,9 @@ mod tests {
     async fn a_quiet_worker_gives_its_spare_blocks_back() {
         let (_open, connections) = mpsc::channel(1);
         let served = (Arc::new(Unasked) as _, ServeLimits::default());
-        let workers = spawn_workers(1, connections, served, &Arc::default(), &CancellationToken::new()).unwrap();
+        let workers =
+            spawn_workers(1, fair::SHED_AFTER, connections, served, &Arc::default(), &CancellationToken::new())
+                .unwrap();
         let freed = workers.runtimes()[0].spawn(async {
             Block::build("key", &NewRecord::new(b"1", Kind::Number), 0).unwrap().recycle();
             assert!(kept_bytes() > 0);

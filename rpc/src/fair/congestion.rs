@@ -8,9 +8,10 @@ use tokio::time::Instant;
 /// The queueing delay above which an overloaded share sheds work. A request can wait this long both in a router and in
 /// a node, and still succeed within a second.
 pub(super) const DELAY_MAX: Duration = Duration::from_millis(400);
-/// How long the delay must stay high before any work is shed. A debug build is about thirty times slower, so it needs
-/// that much longer for the same burst.
-pub(super) const PATIENCE: Duration = Duration::from_secs(if cfg!(all(debug_assertions, not(test))) { 30 } else { 1 });
+/// How long a queue's delay must stay high before any of its work is shed, by default.
+pub const SHED_AFTER: Duration = Duration::from_secs(1);
+/// How long an overload lasts after the last refusal.
+const OVERLOAD_LINGER: Duration = Duration::from_secs(1);
 /// The queueing delay that shedding aims for. It is also the window in which turns are counted.
 const DELAY_WANTED: Duration = Duration::from_millis(250);
 /// The queueing delay below which earlier high delays are forgotten.
@@ -38,17 +39,17 @@ impl Congestion {
     }
 
     pub(super) fn note_shed(&mut self, now: Instant) {
-        self.sheds_until = Some(now + PATIENCE);
+        self.sheds_until = Some(now + OVERLOAD_LINGER);
     }
 
     /// Records how long the oldest work in the queue has waited, and how long the queue is.
-    pub(super) fn observe(&mut self, delay: Duration, waiting: usize, now: Instant) {
+    pub(super) fn observe(&mut self, delay: Duration, waiting: usize, now: Instant, shed_after: Duration) {
         self.sheds_until.take_if(|until| *until <= now);
         if delay < DELAY_NORMAL {
             self.high_since = None;
         } else if delay > DELAY_MAX {
             let (since, before) = *self.high_since.get_or_insert((now, waiting));
-            if now - since >= PATIENCE {
+            if now - since >= shed_after {
                 self.high_since = Some((now, waiting));
                 let is_draining = waiting < before - before / 16;
                 if !is_draining {

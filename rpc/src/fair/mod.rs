@@ -32,6 +32,7 @@ use tokio::{
 
 use self::scheduler::Scheduler;
 pub use self::{
+    congestion::SHED_AFTER,
     share::{Share, Shed, Turn},
     threads::{ThreadPermit, Threads},
 };
@@ -58,8 +59,16 @@ pub fn now_ns() -> u64 {
 /// # Errors
 /// The runtime could not be created.
 pub fn worker_runtime(builder: &mut Builder) -> io::Result<Runtime> {
+    worker_runtime_with(builder, SHED_AFTER)
+}
+
+/// Like [`worker_runtime`], but a share's work is shed once its queueing delay has stayed high for `shed_after`.
+///
+/// # Errors
+/// The runtime could not be created.
+pub fn worker_runtime_with(builder: &mut Builder, shed_after: Duration) -> io::Result<Runtime> {
     let runtime = builder.on_thread_unpark(|| _ = with_scheduler(Scheduler::forgive)).build()?;
-    runtime.spawn(run_rounds());
+    runtime.spawn(run_rounds(shed_after));
     Ok(runtime)
 }
 
@@ -70,7 +79,7 @@ pub fn take_usage(mut report: impl FnMut(Share, Duration)) {
 }
 
 /// Installs this thread's scheduler, and starts a new round whenever work is waiting.
-async fn run_rounds() {
+async fn run_rounds(shed_after: Duration) {
     /// Removes the scheduler when the runtime ends.
     struct Installed;
 
@@ -81,7 +90,7 @@ async fn run_rounds() {
         }
     }
 
-    SCHEDULER.set(Some(Scheduler::new(Instant::now())));
+    SCHEDULER.set(Some(Scheduler::new(Instant::now(), shed_after)));
     let _installed = Installed;
     loop {
         poll_fn(|cx| with_scheduler(|scheduler| scheduler.poll_waiting(cx)).unwrap_or(Poll::Pending)).await;

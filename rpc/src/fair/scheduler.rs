@@ -99,10 +99,12 @@ pub(super) struct Scheduler {
     has_switched: bool,
     shared_until: Instant,
     swept_at: Instant,
+    /// How long a queue's delay must stay high before any of its work is shed.
+    shed_after: Duration,
 }
 
 impl Scheduler {
-    pub(super) const fn new(now: Instant) -> Self {
+    pub(super) const fn new(now: Instant, shed_after: Duration) -> Self {
         Self {
             queues: BTreeMap::new(),
             horizon_ns: ROUND_NS,
@@ -115,6 +117,7 @@ impl Scheduler {
             has_switched: false,
             shared_until: now,
             swept_at: now,
+            shed_after,
         }
     }
 
@@ -189,7 +192,7 @@ impl Scheduler {
         let now = Instant::now();
         if ticket.is_none() && queue.waiters.is_empty() {
             // No round has looked at this queue while nothing was waiting.
-            queue.congestion.observe(Duration::ZERO, 0, now);
+            queue.congestion.observe(Duration::ZERO, 0, now, self.shed_after);
         }
         let is_shed = may_shed
             && match *ticket {
@@ -267,7 +270,7 @@ impl Scheduler {
         self.swept_at = now;
         for queue in self.queues.values_mut() {
             let delay = queue.waiters.first_key_value().map_or(Duration::ZERO, |(ticket, _)| now - ticket.since);
-            queue.congestion.observe(delay, queue.waiters.len(), now);
+            queue.congestion.observe(delay, queue.waiters.len(), now, self.shed_after);
             queue.wake_late(now, wakers);
         }
     }

@@ -8,7 +8,7 @@ use tokio::{
 };
 
 use super::{
-    congestion::{DELAY_MAX, PATIENCE},
+    congestion::{DELAY_MAX, SHED_AFTER},
     *,
 };
 
@@ -104,7 +104,7 @@ async fn overload(jobs: u32, per_ms: u128, may_shed: bool) -> Vec<(bool, Duratio
 #[test]
 fn lasting_overload_is_shed_and_the_rest_is_served_promptly() {
     let results = on_worker(overload(6_000, 1, true));
-    let settled = &results[(DELAY_MAX * 2 + PATIENCE).as_millis() as usize..];
+    let settled = &results[(DELAY_MAX * 2 + SHED_AFTER).as_millis() as usize..];
     let served: Vec<_> = settled.iter().filter(|(is_served, _)| *is_served).collect();
     assert!(served.len() >= settled.len() / 5 * 9 / 10, "the worker stays busy: {}", served.len());
     assert!(served.iter().all(|(_, waited)| *waited <= DELAY_MAX + 20 * MS));
