@@ -78,6 +78,7 @@ fn assert_satisfied(results: &[(Job, Exploration)]) {
 }
 
 #[test]
+#[ignore = "large: cargo test-large"]
 fn the_protocol_holds_in_every_state_of_the_moderate_scenarios_and_takes_every_step() {
     let results = run(&scenario::moderate().map(Job::of).collect::<Vec<_>>());
     assert_satisfied(&results);
@@ -111,6 +112,7 @@ fn what_the_documentation_calls_harmless_is() {
 }
 
 #[test]
+#[ignore = "large: cargo test-large"]
 fn leaving_out_what_makes_no_difference_changes_no_verdict() {
     for job in scenario::moderate().map(Job::of).filter(|job| job.explore(20_000).holds()) {
         let plain = job.plain().explore(STATES_MAX);

@@ -47,6 +47,7 @@ fn whole_body(response: &str) -> Option<String> {
 }
 
 #[tokio::test]
+#[ignore = "large: cargo test-large"]
 async fn an_export_that_lost_its_nodes_is_cut_off_or_says_what_is_missing() {
     for format in ["json", "ndjson"] {
         let mut cluster = large().await;
@@ -63,6 +64,7 @@ async fn an_export_that_lost_its_nodes_is_cut_off_or_says_what_is_missing() {
 }
 
 #[tokio::test]
+#[ignore = "large: cargo test-large"]
 async fn an_export_that_lost_its_router_is_cut_off() {
     for format in ["json", "ndjson"] {
         let mut cluster = large().await;
@@ -75,6 +77,7 @@ async fn an_export_that_lost_its_router_is_cut_off() {
 }
 
 #[tokio::test]
+#[ignore = "large: cargo test-large"]
 async fn an_export_that_is_read_to_its_end_is_whole() {
     let cluster = large().await;
     let (mut raw, begun) = begin(&cluster, "json").await;

@@ -35,8 +35,17 @@ async fn set(api: &Api, key: &str, token: &str) -> u16 {
 }
 
 #[tokio::test]
+async fn a_hundred_callers_on_two_routers_cause_one_load() {
+    callers_cause_one_load::<100>().await;
+}
+
+#[tokio::test]
+#[ignore = "large: cargo test-large"]
 async fn two_thousand_callers_on_two_routers_cause_one_load() {
-    const CALLERS: usize = 2_000;
+    callers_cause_one_load::<2_000>().await;
+}
+
+async fn callers_cause_one_load<const CALLERS: usize>() {
     let mut cluster = Cluster::start().await;
     let other = cluster.start_router().await.base().trim_start_matches("http://").parse().expect("an address");
     let addresses = [cluster.router_address(), other];

@@ -196,6 +196,7 @@ async fn an_item_that_expired_on_the_way_is_not_brought_back_to_life_for_long() 
 }
 
 #[tokio::test]
+#[ignore = "large: cargo test-large"]
 async fn twenty_thousand_items_go_out_and_come_back() {
     // This test needs its own cluster, because it lifts the limits of the `default` namespace, which apply to a whole
     // node.

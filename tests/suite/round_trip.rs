@@ -43,6 +43,7 @@ async fn copy(cluster: &Cluster, format: &str, database: u8) {
 }
 
 #[tokio::test]
+#[ignore = "large: cargo test-large"]
 async fn what_redis_clients_stored_at_the_limits_comes_back() {
     let cluster = start().await;
     let (zeros, bytes) = (vec![0; MIB], vec![0xff; MIB]);

@@ -62,6 +62,7 @@ async fn a_write_to_a_new_namespace_is_read_through_the_other_router_at_once() {
 }
 
 #[tokio::test]
+#[ignore = "large: cargo test-large"]
 async fn a_namespace_that_one_router_removed_begins_anew_through_the_other() {
     let (_cluster, first, other) = two_routers().await;
     for n in 0..40 {
@@ -100,6 +101,7 @@ async fn keep_writing(api: Api, reader: Api, writer: usize) {
 }
 
 #[tokio::test]
+#[ignore = "large: cargo test-large"]
 async fn no_acknowledged_write_vanishes_when_others_remove_and_make_namespaces() {
     let (_cluster, first, other) = two_routers().await;
     let mut tasks = JoinSet::new();
@@ -130,6 +132,7 @@ async fn come_and_go(api: Api, name: String, times: usize) {
 }
 
 #[tokio::test]
+#[ignore = "large: cargo test-large"]
 async fn a_namespace_that_one_router_made_is_removed_through_the_other_at_once() {
     let (_cluster, first, other) = two_routers().await;
     for n in 0..30 {
@@ -141,6 +144,7 @@ async fn a_namespace_that_one_router_made_is_removed_through_the_other_at_once()
 }
 
 #[tokio::test]
+#[ignore = "large: cargo test-large"]
 async fn writes_that_race_a_removal_are_there_or_went_with_the_namespace_and_later_ones_stay() {
     let (_cluster, first, other) = two_routers().await;
     for round in 0..15 {
@@ -170,6 +174,7 @@ async fn writes_that_race_a_removal_are_there_or_went_with_the_namespace_and_lat
 }
 
 #[tokio::test]
+#[ignore = "large: cargo test-large"]
 async fn a_clear_counts_exactly_and_the_other_router_sees_nothing_older_while_namespaces_come_and_go() {
     let (_cluster, first, other) = two_routers().await;
     let mut churn = JoinSet::new();

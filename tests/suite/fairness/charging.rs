@@ -35,6 +35,7 @@ async fn commands(client: &mut Client) -> Vec<(String, usize, bool)> {
 }
 
 #[tokio::test]
+#[ignore = "large: cargo test-large"]
 async fn every_command_takes_a_turn_and_is_charged_for_its_arguments() {
     let cluster = cluster::<0>().await;
     let mut team = tenant(&cluster, "team").await;

@@ -42,6 +42,7 @@ async fn a_transaction_stops_building_when_it_exceeds_its_quota() {
 }
 
 #[tokio::test]
+#[ignore = "large: cargo test-large"]
 async fn the_tenant_that_holds_the_most_is_refused_and_others_are_not() {
     let cluster = cluster::<BUDGET>().await;
     let (mut team, mut other) = (tenant(&cluster, "team").await, tenant(&cluster, "other").await);

@@ -87,6 +87,7 @@ async fn waiters_on_many_keys_use_none_of_the_quota_and_are_woken() {
 }
 
 #[tokio::test]
+#[ignore = "large: cargo test-large"]
 async fn a_small_answer_does_not_bring_a_large_structure_to_the_router() {
     let cluster = cluster::<0>().await;
     let mut team = tenant(&cluster, "team").await;

@@ -7,16 +7,15 @@ use serde_json::{Value, json};
 use super::stock::{STALE, Stock};
 
 #[tokio::test]
-#[cfg_attr(not(has_chromium), ignore = "chromium is not installed")]
+#[ignore = "large: cargo test-large"]
 async fn the_console_shows_every_kind_and_saves_it_unchanged() {
     let stock = Stock::start(1).await;
     // These reads also populate the console's tables of hot keys and prefixes.
     stock.check().await;
     let items: Vec<Value> = stock.items.iter().map(|item| json!({"key": item.key, "json": item.sample.json})).collect();
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/console/kinds.py");
-    let arguments = ["python3", "-B", script, stock.clients.api.base(), &json!(items).to_string(), STALE];
-    // The browser runs at low priority, so that it does not starve the clusters of the other tests.
-    let output = Command::new("nice").args(arguments).output().expect("nice is installed");
+    let arguments = ["-B", script, stock.clients.api.base(), &json!(items).to_string(), STALE];
+    let output = Command::new("python3").args(arguments).output().expect("python3 is installed");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     stock.check().await;
 }

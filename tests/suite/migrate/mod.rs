@@ -56,7 +56,7 @@ fn fill(redis: &mut Connection, count: usize) {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[ignore = "large: cargo test-large"]
 async fn mixed_keys_survive_migrate_backup_and_restore() {
     migrate_back_up_and_restore(3_000).await;
 }

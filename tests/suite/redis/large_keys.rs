@@ -18,6 +18,7 @@ fn commands(kind: &str, step: usize, chunk: &str) -> (String, &'static str) {
 }
 
 #[tokio::test]
+#[ignore = "large: cargo test-large"]
 async fn a_key_in_use_grows_to_most_of_a_node_at_the_expense_of_idle_keys() {
     let config = CacheConfig { max_items: 0, max_memory: 600_000, ..CacheConfig::default() };
     let cluster = Cluster::start_with(Options { config, ..Options::default() }).await;

@@ -29,6 +29,7 @@ async fn pipeline(cluster: &Cluster, pages: usize) -> (Vec<String>, Client) {
 }
 
 #[tokio::test]
+#[ignore = "large: cargo test-large"]
 async fn a_long_pipeline_is_answered_and_a_longer_one_is_refused_in_words() {
     let router = |router: &mut ringhold_router::Options| router.patience.write_stall = Duration::from_secs(12);
     let cluster = Cluster::start_with(Options { nodes: 1, router, ..Options::default() }).await;

@@ -38,6 +38,7 @@ async fn values_that_no_node_can_answer_in_one_reply_come_all_the_same() {
 }
 
 #[tokio::test]
+#[ignore = "large: cargo test-large"]
 async fn a_client_may_send_everything_before_it_reads_anything() {
     const COUNT: usize = 200_000;
     let mut raw = Raw::connect(shared::calm().redis_addresses()[0]).await;

@@ -41,6 +41,7 @@ async fn two_of_three_nodes_that_stop_together_lose_nothing() {
 /// Only three of the five nodes run, so Raft loses its majority as soon as one of the two stopping nodes exits. Neither
 /// may therefore exit before the other has handed over its ranges.
 #[tokio::test]
+#[ignore = "large: cargo test-large"]
 async fn two_of_five_nodes_that_stop_while_two_are_down_lose_nothing() {
     let mut cluster = filled(5, 3).await;
     wait::until("five voters", async || (cluster.nodes[0].handle().status().voters.len() == 5).then_some(())).await;

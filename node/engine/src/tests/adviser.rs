@@ -127,6 +127,7 @@ fn predictions_follow_value_sizes_ttls_and_deletes() {
 }
 
 #[test]
+#[ignore = "large: cargo test-large"]
 fn a_sample_of_the_keys_predicts_within_two_points() {
     let counts = check_predictions(PLAIN, &with_items(8_000, Strategy::Lru), &zipf(0.8, 60_000, 70_000, 3), 2.0);
     assert!(counts.sampled_reads < 0.7 * counts.reads, "{counts:?}");
@@ -187,6 +188,7 @@ fn a_flood_of_events_lowers_the_rate_until_it_is_over() {
 }
 
 #[test]
+#[ignore = "large: cargo test-large"]
 fn auto_follows_a_trace_whose_character_changes() {
     let (frequent, recent) = (zipf(0.9, 20_000, 40_000, 4), recency(450, 40_000, 5));
     let config = |strategy| with_items(500, strategy);

@@ -43,13 +43,13 @@ async fn commands_that_run_at_their_owners_match_redis() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis_7_0), ignore = "redis-server 7.0 is not installed")]
+#[ignore = "large: cargo test-large"]
 async fn commands_match_redis_at_the_previous_feature_level() {
     compare(Runner::OlderLevel, seeds(60..90)).await;
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis_7_0), ignore = "redis-server 7.0 is not installed")]
+#[ignore = "large: cargo test-large"]
 async fn commands_match_redis_with_write_through() {
     compare(Runner::WriteThrough, seeds(90..96)).await;
 }

@@ -38,6 +38,7 @@ async fn store_pages(client: &mut Client, count: usize) {
 }
 
 #[tokio::test]
+#[ignore = "large: cargo test-large"]
 async fn a_script_clears_a_large_tag_beside_a_writer_and_loses_no_entry() {
     const CLEAR: &str = "
         local ids = redis.call('SMEMBERS', KEYS[1])

@@ -1,7 +1,7 @@
-//! Measures how many writes would be stuck at a full replica if primaries never evicted for their replicas.
+//! Checks that on three nodes no write would be stuck at a full replica if primaries never evicted for their replicas.
 //!
 //! Instead, each node deletes its oldest records to keep those that it leads below half of its limit, minus some
-//! headroom. The decision in `docs/adr/0016-copies-ask-for-room.md` is based on these figures.
+//! headroom. The decision in `docs/adr/0016-copies-ask-for-room.md` cites this result.
 
 use std::collections::VecDeque;
 
@@ -89,8 +89,8 @@ impl World {
 }
 
 #[test]
-#[ignore = "prints figures; nothing can fail"]
-fn stuck_writes_when_primaries_never_evict_for_replicas() {
+#[ignore = "large: cargo test-large"]
+fn on_three_nodes_a_fixed_share_leaves_no_write_stuck() {
     for (limit, largest) in LOADS {
         for headroom in [2, 10, 30] {
             let (mut writes, mut stuck) = (0, 0);
@@ -103,7 +103,7 @@ fn stuck_writes_when_primaries_never_evict_for_replicas() {
                 let found = world.fill_alone((limit, largest), headroom);
                 (writes, stuck) = (writes + found.0, stuck + found.1);
             }
-            println!("limit {limit}, values to {largest}, headroom {headroom} %: {stuck} of {writes}");
+            assert_eq!(stuck, 0, "of {writes} writes with limit {limit}, values to {largest}, headroom {headroom} %");
         }
     }
 }

@@ -81,6 +81,7 @@ impl World {
 /// A full replica asks its primary to evict. The primary must not choose the record that was just written, although
 /// with a tiny limit that is often the most obvious victim.
 #[test]
+#[ignore = "large: cargo test-large"]
 fn a_write_can_be_read_back_however_small_the_limit() {
     for seed in super::seeds() {
         let config = CacheConfig { max_items: 10, ..unlimited() };

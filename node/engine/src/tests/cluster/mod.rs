@@ -90,6 +90,7 @@ fn with_limits_and_expiry_replicas_stay_equal_and_limits_hold() {
 }
 
 #[test]
+#[ignore = "large: cargo test-large"]
 fn it_does_not_matter_which_values_are_on_a_disk() {
     for seed in seeds() {
         run(if seed % 2 == 0 { Kind::Plain } else { Kind::Limited }, seed, true);

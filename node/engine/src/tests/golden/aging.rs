@@ -39,14 +39,13 @@ fn aged() -> CacheConfig {
 }
 
 #[test]
+#[ignore = "large: cargo test-large"]
 fn aging_pays_where_popularity_moves_and_costs_where_it_stays() {
     for (name, trace, expected) in ROWS {
         let trace = trace();
         for (max_items, expected) in CAPACITIES.into_iter().zip(expected) {
-            // Running all three policies would take minutes in a debug build. So it checks only LFU with aging, which
-            // no other golden test covers.
             let configs = [config(Strategy::Lru), config(Strategy::Lfu), aged()].into_iter().zip(expected);
-            for (config, expected) in configs.skip(if cfg!(debug_assertions) { 2 } else { 0 }) {
+            for (config, expected) in configs {
                 let shards = if max_items == 100 { 1 } else { 16 };
                 let found = misses(&trace, shards, CacheConfig { max_items, ..config }, |_| 1);
                 assert_eq!(found, expected, "{name}, {max_items} items, {shards} shards");

@@ -18,8 +18,6 @@ use super::rig::{New, Rig, unlimited, value_only};
 use crate::{Options, Outcome};
 
 const SEED: u64 = 20_250_601;
-/// Debug builds check only every third capacity, because all of them would take minutes.
-const STRIDE: usize = if cfg!(debug_assertions) { 3 } else { 1 };
 
 fn misses(trace: &[u64], shards: usize, config: CacheConfig, size_of: impl Fn(u64) -> usize) -> u32 {
     let mut rig = Rig::with(Options { shards, charge: value_only, ..Options::new(8) }, config);
@@ -45,14 +43,14 @@ fn check(policy: &Expected, shards: usize) {
         let trace = trace(kind, SEED + at as u64);
         let fold = |sum: u64, key: &u64| sum.wrapping_mul(1_099_511_628_211) ^ key;
         assert_eq!(trace.iter().fold(0, fold), checksum, "{kind:?} is not the trace that the numbers are of");
-        for (max_items, expected) in ITEM_CAPACITIES.into_iter().zip(policy.by_items[at]).step_by(STRIDE) {
+        for (max_items, expected) in ITEM_CAPACITIES.into_iter().zip(policy.by_items[at]) {
             let config = CacheConfig { max_items, ..config(strategy) };
             let misses = misses(&trace, shards, config, |_| 1);
             assert_eq!(misses, expected, "{strategy}, {kind:?}, {max_items} items, {shards} shards");
         }
         let by_bytes = policy.by_bytes.map_or([0; 4], |by_bytes| by_bytes[at]);
         let numbers = BYTE_CAPACITIES.into_iter().zip(by_bytes).filter(|_| policy.by_bytes.is_some());
-        for (max_memory, expected) in numbers.step_by(STRIDE) {
+        for (max_memory, expected) in numbers {
             let config = CacheConfig { max_memory, ..config(strategy) };
             let misses = misses(&trace, shards, config, size_of);
             assert_eq!(misses, expected, "{strategy}, {kind:?}, {max_memory} bytes, {shards} shards");
@@ -65,7 +63,7 @@ macro_rules! exact {
     ($($name:ident: $policy:ident, $shards:literal;)+) => {
         $(
             #[test]
-            #[ignore = "minutes for all policies: cargo test --workspace --lib -- --ignored _is_exact_"]
+            #[ignore = "large: cargo test-large"]
             fn $name() { check(&$policy, $shards); }
         )+
     };
@@ -95,7 +93,7 @@ const ZIPF: [(f64, u64, [f64; 2], [f64; 2]); 2] =
     [(0.8, 96_000, [20.2, 46.1], [31.0, 54.5]), (0.99, 82_000, [47.0, 70.1], [56.6, 75.3])];
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "takes minutes without optimisation")]
+#[ignore = "large: cargo test-large"]
 fn w_tinylfu_hits_as_often_as_in_a_reference_simulator() {
     for (alpha, distinct, lru, w_tinylfu) in ZIPF {
         let trace = zipf(alpha, 100_000, 1_000_000, SEED);
@@ -115,6 +113,7 @@ fn w_tinylfu_hits_as_often_as_in_a_reference_simulator() {
 /// Pins W-TinyLFU's miss counts. They come from this implementation and not from a reference, so a failure shows only
 /// that the policy has changed. For comparison, LRU misses 29,396, 22,988 and 34,597 times.
 #[test]
+#[ignore = "large: cargo test-large"]
 fn w_tinylfu_keeps_its_numbers() {
     for (kind, at, max_items, expected) in [
         (Kind::Skew, 1, 100, [25_139, 25_217]),
@@ -130,6 +129,7 @@ fn w_tinylfu_keeps_its_numbers() {
 }
 
 #[test]
+#[ignore = "large: cargo test-large"]
 fn w_tinylfu_widens_its_window_where_recency_pays() {
     let trace = recency(400, 40_000, SEED);
     for shards in [1, 16] {
