@@ -12,7 +12,9 @@ use std::{
     process::Command,
 };
 
-const PROGRAMS: [(&str, &str); 11] = [
+const PROGRAMS: [(&str, &str); 13] = [
+    ("bash", "has_bash"),
+    ("prlimit", "has_prlimit"),
     ("redis-server", "has_redis"),
     ("memcached", "has_memcached"),
     ("mariadbd", "has_mariadb"),

@@ -9,6 +9,9 @@ from urllib.parse import quote
 
 from browser import Page
 
+# The cluster is local, so `http_proxy` must not apply.
+OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
 
 class Api:
     """A router, called with an API key, in a namespace."""
@@ -21,7 +24,7 @@ class Api:
     def text(self, method: str, path: str, body: str | None = None) -> str:
         """What a call answers."""
         request = urllib.request.Request(f"{self.url}/api/{path}", body.encode() if body else None, self._headers, method=method)
-        with urllib.request.urlopen(request, timeout=30) as answer:
+        with OPENER.open(request, timeout=30) as answer:
             told: str = answer.read().decode()
             return told
 

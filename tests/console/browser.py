@@ -10,7 +10,7 @@ import time
 from pathlib import Path
 from typing import Any, Self
 
-CHROMIUM = ("chromium", "--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run")
+CHROMIUM = ("chromium", "--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run", "--no-proxy-server")
 PATIENCE_S = 60.0
 
 

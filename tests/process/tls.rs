@@ -35,7 +35,7 @@ impl Identified {
     fn client(&self, shows: Option<&Identified>) -> Client {
         let _ = ringhold_rpc::tls::crypto_provider().install_default();
         let trusted = Certificate::from_pem(self.certificate.as_bytes()).expect("a certificate");
-        let builder = Client::builder().tls_certs_only([trusted]);
+        let builder = Client::builder().no_proxy().tls_certs_only([trusted]);
         let builder = match shows {
             Some(shown) => {
                 let pem = format!("{}{}", shown.certificate, shown.key);

@@ -19,11 +19,11 @@ pub struct Api {
     key: Option<String>,
 }
 
-/// Returns a builder for a plain HTTP client, which trusts no certificate authority.
+/// Returns a builder for a plain HTTP client, which ignores `http_proxy` and trusts no certificate authority.
 pub fn builder() -> ClientBuilder {
     // Installing the provider fails harmlessly if this process has already installed one.
     let _ = ringhold_rpc::tls::crypto_provider().install_default();
-    Client::builder().tls_certs_only([])
+    Client::builder().no_proxy().tls_certs_only([])
 }
 
 /// An HTTP response whose body has been read completely.

@@ -22,6 +22,7 @@ fn files(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 }
 
 #[tokio::test]
+#[cfg_attr(not(has_prlimit), ignore = "prlimit is not installed")]
 async fn a_command_that_cannot_write_its_file_leaves_every_file_as_it_was() {
     let (cluster, shell) = (Cluster::start_with(one_node()).await, Shell::new());
     let api = cluster.api();

@@ -1,13 +1,16 @@
 //! The command line reads, exports, imports and deletes every kind of item, and prints none of them raw on a terminal.
 
 use std::{
-    fs,
-    process::{Command, Output},
+    fs::{self, File},
+    io::Read,
+    process::Output,
 };
 
-use ringhold_harness::{
-    client::Api,
-    process::{binary, command},
+use ringhold_harness::{client::Api, process::command};
+use rustix::{
+    fs::{Mode, OFlags, open},
+    io::Errno,
+    pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt},
 };
 use serde_json::{Value, json};
 
@@ -27,10 +30,24 @@ fn printed(api: &Api, arguments: &[&str]) -> String {
 
 /// Returns everything that a command writes to a pseudo-terminal, without the carriage returns that the terminal adds.
 fn on_terminal(api: &Api, arguments: &[&str]) -> String {
-    let mut python = Command::new("python3");
-    python.args(["-c", "import pty, sys; pty.spawn(sys.argv[1:])", binary()]).args(arguments);
-    let output = python.env("RINGHOLD_URL", api.base()).output().expect("python3 is installed");
-    String::from_utf8(output.stdout).expect("UTF-8").replace("\r\n", "\n")
+    let controller = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC).expect("a pseudo-terminal");
+    grantpt(&controller).and_then(|()| unlockpt(&controller)).expect("the terminal can be unlocked");
+    let name = ptsname(&controller, []).expect("the terminal has a name");
+    let terminal = || open(&name, OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC, Mode::empty()).expect("it opens");
+    let mut child = command(&std::env::temp_dir(), arguments)
+        .env("RINGHOLD_URL", api.base())
+        .stdin(terminal())
+        .stdout(terminal())
+        .stderr(terminal())
+        .spawn()
+        .expect("the binary starts");
+    let mut output = Vec::new();
+    // Linux reports the end of a terminal's output as an I/O error.
+    if let Err(error) = File::from(controller).read_to_end(&mut output) {
+        assert_eq!(Errno::from_io_error(&error), Some(Errno::IO), "{error}");
+    }
+    child.wait().expect("the binary ends");
+    String::from_utf8(output).expect("UTF-8").replace("\r\n", "\n")
 }
 
 #[tokio::test]

@@ -142,6 +142,7 @@ async fn every_command_says_why_tls_failed() {
 }
 
 #[test]
+#[cfg_attr(not(has_bash), ignore = "bash is not installed")]
 fn bash_completes_commands_options_and_values() {
     let folder = TempDir::new().expect("a temporary folder");
     let script = |shell| run(folder.path(), "http://unused", &["completions", shell]).text;
