@@ -15,7 +15,7 @@ use crate::changes::change_items;
 
 /// Starts a cluster with the given backend settings.
 pub async fn start(nodes: usize, backends: Settings) -> Cluster {
-    Cluster::start_with(Options { nodes, backends, ..Options::default() }).await
+    Cluster::start_with(Options { nodes, backends, ..Options::for_faults() }).await
 }
 
 /// Like [`start`], with long timeouts, so that a server with a busy disk does not count as down. For tests without
@@ -23,7 +23,7 @@ pub async fn start(nodes: usize, backends: Settings) -> Cluster {
 pub async fn start_patient(nodes: usize, backends: Settings) -> Cluster {
     let backends = Settings { answer_max: Duration::from_secs(15), ..backends };
     let router = |router: &mut ringhold_router::Options| router.request_timeout = Duration::from_secs(20);
-    Cluster::start_with(Options { nodes, backends, router, ..Options::default() }).await
+    Cluster::start_with(Options { nodes, backends, router, ..Options::for_faults() }).await
 }
 
 #[tokio::test]

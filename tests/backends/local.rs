@@ -64,7 +64,7 @@ async fn what_one_disk_refuses_or_loses_is_served_all_the_same() {
     // This test empties one disk. The long lease keeps a slow node on a busy machine from being excluded, which could
     // leave a range with its only replica on that disk.
     let node = |node: &mut ringhold_node::Options| node.timings.lease = Duration::from_secs(8);
-    let cluster = Cluster::start_with(Options { backends: files(), node, ..Options::default() }).await;
+    let cluster = Cluster::start_with(Options { backends: files(), node, ..Options::for_faults() }).await;
     cluster.settled().await;
     let (api, mut expected) = (cluster.api(), BTreeMap::new());
     write(&api, "file", &mut expected, "a value that is longer than the stub in its place", 60).await;

@@ -22,7 +22,7 @@ async fn start(nodes: usize, backends: Settings) -> Cluster {
         node.sealing.keys = Keys::parse(&"07".repeat(32)).expect("a key");
         node.row_format = Format::Msgpack;
     };
-    Cluster::start_with(Options { nodes, backends, node, ..Options::default() }).await
+    Cluster::start_with(Options { nodes, backends, node, ..Options::for_faults() }).await
 }
 
 async fn encrypt(api: &Api, backend: &str, is_on: bool) {

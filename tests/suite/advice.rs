@@ -23,7 +23,7 @@ const ADVICE: &str = "/api/cache/analytics/advice";
 
 async fn start(nodes: usize, max_items: u64, strategy: Strategy) -> (Cluster, Api) {
     let config = CacheConfig { max_items, strategy, ..CacheConfig::default() };
-    let cluster = Cluster::start_with(Options { nodes, config, ..Options::default() }).await;
+    let cluster = Cluster::start_with(Options { nodes, config, ..Options::for_faults() }).await;
     cluster.settled().await;
     let api = cluster.api();
     (cluster, api)

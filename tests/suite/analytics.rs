@@ -154,7 +154,7 @@ async fn limits_and_backends_are_checked() {
 
 #[tokio::test]
 async fn what_a_dead_node_counted_is_missing_and_the_rest_says_so() {
-    let mut cluster = Cluster::start_with(Options::default()).await;
+    let mut cluster = Cluster::start_with(Options::for_faults()).await;
     let api = cluster.api();
     fill(&api).await;
     let before = api.get("/api/cache/analytics/memory").await.ok();

@@ -12,7 +12,7 @@ use crate::raw::Raw;
 async fn large() -> Cluster {
     let config = CacheConfig { max_items: 0, max_memory: 0, ..CacheConfig::default() };
     let router: fn(&mut ringhold_router::Options) = |router| router.grace = Duration::from_millis(100);
-    let cluster = Cluster::start_with(Options { config, router, ..Options::default() }).await;
+    let cluster = Cluster::start_with(Options { config, router, ..Options::for_faults() }).await;
     let text = "x".repeat(300_000);
     for batch in 0..10 {
         let items: Vec<Value> = (0..20).map(|n| json!({"key": format!("k{batch}-{n}"), "value": text})).collect();

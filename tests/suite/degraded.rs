@@ -47,7 +47,7 @@ impl Degraded {
             ..SettingsPatch::default()
         };
         let router = |router: &mut ringhold_router::Options| router.request_timeout = Duration::from_secs(3);
-        let options = Options { settings, router, ..Options::default() };
+        let options = Options { settings, router, ..Options::for_faults() };
         let mut cluster = Cluster::start_with(options).await;
         let api = cluster.api();
         fill(&api).await;
@@ -219,8 +219,11 @@ async fn without_a_majority_changes_of_the_cluster_are_503_and_living_keys_are_s
 
 #[tokio::test]
 async fn a_deadline_that_passes_is_504_and_a_write_tells_its_outcome() {
-    let options =
-        Options { nodes: 1, router: |router| router.request_timeout = Duration::from_nanos(1), ..Options::default() };
+    let options = Options {
+        nodes: 1,
+        router: |router| router.request_timeout = Duration::from_nanos(1),
+        ..Options::for_faults()
+    };
     let cluster = Cluster::start_with(options).await;
     let api = cluster.api();
     let read = api.get("/api/cache/get/k").await;
@@ -236,7 +239,7 @@ async fn a_router_without_a_cluster_says_so() {
     let options = Options {
         nodes: 1,
         router: |router| router.request_timeout = Duration::from_millis(300),
-        ..Options::default()
+        ..Options::for_faults()
     };
     let mut cluster = Cluster::start_with(options).await;
     let api = cluster.api();

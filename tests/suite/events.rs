@@ -141,7 +141,7 @@ async fn a_stream_resumes_at_another_router_exactly_after_any_event() {
 
 #[tokio::test]
 async fn the_loss_of_a_primary_resets_live_and_resumed_streams() {
-    let mut cluster = Cluster::start().await;
+    let mut cluster = Cluster::start_for_faults().await;
     cluster.settled().await;
     let api = cluster.api();
     let mut events = Events::ready(&api, "").await;

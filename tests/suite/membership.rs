@@ -37,7 +37,7 @@ async fn wait_active(api: &Api, node: &TestNode) -> Value {
 
 #[tokio::test]
 async fn a_node_that_joins_an_empty_cluster_gets_its_share() {
-    let mut cluster = Cluster::start().await;
+    let mut cluster = Cluster::start_for_faults().await;
     let number = cluster.add_node();
     let api = cluster.api();
     let node = &cluster.nodes[number];
@@ -63,7 +63,7 @@ async fn a_node_that_joins_an_empty_cluster_gets_its_share() {
 
 #[tokio::test]
 async fn a_node_that_starts_elsewhere_is_served_again() {
-    let mut cluster = Cluster::start().await;
+    let mut cluster = Cluster::start_for_faults().await;
     let api = cluster.api();
     fill(&api, 300).await;
     let (id, former) = (cluster.nodes[1].handle().node_id(), cluster.nodes[1].rpc);
@@ -82,7 +82,7 @@ async fn a_node_that_starts_elsewhere_is_served_again() {
 
 #[tokio::test]
 async fn a_wiped_node_comes_back_under_a_new_id() {
-    let mut cluster = Cluster::start().await;
+    let mut cluster = Cluster::start_for_faults().await;
     let api = cluster.api();
     fill(&api, 300).await;
     let former = cluster.nodes[2].handle().node_id();
@@ -105,7 +105,7 @@ async fn a_wiped_node_comes_back_under_a_new_id() {
 
 #[tokio::test]
 async fn the_loss_of_the_leader_stops_config_writes_briefly_and_reads_not_at_all() {
-    let mut cluster = Cluster::start().await;
+    let mut cluster = Cluster::start_for_faults().await;
     let api = cluster.api();
     fill(&api, 300).await;
     let leader = cluster.leader().await;
@@ -138,7 +138,7 @@ async fn the_loss_of_the_leader_stops_config_writes_briefly_and_reads_not_at_all
 
 #[tokio::test]
 async fn when_all_restart_the_configuration_stays_and_memory_is_empty() {
-    let mut cluster = Cluster::start().await;
+    let mut cluster = Cluster::start_for_faults().await;
     let api = cluster.api();
     fill(&api, 100).await;
     api.in_namespace("tenant").set("k", json!(1)).await;
@@ -161,7 +161,7 @@ async fn when_all_restart_the_configuration_stays_and_memory_is_empty() {
 
 #[tokio::test]
 async fn a_node_that_joined_later_takes_part_after_a_restart() {
-    let mut cluster = Cluster::start().await;
+    let mut cluster = Cluster::start_for_faults().await;
     let api = cluster.api();
     let number = cluster.add_node();
     let id = wait_active(&api, &cluster.nodes[number]).await["id"].clone();

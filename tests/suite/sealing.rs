@@ -44,7 +44,7 @@ async fn read_all(api: &Api, items: &[(String, Value)]) {
 
 #[tokio::test]
 async fn sealed_values_come_back_as_they_went_in_whatever_happens() {
-    let options = Options { node: |node| node.sealing = keys("OLD"), ..Options::default() };
+    let options = Options { node: |node| node.sealing = keys("OLD"), ..Options::for_faults() };
     let mut cluster = Cluster::start_with(options).await;
     cluster.settled().await;
     let api = cluster.api();
@@ -155,7 +155,7 @@ async fn keys_change_one_node_after_the_other_and_what_was_written_before_stays_
     let node = |node: &mut ringhold_node::Options| {
         node.sealing = keys(["old:OLD,new:NEW", "new:NEW,old:OLD", "new:NEW"][ROUND.load(SeqCst)]);
     };
-    let mut cluster = Cluster::start_with(Options { node, ..Options::default() }).await;
+    let mut cluster = Cluster::start_with(Options { node, ..Options::for_faults() }).await;
     let api = cluster.api();
     api.patch("/api/cache/config", &json!({"encryption_enabled": true})).await.ok();
     let (before, after) = (items("before"), items("after"));

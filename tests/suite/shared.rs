@@ -13,7 +13,6 @@ use std::{
 use ringhold_harness::{
     client::Api,
     cluster::{Cluster, Options},
-    wait::TIMEOUT,
 };
 
 /// A cluster that lives as long as this process.
@@ -23,11 +22,8 @@ pub struct Shared {
     _broom: Child,
 }
 
-/// Three nodes and a router with the default settings. Only the request timeout is longer, because the configuration
-/// changes of all tests queue up in one Raft log.
-static CALM: LazyLock<Shared> = LazyLock::new(|| {
-    Shared::start(Options { router: |router| router.request_timeout = TIMEOUT / 2, ..Options::default() })
-});
+/// Three nodes and a router with the default options.
+static CALM: LazyLock<Shared> = LazyLock::new(|| Shared::start(Options::default()));
 
 /// Returns the shared cluster. Tests must not stop its nodes or change the configuration of its default namespace.
 pub fn calm() -> &'static Cluster {

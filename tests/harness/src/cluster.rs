@@ -15,7 +15,7 @@ use ringhold_model::{
     cluster::{ClusterState, Command, Plan, RangeRecord, SettingsPatch},
     config::{Backend, CacheConfig},
 };
-use ringhold_node::{Formation, Founding, Handle, Listen, Node, StoreKind};
+use ringhold_node::{Formation, Founding, Handle, Listen, Node, StoreKind, Timings};
 use ringhold_router::Router;
 use ringhold_rpc::Deadline;
 use tempfile::TempDir;
@@ -23,6 +23,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     client::Api,
+    machine,
     process::free_address,
     running::{Running, bind},
     wait,
@@ -45,6 +46,11 @@ pub struct Options {
     pub settings: SettingsPatch,
     /// The nodes' backend settings. File paths are resolved inside each node's data folder.
     pub backends: ringhold_node::backend::Settings,
+    /// The timeouts of Raft. By default, leases and elections have so much time that a busy machine causes no failover.
+    pub timings: Timings,
+    /// How long a namespace must overload a worker before its requests are shed. The default is long, because an
+    /// unoptimised build needs about thirty times as long for the same burst.
+    pub shed_after: Duration,
     /// A hook that adjusts each node's options before the node is built.
     pub node: fn(&mut ringhold_node::Options),
     /// A hook that adjusts each router's options before the router is built.
@@ -61,9 +67,22 @@ impl Default for Options {
             level: FeatureLevel::CURRENT,
             settings: SettingsPatch::default(),
             backends: Default::default(),
+            timings: Timings {
+                lease: Duration::from_secs(8),
+                election_max: Duration::from_secs(4),
+                ..Timings::default()
+            },
+            shed_after: wait::TIMEOUT / 2,
             node: |_| {},
             router: |_| {},
         }
+    }
+}
+
+impl Options {
+    /// Returns the options for a test that stops or kills nodes. The cluster then fails over as fast as a release does.
+    pub fn for_faults() -> Self {
+        Self { timings: Timings::default(), ..Self::default() }
     }
 }
 
@@ -148,12 +167,13 @@ impl TestNode {
         let mut node = ringhold_node::Options::new(&self.folder, Listen::Bound(listen), health, founding);
         node.formation = self.formation.clone();
         node.store = options.store;
+        node.timings = options.timings;
         node.backends = options.backends.clone().in_folder(&self.folder);
         self.files = node.backends.file.clone();
         node.workers = 1;
         node.grace = Duration::from_secs(1);
         (options.node)(&mut node);
-        let node = Node::build(node).expect("the node can be built");
+        let node = Node::build(node).expect("the node can be built").shedding_after(options.shed_after);
         node.handle().limit_level(options.level);
         (self.handle, self.apply_gate) = (Some(DebugHandle(node.handle())), node.apply_gate());
         let (cancel, end) = (CancellationToken::new(), CancellationToken::new());
@@ -192,6 +212,11 @@ impl Cluster {
         Self::start_with(Options::default()).await
     }
 
+    /// Like [`Self::start`], with [`Options::for_faults`].
+    pub async fn start_for_faults() -> Self {
+        Self::start_with(Options::for_faults()).await
+    }
+
     /// Starts a cluster with the given options and waits until it is healthy.
     pub async fn start_with(options: Options) -> Self {
         let cluster = Self::build(options);
@@ -205,7 +230,8 @@ impl Cluster {
 
     /// Starts a cluster with the given options, without waiting for it to form.
     pub fn build(options: Options) -> Self {
-        let folder = TempDir::new().expect("a temporary folder");
+        machine::raise_open_files_limit();
+        let folder = machine::fast_folder();
         let addresses: Vec<(SocketAddr, SocketAddr)> = (0..options.nodes).map(|_| (any(), any())).collect();
         let seeds: Vec<String> = addresses.iter().map(|(rpc, _)| rpc.to_string()).collect();
         let mut nodes: Vec<TestNode> = addresses
@@ -386,12 +412,14 @@ fn start_router(options: &Options, nodes: Vec<String>) -> (Running, SocketAddr, 
         workers: 2,
         access_log: false,
         grace: Duration::from_secs(2),
+        // The build is not optimised, and shares the machine with other tests.
+        request_timeout: wait::TIMEOUT / 2,
         // Tests of endless scripts need not burn a whole second each.
         script_time: Duration::from_millis(100),
         ..ringhold_router::Options::default()
     };
     (options.router)(&mut settings);
-    let router = Router::build(settings).expect("the router can be built");
+    let router = Router::build(settings).expect("the router can be built").shedding_after(options.shed_after);
     let (address, redis_address) = (router.address(), router.redis_address().expect("it is served"));
     let cancel = CancellationToken::new();
     let stop = cancel.clone();

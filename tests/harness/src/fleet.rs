@@ -95,6 +95,7 @@ impl Fleet {
 
     /// Creates a fleet of nodes that have each other as seeds, without starting them.
     pub fn prepare(nodes: usize) -> Self {
+        crate::machine::raise_open_files_limit();
         let folder = TempDir::new().expect("a temporary folder");
         let addresses: Vec<_> = (0..nodes).map(|_| (free_address(), free_address())).collect();
         let seeds = addresses.iter().map(|(rpc, _)| rpc.to_string()).collect::<Vec<_>>().join(",");

@@ -3,6 +3,7 @@
 //! - [`wait`] and [`status`] poll for a condition, so that no test has to sleep.
 //! - [`cluster`] runs a cluster inside the test process. [`fleet`] runs a cluster of real processes, each a
 //!   [`process`].
+//! - [`machine`] makes tests independent of the machine's limits.
 //! - [`client`], [`events`], [`http`] and [`direct`] are clients for REST, the event stream, raw HTTP and the nodes'
 //!   RPC protocol.
 //! - [`resp`] is the RESP client, and [`redis_library`] connects with the `redis` crate.
@@ -19,6 +20,7 @@ pub mod events;
 pub mod fleet;
 pub mod http;
 pub mod linear;
+pub mod machine;
 pub mod migration;
 pub mod oracle;
 pub mod process;

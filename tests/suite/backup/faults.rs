@@ -24,7 +24,8 @@ const SECOND_IMPORT: Hold = Hold { path: "/api/cache/import", numbers: (2, 2), t
 
 #[tokio::test]
 async fn both_commands_outlast_the_death_of_the_leader() {
-    let (mut source, mut target, shell) = (Cluster::start().await, Cluster::start().await, Shell::new());
+    let (mut source, mut target, shell) =
+        (Cluster::start_for_faults().await, Cluster::start_for_faults().await, Shell::new());
     source.settled().await;
     fill(&source.api(), ITEMS).await;
     // Besides killing the leader, cut off the first export response after the backup has written one block of items.
@@ -46,7 +47,7 @@ async fn both_commands_outlast_the_death_of_the_leader() {
 #[tokio::test]
 async fn a_backup_that_lacks_a_node_is_not_written_and_deletes_no_older_one() {
     let settings = SettingsPatch { replication_factor: Some(1), ..SettingsPatch::default() };
-    let (mut cluster, shell) = (Cluster::start_with(Options { settings, ..Options::default() }).await, Shell::new());
+    let (mut cluster, shell) = (Cluster::start_with(Options { settings, ..Options::for_faults() }).await, Shell::new());
     let api = cluster.api();
     fill(&api, 200).await;
     fs::create_dir(shell.path("backups")).unwrap();

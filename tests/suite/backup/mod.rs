@@ -14,7 +14,7 @@ mod whole;
 
 use std::path::PathBuf;
 
-use ringhold_harness::{client::Api, cluster::Options, process::Process, wait};
+use ringhold_harness::{client::Api, cluster::Options, machine::fast_folder, process::Process, wait};
 use ringhold_model::config::Backend;
 use ringhold_node::backend::Settings;
 use serde_json::{Value, json};
@@ -28,7 +28,7 @@ pub(crate) struct Shell {
 
 impl Shell {
     pub(crate) fn new() -> Self {
-        Self { folder: TempDir::new().expect("a temporary folder"), api_key: String::new() }
+        Self { folder: fast_folder(), api_key: String::new() }
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {
@@ -65,7 +65,7 @@ pub(crate) fn assert_says(said: &str, parts: &[&str]) {
 /// Returns the options for a cluster with the `file` backend, which is also its write-through store.
 fn with_files(nodes: usize) -> Options {
     let backends = Settings { file: Some("files".into()), write_store: Backend::File, ..Settings::default() };
-    Options { nodes, backends, ..Options::default() }
+    Options { nodes, backends, ..Options::for_faults() }
 }
 
 fn one_node() -> Options {

@@ -79,7 +79,7 @@ async fn dev_applies_its_document_at_each_start_and_keeps_the_items_if_that_fail
         )
     };
     assert_says(&finish(start("max_item: 5"), 1).await, &["c.yaml:4: "]);
-    for (ttl, stored) in [(60, None), (90, Some(json!(1)))] {
+    for (ttl, stored) in [(6_000, None), (9_000, Some(json!(1)))] {
         let mut dev = start(&format!("default_ttl: {ttl}"));
         let url = until("the banner", async || {
             let printed = dev.printed();
@@ -91,7 +91,7 @@ async fn dev_applies_its_document_at_each_start_and_keeps_the_items_if_that_fail
         assert_eq!(revisions(&api).await[0]["message"], "ringhold dev --config");
         api.set("k", json!(1)).await;
         assert!(dev.terminate().success());
-        if ttl == 60 {
+        if ttl == 6_000 {
             assert_says(
                 &finish(start("encryption_enabled: true"), 1).await,
                 &["line 4: encryption_enabled", "Saved 1 item"],

@@ -9,7 +9,7 @@ use super::{apply, config, in_memory, revisions};
 #[tokio::test]
 async fn an_apply_during_a_leader_change_is_applied_once_or_not_at_all_and_the_history_outlasts_all_nodes() {
     const WRITERS: u64 = 6;
-    let mut cluster = Cluster::start().await;
+    let mut cluster = Cluster::start_for_faults().await;
     let (api, leader) = (cluster.api(), cluster.leader().await);
     let writer = async |number: u64| {
         let mut outcomes = Vec::new();

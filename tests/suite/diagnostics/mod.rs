@@ -36,7 +36,7 @@ struct Application {
 impl TwoRouters {
     async fn start(nodes: usize) -> Self {
         let mut cluster =
-            Cluster::start_with(Options { nodes, router: require_credentials, ..Options::default() }).await;
+            Cluster::start_with(Options { nodes, router: require_credentials, ..Options::for_faults() }).await;
         let clients = cluster.api();
         let admin = cluster.start_router().await.with_key(FIRST_KEY);
         for router in [&admin, &clients.with_key(FIRST_KEY)] {

@@ -12,7 +12,7 @@ use super::columns;
 
 #[tokio::test]
 async fn lost_ranges_are_reported_without_names_and_explain_their_keys() {
-    let mut cluster = Cluster::start_with(Options { nodes: 1, ..Options::default() }).await;
+    let mut cluster = Cluster::start_with(Options { nodes: 1, ..Options::for_faults() }).await;
     let api = cluster.api().in_namespace("tenant");
     api.set("k", json!(1)).await;
     assert!(!api.get("/health").await.ok().to_string().contains("lost"));
@@ -34,7 +34,7 @@ async fn lost_ranges_are_reported_without_names_and_explain_their_keys() {
 
 #[tokio::test]
 async fn a_failover_is_an_event_and_the_loss_of_the_majority_is_an_outage() {
-    let mut cluster = Cluster::start().await;
+    let mut cluster = Cluster::start_for_faults().await;
     let api = cluster.api();
     api.set("k", json!(1)).await;
     api.post("/api/cache/set", &json!({})).await.refused(422, "validation_error");

@@ -113,7 +113,7 @@ async fn misses_are_divided_by_cause_in_statistics_and_advice() {
 
 #[tokio::test]
 async fn the_cause_survives_the_death_of_the_primary() {
-    let mut cluster = Cluster::start().await;
+    let mut cluster = Cluster::start_for_faults().await;
     let api = cluster.api();
     api.set("k", json!(1)).await;
     api.delete("/api/cache/delete/k").await.ok();

@@ -60,7 +60,7 @@ pub(super) struct Stock {
 impl Stock {
     pub(super) async fn start(nodes: usize) -> Self {
         let backends = Settings { file: Some("files".into()), write_store: Backend::File, ..Settings::default() };
-        let cluster = Cluster::start_with(Options { nodes, backends, ..Options::default() }).await;
+        let cluster = Cluster::start_with(Options { nodes, backends, ..Options::for_faults() }).await;
         cluster.settled().await;
         let clients = Clients::connect(&cluster, 0).await;
         let stale = json!({"key": STALE, "value": "old", "ttl": 1, "stale_ttl": TTL_S});

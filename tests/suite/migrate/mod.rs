@@ -122,7 +122,7 @@ async fn the_rate_slows_the_copy_down() {
 #[tokio::test]
 #[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
 async fn the_copy_outlasts_the_loss_of_a_node() {
-    let (redis, mut cluster) = (Server::start_redis("").await, Cluster::start().await);
+    let (redis, mut cluster) = (Server::start_redis("").await, Cluster::start_for_faults().await);
     fill(&mut connect(redis.address), 1_000);
     let arguments = ["migrate", &format!("redis://{}", redis.address), "--rate", "250", "--url", cluster.api().base()]
         .map(String::from);

@@ -54,7 +54,7 @@ async fn a_seed_that_is_missing_or_has_another_list_is_named() {
 
 #[tokio::test]
 async fn removing_a_dead_node_warns_only_about_other_nodes() {
-    let mut cluster = Cluster::start().await;
+    let mut cluster = Cluster::start_for_faults().await;
     let (api, number) = (cluster.api(), cluster.follower().await);
     let id = cluster.id(number).0;
     cluster.nodes[number].kill();

@@ -17,7 +17,7 @@ async fn connect(cluster: &Cluster) -> Client {
 
 /// Starts a cluster, and connects once it supports lists.
 async fn start(nodes: usize) -> (Cluster, Client) {
-    let cluster = Cluster::start_with(Options { nodes, ..Options::default() }).await;
+    let cluster = Cluster::start_with(Options { nodes, ..Options::for_faults() }).await;
     cluster.settled().await;
     let mut client = connect(&cluster).await;
     await_reply(&mut client, "LPOP none", "nil").await;

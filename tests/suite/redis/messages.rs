@@ -13,7 +13,7 @@ async fn heard(raw: &mut Raw, lines: usize) -> Vec<String> {
 
 #[tokio::test]
 async fn messages_reach_subscribers_at_every_router_until_they_may_have_missed_some() {
-    let mut cluster = Cluster::start().await;
+    let mut cluster = Cluster::start_for_faults().await;
     cluster.start_router().await;
     let addresses = cluster.redis_addresses().to_vec();
     let mut subscribers = Vec::new();

@@ -114,7 +114,7 @@ async fn subscribers_have_their_own_database_numbers_and_see_only_their_keys() {
 
 #[tokio::test]
 async fn a_subscriber_that_may_have_missed_notifications_is_disconnected() {
-    let mut cluster = Cluster::start_with(Options::default()).await;
+    let mut cluster = Cluster::start_with(Options::for_faults()).await;
     cluster.settled().await;
     let mut subscriber = Client::connect(cluster.redis_addresses()[0]).await;
     subscriber.pipeline("CONFIG SET notify-keyspace-events Ex\nSUBSCRIBE __keyevent@0__:expired").await;

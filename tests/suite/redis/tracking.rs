@@ -179,7 +179,7 @@ async fn a_read_that_races_with_a_write_never_leaves_a_stale_copy() {
 
 #[tokio::test]
 async fn after_a_reset_the_client_is_told_to_drop_everything() {
-    let mut cluster = Cluster::start().await;
+    let mut cluster = Cluster::start_for_faults().await;
     cluster.settled().await;
     let mut reader = Client::connect(cluster.redis_addresses()[0]).await;
     assert!(reader.call("HELLO 3").await.contains("version 7.4.0"));

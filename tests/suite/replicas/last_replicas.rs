@@ -62,7 +62,7 @@ async fn a_drained_node_takes_the_last_replicas_if_no_other_node_can() {
 
 async fn filled(nodes: usize, copies: u8) -> Cluster {
     let settings = SettingsPatch { replication_factor: Some(copies), ..SettingsPatch::default() };
-    let cluster = Cluster::start_with(Options { nodes, settings, ..Options::default() }).await;
+    let cluster = Cluster::start_with(Options { nodes, settings, ..Options::for_faults() }).await;
     settle(&cluster, copies.into()).await;
     fill(&cluster.api(), KEYS, 1).await;
     cluster

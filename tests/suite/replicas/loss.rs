@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::{KEYS, copy_items, fill, holds, key, read, read_all, settle};
 
 fn rehome_soon() -> Options {
-    Options { settings: SettingsPatch { rehome_after_s: Some(1), ..SettingsPatch::default() }, ..Options::default() }
+    Options { settings: SettingsPatch { rehome_after_s: Some(1), ..SettingsPatch::default() }, ..Options::for_faults() }
 }
 
 /// Kills a node, and checks that its keys stay readable and writable and end up with two replicas again.
@@ -59,7 +59,7 @@ fn needing(min_in_sync: u8) -> SettingsPatch {
 
 #[tokio::test]
 async fn without_enough_copies_writes_are_refused_and_reads_are_not() {
-    let mut cluster = Cluster::start().await;
+    let mut cluster = Cluster::start_for_faults().await;
     let api = cluster.api();
     fill(&api, KEYS, 1).await;
     cluster.patch(needing(2)).await;
@@ -88,7 +88,7 @@ async fn without_enough_copies_writes_are_refused_and_reads_are_not() {
 
 #[tokio::test]
 async fn when_all_nodes_are_gone_at_once_the_ranges_begin_empty_and_that_is_counted() {
-    let mut cluster = Cluster::start().await;
+    let mut cluster = Cluster::start_for_faults().await;
     let api = cluster.api();
     fill(&api, KEYS, 1).await;
     for number in 0..3 {

@@ -12,7 +12,7 @@ use super::{KEYS, fill, filling_at, holds, read, read_all, settle, traffic::Traf
 
 #[tokio::test]
 async fn a_node_that_is_stopped_hands_over_and_no_request_fails() {
-    let mut cluster = Cluster::start().await;
+    let mut cluster = Cluster::start_for_faults().await;
     let api = cluster.api();
     fill(&api, KEYS, 1).await;
     let number = cluster.follower().await;
@@ -30,7 +30,7 @@ async fn a_node_that_is_stopped_hands_over_and_no_request_fails() {
 
 #[tokio::test]
 async fn nodes_restarted_one_after_the_other_lose_nothing_and_fail_nothing() {
-    let mut cluster = Cluster::start().await;
+    let mut cluster = Cluster::start_for_faults().await;
     let api = cluster.api();
     fill(&api, KEYS, 1).await;
     let traffic = Traffic::start(&api);
@@ -47,7 +47,7 @@ async fn nodes_restarted_one_after_the_other_lose_nothing_and_fail_nothing() {
 
 #[tokio::test]
 async fn a_node_with_last_copies_stays_until_another_has_them() {
-    let mut cluster = Cluster::start().await;
+    let mut cluster = Cluster::start_for_faults().await;
     let api = cluster.api();
     fill(&api, KEYS, 1).await;
     cluster.patch(filling_at(10_000)).await;
@@ -71,7 +71,7 @@ async fn a_node_with_last_copies_stays_until_another_has_them() {
 
 #[tokio::test]
 async fn the_last_of_two_nodes_does_not_wait_for_the_other_when_it_is_stopped() {
-    let mut cluster = Cluster::start_with(Options { nodes: 2, ..Options::default() }).await;
+    let mut cluster = Cluster::start_with(Options { nodes: 2, ..Options::for_faults() }).await;
     let api = cluster.api();
     fill(&api, 50, 1).await;
     // In a cluster of two nodes, the leader is the only voter.

@@ -54,7 +54,7 @@ async fn changes_are_told_with_who_what_before_and_after() {
 
 #[tokio::test]
 async fn the_log_outlives_the_leader() {
-    let mut cluster = Cluster::start().await;
+    let mut cluster = Cluster::start_for_faults().await;
     cluster.api().patch("/api/cache/config", &json!({"max_items": 7})).await.ok();
     let leader = cluster.leader().await;
     cluster.nodes[leader].kill();
