@@ -2,6 +2,7 @@
 
 mod charging;
 mod memory;
+mod overload;
 mod time;
 
 use ringhold_harness::{
