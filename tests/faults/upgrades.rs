@@ -5,7 +5,11 @@ mod queue;
 mod redis_load;
 mod transfers;
 
-use std::{path::PathBuf, process::Command, time::Duration};
+use std::{
+    path::{Path, PathBuf},
+    process::Command,
+    time::Duration,
+};
 
 use ringhold_harness::{
     fleet::Router,
@@ -21,6 +25,13 @@ use crate::ground::{Ground, Plan, options, sized, while_nothing_happens};
 const PLAN: Plan = Plan { nodes: 3, routers: 2, replicas: 2, proxies: false };
 
 // A multi-threaded runtime keeps the Redis clients running while the test blocks on a process's exit.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "builds that release first, which takes minutes: cargo test-slow --test faults -- --ignored upgrade"]
+async fn an_upgrade_from_431bbbc_fails_no_request_and_loses_no_key() {
+    let ground = upgrade("431bbbc", FeatureLevel::V4).await;
+    old_backup_restores(&ground, &release("431bbbc"));
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "builds that release first, which takes minutes: cargo test-slow --test faults -- --ignored upgrade"]
 async fn an_upgrade_from_6e93ae4_fails_no_request_and_loses_no_key() {
@@ -41,7 +52,7 @@ async fn an_upgrade_from_1168c6a_fails_no_request_and_loses_no_key() {
 
 /// Upgrades a cluster from the release at `commit`. One router is upgraded before the nodes and the other after them,
 /// to cover both orders.
-async fn upgrade(commit: &str, level: FeatureLevel) {
+async fn upgrade(commit: &str, level: FeatureLevel) -> Ground {
     let old = release(commit);
     let mut ground = Ground::start_prepared(PLAN, &["--cache-max-items", "0"], |fleet| fleet.binary = old).await;
     let mut load = ground.load(Options { rate: sized(150, 1_000), registers: sized(2_000, 50_000), ..options() }).await;
@@ -78,6 +89,29 @@ async fn upgrade(commit: &str, level: FeatureLevel) {
     looked_at(&ground, &load, "everything new").await;
     load.report().assert_no_request_failed();
     assert_eq!(ground.fleet.errors(), [""; 0]);
+    ground
+}
+
+/// Checks that a backup job which still runs the `old` binary works after a change of the configuration, and that this
+/// build restores its file.
+fn old_backup_restores(ground: &Ground, old: &Path) {
+    let (folder, new) = (tempfile::tempdir().expect("a temporary folder"), Path::new(binary()));
+    let run = |binary: &Path, line: &str| {
+        let mut command = Command::new(binary);
+        command.args(line.split(' ')).current_dir(&folder).env_clear().env("RINGHOLD_URL", ground.fleet.api().base());
+        let output = command.output().expect("the binary starts");
+        assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8_lossy(&output.stdout).into_owned()
+    };
+    run(new, "-n shop config set default_ttl=600");
+    run(new, "-n shop set cart full");
+    let configuration = run(new, "config export");
+    run(old, "backup nightly");
+    run(new, "-n shop delete cart");
+    run(new, "-n shop config unset default_ttl");
+    run(new, "restore nightly --on-conflict skip");
+    assert_eq!(run(new, "-n shop get cart").trim_end(), "full");
+    assert_eq!(run(new, "config export"), configuration);
 }
 
 /// Builds the binary of a release, or finds it in the cache.
