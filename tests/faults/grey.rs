@@ -16,14 +16,14 @@ use ringhold_harness::{
     oracle::{
         load::Load,
         options::{Mix, Options},
-        report::Report,
+        report::{Report, is_exact},
         stats::Class,
     },
     proxy::rule::{Party, Rule},
 };
 use serde_json::Value;
 
-use crate::ground::{Ground, Plan, is_long, options, sized};
+use crate::ground::{Ground, Plan, options, sized};
 
 pub(crate) const PLAN: Plan = Plan { nodes: 5, routers: 2, replicas: 2, proxies: true };
 
@@ -202,11 +202,11 @@ impl Grey {
     }
 }
 
-/// Returns the longest outage that a test accepts, given the documented bound. The short version of the suite adds a
-/// second, because it runs a less optimised build on busy machines. An outage as long as the fault still fails the
+/// Returns the longest outage that a test accepts, given the documented bound. A run that is not exact adds a
+/// second, because it uses a less optimised build on busy machines. An outage as long as the fault still fails the
 /// test.
 pub(crate) fn bound(promised: Duration) -> Duration {
-    if is_long() { promised } else { promised + Duration::from_secs(1) }
+    if is_exact() { promised } else { promised + Duration::from_secs(1) }
 }
 
 /// Returns the duration of most faults.

@@ -9,7 +9,11 @@ use std::{
 use ringhold_harness::{
     direct::{self, Direct, Read},
     fleet::{Fleet, Router},
-    oracle::{load::Load, options::Options, report::LONG},
+    oracle::{
+        load::Load,
+        options::Options,
+        report::{LONG, is_exact},
+    },
     status::{self, is_full},
     wait,
 };
@@ -27,10 +31,10 @@ static MACHINE: Mutex<()> = Mutex::const_new(());
 /// some.
 const RANGES: &str = "64";
 
-/// Returns the longest time for which writes may fail after a crash. The long version of the suite uses the documented
-/// 3 seconds. The short version allows more, because it runs a less optimised build on busy machines.
+/// Returns the longest time for which writes may fail after a crash. An exact run uses the documented 3 seconds. Other
+/// runs allow more, because they use a less optimised build on busy machines.
 pub(crate) fn writes_back_max() -> Duration {
-    Duration::from_secs(sized(6, 3))
+    Duration::from_secs(if is_exact() { 3 } else { 6 })
 }
 
 /// Returns whether the long version of the suite is running.

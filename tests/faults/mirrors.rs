@@ -9,7 +9,7 @@ use std::{
         Arc,
         atomic::{AtomicBool, AtomicU64, Ordering::SeqCst},
     },
-    time::{Duration, Instant},
+    time::Instant,
 };
 
 use futures_util::StreamExt;
@@ -26,7 +26,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
-use crate::ground::{Ground, Plan, sized};
+use crate::ground::{Ground, Plan, sized, writes_back_max};
 
 const PLAN: Plan = Plan { nodes: 3, routers: 2, replicas: 2, proxies: true };
 
@@ -110,7 +110,7 @@ async fn no_copy_stays_stale_through_kills_pauses_and_partitions() {
         ground.fleet.network().set(Party::Node(node), Party::Router(1), Rule::Lose);
         wait::until("a reset", async || (clients.resets() > resets).then_some(())).await;
         println!("  a router that was cut off from a primary reset after {} ms", cut_at.elapsed().as_millis());
-        assert!(cut_at.elapsed() < Duration::from_secs(sized(6, 3)));
+        assert!(cut_at.elapsed() < writes_back_max());
         ground.fleet.network().heal();
         clients.check().await;
 

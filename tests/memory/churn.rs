@@ -136,10 +136,11 @@ impl Writer {
     }
 }
 
-/// Returns a process's resident memory in bytes. In debug builds it excludes the code, which is much larger there.
+/// Returns a process's resident memory in bytes. It includes the code only for a release build, because the code of
+/// other builds is several times larger.
 pub(crate) fn resident(process: &Process) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{}/status", process.id())).expect("the process runs");
-    let field = if cfg!(debug_assertions) { "RssAnon:" } else { "VmRSS:" };
+    let field = if ringhold_harness::process::release_binary().is_some() { "VmRSS:" } else { "RssAnon:" };
     let line = status.lines().find_map(|line| line.strip_prefix(field)).expect("the system tells it");
     line.trim().trim_end_matches(" kB").parse::<u64>().expect("a number") * 1024
 }

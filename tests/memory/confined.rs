@@ -20,14 +20,14 @@ async fn a_node_whose_limit_is_seven_tenths_of_its_cgroup_is_never_killed() {
 
 #[tokio::test]
 #[ignore = "makes a memory cgroup, which only root may"]
-async fn nor_is_one_that_sees_many_cores() {
+async fn a_node_with_many_cores_stays_inside_its_cgroup() {
     for cores in [2, 16, 64, 128] {
         stays_inside(1024 * MIB, 700_000_000, cores, 1).await;
     }
 }
 
 async fn stays_inside(limit: u64, max_memory: u64, cores: usize, times: u64) {
-    let cgroup = Cgroup::make("ringhold-memory", limit).expect("a memory cgroup can be made");
+    let cgroup = Cgroup::make(&format!("ringhold-memory-{max_memory}"), limit).expect("a memory cgroup can be made");
     let mut churn = Churn::start_in(&cgroup, cores, max_memory).await;
     // The router's workers only have to keep all of the node's workers busy, and a node has fewer than 32.
     churn.spread(cores.min(32)).await;

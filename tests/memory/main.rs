@@ -2,7 +2,7 @@
 //! memory cgroup, and the cost of many cores.
 //!
 //! The tests are small by default. `RINGHOLD_LONG=1` fills 1 GiB and takes the median of five runs; use it with
-//! `--release`.
+//! `RINGHOLD_RELEASE_BINARY`.
 
 mod cgroup;
 mod churn;

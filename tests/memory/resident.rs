@@ -1,21 +1,23 @@
 //! A node's resident memory stays close to the usage that it reports.
 
-use ringhold_harness::{oracle::report::LONG, wait::until};
+use ringhold_harness::{oracle::report::LONG, process::release_binary, wait::until};
 use serde_json::json;
 
 use crate::churn::{Churn, mib};
 
 const MIB: u64 = 1 << 20;
-/// A node's fixed overhead beyond its reported usage: code, threads, buffers, the table of recent removals and partly used
-/// pages. In debug builds the code is several times larger than in release builds, so both this constant and the
-/// measurement exclude it.
-const FIXED: u64 = if cfg!(debug_assertions) { 44 * MIB } else { 68 * MIB };
 
 /// The limits for the median and the worst resident memory, in percent of the reported usage.
 const EXACT: (u64, u64) = (115, 125);
 /// The limits for the median and the worst resident memory, in percent of the reported usage, under eviction policies
 /// that leave surviving items scattered over the pages, so that fewer pages are freed.
 const SCATTERED: (u64, u64) = (130, 140);
+
+/// Returns a node's fixed overhead beyond its reported usage: code, threads, buffers, the table of recent removals and
+/// partly used pages. As in the measurement, the code counts only for a release build.
+fn fixed_overhead() -> u64 {
+    if release_binary().is_some() { 68 * MIB } else { 44 * MIB }
+}
 
 #[tokio::test]
 async fn after_churn_at_the_limit_a_node_takes_little_more_than_it_reports() {
@@ -39,9 +41,9 @@ async fn under_lfu_and_the_like_it_takes_a_little_more() {
 async fn after_a_clear_a_quiet_node_gives_its_memory_back() {
     let mut churn = Churn::start(256 * MIB, "lru").await;
     churn.overwrite(128 * MIB).await;
-    assert!(churn.resident() > FIXED + 64 * MIB, "{} MiB", mib(churn.resident()));
+    assert!(churn.resident() > fixed_overhead() + 64 * MIB, "{} MiB", mib(churn.resident()));
     churn.fleet.api().post("/api/cache/clear", &json!({})).await.ok();
-    until("the memory to go back", || async { (churn.resident() < FIXED).then_some(()) }).await;
+    until("the memory to go back", || async { (churn.resident() < fixed_overhead()).then_some(()) }).await;
 }
 
 async fn takes_little_more(strategy: &str, (median_max, worst_max): (u64, u64)) {
@@ -54,7 +56,7 @@ async fn takes_little_more(strategy: &str, (median_max, worst_max): (u64, u64)) 
         let (reported, resident) = (churn.reported().await, churn.resident());
         assert!(reported <= max_memory && reported > max_memory * 9 / 10, "at the limit: {reported} of {max_memory}");
         // The resident memory beyond the fixed overhead, in percent of the reported usage.
-        let ratio = resident.saturating_sub(FIXED) * 100 / reported;
+        let ratio = resident.saturating_sub(fixed_overhead()) * 100 / reported;
         println!(
             "{strategy}, run {run}: {} MiB reported, {} MiB resident: {}.{:02} without the fixed part",
             mib(reported),

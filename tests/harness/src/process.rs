@@ -19,13 +19,19 @@ use tokio::net::TcpSocket;
 
 use super::wait::TIMEOUT;
 
-/// Returns the path of the `ringhold` binary that was built with the running tests.
+/// Returns the release build that `RINGHOLD_RELEASE_BINARY` names. The tests then start it instead of their own build,
+/// and hold it to the documented figures without any allowance.
+pub fn release_binary() -> Option<String> {
+    env::var("RINGHOLD_RELEASE_BINARY").ok()
+}
+
+/// Returns the path of the [`release_binary`], or else of the `ringhold` binary that was built with the running tests.
 ///
-/// Cargo passes it in the environment. A test binary that is run directly, for example in a debugger, finds it above
+/// Cargo passes that in the environment. A test binary that is run directly, for example in a debugger, finds it above
 /// its own `deps` folder.
 pub fn binary() -> &'static str {
     static PATH: LazyLock<String> = LazyLock::new(|| {
-        env::var("CARGO_BIN_EXE_ringhold").unwrap_or_else(|_| {
+        release_binary().or_else(|| env::var("CARGO_BIN_EXE_ringhold").ok()).unwrap_or_else(|| {
             let test = env::current_exe().expect("a test knows its program");
             test.parent().expect("a test is in a folder").with_file_name("ringhold").display().to_string()
         })

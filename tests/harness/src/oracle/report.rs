@@ -24,8 +24,14 @@ const STARVED_SHARE: f64 = 0.02;
 pub const LONG: &str = "RINGHOLD_LONG";
 
 /// The environment variable that names a file to which tests append the results of their availability checks. From it,
-/// `.ci/run` counts the failures that were excused because the machine was too busy.
+/// CI learns which failures were excused because the machine was too busy.
 const VERDICTS: &str = "RINGHOLD_VERDICTS";
+
+/// Returns whether the documented failover times are checked exactly, and no failure is excused. This is so for a release
+/// build and in the long version of the suite, which both need a machine that does nothing else.
+pub fn is_exact() -> bool {
+    env::var_os(LONG).is_some() || crate::process::release_binary().is_some()
+}
 
 /// A snapshot of a load's statistics and violations.
 #[derive(Clone, Debug)]
@@ -118,11 +124,11 @@ impl Report {
     /// Asserts that an expectation about availability `holds`, unless the load's thread was starved.
     ///
     /// On a machine that busy, nodes cannot renew their leases in time, so failures say nothing about the code.
-    /// Consistency violations are never excused, and neither is anything in the long version of the suite, which needs
-    /// a dedicated machine. The verdict is appended to the file that `RINGHOLD_VERDICTS` names.
+    /// Consistency violations are never excused, and neither is anything in an [exact](is_exact) run.
+    /// The verdict is appended to the file that `RINGHOLD_VERDICTS` names.
     #[track_caller]
     pub fn assert_unless_starved(&self, holds: bool, failure: &str) {
-        let is_starved = self.starved > self.elapsed.mul_f64(STARVED_SHARE) && env::var_os(LONG).is_none();
+        let is_starved = self.starved > self.elapsed.mul_f64(STARVED_SHARE) && !is_exact();
         assert!(holds || is_starved, "{failure}");
         if !holds {
             println!("  NOT JUDGED, because the machine was too busy with other things: {failure}");
