@@ -17,7 +17,7 @@ const PLAN: Plan = Plan { nodes: 4, routers: 2, replicas: 2, proxies: true };
 
 #[tokio::test]
 async fn increments_and_claims_are_done_once_when_answers_are_lost_and_ranges_change_hands() {
-    let mut ground = Ground::start(PLAN).await;
+    let mut ground = Ground::start_sharing(PLAN, &[]).await;
     let mix = Mix { reads: 5, counts: 60, races: 30 };
     let mut load = ground.load(Options { registers: 1_000, hot: 100, counters: 40, mix, ..options() }).await;
     let keys = (0..4).map(|n| format!("linear-{n}")).collect();

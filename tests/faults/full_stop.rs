@@ -8,7 +8,7 @@ type Order = &'static [&'static [usize]];
 /// Stops and starts the whole cluster once for each pair of orders, while the load goes on.
 async fn stop_and_start(nodes: usize, replicas: u8, rounds: &[(Order, Order)]) {
     let plan = Plan { nodes, routers: 2, replicas, proxies: false };
-    let mut ground = Ground::start_with(plan, &["--cache-max-items", "0", "--persist", "true"]).await;
+    let mut ground = Ground::start_sharing(plan, &["--persist", "true"]).await;
     let mut load = ground.load(options()).await;
     load.start();
     for (stops, starts) in rounds {

@@ -1,4 +1,4 @@
-//! The fixture of the fault tests: a fleet that has the machine to itself, with helpers that wait for its state.
+//! The fixture of the fault tests: a fleet with its share of the machine, with helpers that wait for its state.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,10 +22,12 @@ use ringhold_model::{
     cluster::{ClusterState, NodeState, RangeRecord},
 };
 use serde_json::{Value, json};
-use tokio::sync::{Mutex, MutexGuard};
+use tokio::sync::{Semaphore, SemaphorePermit};
 
-/// The lock that makes the tests run one at a time.
-static MACHINE: Mutex<()> = Mutex::const_new(());
+/// The number of tests that may run together if they judge only consistency.
+const SHARES: u32 = 3;
+/// The machine's shares. A test that judges availability or measures time takes all of them.
+static MACHINE: Semaphore = Semaphore::const_new(SHARES as usize);
 
 /// The number of ranges: few enough that each range gets enough requests to measure, and enough that every node has
 /// some.
@@ -47,11 +49,11 @@ pub(crate) fn sized<T>(short: T, long: T) -> T {
     if is_long() { long } else { short }
 }
 
-/// A cluster of real processes that holds the machine's lock, so that no other test runs beside it.
+/// A cluster of real processes that has the machine to itself, unless it was started with [`Ground::start_sharing`].
 pub(crate) struct Ground {
     pub(crate) fleet: Fleet,
     since: Instant,
-    _machine: MutexGuard<'static, ()>,
+    _machine: SemaphorePermit<'static>,
 }
 
 impl Drop for Ground {
@@ -84,7 +86,16 @@ impl Ground {
 
     /// Like [`Self::start_with`], but calls `prepare` on the fleet before its nodes start.
     pub(crate) async fn start_prepared(plan: Plan, flags: &[&str], prepare: impl FnOnce(&mut Fleet)) -> Self {
-        let (machine, since) = (MACHINE.lock().await, Instant::now());
+        Self::start_on(SHARES, plan, flags, prepare).await
+    }
+
+    /// Like [`Self::start`] with further node flags, for a test that judges only consistency and so can run beside others.
+    pub(crate) async fn start_sharing(plan: Plan, flags: &[&str]) -> Self {
+        Self::start_on(1, plan, &[&["--cache-max-items", "0"], flags].concat(), |_| {}).await
+    }
+
+    async fn start_on(shares: u32, plan: Plan, flags: &[&str], prepare: impl FnOnce(&mut Fleet)) -> Self {
+        let (machine, since) = (MACHINE.acquire_many(shares).await.expect("it is never closed"), Instant::now());
         let usual = ["--cache-max-memory", "0", "--cache-default-ttl", "0", "--ranges", RANGES, "--workers", "1"];
         let mut fleet = Fleet::prepare(plan.nodes).with_flags(&[&usual[..], flags].concat());
         if plan.proxies {

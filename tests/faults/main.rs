@@ -1,8 +1,8 @@
 //! Fault tests: real processes under load go through kills, pauses, partitions, range moves and restarts, while the
 //! harness's oracle checks every response.
 //!
-//! The tests run one at a time ([`ground`]), so that their timings are meaningful. `RINGHOLD_LONG=1` selects the long
-//! version, with larger loads and longer faults.
+//! Tests that judge availability run one at a time ([`ground`]), so that their timings are meaningful. `RINGHOLD_LONG=1`
+//! selects the long version, with larger loads and longer faults.
 
 mod ground;
 

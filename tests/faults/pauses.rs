@@ -130,7 +130,7 @@ async fn with_one_of_two_copies_killed_the_other_may_stand_still() {
 /// serve the ranges that got no writes during its pause. It must not serve its outdated data of the other ranges (rule
 /// L9).
 #[tokio::test]
-async fn what_a_node_that_stood_still_has_is_served_again_unless_it_was_changed_meanwhile() {
+async fn a_paused_node_keeps_its_unchanged_ranges() {
     let mut ground = Ground::start(Plan { nodes: 3, routers: 1, replicas: 2, proxies: false }).await;
     // Lower `reset_after_s`, so that the test waits less for the lost ranges to be reset. It must stay longer than the
     // pause, or the paused node's intact ranges would be reset too.

@@ -13,7 +13,7 @@ const STABLE: usize = 3_000;
 
 #[tokio::test]
 async fn a_walk_gives_each_key_that_stays_exactly_once_while_ranges_move_and_nodes_die() {
-    let mut ground = Ground::start(PLAN).await;
+    let mut ground = Ground::start_sharing(PLAN, &[]).await;
     let api = ground.fleet.api();
     for first in (0..STABLE).step_by(1_000) {
         let items: Vec<Value> =

@@ -61,7 +61,7 @@ struct Counter {
 
 #[tokio::test]
 async fn a_scripted_lock_has_one_owner_and_a_scripted_counter_counts_once() {
-    let mut ground = Ground::start(PLAN).await;
+    let mut ground = Ground::start_sharing(PLAN, &[]).await;
     let shared = Arc::new(Shared::default());
     let mut clients = JoinSet::new();
     for client in 0..KEYS * CLIENTS_PER_KEY {
