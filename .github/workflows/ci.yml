@@ -24,11 +24,20 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
 
+      # The workspace's own crates are compiled again after each checkout, so the cache changes only with the dependencies.
+      - uses: actions/cache@v4
+        with:
+          path: ~/ci-cache
+          key: ci-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.ci/requirements.txt', '.github/workflows/ci.yml') }}
+
       # .ci/run needs root on Debian. The container is privileged because the tests start a Docker daemon of their own, whose storage
       # must be a volume.
       - name: Run .ci/run on Debian
         run: |
-          docker run --rm --init --privileged --volume "$PWD:/src" --volume /var/lib/docker --workdir /src rust:1.94-bookworm bash -c '
+          docker run --rm --init --privileged --volume "$PWD:/src" --volume /var/lib/docker --workdir /src \
+            --volume ~/ci-cache/ringhold:/root/.cache/ringhold --volume ~/ci-cache/registry:/usr/local/cargo/registry \
+            rust:1.94-bookworm bash -c '
             git config --global --add safe.directory /src &&
             rustup component add clippy rustfmt &&
             .ci/run'
+          sudo chown -R "$USER" ~/ci-cache

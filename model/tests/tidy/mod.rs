@@ -1,6 +1,7 @@
 //! Checks the structure of the workspace: the dependencies between crates and modules, the length of files, the
 //! names of feature gates, and the manual's links.
 
+mod builds;
 mod files;
 mod gates;
 mod imports;
