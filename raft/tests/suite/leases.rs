@@ -9,7 +9,7 @@ use std::{
 
 use ringhold_model::{
     FeatureLevel, NodeId,
-    cluster::{Change, ClusterState, Command, Member, NodeState, Reply},
+    cluster::{Change, ClusterState, Command, Member, NodeState, Reply, SettingsPatch},
     config::Backend,
     wire::{
         Channel, Fault, LeaderSilenceReply, LeaderSilenceRequest, LeasesReply, Method, ProposeReply, ProposeRequest,
@@ -54,6 +54,9 @@ fn holds(state: &ClusterState, id: NodeId) -> bool {
 
 /// Spawns a thread that waits until node `id` is a member of no range, and returns that time on the lease clock.
 fn track_removal(handle: Handle, id: NodeId) -> thread::JoinHandle<u64> {
+    // An absent node stays in its idle ranges for `reset_after_s`, which is 30 seconds by default.
+    let patch = SettingsPatch { reset_after_s: Some(8), ..SettingsPatch::default() };
+    propose(&handle, Command::PatchSettings { patch });
     thread::spawn(move || {
         wait_for("the node to leave its ranges", || !holds(&handle.state(), id));
         now_ms()
