@@ -1,4 +1,4 @@
-//! What a node records about itself for operators. Nothing here affects how requests are served.
+//! A node's diagnostic records for operators. Nothing here affects how requests are served.
 //!
 //! Reading order: `times`, `latency` → `history` → `events` → `warnings`.
 

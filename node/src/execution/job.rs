@@ -1,4 +1,4 @@
-//! What a node knows about a call apart from its operations.
+//! The context of a call, apart from its operations.
 
 use ringhold_model::{
     FeatureLevel, NamespaceId,

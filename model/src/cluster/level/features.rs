@@ -6,7 +6,7 @@
 
 use crate::ids::FeatureLevel;
 
-/// What builds without feature levels support.
+/// The features of builds that predate feature levels.
 impl FeatureLevel {
     /// The commands, strategies and value types that every build supports.
     pub const BASELINE: Self = Self::V0;

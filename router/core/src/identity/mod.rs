@@ -1,4 +1,4 @@
-//! Who a caller is, what it may do, and whom its requests are charged to. The cache layer's `admission` authenticates
+//! A caller's identity, its permissions, and the payer of its requests. The cache layer's `admission` authenticates
 //! callers, and its `rate_limit` charges them.
 //!
 //! Reading order: `permission` and `grant` → `caller` → `keys` and `secret` → `payer`, `prepaid` and `tenant`.
