@@ -57,7 +57,7 @@ async fn callers_cause_one_load<const CALLERS: usize>() {
         let mut send = async |request: &[u8]| loop {
             let response = connection.call(request).await.expect("an answer");
             if !matches!(response.status, 503 | 504) {
-                break serde_json::from_slice::<Value>(&response.body).unwrap();
+                break serde_json::from_slice::<Value>(&response.body).expect("the response is JSON");
             }
             assert!(retries.fetch_add(1, SeqCst) < CALLERS, "{}", String::from_utf8_lossy(&response.body));
             tokio::time::sleep(Duration::from_secs(1)).await;
