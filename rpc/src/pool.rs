@@ -20,7 +20,13 @@ pub struct CallersOptions {
     pub from: Option<NodeId>,
 }
 
-type Key = (String, Channel, Option<NodeId>);
+#[derive(PartialEq, Eq, Hash)]
+struct Key {
+    address: String,
+    channel: Channel,
+    target: Option<NodeId>,
+    level: FeatureLevel,
+}
 
 /// A pool of callers, keyed by address, channel and target node. It is cheap to clone. Create one pool per runtime, so
 /// that no call has to wake another thread.
@@ -55,12 +61,18 @@ impl Callers {
     ///
     /// This hashes the key and takes a lock, so on hot paths look a caller up once per layout, not once per call.
     pub fn to(&self, address: &str, channel: Channel, target: Option<NodeId>) -> Caller {
+        self.at_level(FeatureLevel::CURRENT, address, channel, target)
+    }
+
+    /// Like [`Self::to`], but the handshake claims only the feature level `level`.
+    pub fn at_level(&self, level: FeatureLevel, address: &str, channel: Channel, target: Option<NodeId>) -> Caller {
         let mut state = self.0.state.lock();
         let CallersOptions { cluster, from } = state.options;
-        let caller = state.callers.entry((address.to_owned(), channel, target)).or_insert_with(|| {
-            let hello = Hello { channel, cluster, from, target, level: FeatureLevel::CURRENT };
-            Caller::new(CallerOptions::new(address, hello), Arc::clone(&self.0.connector))
-        });
+        let caller =
+            state.callers.entry(Key { address: address.to_owned(), channel, target, level }).or_insert_with(|| {
+                let hello = Hello { channel, cluster, from, target, level };
+                Caller::new(CallerOptions::new(address, hello), Arc::clone(&self.0.connector))
+            });
         caller.clone()
     }
 
@@ -87,7 +99,15 @@ impl Callers {
     /// Closes and removes the callers of `address`, on every channel.
     pub fn forget(&self, address: &str) {
         let mut state = self.0.state.lock();
-        close_all(state.callers.extract_if(|(known, _, _), _| known == address).map(|(_, caller)| caller));
+        close_all(state.callers.extract_if(|key, _| key.address == address).map(|(_, caller)| caller));
+    }
+
+    /// Like [`Self::forget`], but keeps the callers of other targets. Another node may have taken over the address.
+    pub fn forget_target(&self, address: &str, target: Option<NodeId>) {
+        let mut state = self.0.state.lock();
+        close_all(
+            state.callers.extract_if(|key, _| key.address == address && key.target == target).map(|(_, caller)| caller),
+        );
     }
 
     /// Closes all callers and waits for their tasks.

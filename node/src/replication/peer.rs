@@ -240,7 +240,7 @@ impl Peer {
     }
 
     fn reconnect(&mut self) {
-        self.shared.callers.forget(self.caller.address());
+        self.shared.callers.forget_target(self.caller.address(), Some(self.id));
         let address = &self.target.borrow_and_update().address;
         self.caller = self.shared.callers.to(address, Channel::Data, Some(self.id));
     }

@@ -80,7 +80,7 @@ impl Nodes {
             former => {
                 // A restarted node appears in the view only once it is listening. So discard the connection to its
                 // previous incarnation, whose reconnect backoff would only delay the first call.
-                former.into_iter().for_each(|former| self.callers.forget(former.data.address()));
+                former.into_iter().for_each(|former| self.callers.forget_target(former.data.address(), Some(node)));
                 let data = self.callers.to(address, Channel::Data, Some(node));
                 let waits = self.callers.for_waiting(address, node);
                 let connection = Arc::new(NodeConnection { node, data, waits, health: Health::default(), incarnation });
