@@ -1,6 +1,10 @@
 //! Problems with a node's machine and settings that do not stop it from serving.
 
-use ringhold_model::{cluster::ClusterState, config::Backend, key::DEFAULT_NAMESPACE};
+use ringhold_model::{
+    cluster::{ClusterState, NodeState},
+    config::Backend,
+    key::DEFAULT_NAMESPACE,
+};
 use ringhold_rpc::tls::certificate_warnings;
 
 use crate::{
@@ -22,12 +26,7 @@ impl Warnings {
     /// Returns all warnings that currently apply.
     pub(crate) fn current(&self, base: &Base) -> Vec<String> {
         let control = &base.control;
-        let foreign = control.foreign_peers().into_iter().map(|address| {
-            format!(
-                "{address} in RINGHOLD_SEEDS or RINGHOLD_JOIN is ignored, because it belongs to another cluster than this node's data \
-                 folder. To join that cluster, start this node with an empty data folder"
-            )
-        });
+        let foreign = control.foreign_peers().into_iter().map(|address| about_foreign_peer(base, &address));
         let settings = self.about_settings(base).unwrap_or_default();
         [(self.machine)(max_memory(&control.state())), certificate_warnings(), settings, foreign.collect()].concat()
     }
@@ -61,4 +60,23 @@ impl Warnings {
 /// Returns a node's memory limit for items, in bytes. 0 means no limit.
 fn max_memory(state: &ClusterState) -> u64 {
     state.config_of(state.namespace_id(DEFAULT_NAMESPACE).unwrap_or_default(), Backend::Memory).0.max_memory
+}
+
+/// Describes a configured address that leads to another cluster. The advice is to empty this node's folder only if that
+/// loses no item, because the other cluster may be the accidental one.
+fn about_foreign_peer(base: &Base, address: &str) -> String {
+    let state = base.control.state();
+    let is_alone = state.nodes.values().filter(|node| node.state != NodeState::Gone).count() == 1;
+    let advice = if state.nodes.values().any(|node| node.addresses.rpc == address) {
+        "The node at that address was a member here, and has probably lost its data folder and formed a new cluster. If so, \
+         start that node afresh with RINGHOLD_JOIN set to this one. Keep this node's folder"
+    } else if is_alone && base.engine().is_some_and(|engine| engine.held().0 == 0) {
+        "This node is alone and holds no items. To join that cluster, start this node with an empty data folder"
+    } else {
+        "Correct the setting, and keep this node's folder. `ringhold backup` and `restore` move items between clusters"
+    };
+    format!(
+        "{address} in RINGHOLD_SEEDS or RINGHOLD_JOIN is ignored, because it belongs to another cluster than this node's data \
+         folder. {advice}"
+    )
 }

@@ -4,7 +4,10 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use parking_lot::Mutex;
-use ringhold_model::wire::{Channel, Method};
+use ringhold_model::{
+    ClusterId,
+    wire::{Channel, Method},
+};
 use ringhold_rpc::{CallError, Callers, Deadline};
 
 const EXPLANATION_TIMEOUT: Duration = Duration::from_millis(500);
@@ -12,7 +15,11 @@ const EXPLANATION_TIMEOUT: Duration = Duration::from_millis(500);
 /// The latest problem of each configured node, by address. Only the state poll writes it, and only until the first
 /// state arrives.
 #[derive(Debug, Default)]
-pub(crate) struct NodeTroubles(Mutex<BTreeMap<String, String>>);
+pub(crate) struct NodeTroubles {
+    nodes: Mutex<BTreeMap<String, String>>,
+    /// The description of the clusters to which the nodes belong, if there are several.
+    conflict: Mutex<Option<String>>,
+}
 
 impl NodeTroubles {
     /// Records the outcome of a poll that returned no state. If the node responded, asks it why it has not joined a
@@ -31,12 +38,29 @@ impl NodeTroubles {
                 }
             }
         };
-        self.0.lock().insert(address.to_owned(), trouble);
+        self.nodes.lock().insert(address.to_owned(), trouble);
+    }
+
+    /// Records the clusters of the configured nodes, and logs an error when there are several.
+    pub(crate) fn record_clusters(&self, clusters: &BTreeMap<ClusterId, Vec<&str>>) {
+        let named: Vec<_> =
+            clusters.iter().map(|(id, addresses)| format!("{:016x} at {}", id.0, addresses.join(", "))).collect();
+        let conflict = (named.len() > 1).then(|| format!(
+"RINGHOLD_NODES leads to several clusters ({}), so this router serves none of them; stop the nodes of the wrong \
+                 cluster, or name only those of the right one", named.join(" and ")));
+        let mut known = self.conflict.lock();
+        if let Some(text) = conflict.as_ref().filter(|_| *known != conflict) {
+            tracing::error!("{text}");
+        }
+        *known = conflict;
     }
 
     /// Returns one sentence per problem, which names all nodes that have that problem.
     pub(super) fn sentences(&self) -> Vec<String> {
-        let troubles = self.0.lock();
+        if let Some(conflict) = self.conflict.lock().clone() {
+            return vec![conflict];
+        }
+        let troubles = self.nodes.lock();
         let mut addresses_by_trouble: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         for (address, trouble) in troubles.iter() {
             addresses_by_trouble.entry(trouble).or_default().push(address);

@@ -1,9 +1,17 @@
 //! The state poll, which keeps the router's view current. It long-polls one node, and moves to the next if that node
 //! fails or knows no leader.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
-use ringhold_model::wire::{Channel, Method, WatchReply, WatchRequest};
+use futures_util::future::join_all;
+use ringhold_model::{
+    ClusterId,
+    wire::{Channel, Method, WatchReply, WatchRequest},
+};
 use ringhold_rpc::{Backoff, CallError, Callers, CallersOptions, Deadline};
 use tokio_util::sync::CancellationToken;
 
@@ -27,7 +35,7 @@ pub async fn poll_state(view: ViewCell, callers: Callers, seeds: Arc<[String]>, 
         let address = &addresses[turn % addresses.len()];
         let polled = tokio::select! {
             () = cancel.cancelled() => return,
-            polled = poll(&view, &callers, address) => polled,
+            polled = poll(&view, &callers, address, &seeds) => polled,
         };
         if view.load().index() == 0 && polled != Ok(true) {
             cancel.run_until_cancelled(view.troubles.record(&callers, address, polled.as_ref().err())).await;
@@ -59,7 +67,7 @@ pub async fn poll_state(view: ViewCell, callers: Callers, seeds: Arc<[String]>, 
 }
 
 /// Polls one node once. Returns `false` if the node knows no leader, in which case its state may be outdated.
-async fn poll(view: &ViewCell, callers: &Callers, address: &str) -> Result<bool, CallError> {
+async fn poll(view: &ViewCell, callers: &Callers, address: &str, seeds: &[String]) -> Result<bool, CallError> {
     let known = view.load_full();
     // While no leader is known, skip the long poll, because another node may have newer information.
     let has_leader = view.status().leader.is_some();
@@ -77,8 +85,15 @@ async fn poll(view: &ViewCell, callers: &Callers, address: &str) -> Result<bool,
     if known.state.is_formed() && caller.welcome().is_some_and(|welcome| welcome.cluster != known.state.cluster) {
         // The node belonged to no cluster when this connection was opened, and may have joined a different cluster
         // since. Reconnect, so that the handshake checks its cluster id again.
-        callers.forget(address);
+        callers.forget_target(address, None);
         return Ok(false);
+    }
+    if let Some(first) = reply.state.as_ref().filter(|_| !known.state.is_formed()) {
+        let clusters = clusters_of(callers, seeds, address, first.cluster).await;
+        view.troubles.record_clusters(&clusters);
+        if clusters.len() > 1 {
+            return Ok(false);
+        }
     }
     let leads = reply.status.leader.is_some();
     view.set_status(reply.status);
@@ -86,6 +101,29 @@ async fn poll(view: &ViewCell, callers: &Callers, address: &str) -> Result<bool,
         view.offer(*state);
     }
     Ok(leads)
+}
+
+/// Groups the seeds that respond by their cluster, given that the one at `asked` belongs to `cluster`. A router keeps its
+/// first cluster for good, so it must not choose one of two by chance.
+async fn clusters_of<'a>(
+    callers: &Callers,
+    seeds: &'a [String],
+    asked: &'a str,
+    cluster: ClusterId,
+) -> BTreeMap<ClusterId, Vec<&'a str>> {
+    let ask = |seed: &'a String| async move {
+        let (caller, request) = (callers.to(seed, Channel::Control, None), WatchRequest { since: 0, timeout_ms: 0 });
+        let reply: WatchReply = caller.call_typed(Method::Watch, &request, Deadline::after(POLL_SLACK)).await.ok()?;
+        Some((reply.state?.cluster, seed.as_str()))
+    };
+    let calls: Vec<_> = seeds.iter().filter(|seed| *seed != asked).map(ask).collect();
+    let mut found: BTreeSet<_> = join_all(calls).await.into_iter().flatten().collect();
+    found.insert((cluster, asked));
+    let mut clusters = BTreeMap::<_, Vec<_>>::new();
+    for (cluster, seed) in found.into_iter().filter(|(cluster, _)| *cluster != ClusterId(0)) {
+        clusters.entry(cluster).or_default().push(seed);
+    }
+    clusters
 }
 
 /// Returns the addresses of the view's active nodes, followed by the remaining seeds.
