@@ -83,6 +83,7 @@ fail_points! {
     "F3" SkipFeedReset "A router that may have missed events carries on without telling its listeners."
     "C7" ReuseSavedRanges "A start does not void the node's file, so an old copy of it can be loaded."
     "C7" SaveWithoutTail "A node saves its records without the tail, so all of them count as committed."
+    "C8" TrustOutdatedFolder "A node starts on an outdated copy of its data folder."
 }
 
 thread_local! {

@@ -11,6 +11,7 @@ use super::{
     configuration::{Edits, Guard, Purpose},
     quota::Quota,
     saved_ranges::SavedRanges,
+    start_token::Starts,
     state::{Addresses, SettingsPatch},
     step::{Change, Move, Restart},
     value_keys::ValueKeys,
@@ -342,6 +343,40 @@ pub enum Command {
         guard: Guard,
         /// The command to apply.
         command: PlainCommand,
+    },
+    /// Records the token of a restart, before its `NodeStart`. It is rejected with [`Rejection::OldStart`] if the
+    /// node's previous start happened on another copy of the data folder (rule C8).
+    NoteStart {
+        /// The node that is starting.
+        node: NodeId,
+        /// The random id of the node's data folder.
+        birth: u64,
+        /// The tokens in that folder, which end with the one of this start.
+        starts: Starts,
+    },
+    /// Turns maintenance mode on or off.
+    SetMaintenance {
+        /// The time after which the mode ends. 0 ends it now.
+        seconds: u32,
+    },
+    /// Counts the remaining time of maintenance mode down. Proposed by the leader.
+    CountMaintenance {
+        /// The log index from which the time was measured. The command has no effect if the mode has changed since.
+        since: u64,
+        /// The time that has passed.
+        seconds: u32,
+    },
+    /// Records that a stopping node saves all its replicas. It has no effect outside maintenance mode.
+    NoteSaving {
+        /// The node that is stopping.
+        node: NodeId,
+        /// The incarnation that is stopping.
+        incarnation: Incarnation,
+    },
+    /// Ends the warning about lost ranges. Proposed by the leader.
+    ForgetLoss {
+        /// The log index of the latest reset. The command has no effect if there is a later one.
+        latest: u64,
     },
 }
 

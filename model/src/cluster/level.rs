@@ -114,6 +114,11 @@ impl Command {
             Self::NodeResume { .. } => FeatureLevel::WARM_RESTARTS,
             Self::Configure { .. } => FeatureLevel::CONFIG_FIELDS,
             Self::Guarded { .. } => FeatureLevel::GUARDED_COMMANDS,
+            Self::NoteStart { .. } => FeatureLevel::START_TOKENS,
+            Self::SetMaintenance { .. } | Self::CountMaintenance { .. } | Self::NoteSaving { .. } => {
+                FeatureLevel::MAINTENANCE
+            }
+            Self::ForgetLoss { .. } => FeatureLevel::RECENT_LOSSES,
             // `RaiseLevel` must be allowed at level 0, or a cluster could never leave that level. This is safe, because
             // the leader proposes it only when all nodes can decode it.
             Self::RaiseLevel { .. } => FeatureLevel::BASELINE,

@@ -10,6 +10,7 @@
 //! - A range has at most one pending member, and a new epoch drops it (C1, C2). A reset is void if the range's members
 //!   have changed (C6).
 //! - A start keeps only the saved memberships that are still in sync, and voids the node's file (C7).
+//! - A start on an outdated copy of the data folder is rejected (C8).
 //! - A clear starts a new generation (O1).
 //!
 //! Reading order: `state` → `command`, `step` → `apply` → `invariants` → `target`, `moves`, `zones` →
@@ -23,11 +24,13 @@ mod configuration;
 pub(crate) mod format;
 mod invariants;
 mod level;
+mod maintenance;
 mod moves;
 mod proposer;
 mod quota;
 mod reservation;
 mod saved_ranges;
+mod start_token;
 mod state;
 mod step;
 mod target;
@@ -51,12 +54,14 @@ pub use configuration::{
     Past, Purpose, REVISIONS_MAX, Revision, Section, Setting, TENANT_REVISIONS_MAX, differences, fingerprint,
 };
 pub use format::{FORMAT_VERSION, FormatFault};
+pub use maintenance::Maintenance;
 pub use moves::PlannedMove;
 pub use quota::Quota;
 pub use reservation::{Overbooking, Reservation};
 pub use saved_ranges::SavedRanges;
+pub use start_token::{StartToken, Starts};
 pub use state::{
-    Addresses, ClusterState, ConfigRecord, Member, Namespace, Node, NodeState, Plan, RangeRecord, Settings,
+    Addresses, ClusterState, ConfigRecord, Member, Namespace, Node, NodeState, Plan, RangeRecord, RecentLoss, Settings,
     SettingsPatch,
 };
 pub use step::{Change, Move, Restart};

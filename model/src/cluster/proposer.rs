@@ -21,6 +21,10 @@ impl Command {
             | Self::Reset { .. }
             | Self::NoteValueKeys { .. }
             | Self::RaiseLevel { .. }
+            | Self::NoteStart { .. }
+            | Self::CountMaintenance { .. }
+            | Self::NoteSaving { .. }
+            | Self::ForgetLoss { .. }
             | Self::Exclude { .. } => true,
             Self::CreateNamespace { .. }
             | Self::RemoveNamespace { .. }
@@ -38,6 +42,7 @@ impl Command {
             | Self::SetQuotaAndReservation { .. }
             | Self::SetNotifications { .. }
             | Self::Configure { .. }
+            | Self::SetMaintenance { .. }
             | Self::Access(_) => false,
             Self::Audited { command, .. } | Self::Guarded { command, .. } => command.get().is_for_nodes(),
         }

@@ -9,8 +9,10 @@ use super::{
     audit::AuditLog,
     command::{Outcome, RequestId},
     configuration::{Field, History},
+    maintenance::Maintenance,
     quota::Quota,
     reservation::Reservation,
+    start_token::StartToken,
     value_keys::ValueKeys,
 };
 use crate::{
@@ -182,6 +184,21 @@ pub struct SettingsPatch {
     pub reset_after_s: Option<u32>,
 }
 
+/// The resets of ranges that operators are warned of. They are replicated, so that a restart does not hide them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct RecentLoss {
+    /// The number of resets. A range that was reset twice counts twice.
+    pub resets: u32,
+    /// The log index of the latest reset.
+    pub index: u64,
+}
+
+impl RecentLoss {
+    /// The milliseconds for which a loss is reported.
+    pub const REPORTED_MS: u64 = 15 * 60_000;
+}
+
 /// The whole state that Raft replicates. It is identical on all nodes that have the same applied index.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterState {
@@ -248,6 +265,13 @@ pub struct ClusterState {
     pub own_fields: BTreeMap<(NamespaceId, Backend), BTreeSet<Field>>,
     /// The recent revisions of the configuration.
     pub history: History,
+    /// The latest recorded start of each node that has restarted (rule C8). Format version 5 omits this field and the
+    /// following ones.
+    pub starts: BTreeMap<NodeId, StartToken>,
+    /// The state of maintenance mode, or `None` while it is off.
+    pub maintenance: Option<Maintenance>,
+    /// The loss of ranges that operators are still warned of.
+    pub recent_loss: Option<RecentLoss>,
 }
 
 /// Deserializes `range_bits` and rejects values above 16, because the input may be corrupt and the value is used as a
@@ -324,6 +348,9 @@ impl ClusterState {
             nearest_reads: self.nearest_reads.clone(),
             own_fields: self.own_fields.clone(),
             history: History::default(),
+            starts: BTreeMap::new(),
+            maintenance: self.maintenance.clone(),
+            recent_loss: self.recent_loss,
         }
     }
 

@@ -1,14 +1,14 @@
 //! The messages of the control channel for bootstrap, proposals and following the cluster state. openraft's own
 //! messages are defined elsewhere.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 
 use super::{fault::Fault, watch};
 use crate::{
     cluster::{Addresses, AuditEntry, ClusterState, Past, Proposal, Reply, Revision},
-    ids::{ClusterId, NodeId},
+    ids::{ClusterId, FeatureLevel, NodeId},
 };
 
 /// A seed's request that another seed take part in forming `cluster`.
@@ -139,6 +139,16 @@ pub struct NodeStatus {
     pub voters: Vec<NodeId>,
     /// The learners in the effective Raft membership.
     pub learners: Vec<NodeId>,
+}
+
+/// A node's knowledge of what holds the feature level back, and of the nodes that are below it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct LevelReport {
+    /// Whether a setting of this node keeps the level from rising to that of its release.
+    pub holds_level: bool,
+    /// The levels of the running nodes that are refused because their release is too old, by RPC address.
+    pub refused: BTreeMap<String, FeatureLevel>,
 }
 
 /// A request that waits until the node has applied log entry `index` and serves requests according to it.

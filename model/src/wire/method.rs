@@ -129,6 +129,10 @@ methods! {
     JoinObstacle = 17,
     /// Reads the history of the configuration. Needs feature level 4 (control channel).
     Revisions = 18,
+    /// Tells a node that its log lacks an entry that it has acknowledged (control channel). Older nodes reject it.
+    LogRewound = 19,
+    /// Returns a [`LevelReport`](super::LevelReport) (control channel). Older nodes reject it.
+    LevelReport = 20,
     /// Raises or lifts the fence around a clear or an invalidation. Needs feature level 4 (data channel).
     Fence = 56,
     /// Like `Point`, with one byte of [`PointOptions`](super::PointOptions) before the request. Needs feature level 4
@@ -188,6 +192,7 @@ impl Method {
             | Self::LeaderSilence
             | Self::PreVote
             | Self::StepDown
+            | Self::LogRewound
             | Self::RenewLease
             | Self::PrepareHandover
             | Self::Replicate
@@ -200,6 +205,7 @@ impl Method {
             | Self::Audit
             | Self::Revisions
             | Self::JoinObstacle
+            | Self::LevelReport
             | Self::Point
             | Self::Scan
             | Self::FirstKeys

@@ -54,8 +54,8 @@ pub use changes::{CHANGES_WAIT_MS, ChangeEvent, ChangesPage, ChangesRequest, Cha
 pub use codec::{WireError, decode, decode_next, encode, encode_onto};
 pub use control::{
     AddressBook, AnnounceReply, AnnounceRequest, AuditReply, AuditRequest, BarrierReply, BarrierRequest, ConsentReply,
-    ConsentRequest, HistoryReply, HistoryRequest, KnownNode, NodeStatus, ProposeReply, ProposeRequest, WatchReply,
-    WatchRequest,
+    ConsentRequest, HistoryReply, HistoryRequest, KnownNode, LevelReport, NodeStatus, ProposeReply, ProposeRequest,
+    WatchReply, WatchRequest,
 };
 pub use diagnosis::{
     ClusterEvent, Diagnosis, DiagnosisRequest, LargeKey, LargestKeysReply, LargestKeysRequest, ProcessTimes,

@@ -24,6 +24,7 @@ enum Subject {
     Key(KeyId),
     Node(NodeId),
     Cluster,
+    Maintenance,
     /// The whole configuration. The history has the details of its changes.
     Configuration,
 }
@@ -84,6 +85,7 @@ impl Subject {
             Command::Drain { node, .. } | Command::RemoveNode { node, .. } | Command::SetWeight { node, .. } => {
                 Self::Node(*node)
             }
+            Command::SetMaintenance { .. } => Self::Maintenance,
             _ => Self::Cluster,
         }
     }
@@ -96,7 +98,7 @@ impl Subject {
             Self::Namespace(namespace) => state.namespace_name(namespace),
             Self::Key(key) => format!("{:016x}", key.0),
             Self::Node(node) => node.to_string(),
-            Self::Cluster | Self::Configuration => "cluster".to_owned(),
+            Self::Cluster | Self::Configuration | Self::Maintenance => "cluster".to_owned(),
         }
     }
 
@@ -110,6 +112,9 @@ impl Subject {
             Self::Key(key) => key_fields(state, key),
             Self::Node(node) => node_fields(state, node),
             Self::Cluster => settings_fields(state),
+            Self::Maintenance => {
+                state.maintenance.iter().map(|mode| ("seconds_left", mode.seconds_left.to_string())).collect()
+            }
             Self::Configuration => vec![("revision", state.history.number_at(u64::MAX).to_string())],
         }
     }
@@ -138,6 +143,8 @@ pub(super) fn action(command: &Command) -> &'static str {
         Command::SetWeight { .. } => "node.weigh",
         Command::PatchSettings { .. } => "settings.change",
         Command::CancelMoves => "moves.cancel",
+        Command::SetMaintenance { seconds: 0 } => "maintenance.off",
+        Command::SetMaintenance { .. } => "maintenance.on",
         _ => "other",
     }
 }

@@ -56,6 +56,10 @@ impl ClusterState {
         Ok(changes.into())
     }
 
+    pub(super) fn forget_loss(&mut self, latest: u64) -> Reply {
+        Reply::Moved(self.recent_loss.take_if(|loss| loss.index == latest).map_or(0, |_| 1))
+    }
+
     /// Removes the node `leaver` from every range.
     ///
     /// If `leaver` was a range's last member, the range restarts empty on the next node that `heirs` yields, so `heirs`
@@ -133,7 +137,7 @@ impl ClusterState {
     }
 
     /// Returns whether `incarnation` is the node's current one and the node is not `Gone`.
-    fn is_current_incarnation(&self, id: NodeId, incarnation: Incarnation) -> bool {
+    pub(super) fn is_current_incarnation(&self, id: NodeId, incarnation: Incarnation) -> bool {
         let is_current = |node: &Node| node.state != NodeState::Gone && node.incarnation == Some(incarnation);
         self.nodes.get(&id).is_some_and(is_current)
     }

@@ -19,6 +19,7 @@ mod encryption;
 mod form;
 mod level;
 mod loss;
+mod maintenance;
 mod members;
 mod namespaces;
 mod nodes;
@@ -116,6 +117,11 @@ impl ClusterState {
             Command::Audited { caller, command } => self.audited(index, caller, None, command.get()),
             Command::Guarded { caller, guard, command } => self.audited(index, caller, Some(guard), command.get()),
             Command::Configure { edits, expected, .. } => self.configure(index, edits, *expected),
+            Command::NoteStart { node, birth, starts } => self.note_start(*node, *birth, starts),
+            Command::SetMaintenance { seconds } => Ok(self.set_maintenance(index, *seconds)),
+            Command::CountMaintenance { since, seconds } => Ok(self.count_maintenance(index, *since, *seconds)),
+            Command::NoteSaving { node, incarnation } => Ok(self.note_saving(*node, *incarnation)),
+            Command::ForgetLoss { latest } => Ok(self.forget_loss(*latest)),
         }
     }
 

@@ -6,6 +6,7 @@ use crate::{
     cluster::{
         command::{Outcome, Rejection, Reply},
         saved_ranges::SavedRanges,
+        start_token::Starts,
         state::{Addresses, ClusterState, Node, NodeState},
     },
     fail_point::FailPoint,
@@ -63,6 +64,23 @@ impl ClusterState {
         Ok(Reply::Registered(id, wiped))
     }
 
+    pub(super) fn note_start(&mut self, id: NodeId, birth: u64, starts: &Starts) -> Outcome {
+        let (node, known) = (self.starting_node(id, birth)?, self.starts.get(&id).copied());
+        let token = starts.latest().ok_or_else(|| Rejection::BadNode("its start has no token".to_owned()))?;
+        let is_retry = known == Some(token);
+        if !is_retry && (token.boot <= node.boot || known.is_some_and(|known| starts.has_missed(known))) {
+            return Err(Rejection::OldStart(id));
+        }
+        self.starts.insert(id, token);
+        Ok(Reply::Done)
+    }
+
+    /// Returns the node that has this id and data folder, unless it was removed.
+    fn starting_node(&self, id: NodeId, birth: u64) -> Result<&Node, Rejection> {
+        let node = self.nodes.get(&id).filter(|node| node.birth == birth).ok_or(Rejection::UnknownNode(id))?;
+        if node.state == NodeState::Gone { Err(Rejection::NodeGone(id)) } else { Ok(node) }
+    }
+
     pub(super) fn start_node(
         &mut self,
         index: u64,
@@ -72,13 +90,7 @@ impl ClusterState {
         saved: Option<&SavedRanges>,
     ) -> Outcome {
         check_zone_and_weight(zone, weight)?;
-        let node = match self.nodes.get(&id) {
-            Some(node) if node.birth == birth => node,
-            _ => return Err(Rejection::UnknownNode(id)),
-        };
-        if node.state == NodeState::Gone {
-            return Err(Rejection::NodeGone(id));
-        }
+        let node = self.starting_node(id, birth)?;
         let known = (node.boot, node.incarnation);
         match known {
             (newest, _) if boot < newest => return Err(Rejection::OldStart(id)),

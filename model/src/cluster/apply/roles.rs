@@ -4,7 +4,7 @@
 //! bypass this module.
 
 use crate::{
-    cluster::state::{ClusterState, RangeRecord},
+    cluster::state::{ClusterState, RangeRecord, RecentLoss},
     ids::{FeatureLevel, MembershipId, NodeId, RangeId},
 };
 
@@ -27,6 +27,10 @@ impl ClusterState {
         }
         let before = std::mem::replace(place, record);
         let after = &*place;
+        if after.resets > before.resets && self.level >= FeatureLevel::RECENT_LOSSES {
+            let resets = self.recent_loss.map_or(1, |loss| loss.resets.saturating_add(1));
+            self.recent_loss = Some(RecentLoss { resets, index });
+        }
         if let Some(former) =
             before.primary.filter(|_| before.epoch != after.epoch && self.level >= FeatureLevel::CHANGE_FEED)
         {

@@ -20,7 +20,7 @@ use super::state::ClusterState;
 use crate::ids::FeatureLevel;
 
 /// The newest format version that this build writes.
-pub const FORMAT_VERSION: u8 = 5;
+pub const FORMAT_VERSION: u8 = 6;
 
 /// An error in encoding or decoding a cluster state.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -63,11 +63,14 @@ impl ClusterState {
                 postcard::to_extend(&v2::ClusterState::from(self.clone()), vec![v2::VERSION])
             }
             _ if level < FeatureLevel::STATE_FORMAT_4 => prefixes::encode(self, prefixes::V3),
-            // Version 4 is kept while it holds the whole state, so that the previous release can still read backups.
+            // An older version is kept while it holds the whole state, so that earlier releases can still read backups.
+            _ if level >= FeatureLevel::STATE_FORMAT_6 && !prefixes::fits_version_5(self) => {
+                postcard::to_extend(self, vec![FORMAT_VERSION])
+            }
             _ if level < FeatureLevel::STATE_FORMAT_5 || prefixes::fits_version_4(self) => {
                 prefixes::encode(self, prefixes::V4)
             }
-            _ => postcard::to_extend(self, vec![FORMAT_VERSION]),
+            _ => prefixes::encode(self, prefixes::V5),
         };
         bytes.map_err(FormatFault::Unwritable)
     }
@@ -77,7 +80,7 @@ impl ClusterState {
         match bytes.split_first() {
             None => Err(FormatFault::Empty),
             Some((&FORMAT_VERSION, body)) => decode_exact(body),
-            Some((&version @ (prefixes::V3 | prefixes::V4), body)) => decode_exact(&prefixes::upgrade(body, version)),
+            Some((&version @ (prefixes::V3..=prefixes::V5), body)) => decode_exact(&prefixes::upgrade(body, version)),
             Some((&v2::VERSION, body)) => decode_exact::<v2::ClusterState>(body).map(Self::from),
             Some((&v1::VERSION, body)) => decode_exact::<v1::ClusterState>(body).map(Self::from),
             Some((&found, _)) => Err(FormatFault::UnknownVersion { found }),

@@ -1,4 +1,4 @@
-//! Format versions 3 and 4: the current state without its last fields.
+//! Format versions 3 to 5: the current state without its last fields.
 //!
 //! Postcard writes a struct as its fields in order, so each of these versions is a prefix of the next. The golden tests
 //! fail if that stops being true.
@@ -9,15 +9,25 @@ use crate::cluster::state::ClusterState;
 pub(super) const V3: u8 = 3;
 /// The version for feature level 3, which ends before `nearest_reads`.
 pub(super) const V4: u8 = 4;
+/// The version for feature level 4, which ends before `starts`.
+pub(super) const V5: u8 = 5;
 
-/// Returns whether version 4 can hold all of `state`.
+/// Returns whether the fields that version 6 adds are empty.
+pub(super) fn fits_version_5(state: &ClusterState) -> bool {
+    state.starts.is_empty() && state.maintenance.is_none() && state.recent_loss.is_none()
+}
+
+/// Returns whether the fields that version 5 adds are empty.
 pub(super) fn fits_version_4(state: &ClusterState) -> bool {
     state.nearest_reads.is_empty() && state.own_fields.is_empty() && state.history.is_empty()
 }
 
 /// Encodes `state` in one of these versions, with the version byte.
 pub(super) fn encode(state: &ClusterState, version: u8) -> postcard::Result<Vec<u8>> {
-    let mut newer = postcard::to_extend(&(&state.nearest_reads, &state.own_fields, &state.history), Vec::new())?;
+    let mut newer = postcard::to_extend(&(&state.starts, &state.maintenance, &state.recent_loss), Vec::new())?;
+    if version <= V4 {
+        newer = postcard::to_extend(&(&state.nearest_reads, &state.own_fields, &state.history), newer)?;
+    }
     if version == V3 {
         newer = postcard::to_extend(&(&state.reservations, &state.notifications, &state.deposed_at), newer)?;
     }
@@ -27,8 +37,12 @@ pub(super) fn encode(state: &ClusterState, version: u8) -> postcard::Result<Vec<
 }
 
 /// Converts an encoded state of one of these versions, without its version byte, to the current encoding. The missing
-/// fields are all collections, and an empty collection is encoded as one zero byte.
+/// fields are all collections or options, and an empty one is encoded as one zero byte.
 pub(super) fn upgrade(body: &[u8], version: u8) -> Vec<u8> {
-    let empty_fields: &[u8] = if version == V3 { &[0; 6] } else { &[0; 3] };
+    let empty_fields: &[u8] = match version {
+        V3 => &[0; 9],
+        V4 => &[0; 6],
+        _ => &[0; 3],
+    };
     [body, empty_fields].concat()
 }

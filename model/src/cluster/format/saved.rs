@@ -8,7 +8,8 @@ use crate::cluster::state::ClusterState;
 impl ClusterState {
     /// Serializes this state as a backup, without the audit log, the history and the outcomes of recent proposals.
     pub fn to_saved(&self) -> Result<Vec<u8>, FormatFault> {
-        let mut bytes = self.without_memory().to_bytes()?;
+        // These fields describe only the running cluster, and release 0.3.0 could not read a backup with them.
+        let mut bytes = Self { maintenance: None, recent_loss: None, ..self.without_memory() }.to_bytes()?;
         bytes.extend(xxh3_64(&bytes).to_le_bytes());
         Ok(bytes)
     }

@@ -315,6 +315,23 @@ fn the_fifth_format_is_written_only_if_it_is_needed_and_can_be_read() {
 }
 
 #[test]
+fn the_sixth_format_reaches_neither_backups_nor_older_programs() {
+    let mut state = ClusterState { level: FeatureLevel::V5, ..sample() };
+    let (fourth, backup) = (hex(&state.to_bytes().unwrap()), state.to_saved().unwrap());
+    let mut starts = crate::cluster::Starts::default();
+    starts.push(2, 9);
+    state.starts.insert(NodeId(1), starts.latest().unwrap());
+    let saving = [(NodeId(1), Incarnation(5))].into();
+    state.maintenance = Some(crate::cluster::Maintenance { seconds_left: 60, counted_at: 7, saving });
+    state.recent_loss = Some(crate::cluster::RecentLoss { resets: 3, index: 8 });
+    assert_eq!(hex(&state.to_bytes_for(FeatureLevel::V4).unwrap()), fourth);
+    assert_eq!(state.to_saved().unwrap(), backup);
+    let golden = format!("06{}00000001010209013c07010105010308", &fourth[2..]);
+    assert_eq!(hex(&state.to_bytes().unwrap()), golden);
+    assert_eq!(ClusterState::from_bytes(&unhex(&golden)), Ok(state));
+}
+
+#[test]
 fn a_cluster_of_the_first_format_goes_on() {
     let mut state = ClusterState::from_bytes(&unhex(GOLDEN_V1)).unwrap();
     let mut again = start(1);

@@ -156,4 +156,29 @@ impl FeatureLevel {
     pub const ATOMIC_CONFIG_PATCHES: Self = Self::V4;
     /// The cluster state has format version 5, if version 4 cannot hold it.
     pub const STATE_FORMAT_5: Self = Self::V4;
+
+    /// Each restart records a token, by which an outdated data folder is recognised.
+    pub const START_TOKENS: Self = Self::V5;
+    /// The cluster has a maintenance mode.
+    pub const MAINTENANCE: Self = Self::V5;
+    /// Recent resets of ranges are part of the cluster state.
+    pub const RECENT_LOSSES: Self = Self::V5;
+    /// The cluster state has format version 6, if version 5 cannot hold it.
+    pub const STATE_FORMAT_6: Self = Self::V5;
+}
+
+/// The main features of each level from 1 on, as operators know them.
+const HEADLINES: [&str; FeatureLevel::CURRENT.0 as usize] = [
+    "quotas, encryption, the audit log",
+    "hashes, sets, sorted sets",
+    "transactions, lists, backups",
+    "warm restarts, field TTLs, the configuration history",
+    "maintenance mode, the full check for outdated data folders, warnings about lost items after a restart",
+];
+
+impl FeatureLevel {
+    /// Lists the main features of this release that a cluster at this level lacks.
+    pub fn missing_features(self) -> String {
+        HEADLINES.get(usize::from(self.0)..).unwrap_or_default().join(", ")
+    }
 }

@@ -12,3 +12,4 @@ mod properties;
 mod ranges;
 mod reservations;
 mod settings;
+mod starts;

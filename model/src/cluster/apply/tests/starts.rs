@@ -1,0 +1,41 @@
+//! Tests of the tokens that tell a data folder from an outdated copy.
+
+use crate::{
+    cluster::{Command, Outcome, Rejection, Reply, Starts, world::World},
+    ids::NodeId,
+};
+
+const NODE: NodeId = NodeId(1);
+
+fn note(world: &mut World, starts: &Starts) -> Outcome {
+    world.apply(Command::NoteStart { node: NODE, birth: world.state.nodes[&NODE].birth, starts: starts.clone() })
+}
+
+/// Returns a cluster whose first node has restarted once, and that node's folder.
+fn restarted() -> (World, Starts) {
+    let (mut world, mut folder) = (World::serving(3), Starts::default());
+    folder.push(2, 20);
+    note(&mut world, &folder).unwrap();
+    world.start(1, 2).unwrap();
+    (world, folder)
+}
+
+#[test]
+fn a_copy_from_before_the_last_start_is_rejected_at_every_boot_count() {
+    let (mut world, folder) = restarted();
+    let mut copy = Starts::default();
+    for boot in 2..6 {
+        copy.push(boot, 70 + boot);
+        assert_eq!(note(&mut world, &copy), Err(Rejection::OldStart(NODE)), "{boot}");
+    }
+    assert_eq!(note(&mut world, &folder), Ok(Reply::Done), "a retry of the real start is accepted");
+}
+
+#[test]
+fn any_number_of_starts_that_the_cluster_never_saw_keeps_a_folder_current() {
+    for unseen in [1, 255, 256, 5_000] {
+        let (mut world, mut folder) = restarted();
+        (3..3 + unseen).for_each(|boot| folder.push(boot, boot));
+        assert_eq!(note(&mut world, &folder), Ok(Reply::Done), "{unseen}");
+    }
+}
