@@ -2,7 +2,10 @@
 
 use ringhold_model::cluster::{Change, Command, Move};
 
-use super::{bursts::Bursts, evacuation, facts::Facts, loss, plan, primaries, replicas, silences::Silences};
+use super::{
+    bursts::Bursts, countdowns::Countdowns, evacuation, facts::Facts, loss, plan, primaries, replicas,
+    silences::Silences,
+};
 
 /// The most range changes in one command. At about 30 bytes each, the command stays well below the 64 KiB limit of a
 /// log entry.
@@ -19,11 +22,12 @@ pub fn urgent(facts: &Facts<'_>) -> Vec<Command> {
     commands
 }
 
-/// The routine duties of one leadership. The only state is the timers of handover bursts and of unfinished clears.
+/// The routine duties of one leadership. Their only state is timers.
 #[derive(Clone, Debug, Default)]
 pub struct Duties {
     silences: Silences,
     bursts: Bursts,
+    countdowns: Countdowns,
 }
 
 impl Duties {
@@ -47,6 +51,7 @@ impl Duties {
             }
         }
         commands.extend(self.silences.overdue(facts));
+        commands.extend(self.countdowns.due(facts));
         commands
     }
 }

@@ -15,12 +15,14 @@ use super::{
     replicas::{PENDING_MAX, PENDING_PER_NODE_MAX},
 };
 
-/// Returns whether the range's primary is stopping, and all its other members are down or stopping too.
+/// Returns whether the range's primary is stopping without saving it, and all its other members are down or
+/// stopping too.
 pub(super) fn is_needed(facts: &Facts<'_>, assignment: &Assignment<'_>) -> bool {
     let leases = facts.leases;
     let is_down_or_stopping = |id: NodeId| leases.is_stopping(id) || !leases.may_hold(id);
-    assignment.record.primary.is_some_and(|primary| leases.is_stopping(primary) && leases.may_hold(primary))
-        && assignment.record.in_sync.iter().all(|member| is_down_or_stopping(member.node))
+    assignment.record.primary.is_some_and(|primary| {
+        leases.is_stopping(primary) && leases.may_hold(primary) && !facts.state.saves_replicas(primary)
+    }) && assignment.record.in_sync.iter().all(|member| is_down_or_stopping(member.node))
 }
 
 /// Returns the pending replicas to add for evacuations. When the limits on pending replicas are checked, only other

@@ -56,14 +56,14 @@ impl<'a> Facts<'a> {
     }
 
     /// Returns whether the node is *away*: it certainly holds no lease, but stays a member of its ranges for now (rule
-    /// L9). That lasts for the shorter of `reset_after_s` and `rehome_after_s`.
+    /// L9). That lasts for the shorter of `reset_after_s` and `rehome_after_s`, and throughout maintenance mode.
     ///
     /// A victim of the partition arbiter gets no lease while it shares ranges with nodes that cannot reach it. If the
     /// victim has the last live replica of some range, it does not count as away. It is then removed from the shared
     /// ranges at once, so that it can regain a lease and serve that last replica.
     pub(super) fn is_away(&self, node: NodeId) -> bool {
         let settings = &self.state.settings;
-        let timeout_ms = u64::from(settings.reset_after_s.min(settings.rehome_after_s)) * 1_000;
+        let timeout_ms = absence_timeout_ms(self.state, settings.reset_after_s.min(settings.rehome_after_s));
         let is_left_out = self.state.plan.as_ref().is_some_and(|plan| plan.absent.contains(&node));
         let is_expected = self.leases.down_ms(node).is_some_and(|down_ms| down_ms < timeout_ms);
         self.state.keeps_members() && is_expected && !is_left_out && !self.is_cut_off_but_needed(node)
@@ -96,4 +96,9 @@ impl Assignment<'_> {
     pub(super) fn has_replica(&self, node: NodeId) -> bool {
         self.record.in_sync.iter().any(|member| member.node == node)
     }
+}
+
+/// Converts a setting that limits a node's absence to milliseconds. No such limit applies in maintenance mode.
+pub(super) fn absence_timeout_ms(state: &ClusterState, seconds: u32) -> u64 {
+    if state.maintenance.is_some() { u64::MAX } else { u64::from(seconds) * 1_000 }
 }

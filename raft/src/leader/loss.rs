@@ -7,7 +7,7 @@ use ringhold_model::{
     cluster::{Change, Command, NodeState, RangeRecord, Restart},
 };
 
-use super::facts::{Assignment, Facts};
+use super::facts::{Assignment, Facts, absence_timeout_ms};
 
 /// Returns a `NodeDown` for each node that certainly holds no lease and is not just [away](Facts::is_away). The command
 /// is left out if it would change no range, which can happen because an in-sync member is never removed from a range
@@ -55,7 +55,7 @@ fn would_change(record: &RangeRecord, down: NodeId, is_alive: impl Fn(NodeId) ->
 /// nodes.
 pub(super) fn resets(facts: &Facts<'_>) -> Vec<Restart> {
     let eligible_nodes = facts.eligible_nodes();
-    let timeout_ms = u64::from(facts.state.settings.reset_after_s) * 1_000;
+    let timeout_ms = absence_timeout_ms(facts.state, facts.state.settings.reset_after_s);
     let is_down = |node: NodeId| facts.leases.down_ms(node).is_some_and(|ms| ms >= timeout_ms);
     if !facts.leases.may_remove || eligible_nodes.is_empty() || !facts.state.nodes.keys().copied().any(is_down) {
         return Vec::new();

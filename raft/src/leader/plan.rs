@@ -7,7 +7,7 @@ use ringhold_model::{
     cluster::{Command, NodeState, Plan},
 };
 
-use super::facts::Facts;
+use super::facts::{Facts, absence_timeout_ms};
 
 /// Returns a new plan if one is due and at least one node can take ranges. A plan is due if:
 ///
@@ -19,6 +19,8 @@ pub(super) fn new_plan(facts: &Facts<'_>) -> Option<Command> {
     let absent = absent(facts);
     let is_due = match &state.plan {
         None => facts.may_plan,
+        // A node that has lost its disk is about to start under a new id. A plan without it would make full nodes evict.
+        Some(_) if state.maintenance.is_some() && in_state(facts, NodeState::Joining).next().is_some() => false,
         Some(plan) => {
             let left_out: BTreeSet<NodeId> = plan.absent.iter().filter(|id| facts.is_active(**id)).copied().collect();
             plan.id < state.nodes_changed_at || left_out != absent || relies_on_draining_node(facts, plan)
@@ -57,7 +59,7 @@ fn relies_on_draining_node(facts: &Facts<'_>, plan: &Plan) -> bool {
 
 /// Returns whether the node has been without a lease for at least `rehome_after_s`.
 fn is_down_too_long(facts: &Facts<'_>, id: NodeId) -> bool {
-    let timeout_ms = u64::from(facts.state.settings.rehome_after_s) * 1_000;
+    let timeout_ms = absence_timeout_ms(facts.state, facts.state.settings.rehome_after_s);
     let down_ms = facts.leases.nodes.get(&id).and_then(|standing| standing.down_ms);
     !facts.leases.holds(id) && down_ms.is_some_and(|down| down >= timeout_ms)
 }

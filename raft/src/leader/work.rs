@@ -153,6 +153,8 @@ pub(super) fn name(command: &Command) -> &'static str {
         Command::Reset { .. } => "ranges that lost all replicas are reset to empty",
         Command::RaiseLevel { .. } => "the feature level is raised",
         Command::EndSilence { .. } => "replicas answer reads again after an abandoned clear",
+        Command::CountMaintenance { .. } => "the time of maintenance mode is counted down",
+        Command::ForgetLoss { .. } => "the warning about lost ranges ends",
         _ => "something else",
     }
 }

@@ -71,9 +71,11 @@ pub struct LeaseBook {
     /// The index of the last applied log entry, including Raft's own entries.
     log_applied: u64,
     updated_ms: u64,
-    /// The time at which the leadership began or the leader last resumed from a pause. Downtime is counted from here at
-    /// the earliest.
+    /// The time at which the leadership began, the leader last resumed from a pause, or maintenance mode ended.
+    /// Downtime is counted from here at the earliest.
     restarted_ms: u64,
+    /// Whether maintenance mode was on at the last update.
+    is_in_maintenance: bool,
     accounts: Accounts,
     arbiter: PartitionArbiter,
     takings: BTreeMap<Taking, (BTreeSet<NodeId>, Option<u64>)>,
@@ -92,6 +94,7 @@ impl LeaseBook {
             log_applied: 0,
             updated_ms: now_ms,
             restarted_ms: now_ms,
+            is_in_maintenance: false,
             beginning,
             accounts: Accounts::new(),
             arbiter: PartitionArbiter::default(),
@@ -133,6 +136,10 @@ impl LeaseBook {
             tracing::warn!(gap_ms, "the leader was paused; it does not treat any lease as expired because of that");
             self.restart_timers(now_ms);
         }
+        if self.is_in_maintenance && state.maintenance.is_none() {
+            self.restarted_ms = now_ms;
+        }
+        self.is_in_maintenance = state.maintenance.is_some();
         self.updated_ms = now_ms;
         self.log_applied = self.log_applied.max(log_applied);
         self.takings.retain(|_, (_, index)| index.is_none_or(|index| index > log_applied));

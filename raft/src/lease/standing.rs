@@ -16,7 +16,7 @@ pub struct Leases {
     /// Whether all leases of earlier leaders have certainly ended, so that nodes without a lease may be removed (rule
     /// L6).
     pub may_remove: bool,
-    /// The milliseconds since this leader took office or last resumed from a pause.
+    /// The milliseconds since this leader took office, last resumed from a pause, or saw maintenance mode end.
     pub led_ms: u64,
     /// The previous leader, if it fell silent and has not requested a lease from this leader. Set only during the wait
     /// of rule L6.
@@ -36,7 +36,7 @@ pub struct Standing {
     /// Whether the node has reported that it is shutting down.
     pub is_stopping: bool,
     /// The milliseconds for which the node has certainly had no lease, or `None` while it may hold one. The time before
-    /// this leader took office or last resumed from a pause is not counted.
+    /// the start of [`Leases::led_ms`] is not counted.
     pub down_ms: Option<u64>,
     /// The milliseconds since the node's last granted request arrived, or since this leader took office if there was
     /// none.
