@@ -15,7 +15,10 @@ use ringhold_model::{
     cluster::{Addresses, ClusterState, Command, Rejection, Seed},
 };
 
-use super::voters::{Members, Step, caught_up, next_step};
+use super::{
+    facts::absence_timeout_ms,
+    voters::{Members, Step, caught_up, next_step},
+};
 use crate::{
     handle::ProposeError,
     lease::Leases,
@@ -67,15 +70,18 @@ fn members(metrics: &RaftMetrics<u64, Peer>, leases: &Leases, state: &ClusterSta
     let matched: BTreeMap<u64, Option<u64>> =
         metrics.replication.iter().flatten().map(|(id, matched)| (*id, matched.as_ref().map(|id| id.index))).collect();
     let mut caught_up = caught_up(&matched, metrics.last_log_index.unwrap_or(0), LAG_MAX);
-    // A node that has just died also has nearly the whole log, so a node counts as caught up only if it holds a lease.
-    caught_up.retain(|id| leases.holds(*id));
+    // A node that has just died also has nearly the whole log, so a node counts as caught up only if it holds a lease
+    // and is not stopping.
+    caught_up.retain(|id| leases.stays(*id));
     // A new leader does not know how long a node has been down, so a down node also counts as absent if the plan
     // already leaves it out.
-    let rehome_after_ms = u64::from(state.settings.rehome_after_s) * 1_000;
+    let rehome_after_ms = absence_timeout_ms(state, state.settings.rehome_after_s);
     let is_left_out = |id: &NodeId| state.plan.as_ref().is_some_and(|plan| plan.absent.contains(id));
     let is_absent = |id: &NodeId| leases.down_ms(*id).is_some_and(|down| down >= rehome_after_ms || is_left_out(id));
     Members {
         absent: voters.iter().copied().filter(is_absent).collect(),
+        stopping: voters.iter().copied().filter(|id| leases.is_stopping(*id)).collect(),
+        down: voters.iter().copied().filter(|id| !leases.may_hold(*id)).collect(),
         learners: all.filter(|id| !voters.contains(id)).collect(),
         voters,
         is_joint: configs.len() > 1,

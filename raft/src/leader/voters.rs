@@ -17,10 +17,14 @@ pub(super) struct Members {
     pub(super) learners: BTreeSet<NodeId>,
     /// Whether the membership is in joint consensus, because a change is in progress or was interrupted.
     pub(super) is_joint: bool,
-    /// The learners and voters that are alive and have nearly the whole log.
+    /// The learners and voters that are alive, are not stopping, and have nearly the whole log.
     pub(super) caught_up: BTreeSet<NodeId>,
     /// The voters that have been down for so long that their replicas are restored elsewhere.
     pub(super) absent: BTreeSet<NodeId>,
+    /// The voters that have reported that they are shutting down. They may have exited since.
+    pub(super) stopping: BTreeSet<NodeId>,
+    /// The voters that certainly hold no lease.
+    pub(super) down: BTreeSet<NodeId>,
     /// The current leader.
     pub(super) leader: NodeId,
 }
@@ -54,11 +58,28 @@ pub(super) fn next_step(state: &ClusterState, members: &Members) -> Option<Step>
     if let Some(id) = state.nodes.keys().find(|id| living(id) && !is_known(id)) {
         return Some(Step::AddLearner(*id));
     }
-    if let Some(voters) = better_voters(state, members).or_else(|| spread_voters(state, members)) {
+    let voters = staying_voters(state, members).or_else(|| better_voters(state, members));
+    if let Some(voters) = voters.or_else(|| spread_voters(state, members)) {
         return Some(Step::Voters(voters));
     }
     let gone: BTreeSet<NodeId> = members.learners.iter().filter(|id| !living(id)).copied().collect();
     (!gone.is_empty()).then_some(Step::Forget(gone))
+}
+
+/// Moves the votes to nodes that stay if a voter stops while another one is stopping or down, because they may never
+/// return. That needs three nodes that stay. In maintenance mode all nodes are expected back, so no vote moves.
+fn staying_voters(state: &ClusterState, members: &Members) -> Option<BTreeSet<NodeId>> {
+    let missing = &members.stopping | &members.down;
+    if state.maintenance.is_some() || members.stopping.is_empty() || missing.len() < 2 {
+        return None;
+    }
+    let is_member = |id: &NodeId| state.nodes.get(id).is_some_and(|node| node.state != NodeState::Gone);
+    let mut staying: Vec<NodeId> = members.caught_up.iter().copied().filter(is_member).collect();
+    let size = [members.voters.len().max(3), 3].into_iter().find(|size| staying.len() >= *size)?;
+    // The leader keeps its vote. The others are chosen by zone, with present voters before learners.
+    let leader = staying.extract_if(.., |id| *id == members.leader).collect();
+    staying.sort_by_key(|id| !members.voters.contains(id));
+    Some(choose(state, leader, staying, Vec::new(), size))
 }
 
 /// Returns a better set of 1, 3 or 5 voters, if there is one. There are never two voters, which would be less available
@@ -210,7 +231,28 @@ mod tests {
         let (voters, learners) = (ids(voters), ids(learners));
         let caught_up = voters.union(&learners).copied().collect();
         let leader = voters.first().copied().unwrap_or_default();
-        Members { voters, learners, is_joint: false, caught_up, absent: BTreeSet::new(), leader }
+        Members { voters, learners, caught_up, leader, ..Members::default() }
+    }
+
+    #[test]
+    fn votes_leave_stopping_nodes_only_if_two_voters_are_missing_and_three_nodes_stay() {
+        let table = [
+            ("one stops", "6", "5", "", None),
+            ("two have crashed", "6", "", "4 5", None),
+            ("two stop", "", "4 5", "", Some("1 2 3")),
+            ("one stops, and one is down", "", "1", "3", Some("2 4 5")),
+            ("three of six stop", "6", "1 2 3", "", Some("4 5 6")),
+            ("five stay", "6 7", "4 5", "", Some("1 2 3 6 7")),
+            ("only two stay", "", "3 4 5", "", None),
+        ];
+        for (name, learners, stopping, down, expected) in table {
+            let mut state = state(&format!("1 2 3 4 5 {learners}"), "");
+            let mut members = Members { stopping: ids(stopping), down: ids(down), ..members("1 2 3 4 5", learners) };
+            members.caught_up = &members.caught_up - &(&members.stopping | &members.down);
+            assert_eq!(next_step(&state, &members), expected.map(|voters| Step::Voters(ids(voters))), "{name}");
+            state.maintenance = Some(ringhold_model::cluster::Maintenance::default());
+            assert_eq!(next_step(&state, &members), None, "{name}, in maintenance");
+        }
     }
 
     #[test]
