@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 
 use super::{Leasing, PendingRemoval, RemovalBlocker};
 use crate::{
-    lease::taken_from,
+    lease::{check_replacement, taken_from},
     shared::Shared,
     types::{TypeConfig, Written},
 };
@@ -43,8 +43,16 @@ pub(crate) enum RemovalError {
 /// Returns whether only the leader itself may propose `command`, because it is decided from the lease book. Such a
 /// command is rejected if it arrives over the network.
 pub(crate) fn is_leader_only(command: &Command) -> bool {
-    use Command::{Exclude, NodeDown, RaiseLevel, Reset};
-    matches!(command.plain(), NodeDown { .. } | Reset { .. } | RaiseLevel { .. } | Exclude { .. })
+    use Command::{CountMaintenance, Exclude, ForgetLoss, NodeDown, RaiseLevel, Reset};
+    matches!(
+        command.plain(),
+        NodeDown { .. }
+            | Reset { .. }
+            | RaiseLevel { .. }
+            | Exclude { .. }
+            | CountMaintenance { .. }
+            | ForgetLoss { .. }
+    )
 }
 
 /// Stops renewing the leases of the nodes that `proposal` removes, and waits until those leases have ended. The nodes
@@ -62,6 +70,13 @@ pub(crate) async fn begin_removal(
     }
     dry_run(proposal, &state)?;
     check_last_living(shared, &proposal.command, &state)?;
+    if let Command::Register { addresses, .. } = &proposal.command {
+        let (_, leases) = shared.leases().ok_or(RemovalError::NotNow)?;
+        for &node in &nodes {
+            let has_moved = shared.book.rpc_address(node).is_some_and(|address| address != addresses.rpc);
+            check_replacement(node, has_moved, &leases, &state).map_err(RemovalError::Refused)?;
+        }
+    }
     loop {
         match shared.take_from(None, nodes.clone()) {
             Ok(removal) => return Ok(Some(removal)),

@@ -3,8 +3,10 @@
 mod evacuation;
 mod handovers;
 mod loss;
+mod maintenance;
 mod plan;
 mod primaries;
+mod replacement;
 mod replicas;
 mod silences;
 mod together;

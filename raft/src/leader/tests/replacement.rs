@@ -1,0 +1,25 @@
+//! Tests of when a node with an empty data folder replaces the node that is registered at its address.
+
+use ringhold_model::NodeId;
+
+use super::world::World;
+use crate::lease::check_replacement;
+
+#[test]
+fn a_matching_address_destroys_no_replica_that_may_be_the_last() {
+    let table = [
+        ("it is running", "12>12", None, false, false),
+        ("its ranges have a live replica", "12>12", Some(0), false, true),
+        ("it is starting elsewhere", "12>12", Some(0), true, false),
+        ("it is loading a last replica elsewhere", "1>1", Some(600_000), true, false),
+        ("it may be about to announce itself", "1>1", Some(1_000), false, false),
+        ("it has not announced itself", "1>1", Some(5_000), false, true),
+        ("the other replica is down too", "13>13", Some(600_000), false, false),
+    ];
+    for (name, ranges, down_ms, has_moved, is_replaced) in table {
+        let mut world = World::of(3, ranges);
+        world.dies(3, 600_000);
+        down_ms.into_iter().for_each(|down_ms| world.dies(1, down_ms));
+        assert_eq!(check_replacement(NodeId(1), has_moved, &world.leases, &world.state).is_ok(), is_replaced, "{name}");
+    }
+}

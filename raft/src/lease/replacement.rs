@@ -1,0 +1,42 @@
+//! Decides when a node with an empty data folder may replace the node that is registered at its address.
+//!
+//! Usually both are the same machine. But where addresses are assigned dynamically, the registered node may be starting
+//! elsewhere, with saved ranges that its replacement would destroy.
+
+use ringhold_model::{
+    NodeId,
+    cluster::{ClusterState, RangeRecord, Rejection},
+};
+
+use super::standing::Leases;
+
+/// The milliseconds that a running node gets to announce its new address to the leader.
+const ANNOUNCE_MS: u64 = 5_000;
+
+/// Rejects the replacement of `node` for now if it could destroy data. The new node retries. `has_moved` is whether
+/// `node` has announced another address than its registered one.
+pub(crate) fn check_replacement(
+    node: NodeId,
+    has_moved: bool,
+    leases: &Leases,
+    state: &ClusterState,
+) -> Result<(), Rejection> {
+    let refuse = |why: &str| Err(Rejection::BadNode(format!("its address is registered for node {node}, which {why}")));
+    let Some(down_ms) = leases.down_ms(node) else { return refuse("may still be running") };
+    let is_endangered = |record: &&RangeRecord| {
+        record.in_sync.iter().any(|member| member.node == node)
+            && !record.in_sync.iter().any(|member| leases.holds(member.node))
+    };
+    let most_members = state.ranges.iter().filter(is_endangered).map(|record| record.in_sync.len()).max();
+    match most_members {
+        _ if has_moved && (most_members.is_some() || down_ms < ANNOUNCE_MS) => refuse("is starting at another address"),
+        // Either of the absent members may be the one that has lost its folder.
+        Some(2..) => {
+            refuse("shares ranges with other nodes that are down; start those nodes, or remove the ones that are lost")
+        }
+        Some(_) if down_ms < ANNOUNCE_MS => {
+            refuse("has the last replica of some ranges, and gets a few seconds to return")
+        }
+        _ => Ok(()),
+    }
+}
