@@ -11,9 +11,16 @@ use xxhash_rust::xxh3::xxh3_64;
 pub struct SealError {
     name: String,
     why: String,
+    /// Whether the value is intact, but has a format that this release does not know.
+    pub(crate) is_newer: bool,
 }
 
-/// The format version of stored values. A later version must be able to migrate from this one.
+/// The explanation for a data folder that this release cannot read although it is intact.
+pub(crate) const NEWER_RELEASE: &str =
+    "it was written by a newer release of Ringhold; keep it as it is, and start that release again";
+
+/// The format version of stored values. The checksum does not cover it, so another version counts as damage. Later
+/// releases therefore keep it, and change the values instead.
 const VERSION: u8 = 1;
 /// The size of the header in bytes: the version and the checksum.
 const HEADER: usize = 1 + 8;
@@ -23,8 +30,11 @@ const HEADER: usize = 1 + 8;
 pub(crate) fn seal<T: Serialize>(tag: u64, value: &T) -> Result<Vec<u8>, SealError> {
     let mut bytes = vec![0; HEADER];
     bytes[0] = VERSION;
-    let bytes = postcard::to_extend(value, bytes)
-        .map_err(|error| SealError { name: "a value".to_owned(), why: error.to_string() })?;
+    let bytes = postcard::to_extend(value, bytes).map_err(|error| SealError {
+        name: "a value".to_owned(),
+        why: error.to_string(),
+        is_newer: false,
+    })?;
     Ok(write_checksum(tag, bytes))
 }
 
@@ -42,7 +52,7 @@ fn write_checksum(tag: u64, mut bytes: Vec<u8>) -> Vec<u8> {
 
 /// Verifies the envelope and decodes the value. `name` identifies the value in error messages.
 pub(crate) fn open<T: DeserializeOwned>(tag: u64, name: &str, bytes: &[u8]) -> Result<T, SealError> {
-    let corrupt = |why: &str| SealError { name: name.to_owned(), why: why.to_owned() };
+    let corrupt = |why: &str| SealError { name: name.to_owned(), why: why.to_owned(), is_newer: false };
     let (header, body) = bytes.split_at_checked(HEADER).ok_or_else(|| corrupt("cut short"))?;
     if header[0] != VERSION {
         return Err(corrupt(&format!("format version {} is not known here", header[0])));
@@ -50,7 +60,8 @@ pub(crate) fn open<T: DeserializeOwned>(tag: u64, name: &str, bytes: &[u8]) -> R
     if header[1..] != checksum(tag, body).to_le_bytes() {
         return Err(corrupt("wrong checksum"));
     }
-    postcard::from_bytes(body).map_err(|error| corrupt(&error.to_string()))
+    // The bytes are as they were written, so a value that does not decode has a variant that a later release added.
+    postcard::from_bytes(body).map_err(|error| SealError { is_newer: true, ..corrupt(&error.to_string()) })
 }
 
 fn checksum(tag: u64, body: &[u8]) -> u64 {
@@ -73,6 +84,15 @@ mod tests {
             let mut bad = sealed.clone();
             bad[at] ^= 0x10;
             assert!(open::<String>(7, "x", &bad).is_err(), "flipped at {at}");
+        }
+    }
+
+    #[test]
+    fn an_intact_value_with_an_unknown_variant_is_not_called_damaged() {
+        let unknown = open::<ringhold_model::cluster::Command>(7, "x", &enclose(7, &[127])).unwrap_err();
+        let snapshot = ringhold_model::cluster::ClusterState::from_bytes(&[127]).unwrap_err();
+        for error in [unknown.into(), crate::StoreError::of_snapshot(snapshot)] {
+            assert!(error.to_string().ends_with(NEWER_RELEASE) && !error.to_string().contains("damaged"), "{error}");
         }
     }
 }

@@ -171,7 +171,7 @@ async fn save(snapshots: &impl SnapshotStore, durability: &Durability, stored: S
 }
 
 fn decode(bytes: &[u8]) -> Result<ClusterState, StoreError> {
-    ClusterState::from_bytes(bytes).map_err(|error| StoreError::Corrupt(format!("snapshot: {error}")))
+    ClusterState::from_bytes(bytes).map_err(StoreError::of_snapshot)
 }
 
 fn failed_read(error: &StoreError) -> StorageError {

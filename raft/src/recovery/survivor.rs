@@ -49,8 +49,7 @@ impl Survivor {
         let log = store::open(kind, &folder.log(cluster, kind), Arc::new(|_| {}))?;
         let snapshot = Snapshots::open(&folder.snapshots(cluster))?.covering(log.purged()?)?;
         let mut state = match &snapshot {
-            Some(stored) => ClusterState::from_bytes(&stored.state)
-                .map_err(|error| StoreError::Corrupt(format!("snapshot: {error}")))?,
+            Some(stored) => ClusterState::from_bytes(&stored.state).map_err(StoreError::of_snapshot)?,
             None => ClusterState::default(),
         };
         let covered = snapshot.and_then(|stored| stored.meta.last_log_id);

@@ -2,6 +2,7 @@
 
 use std::{io, path::PathBuf};
 
+use ringhold_model::cluster::FormatFault;
 use thiserror::Error;
 
 /// A failure of the Raft log store. No failed operation is safe to retry on the same store.
@@ -44,11 +45,24 @@ pub enum StoreError {
 
 impl From<crate::sealed::SealError> for StoreError {
     fn from(error: crate::sealed::SealError) -> Self {
-        Self::Corrupt(error.to_string())
+        if error.is_newer { Self::newer_release() } else { Self::Corrupt(error.to_string()) }
     }
 }
 
 impl StoreError {
+    /// Returns the error for an intact data folder that needs a newer release.
+    pub(crate) fn newer_release() -> Self {
+        Self::engine("read the data folder")(crate::sealed::NEWER_RELEASE)
+    }
+
+    /// Returns the error for a snapshot whose cluster state cannot be decoded.
+    pub(crate) fn of_snapshot(fault: FormatFault) -> Self {
+        match fault {
+            FormatFault::UnknownVersion { .. } => Self::newer_release(),
+            fault => Self::Corrupt(format!("snapshot: {fault}")),
+        }
+    }
+
     /// Returns a closure for `map_err` that wraps an IO error on `path`.
     pub(crate) fn io(path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Self {
         let path = path.into();
