@@ -6,10 +6,10 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use ringhold_model::{
-    ClusterId,
+    ClusterId, FeatureLevel,
     wire::{AnnounceReply, AnnounceRequest, Channel, Method},
 };
-use ringhold_rpc::Deadline;
+use ringhold_rpc::{Callers, Deadline};
 use tokio::task::JoinSet;
 
 use crate::{leasing::now_ms, options::Formation, shared::Shared};
@@ -35,14 +35,29 @@ pub(crate) async fn keep_announcing(shared: Arc<Shared>) {
                     continue;
                 }
                 if warned.insert(address.clone()) {
-                    tracing::warn!(
-                        address,
-                        "a peer belongs to another cluster; a node changes clusters only with an empty data folder"
-                    );
+                    tracing::warn!(address, "a peer belongs to another cluster, and is ignored");
                 }
                 foreign.extend(configured_addresses(&shared).contains(&address).then_some(address));
             }
             *shared.diagnosis.foreign_peers.lock() = foreign;
+        }
+    }
+}
+
+/// Announces this node at its configured addresses until the future is dropped. A node does that before it runs, so
+/// that no other node takes its place while it reads its disks at a new address.
+pub(crate) async fn announce_early<T>(shared: &Shared, callers: Callers) -> T {
+    let request = AnnounceRequest { cluster: shared.me().cluster, me: shared.own_address_entry() };
+    loop {
+        tokio::time::sleep(UNREADY_INTERVAL).await;
+        for address in peers(shared) {
+            let caller = callers.to(&address, Channel::Control, None);
+            // A peer that is down gets the announcement of a later round.
+            drop(
+                caller
+                    .call_typed::<_, AnnounceReply>(Method::Announce, &request, Deadline::after(RESPONSE_TIMEOUT))
+                    .await,
+            );
         }
     }
 }
@@ -81,12 +96,15 @@ pub(crate) async fn announce_to(shared: &Arc<Shared>, addresses: &[String]) -> V
 }
 
 /// Handles a peer's announcement, and builds the response with this node's address book.
-pub(crate) fn respond(shared: &Shared, request: AnnounceRequest) -> AnnounceReply {
+pub(crate) fn respond(shared: &Shared, request: AnnounceRequest, level: FeatureLevel) -> AnnounceReply {
     let me = shared.me();
     if !shared.is_member() {
         return AnnounceReply { cluster: ClusterId(0), node: None, leader: None, book: Vec::new() };
     }
     if request.cluster == me.cluster {
+        if let Some(peer) = &request.me {
+            shared.note_release(&peer.addresses.rpc, level);
+        }
         shared.learn(request.me.filter(|known| Some(known.node) != me.node));
     }
     let mut book = shared.book.list();

@@ -50,6 +50,10 @@ impl Folder {
         }
     }
 
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
+    }
+
     pub(crate) fn identity(&self) -> PathBuf {
         self.path.join("identity")
     }

@@ -63,9 +63,8 @@ impl Handle {
         self.shared.view.state()
     }
 
-    /// Keeps this node, while it leads, from raising the cluster's feature level above `level`. Tests call it on every
-    /// node before it runs, to get a cluster that behaves as in the middle of a rolling upgrade.
-    #[doc(hidden)]
+    /// Keeps the cluster's feature level from rising above `level` while this node is a member. Call it before the node
+    /// runs.
     pub fn limit_level(&self, level: FeatureLevel) {
         *self.shared.leasing.level_max.lock() = level;
     }
@@ -143,6 +142,17 @@ impl Handle {
         self.shared.saved.get_or_init(|| saved);
     }
 
+    /// Keeps a stopping node's start out of the Raft log, so that its file of saved ranges stays as valid as it was. If
+    /// it is too late for that, returns the boot count of the node's previous start in the log.
+    pub fn withdraw_start(&self) -> Option<u64> {
+        self.shared.folder_check.withdraw()
+    }
+
+    /// Returns whether the node ends because its data folder is an outdated copy (rule C8).
+    pub fn is_folder_outdated(&self) -> bool {
+        self.shared.folder_check.outdated.is_cancelled()
+    }
+
     /// Returns the addresses at which other nodes reach this node.
     pub fn addresses(&self) -> &Addresses {
         &self.shared.addresses
@@ -170,6 +180,16 @@ impl Handle {
     /// node leads, and gives it no new ones.
     pub fn set_stopping(&self) {
         self.shared.leasing.set_stopping();
+    }
+
+    /// Gives up the lease for good, so that writes stop waiting for this node's replicas while Raft keeps running.
+    pub fn release_lease(&self) {
+        self.shared.leasing.release();
+    }
+
+    /// Waits until a membership in which this node has no vote is committed. Returns false if the deadline passes first.
+    pub async fn loses_vote(&self, deadline: Deadline) -> bool {
+        self.shared.loses_vote(self.node_id().unwrap_or_default(), deadline).await
     }
 
     /// If this node was removed from the cluster, waits up to a few seconds for it to lose its vote. Returns false if

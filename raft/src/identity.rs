@@ -3,7 +3,7 @@
 
 use std::{fs, io, path::PathBuf};
 
-use ringhold_model::{ClusterId, NodeId};
+use ringhold_model::{ClusterId, NodeId, cluster::Starts};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
@@ -29,6 +29,17 @@ pub(crate) struct Identity {
     pub(crate) standing: Standing,
     /// The clusters that this node consented to and then abandoned. Their consent requests are refused from then on.
     pub(crate) refused: Vec<ClusterId>,
+    /// The file stores this after the other fields, where releases before 0.4.0 ignore it. Their files lack it.
+    #[serde(skip)]
+    pub(crate) lineage: Lineage,
+}
+
+/// The facts that tell a data folder from an outdated copy of it (rule C8).
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Lineage {
+    pub(crate) starts: Starts,
+    /// Whether the cluster has found this folder to be outdated. No node starts on it again.
+    pub(crate) is_outdated: bool,
 }
 
 /// A node's progress towards membership of a cluster.
@@ -116,18 +127,21 @@ impl Identity {
             store: kind.name().to_owned(),
             standing: Standing::Pristine,
             refused: Vec::new(),
+            lineage: Lineage::default(),
         });
         if identity.store != kind.name() {
             return Err(IdentityError::OtherStore { found: identity.store, asked: kind.name() });
         }
         identity.boot += 1;
+        identity.lineage.starts.push(identity.boot, rand::random());
         identity.save(folder)?;
         Ok(identity)
     }
 
     /// Writes the identity file atomically and durably.
     pub(crate) fn save(&self, folder: &Folder) -> Result<(), IdentityError> {
-        let bytes = sealed::seal(CHECKSUM_TAG, self).map_err(|error| IdentityError::Corrupt(error.to_string()))?;
+        let bytes = sealed::seal(CHECKSUM_TAG, &(self, &self.lineage))
+            .map_err(|error| IdentityError::Corrupt(error.to_string()))?;
         let path = folder.identity();
         write_atomically(&path, &bytes).map_err(|source| IdentityError::Io { path, source })
     }
@@ -137,8 +151,13 @@ impl Identity {
         let path = folder.identity();
         match fs::read(&path) {
             Ok(bytes) => sealed::open(CHECKSUM_TAG, "identity", &bytes)
+                .map(|(identity, lineage)| Self { lineage, ..identity })
+                .or_else(|_| sealed::open(CHECKSUM_TAG, "identity", &bytes))
                 .map(Some)
-                .map_err(|error| IdentityError::Corrupt(error.to_string())),
+                .map_err(|error| match error.is_newer {
+                    true => IdentityError::Io { path, source: io::Error::other(sealed::NEWER_RELEASE) },
+                    false => IdentityError::Corrupt(error.to_string()),
+                }),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(source) => Err(IdentityError::Io { path, source }),
         }

@@ -1,11 +1,11 @@
 //! Owns the node's identity and its Raft instance. It forms or joins a cluster as `bootstrap` decides, and starts and
 //! stops Raft.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 
 use openraft::error::{InitializeError, RaftError};
 use ringhold_model::{
-    ClusterId,
+    ClusterId, FeatureLevel,
     cluster::{Command, Rejection, Reply},
     wire::{Channel, ConsentReply, ConsentRequest, Fault, Method},
 };
@@ -19,7 +19,8 @@ use crate::{
     diagnosis,
     error::RunError,
     folder::Folder,
-    identity::{Identity, Standing},
+    folder_check::OUTDATED,
+    identity::{Identity, IdentityError, Standing},
     network::Network,
     options::Formation,
     propose::propose_through,
@@ -93,19 +94,32 @@ impl Lifecycle {
     }
 
     async fn drive(&mut self, consents: &mut mpsc::Receiver<ConsentCall>) -> Result<(), RunError> {
+        if self.identity.lineage.is_outdated {
+            return self.refuse_folder();
+        }
         if self.log.is_some() {
             self.start_raft().await?;
         }
-        let cancel = self.shared.cancel.clone();
+        let (cancel, outdated) = (self.shared.cancel.clone(), self.shared.folder_check.outdated.clone());
         loop {
             let is_settled = self.is_member()?;
             tokio::select! {
                 () = cancel.cancelled() => return Ok(()),
+                () = outdated.cancelled() => return self.refuse_folder(),
+                () = newer_level(&self.shared) => return Err(StoreError::newer_release().into()),
                 why = failure(self.raft.as_ref()) => return Err(RunError::Raft(why)),
                 Some(call) = consents.recv() => self.consent(call).await?,
                 () = tokio::time::sleep(TICK), if !is_settled => self.try_bootstrap().await?,
             }
         }
+    }
+
+    /// Marks the data folder as outdated for all later starts, and fails with the explanation.
+    fn refuse_folder(&mut self) -> Result<(), RunError> {
+        self.shared.folder_check.outdated.cancel();
+        self.identity.lineage.is_outdated = true;
+        self.identity.save(&self.folder)?;
+        Err(IdentityError::Io { path: self.folder.path().to_owned(), source: io::Error::other(OUTDATED) }.into())
     }
 
     /// Returns whether this node has registered with a cluster, or is a founding voter whose log holds an entry.
@@ -185,7 +199,7 @@ impl Lifecycle {
         if self.identity.standing.node().is_some() && !self.abandon_cluster(Standing::Pristine).await? {
             return Ok(());
         }
-        *self.shared.diagnosis.obstacle.lock() = None;
+
         let settings = &self.shared.settings;
         let proposal = self.shared.name(Command::Register {
             birth: self.identity.birth,
@@ -202,7 +216,15 @@ impl Lifecycle {
             }
             Ok((_, Err(Rejection::NodeGone(node)))) => Err(RunError::Removed(node)),
             Ok((_, Err(Rejection::NotFormed))) => Ok(()),
+            Ok((_, Err(rejection))) => {
+                let obstacle = Some(rejection.to_string());
+                if std::mem::replace(&mut *self.shared.diagnosis.obstacle.lock(), obstacle.clone()) != obstacle {
+                    tracing::warn!(%rejection, "the cluster does not register this node yet");
+                }
+                Ok(())
+            }
             other => {
+                *self.shared.diagnosis.obstacle.lock() = None;
                 tracing::warn!(answer = ?other, "the cluster did not register this node; trying again");
                 Ok(())
             }
@@ -310,6 +332,7 @@ impl Lifecycle {
             node: standing.node(),
             birth: self.identity.birth,
             boot: self.identity.boot,
+            starts: self.identity.lineage.starts.clone(),
             registered: matches!(standing, Standing::Registered { .. }) || has_log,
             raft: self.raft.clone(),
             raft_run: self.raft_run,
@@ -372,6 +395,12 @@ async fn collect_consents(shared: &Arc<Shared>, request: &ConsentRequest, me: &s
     }
     *shared.diagnosis.obstacle.lock() = obstacle;
     (all && granted.len() + 1 == request.seeds.len()).then_some(granted)
+}
+
+/// Waits until the cluster's feature level is above that of this release.
+async fn newer_level(shared: &Shared) {
+    // The wait cannot fail, because `shared` holds the sender.
+    drop(shared.view.subscribe().wait_for(|state| state.level > FeatureLevel::CURRENT).await);
 }
 
 /// Waits until Raft fails, and returns the reason. Never returns if there is no Raft instance.

@@ -57,8 +57,42 @@ struct Link {
     first_address: String,
 }
 
+/// The reasons why the leader treats a running peer as unreachable.
+#[derive(Debug, thiserror::Error)]
+enum Unfit {
+    #[error("the node's log lacks entries that it has acknowledged")]
+    LogRewound,
+    #[error("the node's release is below the cluster's feature level")]
+    OldRelease,
+}
+
 impl Link {
+    /// Sends entries or a heartbeat, and notices a peer whose log has gone backwards (rule C8). openraft must not see
+    /// such a peer's response, because it would stop the leader's own Raft.
     async fn append(
+        &self,
+        request: &AppendEntriesRequest<TypeConfig>,
+    ) -> Result<AppendEntriesResponse<u64>, Failure<RaftError<u64>>> {
+        let (election, peer, term) = (&self.shared.election, NodeId(self.target), request.vote.leader_id().term);
+        let acknowledged = request.prev_log_id.filter(|previous| Some(*previous) <= election.matched_log(peer, term));
+        let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
+        let response = self.send_append(request).await?;
+        match (&response, acknowledged, last) {
+            (AppendEntriesResponse::Success, _, Some(last)) => election.record_matched_log(peer, term, last),
+            (AppendEntriesResponse::Conflict, Some(entry), _) => {
+                tracing::warn!(node.id = self.target, index = entry.index, "{}", Unfit::LogRewound);
+                if let Some(caller) = self.shared.control_channel(peer) {
+                    // A report that fails is repeated after the next heartbeat.
+                    drop(caller.call_typed::<_, ()>(Method::LogRewound, &entry, Deadline::after(CALL_MAX)).await);
+                }
+                return Err(RPCError::Unreachable(Unreachable::new(&Unfit::LogRewound)));
+            }
+            _ => {}
+        }
+        Ok(response)
+    }
+
+    async fn send_append(
         &self,
         request: &AppendEntriesRequest<TypeConfig>,
     ) -> Result<AppendEntriesResponse<u64>, Failure<RaftError<u64>>> {
@@ -91,6 +125,9 @@ impl Link {
     {
         let target = NodeId(self.target);
         let address = self.shared.book.rpc_address(target).unwrap_or_else(|| self.first_address.clone());
+        if self.shared.old_releases.is_refused(&address) {
+            return Err(RPCError::Unreachable(Unreachable::new(&Unfit::OldRelease)));
+        }
         let caller = self.shared.peers.to(&address, Channel::Control, Some(target));
         match caller.call_typed::<Req, Result<Rep, E>>(method, request, Deadline::after(timeout)).await {
             Ok(Ok(reply)) => Ok(reply),

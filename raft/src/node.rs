@@ -103,6 +103,13 @@ impl Node {
         Handle::new(Arc::clone(&self.shared))
     }
 
+    /// Tells the other nodes this node's address for as long as it is polled. Use it during slow work before
+    /// [`Self::run`].
+    pub async fn announce<T>(&self) -> T {
+        announce::announce_early(&self.shared, Callers::new(CallersOptions::default(), connector(self.tls.clone())))
+            .await
+    }
+
     /// Runs until [`Handle::shutdown`] or a failure. Run it on a dedicated `current_thread` runtime, so that neither
     /// client load nor other slow work delays heartbeats.
     pub async fn run(self) -> Result<(), RunError> {

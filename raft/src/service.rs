@@ -11,7 +11,7 @@ use openraft::{
     },
 };
 use ringhold_model::{
-    NodeId,
+    FeatureLevel, NodeId,
     cluster::ClusterState,
     wire::{
         self, AnnounceRequest, AuditReply, AuditRequest, BarrierReply, BarrierRequest, ConsentReply, ConsentRequest,
@@ -27,6 +27,7 @@ use crate::{
     announce,
     bootstrap::ConsentCall,
     closing::prepare_handover,
+    folder_check,
     leasing::is_leader_only,
     propose::propose,
     shared::{Me, Shared, check_size},
@@ -47,6 +48,9 @@ impl Service for Control {
     fn call(&self, call: Call<'_>) -> Handled {
         let shared = Arc::clone(&self.shared);
         let (body, deadline) = (call.body, call.deadline);
+        if shared.refuses_call(call.method, call.hello.level) {
+            return Handled::Failed(Fault::WrongPeer);
+        }
         if matches!(call.method, Method::RaftVote | Method::RaftSnapshot | Method::PreVote | Method::StepDown) {
             shared.pace.note_activity();
         }
@@ -89,8 +93,13 @@ impl Service for Control {
             Method::PrepareHandover if is_addressed_to(call.hello, &self.shared.me()) => {
                 later(&body, async move |request| prepare_handover(&shared, request).await)
             }
+            Method::LogRewound if is_addressed_to(call.hello, &self.shared.me()) => later(&body, async move |entry| {
+                folder_check::on_log_rewound(&shared, entry).await;
+                Ok(())
+            }),
+            Method::LevelReport => Handled::later(async move { encode(&shared.level_report()) }),
             Method::Announce => match wire::decode::<AnnounceRequest>(&body) {
-                Ok(request) => match call.reply.write(&announce::respond(&shared, request)) {
+                Ok(request) => match call.reply.write(&announce::respond(&shared, request, call.hello.level)) {
                     Ok(()) => Handled::Replied,
                     Err(_) => Handled::Failed(Fault::Malformed),
                 },
@@ -100,7 +109,7 @@ impl Service for Control {
             Method::Propose => {
                 let (caller, level) = (self.caller, call.hello.level);
                 later(&body, async move |request| {
-                    let ProposeReply { index, outcome } = forwarded(&shared, caller, request, deadline).await?;
+                    let ProposeReply { index, outcome } = forwarded(&shared, caller, level, request, deadline).await?;
                     let outcome = outcome.map(|reply| reply.for_level(level));
                     Ok(ProposeReply { index, outcome: outcome.map_err(|fault| fault.for_level(level).into_owned()) })
                 })
@@ -250,6 +259,7 @@ async fn consent(shared: &Shared, request: ConsentRequest) -> Result<ConsentRepl
 async fn forwarded(
     shared: &Shared,
     caller: Role,
+    level: FeatureLevel,
     request: ProposeRequest,
     deadline: Deadline,
 ) -> Result<ProposeReply, Fault> {
@@ -258,6 +268,9 @@ async fn forwarded(
     }
     if check_size(&request.proposal).is_err() || is_leader_only(&request.proposal.command) {
         return Err(Fault::Malformed);
+    }
+    if let Some(refusal) = shared.start_refusal(&request.proposal.command, level) {
+        return Ok(ProposeReply { index: shared.view.state().applied, outcome: Err(Fault::Rejected(refusal)) });
     }
     let deadline = wait_deadline(request.timeout_ms, deadline);
     let (index, outcome) = propose(shared, &request.proposal, deadline, request.hops).await?;

@@ -11,7 +11,7 @@ use std::{
 use arc_swap::ArcSwap;
 use ringhold_model::{
     ClusterId, Incarnation, NodeId,
-    cluster::{Addresses, ClusterState, Command, Proposal, Reply, RequestId, SavedRanges, ValueKey},
+    cluster::{Addresses, ClusterState, Command, Proposal, Reply, RequestId, SavedRanges, Starts, ValueKey},
     fail_point::FailPoint,
     wire::{self, Channel, KnownNode, NodeStatus},
 };
@@ -25,9 +25,11 @@ use crate::{
     closing::Closings,
     diagnosis::Diagnosis,
     election::Election,
+    folder_check::FolderCheck,
     handle::ProposeError,
     idle,
     leasing::Leasing,
+    old_releases::OldReleases,
     options::{Compaction, Formation, Founding, Timings},
     propose::Appended,
     store::{Durability, ENTRY_BYTES_MAX},
@@ -64,6 +66,8 @@ pub(crate) struct Me {
     pub(crate) node: Option<NodeId>,
     pub(crate) birth: u64,
     pub(crate) boot: u64,
+    /// The tokens of the latest starts on the data folder, including this one.
+    pub(crate) starts: Starts,
     /// Whether the node was known to be a member when this was published. A founding voter becomes one with its first
     /// log entry.
     pub(crate) registered: bool,
@@ -118,6 +122,8 @@ pub(crate) struct Shared {
     pub(crate) appended: Appended,
     pub(crate) closings: Closings,
     pub(crate) diagnosis: Diagnosis,
+    pub(crate) folder_check: FolderCheck,
+    pub(crate) old_releases: OldReleases,
     /// Whether the cluster has rejected this node's start because it was removed, and no longer needs its vote.
     pub(crate) is_removal_confirmed: AtomicBool,
     /// The memberships that the data plane has loaded from its file, if any.
@@ -159,6 +165,8 @@ impl Shared {
             appended: Appended::default(),
             closings: Closings::default(),
             diagnosis: Diagnosis::default(),
+            folder_check: FolderCheck::default(),
+            old_releases: OldReleases::default(),
             is_removal_confirmed: AtomicBool::new(false),
             saved: OnceLock::new(),
             me: ArcSwap::default(),
@@ -246,7 +254,9 @@ impl Shared {
         let me = self.me.load();
         let state = self.view.state();
         let node = state.nodes.get(&me.node?)?;
-        let is_this_run = node.boot == me.boot || FailPoint::KeepFormerRoles.is_set();
+        // An outdated copy of the data folder can reach the boot count of a start that is already in the state.
+        let is_this_run =
+            (node.boot == me.boot && self.folder_check.has_passed()) || FailPoint::KeepFormerRoles.is_set();
         (node.birth == me.birth && is_this_run && state.cluster == me.cluster).then_some(node.incarnation)?
     }
 

@@ -19,7 +19,7 @@ pub use member::Member;
 
 use ringhold_model::{
     ClusterId, NodeId,
-    cluster::Addresses,
+    cluster::{Addresses, Starts},
     wire::{self, Channel, Fault, KnownNode, LeasesReply, Method, NodeStatus, WatchReply, WatchRequest},
 };
 use ringhold_rpc::{Call, Callers, CallersOptions, Connector, Deadline, Handled, Service, tls::Role};
@@ -122,7 +122,10 @@ impl Simulated {
             leasing,
             proposer: options.proposer,
         });
+        let mut starts = Starts::default();
+        starts.push(options.boot, options.proposer);
         shared.set_me(Me {
+            starts,
             cluster: options.cluster,
             node: Some(options.node),
             birth: options.birth,
@@ -142,6 +145,13 @@ impl Simulated {
             }
         }
         Self { shared: Arc::new(shared), proposals, leases, deciders: options.deciders }
+    }
+
+    /// Sets the tokens in the node's data folder. By default, it has only the token of this start.
+    #[must_use]
+    pub fn with_starts(self, starts: Starts) -> Self {
+        self.shared.set_me(Me { starts, ..Me::clone(&self.shared.me()) });
+        self
     }
 
     /// Returns the handle for the data plane.
@@ -223,7 +233,7 @@ async fn follow(shared: Arc<Shared>, authority: NodeId) {
             shared.election.record_leader_message(TERM, authority);
         }
         if let Some(state) = reply.and_then(|reply| reply.state).filter(|state| state.applied > request.since) {
-            shared.view.publish(Arc::new(*state));
+            shared.view.publish_own(&Arc::new(*state));
         }
         let me = shared.me().node;
         let leader = me.filter(|_| is_heard);

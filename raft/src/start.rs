@@ -11,6 +11,7 @@ use ringhold_model::{
 };
 
 use crate::{
+    folder_check,
     handle::ProposeError,
     propose::propose_own,
     shared::{Me, Shared},
@@ -22,7 +23,7 @@ const ATTEMPT_MAX: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Proposes `NodeStart` or `NodeResume` until it is applied locally, and reports the node's encryption keys. Returns the node's id if
-/// the cluster has rejected the start permanently, and `None` otherwise.
+/// the cluster has removed the node or does not know it, and `None` otherwise.
 pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
     let mut last_logged = None;
     while shared.incarnation().is_none() {
@@ -32,26 +33,14 @@ pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
         }
         let me = shared.me();
         let (Some(node), true) = (me.node, shared.is_member()) else { continue };
-        let settings = &shared.settings;
-        // Releases below feature level 1 cannot read the report of keys, so the report is postponed until all nodes are
-        // upgraded. Nothing is encrypted until then.
-        let state = shared.view.state();
-        let is_mixed =
-            state.level < FeatureLevel::SEALED_VALUES && state.nodes.values().any(|node| node.incarnation.is_some());
-        if !is_mixed && !report_keys(&shared, node).await {
-            continue;
-        }
-        let Me { birth, boot, .. } = *me;
-        let (addresses, zone, weight) = (shared.addresses.clone(), settings.zone.clone(), settings.weight);
-        let command = match shared.saved.get().cloned() {
-            Some(saved) => Command::NodeResume { node, birth, boot, addresses, zone, weight, saved },
-            None => Command::NodeStart { node, birth, boot, addresses, zone, weight },
-        };
-        match propose_own(&shared, command, ATTEMPT_MAX).await {
-            Ok(_) | Err(ProposeError::Rejected(Rejection::NotFormed)) => {}
+        match propose_start(&shared, node).await {
+            Ok(()) | Err(ProposeError::Rejected(Rejection::NotFormed)) => {}
+            Err(ProposeError::Rejected(Rejection::OldStart(_))) => {
+                shared.folder_check.outdated.cancel();
+                return None;
+            }
             Err(ProposeError::Rejected(rejection)) => {
-                let is_final =
-                    matches!(rejection, Rejection::NodeGone(_) | Rejection::UnknownNode(_) | Rejection::OldStart(_));
+                let is_final = matches!(rejection, Rejection::NodeGone(_) | Rejection::UnknownNode(_));
                 // Log each distinct rejection only once, because a rejection that is not final is retried. Its cause
                 // may be on another node, and go away without a restart of this one.
                 if last_logged.as_ref() != Some(&rejection) {
@@ -84,6 +73,26 @@ pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
         }
     }
     None
+}
+
+/// Makes one attempt to get this process's start into the log.
+async fn propose_start(shared: &Shared, node: NodeId) -> Result<(), ProposeError> {
+    folder_check::run(shared, node, ATTEMPT_MAX).await?;
+    // Releases below feature level 1 cannot read the report of keys, so the report is postponed until all nodes are
+    // upgraded. Nothing is encrypted until then.
+    let state = shared.view.state();
+    let is_mixed =
+        state.level < FeatureLevel::SEALED_VALUES && state.nodes.values().any(|node| node.incarnation.is_some());
+    if !is_mixed && !report_keys(shared, node).await {
+        return Ok(());
+    }
+    let Me { birth, boot, .. } = *shared.me();
+    let (addresses, zone, weight) = (shared.addresses.clone(), shared.settings.zone.clone(), shared.settings.weight);
+    let command = match shared.saved.get().cloned() {
+        Some(saved) => Command::NodeResume { node, birth, boot, addresses, zone, weight, saved },
+        None => Command::NodeStart { node, birth, boot, addresses, zone, weight },
+    };
+    propose_own(shared, command, ATTEMPT_MAX).await.map(drop)
 }
 
 /// Waits for this node to lose its vote, after it was removed from the cluster and then started again. The other voters

@@ -124,15 +124,18 @@ impl Loaded {
 /// Writes the node's in-sync replicas to the file that `create` returns. If there are none, it creates no file and
 /// returns `None`.
 ///
-/// A node that stops before it has joined its cluster writes its loaded ranges again. Its start may be in the Raft log
-/// without its knowledge, which would void the old file.
+/// A node that stops before it has joined its cluster leaves its file alone. But if the file was valid and the start may
+/// be in the Raft log, which would void it, the node writes the loaded ranges again.
 pub(crate) fn save<W: Write>(
     persistence: &Persistence,
     create: impl FnOnce() -> io::Result<W>,
 ) -> io::Result<Option<(W, Totals)>> {
     let loaded = persistence.loaded.lock();
     let (engine, state) = match (&*loaded, persistence.base.engine()) {
-        (Some(loaded), _) => (&loaded.engine, loaded.state.clone()),
+        (Some(loaded), _) => match persistence.base.control.withdraw_start() {
+            Some(previous_boot) if previous_boot <= loaded.saved.boot => (&loaded.engine, loaded.state.clone()),
+            _ => return Ok(None),
+        },
         (None, Some(engine)) if persistence.is_enabled() => (engine, persistence.base.control.state()),
         (None, _) => return Ok(None),
     };

@@ -60,8 +60,8 @@ pub(crate) struct Election {
     delay_to_beat: watch::Sender<Option<u64>>,
     /// The blank entry with which this node's latest leadership began. Written by the Raft network client.
     first_entry: Mutex<Option<LogId>>,
-    /// For each voter, the term in which it last voted for this node, and the entry up to which their logs matched
-    /// then. Written by the Raft network client.
+    /// For each peer, the term in which it last voted for this node or accepted its entries, and the entry up to which
+    /// their logs matched then. Written by the Raft network client.
     logs: Mutex<BTreeMap<NodeId, (u64, LogId)>>,
 }
 
@@ -83,9 +83,11 @@ impl Election {
         self.contacts.lock().record_response(peer, sent_ms, now_ms());
     }
 
-    /// Records that `voter` voted for this node in `term`, and that their logs match up to `end`.
-    pub(crate) fn record_matched_log(&self, voter: NodeId, term: u64, end: LogId) {
-        self.logs.lock().insert(voter, (term, end));
+    /// Records that the log of `peer` matches that of this node, the leader of `term`, up to `end`.
+    pub(crate) fn record_matched_log(&self, peer: NodeId, term: u64, end: LogId) {
+        let mut logs = self.logs.lock();
+        let known = logs.entry(peer).or_insert((term, end));
+        *known = (term, end).max(*known);
     }
 
     /// Returns the entry up to which the log of `voter` is known to match that of this node, the leader of `term`. Only
@@ -277,7 +279,7 @@ impl Shared {
 
     /// Returns the id of this node's last log entry. The outer `None` means that Raft is not running. The call blocks
     /// while openraft waits for the disk, during which the node could not vote either.
-    async fn log_end(&self) -> Option<Option<LogId>> {
+    pub(crate) async fn log_end(&self) -> Option<Option<LogId>> {
         let raft = self.raft()?;
         raft.with_raft_state(|_| ()).await.ok()?;
         let end = raft.data_metrics().borrow().last_log;

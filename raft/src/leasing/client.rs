@@ -87,10 +87,15 @@ impl LeaseClient {
             return;
         };
         self.next = self.shared.pace.next_multiple(if is_known { every } else { every / 2 });
+        let is_released = self.is_released();
+        if is_released && self.holder.holds(now_ms()) {
+            self.give_up();
+        }
         let request = LeaseRequest {
             renewal,
             given_up: self.holder.given_up(),
-            unheard_ms: self.unheard_ms(leader),
+            // The leader grants nothing to a node that does not hear it, but still ends a lease that was given up.
+            unheard_ms: if is_released { u64::MAX } else { self.unheard_ms(leader) },
             waits_for: self.shared.leasing.waits_for.lock().clone(),
         };
         let (shared, asked) = (Arc::clone(&self.shared), self.holder.ask(now_ms()));
@@ -132,7 +137,7 @@ impl LeaseClient {
         match refusal {
             // The lease was refused because this node had not heard from the leader recently. The refusal is itself a
             // message from the leader, so an immediate retry passes that check.
-            LeaseRefusal::Unheard => self.next = now,
+            LeaseRefusal::Unheard if !self.is_released() => self.next = now,
             // This node's cluster state is too old for a lease. Retry as soon as the data plane has applied the log up
             // to `index`.
             LeaseRefusal::Behind(index) => self.needed_index = Some(index),
@@ -151,11 +156,17 @@ impl LeaseClient {
         self.shared.leasing.lease.set_until(self.holder.until_ms());
     }
 
+    fn is_released(&self) -> bool {
+        self.shared.leasing.is_released.load(Ordering::Relaxed)
+    }
+
     fn log_change(&mut self) {
         let is_held = self.holder.holds(now_ms());
         match (self.was_held, is_held) {
             (false, true) => tracing::info!("this node holds a lease"),
-            (true, false) => tracing::warn!("this node's lease ended: it serves nothing until it gets one again"),
+            (true, false) if !self.is_released() => {
+                tracing::warn!("this node's lease ended: it serves nothing until it gets one again")
+            }
             _ => {}
         }
         self.was_held = is_held;
@@ -168,7 +179,8 @@ async fn ask(shared: &Shared, leader: NodeId, request: LeaseRequest) -> Option<R
         return timeout_at(deadline.instant(), shared.renewal(request, FeatureLevel::CURRENT)).await.ok();
     }
     let address = shared.address_of(leader)?;
-    let caller = shared.peers.to(&address, Channel::Control, Some(leader));
+    // The leader raises the feature level only as far as the handshakes of all nodes' lease requests allow.
+    let caller = shared.peers.at_level(shared.offered_level(), &address, Channel::Control, Some(leader));
     let reply = match shared.supports_renew_lease() {
         true => caller.call_typed::<_, RenewReply>(Method::RenewLease, &request, deadline).await,
         false => caller.call_typed::<_, RenewReply>(Method::Renew, &request.renewal, deadline).await,

@@ -51,9 +51,11 @@ pub(crate) struct Leasing {
     is_stopping: AtomicBool,
     unreachable: Mutex<BTreeSet<NodeId>>,
     waits_for: Mutex<Vec<Change>>,
+    /// Whether this node has stopped serving for good, and wants no further lease.
+    is_released: AtomicBool,
     /// The feature levels of the nodes that have requested a lease from this node. Updated by each request.
     levels: Mutex<Levels>,
-    /// The highest feature level to which this node raises the cluster. It is set through `Handle`.
+    /// The highest feature level to which this node lets the cluster rise. It is set through `Handle`.
     pub(crate) level_max: Mutex<FeatureLevel>,
     /// This voter's last contacts with leaders (rule L6). Written by the control service and the lease server.
     followed: Mutex<Followed>,
@@ -83,6 +85,7 @@ impl Leasing {
             is_stopping: AtomicBool::new(false),
             unreachable: Mutex::default(),
             waits_for: Mutex::default(),
+            is_released: AtomicBool::new(false),
             levels: Mutex::default(),
             level_max: Mutex::new(FeatureLevel::CURRENT),
             followed: Mutex::new(Followed::since(now_ms())),
@@ -126,6 +129,11 @@ impl Leasing {
         if is_new {
             self.renew_now.notify_one();
         }
+    }
+
+    pub(crate) fn release(&self) {
+        self.is_released.store(true, Ordering::Relaxed);
+        self.renew_now.notify_one();
     }
 
     pub(crate) fn set_stopping(&self) {

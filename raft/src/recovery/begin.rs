@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     folder::Folder,
-    identity::{Identity, Standing},
+    identity::{Identity, Lineage, Standing},
     snapshot::{Snapshots, Stored},
     store::{self, StoreError, StoreKind},
     types::{LogId, Peer, SnapshotMeta, StoredMembership, Vote},
@@ -32,6 +32,7 @@ pub fn restore(path: &Path, kind: StoreKind, mut state: ClusterState) -> Result<
         store: kind.name().to_owned(),
         standing: Standing::Pristine,
         refused: Vec::new(),
+        lineage: Lineage::default(),
     };
     // The addresses are left empty, because the node reports them when it starts.
     let newcomer = Command::Register {
@@ -57,6 +58,9 @@ pub(super) fn begin(
     mut state: ClusterState,
     term: u64,
 ) -> Result<Begun, RecoveryError> {
+    // The operator has chosen this folder, so it is the current one even if it was a copy.
+    identity.boot = identity.boot.max(state.nodes.get(&node).map_or(0, |node| node.boot + 1));
+    (identity.lineage, state.starts, state.maintenance) = Default::default();
     remove_other_nodes(&mut state, node, identity.boot)?;
     let cluster = ClusterId(rand::random::<u64>().max(1));
     state.cluster = cluster;

@@ -74,6 +74,14 @@ impl Disk {
         Self(Arc::new(Mutex::new(State { sync_time, ..State::default() })))
     }
 
+    /// Returns another disk with the durable content of this one, as a volume snapshot does.
+    #[must_use]
+    pub fn copy(&self) -> Self {
+        let state = self.0.lock();
+        let (synced, snapshot) = (state.synced.clone(), state.snapshot.clone());
+        Self(Arc::new(Mutex::new(State { synced, snapshot, sync_time: state.sync_time, ..State::default() })))
+    }
+
     /// Begins or ends a stall. No sync completes during a stall.
     pub fn set_stalled(&self, is_stalled: bool) {
         self.0.lock().is_stalled = is_stalled;

@@ -1,0 +1,110 @@
+//! Checks that a restarted node runs on the data folder of its previous start, and not on an older copy (rule C8).
+//!
+//! A copy from before that start lacks its token, so the state machine rejects it. A copy that was taken while the node
+//! ran has the token, but lacks log entries that the node has acknowledged, and the leader reports that.
+
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use ringhold_model::{
+    FeatureLevel, NodeId,
+    cluster::{ClusterState, Command, NodeState, Rejection},
+    fail_point::FailPoint,
+};
+use tokio_util::sync::CancellationToken;
+
+use crate::{handle::ProposeError, propose::propose_own, shared::Shared, types::LogId};
+
+/// The explanation with which a node refuses to start on an outdated folder.
+pub(crate) const OUTDATED: &str = "this data folder is an outdated copy, because the node has run since the copy was taken; put the \
+    current folder back, or start the node with an empty folder and the addresses of the other nodes, so that it joins under a new id";
+
+/// The progress of the check.
+#[derive(Default)]
+pub(crate) struct FolderCheck {
+    phase: Mutex<Phase>,
+    /// Cancelled when the folder is found to be outdated. The lifecycle task then marks it and ends the node.
+    pub(crate) outdated: CancellationToken,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Phase {
+    #[default]
+    Checking,
+    /// The start may be proposed. The cluster's last record of this node had the given boot count.
+    Passed { previous_boot: u64 },
+    /// The node began to stop before the check had passed, so its start is never proposed.
+    Withdrawn,
+}
+
+impl FolderCheck {
+    pub(crate) fn has_passed(&self) -> bool {
+        matches!(*self.phase.lock(), Phase::Passed { .. })
+    }
+
+    /// Keeps the start from being proposed. If it is too late for that, returns the boot count of the previous start.
+    pub(crate) fn withdraw(&self) -> Option<u64> {
+        let mut phase = self.phase.lock();
+        if let Phase::Passed { previous_boot } = *phase {
+            return Some(previous_boot);
+        }
+        *phase = Phase::Withdrawn;
+        None
+    }
+
+    fn pass(&self, previous_boot: u64) -> Result<(), ProposeError> {
+        let mut phase = self.phase.lock();
+        if *phase == Phase::Withdrawn || self.outdated.is_cancelled() {
+            return Err(ProposeError::ShuttingDown);
+        }
+        *phase = Phase::Passed { previous_boot };
+        Ok(())
+    }
+}
+
+/// Runs the check, unless it has passed already. An outdated folder fails with [`Rejection::OldStart`].
+pub(crate) async fn run(shared: &Shared, node: NodeId, timeout: Duration) -> Result<(), ProposeError> {
+    let (check, me) = (&shared.folder_check, shared.me());
+    if check.has_passed() {
+        return Ok(());
+    }
+    // Every copy of a folder contains its first start.
+    if me.boot == 1 || FailPoint::TrustOutdatedFolder.is_set() {
+        return check.pass(0);
+    }
+    let has_tokens = || shared.view.state().level >= FeatureLevel::START_TOKENS;
+    if !has_tokens() {
+        // Every release applies this command, which changes nothing. It makes this node's state current.
+        commit(shared, node, Command::Promote { changes: Vec::new() }, timeout).await?;
+    }
+    if has_tokens() {
+        commit(shared, node, Command::NoteStart { node, birth: me.birth, starts: me.starts.clone() }, timeout).await?;
+    }
+    match shared.view.state().nodes.get(&node).map_or(0, |known| known.boot) {
+        previous_boot if previous_boot < me.boot => check.pass(previous_boot),
+        _ => Err(Rejection::OldStart(node).into()),
+    }
+}
+
+/// Proposes a command, and waits until this node has applied it from its own log. A log that has gone backwards gets no
+/// entries, so such a node waits here until the leader's report ends it.
+async fn commit(shared: &Shared, node: NodeId, command: Command, timeout: Duration) -> Result<(), ProposeError> {
+    let (index, _) = propose_own(shared, command, timeout).await?;
+    let is_gone = |state: &ClusterState| state.nodes.get(&node).is_some_and(|known| known.state == NodeState::Gone);
+    let (mut own, mut newest) = (shared.view.subscribe_own(), shared.view.subscribe());
+    tokio::select! {
+        biased;
+        () = shared.cancel.cancelled() => Err(ProposeError::ShuttingDown),
+        _ = newest.wait_for(|state| is_gone(state)) => Err(Rejection::NodeGone(node).into()),
+        _ = own.wait_for(|state| state.applied >= index) => Ok(()),
+    }
+}
+
+/// Handles the leader's report that this node's log lacks the entry `acknowledged`.
+pub(crate) async fn on_log_rewound(shared: &Shared, acknowledged: LogId) {
+    // A log with a vote floor at that entry was rewound on purpose, and is about to get the leader's snapshot.
+    let is_missing = shared.log_end().await.is_some_and(|end| end.max(shared.me().vote_floor) < Some(acknowledged));
+    if is_missing && !FailPoint::TrustOutdatedFolder.is_set() {
+        shared.folder_check.outdated.cancel();
+    }
+}
