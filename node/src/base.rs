@@ -100,10 +100,9 @@ impl Base {
         let _ = self.applied_index.subscribe().wait_for(|reached| *reached >= index).await;
     }
 
-    /// Marks this node as stopping, and reports that to the leader.
+    /// Marks this node as stopping.
     pub(crate) fn set_leaving(&self) {
         self.leaving.store(true, Relaxed);
-        self.control.set_stopping();
     }
 
     /// Returns whether this node is stopping.

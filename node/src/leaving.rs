@@ -3,7 +3,8 @@
 //!
 //! The leader starts the copying and the handovers, once the node's lease renewals say that it is stopping. The node
 //! waits for as long as that makes progress, and logs an error if it has to exit with data that no other node has. A
-//! node that saves its ranges (`persist`) keeps that data instead, and evicts nothing to hand it over.
+//! node that saves its ranges (`persist`) keeps that data instead, and evicts nothing to hand it over. In maintenance
+//! mode it hands over only its primary roles, and saves every replica.
 
 mod burden;
 mod peers;
@@ -11,7 +12,11 @@ mod peers;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use ringhold_engine::Engine;
-use ringhold_model::{NodeId, cluster::ClusterState};
+use ringhold_model::{
+    NodeId,
+    cluster::{ClusterState, Command, Reply},
+};
+use ringhold_rpc::Deadline;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
@@ -30,6 +35,8 @@ const HOLDS_MAX: Duration = Duration::from_secs(3);
 /// A stopping node gives up handing over its ranges after this long without progress. This is long enough for the
 /// cluster to elect a leader or to notice that a node is down, either of which pauses the handover.
 const STALL_MAX: Duration = Duration::from_secs(5);
+/// The longest wait for the leader to record that this node saves all its replicas. It allows for an election.
+const NOTICE_MAX: Duration = Duration::from_secs(2);
 /// Poll interval of the handover, in addition to the wake-up at each state change.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -54,6 +61,8 @@ struct Handover<'a> {
     began: Instant,
     /// Whether the node saves the ranges that it cannot hand over.
     saves: bool,
+    /// Whether the node stays a member of all its ranges, and saves them.
+    keeps_replicas: bool,
 }
 
 /// Hands over as many ranges as other nodes can take. Returns early if `end` is cancelled.
@@ -81,15 +90,39 @@ pub(crate) async fn leave(node: &Arc<Node>, end: &CancellationToken) {
     }
 }
 
+/// Tells the leader that this node is stopping, and returns whether it keeps all its replicas.
+///
+/// The leader evacuates a stopping node unless it knows that the node saves its replicas. So if that cannot be recorded,
+/// the node does not report that it is stopping either, and its primaries fail over when its lease ends.
+async fn announce_stop(node: &Node) -> Result<bool, Obstacle> {
+    let control = &node.base.control;
+    let is_expected = node.persistence.is_enabled() && control.state().maintenance.is_some();
+    let keeps_replicas = match control.node_id().zip(control.incarnation()).filter(|_| is_expected) {
+        Some((node, incarnation)) => {
+            let noted = control.propose(Command::NoteSaving { node, incarnation }, Deadline::after(NOTICE_MAX)).await;
+            noted.map_err(|_| Obstacle::NoLeader)?.1 == Reply::Done
+        }
+        None => false,
+    };
+    control.set_stopping();
+    Ok(keeps_replicas)
+}
+
 async fn hand_over(node: &Arc<Node>) {
+    let announced = announce_stop(node).await;
     // Without an engine, this process has never held data and has nothing to hand over, even if the cluster state
     // assigns ranges to its node id.
     let (Some(me), Some(engine)) = (node.base.control.node_id(), node.engine()) else { return };
-    let saves = node.persistence.is_enabled();
-    let mut handover =
-        Handover { node, me, peers: Peers::new(&node.base, &node.replication.reach, me), began: Instant::now(), saves };
+    let (saves, keeps_replicas) = (node.persistence.is_enabled(), announced.unwrap_or(true));
+    let peers = Peers::new(&node.base, &node.replication.reach, me);
+    let mut handover = Handover { node, me, peers, began: Instant::now(), saves, keeps_replicas };
     let before = node.base.control.state();
-    match handover.run().await {
+    let ended = match announced {
+        Ok(_) => handover.run().await,
+        Err(obstacle) => Err(obstacle),
+    };
+    match ended {
+        _ if keeps_replicas => handover.prepare_to_save_all(engine).await,
         Ok(()) => {
             // Log a successful handover only if no range was reset to empty meanwhile. A reset also leaves this node
             // without the range, but it loses the data instead of moving it.
@@ -102,11 +135,13 @@ async fn hand_over(node: &Arc<Node>) {
         Err(obstacle) if saves => handover.prepare_to_save(engine, obstacle).await,
         Err(obstacle) => handover.give_up(obstacle).await,
     }
+    handover.pass_vote_on().await;
     handover.peers.close().await;
 }
 
 impl Handover<'_> {
-    /// Waits until this node is a replica of no range.
+    /// Waits until this node is a replica of no range or, if it keeps its replicas, until no other node can take over
+    /// one of its primary roles.
     async fn run(&mut self) -> Result<(), Obstacle> {
         let mut states = self.node.base.control.watch();
         let (mut before, mut filled, mut moved_at) = (Burden::NONE, 0, self.began);
@@ -114,7 +149,7 @@ impl Handover<'_> {
             self.peers.refresh().await;
             let state = Arc::clone(&states.borrow_and_update());
             let burden = self.burden(&state);
-            if burden == Burden::NONE && self.retire(&state).await {
+            if burden == Burden::NONE && (self.keeps_replicas || self.retire(&state).await) {
                 return Ok(());
             }
             if !self.peers.has_taker(&state) {
@@ -147,7 +182,8 @@ impl Handover<'_> {
     }
 
     fn burden(&self, state: &ClusterState) -> Burden {
-        Burden::of(state, self.me, |id| self.peers.status(id))
+        let burden = Burden::of(state, self.me, |id| self.peers.status(id));
+        if self.keeps_replicas { burden.primaries_only() } else { burden }
     }
 
     /// Retires this node's replicas, and returns whether none is left.
@@ -191,6 +227,20 @@ impl Handover<'_> {
         }
     }
 
+    /// Delays this node's exit until the leader has moved its vote to a node that stays, if the leader is going to.
+    async fn pass_vote_on(&mut self) {
+        let waiting = async {
+            while self.peers.take_vote().await
+                && !self.node.base.control.loses_vote(Deadline::after(POLL_INTERVAL)).await
+            {}
+        };
+        if timeout(STALL_MAX, waiting).await.is_err() {
+            tracing::warn!(
+                "this node stops with its vote while other voters are missing; the cluster may need it for a majority"
+            );
+        }
+    }
+
     /// Abandons the handover: logs which ranges are lost when this node exits, and still tries to retire its other
     /// replicas.
     async fn give_up(&self, obstacle: Obstacle) {
@@ -230,6 +280,26 @@ impl Handover<'_> {
             }
         };
         drop(timeout(STALL_MAX, retiring).await);
+        self.end_holds(engine).await;
+    }
+
+    /// Ends the handover of a node that saves all its replicas. The new primaries first take over, and report the
+    /// commits of this node's last writes.
+    async fn prepare_to_save_all(&self, engine: &Engine) {
+        tracing::info!("this node keeps all its replicas, because the cluster is in maintenance mode");
+        let state = self.node.base.control.state();
+        let settling = async {
+            self.node.base.wait_until_applied(state.applied).await;
+            self.peers.confirm_primaries(&state, |id| self.peers.status(id) == Status::Staying).await;
+            self.node.executor.writing.wait_until_idle().await;
+        };
+        drop(timeout(NOTICE_MAX, settling).await);
+        self.end_holds(engine).await;
+    }
+
+    /// Lets the open transactions in this node's remaining ranges finish.
+    async fn end_holds(&self, engine: &Engine) {
+        let state = self.node.base.control.state();
         let (ranges, began): (Vec<_>, _) = (state.primaries_of(self.me).map(|(id, _)| id).collect(), Instant::now());
         while !engine.close_to_holds(&ranges, self.node.base.clock.now()) && began.elapsed() < HOLDS_MAX {
             sleep(POLL_INTERVAL).await;

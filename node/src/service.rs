@@ -180,7 +180,13 @@ impl Node {
         };
         // Read the disks before joining the cluster. Reading may take minutes, and a range waits only `reset_after_s`
         // for its last member before it is reset.
-        match runtime.block_on(read_disks(&node, &self.saved, [&leave, &end])) {
+        let reading = async {
+            tokio::select! {
+                read = read_disks(&node, &self.saved, [&leave, &end]) => read,
+                never = self.control.announce() => never,
+            }
+        };
+        match runtime.block_on(reading) {
             Some(Ok(())) => {}
             ended => {
                 runtime.shutdown_timeout(END_MAX);
@@ -222,6 +228,9 @@ impl Node {
         let replication_stopped = runtime.block_on(replication.stop()).and(workers.end());
         keeper_cancel.cancel();
         let kept = keeping.join().unwrap_or_else(|_| Err(io::Error::other("the housekeeping thread panicked")));
+        if self.handle.state().maintenance.is_some() {
+            self.handle.release_lease();
+        }
         // All threads that could acknowledge a write have ended. After a panic in one of them, the engine may be
         // inconsistent. Raft still runs, because it holds the data folder's lock and others may need this node's vote.
         let is_intact = replication_stopped.is_ok() && kept.is_ok();

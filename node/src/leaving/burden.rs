@@ -40,6 +40,11 @@ impl Burden {
         burden
     }
 
+    /// Returns the part that remains for a node that saves all its replicas.
+    pub(super) const fn primaries_only(self) -> Self {
+        Self { primaries: self.primaries, ..Self::NONE }
+    }
+
     /// Returns whether all remaining ranges are waiting for other stopping nodes to hand them over.
     pub(super) fn depends_on_stopping_nodes_only(self) -> bool {
         self.of_stopping > 0 && Self { of_stopping: 0, ..self } == Self::NONE

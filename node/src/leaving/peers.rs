@@ -20,6 +20,9 @@ use crate::{base::Base, replication::Reach};
 /// majority.
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The number of nodes that must stay for the leader to move votes away from stopping nodes.
+const STAYING_VOTERS_MIN: usize = 3;
+
 /// The status of another node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Status {
@@ -95,6 +98,31 @@ impl<'a> Peers<'a> {
             && staying <= voters.len() / 2
             && self.has_taker(state)
             && state.nodes.keys().any(is_handing_over)
+    }
+
+    /// Returns whether other nodes may be about to take this node's vote: another voter is stopping or down, three nodes
+    /// stay, and maintenance mode is off.
+    pub(super) async fn take_vote(&mut self) -> bool {
+        let state = self.base.control.state();
+        let is_other =
+            |id: &NodeId| *id != self.me && matches!(state.nodes[id].state, NodeState::Active | NodeState::Leaving);
+        let others: Vec<NodeId> = state.nodes.keys().copied().filter(is_other).collect();
+        let status = self.base.control.status();
+        // A leader lists the new voters before they are committed, and the commit needs it.
+        if !status.voters.contains(&self.me) {
+            return status.leader == Some(self.me);
+        }
+        if state.maintenance.is_some() || others.len() <= STAYING_VOTERS_MIN {
+            return false;
+        }
+        self.refresh().await;
+        // A node that has just ended still has a lease, so each one is also called.
+        let stays = async |id: NodeId| self.status(id) == Status::Staying && self.barrier(&state, id).await.is_some();
+        let responses = join_all(others.iter().map(|id| stays(*id))).await;
+        let is_voter_missing = others.iter().zip(&responses).any(|(id, stays)| !stays && status.voters.contains(id));
+        // Of two voters that stop together, at least one must see the other. So each waits for the leader to list it.
+        let is_listed = self.leases.get(&self.me).is_some_and(|lease| lease.is_stopping);
+        (is_voter_missing || !is_listed) && responses.iter().filter(|stays| **stays).count() >= STAYING_VOTERS_MIN
     }
 
     /// Calls the selected primaries of the ranges that this node holds. Returns true if all of them respond, and no other
