@@ -9,20 +9,23 @@ use tokio_util::sync::CancellationToken;
 use super::parts::{self, NodeLocation};
 use crate::{memory, settings::NodeSettings};
 
-/// Runs the node until `cancel` is triggered. With `RINGHOLD_REJOIN`, a node that was removed starts again as a new one.
+/// Runs the node until `cancel` is triggered. With `RINGHOLD_REJOIN`, a node that was removed, or whose data folder is
+/// outdated, starts again as a new one.
 pub(super) fn run(settings: &NodeSettings, cancel: &CancellationToken) -> anyhow::Result<()> {
     memory::purge_while_quiet()?;
     let node = build(settings)?;
     let control = node.handle();
     let ended = node.run(cancel.clone());
-    let Some(id) = control.confirmed_removal().filter(|_| settings.rejoins && !cancel.is_cancelled()) else {
+    let dismissed = control.confirmed_removal().or(control.node_id().filter(|_| control.is_folder_outdated()));
+    let Some(id) = dismissed.filter(|_| settings.rejoins && !cancel.is_cancelled()) else {
         return Ok(ended?);
     };
     let folder = ringhold_raft::set_aside(&settings.data, control.cluster_id(), id)?;
     tracing::warn!(
         node.id = id.0,
         folder = %folder.display(),
-        "this node was removed from its cluster; it restarts, sets its files aside, and joins as a new node"
+        "this node was removed from its cluster, or its data folder is an outdated copy; it restarts, sets its files aside, and \
+         joins as a new node"
     );
     // Replace the process, so that no thread still uses the files when they are moved. This returns only on failure.
     Err(Command::new(env::current_exe()?).args(env::args_os().skip(1)).exec().into())
@@ -46,6 +49,9 @@ fn build(settings: &NodeSettings) -> anyhow::Result<Node> {
     options.tls = parts::internal_tls(settings.internal_tls.as_ref(), Role::Node)?;
     options.encrypts_health = settings.health_tls;
     let node = Node::build(options)?.persisting(settings.persists).with_adviser(settings.has_adviser);
+    if let Some(level) = settings.feature_level {
+        node.handle().limit_level(level);
+    }
     tracing::info!(
         node.address = advertise,
         health = %node.health_address(),

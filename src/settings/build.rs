@@ -7,6 +7,7 @@ use std::{
 
 use clap::ValueEnum;
 use ringhold_model::{
+    FeatureLevel,
     config::CacheConfig,
     key::{KEY_BYTES_LIMIT, is_namespace},
 };
@@ -143,6 +144,9 @@ fn node(
         seeds,
         join,
         rejoins,
+        feature_level: reader.optional("RINGHOLD_FEATURE_LEVEL", |text| {
+            u8::try_from(small(text)?).ok().filter(|level| *level > 0).map(FeatureLevel)
+        }),
         persists: reader.boolean("RINGHOLD_PERSIST"),
         zone: zone(reader),
         weight,

@@ -91,6 +91,8 @@ pub(crate) struct NodeSettings {
     pub(crate) join: Vec<String>,
     /// Whether a node that was removed starts again as a new one.
     pub(crate) rejoins: bool,
+    /// The highest feature level to which this node lets its cluster rise.
+    pub(crate) feature_level: Option<ringhold_model::FeatureLevel>,
     /// Whether the node saves the ranges that it cannot hand over when it stops cleanly.
     pub(crate) persists: bool,
     /// The failure zone, or empty if none is set.
