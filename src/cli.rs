@@ -41,8 +41,8 @@ pub(crate) use self::{
         HealthArgs, ImportArgs, IncrArgs, InvalidateArgs, KeysArgs, SetArgs, StatsArgs, TouchArgs, WarmArgs,
     },
     cluster::{
-        ApplyArgs, ChangeArgs, ClusterCommand, DrainArgs, NamespacesArgs, QuotaArgs, RecoverArgs, RemoveArgs,
-        RestoreArgs, ScaleInArgs, SettingsArgs, StatusArgs, WeightArgs,
+        ApplyArgs, ChangeArgs, ClusterCommand, DrainArgs, MaintenanceCommand, NamespacesArgs, QuotaArgs, RecoverArgs,
+        RemoveArgs, RestoreArgs, ScaleInArgs, SettingsArgs, StatusArgs, WeightArgs,
     },
     completions::CompletionsArgs,
     config::{ConfigCommand, DocumentArgs, FieldCommand, RevisionArgs, Syntax},

@@ -40,6 +40,9 @@ pub(crate) enum ClusterCommand {
         /// Id of the node
         node: u64,
     },
+    /// Turn maintenance mode on or off; while it is on, nodes may stop and return in any order
+    #[command(subcommand)]
+    Maintenance(MaintenanceCommand),
     /// Show or change the replication settings
     Settings(SettingsArgs),
     /// Show or change single configuration fields, like `ringhold config`
@@ -58,6 +61,19 @@ pub(crate) enum ClusterCommand {
     Quota(QuotaArgs),
     /// List the namespaces, or remove one
     Namespaces(NamespacesArgs),
+}
+
+/// `cluster maintenance`.
+#[derive(Clone, Copy, Debug, Subcommand)]
+pub(crate) enum MaintenanceCommand {
+    /// Expect nodes to stop: no range is reset or moved because a node is down
+    On {
+        /// Time after which the mode ends by itself, as seconds or a duration such as 30m; only time with a leader counts
+        #[arg(long = "for", value_name = "TIME", default_value = "1h", value_parser = parse::seconds_up_to::<604_800>)]
+        seconds: u64,
+    },
+    /// End maintenance mode
+    Off,
 }
 
 /// `cluster status`.

@@ -19,10 +19,14 @@ use reqwest::Method;
 use serde_json::json;
 
 use crate::{
-    cli::{ClusterCommand, DrainArgs, NamespacesArgs, Output, QuotaArgs, RemoveArgs, SettingsArgs, WeightArgs},
+    cli::{
+        ClusterCommand, DrainArgs, MaintenanceCommand, NamespacesArgs, Output, QuotaArgs, RemoveArgs, SettingsArgs,
+        WeightArgs,
+    },
     client::{Client, Path, given},
     failure::Failure,
     output::{describe, list, print_line},
+    units::span,
 };
 
 pub(super) async fn run(command: ClusterCommand, client: &Client) -> Result<(), Failure> {
@@ -47,6 +51,7 @@ pub(super) async fn run(command: ClusterCommand, client: &Client) -> Result<(), 
             nodes::change(Method::PATCH, node, "", json!({"weight": weight.0}), client).await
         }
         ClusterCommand::SafeToStop { node } => nodes::safe_to_stop(node, client).await,
+        ClusterCommand::Maintenance(command) => maintenance(command, client).await,
         ClusterCommand::Settings(arguments) => settings(&arguments, client).await,
         ClusterCommand::Config(command) => super::config::fields::run(command, client).await,
         ClusterCommand::Backup { file } => recovery::backup(&file, client).await,
@@ -68,6 +73,18 @@ async fn settings(arguments: &SettingsArgs, client: &Client) -> Result<(), Failu
         Output::Json => print_line(response.field("settings")?.get()),
         Output::Table => print_line(&describe(&response.object("settings")?)),
     }
+}
+
+async fn maintenance(command: MaintenanceCommand, client: &Client) -> Result<(), Failure> {
+    let (body, text) = match command {
+        MaintenanceCommand::On { seconds } => {
+            (json!({"enabled": true, "seconds": seconds}), format!("maintenance mode is on for {}", span(seconds)))
+        }
+        MaintenanceCommand::Off => (json!({"enabled": false}), "maintenance mode is off".to_owned()),
+    };
+    let response = client.call_with(Method::POST, &Path::new("/api/cluster/maintenance"), body.to_string()).await?;
+    response.warn_if_incomplete();
+    client.show(&response, || Ok(text))
 }
 
 async fn quota(arguments: &QuotaArgs, client: &Client) -> Result<(), Failure> {

@@ -166,7 +166,7 @@ fn check_cluster(cluster: Result<Status, Failure>, places: &[CheckResult]) -> Ch
             let is_full = status.ranges.full == status.ranges.total;
             let ranges = (!is_full).then(|| format!("ranges  {}", status::ranges(&status.ranges)));
             let problems = ranges.into_iter().chain(status::problems(&status));
-            (problems.map(unpadded).collect(), status::zone_notes(&status).into_iter().map(unpadded).collect())
+            (problems.map(unpadded).collect(), status::notes(&status).into_iter().map(unpadded).collect())
         }
         Err(failure) => (vec![failure.text()], Vec::new()),
     };

@@ -117,6 +117,10 @@ def the_ring_shows_who_holds_what_and_what_moves(page: Page, api: Api) -> None:
     choose("Cancel drain")
     page.click("Resume rebalancing")
     page.wait_text("All ranges are in place", "#ring")
+    for action, following in (("Start maintenance", "End maintenance"), ("End maintenance", "Start maintenance")):
+        page.click(action)
+        page.click(action, "dialog")
+        page.wait_text(following, "#membership")
 
 
 def the_loss_of_a_node_is_seen(page: Page, api: Api, pid: int) -> None:

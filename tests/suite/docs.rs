@@ -46,6 +46,7 @@ async fn the_openapi_document_knows_every_route() {
         ("/api/cluster", "get"),
         ("/api/cluster/plan", "post"),
         ("/api/cluster/apply", "post"),
+        ("/api/cluster/maintenance", "post"),
         ("/api/cluster/pause", "post"),
         ("/api/cluster/resume", "post"),
         ("/api/cluster/cancel", "post"),

@@ -38,6 +38,7 @@ const ROUTES: &[(&str, &str)] = &[
     ("/api/cluster", "GET"),
     ("/api/cluster/plan", "POST"),
     ("/api/cluster/apply", "POST"),
+    ("/api/cluster/maintenance", "POST"),
     ("/api/cluster/pause", "POST"),
     ("/api/cluster/resume", "POST"),
     ("/api/cluster/cancel", "POST"),

@@ -84,13 +84,17 @@ fn head(status: &Status) -> String {
         ),
         format!("ranges  {}", ranges(&status.ranges)),
     ];
-    lines.into_iter().chain(zone_notes(status)).chain(problems(status)).collect::<Vec<_>>().join("\n")
+    lines.into_iter().chain(notes(status)).chain(problems(status)).collect::<Vec<_>>().join("\n")
 }
 
 /// Returns a line for each problem that may need an operator's attention.
 pub(in crate::commands) fn problems(status: &Status) -> Vec<String> {
     let mut lines = Vec::new();
-    let down = status.nodes.iter().filter(|node| node.state == "down");
+    lines.extend(status.refused_nodes.iter().map(|node| format!(
+"refused the node at {}, because its release supports only feature level {} and the cluster is at {}; start it with the \
+             newer release", escaped(&node.address), node.feature_level, status.feature_level)));
+    let is_refused = |node: &Node| status.refused_nodes.iter().any(|refused| refused.address == node.addresses.rpc);
+    let down = status.nodes.iter().filter(|node| node.state == "down" && !is_refused(node));
     lines.extend(down.map(|Node { id, .. }| match status.leader {
         Some(_) => {
             format!("down    node {id}; start it again, or `ringhold cluster remove {id}` if it will never return")
@@ -103,7 +107,7 @@ pub(in crate::commands) fn problems(status: &Status) -> Vec<String> {
                 .to_owned(),
         );
     }
-    if status.feature_level < FeatureLevel::CURRENT.0 {
+    if status.feature_level < FeatureLevel::CURRENT.0 && status.feature_level_held_by.is_empty() {
         lines.push("upgrade not finished: new features stay off until all nodes run this release".to_owned());
     }
     if !status.plan.absent.is_empty() {
@@ -117,9 +121,28 @@ pub(in crate::commands) fn problems(status: &Status) -> Vec<String> {
     lines
 }
 
+/// Returns a line for each finding that needs no change.
+pub(in crate::commands) fn notes(status: &Status) -> Vec<String> {
+    let mut lines = Vec::new();
+    if status.maintenance.enabled {
+        lines.push(format!("mode    maintenance for another {}: nodes that are down keep their ranges; `ringhold cluster maintenance off` ends it",
+span(status.maintenance.seconds_left.into())));
+    }
+    if !status.feature_level_held_by.is_empty() {
+        let nodes: Vec<_> = status.feature_level_held_by.iter().map(ToString::to_string).collect();
+        lines.push(format!(
+            "level   held at {} by RINGHOLD_FEATURE_LEVEL on node {}, which leaves off: {}",
+            status.feature_level,
+            nodes.join(", "),
+            FeatureLevel(status.feature_level).missing_features()
+        ));
+    }
+    [lines, zone_notes(status)].concat()
+}
+
 /// Returns the lines about zones that are not problems. A lack of memory is among them, because a cache is often meant to
 /// be full.
-pub(in crate::commands) fn zone_notes(status: &Status) -> Vec<String> {
+fn zone_notes(status: &Status) -> Vec<String> {
     let survived: Vec<_> =
         status.zones.iter().filter(|zone| zone.is_loss_survived).map(|zone| zone_name(&zone.zone)).collect();
     let survived =

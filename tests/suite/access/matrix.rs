@@ -43,6 +43,7 @@ const CALLS: &[(&str, &str)] = &[
     ("get /api/namespaces", "Rl"), ("delete /api/namespaces/{namespace}", "Ac"),
     ("put /api/namespaces/{namespace}/quota", "Ac"), ("put /api/namespaces/{namespace}/notifications", "Ac"), ("get /api/audit", "Ac"),
     ("get /api/cluster", "Rc"), ("post /api/cluster/plan", "Rc"), ("post /api/cluster/apply", "Ac"),
+    ("post /api/cluster/maintenance", "Ac"),
     ("post /api/cluster/pause", "Ac"), ("post /api/cluster/resume", "Ac"), ("post /api/cluster/cancel", "Ac"),
     ("patch /api/cluster/settings", "Ac"), ("get /api/cluster/backup", "Ac"), ("patch /api/cluster/nodes/{id}", "Ac"),
     ("post /api/cluster/nodes/{id}/drain", "Ac"), ("post /api/cluster/nodes/{id}/remove", "Ac"),

@@ -154,6 +154,7 @@ mod tests {
                 "PATCH /api/cache/config",
                 "PATCH /api/cluster/nodes/{id}",
                 "PATCH /api/cluster/settings",
+                "POST /api/cluster/maintenance",
                 "POST /api/cache/config",
                 "POST /api/clients/close",
                 "POST /api/cluster/apply",

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use ringhold_model::{
     NodeId,
-    wire::{LeasesReply, Method, ProgressReply, RelayRequest, decode},
+    wire::{LeasesReply, LevelReport, Method, ProgressReply, RelayRequest, decode},
 };
 use ringhold_rpc::{CallError, Deadline};
 use serde::{Serialize, de::DeserializeOwned};
@@ -32,6 +32,10 @@ impl Dispatcher {
         let others: Vec<NodeId> = self.view.load().active_nodes().filter(|node| Some(*node) != known).collect();
         let responses = join_all(others.into_iter().map(|node| self.leases_of(node, deadline))).await;
         responses.into_iter().find_map(Result::ok)
+    }
+
+    pub(crate) async fn level_report(&self, node: NodeId, deadline: Deadline) -> Result<LevelReport, CallError> {
+        self.nodes.control(&self.view.load_full(), node)?.call_typed(Method::LevelReport, &(), deadline).await
     }
 
     async fn leases_of(&self, node: NodeId, deadline: Deadline) -> Result<LeasesReply, CallError> {

@@ -7,8 +7,8 @@ use ringhold_model::{
     FeatureLevel, NamespaceId, NodeId,
     config::Backend,
     wire::{
-        AnalyticsReply, AnalyticsRequest, BehindReply, BehindRequest, FirstSpaceStats, LeasesReply, Method, MinuteEnd,
-        NodeStats, ProgressReply, SimulationsReply, StatsReply, StatsRequest, Usage, decode,
+        AnalyticsReply, AnalyticsRequest, BehindReply, BehindRequest, FirstSpaceStats, LeasesReply, LevelReport,
+        Method, MinuteEnd, NodeStats, ProgressReply, SimulationsReply, StatsReply, StatsRequest, Usage, decode,
     },
 };
 use ringhold_rpc::{CallError, Deadline};
@@ -59,6 +59,11 @@ impl Cache {
         let ask =
             |node| async move { Ok(decode(&self.dispatcher.call(node, Method::Simulations, &(), deadline).await?)?) };
         self.dispatcher.ask_each(ask).await
+    }
+
+    /// Returns each node's report on feature levels, or `None` for a node whose release lacks this call.
+    pub async fn level_reports(&self, deadline: Deadline) -> PerNode<LevelReport> {
+        self.dispatcher.ask_each(|node| self.dispatcher.level_report(node, deadline)).await
     }
 
     /// Returns the release that each node runs, or `None` for a node whose release lacks this call.

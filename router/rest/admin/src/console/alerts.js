@@ -87,7 +87,7 @@ export function findAlerts(health, cluster, stats) {
  * @param {any} cluster
  * @returns {Alert[]}
  */
-function clusterAlerts({ ranges, nodes, settings, transfers, plan }) {
+function clusterAlerts({ ranges, nodes, settings, transfers, plan, maintenance, refused_nodes: refused = [] }) {
   const share = (/** @type {number} */ part) => `${count(part)} of ${many(ranges.total, 'range')}`;
   const remaining = transfers.eta_seconds ? `, which will take about ${duration(transfers.eta_seconds)}` : '';
   /** @type {Array<Alert | false>} */
@@ -112,6 +112,16 @@ function clusterAlerts({ ranges, nodes, settings, transfers, plan }) {
       detail: `A replica is missing for ${share(ranges.under_replicated)}. ${
         ranges.pending > 0 ? 'New replicas are being filled.' : 'Another node failure could lose items.'
       }`,
+    },
+    ...refused.map((/** @type {{address: string}} */ { address }) => ({
+      severity: 'critical',
+      title: 'A node runs too old a release',
+      detail: `The node at ${address} is below the cluster's feature level. Start it with the newer release.`,
+    })),
+    maintenance?.enabled && {
+      severity: 'warning',
+      title: 'Maintenance mode is on',
+      detail: `For another ${duration(maintenance.seconds_left)}, the replicas of nodes that are down are not rebuilt.`,
     },
     settings.moves_paused && {
       severity: plan.is_reached ? 'info' : 'warning',

@@ -134,3 +134,22 @@ export async function changeReplicas(current) {
   const title = `Change the replication factor from ${current} to ${factor}?`;
   await changeCluster({ title, action: 'Change replicas', change: { replication_factor: factor } });
 }
+
+/** @param {boolean} enabled */
+export async function setMaintenance(enabled) {
+  const field = h('input', { type: 'number', min: 1, max: 10080, value: 60, required: true });
+  const about = enabled
+    ? 'Nodes may then stop and return in any order. The replicas of a node that is down are not rebuilt elsewhere.'
+    : 'Ranges whose nodes stay down will be rebuilt elsewhere, or reset to empty if they have no other replica.';
+  const action = enabled ? 'Start maintenance' : 'End maintenance';
+  await ask({
+    title: `${action}?`,
+    body: [h('p', {}, about), enabled && labelled('Minutes', field, 'The mode ends by itself after this time.')],
+    action,
+    work: async () => {
+      const body = JSON.stringify({ enabled, seconds: 60 * Number(field.value) });
+      await call('POST', 'cluster/maintenance', { body });
+      say(`Maintenance mode is ${enabled ? 'on' : 'off'}`);
+    },
+  });
+}

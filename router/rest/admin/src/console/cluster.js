@@ -1,7 +1,7 @@
 // The Cluster screen: the ring, the nodes, and the data that moves between them.
 
 import { call } from './api.js';
-import { changeReplicas, isOperator, nodeMenu } from './changes.js';
+import { changeReplicas, isOperator, nodeMenu, setMaintenance } from './changes.js';
 import { button, h, show } from './dom.js';
 import { attempt, follow, say } from './parts.js';
 import { nodeColour, ringPicture } from './ring.js';
@@ -209,7 +209,7 @@ function zoneSurvival({ zones, nodes }) {
 }
 
 /** @param {any} cluster */
-function nodeDetails({ nodes, settings }) {
+function nodeDetails({ nodes, settings, maintenance }) {
   // Every cluster has voters. If none is reported, no node could tell the router the roles.
   const otherRole = nodes.some((/** @type {ClusterNode} */ node) => node.is_voter) ? 'learner' : 'unknown';
   const rows = nodes.map((/** @type {ClusterNode} */ node) => [
@@ -222,10 +222,20 @@ function nodeDetails({ nodes, settings }) {
     node.uptime_seconds === null ? '–' : duration(node.uptime_seconds),
   ]);
   const columns = ['Node', 'Address', 'Zone', 'Raft role', 'Release', numeric('Weight'), numeric('Uptime')];
-  const tools =
-    isOperator() && button('Change replicas', () => attempt(() => changeReplicas(settings.replication_factor)));
+  const tools = isOperator() && [
+    button('Change replicas', () => attempt(() => changeReplicas(settings.replication_factor))),
+    // Older routers have no maintenance mode.
+    maintenance &&
+      button(maintenance.enabled ? 'End maintenance' : 'Start maintenance', () =>
+        attempt(() => setMaintenance(!maintenance.enabled)),
+      ),
+  ];
+  const about = maintenance?.enabled && [
+    badge('maintenance', 'warning'),
+    ` It ends by itself in ${duration(maintenance.seconds_left)}.`,
+  ];
   return card(
-    { title: 'Membership', tools, id: 'membership' },
+    { title: 'Membership', about, tools, id: 'membership' },
     table('Membership', columns, rows, { class: 'stacks' }),
   );
 }

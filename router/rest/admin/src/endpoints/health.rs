@@ -185,7 +185,8 @@ async fn health(api: Arc<ApiState>, _: Input) -> Result<Response, ApiError> {
     let (room, reservations) = (api.cache.warnings(&nodes, None), api.cache.reservation_warnings(&nodes));
     let mut warnings = [api.options().warnings(), certificate_warnings(), silent, room, reservations].concat();
     warnings.extend(
-        news::loss_warning(&findings, coverage.ranges_total, wall_ms()).filter(|_| api.options().warns_of_losses),
+        news::loss_warning(&findings, api.shared.view.load().state.recent_loss, coverage.ranges_total, wall_ms())
+            .filter(|_| api.options().warns_of_losses),
     );
     let notes = news::drop_note(&findings).into_iter().collect();
     let of_nodes = findings

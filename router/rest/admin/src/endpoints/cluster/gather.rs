@@ -10,7 +10,7 @@ use ringhold_rpc::Deadline;
 
 use super::report::{Holdings, NodeReport, NodeReports};
 
-const NODES_WAIT: Duration = Duration::from_millis(1_000);
+pub(super) const NODES_WAIT: Duration = Duration::from_millis(1_000);
 
 /// Asks every node for its statistics, fills and release, and the leader for the leases. Also returns which nodes
 /// responded.

@@ -6,6 +6,7 @@
 mod change;
 mod example;
 mod gather;
+mod maintenance;
 mod nodes;
 mod plan;
 pub mod report;
@@ -30,5 +31,6 @@ pub(super) fn definitions() -> impl Iterator<Item = Endpoint> {
         .into_iter()
         .chain(plan::definitions())
         .chain(settings::definitions())
+        .chain([maintenance::definition()])
         .chain(nodes::definitions())
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures_util::future::join;
 use http::Method;
 use parking_lot::Mutex;
 use ringhold_rest_core::{
@@ -10,10 +11,11 @@ use ringhold_rest_core::{
     error::{ApiError, CallKind},
 };
 use ringhold_router_core::cache::ADMIN;
+use ringhold_rpc::Deadline;
 
 use super::{
     READ_CLUSTER, example,
-    gather::gather,
+    gather::{NODES_WAIT, gather},
     report::{ClusterView, Paces, bytes_sent, layout_diff, transfers},
     response::{BackupResponse, ClusterResponse},
 };
@@ -48,7 +50,7 @@ async fn cluster(
     paces: Arc<Mutex<Paces>>,
 ) -> Result<Covered<ClusterResponse>, ApiError> {
     api.await_view(input.deadline, CallKind::Read).await?;
-    let (reports, coverage) = gather(&api).await;
+    let ((reports, coverage), levels) = join(gather(&api), api.cache.level_reports(Deadline::after(NODES_WAIT))).await;
     let view = api.shared.view.load_full();
     let status = api.shared.view.status();
     let plan = view.state.plan.as_ref();
@@ -56,7 +58,7 @@ async fn cluster(
     let bytes_per_s = paces.lock().note(api.shared.uptime().as_millis() as u64, &bytes_sent(&reports));
     let transfers = transfers(&diff, &reports, bytes_per_s);
     let view = ClusterView { state: &view.state, status: &status, reports: &reports, diff: &diff };
-    Ok(Covered(ClusterResponse::new(&view, transfers), coverage_counts(&coverage)))
+    Ok(Covered(ClusterResponse::new(&view, transfers).with_levels(levels), coverage_counts(&coverage)))
 }
 
 /// Returns the current replicated state, from which a new cluster can be restored.

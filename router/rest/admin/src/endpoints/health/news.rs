@@ -1,23 +1,27 @@
 //! Turns the nodes' findings into the sentences of the health report. The report is public, so no sentence names a
 //! namespace, a key or a caller.
 
+use ringhold_model::cluster::RecentLoss;
 use ringhold_router_core::cache::Findings;
 
 use crate::endpoints::stats::reads::drop_sentence;
 
-/// How long a loss of ranges is reported, in milliseconds.
-const LOSS_NEWS_MS: u64 = 15 * 60_000;
-
-/// Returns a warning if ranges were lost recently. `ranges` is the cluster's number of ranges.
-pub(super) fn loss_warning(findings: &Findings, ranges: usize, now_ms: u64) -> Option<String> {
+/// Returns a warning if ranges were lost recently. `ranges` is the cluster's number of ranges. The nodes know the times
+/// of the losses since they started, and the cluster state has `recorded` the earlier ones too.
+pub(super) fn loss_warning(
+    findings: &Findings,
+    recorded: Option<RecentLoss>,
+    ranges: usize,
+    now_ms: u64,
+) -> Option<String> {
     let mut losses = findings.losses();
-    losses.retain(|at_ms| at_ms + LOSS_NEWS_MS > now_ms);
-    let minutes = now_ms.saturating_sub(*losses.iter().max()?) / 60_000;
-    Some(format!(
-        "items were lost: {} of {ranges} ranges had no replica left and were reset to empty, most recently {minutes} min ago. \
-         Items in a backend are kept. See docs/troubleshooting.md, \"Items were lost\"; this warning ends after 15 minutes",
-        losses.len()
-    ))
+    losses.retain(|at_ms| at_ms + RecentLoss::REPORTED_MS > now_ms);
+    let count = losses.len().max(recorded.map_or(0, |loss| ranges.min(loss.resets as usize)));
+    let minutes = losses.iter().max().map(|at_ms| now_ms.saturating_sub(*at_ms) / 60_000);
+    let when = minutes.map(|minutes| format!(", most recently {minutes} min ago")).unwrap_or_default();
+    (count > 0).then(|| format!(
+"items were lost: {count} of {ranges} ranges had no replica left and were reset to empty{when}. \
+             Items in a backend are kept. See docs/troubleshooting.md, \"Items were lost\"; this warning ends after 15 minutes"))
 }
 
 /// Returns a note if the hit ratio has dropped sharply in any namespace. It describes the one with the most recent misses.
@@ -44,9 +48,9 @@ mod tests {
             (NodeId(1), Diagnosis { losses, ..Diagnosis::default() })
         };
         let findings = Findings(vec![node(&[(1, 2), (2, 10), (3, 12)]), node(&[(3, 12)])]);
-        let warning = loss_warning(&findings, 8, 20 * 60_000).unwrap();
+        let warning = loss_warning(&findings, None, 8, 20 * 60_000).unwrap();
         assert!(warning.contains("2 of 8 ranges") && warning.contains("8 min ago"), "{warning}");
-        assert_eq!(loss_warning(&findings, 8, 27 * 60_000), None);
+        assert_eq!(loss_warning(&findings, None, 8, 27 * 60_000), None);
     }
 
     #[test]

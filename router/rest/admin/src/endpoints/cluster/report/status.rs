@@ -6,13 +6,13 @@ use ringhold_model::{
     NodeId,
     cluster::{ClusterState, Node, NodeState, RangeRecord, Sample, Shortfall},
     stats::WINDOW_SECONDS,
-    wire::NodeStatus,
+    wire::{LevelReport, NodeStatus},
 };
 
 use super::node_report::NodeReports;
 use crate::endpoints::cluster::response::{
     ClusterNode, ClusterRanges, ClusterResponse, ClusterTransfers, ClusterZone, NodeAddresses, NodeUsage, Plan,
-    PlanState, RangeGroup, ZoneShortfall, state_word,
+    PlanState, RangeGroup, RefusedNode, ZoneShortfall, state_word,
 };
 
 /// The router's knowledge of the cluster.
@@ -68,7 +68,22 @@ impl ClusterResponse {
             plan: plan_row(view),
             transfers,
             settings: (&view.state.settings).into(),
+            maintenance: view.state.into(),
+            feature_level_held_by: Vec::new(),
+            refused_nodes: Vec::new(),
         }
+    }
+
+    /// Adds the nodes' reports on feature levels.
+    pub(crate) fn with_levels(mut self, reports: Vec<(NodeId, Option<LevelReport>)>) -> Self {
+        let mut refused = BTreeMap::new();
+        for (node, report) in reports.into_iter().filter_map(|(node, report)| Some((node, report?))) {
+            self.feature_level_held_by.extend(report.holds_level.then_some(node.0));
+            refused.extend(report.refused);
+        }
+        self.refused_nodes =
+            refused.into_iter().map(|(address, level)| RefusedNode { address, feature_level: level.0 }).collect();
+        self
     }
 }
 

@@ -1,5 +1,6 @@
 //! The cluster status response.
 
+use ringhold_model::cluster::ClusterState;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -38,6 +39,40 @@ pub struct ClusterResponse {
     pub plan: PlanState,
     pub transfers: ClusterTransfers,
     pub settings: ClusterSettings,
+    #[serde(default)]
+    pub maintenance: ClusterMaintenance,
+    /// The ids of the nodes whose setting `RINGHOLD_FEATURE_LEVEL` keeps the feature level from rising.
+    #[serde(default)]
+    pub feature_level_held_by: Vec<u64>,
+    /// The running nodes that may not serve, because their release is below the cluster's feature level.
+    #[serde(default)]
+    #[schema(inline)]
+    pub refused_nodes: Vec<RefusedNode>,
+}
+
+/// Maintenance mode, in which no range is reset or moved because a node is down.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ClusterMaintenance {
+    pub enabled: bool,
+    /// The seconds until the mode ends by itself, or 0 if it is off. They fall in steps of 10, and only while there is a leader.
+    pub seconds_left: u32,
+}
+
+impl From<&ClusterState> for ClusterMaintenance {
+    fn from(state: &ClusterState) -> Self {
+        let seconds_left = state.maintenance.as_ref().map_or(0, |maintenance| maintenance.seconds_left);
+        Self { enabled: seconds_left > 0, seconds_left }
+    }
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct RefusedNode {
+    /// The address at which routers and other nodes reach the node.
+    pub address: String,
+    /// The highest feature level that the node's release supports.
+    pub feature_level: u8,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
