@@ -3,6 +3,7 @@
 mod listener;
 mod queue;
 mod redis_load;
+mod rollback;
 mod transfers;
 
 use std::{

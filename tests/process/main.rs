@@ -3,6 +3,7 @@
 //! Each process is killed by its pid when its handle is dropped. All folders are temporary, and no port is fixed.
 
 mod access;
+mod addresses;
 mod behind;
 mod certs;
 mod cli;
@@ -12,10 +13,12 @@ mod dev;
 mod effects;
 mod formation;
 mod lists;
+mod maintenance;
 mod manual;
 mod members;
 mod migration;
 mod neighbours;
+mod outdated_folders;
 mod outside;
 mod proxies;
 mod recovery;

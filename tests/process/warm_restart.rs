@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 const KEY: &str = "CACHE_ENCRYPTION_KEY";
 
 /// Starts a cluster that saves its ranges, with these additional variables on every node.
-async fn start(nodes: usize, environment: &[(&str, &str)]) -> Fleet {
+pub(crate) async fn start(nodes: usize, environment: &[(&str, &str)]) -> Fleet {
     let mut fleet = Fleet::prepare(nodes).with_flags(&["--ranges", "64", "--cache-default-ttl", "0"]);
     let usual = [("RINGHOLD_PERSIST", "true"), ("CACHE_MAX_ITEMS", "0")];
     for member in &mut fleet.members {
@@ -31,7 +31,7 @@ async fn start(nodes: usize, environment: &[(&str, &str)]) -> Fleet {
 }
 
 /// Starts stopped nodes, and waits until the cluster has settled with them.
-async fn resume(fleet: &mut Fleet, numbers: &[usize]) {
+pub(crate) async fn resume(fleet: &mut Fleet, numbers: &[usize]) {
     fleet.start_nodes(numbers);
     for number in numbers {
         fleet.wait_ready(*number).await;
@@ -40,12 +40,12 @@ async fn resume(fleet: &mut Fleet, numbers: &[usize]) {
     fleet.wait_settled().await;
 }
 
-fn file(fleet: &Fleet, number: usize) -> PathBuf {
+pub(crate) fn file(fleet: &Fleet, number: usize) -> PathBuf {
     fleet.members[number].data.join("ranges.saved")
 }
 
 /// Stores `count` items of about 200 bytes in a backend.
-async fn store(api: &Api, backend: &str, count: usize) {
+pub(crate) async fn store(api: &Api, backend: &str, count: usize) {
     let item = |n| json!({"key": format!("k{n}"), "value": format!("secret {n:0200}"), "backend": backend});
     for batch in Vec::from_iter((0..count).map(item)).chunks(1_000) {
         assert_eq!(api.post("/api/cache/set-batch", &json!(batch)).await.ok()["successful_count"], batch.len());
@@ -53,7 +53,7 @@ async fn store(api: &Api, backend: &str, count: usize) {
 }
 
 /// Returns the items of a backend, checking that each has the value from `store`.
-async fn stored(api: &Api, backend: &str) -> usize {
+pub(crate) async fn stored(api: &Api, backend: &str) -> usize {
     let export = api.get(&format!("/api/cache/export?backend={backend}")).await.ok();
     assert_eq!(export["complete"], true);
     let items = export["data"].as_object().expect("an object of items");

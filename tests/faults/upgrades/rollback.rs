@@ -1,0 +1,74 @@
+//! Rollbacks to the previous release, before and after the feature level has risen.
+
+use std::path::Path;
+
+use ringhold_harness::{
+    process::{binary, command},
+    wait,
+};
+use ringhold_model::FeatureLevel;
+use serde_json::json;
+
+use super::{PLAN, release};
+use crate::ground::Ground;
+
+/// Restarts the nodes one after another with this binary and this value of `RINGHOLD_FEATURE_LEVEL`.
+async fn roll(ground: &mut Ground, binary: &Path, level: &str) {
+    ground.fleet.binary = binary.into();
+    for number in 0..PLAN.nodes {
+        assert_eq!(ground.fleet.terminate(number).code(), Some(0));
+        ground.fleet.members[number].environment = vec![("RINGHOLD_FEATURE_LEVEL".into(), level.into())];
+        ground.restart(number).await;
+        ground.wait_settled().await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "builds that release first, which takes minutes: cargo test-slow --test faults -- --ignored upgrade"]
+async fn an_upgrade_from_431bbbc_can_be_rolled_back_only_while_the_level_is_held() {
+    let (old, new) = (release("431bbbc"), Path::new(binary()));
+    let mut ground = Ground::start_prepared(PLAN, &[], |fleet| fleet.binary = old.clone()).await;
+    ground.fleet.binary = new.into();
+    ground.fleet.replace_router(0, &[]).await;
+    let api = ground.fleet.api();
+    for n in 0..50 {
+        api.set(&format!("k{n}"), json!(n)).await;
+    }
+    roll(&mut ground, new, "4").await;
+    roll(&mut ground, &old, "4").await;
+    assert_eq!((ground.state().await.level, ground.fleet.errors()), (FeatureLevel::V4, Vec::new()));
+    roll(&mut ground, new, "").await;
+    wait::until("the level to rise", async || (ground.state().await.level == FeatureLevel::CURRENT).then_some(()))
+        .await;
+
+    // The former leader has the best chance to lead again.
+    let number = ground.fleet.leader().await;
+    let id = ground.fleet.id(number).await;
+    ground.fleet.terminate(number);
+    ground.fleet.binary = old;
+    ground.fleet.start_nodes(&[number]);
+
+    wait::until("the start to be refused", async || {
+        ground.fleet.log(number).contains("start it with the newer release").then_some(())
+    })
+    .await;
+    let status = wait::until("another leader", async || {
+        Some(ground.fleet.cluster().await).filter(|status| status["leader"].as_u64().is_some_and(|leader| leader != id))
+    })
+    .await;
+    let node = status["nodes"].as_array().unwrap().iter().find(|node| node["id"] == id).unwrap();
+    assert_eq!([&node["ranges"], &status["refused_nodes"][0]["feature_level"]], [0, 4], "{status}");
+    for line in [&["doctor"][..], &["cluster", "status"]] {
+        let output = command(ground.fleet.folder(), line).env("RINGHOLD_URL", api.base()).output().unwrap();
+        assert!(String::from_utf8_lossy(&output.stdout).contains("supports only feature level 4"), "{output:?}");
+    }
+    for n in 0..50 {
+        assert_eq!(api.value(&format!("k{n}")).await, Some(json!(n)));
+    }
+    assert!(ground.fleet.get_from_node(number, "/readyz").await.is_some_and(|response| response.status == 503));
+
+    ground.fleet.terminate(number);
+    ground.fleet.binary = new.into();
+    ground.restart(number).await;
+    ground.wait_settled().await;
+}

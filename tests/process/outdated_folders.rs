@@ -1,0 +1,107 @@
+//! Tests of nodes that start on an earlier copy of their data folder, or of their saved ranges.
+
+use std::{fs, process::Command};
+
+use ringhold_harness::{fleet::Fleet, wait};
+use serde_json::json;
+
+use crate::warm_restart::{file, resume, start, store, stored};
+
+const ALL: [usize; 3] = [0, 1, 2];
+
+fn copy_folder(fleet: &Fleet, number: usize) {
+    let copied =
+        Command::new("cp").arg("-a").arg(&fleet.members[number].data).arg(fleet.folder().join("copy")).status();
+    assert!(copied.is_ok_and(|status| status.success()));
+}
+
+fn restore_folder(fleet: &mut Fleet, number: usize) {
+    fleet.kill(&[number]);
+    fleet.wipe(number);
+    fs::rename(fleet.folder().join("copy"), &fleet.members[number].data).expect("the copy exists");
+}
+
+fn assert_refuses_every_start(fleet: &mut Fleet, number: usize) {
+    for _ in 0..3 {
+        fleet.start_nodes(&[number]);
+        assert_eq!(fleet.wait_end(number).code(), Some(1));
+        let log = fleet.log(number);
+        assert!(log.lines().last().is_some_and(|line| line.contains("is an outdated copy")), "{log}");
+    }
+}
+
+/// Starts one node without a majority, and stops it cleanly once it has loaded its file.
+async fn interrupt_start(fleet: &mut Fleet, number: usize) {
+    fleet.start_nodes(&[number]);
+    wait::until("the node to run Raft", async || fleet.get_from_node(number, "/health").await?.json()["node"].as_u64())
+        .await;
+    assert_eq!(fleet.terminate(number).code(), Some(0));
+}
+
+#[tokio::test]
+async fn a_copy_from_before_the_last_start_never_serves() {
+    for level in ["4", "5"] {
+        let mut fleet = start(3, &[("RINGHOLD_FEATURE_LEVEL", level)]).await;
+        let api = fleet.api();
+        store(&api, "memory", 200).await;
+        fleet.terminate_together(&ALL);
+        copy_folder(&fleet, 0);
+        resume(&mut fleet, &ALL).await;
+        api.post("/api/cache/invalidate", &json!({"pattern": "k1*"})).await.ok();
+        restore_folder(&mut fleet, 0);
+
+        assert_refuses_every_start(&mut fleet, 0);
+
+        fleet.members[0].environment.push(("RINGHOLD_REJOIN".into(), "true".into()));
+        resume(&mut fleet, &[0]).await;
+        assert_eq!((fleet.id(0).await, stored(&api, "memory").await), (4, 89), "level {level}");
+    }
+}
+
+#[tokio::test]
+async fn the_leader_notices_a_log_that_went_backwards() {
+    let mut fleet = start(3, &[]).await;
+    let (api, follower) = (fleet.api(), (fleet.leader().await + 1) % 3);
+    copy_folder(&fleet, follower);
+    for seconds in 61..65 {
+        api.patch("/api/cluster/settings", &json!({"rehome_after_s": seconds})).await.ok();
+    }
+    store(&api, "memory", 100).await;
+    let term = fleet.cluster().await["term"].take();
+    restore_folder(&mut fleet, follower);
+
+    fleet.start_nodes(&[follower]);
+
+    let is_refused = wait::until("the node to refuse its folder or to join", async || {
+        let is_refused = fleet.log(follower).contains("is an outdated copy");
+        let is_ready = fleet.get_from_node(follower, "/readyz").await.is_some_and(|response| response.status == 200);
+        (is_refused || is_ready).then_some(is_refused)
+    })
+    .await;
+    // A busy machine may cause an election, and a later leader does not know how long the log was.
+    assert!(is_refused || fleet.cluster().await["term"] != term);
+    assert!(!fleet.errors().iter().any(|error| error.contains("raft stopped") || error.contains("panicked")));
+}
+
+#[tokio::test]
+async fn an_interrupted_start_keeps_a_valid_file_valid_and_a_used_one_void() {
+    let mut fleet = start(3, &[]).await;
+    let api = fleet.api();
+    store(&api, "memory", 200).await;
+    api.post("/api/cluster/maintenance", &json!({"enabled": true})).await.ok();
+    fleet.terminate_together(&ALL);
+    let copies = ALL.map(|number| fs::read(file(&fleet, number)).unwrap());
+    for number in ALL {
+        interrupt_start(&mut fleet, number).await;
+    }
+    resume(&mut fleet, &ALL).await;
+    assert_eq!(stored(&api, "memory").await, 200);
+
+    fleet.kill(&ALL);
+    for number in ALL {
+        fs::write(file(&fleet, number), &copies[number]).unwrap();
+        interrupt_start(&mut fleet, number).await;
+    }
+    resume(&mut fleet, &ALL).await;
+    assert_eq!(stored(&api, "memory").await, 0);
+}
