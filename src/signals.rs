@@ -4,7 +4,7 @@
 //! SIGHUP starts a graceful shutdown too, but never counts towards the two signals. A closing terminal sends it more
 //! than once, and a closing session sends it together with SIGTERM. Neither means that the user wants to lose the data.
 
-use std::{fs, io, process, thread};
+use std::{io, mem, process, ptr, thread};
 
 use anyhow::Context;
 use tokio::{
@@ -84,9 +84,13 @@ impl Signals {
     }
 }
 
-/// Returns whether the process ignores a signal, from the `SigIgn` bit mask that Linux reports.
+/// Returns whether the process ignores a signal.
+#[expect(unsafe_code, reason = "no safe interface reads a signal's disposition on every Unix")]
 fn is_ignored(kind: SignalKind) -> bool {
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let mask = status.lines().find_map(|line| u128::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
-    mask.is_some_and(|mask| mask & (1 << (kind.as_raw_value() - 1)) != 0)
+    // SAFETY: All zeros are a valid `sigaction`. Without a new action, the call only writes to `current`.
+    unsafe {
+        let mut current: libc::sigaction = mem::zeroed();
+        libc::sigaction(kind.as_raw_value(), ptr::null(), &raw mut current) == 0
+            && current.sa_sigaction == libc::SIG_IGN
+    }
 }
