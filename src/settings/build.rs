@@ -61,7 +61,7 @@ pub(crate) fn build(given: &Given) -> Result<Settings, SettingErrors> {
                 .is_given("RINGHOLD_DEV_NODE_PORT")
                 .then(|| reader.integer("RINGHOLD_DEV_NODE_PORT", 0..=65_440) as u16),
             data: path(&mut reader, "RINGHOLD_DATA"),
-            persist: reader.boolean("RINGHOLD_DEV_PERSIST"),
+            persist: dev_persists(&mut reader),
             config: reader.is_given("RINGHOLD_CONFIG").then(|| path(&mut reader, "RINGHOLD_CONFIG")),
             is_port_given: reader.is_given("PORT"),
             redis: dev_redis_port(&mut reader),
@@ -76,6 +76,12 @@ pub(crate) fn build(given: &Given) -> Result<Settings, SettingErrors> {
         warnings,
     };
     if reader.errors.is_empty() { Ok(settings) } else { Err(SettingErrors(reader.errors)) }
+}
+
+/// Returns whether `dev` keeps its items. Its own setting overrides that of the nodes.
+fn dev_persists(reader: &mut Reader<'_>) -> bool {
+    let name = if reader.is_given("RINGHOLD_DEV_PERSIST") { "RINGHOLD_DEV_PERSIST" } else { "RINGHOLD_PERSIST" };
+    reader.boolean(name)
 }
 
 fn limits(reader: &mut Reader<'_>) -> Limits {

@@ -391,6 +391,17 @@ fn the_reference_file_starts_without_a_warning() {
 }
 
 #[test]
+fn dev_follows_the_persistence_of_nodes_unless_its_own_setting_is_given() {
+    let mut reference = Given::default();
+    reference.add_file(concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/ringhold.env").as_ref()).unwrap();
+    reference.add_flags(&[("RINGHOLD_PERSIST", "true".to_owned())].into());
+    assert!(build(&reference).unwrap().dev.persist);
+    let overridden = built(&[("RINGHOLD_PERSIST", "true"), ("RINGHOLD_DEV_PERSIST", "false")]);
+    assert!(!overridden.dev.persist && overridden.warnings_for(Role::Dev).concat().contains("RINGHOLD_PERSIST"));
+    assert!(overridden.warnings_for(Role::Node).is_empty());
+}
+
+#[test]
 fn the_manual_has_a_row_for_every_variable_with_its_default_and_who_reads_it() {
     let page = include_str!("../../docs/settings.md");
     for variable in VARIABLES {

@@ -35,7 +35,10 @@ impl Settings {
             let nodes = self.router.options.nodes.join(",");
             format!("{name} has no effect on a router, which connects to {nodes}; name the nodes in RINGHOLD_NODES")
         });
-        self.warnings.iter().cloned().chain(unused).chain(mistaken).collect()
+        let overridden = (role == Role::Dev && self.node.persists && !self.dev.persist).then(|| {
+            "RINGHOLD_PERSIST has no effect, because RINGHOLD_DEV_PERSIST is false; the items are not saved".to_owned()
+        });
+        self.warnings.iter().cloned().chain(unused).chain(mistaken).chain(overridden).collect()
     }
 }
 

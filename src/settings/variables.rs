@@ -202,7 +202,7 @@ pub(crate) const VARIABLES: &[Variable] = &[
     open(["RINGHOLD_STORE", "store", "sled"], &[Role::Dev, Role::Node], "Engine of the Raft log; fixed for a data folder", "one of sled, redb"),
     open(["RINGHOLD_RANGES", "ranges", "1024"], &[Role::Dev, Role::Node], "Number of ranges into which the key space is divided; fixed when the cluster forms", "a power of two from 2 to 8192"),
     open(["RINGHOLD_DEV_NODES", "nodes", "3"], DEV, "How many nodes to run", "a whole number from 1 to 16"),
-    open(["RINGHOLD_DEV_PERSIST", "persist", "false"], DEV, "Save the items on a clean stop, and load them at the next start", BOOLEAN),
+    open(["RINGHOLD_DEV_PERSIST", "persist", "false"], DEV, "Save the items on a clean stop, and load them at the next start; if unset, RINGHOLD_PERSIST decides", BOOLEAN),
     open(["RINGHOLD_CONFIG", "config", ""], DEV, "Configuration document in YAML or JSON, which is applied at each start", PATH),
     open(["RINGHOLD_DEV_NODE_PORT", "node-port", "7400"], DEV, "First of the nodes' ports; each health port is 80 higher; 0: any free ones. If unset, other ports are used when these are taken", "a port from 0 to 65440"),
     open(["RINGHOLD_LISTEN", "listen", "127.0.0.1:7400"], NODE, "Internal address for routers and other nodes", HOST_PORT),
