@@ -78,6 +78,7 @@ impl Node {
         options.health.set_nonblocking(true)?;
         let (data_sink, connections) = mpsc::channel(CONNECTIONS_WAITING_MAX);
         let saved = persist::Folder::new(&options.folder);
+        saved.make_room();
         let mut raft = RaftOptions::new(options.folder, options.listen);
         raft.founding = options.founding;
         raft.advertise = options.advertise;
@@ -235,11 +236,13 @@ impl Node {
         // inconsistent. Raft still runs, because it holds the data folder's lock and others may need this node's vote.
         let is_intact = replication_stopped.is_ok() && kept.is_ok();
         let saved = if is_intact { self.saved.save(&node.persistence) } else { Ok(()) };
-        control.stop()?;
+        let stopped = control.stop();
+        // A save that fills the disk can make Raft fail too, and only the save's error says what is lost.
+        saved.map_err(Error::Disk)?;
+        stopped?;
         drained?;
         replication_stopped?;
-        kept?;
-        saved.map_err(Error::Disk)
+        Ok(kept?)
     }
 }
 

@@ -1,17 +1,26 @@
 //! The file of saved ranges in a node's data folder.
+//!
+//! A start must write to the folder before it can use and delete that file. So a file that has filled the disk keeps its
+//! temporary name, and the next start shortens it if the disk is still full. A file with the final name is never changed.
 
 use std::{
     fs::{self, File, OpenOptions},
-    io::{self, BufReader, BufWriter, Read},
+    io::{self, BufReader, BufWriter, Read, Write},
     os::unix::fs::OpenOptionsExt as _,
     path::{Path, PathBuf},
     time::Instant,
 };
 
 use ringhold_engine::Engine;
+use ringhold_rpc::Lock;
 use rustix::fs::statvfs;
+use xxhash_rust::xxh3::xxh3_128;
 
 use super::{Persistence, ReadError, Totals};
+
+/// The free space that a start needs, in bytes. When sled opens the Raft log, it fills up a segment of 8 MiB. The rest
+/// is for the identity file, snapshots and the backends' ledgers.
+const START_BYTES: u64 = 10 << 20;
 
 /// The two names that a node's file of saved ranges has while and after it is written.
 #[derive(Clone, Debug)]
@@ -40,6 +49,11 @@ impl Folder {
         let publish = |(file, Totals { ranges, items }): (BufWriter<File>, Totals)| {
             let file = file.into_inner().map_err(io::IntoInnerError::into_error)?;
             file.sync_all()?;
+            // Fail only if this file has taken the room. Replacing an earlier file frees that file's space.
+            if !self.complete.exists() && (1..=file.metadata()?.len()).contains(&self.missing_bytes()) {
+                File::open(&self.folder)?.sync_all()?;
+                return Err(io::Error::other("the disk has no room left for the next start"));
+            }
             fs::rename(&self.partial, &self.complete)?;
             File::open(&self.folder)?.sync_all()?;
             let (bytes, elapsed_ms) = (file.metadata()?.len(), began.elapsed().as_millis() as u64);
@@ -48,10 +62,63 @@ impl Folder {
         };
         super::save(persistence, create).and_then(|saved| saved.map_or(Ok(()), publish)).map_err(|error| {
             format!(
-                "{} cannot be written: {error}; the items of the ranges that it lacks are lost, unless another node or a backend has them",
+                "{} cannot be written: {error}. The next start loads the ranges that were saved before this error, and drops the \
+                 last of them if the disk is still full. The items of all other ranges are lost, unless another node or a backend has them",
                 self.complete.display()
             )
         })
+    }
+
+    /// Shortens the file of an unfinished save if the disk has no room for a start. Must be called before the control
+    /// plane opens the folder. A failure is only logged, because the start may succeed anyway.
+    pub(crate) fn make_room(&self) {
+        if let Err(error) = self.trim(|| self.missing_bytes()) {
+            tracing::warn!(file = %self.partial.display(), %error, "the partial file of saved ranges cannot be shortened");
+        }
+    }
+
+    fn trim(&self, missing_bytes: impl FnOnce() -> u64) -> io::Result<()> {
+        if !self.partial.exists() {
+            return Ok(());
+        }
+        // This is the control plane's lock. If another process holds it, that one may be saving or loading the file,
+        // and the control plane will refuse this start.
+        let lock = OpenOptions::new().create(true).truncate(false).write(true).open(self.folder.join("lock"))?;
+        let Ok(_lock) = Lock::take(lock) else { return Ok(()) };
+        let missing @ 1.. = missing_bytes() else { return Ok(()) };
+        let file = OpenOptions::new().write(true).open(&self.partial)?;
+        let kept_bytes = file.metadata()?.len().saturating_sub(missing);
+        file.set_len(kept_bytes)?;
+        tracing::warn!(
+            file = %self.partial.display(),
+            kept_bytes,
+            "the disk is full, so the last ranges of an unfinished save were dropped to make room for this start"
+        );
+        file.sync_all()
+    }
+
+    /// Returns how many bytes the disk lacks for a start. It tries a write, because the reported free space ignores
+    /// quotas and reserved blocks.
+    fn missing_bytes(&self) -> u64 {
+        let mut written = 0;
+        let mut probe = || {
+            let path = self.folder.join("space-probe.tmp");
+            let mut file = File::create(&path)?;
+            fs::remove_file(&path)?;
+            // Hashes take their full size even on a file system that compresses.
+            let hashes: Vec<_> = (0..=u16::MAX).map(|n| xxh3_128(&n.to_le_bytes()).to_le_bytes()).collect();
+            while written < START_BYTES {
+                file.write_all(hashes.as_flattened())?;
+                written += hashes.as_flattened().len() as u64;
+            }
+            // A network file system may report a full disk only now, and not how much has fitted.
+            written = 0;
+            file.sync_all()
+        };
+        match probe().map_err(|error| error.kind()) {
+            Err(io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) => START_BYTES - written,
+            _ => 0,
+        }
     }
 
     /// Loads the saved ranges, if there are any, also from a file that the node was killed while writing. It gives up
@@ -116,6 +183,27 @@ impl<F: Fn() -> bool> Read for Stoppable<F> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_an_unused_partial_file_on_a_full_disk_is_shortened() {
+        let folder = tempfile::tempdir().unwrap();
+        let (saved, whole) = (Folder::new(folder.path()), 100);
+        for path in [&saved.complete, &saved.partial] {
+            File::create(path).unwrap().set_len(whole).unwrap();
+        }
+        let lengths = || [&saved.complete, &saved.partial].map(|path| fs::metadata(path).unwrap().len());
+        saved.make_room();
+        assert_eq!(lengths(), [whole, whole], "the disk has room");
+
+        let listen = ringhold_raft::Listen::At("127.0.0.1:0".into());
+        let running = ringhold_raft::Node::build(ringhold_raft::Options::new(folder.path(), listen)).unwrap();
+        saved.trim(|| 93).unwrap();
+        assert_eq!(lengths(), [whole, whole], "another node may be saving");
+
+        drop(running);
+        saved.trim(|| 93).unwrap();
+        assert_eq!(lengths(), [whole, 7]);
+    }
 
     #[test]
     fn a_disk_that_is_smaller_than_the_memory_limit_gets_a_warning() {
