@@ -5,8 +5,8 @@
 //! tokio, openraft or HTTP.
 //!
 //! Reading order: `ids` → `key` → `pattern` → `config` → `members` → `value` → `structure` → `ring` → `cluster` →
-//! `document` → `stats` → `wire`. `text`, `json_text`, `events`, `metadata`, `limits` and `units` can be read on their
-//! own.
+//! `document` → `stats` → `wire`. `text`, `json_text`, `events`, `metadata`, `limits`, `omitted` and `units` can be read
+//! on their own.
 
 pub mod cluster;
 pub mod config;
@@ -20,6 +20,7 @@ pub mod key;
 pub mod limits;
 pub mod members;
 pub mod metadata;
+pub mod omitted;
 pub mod pattern;
 pub mod ring;
 pub mod stats;

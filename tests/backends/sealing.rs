@@ -55,6 +55,12 @@ async fn redis_sees_no_value_and_a_changed_one_is_an_error() {
     api.get("/api/cache/get/a?backend=redis").await.refused(500, "unreadable_value");
     let batch = api.post("/api/cache/get-batch?backend=redis", &json!(["a", "b", "plain"])).await.ok();
     assert_eq!((&batch["found_count"], &batch["failed_count"]), (&json!(2), &json!(1)), "{batch}");
+    let export = api.get("/api/cache/export?backend=redis").await.ok();
+    assert_eq!((&export["total_items"], &export["omitted"]["keys"]), (&json!(2), &json!(["a"])), "{export}");
+    let warmed = api.post_raw("/api/cache/warm/redis?backend=memory", String::new()).await.text;
+    assert!(warmed.contains(r#""successful_count":2"#) && warmed.contains("unreadable_value"), "{warmed}");
+    let counts = api.get("/api/cache/encryption-keys?backend=redis").await.ok();
+    assert_eq!((&counts["scanned_items"], &counts["encryption_keys"][0]["items"]), (&json!(3), &json!(2)), "{counts}");
     encrypt(&api, "redis", false).await;
     set(&api, "redis", body("a")).await;
     assert!(there("a").contains(CANARY), "{}", there("a"));
@@ -69,6 +75,7 @@ async fn files_hold_no_value() {
     let body = json!({"key": "k", "value": CANARY, "metadata": {"note": CANARY}});
     set(&api, "file", body).await;
     assert_eq!(item(&api, "file", "k").await.unwrap()["value"], CANARY);
+    assert_eq!(api.get("/api/cache/encryption-keys?backend=file").await.ok()["encryption_keys"][0]["items"], 1);
     let mut files = 0;
     look(&cluster.folder().join("node-0/cache"), &mut |bytes| {
         files += 1;

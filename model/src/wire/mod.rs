@@ -88,7 +88,7 @@ pub use relay::{RELAY_POLL_MS, RelayRequest, RouterIdentity};
 pub use removals::{Actor, Attribution, MissCause, MissCounts, WhyReply, WhyRequest};
 pub use scan::{
     CountReply, FirstKeysReply, FirstKeysRequest, PurgeReply, RangeRef, RemoveReply, RemoveRequest, ScanContent,
-    ScanEntry, ScanReply, ScanRequest, Selection, TaggedKeysRequest,
+    ScanEntry, ScanNote, ScanReply, ScanRequest, Selection, TaggedKeysRequest,
 };
 pub use simulations::{ReadCounts, SIMULATED_POLICIES, SIMULATED_SIZES, SimulationsReply};
 pub use stats::{BackendState, HistogramParts, NodeStats, SpaceStats, StatsReply, StatsRequest};

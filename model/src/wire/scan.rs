@@ -3,6 +3,8 @@
 //! Each request names its ranges with their epochs. The response's `done` list omits any range that the node does not
 //! hold in that epoch, and the router retries those with a newer view.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use super::outcome::ItemRef;
@@ -47,6 +49,31 @@ pub enum ScanContent {
     /// The whole record, for an export. The [`ScanReply`] is followed by a `Vec<u64>` with the milliseconds for which
     /// each entry may be served as stale after its TTL. Needs feature level 3.
     Exported,
+    /// Like `Exported`, but a record whose value cannot be read does not fail the page. It is returned without its
+    /// value, and with [`ScanNote::Unreadable`].
+    Readable,
+    /// Like `Info`, with [`ScanNote::Encrypted`] for each encrypted record.
+    EncryptionKeys,
+}
+
+impl ScanContent {
+    /// Returns whether the page contains values.
+    pub const fn has_values(self) -> bool {
+        matches!(self, Self::Full | Self::Exported | Self::Readable)
+    }
+}
+
+/// A fact about one record of a page. Needs [`FeatureLevel::SCAN_NOTES`](crate::FeatureLevel::SCAN_NOTES).
+///
+/// With [`ScanContent::Readable`] and [`ScanContent::EncryptionKeys`], the [`ScanReply`] is followed by the stale
+/// windows of [`ScanContent::Exported`], and then by a `Vec<Option<ScanNote>>` with one element per entry.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum ScanNote {
+    /// The value cannot be decrypted or is corrupt, for this reason.
+    Unreadable(String),
+    /// The value, its members or its row are encrypted with the keys that have these fingerprints.
+    Encrypted(BTreeSet<u32>),
 }
 
 /// A request for a page of records in hash order.

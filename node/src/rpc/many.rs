@@ -20,7 +20,7 @@ use tokio::time::Instant;
 use super::{
     bounds::Bounds,
     diagnosis, field_ttls,
-    walk_result::{ExternalPage, WalkResult, write},
+    walk_result::{WalkResult, write},
 };
 use crate::{
     base::Base,
@@ -29,7 +29,7 @@ use crate::{
         threads::{blocking, charged},
     },
     node::Node,
-    tiering::{index_rebuild, local, removals, requests},
+    tiering::{index_rebuild, local, removals, requests::Notes},
 };
 
 /// A walk over a space with at most this many records takes about a millisecond, so it bypasses the limit on concurrent
@@ -135,8 +135,8 @@ async fn respond(
                 drop(written);
                 found.settle(&outcome, node.base.control.state().range_bits)?;
             }
-            if let Some(ExternalPage { page, namespace, backend }) = found.needs_rows(&body)? {
-                requests::fill(&node.tiering, backend, namespace, page, deadline).await?;
+            if let Some(page) = found.needs_rows(&body)? {
+                page.read_rows(&node.tiering, deadline).await?;
             }
             if let WalkResult::Removal(removal) = &mut found {
                 resume_removal(node, removal, &request, bounds, deadline).await?;
@@ -299,7 +299,7 @@ fn walk(base: &Base, method: Method, body: &Bytes, stop: Stop<'_>) -> Result<Wal
     let mut found = match method {
         Method::Scan => {
             let request: ScanRequest<'_> = read(body)?;
-            WalkResult::Page(engine.scan(&request, now, stop)?, request.content)
+            WalkResult::Page(engine.scan(&request, now, stop)?, request.content, Notes::new())
         }
         Method::FirstKeys => {
             WalkResult::FirstKeys(engine.first_keys(&read::<FirstKeysRequest<'_>>(body)?, now, stop)?)

@@ -20,7 +20,7 @@ use ringhold_backends::{
 };
 use ringhold_engine::{
     Engine, Sealing,
-    seal::{AssociatedData, Sealer, Wants},
+    seal::{AssociatedData, Sealer, Wants, key_fingerprint},
 };
 use ringhold_model::{
     cluster::{ClusterState, Namespace},
@@ -163,6 +163,11 @@ impl fmt::Debug for RowCodec {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("RowCodec").field("format", &self.format).finish_non_exhaustive()
     }
+}
+
+/// Returns the fingerprint of the key that encrypted a stored row, or `None` if the row is not encrypted.
+pub(super) fn row_fingerprint(body: &[u8]) -> Option<u32> {
+    key_fingerprint(body.get(HEAD_BYTES..).filter(|_| body.starts_with(SEALED_HEAD))?)
 }
 
 fn associated_data<'a>(stamp: &'a str, key: &'a RowKey) -> AssociatedData<'a> {

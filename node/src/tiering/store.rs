@@ -117,9 +117,14 @@ impl Store {
     }
 
     pub(crate) async fn get(&self, keys: &[RowKey], deadline: Deadline) -> Result<Vec<Option<Bytes>>, Error> {
-        let bodies = self.call("get", self.driver.get(keys), deadline).await?;
+        let bodies = self.get_encoded(keys, deadline).await?;
         let decode = |(key, body): (&RowKey, Option<Bytes>)| body.map(|body| self.codec.decode(key, body)).transpose();
         keys.iter().zip(bodies).map(decode).collect()
+    }
+
+    /// Reads rows as they are stored, without decrypting them.
+    pub(super) async fn get_encoded(&self, keys: &[RowKey], deadline: Deadline) -> Result<Vec<Option<Bytes>>, Error> {
+        self.call("get", self.driver.get(keys), deadline).await
     }
 
     /// Reads rows like [`get`](Self::get), but returns one result per key, so that one failed row does not fail the

@@ -28,7 +28,7 @@ const CALLS: &[(&str, &str)] = &[
     ("post /api/cache/write-behind/dead-letters", "Wn"), ("delete /api/cache/write-behind/dead-letters", "Wn"),
     ("get /api/cache/keys", "Rn"), ("post /api/cache/clear", "Wn"), ("post /api/cache/invalidate", "Wn"),
     ("post /api/cache/clear/preview", "Rn"), ("post /api/cache/invalidate/preview", "Rn"),
-    ("get /api/cache/stats", "Rn"),
+    ("get /api/cache/stats", "Rn"), ("get /api/cache/encryption-keys", "Ac"),
     ("get /api/config", "Ac"), ("get /api/config/schema", "Ac"), ("post /api/config/diff", "Ac"), ("post /api/config/apply", "Ac"),
     ("get /api/config/history", "Ac"), ("post /api/config/rollback", "Ac"),
     ("get /api/namespaces/{namespace}/quota", "Ac"), ("get /api/cluster/settings", "Rc"),

@@ -182,3 +182,9 @@ impl FeatureLevel {
         HEADLINES.get(usize::from(self.0)..).unwrap_or_default().join(", ")
     }
 }
+
+/// The features of release 0.4.0 that concern scans.
+impl FeatureLevel {
+    /// A scan can mark the records that cannot be read, and can report the encryption keys of each record.
+    pub const SCAN_NOTES: Self = Self::V5;
+}

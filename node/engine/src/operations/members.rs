@@ -124,7 +124,7 @@ impl Engine {
     }
 }
 
-const fn has_sealed_values(kind: Kind) -> bool {
+pub(super) const fn has_sealed_values(kind: Kind) -> bool {
     matches!(kind, Kind::Hash | Kind::Sequence)
 }
 

@@ -2,13 +2,14 @@
 //!
 //! Replication, moves between tiers and TTL changes leave the stored bytes as they are.
 
-use std::borrow::Cow;
+use std::{borrow::Cow, collections::BTreeSet};
 
 use ringhold_model::{NamespaceId, config::Backend, value::Form, wire::Fault};
 
+use super::members::has_sealed_values;
 use crate::{
     records::Block,
-    seal::AssociatedData,
+    seal::{AssociatedData, key_fingerprint},
     table::{Engine, Item, Sealing, SpaceInfo},
 };
 
@@ -69,5 +70,18 @@ impl Engine {
     ) -> Result<Block, Fault> {
         let (form, value) = self.sealed(info, block.key(), kept)?;
         Ok(block.with(form, &value))
+    }
+}
+
+impl Item {
+    /// Returns the fingerprints of the keys that encrypt the value in memory. Each member of a structure has its own.
+    pub fn key_fingerprints(&self) -> BTreeSet<u32> {
+        match self.block.structure() {
+            Some(structure) if has_sealed_values(self.block.data_type()) => {
+                structure.members().filter_map(|member| key_fingerprint(member.value)).collect()
+            }
+            None if self.block.is_sealed() => key_fingerprint(self.block.value()).into_iter().collect(),
+            _ => BTreeSet::new(),
+        }
     }
 }

@@ -60,3 +60,9 @@ pub fn plain_bytes(value: &[u8]) -> Option<u64> {
     }
     Head::read(value).ok().map(|head| head.plain_bytes.into())
 }
+
+/// Returns the fingerprint of the key that encrypted a sealed value, or `None` if the value is not encrypted.
+pub fn key_fingerprint(value: &[u8]) -> Option<u32> {
+    Head::read(value).ok().filter(|head| head.is_encrypted)?;
+    value[HEAD_BYTES..].first_chunk().copied().map(u32::from_le_bytes)
+}

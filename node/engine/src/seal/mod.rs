@@ -24,7 +24,7 @@ mod tests;
 
 pub use self::{
     associated_data::AssociatedData,
-    form::{is_plain, plain_bytes},
+    form::{is_plain, key_fingerprint, plain_bytes},
     keys::{BadKeys, Keys},
     sealer::{Sealer, Settings, Unsealable, Wants},
 };

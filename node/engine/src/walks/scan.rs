@@ -105,7 +105,8 @@ impl Engine {
                     ScanContent::Described => {
                         (item.block.key_bytes().len() + item.block.metadata().map_or(0, <[u8]>::len)) as u64
                     }
-                    ScanContent::Full | ScanContent::Exported => {
+                    // A scan for encryption keys returns no values, but it reads their rows and members.
+                    ScanContent::Full | ScanContent::Exported | ScanContent::Readable | ScanContent::EncryptionKeys => {
                         item.block.payload_bytes() as u64 + item.hidden_bytes()
                     }
                 };
@@ -123,7 +124,7 @@ impl Engine {
             let bits = self.shared.range_bits as u8;
             items.retain(|item| done.binary_search(&range_of(item.hash, bits)).is_ok());
         }
-        if matches!(request.content, ScanContent::Full | ScanContent::Exported) {
+        if request.content.has_values() {
             items = items.into_iter().filter_map(|item| item.without_due_fields(now)).collect();
         }
         Ok(Page { items, next_hash, done, commit })

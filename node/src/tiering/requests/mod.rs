@@ -9,7 +9,7 @@
 //! and reconciles the two.
 //!
 //! Reading order: this file → `write_path` (where a value is stored) → `write` → `fate` → `change` (read-modify-write)
-//! → `read` → `rows` → `load` (reloading cached values) → `local` → `index_rebuild`.
+//! → `read` → `rows` → `page` (scans) → `load` (reloading cached values) → `local` → `index_rebuild`.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -31,12 +31,13 @@ mod fate;
 mod index_rebuild;
 mod load;
 mod local;
+mod page;
 mod read;
 mod rows;
 mod write;
 mod write_path;
 
-pub(crate) use self::rows::fill;
+pub(crate) use self::page::{ExternalPage, Notes};
 use self::write_path::{StaleRows, WritePath};
 use super::Tiering;
 use crate::{

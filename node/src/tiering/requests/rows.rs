@@ -1,70 +1,15 @@
 //! Helpers that join stubs with the rows that they refer to.
 
 use bytes::Bytes;
-use ringhold_backends::{RowKey, Stamp, row::value_in};
-use ringhold_engine::{Item, Outcome, Page, RecordLocation};
+use ringhold_backends::{Stamp, row::value_in};
+use ringhold_engine::{Item, Outcome};
 use ringhold_model::{
-    NamespaceId, Version,
-    config::Backend,
+    Version,
     value::Stub,
-    wire::{Action, Fault, PointOp},
+    wire::{Action, PointOp},
 };
-use ringhold_rpc::Deadline;
 
 use super::write_path::WritePath;
-use crate::tiering::{Store, Tiering, fault_of, local::LocalKey};
-
-/// Loads the values for a page of a scan. Items whose rows are gone are left out.
-pub(crate) async fn fill(
-    tiering: &Tiering,
-    backend: Backend,
-    namespace: NamespaceId,
-    page: &mut Page,
-    deadline: Deadline,
-) -> Result<(), Fault> {
-    if page.items.is_empty() {
-        return Ok(());
-    }
-    let state = tiering.base.control.state();
-    let store = tiering.stores.require(backend)?;
-    let name = tiering.stores.name_of(namespace, &state).ok_or(Fault::UnknownNamespace)?;
-    let stub = |(at, item): (usize, &Item)| Some((at, item.block.absent()?));
-    let stubs: Vec<(usize, Stub)> = page.items.iter().enumerate().filter_map(stub).collect();
-    let key = |(at, _): &(usize, Stub)| {
-        let block = &page.items[*at].block;
-        RowKey { namespace: tiering.stores.folder(&name, backend, block.is_in_tiers()), key: block.key().into() }
-    };
-    let keys: Vec<RowKey> = stubs.iter().map(key).collect();
-    let bodies = store.get(&keys, deadline).await.map_err(|error| fault_of(store.backend(), error, false))?;
-    let mut items: Vec<Option<Item>> = std::mem::take(&mut page.items).into_iter().map(Some).collect();
-    for ((at, stub), body) in stubs.into_iter().zip(bodies) {
-        let Some(item) = items[at].take() else { continue };
-        let stamp = Stamp { cluster: state.cluster, number: stub.stamp };
-        items[at] = match body.and_then(|body| filled(&item, &body, stamp)) {
-            None if !store.is_shared() => read_again(tiering, store, (namespace, backend), &item, deadline).await?,
-            filled => filled,
-        };
-    }
-    page.items = items.into_iter().flatten().collect();
-    Ok(())
-}
-
-/// Re-reads an item whose local row has been lost, or overwritten since the page was built.
-async fn read_again(
-    tiering: &Tiering,
-    store: &Store,
-    (namespace, backend): (NamespaceId, Backend),
-    item: &Item,
-    deadline: Deadline,
-) -> Result<Option<Item>, Fault> {
-    let engine = tiering.engine().ok_or(Fault::NotFormed)?;
-    let location = RecordLocation { namespace, backend, hash: item.hash };
-    match (LocalKey { tiering, engine, location, key: item.block.key() }).read(store, deadline).await? {
-        Outcome::Hit(item) => Ok(Some(item)),
-        Outcome::Failed(fault) => Err(fault),
-        _ => Ok(None),
-    }
-}
 
 /// Returns the item with the row's value, or `None` if the row does not have the expected stamp.
 pub(super) fn filled(item: &Item, body: &Bytes, stamp: Stamp) -> Option<Item> {

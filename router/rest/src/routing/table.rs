@@ -143,6 +143,7 @@ mod tests {
                 "DELETE /api/keys/{id}",
                 "DELETE /api/namespaces/{namespace}",
                 "GET /api/audit",
+                "GET /api/cache/encryption-keys",
                 "GET /api/clients",
                 "GET /api/cluster/backup",
                 "GET /api/cluster/backup/foreign-rows",

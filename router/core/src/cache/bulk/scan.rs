@@ -1,6 +1,5 @@
 //! Scans and counts the records of a namespace.
 
-use ringhold_model::wire::ScanContent;
 use ringhold_rpc::Deadline;
 
 use crate::{
@@ -29,7 +28,7 @@ impl Cache {
     pub async fn page(&self, request: PageRequest<'_>, deadline: Deadline) -> Result<Page, Failure> {
         usage::pause().await;
         let mut memory = Reservation::default();
-        let has_values = matches!(request.content, ScanContent::Full | ScanContent::Exported);
+        let has_values = request.content.has_values();
         let nodes = self.dispatcher.view.load().holders();
         memory.resize_by(if has_values { nodes * PAGE_BYTES_MAX as usize } else { 0 }, deadline).await?;
         self.dispatcher.page(request, deadline).await

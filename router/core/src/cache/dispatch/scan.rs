@@ -5,7 +5,7 @@ use ringhold_model::{
     NodeId,
     wire::{
         Attribution, CountReply, FirstKeysReply, FirstKeysRequest, Method, RemoveReply, RemoveRequest, ScanContent,
-        ScanReply, ScanRequest, TaggedKeysRequest, decode, decode_next,
+        ScanNote, ScanReply, ScanRequest, TaggedKeysRequest, decode, decode_next,
     },
 };
 use ringhold_rpc::{CallError, Deadline};
@@ -41,15 +41,21 @@ pub struct Entry {
     key: Bytes,
     /// The item's value and metadata.
     pub item: Item,
-    /// How long the item is kept as stale after its TTL, in milliseconds. Set only with [`ScanContent::Exported`], and
-    /// otherwise 0.
+    /// How long the item is kept as stale after its TTL, in milliseconds. It is 0 unless the [`ScanContent`] includes it.
     pub stale_ms: u64,
+    /// The node's note on the record, if the [`ScanContent`] asks for notes.
+    pub note: Option<ScanNote>,
 }
 
 impl Entry {
     /// Returns the key.
     pub fn key(&self) -> &str {
         std::str::from_utf8(&self.key).unwrap_or_default()
+    }
+
+    /// Returns why the value could not be read, in which case `item` has none.
+    pub fn unreadable(&self) -> Option<&str> {
+        if let Some(ScanNote::Unreadable(why)) = &self.note { Some(why) } else { None }
     }
 }
 
@@ -192,9 +198,11 @@ type PagePart = (Vec<Entry>, Option<u64>);
 
 fn read_page(_: NodeId, frame: &Bytes) -> Result<NodeResult<PagePart>, CallError> {
     let (reply, rest): (ScanReply<'_>, _) = decode_next(frame)?;
-    let stale_times: Vec<u64> = if rest.is_empty() { Vec::new() } else { decode(rest)? };
+    let (stale_times, rest): (Vec<u64>, _) = if rest.is_empty() { (Vec::new(), rest) } else { decode_next(rest)? };
+    let mut notes: Vec<Option<ScanNote>> = if rest.is_empty() { Vec::new() } else { decode(rest)? };
     let entries = reply.entries.iter().enumerate().map(|(at, entry)| Entry {
         stale_ms: stale_times.get(at).copied().unwrap_or(0),
+        note: notes.get_mut(at).and_then(Option::take),
         hash: entry.hash,
         key: frame.slice_ref(entry.key.as_bytes()),
         item: entry.item.map(|bytes| frame.slice_ref(bytes)),

@@ -8,6 +8,7 @@ pub mod batch;
 mod clear;
 pub mod delete;
 mod dispatch;
+mod encryption_keys;
 pub mod events;
 pub mod export;
 pub mod get;
@@ -48,6 +49,7 @@ pub fn definitions(limits: &Limits) -> impl Iterator<Item = Endpoint> {
         clear::preview::definitions().into(),
         export::definitions().into(),
         import::definitions().into(),
+        encryption_keys::definitions().into(),
     ];
     groups.into_iter().flatten()
 }

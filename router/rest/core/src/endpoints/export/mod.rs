@@ -2,7 +2,7 @@
 //!
 //! Memory use is constant, because the next page is fetched only when the client has read the previous one. The
 //! coverage comes at the end. If a page cannot be fetched, the connection is aborted, so that a partial export never
-//! looks complete.
+//! looks complete. An item whose value cannot be read is skipped, and the end of the export names it.
 
 pub mod response;
 pub(super) mod schemas;
@@ -19,7 +19,7 @@ use http::{
     Method,
     header::{CONTENT_DISPOSITION, CONTENT_TYPE},
 };
-use ringhold_model::{FeatureLevel, NamespaceId, config::Backend, wire::ScanContent};
+use ringhold_model::{FeatureLevel, NamespaceId, config::Backend, omitted::Omitted, wire::ScanContent};
 use ringhold_router_core::{
     cache::{Coverage, Failure, Filter, PageRequest, Permission, Reach, Scope, wall_ms},
     usage,
@@ -45,7 +45,8 @@ const PAGE_ITEMS: usize = 1_000;
 
 pub(super) fn definitions() -> [Endpoint; 1] {
     let about = "Streams the items. The export ends with its item count and coverage. If the stream breaks off, that \
-        ending is missing, and an export in the JSON format is then not valid JSON.";
+        ending is missing, and an export in the JSON format is then not valid JSON. Items whose values cannot be \
+        read are skipped; the ending then has `omitted`, and `complete` is false.";
     let items = json_response("The exported items.", "ExportResponse", document()).content(
         "application/x-ndjson",
         lines("One item per line. The last line has the item count and coverage of the export."),
@@ -114,6 +115,7 @@ struct Export {
     pattern: Option<String>,
     started_ms: u64,
     items: u64,
+    omitted: Option<Omitted>,
     coverage: Coverage,
     stage: Stage,
 }
@@ -136,6 +138,7 @@ async fn export(api: Arc<ApiState>, input: Input<Nothing, ExportParams>) -> Resu
         pattern,
         started_ms: wall_ms(),
         items: 0,
+        omitted: None,
         coverage: Coverage::default(),
         stage: Stage::Head,
     };
@@ -194,8 +197,11 @@ impl Export {
             return Ok(());
         };
         let filter = Filter { namespace, backend: self.backend, pattern: self.pattern.as_deref() };
-        let is_upgraded = self.api.shared.view.load().state.level >= FeatureLevel::EXPORT_SCANS;
-        let content = if is_upgraded { ScanContent::Exported } else { ScanContent::Full };
+        let content = match self.api.shared.view.load().state.level {
+            level if level >= FeatureLevel::SCAN_NOTES => ScanContent::Readable,
+            level if level >= FeatureLevel::EXPORT_SCANS => ScanContent::Exported,
+            _ => ScanContent::Full,
+        };
         let request = PageRequest { filter, from_hash, records_max: PAGE_ITEMS, content };
         // Take the export time before the nodes measure the remaining TTLs. An import counts the TTLs from that time,
         // so a later one would extend the items' lifetime whenever a node responds slowly.
@@ -203,7 +209,16 @@ impl Export {
         let page = self.api.cache.page(request, self.api.deadline()).await?;
         let configured = self.api.shared.view.load().state.config_of(namespace, self.backend).0.strategy;
         let source = Source { backend: self.backend, strategy: configured, now_ms };
-        let (format, entries, before) = (self.format, page.entries, self.items);
+        let (format, mut entries, before) = (self.format, page.entries, self.items);
+        entries.retain(|entry| {
+            let Some(why) = entry.unreadable() else { return true };
+            self.omitted.get_or_insert_default().add(entry.key(), why);
+            false
+        });
+        if entries.is_empty() && self.omitted.is_some() {
+            // Send whitespace, so that the client does not take a long run of unreadable items for a stalled stream.
+            out.push(b' ');
+        }
         self.items += entries.len() as u64;
         let is_large = entries.iter().any(|entry| entry.item.value.len() > ON_WORKER_BYTES_MAX);
         let mut text = std::mem::take(out);
@@ -230,6 +245,9 @@ impl Export {
         match self.format {
             Format::Json => response::json_tail(out, &tail),
             Format::Ndjson => response::ndjson_tail(out, &self.namespace_name, &tail),
+        }
+        if let Some(omitted) = &self.omitted {
+            response::add_omitted(out, omitted);
         }
         self.stage = Stage::Done;
     }

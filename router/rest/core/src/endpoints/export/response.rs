@@ -9,6 +9,7 @@
 
 use ringhold_model::{
     config::{Backend, Strategy},
+    omitted::Omitted,
     wire::ItemRef,
 };
 
@@ -107,5 +108,14 @@ pub fn ndjson_tail(out: &mut Vec<u8>, namespace: &str, tail: &Tail) {
     timestamp(out, ",\"exported_at\":", tail.exported_at_ms);
     number(out, ",\"total_items\":", tail.items);
     tail.coverage.write_members(out);
+    raw(out, "}\n");
+}
+
+/// Adds `omitted` to the tail at the end of `out`, in either format. It also sets the tail's last member, `complete`, to
+/// false, which is all that older clients check.
+pub(super) fn add_omitted(out: &mut Vec<u8>, omitted: &Omitted) {
+    out.truncate(memchr::memrchr(b',', out).expect("a tail has several members"));
+    raw(out, ",\"complete\":false,\"omitted\":");
+    serde_json::to_writer(&mut *out, omitted).expect("numbers and strings can be written to memory");
     raw(out, "}\n");
 }

@@ -4,12 +4,13 @@ use std::borrow::Cow;
 
 use ringhold_commands::FIELD_TTLS_NOT_UPGRADED;
 use ringhold_model::{
-    FeatureLevel, Generation, config::Backend, limits::Limits, members::split_deadlines, wire::Action,
+    FeatureLevel, Generation, config::Backend, limits::Limits, members::split_deadlines, omitted::Omitted, wire::Action,
 };
 use ringhold_router_core::{
     cache::{One, Outcome, Reads, wall_ms},
     usage,
 };
+use serde::Deserialize;
 
 use super::{
     Import, Mode,
@@ -55,6 +56,15 @@ impl BufferedItem {
         self.text.as_ref().map_or(0, Vec::len)
     }
 
+    /// Returns the omissions that an export's closing line records.
+    fn omitted(&self) -> Option<Omitted> {
+        #[derive(Deserialize)]
+        struct ClosingLine {
+            omitted: Option<Omitted>,
+        }
+        serde_json::from_slice::<ClosingLine>(self.text.as_ref()?).ok()?.omitted
+    }
+
     fn piece(&self) -> Piece<'_> {
         let at = self.at;
         match (&self.text, &self.name) {
@@ -84,7 +94,9 @@ impl Import<'_> {
             match piece {
                 Ok(ImportPiece::Item(item)) => valid.push((at, item)),
                 Ok(ImportPiece::Expired) => self.summary.expired += 1,
-                Ok(ImportPiece::Tail { .. }) => {}
+                Ok(ImportPiece::Tail { .. }) => {
+                    self.summary.omitted = self.summary.omitted.take().or(buffered.omitted())
+                }
                 Err(ItemFault { key, error }) => self.summary.fail(at, key.as_deref(), error),
             }
         }

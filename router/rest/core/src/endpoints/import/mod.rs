@@ -260,10 +260,13 @@ impl<'c> Import<'c> {
         Ok(())
     }
 
-    /// Copies what the splitter has detected so far: the layout, any ignored member and the time of the export.
+    /// Copies what the splitter has detected so far: the layout, any ignored member, and the export's time and omissions.
     fn update_layout(&mut self, splitter: &Splitter) {
         self.layout = splitter.layout();
         self.summary.ignored = splitter.ignored().map(|name| String::from_utf8_lossy(name).into_owned());
         self.terms.exported_at_ms = splitter.exported_at().and_then(exported).or(self.terms.exported_at_ms);
+        if self.summary.omitted.is_none() {
+            self.summary.omitted = splitter.omitted().and_then(|raw| serde_json::from_slice(raw).ok());
+        }
     }
 }

@@ -1,5 +1,6 @@
 //! The response of `import`, which `warm` from a backend also uses.
 
+use ringhold_model::omitted::Omitted;
 use ringhold_router_core::cache::{Evicted, Limit, LimitScope, Outcome};
 use serde::{Serialize, Serializer, ser::Error};
 use serde_json::value::RawValue;
@@ -8,6 +9,7 @@ use utoipa::ToSchema;
 use super::preview::name_of;
 use crate::{
     context::state::ApiState,
+    endpoints::export::schemas::omitted,
     error::{ApiError, CallKind},
     openapi::schema,
 };
@@ -52,6 +54,9 @@ pub(crate) struct Imported {
     refused_by: Option<String>,
     /// Whether an NDJSON export lacked its closing line. If so, it was truncated and items may be missing.
     pub(super) is_cut: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(schema_with = omitted, required = false)]
+    pub(super) omitted: Option<Omitted>,
     /// The first 100 items that failed, with their errors.
     #[schema(inline)]
     errors: Vec<Failed>,
@@ -154,6 +159,9 @@ impl Imported {
         }
         if let Some(reason) = &self.refused_by {
             self.message += &format!("; not all fit, because {reason}");
+        }
+        if let Some(omitted) = &self.omitted {
+            self.message += &format!("; the export is incomplete, because it omits {omitted}");
         }
         if self.is_cut {
             self.message += "; the closing line of the export is missing, and maybe items with it";

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use http::Method;
 use ringhold_model::{
     FeatureLevel,
+    cluster::ClusterState,
     config::Backend,
     wire::{ItemRef, ScanContent},
 };
@@ -194,16 +195,7 @@ async fn scan(
     deadline: Deadline,
 ) -> Result<(Page, cache::Coverage), ApiError> {
     let view = api.shared.view.load_full();
-    let walk = Walk {
-        cluster_seed: view.state.hash_seed,
-        namespace: filter.namespace,
-        backend: filter.backend,
-        pattern: filter.pattern,
-    };
-    let start = match text {
-        "" => Cursor { generation: view.state.generation(filter.namespace, filter.backend), from_hash: 0 },
-        text => Cursor::decode(text, &walk).ok_or_else(|| unknown(text))?,
-    };
+    let (walk, start) = position(&view.state, filter, text)?;
     let records_max = limit as usize;
     // Below feature level 2, nodes return tags only together with values.
     let content =
@@ -222,6 +214,21 @@ async fn scan(
     let mut keys: Vec<_> = page.entries.iter().map(|entry| Entry::new(entry.key(), &entry.item.borrow())).collect();
     keys.retain(|entry| tag.is_none_or(|tag| entry.tags.iter().any(|own| own == tag)));
     Ok((Page { total_keys, next_cursor, keys, ..Page::of(limit) }, coverage))
+}
+
+/// Returns the identity of a scan, and the position that the cursor `text` names. An empty cursor begins the scan.
+pub(super) fn position<'f>(
+    state: &ClusterState,
+    filter: Filter<'f>,
+    text: &str,
+) -> Result<(Walk<'f>, Cursor), ApiError> {
+    let Filter { namespace, backend, pattern } = filter;
+    let walk = Walk { cluster_seed: state.hash_seed, namespace, backend, pattern };
+    let start = match text {
+        "" => Cursor { generation: state.generation(namespace, backend), from_hash: 0 },
+        text => Cursor::decode(text, &walk).ok_or_else(|| unknown(text))?,
+    };
+    Ok((walk, start))
 }
 
 fn unknown(cursor: &str) -> ApiError {

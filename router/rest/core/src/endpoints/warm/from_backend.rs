@@ -14,9 +14,9 @@ use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use http::{Method, header::CONTENT_TYPE};
 use ringhold_model::{
-    Generation, NamespaceId,
+    FeatureLevel, Generation, NamespaceId,
     config::Backend,
-    wire::{Action, Condition, History, ItemRef, NewRecord, ScanContent, Ttl},
+    wire::{Action, Condition, Fault, History, ItemRef, NewRecord, ScanContent, Ttl},
 };
 use ringhold_router_core::cache::{
     Coverage, Evictions, Filter, One, Outcome, PageRequest, Permission, Reach, Reads, Scope,
@@ -219,11 +219,20 @@ impl Warming {
         }
         let filter = Filter { namespace, backend: self.source, pattern: self.pattern.as_deref() };
         let records_max = self.pace.unwrap_or(PAGE_ITEMS).min(PAGE_ITEMS) as usize;
-        let request = PageRequest { filter, from_hash, records_max, content: ScanContent::Full };
+        let has_notes = self.api.shared.view.load().state.level >= FeatureLevel::SCAN_NOTES;
+        let content = if has_notes { ScanContent::Readable } else { ScanContent::Full };
+        let request = PageRequest { filter, from_hash, records_max, content };
         let page = self.api.cache.page(request, self.api.deadline()).await;
         let page = page.map_err(|failure| self.api.error(&failure, CallKind::Read))?;
-        let items: Vec<(&str, ItemRef<'_>)> =
-            page.entries.iter().map(|entry| (entry.key(), entry.item.borrow())).collect();
+        let mut items = Vec::with_capacity(page.entries.len());
+        for entry in &page.entries {
+            if let Some(why) = entry.unreadable() {
+                let error = ApiError::Unreadable(Fault::Unreadable(why.to_owned()).to_string());
+                self.summary.fail(self.summary.counts.total() + 1, Some(entry.key()), error);
+            } else {
+                items.push((entry.key(), entry.item.borrow()));
+            }
+        }
         let mut rest = &items[..];
         while !rest.is_empty() {
             let (batch, more) = rest.split_at(batch_of(rest));

@@ -10,6 +10,8 @@ use super::{
 
 /// The maximum length of a member name, in bytes of JSON. It is more than the longest key needs when fully escaped.
 const NAME_BYTES_MAX: usize = 64 * 1024;
+/// The raw name of the member that lists the items which an export lacks.
+const OMITTED: &[u8] = b"\"omitted\"";
 
 /// The splitter's state within an export document, or within objects of keys and values.
 #[derive(Default)]
@@ -27,6 +29,8 @@ pub(super) struct Document {
     name: Vec<u8>,
     /// The raw value of `exported_at`, once it has been seen.
     exported_at: Option<Vec<u8>>,
+    /// The raw value of `omitted`, once it has been seen.
+    omitted: Option<Vec<u8>>,
     /// The raw name of the first top-level member that does not belong to an export.
     ignored: Option<Vec<u8>>,
     rows: RowDetector,
@@ -68,6 +72,11 @@ impl Document {
     /// Returns the export's `exported_at` as a raw JSON string, if it has been seen.
     pub(super) fn exported_at(&self) -> Option<&[u8]> {
         self.exported_at.as_deref()
+    }
+
+    /// Returns the export's `omitted` as raw JSON, if it has been seen.
+    pub(super) fn omitted(&self) -> Option<&[u8]> {
+        self.omitted.as_deref()
     }
 
     /// Returns the raw name of the first top-level member that does not belong to an export.
@@ -160,7 +169,7 @@ impl Document {
         if self.is_in_data {
             self.items += 1;
             window.mark();
-        } else if self.name == b"\"exported_at\"" {
+        } else if self.name == b"\"exported_at\"" || self.name == OMITTED {
             window.mark();
         } else if is_data(&self.name) {
             if byte != b'{' || self.has_data {
@@ -201,7 +210,8 @@ impl Document {
         if let Cut::Whole(range) = cut
             && !range.is_empty()
         {
-            self.exported_at = Some(window.slice(range).to_vec());
+            let member = if self.name == OMITTED { &mut self.omitted } else { &mut self.exported_at };
+            *member = Some(window.slice(range).to_vec());
         }
         Ok(Step::Continue)
     }

@@ -172,6 +172,14 @@ impl Splitter {
         }
     }
 
+    /// Returns the export's `omitted` as raw JSON, if it has been seen.
+    pub(crate) fn omitted(&self) -> Option<&[u8]> {
+        match &self.mode {
+            Mode::Document(document) => document.omitted(),
+            _ => None,
+        }
+    }
+
     /// Returns the layout of the stream, or `None` if it has not been detected yet.
     pub fn layout(&self) -> Option<Layout> {
         match &self.mode {
