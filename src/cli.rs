@@ -16,6 +16,7 @@ mod cluster;
 mod completions;
 mod config;
 mod diagnostics;
+mod encryption_keys;
 mod examples;
 mod flags;
 mod help;
@@ -47,6 +48,7 @@ pub(crate) use self::{
     completions::CompletionsArgs,
     config::{ConfigCommand, DocumentArgs, FieldCommand, RevisionArgs, Syntax},
     diagnostics::{ClientsCommand, Grouping, SlowLogArgs, SlowLogCommand, TopArgs, WhyArgs},
+    encryption_keys::EncryptionKeysArgs,
     flags::{ForDev, ForNode, ForRouter, ForShow, SettingFlags},
     key_template::KeyTemplate,
     migrate::{Doubt, MigrateArgs},
@@ -199,6 +201,8 @@ pub(crate) enum Command {
     Backup(BackupArgs),
     /// Load a backup into a running cluster
     Restore(RestoreBackupArgs),
+    /// Count the items that need each encryption key, in all namespaces and backends
+    EncryptionKeys(EncryptionKeysArgs),
     /// Copy the keys of a running Redis or Valkey, with their TTLs
     Migrate(MigrateArgs),
     /// Write the items of one namespace and backend to a file or to standard output; `backup` saves everything

@@ -14,6 +14,7 @@ mod cluster;
 pub(crate) mod config;
 mod diagnostics;
 mod doctor;
+mod encryption_keys;
 mod export;
 mod export_folder;
 mod field_ttls;
@@ -24,6 +25,7 @@ mod keys;
 mod left_out;
 mod load;
 mod migrate;
+mod omissions;
 mod partial_file;
 mod point;
 mod progress;
@@ -82,6 +84,7 @@ async fn dispatch(command: Command, client: &Client, global: &Global) -> Result<
         Command::Advise => stats::advise(client).await,
         Command::Backup(arguments) => backup::backup(&arguments, client, global.namespace.as_deref()).await,
         Command::Restore(arguments) => backup::restore(&arguments, client, global.namespace.as_deref()).await,
+        Command::EncryptionKeys(arguments) => encryption_keys::count(&arguments, client).await,
         Command::Migrate(arguments) => migrate::migrate(&arguments, client, global.namespace.as_deref()).await,
         Command::Export(arguments) => export::export(&arguments, client, global.namespace.as_deref()).await,
         Command::Import(arguments) => import::import(&arguments, client, global.namespace.as_deref()).await,

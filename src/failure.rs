@@ -12,6 +12,8 @@ pub(crate) enum Failure {
     /// A check such as `safe-to-stop` ran correctly, and its result is negative.
     Negative(String),
     Failed(anyhow::Error),
+    /// A backup or export was written without some unreadable items. A retry would have the same result.
+    Omissions(String),
     /// `config diff --exit-code` has found differences, and has already printed them.
     Drift,
     /// The reader of standard output has closed the pipe, as `head` does. Nothing is printed.
@@ -24,7 +26,7 @@ impl Failure {
     pub(crate) const fn code(&self) -> u8 {
         match self {
             Self::BrokenPipe => 0,
-            Self::Failed(_) | Self::Negative(_) => 1,
+            Self::Failed(_) | Self::Omissions(_) | Self::Negative(_) => 1,
             Self::Usage(_) => 2,
             Self::NotFound(_) => 3,
             Self::Drift => 4,
@@ -34,7 +36,7 @@ impl Failure {
     /// Prints the message to standard error and returns the exit code.
     pub(crate) fn report(&self) -> ExitCode {
         match self {
-            Self::Usage(_) | Self::Failed(_) => print_note(&format!("error: {}", self.text())),
+            Self::Usage(_) | Self::Failed(_) | Self::Omissions(_) => print_note(&format!("error: {}", self.text())),
             Self::NotFound(_) | Self::Negative(_) => print_note(&self.text()),
             Self::BrokenPipe | Self::Drift => {}
         }
@@ -45,7 +47,7 @@ impl Failure {
     pub(crate) fn text(&self) -> String {
         match self {
             Self::Usage(error) | Self::Failed(error) => with_causes(error),
-            Self::NotFound(what) | Self::Negative(what) => what.clone(),
+            Self::NotFound(what) | Self::Negative(what) | Self::Omissions(what) => what.clone(),
             Self::BrokenPipe | Self::Drift => String::new(),
         }
     }
@@ -57,6 +59,7 @@ impl Failure {
             Self::Failed(error) => Self::Failed(error.context(subject.to_string())),
             Self::NotFound(what) => Self::NotFound(format!("{subject}: {what}")),
             Self::Negative(what) => Self::Negative(format!("{subject}: {what}")),
+            Self::Omissions(what) => Self::Omissions(format!("{subject}: {what}")),
             Self::BrokenPipe | Self::Drift => self,
         }
     }

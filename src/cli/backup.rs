@@ -11,12 +11,15 @@ use super::{client::Conflict, parse};
 pub(crate) struct BackupArgs {
     /// File to write, or a folder for a file named by the time. The file gets its name only once it is complete
     pub(crate) path: PathBuf,
-    /// Number of backups to keep in the folder; the oldest are deleted, but never the last one that holds items
+    /// Number of backups to keep in the folder; the oldest are deleted, but never the last complete one or the last with items
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) keep: Option<u32>,
     /// Keep running, and take a backup whenever the newest one in the folder is this old, such as 30m, 6h or 1d
     #[arg(long, value_name = "TIME", value_parser = parse::period)]
     pub(crate) every: Option<Duration>,
+    /// Name of this run, for schedulers that retry: once a run has written its file to the folder, a retry writes no other
+    #[arg(long, env = "RINGHOLD_RUN_ID", value_name = "NAME", conflicts_with = "every")]
+    pub(crate) run_id: Option<String>,
 }
 
 /// `restore`.

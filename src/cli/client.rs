@@ -228,12 +228,15 @@ pub(crate) struct ExportArgs {
     /// is complete
     #[arg(default_value = "-")]
     pub(crate) file: PathBuf,
-    /// Number of exports to keep in the folder; the oldest are deleted, but never the last one that holds items
+    /// Number of exports to keep in the folder; the oldest are deleted, but never the last complete one or the last with items
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) keep: Option<u32>,
     /// Keep running and export at this interval, such as 30m, 6h or 1d
     #[arg(long, value_name = "TIME", value_parser = parse::period)]
     pub(crate) every: Option<Duration>,
+    /// Name of this run, for schedulers that retry: once a run has written its file to the folder, a retry writes no other
+    #[arg(long, env = "RINGHOLD_RUN_ID", value_name = "NAME", conflicts_with = "every")]
+    pub(crate) run_id: Option<String>,
     /// File format
     #[arg(short, long, value_enum, default_value_t = ExportFormat::Ndjson)]
     pub(crate) format: ExportFormat,

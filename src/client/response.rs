@@ -84,7 +84,14 @@ pub(crate) fn gap(fields: &Fields<'_>) -> Option<String> {
         Some(coverage) => coverage.get("complete").is_none_or(|complete| complete.get() == "true"),
         None => coverage.get().trim_matches('"').split_once('/').is_none_or(|(some, all)| some == all),
     };
-    let is_marked_incomplete = fields.get("complete").is_some_and(|complete| complete.get() == "false");
+    let is_marked_incomplete = match Fields::of(coverage) {
+        // An export with omissions is marked as incomplete whatever its coverage is, so only the counts can tell.
+        Some(counts) if fields.get("omitted").is_some() => {
+            counts.number("nodes") < counts.number("nodes_total")
+                || counts.number("ranges") < counts.number("ranges_total")
+        }
+        _ => fields.get("complete").is_some_and(|complete| complete.get() == "false"),
+    };
     (!is_complete || is_marked_incomplete).then(|| extent(coverage))
 }
 
@@ -113,6 +120,8 @@ mod tests {
             (r#"{"coverage": {"complete": true}}"#, false),
             (r#"{"coverage": {"complete": false}}"#, true),
             (r#"{"coverage": {"nodes": 3}, "complete": false}"#, true),
+            (r#"{"coverage": {"ranges": 4, "ranges_total": 4}, "complete": false, "omitted": {}}"#, false),
+            (r#"{"coverage": {"ranges": 3, "ranges_total": 4}, "complete": false, "omitted": {}}"#, true),
         ] {
             assert_eq!(gap(&serde_json::from_str(json).unwrap()).is_some(), is_gap, "{json}");
         }

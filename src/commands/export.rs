@@ -9,11 +9,12 @@ use std::{
 
 use anyhow::Context;
 use reqwest::Method;
+use ringhold_model::omitted::Omitted;
 use time::OffsetDateTime;
 
 use super::{
-    export_folder::ExportFolder,
-    left_out,
+    export_folder::{ExportFolder, Summary},
+    left_out, omissions,
     partial_file::{ORDINARY, PartialFile},
     progress,
     schedule::repeat,
@@ -32,19 +33,20 @@ const TAIL_BYTES_MAX: usize = 64 * 1024;
 pub(super) async fn export(arguments: &ExportArgs, client: &Client, namespace: Option<&str>) -> Result<(), Failure> {
     let exports = arguments.file.is_dir().then(|| ExportFolder::new(&arguments.file, namespace, arguments.format));
     let export = async |file: &FilePath| {
-        write(file, arguments, client).await?;
+        let omitted = write(file, arguments, client).await?;
         left_out::note_export(arguments, client, namespace).await;
-        Ok(())
+        Ok::<_, Failure>(omitted)
     };
     let onto = async |exports: &ExportFolder| {
         let file = exports.unused_file(OffsetDateTime::now_utc());
-        export(&file).await?;
-        exports.keep(arguments.keep, &file, has_items)
+        let omitted = export(&file).await?;
+        exports.keep(arguments.keep, &file, summary)?;
+        check(omitted)
     };
     match (exports, arguments.keep, arguments.every) {
-        (Some(exports), _, None) => onto(&exports).await,
+        (Some(exports), _, None) => exports.once(arguments.run_id.as_deref(), onto(&exports)).await,
         (Some(exports), _, Some(every)) => repeat(Duration::ZERO, every, async || onto(&exports).await).await,
-        (None, None, None) => export(&arguments.file).await,
+        (None, None, None) => check(export(&arguments.file).await?),
         (None, ..) => Err(Failure::usage(format!(
             "--keep and --every need a folder that is there, not {}",
             arguments.file.display()
@@ -52,20 +54,24 @@ pub(super) async fn export(arguments: &ExportArgs, client: &Client, namespace: O
     }
 }
 
-/// Returns whether an export holds any items, according to the count at its end, or `None` if the file is truncated or
-/// cannot be read.
-fn has_items(path: &FilePath) -> Option<bool> {
+/// Fails if the export has omitted any items.
+fn check(omitted: Option<Omitted>) -> Result<(), Failure> {
+    omitted.map_or(Ok(()), |omitted| Err(Failure::Omissions(format!("the export omits {omitted}"))))
+}
+
+/// Summarises an export from its end. Returns `None` if the file is truncated or cannot be read.
+fn summary(path: &FilePath) -> Option<Summary> {
     let (mut file, mut end) = (File::open(path).ok()?, Vec::new());
     file.seek(SeekFrom::Start(file.metadata().ok()?.len().saturating_sub(TAIL_BYTES_MAX as u64))).ok()?;
     file.read_to_end(&mut end).ok()?;
-    let end = String::from_utf8_lossy(&end);
-    let closing = format!("{{{}", &end[end.rfind("\"total_items\"")?..]);
+    let closing = members_from(&String::from_utf8_lossy(&end), "total_items")?;
     let fields: Fields<'_> = serde_json::from_str(&closing).ok()?;
-    fields.get("coverage").and(fields.number("total_items")).map(|items| items > 0)
+    let items = fields.get("coverage").and(fields.number("total_items"))?;
+    Some(Summary { has_items: items > 0, is_complete: fields.get("omitted").is_none() })
 }
 
-/// Writes an export. A file is renamed to its final name only when the export is complete.
-async fn write(file: &FilePath, arguments: &ExportArgs, client: &Client) -> Result<(), Failure> {
+/// Writes an export, and returns its omissions. A file gets its final name only if it has every readable item.
+async fn write(file: &FilePath, arguments: &ExportArgs, client: &Client) -> Result<Option<Omitted>, Failure> {
     let path = Path::new("/api/cache/export")
         .query("format", Some(word(&arguments.format)))
         .query("pattern", arguments.pattern.as_deref())
@@ -85,6 +91,9 @@ async fn write(file: &FilePath, arguments: &ExportArgs, client: &Client) -> Resu
     }
     bar.finish_and_clear();
     let verdict = tail.verdict(arguments.format);
+    if let (Ok(Some(_)), Target::File(_)) = (&verdict, &target) {
+        omissions::keep_complete(file, summary)?;
+    }
     target.finish(verdict.is_ok())?;
     verdict
 }
@@ -146,41 +155,30 @@ impl Tail {
         self.bytes.drain(..excess);
     }
 
-    /// Checks that the export is not truncated and covers the whole cluster.
-    fn verdict(&self, format: ExportFormat) -> Result<(), Failure> {
+    /// Checks that the export is not truncated and covers the whole cluster, and returns its omissions.
+    fn verdict(&self, format: ExportFormat) -> Result<Option<Omitted>, Failure> {
         let text = String::from_utf8_lossy(&self.bytes);
-        let text = text.trim_end();
-        let gap = match format {
-            ExportFormat::Ndjson => {
-                let last = text.rsplit('\n').next().unwrap_or_default();
-                let fields: Fields<'_> = serde_json::from_str(last).map_err(|_| broken())?;
-                // Only the closing line has a `coverage` field. Without it, the last line is an item and the export is
-                // truncated.
-                fields.get("coverage").ok_or_else(broken)?;
-                gap(&fields)
-            }
-            ExportFormat::Json => gap_at_end(text)?,
+        // If the required field is missing, the text ends in an item and the export is truncated.
+        let (closing, required) = match format {
+            ExportFormat::Ndjson => (text.trim_end().rsplit('\n').next().map(str::to_owned), "coverage"),
+            ExportFormat::Json => (members_from(&text, "coverage"), "complete"),
         };
-        match gap {
+        let closing = closing.ok_or_else(broken)?;
+        let fields: Fields<'_> = serde_json::from_str(&closing).map_err(|_| broken())?;
+        fields.get(required).ok_or_else(broken)?;
+        match gap(&fields) {
             Some(coverage) => Err(Failure::failed(format!(
                 "the export is incomplete: only {coverage} answered; see `ringhold cluster status` and repeat it"
             ))),
-            None => Ok(()),
+            None => Ok(omissions::of_export(&fields)?),
         }
     }
 }
 
-/// Returns the coverage gap of a JSON export, if any. `coverage` and `complete` follow the items, at the end of the
-/// document.
-fn gap_at_end(text: &str) -> Result<Option<String>, Failure> {
-    if !text.ends_with('}') {
-        return Err(broken());
-    }
-    let at = text.rfind("\"coverage\"").ok_or_else(broken)?;
-    let end = format!("{{{}", &text[at..]);
-    let fields: Fields<'_> = serde_json::from_str(&end).map_err(|_| broken())?;
-    fields.get("complete").ok_or_else(broken)?;
-    Ok(gap(&fields))
+/// Returns the end of an export as a JSON object that begins with the member `name`. The search includes the colon,
+/// because an omitted key may have the same text.
+fn members_from(end: &str, name: &str) -> Option<String> {
+    Some(format!("{{{}", &end[end.rfind(&format!("\"{name}\":"))?..]))
 }
 
 fn broken() -> Failure {
@@ -194,7 +192,7 @@ mod tests {
     fn verdict(text: &str, format: ExportFormat) -> Result<(), String> {
         let mut tail = Tail::default();
         text.as_bytes().chunks(7).for_each(|chunk| tail.push(chunk));
-        tail.verdict(format).map_err(|failure| format!("{failure:?}"))
+        tail.verdict(format).and_then(check).map_err(|failure| format!("{failure:?}"))
     }
 
     #[test]
@@ -206,6 +204,9 @@ mod tests {
         assert!(verdict(item, Ndjson).unwrap_err().contains("broke off"));
         assert!(verdict("", Ndjson).unwrap_err().contains("broke off"));
         assert_eq!(verdict(r#"{"data": {}, "coverage": {"nodes": 3}, "complete": true}"#, Json), Ok(()));
+        let omits =
+            r#"{"coverage": {}, "complete": false, "omitted": {"count": 1, "reason": "", "keys": ["coverage"]}}"#;
+        assert!([Json, Ndjson].iter().all(|format| verdict(omits, *format).unwrap_err().contains("omits 1 item")));
         let partial = r#"{"data": {}, "coverage": {"nodes": 2, "nodes_total": 3}, "complete": false}"#;
         assert!(verdict(partial, Json).unwrap_err().contains("only 2 of 3 nodes answered"));
         assert!(verdict(r#"{"data": {"a": {"value": {"coverage": 1}"#, Json).unwrap_err().contains("broke off"));

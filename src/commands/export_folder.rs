@@ -30,6 +30,28 @@ pub(super) struct ExportFolder {
     suffix: String,
 }
 
+/// The properties of an intact file that decide whether it is kept.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Summary {
+    pub(super) has_items: bool,
+    /// Whether the file omits no unreadable items.
+    pub(super) is_complete: bool,
+}
+
+/// A property whose newest file is kept beyond `--keep`.
+struct Protection {
+    applies: fn(Summary) -> bool,
+    /// Completes the sentence "no newer file …".
+    reason: &'static str,
+}
+
+/// Without these, the files of a cache that has lost its items, or cannot read them, would replace all good ones.
+const PROTECTIONS: [Protection; 3] = [
+    Protection { applies: |file| file.has_items, reason: "holds any items" },
+    Protection { applies: |file| file.is_complete, reason: "is complete" },
+    Protection { applies: |file| file.has_items && file.is_complete, reason: "is complete and holds items" },
+];
+
 impl ExportFolder {
     pub(super) fn new(folder: &Path, namespace: Option<&str>, format: ExportFormat) -> Self {
         let (prefix, suffix) = (namespace.unwrap_or("default").to_owned(), format!(".{}", word(&format)));
@@ -67,32 +89,62 @@ impl ExportFolder {
         self.folder.join(format!("{}-{timestamp}{}", self.prefix, self.suffix))
     }
 
+    /// Runs `write`, unless an earlier attempt with the same `run_id` has written its file. Then it only repeats that
+    /// attempt's result. A scheduler that retries on exit code 1 would otherwise fill the folder with equal files.
+    pub(super) async fn once(
+        &self,
+        run_id: Option<&str>,
+        write: impl Future<Output = Result<(), Failure>>,
+    ) -> Result<(), Failure> {
+        let Some(run_id) = run_id.filter(|id| !id.is_empty()) else { return write.await };
+        let marker = self.folder.join(format!(".{}{}.last-run", self.prefix, self.suffix));
+        let (complete, incomplete) = (format!("complete {run_id}\n"), format!("incomplete {run_id}\n"));
+        let last_run = fs::read_to_string(&marker).unwrap_or_default();
+        if last_run == incomplete {
+            return Err(Failure::Omissions(format!(
+                "run {run_id} has already written its file, which omits unreadable items"
+            )));
+        }
+        if last_run == complete {
+            print_note(&format!("run {run_id} has already written its file"));
+            return Ok(());
+        }
+        let outcome = write.await;
+        if matches!(outcome, Ok(()) | Err(Failure::Omissions(_)))
+            && let Err(error) = fs::write(&marker, if outcome.is_ok() { complete } else { incomplete })
+        {
+            print_note(&format!("warning: {} cannot be written: {error}", marker.display()));
+        }
+        outcome
+    }
+
     /// Deletes all but the newest `count` files, and the partial files of failed exports.
     ///
-    /// The file that was just `written` is always kept. So is the newest file that holds items, because otherwise the
-    /// empty exports of a cache that has lost its items would replace all good ones. `has_items` returns `None` for an
-    /// unreadable file, which is kept until a newer file holds items.
+    /// The file that was just `written` is always kept, and so is the newest file for each of the [`PROTECTIONS`].
+    /// `summary` returns `None` for an unreadable file, which is kept as long as it might be one of those.
     pub(super) fn keep(
         &self,
         count: Option<u32>,
         written: &Path,
-        has_items: impl Fn(&Path) -> Option<bool>,
+        summary: impl Fn(&Path) -> Option<Summary>,
     ) -> Result<(), Failure> {
         let Some(count) = count else { return Ok(()) };
         let remove = || -> io::Result<()> {
             self.files(&format!("{}.partial", self.suffix))?.into_iter().try_for_each(fs::remove_file)?;
-            let mut are_items_kept = has_items(written) == Some(true);
+            let mut unmet = Vec::from(PROTECTIONS);
+            let newest = summary(written);
+            unmet.retain(|protection| !newest.is_some_and(protection.applies));
             for (newer_files, file) in self.files(&self.suffix)?.iter().rev().enumerate() {
-                let holds_items = if are_items_kept { Some(false) } else { has_items(file) };
-                are_items_kept |= holds_items == Some(true);
-                match holds_items {
+                let found = if unmet.is_empty() { None } else { summary(file) };
+                match unmet.iter().find(|protection| found.is_none_or(protection.applies)) {
                     _ if newer_files < count as usize || file == written => {}
-                    Some(false) => fs::remove_file(file)?,
-                    _ => print_note(&format!(
-                        "warning: {} is kept beyond --keep {count}, because no newer file holds any items",
+                    None => fs::remove_file(file)?,
+                    Some(Protection { reason, .. }) => print_note(&format!(
+                        "warning: {} is kept beyond --keep {count}, because no newer file {reason}",
                         file.display()
                     )),
                 }
+                unmet.retain(|protection| !found.is_some_and(protection.applies));
             }
             Ok(())
         };
@@ -135,6 +187,27 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_newest_complete_file_and_the_newest_with_items_are_kept_too() {
+        // Oldest first: `C` is complete, `O` has omissions, lower case has no items, and `?` is damaged.
+        for (files, kept) in [("CCOO", "-C-O"), ("COC", "--C"), ("COoo", "CO-o"), ("CcOO", "Cc-O"), ("?C?O", "-C?O")] {
+            let folder = tempfile::tempdir().unwrap();
+            let backups = ExportFolder::of_backups(folder.path());
+            let mut paths = Vec::new();
+            for kind in files.bytes() {
+                paths.push(backups.unused_file(OffsetDateTime::UNIX_EPOCH));
+                fs::write(paths.last().unwrap(), [kind]).unwrap();
+            }
+            let summary = |path: &Path| {
+                let kind = Some(fs::read(path).unwrap()[0]).filter(|kind| *kind != b'?')?;
+                Some(Summary { has_items: kind.is_ascii_uppercase(), is_complete: b"Cc".contains(&kind) })
+            };
+            backups.keep(Some(1), paths.last().unwrap(), summary).unwrap();
+            let left: String = paths.iter().map(|path| fs::read_to_string(path).unwrap_or("-".into())).collect();
+            assert_eq!(left, kept);
+        }
+    }
+
+    #[test]
     fn the_newest_exports_of_a_namespace_stay_and_nothing_else_is_touched() {
         let folder = tempfile::tempdir().unwrap();
         let exports = ExportFolder::new(folder.path(), Some("shop"), ExportFormat::Ndjson);
@@ -148,7 +221,7 @@ mod tests {
         }
         made.iter().for_each(|path| fs::write(path, "").unwrap());
 
-        exports.keep(Some(2), &made[3], |_| Some(true)).unwrap();
+        exports.keep(Some(2), &made[3], |_| Some(Summary { has_items: true, is_complete: true })).unwrap();
         let mut left: Vec<String> = fs::read_dir(folder.path())
             .unwrap()
             .map(|entry| entry.unwrap().file_name().into_string().unwrap())

@@ -30,7 +30,7 @@ pub(super) async fn until_second_signal<T>(work: impl Future<Output = T>) -> Res
 }
 
 /// Runs `work` after the delay `first` and then at the interval `every`, until a signal arrives. A failed run is
-/// reported, and retried within [`RETRY_AFTER`].
+/// reported, and retried within [`RETRY_AFTER`] unless it has only omitted unreadable items.
 pub(super) async fn repeat(
     first: Duration,
     every: Duration,
@@ -44,11 +44,31 @@ pub(super) async fn repeat(
                 Ok(()) => every,
                 Err(failure) => {
                     failure.report();
-                    every.min(RETRY_AFTER)
+                    if matches!(failure, Failure::Omissions(_)) { every } else { every.min(RETRY_AFTER) }
                 }
             };
             sleep_until(begun + pause).await;
         }
     };
     until_signal::<()>(series).await.map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_run_with_omissions_is_not_retried_early() {
+        for (has_written, expected) in [(true, 2), (false, 16)] {
+            let runs = Cell::new(0);
+            let series = repeat(Duration::ZERO, RETRY_AFTER * 10, async || {
+                runs.set(runs.get() + 1);
+                Err(if has_written { Failure::Omissions("omitted".into()) } else { Failure::Drift })
+            });
+            tokio::time::timeout(RETRY_AFTER * 31 / 2, series).await.unwrap_err();
+            assert_eq!(runs.get(), expected);
+        }
+    }
 }

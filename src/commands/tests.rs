@@ -72,7 +72,7 @@ fn read_request(stream: &TcpStream) -> String {
 fn message(ended: Result<(), Failure>) -> String {
     match ended.expect_err("a failure") {
         Failure::Usage(error) | Failure::Failed(error) => format!("{error:#}"),
-        Failure::NotFound(text) | Failure::Negative(text) => text,
+        Failure::NotFound(text) | Failure::Negative(text) | Failure::Omissions(text) => text,
         Failure::BrokenPipe => "reader gone".to_owned(),
         Failure::Drift => "drift".to_owned(),
     }

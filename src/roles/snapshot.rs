@@ -131,7 +131,7 @@ impl Snapshot {
         });
         let saved = saved.map_err(|failure| anyhow!("the items were not saved: {}", failure.text()))?;
         print_note(&format!("Saved {} to {}.", counted(saved.items, "item"), file.display()));
-        Ok(())
+        saved.check().map_err(|failure| anyhow!(failure.text()))
     }
 
     /// Waits until all nodes are ready. Fails early if the cluster encrypts its values and no key is set, because the

@@ -6,7 +6,7 @@ use ringhold_model::{cluster::ClusterState, config::Strategy};
 use serde::{Deserialize, de::IgnoredAny};
 use time::{Duration, OffsetDateTime, format_description::well_known::Rfc3339};
 
-use super::file::{Header, Part, Reader, Space};
+use super::file::{Header, Omission, Part, Reader, Space};
 use crate::commands::progress;
 
 /// An item with more TTL left than this is expected to outlive the restore.
@@ -17,6 +17,7 @@ const LASTING: Duration = Duration::minutes(30);
 pub(super) struct Contents {
     pub(super) state: ClusterState,
     pub(super) spaces: BTreeMap<Space, Demand>,
+    pub(super) omissions: Vec<Omission>,
 }
 
 /// The capacity that the items of one space need.
@@ -57,9 +58,12 @@ pub(super) async fn verify(reader: &mut Reader, header: &Header) -> anyhow::Resu
     let (state, now) = (reader.state()?, OffsetDateTime::now_utc());
     let bar = progress::bytes("verify", Some(reader.size));
     let mut spaces = BTreeMap::<Space, Demand>::new();
+    let mut omissions = Vec::new();
     let sizes = loop {
         match reader.next()? {
             Part::End(sizes) => break sizes,
+            _ if !omissions.is_empty() => return Err(reader.damaged("a block follows its omissions")),
+            Part::Omissions(listed) => omissions = listed,
             Part::Items(space, lines) => {
                 let demand = spaces.entry(space).or_default();
                 let mut lines = lines.split_inclusive(|byte| *byte == b'\n');
@@ -73,13 +77,16 @@ pub(super) async fn verify(reader: &mut Reader, header: &Header) -> anyhow::Resu
         tokio::task::yield_now().await;
     };
     bar.finish_and_clear();
+    if reader.has_omissions == omissions.is_empty() {
+        return Err(reader.damaged("its first line does not match its blocks"));
+    }
     if !sizes.iter().map(|size| (&size.space, size.items)).eq(spaces.iter().map(|(space, all)| (space, all.items))) {
         return Err(reader.damaged("its items do not match its last block"));
     }
     for (size, demand) in sizes.iter().zip(spaces.values_mut()) {
         demand.evictable_bytes = size.memory / size.items.max(1) * demand.evictable;
     }
-    Ok(Contents { state, spaces })
+    Ok(Contents { state, spaces, omissions })
 }
 
 impl Demand {

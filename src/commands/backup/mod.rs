@@ -22,15 +22,18 @@ use ringhold_model::config::Backend;
 use serde_json::json;
 use time::OffsetDateTime;
 
-pub(super) use self::file::MAGIC;
-use self::{file::Reader, load::Counts, save::Saved};
+pub(super) use self::{
+    file::{MAGIC, Space},
+    source::{check_coverage, spaces},
+};
+use self::{load::Counts, save::Saved};
 pub(crate) use self::{
     restore::{Restore, Rules},
     save::save,
     source::is_down,
 };
 use super::{
-    export_folder::ExportFolder,
+    export_folder::{ExportFolder, Summary},
     schedule::{repeat, until_second_signal, until_signal},
 };
 use crate::{
@@ -43,7 +46,7 @@ use crate::{
 };
 
 pub(super) async fn backup(arguments: &BackupArgs, client: &Client, namespace: Option<&str>) -> Result<(), Failure> {
-    let BackupArgs { path, keep, every } = arguments;
+    let BackupArgs { path, keep, every, run_id } = arguments;
     check_path(path, namespace)?;
     if path.as_os_str().as_encoded_bytes().ends_with(b"/") && !path.is_dir() {
         return Err(Failure::usage(format!("there is no folder {}; create it first", path.display())));
@@ -52,15 +55,20 @@ pub(super) async fn backup(arguments: &BackupArgs, client: &Client, namespace: O
     let write = async |file: &Path| {
         save(&api, file, Backend::ALL).await.map_err(|failure| failure.about("no backup was written"))
     };
-    let take = async |file: &Path| print_saved(&write(file).await?, client.output);
+    let take = async |file: &Path| {
+        let saved = write(file).await?;
+        let printed = print_saved(&saved, client.output);
+        saved.check().and(printed)
+    };
     let folder = ExportFolder::of_backups(path);
     let add = async || {
         let file = folder.unused_file(OffsetDateTime::now_utc());
         let saved = write(&file).await?;
         // A print error, such as a closed pipe, is returned last, so that old backups are still deleted.
         let printed = print_saved(&saved, client.output);
-        folder.keep(*keep, &file, |other| if other == file { Some(saved.items > 0) } else { has_items(other) })?;
-        printed
+        let written = Summary { has_items: saved.items > 0, is_complete: saved.omitted.is_empty() };
+        folder.keep(*keep, &file, |other| if other == file { Some(written) } else { file::summary(other) })?;
+        saved.check().and(printed)
     };
     let interrupted = || Err(Failure::failed("interrupted; no backup was written"));
     match every {
@@ -73,15 +81,10 @@ pub(super) async fn backup(arguments: &BackupArgs, client: &Client, namespace: O
             }
             repeat(first, *every, add).await
         }
-        None if path.is_dir() => until_signal(add()).await?.unwrap_or_else(interrupted),
+        None if path.is_dir() => until_signal(folder.once(run_id.as_deref(), add())).await?.unwrap_or_else(interrupted),
         None if keep.is_none() => until_signal(take(path)).await?.unwrap_or_else(interrupted),
         _ => Err(Failure::usage(format!("--keep and --every need an existing folder, not {}", path.display()))),
     }
-}
-
-/// Returns whether a backup holds any items, or `None` if the file is damaged or cannot be read.
-fn has_items(file: &Path) -> Option<bool> {
-    Reader::open(file).and_then(|(reader, _)| reader.has_items()).ok()
 }
 
 pub(super) async fn restore(
@@ -110,12 +113,16 @@ pub(super) async fn restore(
                 "namespaces": restore.namespaces(),
                 "api_keys": restore.api_keys(),
                 "warnings": restore.warnings(),
+                "omitted": restore.omissions(),
                 "result": counts,
             });
             print_line(&summary.to_string())
         }
         (Output::Table, Some(counts)) => print_line(&summary(counts, restore.items())),
         (Output::Table, None) if !restore.takes_all_values() => Ok(()),
+        (Output::Table, None) if !restore.omissions().is_empty() => {
+            print_line("The backup can be restored, but it omits unreadable items. Nothing was changed.")
+        }
         (Output::Table, None) => print_line("The backup is intact and can be restored. Nothing was changed."),
     };
     ignore_broken_pipe(printed)?;

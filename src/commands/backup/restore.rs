@@ -10,7 +10,7 @@ use super::{
     contents::{self, Contents},
     data_key,
     evictions::Evictions,
-    file::{Header, Reader, SpaceSize},
+    file::{Header, Omission, Reader, SpaceSize},
     load::{Counts, load},
     plan::{Plan, plan},
     source,
@@ -88,6 +88,7 @@ impl<'a> Restore<'a> {
             check_empty(api, &target.held, &contents).await?;
         }
         let mut plan = plan(&contents, &target, rules.allows_eviction)?;
+        plan.warnings.extend(contents.omissions.iter().map(ToString::to_string));
         let leaves_out_items = !missing.is_empty();
         plan.warnings.extend(missing.into_iter().map(|missing| format!("{missing}; they are left out")));
         for (space, demand) in contents.spaces.iter().filter(|(_, demand)| demand.largest_value > target.max_value_size)
@@ -139,6 +140,11 @@ impl<'a> Restore<'a> {
     /// Returns whether all values are within the router's size limit.
     pub(super) fn takes_all_values(&self) -> bool {
         self.contents.spaces.values().all(|demand| demand.largest_value <= self.target.max_value_size)
+    }
+
+    /// Returns the items that could not be read when the backup was taken.
+    pub(super) fn omissions(&self) -> &[Omission] {
+        &self.contents.omissions
     }
 
     pub(super) fn items(&self) -> u64 {

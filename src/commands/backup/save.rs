@@ -4,19 +4,19 @@ use std::path::{Path as FilePath, PathBuf};
 
 use indicatif::ProgressBar;
 use reqwest::Method;
-use ringhold_model::config::Backend;
+use ringhold_model::{config::Backend, omitted::Omitted};
 use serde::Serialize;
 use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
 use super::{
     data_key,
-    file::{Header, Space, SpaceSize, Writer},
+    file::{Header, Omission, Space, SpaceSize, Writer},
     source,
 };
 use crate::{
     build_info::VERSION,
     client::{AttemptError, Path, Retrying},
-    commands::progress,
+    commands::{omissions, progress},
     failure::Failure,
     fields::Fields,
 };
@@ -41,9 +41,32 @@ pub(crate) struct Saved {
     pub(super) namespaces: usize,
     pub(super) api_keys: usize,
     pub(super) spaces: Vec<SpaceSize>,
+    pub(super) omitted: Vec<Omission>,
 }
 
-/// Writes a backup with the items of `backends`. On failure, no file is left and an older one at `path` is unchanged.
+impl Saved {
+    /// Fails if the backup has omitted any items.
+    pub(crate) fn check(&self) -> Result<(), Failure> {
+        if self.omitted.is_empty() {
+            return Ok(());
+        }
+        let lines: Vec<_> = self.omitted.iter().map(ToString::to_string).collect();
+        Err(Failure::Omissions(format!(
+            "{} was written, but is incomplete:\n  {}",
+            self.file.display(),
+            lines.join("\n  ")
+        )))
+    }
+}
+
+/// The result of one space's export.
+struct Exported {
+    items: u64,
+    omitted: Option<Omitted>,
+}
+
+/// Writes a backup with the readable items of `backends`. On failure, no file is left and an older one at `path` is
+/// unchanged.
 pub(crate) async fn save(api: &Retrying, path: &FilePath, backends: &[Backend]) -> Result<Saved, Failure> {
     let state = source::state(api).await?;
     let is_encrypted = data_key::is_needed(&state);
@@ -54,8 +77,12 @@ pub(crate) async fn save(api: &Retrying, path: &FilePath, backends: &[Backend]) 
 
     let mut spaces = source::inventory(api, &state, backends).await?.spaces;
     let bar = progress::items("backup", spaces.iter().map(|size| size.items).sum());
+    let mut omitted = Vec::new();
     for size in &mut spaces {
-        size.items = save_space(api, &mut writer, &size.space, &bar).await.map_err(|error| error.about(&size.space))?;
+        let exported =
+            save_space(api, &mut writer, &size.space, &bar).await.map_err(|error| error.about(&size.space))?;
+        size.items = exported.items;
+        omitted.extend(exported.omitted.map(|items| Omission { space: size.space.clone(), items }));
     }
     bar.finish_and_clear();
     spaces.retain(|size| size.items > 0);
@@ -67,23 +94,28 @@ pub(crate) async fn save(api: &Retrying, path: &FilePath, backends: &[Backend]) 
     }
     Ok(Saved {
         file: path.to_owned(),
-        bytes: writer.finish(&spaces)?,
+        bytes: writer.finish(&spaces, &omitted)?,
         is_encrypted,
         items: spaces.iter().map(|size| size.items).sum(),
         namespaces: state.namespaces.len(),
         api_keys: state.keys.len(),
         spaces,
+        omitted,
     })
 }
 
-/// Appends the items of a space and returns their number. An export that fails or is incomplete is discarded and
-/// retried.
-async fn save_space(api: &Retrying, writer: &mut Writer, space: &Space, bar: &ProgressBar) -> Result<u64, Failure> {
+/// Appends the items of a space. An export that fails or lacks some ranges is discarded and retried.
+async fn save_space(
+    api: &Retrying,
+    writer: &mut Writer,
+    space: &Space,
+    bar: &ProgressBar,
+) -> Result<Exported, Failure> {
     let (mark, position, mut retries) = (writer.mark(), bar.position(), api.retries());
     let mut fresh_starts = 0;
     loop {
         let attempt_error = match export(api, writer, space, bar).await {
-            Ok(items) => return Ok(items),
+            Ok(exported) => return Ok(exported),
             Err(attempt_error) => attempt_error,
         };
         // A healthy export can take longer than the retry timeout. If this attempt wrote a block, the cluster had
@@ -97,7 +129,12 @@ async fn save_space(api: &Retrying, writer: &mut Writer, space: &Space, bar: &Pr
     }
 }
 
-async fn export(api: &Retrying, writer: &mut Writer, space: &Space, bar: &ProgressBar) -> Result<u64, AttemptError> {
+async fn export(
+    api: &Retrying,
+    writer: &mut Writer,
+    space: &Space,
+    bar: &ProgressBar,
+) -> Result<Exported, AttemptError> {
     let path = Path::new("/api/cache/export?format=ndjson").query("backend", Some(space.backend));
     let mut response = api.open(api.request(Method::GET, &space.namespace, &path)).await?;
     let mut write = |block: &[u8], items| {
@@ -152,8 +189,8 @@ impl Lines {
         Ok(())
     }
 
-    /// Checks the closing line, writes the last block and returns the number of items.
-    fn finish(self, write: &mut impl FnMut(&[u8], u64) -> Result<(), AttemptError>) -> Result<u64, AttemptError> {
+    /// Checks the closing line and writes the last block.
+    fn finish(self, write: &mut impl FnMut(&[u8], u64) -> Result<(), AttemptError>) -> Result<Exported, AttemptError> {
         let (block, last) = self.buffer.split_at(self.newest);
         let last: Fields<'_> = serde_json::from_slice(last).map_err(|_| broken())?;
         if last.get("coverage").is_none() || last.number("total_items") != Some(self.items) {
@@ -163,7 +200,8 @@ impl Lines {
         if self.held > 0 {
             write(block, self.held)?;
         }
-        Ok(self.items)
+        let omitted = omissions::of_export(&last).map_err(|error| AttemptError::Permanent(error.into()))?;
+        Ok(Exported { items: self.items, omitted })
     }
 }
 
@@ -182,7 +220,7 @@ mod tests {
             Ok(())
         };
         (ITEM.repeat(items) + last).as_bytes().chunks(7).try_for_each(|chunk| lines.push(chunk, &mut write))?;
-        assert_eq!(lines.finish(&mut write)?, items as u64);
+        assert_eq!(lines.finish(&mut write)?.items, items as u64);
         Ok(blocks)
     }
 

@@ -40,6 +40,12 @@ pub(super) fn check_no_loss(before: &ClusterState, after: &ClusterState) -> Resu
     }
 }
 
+/// Returns all spaces that hold items.
+pub(in crate::commands) async fn spaces(api: &Retrying) -> Result<Vec<Space>, Failure> {
+    let inventory = inventory(api, &state(api).await?, Backend::ALL).await?;
+    Ok(inventory.spaces.into_iter().map(|size| size.space).collect())
+}
+
 /// Counts the items of every namespace on these backends.
 pub(super) async fn inventory(api: &Retrying, state: &ClusterState, wanted: &[Backend]) -> Result<Inventory, Failure> {
     let mut inventory = Inventory { backends: wanted.to_vec(), spaces: Vec::new() };
@@ -99,7 +105,7 @@ async fn first_page(api: &Retrying, space: &Space) -> Result<ApiResponse, Attemp
 }
 
 /// Rejects a response to which not every range has contributed.
-pub(super) fn check_coverage(fields: &Fields<'_>) -> Result<(), AttemptError> {
+pub(in crate::commands) fn check_coverage(fields: &Fields<'_>) -> Result<(), AttemptError> {
     let Some(coverage) = gap(fields) else { return Ok(()) };
     let message = format!("the items are incomplete: only {coverage} answered; see `ringhold cluster status`");
     Err(AttemptError::Transient(Failure::failed(message)))

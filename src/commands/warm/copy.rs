@@ -61,8 +61,15 @@ pub(super) async fn copy(source: &str, arguments: &WarmArgs, client: &Client) ->
     }
     match count("failed_count") {
         0 => Ok(()),
-        failed => Err(Failure::failed(format!("{failed} items could not be stored"))),
+        failed => Err(Failure::failed(format!("{failed} items could not be stored{}", failed_items(&fields)))),
     }
+}
+
+/// Lists the failed items that the result names, each on a new line.
+fn failed_items(result: &Fields<'_>) -> String {
+    let items = result.get("errors").and_then(|list| serde_json::from_str::<Vec<Fields<'_>>>(list.get()).ok());
+    let line = |item: &Fields<'_>| Some(format!("\n  key {:?}: {}", item.text("key")?, reason(item.get("error")?)));
+    items.iter().flatten().filter_map(line).collect()
 }
 
 fn show(bar: &indicatif::ProgressBar, line: &[u8]) {

@@ -11,7 +11,7 @@ use super::{Shell, assert_says, one_node};
 const VALUE: &str = "a-confidential-value";
 
 /// Gives a node encryption keys, each made of one repeated byte.
-fn give(node: &mut ringhold_node::Options, keys: &[(&str, &str)]) {
+pub(super) fn give(node: &mut ringhold_node::Options, keys: &[(&str, &str)]) {
     let keys: Vec<_> = keys.iter().map(|(id, byte)| format!("{id}:{}", byte.repeat(32))).collect();
     node.sealing.keys = Keys::parse(&keys.join(",")).expect("valid keys");
 }

@@ -10,6 +10,7 @@ mod full_disk;
 mod gate;
 mod persist;
 mod refusals;
+mod unreadable;
 mod whole;
 
 use std::path::PathBuf;

@@ -83,6 +83,11 @@ spec:
               env:
                 - name: RINGHOLD_URL
                   value: http://{{ include "ringhold.name" $root }}:{{ $root.Values.service.port }}
+                # A run that omits unreadable items fails, and its retries must not push older files out of --keep.
+                - name: RINGHOLD_RUN_ID
+                  valueFrom:
+                    fieldRef:
+                      fieldPath: metadata.labels['controller-uid']
               {{- if $root.Values.existingSecret }}
               # CACHE_API_KEY, where the routers ask for a key.
               envFrom:

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! file  = "ringhold backup 1\n"  header  state  items*  end
+//!       | "ringhold backup 2\n"  header  state  items*  omissions  end
 //! block = kind  length  !length  payload  checksum
 //! ```
 //!
@@ -20,17 +21,20 @@ use ring::{
     aead::{AES_256_GCM, LessSafeKey, UnboundKey},
     digest::{Context, SHA256},
 };
-use ringhold_model::{config::Backend, wire::DATA_KEY_BYTES};
+use ringhold_model::{config::Backend, omitted::Omitted, wire::DATA_KEY_BYTES};
 use serde::{Deserialize, Serialize};
 
 pub(super) use self::{
-    reader::{Part, Reader},
+    reader::{Part, Reader, summary},
     writer::Writer,
 };
 
 /// The first bytes of every backup. The format version and a line feed follow.
 pub(in crate::commands) const MAGIC: &str = "ringhold backup ";
 const VERSION: u32 = 1;
+/// The version of a file with omissions, which older releases must refuse. It replaces [`VERSION`] when the file is
+/// finished, so the checksums start from the first line of that version in both cases.
+const VERSION_WITH_OMISSIONS: u32 = 2;
 /// The size of a block's kind and two length fields, in bytes.
 const HEAD_BYTES: usize = 9;
 /// The maximum size of a payload in bytes, compressed or not. It is enough for the JSON of the largest item.
@@ -39,6 +43,7 @@ const PAYLOAD_BYTES_MAX: usize = 1 << 30;
 const HEADER: u8 = b'H';
 const STATE: u8 = b'S';
 const ITEMS: u8 = b'I';
+const OMISSIONS: u8 = b'O';
 const END: u8 = b'E';
 
 type Checksum = [u8; 32];
@@ -64,10 +69,10 @@ pub(super) struct WrappedKey {
 
 /// One namespace on one backend.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct Space {
+pub(in crate::commands) struct Space {
     #[serde(with = "word")]
-    pub(super) backend: Backend,
-    pub(super) namespace: String,
+    pub(in crate::commands) backend: Backend,
+    pub(in crate::commands) namespace: String,
 }
 
 impl Space {
@@ -87,6 +92,15 @@ pub(super) struct SpaceSize {
     pub(super) memory: u64,
 }
 
+/// The unreadable items of one space, which the backup lacks.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Omission {
+    #[serde(flatten)]
+    pub(super) space: Space,
+    #[serde(flatten)]
+    pub(super) items: Omitted,
+}
+
 /// The key that encrypts the blocks of one file.
 pub(super) struct DataKey(LessSafeKey);
 
@@ -100,6 +114,16 @@ impl std::fmt::Display for Space {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "namespace {} on backend {}", self.namespace, self.backend)
     }
+}
+
+impl std::fmt::Display for Omission {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "in {}, the backup omits {}", self.space, self.items)
+    }
+}
+
+fn first_line(version: u32) -> String {
+    format!("{MAGIC}{version}\n")
 }
 
 fn checksum(parts: &[&[u8]]) -> Checksum {

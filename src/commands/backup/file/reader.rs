@@ -11,9 +11,10 @@ use ring::aead::{Aad, NONCE_LEN, Nonce};
 use ringhold_model::{cluster::ClusterState, text::is_compressed};
 
 use super::{
-    Checksum, DataKey, END, HEAD_BYTES, HEADER, Header, ITEMS, MAGIC, PAYLOAD_BYTES_MAX, STATE, Space, SpaceSize,
-    VERSION, associated_data, checksum,
+    Checksum, DataKey, END, HEAD_BYTES, HEADER, Header, ITEMS, MAGIC, OMISSIONS, Omission, PAYLOAD_BYTES_MAX, STATE,
+    Space, SpaceSize, VERSION, VERSION_WITH_OMISSIONS, associated_data, checksum, first_line,
 };
+use crate::commands::export_folder::Summary;
 
 /// An upper bound on the length of the file's first line, in bytes.
 const FIRST_LINE_BYTES_MAX: u64 = 32;
@@ -22,6 +23,8 @@ const FIRST_LINE_BYTES_MAX: u64 = 32;
 pub(in super::super) struct Reader {
     file: File,
     path: PathBuf,
+    /// Whether the first line announces omissions.
+    pub(in super::super) has_omissions: bool,
     pub(in super::super) size: u64,
     pub(in super::super) offset: u64,
     previous: Checksum,
@@ -35,6 +38,7 @@ pub(in super::super) struct Reader {
 pub(in super::super) enum Part {
     /// The items of one space, as NDJSON export lines.
     Items(Space, Vec<u8>),
+    Omissions(Vec<Omission>),
     End(Vec<SpaceSize>),
 }
 
@@ -48,9 +52,11 @@ impl Reader {
         let size = file.metadata().with_context(unreadable)?.len();
         let mut first = Vec::new();
         (&file).take(FIRST_LINE_BYTES_MAX).read_to_end(&mut first).with_context(unreadable)?;
-        let line = first_line(&first).map_err(|problem| anyhow!("{} {problem}", path.display()))?;
-        let start = (line.len() as u64, checksum(&[line]));
-        let mut reader = Self { file, path: path.to_owned(), size, offset: 0, previous: start.1, start, key: None };
+        let version = version(&first).map_err(|problem| anyhow!("{} {problem}", path.display()))?;
+        let (line, has_omissions) = (first_line(VERSION), version == VERSION_WITH_OMISSIONS);
+        let start = (line.len() as u64, checksum(&[line.as_bytes()]));
+        let mut reader =
+            Self { file, path: path.to_owned(), has_omissions, size, offset: 0, previous: start.1, start, key: None };
         reader.rewind()?;
         let (kind, payload) = reader.block()?;
         let header = serde_json::from_slice(&payload).ok().filter(|_| kind == HEADER);
@@ -76,23 +82,12 @@ impl Reader {
                 payload.drain(..=end);
                 Some(Part::Items(space, payload))
             }),
+            OMISSIONS => serde_json::from_slice(&payload).ok().map(Part::Omissions),
             END if self.offset < self.size => return Err(self.damaged("other bytes follow its end")),
             END => serde_json::from_slice(&payload).ok().map(Part::End),
             _ => None,
         };
         part.ok_or_else(|| self.damaged("a block has an unknown form"))
-    }
-
-    /// Reads the rest of the file, and returns whether it has any items. This needs no data key, because block kinds
-    /// and checksums are not encrypted.
-    pub(in super::super) fn has_items(mut self) -> anyhow::Result<bool> {
-        let mut has_items = false;
-        loop {
-            match self.block()?.0 {
-                END => return Ok(has_items),
-                kind => has_items |= kind == ITEMS,
-            }
-        }
     }
 
     pub(in super::super) fn damaged(&self, how: &str) -> anyhow::Error {
@@ -156,15 +151,31 @@ impl Reader {
     }
 }
 
-/// Returns the first line if it is that of a supported backup, and otherwise a description of what the file seems to
-/// be.
-fn first_line(first: &[u8]) -> Result<&[u8], String> {
+/// Reads a whole backup and summarises it, or returns `None` if it is damaged or cannot be read. This needs no data key,
+/// because block kinds and checksums are not encrypted.
+pub(in super::super) fn summary(path: &Path) -> Option<Summary> {
+    let (mut reader, _) = Reader::open(path).ok()?;
+    let mut summary = Summary { has_items: false, is_complete: true };
+    loop {
+        match reader.block().ok()?.0 {
+            ITEMS => summary.has_items = true,
+            OMISSIONS => summary.is_complete = false,
+            END => return (summary.is_complete != reader.has_omissions).then_some(summary),
+            _ => {}
+        }
+    }
+}
+
+/// Returns the format version of a supported backup, and otherwise a description of what the file seems to be.
+fn version(first: &[u8]) -> Result<u32, String> {
     let line = first.split_inclusive(|byte| *byte == b'\n').next().unwrap_or_default();
     let version = str::from_utf8(line).ok().and_then(|line| line.strip_prefix(MAGIC)?.strip_suffix('\n'));
     Err(match version.and_then(|version| version.parse::<u32>().ok()) {
-        Some(VERSION) => return Ok(line),
-        Some(other) if other > VERSION => {
-            format!("has backup format {other}, and this release reads format {VERSION}; restore it with a newer one")
+        Some(version @ (VERSION | VERSION_WITH_OMISSIONS)) => return Ok(version),
+        Some(other) if other > VERSION_WITH_OMISSIONS => {
+            format!(
+                "has backup format {other}, and this release reads up to {VERSION_WITH_OMISSIONS}; restore it with a newer one"
+            )
         }
         _ if first.is_empty() => "is empty".to_owned(),
         _ if format!("{MAGIC}{VERSION}").as_bytes().starts_with(first) => "is cut short".to_owned(),

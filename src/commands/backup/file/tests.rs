@@ -22,7 +22,7 @@ fn write(path: &Path, key: Option<u8>) -> Vec<u8> {
     writer.items(&space(), &b"an attempt that failed\n".repeat(100)).unwrap();
     writer.truncate(mark).unwrap();
     writer.items(&space(), LINES).unwrap();
-    writer.finish(&[SpaceSize { space: space(), items: 1, memory: 100 }]).unwrap();
+    writer.finish(&[SpaceSize { space: space(), items: 1, memory: 100 }], &[]).unwrap();
     fs::read(path).unwrap()
 }
 
@@ -93,7 +93,7 @@ fn a_file_is_private_and_replaces_an_older_one_only_when_it_is_complete() {
 fn other_files_are_named_for_what_they_are() {
     let file = tempfile::NamedTempFile::new().unwrap();
     for (bytes, expected) in [
-        (&b"ringhold backup 2\nH"[..], "a newer one"),
+        (&b"ringhold backup 3\nH"[..], "a newer one"),
         (LINES, "`ringhold import`"),
         (b"\x1f\x8b\x08\0", "compressed"),
         (b"REDIS0011", "`ringhold migrate`"),

@@ -3,6 +3,7 @@
 use std::{
     fs,
     io::{Seek, SeekFrom, Write},
+    os::unix::fs::FileExt,
     path::Path,
 };
 
@@ -10,10 +11,13 @@ use anyhow::{Context, anyhow, ensure};
 use ring::aead::{Aad, NONCE_LEN, Nonce};
 
 use super::{
-    Checksum, DataKey, END, HEADER, Header, ITEMS, MAGIC, PAYLOAD_BYTES_MAX, STATE, Space, SpaceSize, VERSION,
-    associated_data, checksum,
+    Checksum, DataKey, END, HEADER, Header, ITEMS, OMISSIONS, Omission, PAYLOAD_BYTES_MAX, STATE, Space, SpaceSize,
+    VERSION, VERSION_WITH_OMISSIONS, associated_data, checksum, first_line, summary,
 };
-use crate::commands::partial_file::{PRIVATE, PartialFile};
+use crate::commands::{
+    omissions::keep_complete,
+    partial_file::{PRIVATE, PartialFile},
+};
 
 /// A backup that is being written. Dropping it before [`Writer::finish`] deletes it.
 pub(in super::super) struct Writer {
@@ -42,7 +46,7 @@ impl Writer {
         ensure!(path.is_file() || path.symlink_metadata().is_err(), "{} is not a regular file", path.display());
         let partial =
             PartialFile::create(&path, PRIVATE).with_context(|| format!("{} cannot be written", path.display()))?;
-        let first_line = format!("{MAGIC}{VERSION}\n");
+        let first_line = first_line(VERSION);
         let end = Mark { offset: first_line.len() as u64, checksum: checksum(&[first_line.as_bytes()]) };
         let mut writer = Self { partial, key, end };
         writer.partial.file.write_all(first_line.as_bytes()).with_context(|| writer.unwritable())?;
@@ -68,9 +72,17 @@ impl Writer {
         truncated.map(drop).with_context(|| self.unwritable())
     }
 
-    /// Writes the end block and renames the file to its final name. Returns its size in bytes.
-    pub(in super::super) fn finish(mut self, spaces: &[SpaceSize]) -> anyhow::Result<u64> {
+    /// Writes the last blocks and renames the file to its final name. Returns its size in bytes.
+    pub(in super::super) fn finish(mut self, spaces: &[SpaceSize], omissions: &[Omission]) -> anyhow::Result<u64> {
+        if !omissions.is_empty() {
+            self.packed(OMISSIONS, &serde_json::to_vec(omissions)?)?;
+            let line = first_line(VERSION_WITH_OMISSIONS);
+            self.partial.file.write_all_at(line.as_bytes(), 0).with_context(|| self.unwritable())?;
+        }
         self.packed(END, &serde_json::to_vec(spaces)?)?;
+        if !omissions.is_empty() {
+            keep_complete(&self.partial.path, summary)?;
+        }
         self.partial.publish().with_context(|| self.unwritable())?;
         Ok(self.end.offset)
     }
