@@ -6,7 +6,6 @@ import os
 import resource
 import sys
 import time
-import urllib.request
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -14,7 +13,7 @@ from pathlib import Path
 import open_loop
 from noise import NOISES, logged_in, run_all
 from resp import encode, store
-from servers import Machine, System
+from servers import Machine, System, http
 
 BINARY = Path(sys.argv[1]).resolve()
 PARTS = sys.argv[2:] or ["neighbours", "overload"]
@@ -49,9 +48,7 @@ def quiet(system: System) -> open_loop.Result:
 
 def set_quota(system: System) -> None:
     """Limits the noisy tenant to 200 MB."""
-    url, body = f"http://127.0.0.1:{system.rest_port}/api/namespaces/db1/quota", json.dumps({"max_memory": 200_000_000}).encode()
-    request = urllib.request.Request(url, body, {"Content-Type": "application/json"}, method="PUT")
-    urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request).close()
+    http(system.rest_port, "/api/namespaces/db1/quota", "PUT", {"max_memory": 200_000_000})
 
 
 def neighbours() -> None:

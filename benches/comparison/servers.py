@@ -1,4 +1,4 @@
-"""Starts the systems that are compared. All their processes share one core."""
+"""Starts the systems that are compared. All their processes share one core, unless none is given."""
 
 import binascii
 import json
@@ -12,12 +12,14 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 from resp import call
 
 SHARDS = 3
 SLOTS = 16_384
 START_SECONDS = 90
+WITHOUT_PROXY = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
 @dataclass
@@ -40,8 +42,21 @@ class System:
         return binascii.crc_hqx(key, 0) % SLOTS * len(self.ports) // SLOTS
 
     def cpu_seconds(self) -> float:
-        """Reads each process's CPU clock, whose id Linux derives from the process id."""
-        return sum(time.clock_gettime(~pid << 3 | 2) for pid in self.pids)
+        """The CPU time of all its processes."""
+        return sum(map(cpu_seconds, self.pids))
+
+
+def cpu_seconds(pid: int) -> float:
+    """Reads a process's CPU clock, whose id Linux derives from the process id. It stays readable until the process is reaped."""
+    return time.clock_gettime(~pid << 3 | 2)
+
+
+def http(port: int, path: str, method: str = "GET", body: object = None) -> str:
+    """Sends a request to a local server, and returns the response's body. Raises `OSError` unless it succeeds."""
+    data = None if body is None else json.dumps(body).encode()
+    request = urllib.request.Request(f"http://127.0.0.1:{port}{path}", data, {"Content-Type": "application/json"}, method=method)
+    with WITHOUT_PROXY.open(request, timeout=30) as response:
+        return str(response.read().decode())
 
 
 def wait_until(what: str, condition: Callable[[], bool]) -> None:
@@ -60,9 +75,11 @@ def wait_until(what: str, condition: Callable[[], bool]) -> None:
 class Machine(ExitStack):
     """Owns the servers' processes and files, and removes them on exit."""
 
-    def __init__(self, core: int) -> None:
+    def __init__(self, core: int | None) -> None:
         super().__init__()
-        self.core = core
+        self.pinning = [] if core is None else ["taskset", "-c", str(core)]
+        # The log file of each process id.
+        self.logs: dict[int, Path] = {}
         self.folder = Path(self.enter_context(tempfile.TemporaryDirectory()))
         # Below the range from which outgoing connections take their ports.
         self.candidates = iter(range(21_000, 32_000))
@@ -80,9 +97,10 @@ class Machine(ExitStack):
         folder = Path(tempfile.mkdtemp(dir=self.folder))
         environment = {"PATH": os.environ["PATH"], "RUST_LOG": "warn", **(settings or {})}
         with (folder / "log").open("wb") as log:
-            pinned = ["taskset", "-c", str(self.core), *map(str, command)]
+            pinned = [*self.pinning, *map(str, command)]
             process = self.enter_context(subprocess.Popen(pinned, cwd=folder, env=environment, stdout=log, stderr=log))
         self.callback(process.kill)
+        self.logs[process.pid] = folder / "log"
         return process.pid
 
     def valkey(self, *flags: str | int) -> System:
@@ -143,9 +161,11 @@ def wait_for_replicas(primaries: list[int]) -> None:
 
 
 def is_balanced(port: int) -> bool:
-    """Whether all nodes have joined and all replicas are where the plan wants them."""
-    without_proxy = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    with without_proxy.open(f"http://127.0.0.1:{port}/api/cluster", timeout=5) as response:
-        cluster = json.load(response)
+    """Whether the three nodes behind a router have reached their plan."""
+    return has_reached_plan(json.loads(http(port, "/api/cluster")), SHARDS)
+
+
+def has_reached_plan(cluster: dict[str, Any], nodes: int) -> bool:
+    """Whether a cluster's status says that all nodes have joined and all replicas are where the plan wants them."""
     plan, ranges = cluster["plan"], cluster["ranges"]
-    return bool(len(cluster["nodes"]) == SHARDS and plan["is_current"] and plan["is_reached"] and ranges["full"] == ranges["total"])
+    return bool(len(cluster["nodes"]) == nodes and plan["is_current"] and plan["is_reached"] and ranges["full"] == ranges["total"])
