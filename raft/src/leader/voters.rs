@@ -88,11 +88,12 @@ fn staying_voters(state: &ClusterState, members: &Members) -> Option<BTreeSet<No
 /// - The set grows when enough active nodes have caught up with the log.
 /// - A voter that is removed, draining or absent is swapped for a caught-up learner, in one change.
 /// - Without such a learner, five voters shrink to three if one is removed or absent. Three voters shrink to one,
-///   preferably the leader, if one is removed and at most two active nodes remain.
+///   preferably the leader, if one is removed and at most two active or joining nodes remain.
 /// - In all other cases the voter keeps its vote.
 fn better_voters(state: &ClusterState, members: &Members) -> Option<BTreeSet<NodeId>> {
     let is = |id: &NodeId, wanted: NodeState| state.nodes.get(id).is_some_and(|node| node.state == wanted);
     let active = state.nodes.values().filter(|node| node.state == NodeState::Active).count();
+    let joining = state.nodes.values().filter(|node| node.state == NodeState::Joining).count();
     let kept = members.voters.iter().filter(|id| state.nodes.contains_key(id) && !is(id, NodeState::Gone));
     let (absent, present): (Vec<NodeId>, Vec<NodeId>) = kept.copied().partition(|id| members.absent.contains(id));
     let (mut leaving, mut staying): (Vec<NodeId>, Vec<NodeId>) =
@@ -122,7 +123,7 @@ fn better_voters(state: &ClusterState, members: &Members) -> Option<BTreeSet<Nod
         3
     } else if now == 5 && has_gone && available + absent.len() >= 3 {
         3
-    } else if has_gone && wanted == 1 {
+    } else if has_gone && active + joining < 3 {
         // If the leader is not staying, the sole voter must be a live node that has caught up with the log. That node
         // becomes the next leader.
         let successor = staying.iter().find(|id| members.caught_up.contains(id));
@@ -253,6 +254,13 @@ mod tests {
             state.maintenance = Some(ringhold_model::cluster::Maintenance::default());
             assert_eq!(next_step(&state, &members), None, "{name}, in maintenance");
         }
+    }
+
+    #[test]
+    fn replacing_a_wiped_voter_does_not_leave_a_single_voter_meanwhile() {
+        let mut state = state("1 2 4", "3");
+        state.nodes.get_mut(&NodeId(4)).unwrap().state = NodeState::Joining;
+        assert_eq!(next_step(&state, &members("1 2 3", "4")), None);
     }
 
     #[test]
