@@ -1,7 +1,8 @@
 //! Checks that a restarted node runs on the data folder of its previous start, and not on an older copy (rule C8).
 //!
 //! A copy from before that start lacks its token, so the state machine rejects it. A copy that was taken while the node
-//! ran has the token, but lacks log entries that the node has acknowledged, and the leader reports that.
+//! ran has the token, but lacks log entries that the node has acknowledged, and the leader reports that. A copy from
+//! the time when the node was the only voter needs no other leader, and is recognised when it meets one.
 
 use std::time::Duration;
 
@@ -13,11 +14,19 @@ use ringhold_model::{
 };
 use tokio_util::sync::CancellationToken;
 
-use crate::{handle::ProposeError, propose::propose_own, shared::Shared, types::LogId};
+use crate::{
+    handle::ProposeError,
+    propose::propose_own,
+    shared::Shared,
+    types::{LogId, Vote},
+};
 
 /// The explanation with which a node refuses to start on an outdated folder.
 pub(crate) const OUTDATED: &str = "this data folder is an outdated copy, because the node has run since the copy was taken; put the \
     current folder back, or start the node with an empty folder and the addresses of the other nodes, so that it joins under a new id";
+
+/// The time that a restarted sole voter waits for a message from a later leader. It covers that leader's backoff.
+const LISTEN_FOR: Duration = Duration::from_millis(1_500);
 
 /// The progress of the check.
 #[derive(Default)]
@@ -65,12 +74,18 @@ impl FolderCheck {
 /// Runs the check, unless it has passed already. An outdated folder fails with [`Rejection::OldStart`].
 pub(crate) async fn run(shared: &Shared, node: NodeId, timeout: Duration) -> Result<(), ProposeError> {
     let (check, me) = (&shared.folder_check, shared.me());
+    if check.outdated.is_cancelled() {
+        return Err(Rejection::OldStart(node).into());
+    }
     if check.has_passed() {
         return Ok(());
     }
     // Every copy of a folder contains its first start.
     if me.boot == 1 || FailPoint::TrustOutdatedFolder.is_set() {
         return check.pass(0);
+    }
+    if shared.is_sole_voter() {
+        shared.cancel.run_until_cancelled(tokio::time::sleep(LISTEN_FOR)).await;
     }
     let has_tokens = || shared.view.state().level >= FeatureLevel::START_TOKENS;
     if !has_tokens() {
@@ -107,4 +122,20 @@ pub(crate) async fn on_log_rewound(shared: &Shared, acknowledged: LogId) {
     if is_missing && !FailPoint::TrustOutdatedFolder.is_set() {
         shared.folder_check.outdated.cancel();
     }
+}
+
+/// Returns whether a peer's `vote` names a leader that was elected without this node, although this node's log makes it
+/// the only voter. The folder is then outdated. openraft must not see that vote, because this node would elect itself in a
+/// later term and overwrite the others' logs.
+pub(crate) fn is_disproved_by(shared: &Shared, vote: &Vote) -> bool {
+    let Some(metrics) = shared.raft().map(|raft| raft.metrics()) else { return false };
+    let metrics = metrics.borrow();
+    let (membership, own) = (&metrics.membership_config, metrics.vote.leader_id());
+    let is_other_leader = vote.committed && vote.leader_id() != own && vote.leader_id().term >= own.term;
+    let is_disproved =
+        is_other_leader && *membership.log_id() <= metrics.last_applied && membership.voter_ids().eq([metrics.id]);
+    if is_disproved {
+        shared.folder_check.outdated.cancel();
+    }
+    is_disproved
 }

@@ -25,6 +25,7 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use self::client::Client;
 use crate::{
+    folder_check::is_disproved_by,
     leasing::now_ms,
     runtime::CALL_MAX,
     shared::Shared,
@@ -64,6 +65,8 @@ enum Unfit {
     LogRewound,
     #[error("the node's release is below the cluster's feature level")]
     OldRelease,
+    #[error("the node follows a leader that this outdated data folder does not know")]
+    OwnFolderOutdated,
 }
 
 impl Link {
@@ -86,6 +89,9 @@ impl Link {
                     drop(caller.call_typed::<_, ()>(Method::LogRewound, &entry, Deadline::after(CALL_MAX)).await);
                 }
                 return Err(RPCError::Unreachable(Unreachable::new(&Unfit::LogRewound)));
+            }
+            (AppendEntriesResponse::HigherVote(vote), ..) if is_disproved_by(&self.shared, vote) => {
+                return Err(RPCError::Unreachable(Unreachable::new(&Unfit::OwnFolderOutdated)));
             }
             _ => {}
         }

@@ -60,6 +60,9 @@ impl Service for Control {
                 if !request.entries.is_empty() {
                     shared.pace.note_activity();
                 }
+                if folder_check::is_disproved_by(&shared, &request.vote) {
+                    return Err(Fatal::Stopped.into());
+                }
                 shared.leasing.record_leader_contact(request.vote.leader_id().term);
                 shared.record_leader_message(&raft, &request.vote);
                 let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
@@ -77,6 +80,9 @@ impl Service for Control {
             }
             Method::RaftSnapshot => self.raft(call.hello, &body, async move |raft: Raft, request| {
                 let request: InstallSnapshotRequest<TypeConfig> = request;
+                if folder_check::is_disproved_by(&shared, &request.vote) {
+                    return Err(Fatal::Stopped.into());
+                }
                 shared.record_leader_message(&raft, &request.vote);
                 raft.install_snapshot(request).await
             }),

@@ -59,6 +59,28 @@ async fn a_copy_from_before_the_last_start_never_serves() {
 }
 
 #[tokio::test]
+async fn a_copy_from_when_the_node_was_alone_does_not_become_its_own_majority() {
+    let mut fleet = start(1, &[]).await;
+    store(&fleet.api(), "memory", 100).await;
+    fleet.terminate_together(&[0]);
+    copy_folder(&fleet, 0);
+    resume(&mut fleet, &[0]).await;
+    for _ in 0..2 {
+        let joined = fleet.join(&[0]);
+        fleet.wait_ready(joined).await;
+    }
+    wait::until("three voters", async || (fleet.cluster().await["voters"].as_array()?.len() == 3).then_some(())).await;
+    fleet.wait_settled().await;
+    restore_folder(&mut fleet, 0);
+    wait::until("another leader", async || fleet.cluster().await["leader"].as_u64().filter(|leader| *leader != 1))
+        .await;
+
+    assert_refuses_every_start(&mut fleet, 0);
+
+    assert_eq!(stored(&fleet.api(), "memory").await, 100);
+}
+
+#[tokio::test]
 async fn the_leader_notices_a_log_that_went_backwards() {
     let mut fleet = start(3, &[]).await;
     let (api, follower) = (fleet.api(), (fleet.leader().await + 1) % 3);
