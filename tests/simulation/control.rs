@@ -204,6 +204,17 @@ impl World {
         }
     }
 
+    /// Turns maintenance mode on for the whole run, and waits until that is applied.
+    pub(crate) fn begin_maintenance(&mut self) {
+        while self.state().maintenance.is_none() {
+            assert!(now_ms() < 2 * FORMED_MAX_MS, "maintenance mode was not turned on");
+            if now_ms().is_multiple_of(RETRY_MS) {
+                self.submit(Command::SetMaintenance { seconds: 3_600 });
+            }
+            self.step();
+        }
+    }
+
     /// Records the newest state that any node has applied.
     pub(crate) fn learn(&mut self) {
         let Control::Members(members) = &mut self.control else { return };

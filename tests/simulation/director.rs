@@ -1,6 +1,7 @@
 //! The director injects the scenario's faults and operator actions at random times, and ends them again.
 
 mod crash_points;
+mod folders;
 mod isolated;
 mod operator;
 mod overlap;
@@ -84,9 +85,9 @@ pub(crate) struct Director {
     /// caused has healed.
     struck_until_ms: u64,
     endings: Vec<(u64, Ending)>,
-    /// The host of a joining node, and the unique id (`birth`) in its registration. The node is started once that
-    /// registration appears in the cluster state.
-    joining: Option<(HostId, u64)>,
+    joining: Option<operator::Newcomer>,
+    /// The running replacement of a data folder. No other fault begins meanwhile.
+    replacement: Option<folders::Replacement>,
     /// Whether [`Trouble::RemoveLeader`] has happened.
     has_removed: bool,
     zones: zones::ZoneLosses,
@@ -108,6 +109,7 @@ impl Director {
             struck_until_ms: 0,
             endings: Vec::new(),
             joining: None,
+            replacement: None,
             has_removed: false,
             zones: zones::ZoneLosses::default(),
             leaving: Vec::new(),
@@ -121,6 +123,9 @@ impl Director {
         self.end(world, false);
         self.repeat_commands(world, false);
         self.finish_leaving(world);
+        if self.replacement.is_some() {
+            return;
+        }
         if self.is_armed && now_ms() >= self.struck_until_ms {
             self.strike(world);
         }
@@ -168,7 +173,10 @@ impl Director {
                 Ending::RestoreLink(from, to) => world.net.set_latency(from, to, None),
                 Ending::RestoreProcessor(host) => world.hosts.set_late_ms(host, 0),
                 Ending::UnstallDisk(disk) => slow::set_stalled(world, disk, false),
-                Ending::Start(at) if world.nodes[at].process.is_none() => world.start_node(at),
+                Ending::Start(at) if world.nodes[at].process.is_none() => {
+                    self.exchange_address(world, at);
+                    world.start_node(at);
+                }
                 Ending::Start(_) => {}
                 Ending::Resume(host) => world.hosts.set_paused(host, false),
                 Ending::ChangeLeader | Ending::Restart { .. } | Ending::Crash(_) | Ending::Stop(_) if all => {}
@@ -261,6 +269,11 @@ impl Director {
             Trouble::Join => self.join(world),
             Trouble::Leave => self.leave(world),
             Trouble::FullStop => self.stop_all(world),
+            Trouble::Restore | Trouble::Wipe => self.replacement = Some(folders::Replacement::wanted(trouble)),
+            Trouble::Exchange => (0..2).for_each(|_| self.leave(world)),
+            Trouble::Maintenance => {
+                world.submit(Command::SetMaintenance { seconds: self.random.random_range(0..4) * 4 })
+            }
             Trouble::Settings => self.settings(world),
             Trouble::Weights => {
                 let node = self.any_node(world);

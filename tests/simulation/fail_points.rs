@@ -146,6 +146,10 @@ fn of(seed: u64, point: FailPoint) -> Scenario {
                 &[FullStop]
             }
         }
+        "C8" => {
+            scenario = Scenario { commands: 0.0, nodes: 3, ..Scenario::operations(seed, 0) };
+            &[FullStop, Trouble::Restore]
+        }
         "C1" => of_filling(point, &mut scenario),
         rule if rule.starts_with('L') => of_leases(point, &mut scenario),
         _ => of_data(point, &mut scenario),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ringhold_model::{NodeId, RouterId, wire::Channel};
+use ringhold_model::{NodeId, RouterId, cluster::Starts, wire::Channel};
 use ringhold_node::simulated::Simulated as NodeProcess;
 use ringhold_raft::{
     Handle, Timings,
@@ -19,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     authority::CLUSTER,
+    determinism::now_ms,
     hosts::HostId,
     net::{Net, SimulatedListener},
 };
@@ -45,6 +46,10 @@ pub(crate) struct NodeMachine {
     pub(crate) id: NodeId,
     pub(crate) birth: u64,
     pub(crate) boot: u64,
+    pub(crate) starts: Starts,
+    pub(crate) address: String,
+    /// An earlier copy of the data folder.
+    pub(crate) copy: Option<FolderCopy>,
     pub(crate) zone: String,
     /// The disk for the node's Raft log. It is unused in runs where the simulated authority replaces Raft.
     pub(crate) disk: Disk,
@@ -53,6 +58,32 @@ pub(crate) struct NodeMachine {
     pub(crate) saved: Option<(u64, Vec<u8>)>,
     /// The node's process, or `None` while the node is down.
     pub(crate) process: Option<Process>,
+}
+
+/// A volume snapshot of a node's data folder.
+pub(crate) struct FolderCopy {
+    boot: u64,
+    starts: Starts,
+    disk: Disk,
+    saved: Option<(u64, Vec<u8>)>,
+}
+
+impl NodeMachine {
+    pub(crate) fn copy_folder(&mut self) {
+        self.copy = Some(FolderCopy {
+            boot: self.boot,
+            starts: self.starts.clone(),
+            disk: self.disk.copy(),
+            saved: self.saved.clone(),
+        });
+    }
+
+    /// Puts the copy of the data folder in its place, if there is one.
+    pub(crate) fn restore_folder(&mut self) {
+        if let Some(FolderCopy { boot, starts, disk, saved }) = self.copy.take() {
+            (self.boot, self.starts, self.disk, self.saved) = (boot, starts, disk, saved);
+        }
+    }
 }
 
 /// Creates a node's process. Returns its handles and the future that its host must run.
@@ -68,17 +99,17 @@ pub(crate) fn node(
         node: machine.id,
         birth: machine.birth,
         boot: machine.boot,
-        address: address(machine.host),
+        address: machine.address.clone(),
         zone: machine.zone.clone(),
-        proposer: machine.id.0 << 32 | machine.boot,
+        proposer: machine.id.0 << 48 | machine.boot << 32 | now_ms(),
         deciders,
         timings,
     };
-    let control = ControlProcess::new(options, Arc::clone(&connector));
+    let control = ControlProcess::new(options, Arc::clone(&connector)).with_starts(machine.starts.clone());
     let node = NodeProcess::persisting(control.handle(), chunk_bytes, persists);
     assert!(machine.saved.iter().all(|(_, file)| node.load(file)), "a node cannot read its own file");
     let process = Process { control: control.handle(), node };
-    let listener = net.listen(machine.host, &address(machine.host));
+    let listener = net.listen(machine.host, &machine.address);
     let running = run_node(control, process.node.clone(), machine.id, listener, connector);
     (process, running)
 }

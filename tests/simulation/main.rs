@@ -141,6 +141,12 @@ fn saved_ranges_survive_a_full_stop_and_resurrect_nothing() {
     all_serve(runner::WARM);
 }
 
+/// Restoring or wiping one data folder, exchanging addresses and stopping in any order lose and resurrect nothing.
+#[test]
+fn ordinary_operations_lose_nothing() {
+    all_serve(runner::OPERATIONS);
+}
+
 /// During planned handovers, no client sees a partial transaction, and no transaction fails.
 #[test]
 fn transactions_are_serializable_through_drains_joins_and_restarts() {

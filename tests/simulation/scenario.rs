@@ -74,6 +74,15 @@ pub(crate) enum Trouble {
     LoseZone,
     /// All nodes stop cleanly and start again. Only in [`Scenario::warm`].
     FullStop,
+    /// A node crashes and starts on an earlier copy of its data folder. This and the following actions happen only in
+    /// [`Scenario::operations`].
+    Restore,
+    /// A node crashes and starts with an empty data folder.
+    Wipe,
+    /// Two nodes stop cleanly, and nodes that are down together may exchange their addresses.
+    Exchange,
+    /// Maintenance mode is turned on for some seconds, or off.
+    Maintenance,
 }
 
 impl Trouble {
@@ -187,6 +196,8 @@ pub(crate) struct Scenario {
     pub(crate) reads_nearest: bool,
     /// Whether nodes save their ranges when they stop cleanly.
     pub(crate) persists: bool,
+    /// Whether maintenance mode is on from the beginning.
+    pub(crate) is_in_maintenance: bool,
     /// Whether no range may lose its data, although clients write during the faults.
     pub(crate) is_lossless: bool,
     /// Where [`Trouble::CrashAtWrite`] kills nodes. If it is set, the nodes take a snapshot every few entries.
@@ -202,6 +213,7 @@ impl Scenario {
             1 if seed % 18 == 13 => Self::throttled(seed),
             1 if seed % 36 == 19 => Self::crash_points(seed, seed / 36),
             1 => Self::grey(seed),
+            5 if seed % 12 == 5 => Self::operations(seed, seed / 12),
             3 | 5 => Self::drawn(seed, true),
             _ => Self::drawn(seed, false),
         }
@@ -259,6 +271,7 @@ impl Scenario {
             is_idle: false,
             reads_nearest: false,
             persists: false,
+            is_in_maintenance: false,
             is_lossless: false,
             crash_point: None,
         }

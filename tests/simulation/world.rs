@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use ringhold_model::{NamespaceId, NodeId};
+use ringhold_model::{NamespaceId, NodeId, cluster::Starts};
 use ringhold_raft::{Timings, simulated::Disk};
 
 use crate::{
@@ -64,6 +64,9 @@ impl World {
             id: NodeId(id),
             birth: 100 + id,
             boot: 0,
+            starts: Starts::default(),
+            address: address(*host),
+            copy: None,
             zone: scenario.zone(id as usize - 1),
             disk: Disk::with_sync_time(Duration::from_millis(scenario.sync_ms)),
             saved: None,
@@ -114,6 +117,9 @@ impl World {
         if world.scenario.reads_nearest {
             world.read_from_nearest();
         }
+        if world.scenario.is_in_maintenance {
+            world.begin_maintenance();
+        }
         (0..world.scenario.routers).for_each(|at| world.start_router(at));
         world
     }
@@ -158,6 +164,7 @@ impl World {
         let deciders = self.control.deciders(&self.nodes[at]);
         let machine = &mut self.nodes[at];
         machine.boot += 1;
+        machine.starts.push(machine.boot, now_ms());
         self.trace.log(now_ms(), "starts", &(machine.id, machine.boot));
         self.net.begins(machine.host);
         let (process, running) = machines::node(machine, &self.net, deciders, settings);
@@ -190,10 +197,22 @@ impl World {
     }
 
     /// Adds and starts a node that has been registered as `id`.
-    pub(crate) fn add_node(&mut self, host: HostId, id: NodeId, birth: u64) {
+    pub(crate) fn add_node(&mut self, host: HostId, address: String, id: NodeId, birth: u64) {
         let disk = Disk::with_sync_time(Duration::from_millis(self.scenario.sync_ms));
         let zone = self.scenario.zone(self.nodes.len());
-        self.nodes.push(NodeMachine { host, id, birth, boot: 0, zone, disk, saved: None, process: None });
+        self.nodes.push(NodeMachine {
+            host,
+            id,
+            birth,
+            boot: 0,
+            starts: Starts::default(),
+            address,
+            copy: None,
+            zone,
+            disk,
+            saved: None,
+            process: None,
+        });
         self.start_node(self.nodes.len() - 1);
     }
 

@@ -11,8 +11,17 @@ use tokio::sync::oneshot;
 
 use super::{Director, Ending, LONG_MS};
 use crate::{
-    control::RETRY_MS, convergence::convergence_problems, determinism::now_ms, machines::address, world::World,
+    control::RETRY_MS, convergence::convergence_problems, determinism::now_ms, hosts::HostId, machines::address,
+    scenario::Trouble, world::World,
 };
+
+/// A node that is started once its registration appears in the cluster state.
+#[derive(Clone)]
+pub(super) struct Newcomer {
+    pub(super) host: HostId,
+    pub(super) address: String,
+    pub(super) birth: u64,
+}
 
 impl Director {
     pub(super) fn drain(&mut self, world: &mut World) {
@@ -28,13 +37,15 @@ impl Director {
 
     pub(super) fn join(&mut self, world: &mut World) {
         if self.joining.is_none() && world.nodes.len() < world.scenario.nodes_max {
-            self.joining = Some((world.hosts.add(), 900 + world.nodes.len() as u64));
+            let host = world.hosts.add();
+            self.joining = Some(Newcomer { host, address: address(host), birth: 900 + world.nodes.len() as u64 });
         }
     }
 
     /// Repeats operator commands that may have been lost on their way to the leader: the registration of a joining node
     /// and, after healing, the resumption of range moves.
     pub(crate) fn repeat_commands(&mut self, world: &mut World, is_healed: bool) {
+        self.replace_folder(world, is_healed);
         if !now_ms().is_multiple_of(RETRY_MS) {
             return;
         }
@@ -43,14 +54,14 @@ impl Director {
             let patch = SettingsPatch { moves_paused: Some(false), ..SettingsPatch::default() };
             world.submit(Command::PatchSettings { patch });
         }
-        let Some((host, birth)) = self.joining else { return };
+        let Some(Newcomer { host, address, birth }) = self.joining.clone() else { return };
         match state.nodes.iter().find(|(_, node)| node.birth == birth) {
             Some((id, _)) => {
                 self.joining = None;
-                world.add_node(host, *id, birth);
+                world.add_node(host, address, *id, birth);
             }
             None => {
-                let addresses = Addresses { rpc: address(host), health: String::new() };
+                let addresses = Addresses { rpc: address, health: String::new() };
                 world.submit(Command::Register {
                     birth,
                     addresses,
@@ -95,6 +106,19 @@ impl Director {
         self.leaving.push((at, waiting));
     }
 
+    /// May give a node that is about to start the address of another node that is down, and the reverse.
+    pub(super) fn exchange_address(&mut self, world: &mut World, at: usize) {
+        let other = (0..world.nodes.len()).find(|other| *other != at && world.nodes[*other].process.is_none());
+        if let Some(other) = other
+            && world.scenario.troubles.contains(&Trouble::Exchange)
+            && self.random.random_bool(0.5)
+            && let Ok([one, other]) = world.nodes.get_disjoint_mut([at, other])
+        {
+            std::mem::swap(&mut one.address, &mut other.address);
+            world.trace.log(now_ms(), "exchange addresses", &(one.id, other.id));
+        }
+    }
+
     pub(crate) fn has_leaving_node(&self) -> bool {
         !self.leaving.is_empty()
     }
@@ -105,6 +129,9 @@ impl Director {
                 Ok(()) => {
                     let is_cut = world.scenario.persists && !world.scenario.is_lossless && self.random.random_bool(0.1);
                     world.stop_node(at, if is_cut { self.random.random() } else { 1.0 });
+                    if world.scenario.troubles.contains(&Trouble::Restore) && self.random.random_bool(0.7) {
+                        world.nodes[at].copy_folder();
+                    }
                     self.later(LONG_MS, Ending::Start(at));
                 }
                 Err(oneshot::error::TryRecvError::Empty) => self.leaving.push((at, waiting)),

@@ -26,4 +26,33 @@ impl Scenario {
             ..drawn
         }
     }
+
+    /// Returns a scenario in which an operator restores and wipes data folders, and stops nodes in any order. `number`
+    /// selects one of three kinds: maintenance mode lasts throughout and outlasts the timeouts; it comes and goes; or
+    /// there are also random faults. Only in the last kind may a range lose its data.
+    pub(crate) fn operations(seed: u64, number: u64) -> Self {
+        let drawn = Self::drawn(seed, true);
+        let nodes = [3, 3, 4, 5, 6][(number % 5) as usize];
+        let mut troubles =
+            BTreeSet::from([Trouble::FullStop, Trouble::Leave, Trouble::Restore, Trouble::Wipe, Trouble::Exchange]);
+        let (is_in_maintenance, has_faults) = (number.is_multiple_of(3), number % 3 == 2);
+        troubles.extend((!is_in_maintenance).then_some(Trouble::Maintenance));
+        troubles.extend(drawn.troubles.iter().filter(|trouble| has_faults && **trouble != Trouble::ClockStep));
+        let has_short_timeouts = is_in_maintenance || has_faults;
+        Self {
+            troubles,
+            is_in_maintenance,
+            nodes: nodes.min(5),
+            nodes_max: nodes,
+            persists: true,
+            is_lossless: !has_faults,
+            replication_factor: drawn.replication_factor.max(2),
+            pause_ms: (300, 2_000),
+            chaos_ms: 25_000,
+            max_items: 0,
+            reset_after_s: if has_short_timeouts { 2 } else { 30 },
+            rehome_after_s: if has_short_timeouts { 3 } else { 60 },
+            ..drawn
+        }
+    }
 }
