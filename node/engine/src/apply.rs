@@ -9,9 +9,9 @@ use ringhold_model::{NodeId, cluster::ClusterState, key::range_of};
 
 use super::table::{Engine, Now, SpaceInfo, Wakeups};
 
-/// The most records that are moved between eviction lists while one cluster state is applied. Moving this many takes a
-/// fraction of a lease's duration.
-const MOVED_AT_ONCE: u64 = if cfg!(test) { 2 } else { 100_000 };
+/// The most records that are moved between eviction lists while one cluster state is applied. Requests that need
+/// the new state wait meanwhile.
+const MOVED_AT_ONCE: u64 = if cfg!(test) { 2 } else { 10_000 };
 /// A reset discards a range's stored results. For this long afterwards, a retry without a stored result fails with
 /// `Unknown`, because its first attempt may have been applied. No write is retried for this long.
 const UNSURE_MS: u64 = 60_000;
@@ -30,6 +30,7 @@ impl Engine {
             return;
         }
         self.shared.dirty.set_time(now.mono_ms);
+        self.shared.tick_history.lock().note(&self.shared.ticks, now.wall_ms);
         // From here on, outgoing messages may reflect the new state, so they must carry its index.
         self.applying_index.fetch_max(state.applied, SeqCst);
         let new = registry.next_view(state, me, &old, &self.shared);
@@ -42,7 +43,7 @@ impl Engine {
             self.report_clears(state, &old.spaces);
         }
         let mut may_move = MOVED_AT_ONCE;
-        self.apply_ranges(state, me, now, &mut may_move);
+        self.apply_ranges(state, me, now);
         self.shared.ranges.has_proposals.store(true, Relaxed);
         for info in &new.spaces {
             if let Some(known) = old.space(info.namespace, info.backend) {
@@ -79,15 +80,13 @@ impl Engine {
         }
     }
 
-    fn apply_ranges(&self, state: &ClusterState, me: NodeId, now: Now, may_move: &mut u64) {
+    fn apply_ranges(&self, state: &ClusterState, me: NodeId, now: Now) {
         let owners = state.plan.as_ref().map_or(&[][..], |plan| &plan.owners);
         let incarnation = state.nodes.get(&me).and_then(|node| node.incarnation).map(|incarnation| incarnation.0);
         let mut outputs = Vec::new();
         for shard in &self.shards {
             let count = shard.lock().parts.len();
             for at in 0..count {
-                // The lock is released after each range, because a change of primary moves all the range's records into
-                // or out of the eviction lists.
                 let mut wakeups = Wakeups::default();
                 let mut shard = shard.lock();
                 let part = &mut shard.parts[at];
@@ -139,7 +138,7 @@ impl Engine {
                 if has_changed {
                     shard.lead_changed(at);
                 }
-                shard.relist_some(&self.shared, at, may_move);
+                shard.relist(&self.shared, at);
                 drop(shard);
                 wakeups.wake();
             }

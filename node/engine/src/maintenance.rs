@@ -15,6 +15,8 @@ use super::{
 const SLOTS_PER_LOCK: u32 = 160;
 /// The most slots that one call of [`Engine::step`] examines.
 const SLOTS_PER_STEP: u32 = 4_096;
+/// The most slices in which one call of [`Engine::step`] moves records after a change of primary.
+const SLICES_PER_STEP: usize = 16;
 /// The most expired fields of hashes that one call of [`Engine::step`] removes.
 const FIELDS_PER_STEP: u32 = 1_024;
 /// The most evictions per pool in one call of [`Engine::step`].
@@ -29,15 +31,14 @@ impl Engine {
     /// Otherwise it should be called about every second, and at least once per `cleanup_interval`.
     pub fn step(&self, now: Now) -> bool {
         self.shared.dirty.set_time(now.mono_ms);
+        self.shared.tick_history.lock().note(&self.shared.ticks, now.wall_ms);
         self.note_times(now);
         self.shared.ranges.feed.drop_unread_logs(now.mono_ms);
         let mut budget = SLOTS_PER_STEP;
         self.expire_some(now.mono_ms, &mut budget);
         let mut fields_left = FIELDS_PER_STEP;
         self.expire_some_fields(now, &mut fields_left);
-        if self.relist_one() {
-            return true;
-        }
+        let is_relisting = (0..SLICES_PER_STEP).all(|_| self.relist_one());
         for shard in &self.shards {
             while budget > 0 {
                 let mut slots_left = budget.min(SLOTS_PER_LOCK);
@@ -58,12 +59,13 @@ impl Engine {
         }
         self.shared.fences.expire(now.mono_ms);
         self.retire_spaces();
-        let trimmed = self.trim_part(TRIMS_PER_STEP, now);
+        // The best victims are known only once all records are in the eviction lists.
+        let trimmed = if is_relisting { 0 } else { self.trim_part(TRIMS_PER_STEP, now) };
         if self.is_filled_by_large_records() {
             self.ask_for_room(&self.view.load().pools[0], FullLimit::Total, (0, headroom(&self.shared.total)), now);
         }
         let has_events = self.simulate(now);
-        budget == 0 || fields_left == 0 || trimmed >= TRIMS_PER_STEP || has_events
+        budget == 0 || fields_left == 0 || trimmed >= TRIMS_PER_STEP || has_events || is_relisting
     }
 
     /// Drops the stored results of routers that have sent no write for ten minutes.

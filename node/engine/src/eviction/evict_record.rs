@@ -16,11 +16,13 @@ impl Shard {
             || (block.is_cached() && self.location_of(slot).is_some_and(|location| shared.local.is_unwritten(location)))
     }
 
-    /// Evicts a record that is in an eviction list, and notifies its policy.
+    /// Evicts a record of a range that this node leads, and notifies its policy if it is in an eviction list.
     pub(crate) fn evict_listed(&mut self, shared: &Shared, at: u32, cause: Cause, now_ms: u64) -> Block {
         let slot = self.slots.get(at);
         let space = self.spaces[usize::from(slot.space)].as_ref().expect("a used slot's space is there");
-        self.lists.evict(&self.slots, space.pool_of(slot), at);
+        if slot.is_listed() {
+            self.lists.evict(&self.slots, space.pool_of(slot), at);
+        }
         self.evict_record(shared, at, cause, now_ms)
     }
 

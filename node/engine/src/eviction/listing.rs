@@ -1,85 +1,163 @@
 //! Adds a range's records to the eviction lists and the expiry wheel when this node becomes its primary, and removes
 //! them when it stops being the primary. Other replicas never expire or evict a record on their own (rules E1 and E2).
 //!
-//! Records enter the lists in the order of their last known access. A replica sees every write, and learns of reads
-//! through notes (`table::read_notes`).
+//! A change of primary only marks the range. Its records follow in the background, in bounded slices of a *pass* over
+//! the shard. The pass first examines all slots, and then merges the new records into the lists, the oldest first. Each
+//! gets the rank that it would have if this node had led it all along (`table::tick_history`). A replica knows enough
+//! for that, because it sees every write and learns of reads through notes (`table::read_notes`).
 //!
-//! After the loss of a node this can affect millions of records, and moving them all at once would outlast the lease.
-//! So only a bounded number move immediately. The other ranges follow when they are first used, when room is needed, or
-//! one by one in the background.
+//! Requests never wait for a pass. They use a record whether or not it is listed, and `sample` finds their victims.
+
+use std::{cmp::Reverse, collections::BinaryHeap, sync::atomic::Ordering::Relaxed};
 
 use crate::{
     policy::{PoolCharge, entry_order},
-    table::{Engine, Shard, Shared},
+    records::UNLISTED,
+    table::{Engine, Entrant, Relisting, RelistingPass, Shard, Shared},
 };
 
+/// The most slots that a pass examines per acquisition of the shard's lock.
+const SLOTS_PER_LOCK: u32 = 256;
+/// A shard with at most this many records makes its pass at once, so that a small cache is never out of order.
+const AT_ONCE_MAX: usize = if cfg!(test) { 2 } else { 128 };
+
 impl Engine {
-    /// Finds one range in which this node's role has changed, and adds its records to the eviction lists or removes
-    /// them. Returns false if all ranges are up to date.
+    /// Whether the eviction lists of any shard lag behind a change of primary.
+    #[inline]
+    pub(crate) fn is_relisting(&self) -> bool {
+        self.shared.relisting_shards.load(Relaxed) != 0
+    }
+
+    /// Does one slice of a pass. Returns false if all shards are up to date.
     pub(crate) fn relist_one(&self) -> bool {
-        self.shards.iter().any(|shard| shard.lock().relist_next(&self.shared))
+        let number = self.shared.relisting_shards.load(Relaxed).trailing_zeros() as usize;
+        let Some(shard) = self.shards.get(number) else { return false };
+        shard.lock().continue_pass(&self.shared, SLOTS_PER_LOCK);
+        true
     }
 }
 
 impl Shard {
-    /// Like [`Engine::relist_one`], within this shard. It continues past empty ranges until it has updated one that has
-    /// records.
-    fn relist_next(&mut self, shared: &Shared) -> bool {
-        (0..self.parts.len()).any(|part| self.relist(shared, part) > 0)
-    }
-
-    /// Calls [`Shard::relist`] for a range if it has at most `budget` records, and deducts the records that moved from
-    /// `budget`.
-    pub(crate) fn relist_some(&mut self, shared: &Shared, part: usize, budget: &mut u64) {
-        if self.parts[part].range.records() <= *budget {
-            *budget -= self.relist(shared, part);
-        }
-    }
-
-    /// Adds a range's records to the eviction lists and the expiry wheel if this node has become its primary, or
-    /// removes them if it no longer is. Returns the number of records that were added or removed.
+    /// Marks a range for the next pass if this node has become its primary, or no longer is.
     #[inline]
-    pub(crate) fn relist(&mut self, shared: &Shared, part: usize) -> u64 {
-        let is_listed = self.parts[part].range.may_order();
-        if is_listed == self.parts[part].is_listed { 0 } else { self.change_lists(shared, part, is_listed) }
+    pub(crate) fn relist(&mut self, shared: &Shared, part: usize) {
+        if self.parts[part].range.may_order() != self.parts[part].is_listed {
+            self.mark_for_pass(shared, part);
+        }
     }
 
     #[cold]
-    fn change_lists(&mut self, shared: &Shared, part: usize, is_listed: bool) -> u64 {
+    fn mark_for_pass(&mut self, shared: &Shared, part: usize) {
+        let range = &self.parts[part].range;
         // A range that is being wiped loses its records anyway, so do not add them to the lists or remove them here.
-        if self.parts[part].range.is_wiping() {
-            return 0;
+        if range.is_wiping() {
+            return;
         }
-        let slots = self.slots_of(shared, part);
-        let records = slots.len() as u64;
-        // This node's share of a reservation grows with the number of ranges that are marked as listed. So set the mark
-        // before adding the records, and clear it after removing them. Otherwise a namespace could briefly appear to
-        // exceed its share.
-        if is_listed {
-            self.set_listed(shared, part, true);
-            self.list(shared, slots);
+        if range.records() == 0 {
+            return self.set_listed(shared, part, range.may_order(), Relisting::Done);
+        }
+        self.set_listed(shared, part, range.may_order(), Relisting::Waiting);
+        shared.relisting_shards.fetch_or(1 << self.number(), Relaxed);
+        if self.slots.len() <= AT_ONCE_MAX {
+            // One slice examines the slots, and another merges the records.
+            self.continue_pass(shared, 2 * SLOTS_PER_LOCK);
+        }
+    }
+
+    fn continue_pass(&mut self, shared: &Shared, slots_max: u32) {
+        let (mut pass, mut budget) = (self.relisting_pass.take().unwrap_or_else(|| self.begin_pass()), slots_max);
+        while budget > 0
+            && let Some(at) = pass.next
+        {
+            budget -= 1;
+            pass.next = self.slots.has(at + 1).then_some(at + 1);
+            self.unlist_if_not_led(shared, at);
+            pass.entrants.extend(self.entrant(shared, at).map(Reverse));
+        }
+        while budget > 0
+            && let Some(&Reverse(entrant)) = pass.entrants.peek()
+        {
+            budget -= 1;
+            let tick = self.entrant(shared, entrant.at).map(|current| match current == entrant {
+                true => shared.tick_history.lock().tick_at(entrant.order.0),
+                // The record was used after its slot was examined.
+                false => shared.tick(),
+            });
+            if tick.is_none_or(|tick| self.merge(shared, entrant.at, tick, &mut budget)) {
+                pass.entrants.pop();
+            }
+        }
+        #[cfg(test)]
+        self.note_examined(slots_max - budget);
+        if pass.next.is_none() && pass.entrants.is_empty() {
+            self.end_pass(shared);
         } else {
-            self.unlist(shared, &slots);
-            self.set_listed(shared, part, false);
+            self.relisting_pass = Some(pass);
         }
-        records
     }
 
-    fn list(&mut self, shared: &Shared, slots: Vec<u32>) {
-        for (_, at) in self.in_order(slots) {
-            let slot = self.slots.get(at);
-            let (deadline, charge) = (slot.deadline_ms(), (shared.charge)(slot.block()));
+    fn begin_pass(&mut self) -> RelistingPass {
+        let mut records = 0;
+        for part in self.parts.iter_mut().filter(|part| part.relisting == Relisting::Waiting) {
+            part.relisting = Relisting::Running;
+            records += if part.is_listed { part.range.records() as usize } else { 0 };
+        }
+        RelistingPass { next: Some(0), entrants: BinaryHeap::with_capacity(records) }
+    }
+
+    fn end_pass(&mut self, shared: &Shared) {
+        for part in 0..self.parts.len() {
+            if self.parts[part].relisting == Relisting::Running {
+                self.set_listed(shared, part, self.parts[part].is_listed, Relisting::Done);
+            }
+        }
+        if self.parts.iter().all(|part| part.relisting == Relisting::Done) {
+            shared.relisting_shards.fetch_and(!(1 << self.number()), Relaxed);
+        }
+    }
+
+    /// Describes the record in a slot, if the current pass has to add it to the lists.
+    fn entrant(&self, shared: &Shared, at: u32) -> Option<Entrant> {
+        let slot = self.slots.live(at).filter(|slot| !slot.is_listed())?;
+        let part = &self.parts[self.part_index(shared, slot.hash)];
+        (part.is_listed && part.relisting == Relisting::Running).then(|| Entrant { order: self.entry_order(at), at })
+    }
+
+    /// Returns a record's creation time or last access, as its policy requires, and a tie-breaker.
+    pub(crate) fn entry_order(&self, at: u32) -> (u64, u64) {
+        let slot = self.slots.get(at);
+        let space = self.space_at(slot.space).expect("a used slot's space is there");
+        entry_order(space.list_of(slot), &self.slots, at)
+    }
+
+    /// Adds a record to its eviction list at the position of `tick`, and schedules its expiry. Returns false if `budget`
+    /// ran out before that position was found.
+    pub(super) fn merge(&mut self, shared: &Shared, at: u32, tick: u64, budget: &mut u32) -> bool {
+        let slot = self.slots.get(at);
+        let space = self.spaces[usize::from(slot.space)].as_ref().expect("a used slot's space is there");
+        let (pool, list, deadline) = (space.pool_of(slot), space.list_of(slot), slot.deadline_ms());
+        let pool_charge = PoolCharge { pool, bytes: (shared.charge)(slot.block()) };
+        let is_added = self.lists.add_with(&mut self.slots, pool_charge, at, list, |policy, slots| {
+            policy.merge(slots, &pool.common, at, tick, budget)
+        });
+        if is_added {
             self.expire_at(shared, at, (deadline != 0).then_some(deadline));
-            self.enlist(at, shared.tick(), charge);
         }
+        is_added
     }
 
-    fn unlist(&mut self, shared: &Shared, slots: &[u32]) {
-        for &at in slots {
-            self.delist(shared, at);
-            self.wheel.suspend(&mut self.slots, at);
-            self.field_schedule.remove(at);
+    /// Removes a record from its eviction list and cancels its expiry, if this node no longer leads it. Returns whether
+    /// it did.
+    pub(super) fn unlist_if_not_led(&mut self, shared: &Shared, at: u32) -> bool {
+        let listed = self.slots.live(at).filter(|slot| slot.is_listed());
+        if listed.is_none_or(|slot| self.parts[self.part_index(shared, slot.hash)].is_listed) {
+            return false;
         }
+        self.delist(shared, at);
+        self.slots.get_mut(at).set_list(UNLISTED);
+        self.wheel.suspend(&mut self.slots, at);
+        self.field_schedule.remove(at);
+        true
     }
 
     /// Removes a record from its eviction list and returns its memory charge.
@@ -90,18 +168,6 @@ impl Shard {
         let pool = space.pool_of(slot);
         self.lists.remove(&mut self.slots, PoolCharge { pool, bytes }, at);
         bytes
-    }
-
-    /// Sorts records by their target list, and within a list by creation time or last access, as its policy requires.
-    fn in_order(&self, slots: Vec<u32>) -> Vec<(usize, u32)> {
-        let list = |at: u32| {
-            let slot = self.slots.get(at);
-            let space = self.spaces[usize::from(slot.space)].as_ref().expect("a used slot's space is there");
-            space.list_of(slot)
-        };
-        let mut slots: Vec<_> = slots.into_iter().map(|at| (list(at), at)).collect();
-        slots.sort_by_cached_key(|(list, at)| (*list, entry_order(*list, &self.slots, *at)));
-        slots
     }
 
     /// Returns the slots of all records in a range, across all spaces and generations.

@@ -11,11 +11,11 @@
 //! - A record is never evicted to make room for its own write, nor while a transaction holds it.
 //!
 //! A failover or a config change can move millions of records between lists. Only a bounded number move while the
-//! cluster state is applied, or the lease would expire meanwhile. The rest move when they are used, when room is
-//! needed, or in the background.
+//! cluster state is applied, or the lease would expire meanwhile. The rest move in the background.
 //!
 //! Reading order: `room` (reserving and freeing), `victim` (choosing a record), `evict_record` (evicting it), then the
-//! exemptions `reserved`, `structures` and `large`, and finally `listing` (role changes) and `switch` (config changes).
+//! exemptions `reserved`, `structures` and `large`, and finally `listing` with `sample` (role changes) and `switch`
+//! (config changes).
 
 pub(super) mod cause;
 pub(super) mod evict_record;
@@ -23,6 +23,7 @@ pub(super) mod large;
 pub(super) mod listing;
 pub(super) mod reserved;
 pub(super) mod room;
+pub(super) mod sample;
 pub(super) mod structures;
 pub(super) mod switch;
 pub(super) mod victim;
@@ -31,5 +32,6 @@ pub(crate) use self::{
     cause::Cause,
     large::{LargeInUse, headroom},
     room::FullLimit,
+    sample::SAMPLE,
     victim::{fullest_list, in_eviction_order, ranks_comparable},
 };

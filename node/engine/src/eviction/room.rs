@@ -95,7 +95,6 @@ impl Engine {
         self.free_expired(now.mono_ms)
             || self.expire_some_fields(now, &mut SLOTS_PER_LOCK.clone())
             || self.evict(pool, short, protected_hash, now)
-            || self.relist_one()
     }
 
     /// Frees some expired records. Returns false if there are none, or if the bounded search found none.

@@ -146,7 +146,7 @@ impl Engine {
         loop {
             let mut shard = self.shards[number].lock();
             let start = from.unwrap_or_else(|| shard.first_hash(&self.shared));
-            match shard.collect_moves(&self.shared, (number, start), target, &mut moves) {
+            match shard.collect_moves((number, start), target, &mut moves) {
                 Some(next) => from = Some(next),
                 None => return moves,
             }
@@ -235,7 +235,6 @@ impl Shard {
     /// Collects a bounded number of records, starting at the hash `from`. Returns the hash at which to continue.
     fn collect_moves(
         &mut self,
-        shared: &Shared,
         (number, from): (usize, u64),
         target: Target<'_>,
         moves: &mut Vec<Move>,
@@ -255,7 +254,7 @@ impl Shard {
                 let (list, hash) = (space.list_of(slot), slot.hash);
                 let pool_change =
                     Move { shard: number, at, hash, list, order: LAST, rank: u64::MAX, changes_list: false };
-                if !self.parts[self.part_index(shared, slot.hash)].is_listed {
+                if !slot.is_listed() {
                     // This node only replicates the record and cannot evict it. Move it to the new pool last, so that
                     // such records do not fill that pool's limit before the evictable ones arrive.
                     moves.extend(space.is_in_former_pool(slot).then_some(pool_change));
@@ -293,7 +292,7 @@ impl Shard {
         if slot.hash != record.hash || slot.space != target.info.number || target.info.is_removed() {
             return None;
         }
-        if !self.parts[self.part_index(shared, slot.hash)].is_listed {
+        if !slot.is_listed() {
             self.follow_space(shared, record.at);
             return None;
         }

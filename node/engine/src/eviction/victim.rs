@@ -58,6 +58,9 @@ struct EvictionContext<'a> {
 impl Engine {
     /// Evicts the next victim for the given limit. Returns false if nothing is evictable.
     pub(crate) fn evict(&self, pool: &Arc<Pool>, short: FullLimit, protected_hash: Option<u64>, now: Now) -> bool {
+        if self.is_relisting() {
+            self.list_a_victim((short == FullLimit::Pool).then_some(pool));
+        }
         let budget = self.budget(pool, short);
         let (cause, large) = (Cause::in_budget(budget), LargeInUse::of(budget, now));
         let context =
@@ -250,6 +253,10 @@ impl Engine {
     ) -> bool {
         // Other threads may have emptied the queue since it was chosen. They have then made room, so report success.
         let Some(first) = shard.lists.first(pool, (list, queue)) else { return true };
+        // Clearing the way to the next victim is progress too.
+        if self.is_relisting() && shard.unlist_if_not_led(&self.shared, first) {
+            return true;
+        }
         let after = |at: &u32| shard.lists.after(&shard.slots, pool, *at);
         let victims = std::iter::successors(Some(first), after).take(VICTIMS_MAX);
         let is_evictable =

@@ -111,7 +111,6 @@ impl RequestContext<'_> {
         }
         let at = shard.part_index(&engine.shared, op.hash);
         self.check_taken_over(&mut shard.parts[at].range, op)?;
-        shard.relist(&engine.shared, at);
         Ok(at)
     }
 

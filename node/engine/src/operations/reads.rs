@@ -40,12 +40,12 @@ impl Engine {
     }
 
     fn read_round(&self, context: &RequestContext<'_>, ops: &[PointOp<'_>], outcomes: &mut [Outcome]) {
-        let mut first_tick = self.shared.ticks(ops.len() as u64);
+        let first_tick = self.shared.ticks(ops.len() as u64);
         let target = |at: usize| PrefetchTarget::key(Access::Read, context.info.number, ops[at].hash);
         for (shard, indexes) in self.prefetch_round(ops.len(), target).each() {
             let mut shard = self.shards[shard].lock();
             for at in indexes {
-                let outcome = self.read_in(context, &mut shard, &ops[at], (&mut first_tick, at as u64));
+                let outcome = self.read_in(context, &mut shard, &ops[at], first_tick + at as u64);
                 outcomes[at] = outcome.unwrap_or_else(Outcome::Failed);
             }
             let may_respond = self.may_respond();
@@ -60,7 +60,7 @@ impl Engine {
     /// Reads one key.
     pub(crate) fn read(&self, context: &RequestContext<'_>, op: &PointOp<'_>) -> Result<Outcome, Fault> {
         let mut shard = self.shard_of(op.hash).lock();
-        let outcome = self.read_in(context, &mut shard, op, (&mut self.shared.ticks(1), 0))?;
+        let outcome = self.read_in(context, &mut shard, op, self.shared.tick())?;
         if self.may_respond() { Ok(outcome) } else { Err(Fault::NoLease) }
     }
 
@@ -76,7 +76,7 @@ impl Engine {
         context: &RequestContext<'_>,
         shard: &mut Shard,
         op: &PointOp<'_>,
-        (first_tick, at): (&mut u64, u64),
+        tick: u64,
     ) -> Result<Outcome, Fault> {
         if context.info.is_removed() {
             return Err(Fault::UnknownNamespace);
@@ -86,12 +86,7 @@ impl Engine {
         match range.check(op.epoch, context.view) {
             Ok(()) => {
                 self.check_not_held(context, shard, part, op)?;
-                if shard.relist(&self.shared, part) > 0 {
-                    // `relist` has put records on the eviction lists with ticks that are later than those reserved for
-                    // this batch of reads. Reserve new ticks, so that the reads count as the more recent accesses.
-                    *first_tick = self.shared.ticks(ROUND as u64);
-                }
-                Ok(self.read_at_primary(context, shard, part, op, *first_tick + at))
+                Ok(self.read_at_primary(context, shard, part, op, tick))
             }
             // During its takeover, a new primary serves reads like a replica. This is safe because no client can have
             // seen a write that is newer than those that this node knows to be committed (rule L9).

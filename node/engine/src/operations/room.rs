@@ -149,6 +149,9 @@ impl Engine {
                 // This node could evict nothing: the pool's records have their primary on another node, or are still
                 // being written. Retry a few times, and then ask the other nodes to evict.
                 attempts_left -= if needs.is_some() { FRUITLESS_ATTEMPTS_MAX / 4 } else { 1 };
+                if attempts_left == 0 && self.is_relisting() {
+                    return Err(room_is_coming());
+                }
                 if attempts_left == 0 {
                     // Ask only for the resource that is short, so that other nodes evict nothing that would not help.
                     let budget = self.budget(&pool, short);

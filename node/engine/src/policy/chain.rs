@@ -16,11 +16,13 @@ pub(crate) struct Chain {
     /// The item that was last inserted in the middle of the list, where the next search for a position starts. That
     /// search is usually short, because records that move between lists arrive in ascending order of rank.
     finger: u32,
+    /// The item at which [`Chain::seek`] has stopped. Unlike `finger`, the requests between two calls leave it in place.
+    cursor: u32,
 }
 
 impl Default for Chain {
     fn default() -> Self {
-        Self { head: NIL, tail: NIL, head_rank: u64::MAX, highest: 0, len: 0, finger: NIL }
+        Self { head: NIL, tail: NIL, head_rank: u64::MAX, highest: 0, len: 0, finger: NIL, cursor: NIL }
     }
 }
 
@@ -42,6 +44,28 @@ impl Chain {
         }
         self.tail = at;
         self.len += 1;
+    }
+
+    /// Searches for the position of `rank`, deducting each item that it passes from `budget`. Returns whether it has
+    /// arrived, in which case a [`Chain::push`] of that rank takes constant time. Searches for ascending ranks continue
+    /// one another, and the two ends of the list are found without any budget.
+    pub(super) fn seek(&mut self, slots: &Slab, rank: u64, budget: &mut u32) -> bool {
+        if rank < self.head_rank || slots.rank(self.tail) <= rank {
+            return true;
+        }
+        if *budget > 0 && (self.cursor == NIL || slots.rank(self.cursor) > rank) {
+            self.cursor = self.head;
+        }
+        while *budget > 0 {
+            let next = slots.list_next(self.cursor);
+            if slots.rank(next) > rank {
+                self.finger = self.cursor;
+                return true;
+            }
+            self.cursor = next;
+            *budget -= 1;
+        }
+        false
     }
 
     /// Inserts an item before the tail, after all items with the same or a lower rank.
@@ -101,6 +125,9 @@ impl Chain {
         if at == self.finger {
             self.finger = prev;
         }
+        if at == self.cursor {
+            self.cursor = prev;
+        }
         if next == NIL {
             self.tail = prev;
         } else {
@@ -159,6 +186,7 @@ mod tests {
                     slots.remove(at);
                 } else {
                     let at = slots.insert(rank, Block::any());
+                    while step == 1 && !chain.seek(&slots, rank, &mut 2) {}
                     chain.push(&mut slots, at, rank);
                     let place = expected.partition_point(|(other, _)| *other <= rank);
                     expected.insert(place, (rank, at));

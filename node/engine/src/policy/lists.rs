@@ -31,6 +31,22 @@ impl Lists {
 
     /// Adds an item to a list. Its slot must already hold the record.
     pub(crate) fn add(&mut self, slots: &mut Slab, pool_charge: PoolCharge<'_>, at: u32, list: usize, tick: u64) {
+        self.add_with(slots, pool_charge, at, list, |policy, slots| {
+            policy.insert(slots, &pool_charge.pool.common, at, tick);
+            true
+        });
+    }
+
+    /// Like [`Lists::add`], but `insert` passes the item to the policy. Returns whether it did.
+    #[inline(always)]
+    pub(crate) fn add_with(
+        &mut self,
+        slots: &mut Slab,
+        pool_charge: PoolCharge<'_>,
+        at: u32,
+        list: usize,
+        insert: impl FnOnce(&mut dyn Policy, &mut Slab) -> bool,
+    ) -> bool {
         let PoolCharge { pool, bytes } = pool_charge;
         let number = usize::from(pool.number);
         if self.pools.len() <= number {
@@ -38,18 +54,25 @@ impl Lists {
         }
         let own = self.pools[number].get_or_insert_with(Box::default);
         let policy = own[list].get_or_insert_with(|| (LISTS[list].open)()).as_mut();
-        if policy.is_empty() {
+        let was_empty = policy.is_empty();
+        if !insert(policy, slots) {
+            return false;
+        }
+        if was_empty {
             pool.opened(list);
         }
         slots.get_mut(at).set_list(list);
-        policy.insert(slots, &pool.common, at, tick);
         pool.publish(self.shard, list, policy, |held| held + bytes);
         pool.count_listed(list, None, Some(bytes));
+        true
     }
 
-    /// Records an access to an item: a read, or the start of an overwrite.
+    /// Records an access to an item: a read, or the start of an overwrite. Does nothing if it is in no list.
     pub(crate) fn touch(&mut self, slots: &mut Slab, pool: &Pool, at: u32, tick: u64) {
         let (shard, list) = (self.shard, slots.get(at).list());
+        if list >= POOL_LISTS {
+            return;
+        }
         let policy = self.policy_mut(pool, list);
         if policy.touch(slots, &pool.common, at, tick) {
             pool.publish_ranks(shard, list, policy);

@@ -16,6 +16,14 @@ impl Policy for Lru {
         (queue == 0).then_some(&self.0)
     }
 
+    fn merge(&mut self, slots: &mut Slab, common: &Common, at: u32, tick: u64, budget: &mut u32) -> bool {
+        let is_found = self.0.seek(slots, tick, budget);
+        if is_found {
+            self.insert(slots, common, at, tick);
+        }
+        is_found
+    }
+
     fn touch(&mut self, slots: &mut Slab, _: &Common, at: u32, tick: u64) -> bool {
         let is_first = self.0.first() == Some(at);
         self.0.move_back(slots, at, tick);

@@ -28,6 +28,11 @@ pub(crate) trait Policy: Send + std::fmt::Debug {
     /// node.
     fn insert(&mut self, slots: &mut Slab, common: &Common, at: u32, tick: u64);
 
+    /// Adds an item that another primary has led, at the position of a past `tick`. Each item that is passed on the way
+    /// there is deducted from `budget`. Returns false, without adding the item, if the budget ran out; the next call
+    /// continues the search.
+    fn merge(&mut self, slots: &mut Slab, common: &Common, at: u32, tick: u64, budget: &mut u32) -> bool;
+
     /// Records a read, or the start of an overwrite. Returns whether a queue's first item or length may have changed.
     fn touch(&mut self, slots: &mut Slab, common: &Common, at: u32, tick: u64) -> bool;
 

@@ -52,6 +52,21 @@ impl Policy for S3Fifo {
         [&self.small, &self.main].get(queue).copied()
     }
 
+    fn merge(&mut self, slots: &mut Slab, common: &Common, at: u32, tick: u64, budget: &mut u32) -> bool {
+        let uses = slots.get(at).access_count.min(u32::from(USES)) as u8;
+        let (queue, items, mark) = match uses.checked_sub(USES_MOVE) {
+            Some(uses_left) => (&mut self.main, &common.main_items, MAIN | uses_left),
+            None => (&mut self.small, &common.small_items, uses),
+        };
+        let is_found = queue.seek(slots, tick, budget);
+        if is_found {
+            slots.get_mut(at).set_mark(mark);
+            queue.push(slots, at, tick);
+            items.fetch_add(1, Relaxed);
+        }
+        is_found
+    }
+
     fn touch(&mut self, slots: &mut Slab, _: &Common, at: u32, _: u64) -> bool {
         let slot = slots.get_mut(at);
         let mark = slot.mark();

@@ -65,6 +65,14 @@ impl Policy for Sieve {
         }
     }
 
+    fn merge(&mut self, slots: &mut Slab, common: &Common, at: u32, tick: u64, budget: &mut u32) -> bool {
+        let is_found = self.items.seek(slots, tick, budget);
+        if is_found {
+            self.insert(slots, common, at, tick);
+        }
+        is_found
+    }
+
     fn touch(&mut self, slots: &mut Slab, _: &Common, at: u32, _: u64) -> bool {
         slots.get_mut(at).set_mark(VISITED);
         false

@@ -30,6 +30,8 @@ const SHARE_MIN: u64 = WHOLE / 100;
 const STEP_ITEMS: u64 = 3;
 /// Each part remembers one victim for about this many items.
 const ITEMS_PER_DEPARTURE: usize = 16;
+/// The most reads that the sketch counts for an item from another primary. It is low because they may be long past.
+const MERGED_READS_MAX: u32 = 3;
 const IN_WINDOW: u8 = 0;
 const ON_PROBATION: u8 = 1;
 const PROTECTED: u8 = 2;
@@ -113,6 +115,19 @@ impl Policy for WTinyLfu {
 
     fn chain(&self, queue: usize) -> Option<&Chain> {
         self.queues.get(queue)
+    }
+
+    fn merge(&mut self, slots: &mut Slab, common: &Common, at: u32, tick: u64, budget: &mut u32) -> bool {
+        let (hash, reads) = (slots.get(at).hash, slots.get(at).access_count);
+        let [_, probation, protected] = common.segment_items();
+        let queue = if reads > 0 && protected < (probation + protected) * 4 / 5 { PROTECTED } else { ON_PROBATION };
+        let is_found = self.queues[usize::from(queue)].seek(slots, tick, budget);
+        if is_found {
+            self.sketch.fit(self.queues.iter().map(Chain::len).sum::<u64>() as usize + 1);
+            (0..=reads.min(MERGED_READS_MAX)).for_each(|_| self.sketch.count(hash));
+            self.push(slots, common, at, queue, tick);
+        }
+        is_found
     }
 
     fn touch(&mut self, slots: &mut Slab, common: &Common, at: u32, tick: u64) -> bool {

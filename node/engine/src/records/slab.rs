@@ -64,7 +64,9 @@ const ACCESSED_MAX: u64 = (1 << 42) - 1;
 /// The highest generation ordinal that a slot can store.
 pub(crate) const ORDINAL_MAX: u16 = (1 << 12) - 1;
 /// The number of eviction lists that a slot can distinguish.
-pub(crate) const LISTS_MAX: usize = 1 << 4;
+pub(crate) const LISTS_MAX: usize = (1 << 4) - 1;
+/// The list number of an item that is in no eviction list.
+pub(crate) const UNLISTED: usize = LISTS_MAX;
 
 /// A 24-bit slot number, or `NIL`. In the first slot of one of the expiry wheel's lists, `wheel_prev` instead holds
 /// that list's index with the top bit set.
@@ -147,10 +149,14 @@ impl Slot {
         self.set_accessed_at_ms(bytes);
     }
 
-    /// Returns the number of the item's eviction list (see `policy::LISTS`). It is meaningful only if the item is
-    /// listed.
+    /// Returns the number of the item's eviction list (see `policy::LISTS`), or [`UNLISTED`].
     pub(crate) fn list(&self) -> usize {
         usize::from(self.generation_and_list >> 12)
+    }
+
+    /// Whether the item is in an eviction list. Its expiry is then scheduled too.
+    pub(crate) fn is_listed(&self) -> bool {
+        self.list() != UNLISTED
     }
 
     pub(crate) fn set_list(&mut self, list: usize) {
@@ -220,7 +226,7 @@ impl Slot {
         block: None,
         access_count: 0,
         space: 0,
-        generation_and_list: 0,
+        generation_and_list: (UNLISTED as u16) << 12,
         accessed_at: [0; 6],
         deadline: [0; 5],
         rank: [0; 5],

@@ -20,8 +20,6 @@ use crate::{
     table::{Effect, Effects, Engine, Now, PrefetchTarget, ROUND, RangeState, Shard, Shortage, View, Wakeups},
 };
 
-/// The most records that are moved into or out of the eviction lists per lock acquisition while responses are handled.
-const MOVED_AT_ONCE: u64 = if cfg!(test) { 1 } else { 1_000 };
 /// The most evictions that are made to get back under the limits after the effects of one promise have been applied.
 const EVICTIONS_MAX: u32 = 1_024;
 /// After this many consecutive `NoRoom` refusals, about two seconds, even a large record that is in use may be evicted
@@ -93,12 +91,12 @@ impl Engine {
             )
         };
         for (shard, indexes) in self.prefetch_round(relevant.len(), target).each() {
-            let (mut shard, mut may_move) = (self.shards[shard].lock(), MOVED_AT_ONCE);
+            let mut shard = self.shards[shard].lock();
             for at in indexes.map(|at| relevant[at]) {
                 let part = shard.part_of(sent[at].range);
                 self.handle_response(&mut shard.parts[part], &sent[at], &responses[at], &mut followups.outputs);
                 shard.parts[part].apply_outputs(&self.shared.ranges, &mut followups.outputs, &mut followups.wakeups);
-                shard.relist_some(&self.shared, part, &mut may_move);
+                shard.relist(&self.shared, part);
             }
         }
     }
@@ -305,7 +303,7 @@ impl Engine {
         let part = shard.part_of(range);
         let result = f(&mut shard, part, &mut outputs);
         shard.parts[part].apply_outputs(&self.shared.ranges, &mut outputs, &mut wakeups);
-        shard.relist_some(&self.shared, part, &mut MOVED_AT_ONCE.clone());
+        shard.relist(&self.shared, part);
         drop(shard);
         wakeups.wake();
         result

@@ -21,6 +21,7 @@ use super::{
     shard::{Shard, Shared},
     space::SpaceInfo,
     stored_replies::StoredReplies,
+    tick_history::FIRST_TICK,
     view::{Registry, View},
 };
 use crate::{
@@ -139,7 +140,9 @@ impl Engine {
             cpu_clock: options.cpu_clock,
             script_time_us: AtomicU64::new(0),
             total: Budget::default(),
-            ticks: AtomicU64::new(1),
+            ticks: AtomicU64::new(FIRST_TICK),
+            tick_history: Mutex::default(),
+            relisting_shards: AtomicU64::new(0),
             next_due: NextDue::default(),
             next_field_due: NextDue::default(),
             ranges: Ranges::default(),

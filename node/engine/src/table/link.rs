@@ -5,6 +5,7 @@
 
 use super::{
     range::{record::Record, sums::Counted},
+    relisting::Relisting,
     shard::{Shard, Shared},
     space::SpaceInfo,
 };
@@ -125,8 +126,8 @@ impl Shard {
         space.tally.bytes = space.tally.bytes + new.charge - before.charge;
         let part = &mut self.parts[part];
         part.sums.replace(info.number, before, new);
-        let is_listed = part.is_listed;
         let slot = self.slots.get_mut(at);
+        let is_listed = slot.is_listed();
         slot.set_accessed_at_ms(accessed_at_ms);
         slot.access_count = u32::try_from(access_count).unwrap_or(u32::MAX);
         let old = slot.block.replace(block);
@@ -166,7 +167,7 @@ impl Shard {
         let pool = space.pool_of(self.slots.get(at)).clone();
         let part = &mut self.parts[part_index];
         part.sums.replace(number, before, new);
-        let is_listed = part.is_listed;
+        let is_listed = self.slots.get(at).is_listed();
         if is_listed {
             self.lists.remove(&mut self.slots, PoolCharge { pool: &pool, bytes: before.charge }, at);
         }
@@ -183,7 +184,7 @@ impl Shard {
         let slot = self.slots.get(at);
         let Slot { hash, space: number, access_count, .. } = *slot;
         let (generation, has_changed_pool) = (slot.generation(), slot.has_changed_pool());
-        let (deadline_ms, accessed_at_ms) = (slot.deadline_ms(), slot.accessed_at_ms());
+        let (deadline_ms, accessed_at_ms, is_listed) = (slot.deadline_ms(), slot.accessed_at_ms(), slot.is_listed());
         let counted = Counted { hash, version: slot.block().version(), charge: (shared.charge)(slot.block()) };
         let part_index = self.part_index(shared, hash);
         let part = &mut self.parts[part_index];
@@ -196,7 +197,7 @@ impl Shard {
             space.tally.bytes -= counted.charge;
             part.sums.subtract(number, counted);
         }
-        if part.is_listed {
+        if is_listed {
             let pool = space.pool_by(has_changed_pool);
             self.lists.remove(&mut self.slots, PoolCharge { pool, bytes: counted.charge }, at);
             self.unschedule(at, self.slots.get(at).block().has_field_ttls());
@@ -210,7 +211,7 @@ impl Shard {
             // The range's last record is gone, which ends any wipe. A change of role during the wipe could not update
             // whether the range's records belong in the eviction lists, so update that now.
             let may_order = part.range.may_order();
-            self.set_listed(shared, part_index, may_order);
+            self.set_listed(shared, part_index, may_order, Relisting::Done);
         }
         let block = self.slots.remove(at).expect("a linked slot holds a block");
         let record = Record { block, deadline_ms, accessed_at_ms, access_count };

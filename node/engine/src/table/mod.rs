@@ -39,6 +39,7 @@ pub(super) mod quota;
 pub(super) mod quota_usage;
 pub(super) mod range;
 pub(super) mod read_notes;
+pub(super) mod relisting;
 pub(super) mod report;
 pub(super) mod rows;
 pub(super) mod sampling;
@@ -47,6 +48,7 @@ pub(super) mod shard;
 pub(super) mod space;
 pub(super) mod staged;
 pub(super) mod stored_replies;
+pub(super) mod tick_history;
 pub(super) mod view;
 
 pub(crate) use self::{
@@ -56,6 +58,7 @@ pub(crate) use self::{
     key_stats::{prefix::*, timeline::*, times::*},
     link::*,
     prefetch::*,
+    relisting::*,
     shard::*,
     space::*,
     staged::*,

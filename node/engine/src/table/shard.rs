@@ -3,13 +3,15 @@
 //! Invariant: every used slot is in its space's index and tag sets, and is counted by its range, its space and the
 //! budgets. While this node orders the range's evictions and expiries (`RangeState::is_listed`), the slot is also in an
 //! eviction list and, if it has a deadline, in the timing wheel. A live hash whose fields have deadlines is then in
-//! the field schedule too. `link` maintains this invariant, and `order` turns the changes into effects.
+//! the field schedule too. `link` maintains this invariant, and `order` turns the changes into effects. After a
+//! change of primary, the range's records follow gradually, and `Slot::is_listed` tells which of them have.
 
 use std::sync::{
     Arc,
     atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
 };
 
+use parking_lot::Mutex;
 use ringhold_model::{Generation, RangeId};
 
 use super::{
@@ -20,8 +22,10 @@ use super::{
     lease::Lease,
     range::state::{RangeState, Ranges},
     read_notes::ReadNotes,
+    relisting::{Relisting, RelistingPass},
     space::{Space, SpaceInfo},
     stored_replies::StoredReplies,
+    tick_history::TickHistory,
 };
 use crate::{
     policy::Lists,
@@ -53,6 +57,11 @@ pub(crate) struct Shared {
     pub total: Budget,
     /// The logical clock that orders all accesses; see [`Shared::tick`].
     pub ticks: AtomicU64,
+    /// The past values of `ticks`. No other lock may be taken while this one is held.
+    pub tick_history: Mutex<TickHistory>,
+    /// One bit for each shard whose eviction lists lag behind a change of primary. It is changed under that shard's
+    /// lock and read as a hint, with relaxed ordering.
+    pub relisting_shards: AtomicU64,
     /// A lower bound on the node's earliest expiry. Inserts lower it, and sweeps raise it.
     pub next_due: NextDue,
     /// Like `next_due`, for the fields of hashes, as a Unix time.
@@ -114,6 +123,7 @@ pub(crate) struct Shard {
     pub parts: Vec<RangeState>,
     pub spaces: Vec<Option<Box<Space>>>,
     pub(crate) lists: Lists,
+    pub(crate) relisting_pass: Option<RelistingPass>,
     pub(crate) claims: Claims,
     pub(crate) holds: Holds,
     pub(crate) key_waits: KeyWaits,
@@ -158,6 +168,7 @@ impl Shard {
             parts: (first_range..first_range + ranges).map(part).collect(),
             spaces: Vec::new(),
             lists: Lists::new(number),
+            relisting_pass: None,
             claims: Claims::default(),
             holds: Holds::default(),
             key_waits: KeyWaits::default(),
@@ -258,13 +269,24 @@ impl Shard {
         self.lists.touch(&mut self.slots, pool, at, tick);
     }
 
-    /// Records whether a range's records are in the eviction lists.
-    pub(crate) fn set_listed(&mut self, shared: &Shared, part: usize, is_listed: bool) {
-        match (std::mem::replace(&mut self.parts[part].is_listed, is_listed), is_listed) {
+    /// Records whether a range's records belong in the eviction lists, and whether they have followed.
+    ///
+    /// This node's share of a reservation grows with `listed_ranges`. A range therefore counts as long as any of its
+    /// records may be listed. Otherwise a namespace could appear to exceed its share.
+    pub(crate) fn set_listed(&mut self, shared: &Shared, part: usize, is_listed: bool, relisting: Relisting) {
+        let part = &mut self.parts[part];
+        let was_counted = part.may_be_in_lists();
+        (part.is_listed, part.relisting) = (is_listed, relisting);
+        match (was_counted, part.may_be_in_lists()) {
             (false, true) => _ = shared.listed_ranges.fetch_add(1, Relaxed),
             (true, false) => _ = shared.listed_ranges.fetch_sub(1, Relaxed),
             _ => {}
         }
+    }
+
+    /// Returns the shard's index in the engine.
+    pub(crate) fn number(&self) -> usize {
+        self.first_range / self.parts.len()
     }
 
     /// Returns the shard's lowest hash.

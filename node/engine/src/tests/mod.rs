@@ -13,6 +13,7 @@ mod cluster;
 mod expiry;
 mod field_ttls;
 mod golden;
+mod handovers;
 mod holds;
 mod limits;
 mod lists;

@@ -15,7 +15,6 @@ use super::{
 use crate::{
     Engine, Now, Options, Outcome,
     replica::message::{Body, Message, MessageResponse, Reply, Request},
-    table::shard::Shard,
 };
 
 fn fault(outcome: Outcome) -> Fault {
@@ -202,45 +201,4 @@ fn the_promises_of_many_ranges_fit_into_one_response() {
     };
     engine.follow(&Request { view: state.applied, messages }, now, count).expect("it can be written");
     assert!(sizes.0 < 17 << 20 && sizes.1 > 15, "{sizes:?}");
-}
-
-/// Moving millions of records into the eviction lists before serving would take longer than a lease lasts.
-#[test]
-fn a_new_primary_serves_before_all_its_records_are_in_the_eviction_lists() {
-    let mut rig = Rig::new(unlimited());
-    let keys: Vec<String> = (0..300).map(|at| format!("key{at}")).collect();
-    keys.iter().for_each(|key| rig.put(key, b"1"));
-    let lead = |rig: &mut Rig, primary: NodeId, epoch: u64| {
-        let others = (primary != ME).then_some(Member { node: primary, membership: MembershipId(epoch) });
-        for record in &mut rig.state.ranges {
-            (record.epoch, record.primary) = (Epoch(epoch), Some(primary));
-            record.in_sync.truncate(1);
-            record.in_sync.extend(others);
-        }
-        rig.apply();
-    };
-    let listed = |rig: &Rig| -> usize {
-        let of = |shard: &Shard| shard.parts.iter().filter(|part| part.is_listed && part.range.records() > 0).count();
-        rig.engine.shards.iter().map(|shard| of(&shard.lock())).sum()
-    };
-    lead(&mut rig, NodeId(2), 20);
-    assert!(listed(&rig) > 20, "most of them are to follow");
-    rig.settle();
-    assert_eq!(listed(&rig), 0);
-
-    lead(&mut rig, ME, 30);
-    let before = listed(&rig);
-    assert!(before < 5, "{before}");
-    for key in &keys[..40] {
-        let mut op = rig.op(key, Action::Get);
-        op.epoch = Epoch(30);
-        assert!(matches!(rig.send(op, false, 0), Outcome::Hit(_)), "{key}");
-    }
-    let used = listed(&rig);
-    assert!(used > before && used < 32, "{used}");
-    // Eviction must also find victims in ranges that have not been used since the takeover.
-    rig.state.configs.get_mut(&(DEFAULT, Backend::Memory)).expect("it has one").config.max_items = 10;
-    rig.apply();
-    rig.settle();
-    assert_eq!(rig.stats().items, 10);
 }

@@ -152,6 +152,40 @@ impl Rig {
         self.engine.apply_view(&self.state, ME, self.now);
     }
 
+    /// Makes this node the primary of the ranges that `is_led` selects, and a replica of all others.
+    pub(super) fn lead(&mut self, is_led: impl Fn(usize) -> bool) {
+        let epoch = Epoch(self.state.applied + 1);
+        for (range, record) in self.state.ranges.iter_mut().enumerate() {
+            let node = if is_led(range) { ME } else { NodeId(2) };
+            if record.primary != Some(node) {
+                (record.epoch, record.primary) = (epoch, Some(node));
+                record.in_sync.truncate(1);
+                record.in_sync.extend((node != ME).then_some(Member { node, membership: MembershipId(epoch.0) }));
+            }
+        }
+        self.apply();
+    }
+
+    /// Gives a namespace a configuration for the memory backend.
+    pub(super) fn configure(&mut self, namespace: NamespaceId, config: CacheConfig) {
+        let version = self.state.applied + 1;
+        self.state.configs.insert((namespace, Backend::Memory), ConfigRecord { config, version });
+        self.apply();
+    }
+
+    /// Executes one operation in the current epoch of its range.
+    pub(super) fn run_in_epoch(&self, key: &str, action: Action<'_>) -> Outcome {
+        let epoch = self.state.ranges[usize::from(self.range_of(key).0)].epoch;
+        self.send(PointOp { epoch, ..self.op(key, action) }, false, self.n)
+    }
+
+    /// Stores a record in the current epoch of its range.
+    pub(super) fn put_in_epoch(&mut self, key: &str, new: &New<'_>) {
+        let n = self.next();
+        let outcome = self.run_in_epoch(key, Action::Set { n, record: new.record() });
+        assert!(matches!(outcome, Outcome::Stored { .. }), "{key}: {outcome:?}");
+    }
+
     pub(super) fn advance(&mut self, ms: u64) {
         self.now.mono_ms += ms;
         self.now.wall_ms += ms;

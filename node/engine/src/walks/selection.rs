@@ -223,7 +223,7 @@ impl Engine {
         let parts = shard.parts.iter().zip(&served.epochs).filter(|(_, epoch)| epoch.is_some());
         // If a range's records have not been added to the expiry wheel yet, its counter may include expired ones. The
         // sum is then `None`, so that the caller walks the records instead.
-        parts.map(|(part, _)| part.is_listed.then(|| part.items(Some(space)))).sum()
+        parts.map(|(part, _)| (part.is_listed && !part.is_entering_lists()).then(|| part.items(Some(space)))).sum()
     }
 
     /// Visits as many buckets as one lock acquisition allows. Returns the hash at which to continue, or `None` at the

@@ -66,6 +66,10 @@ impl Engine {
         let (mut without, mut evicted) = ([false; POOL_LISTS], 0);
         let large = self.large_in_use(shortage, now);
         while (items, bytes) != (0, 0) && evicted < EVICTIONS_MAX {
+            if self.is_relisting() {
+                let info = shortage.space.and_then(|(namespace, backend)| view.space(namespace, backend));
+                self.list_a_victim(info.map(|info| &info.pool));
+            }
             // Look up the pools again for each victim. The previous evictions may have shrunk a namespace to its
             // reservation, which protects its remaining items.
             let Some((only, pools)) = self.pools_for_shortage(&view, shortage.space) else { break };

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use ringhold_model::{NamespaceId, RangeId, config::Backend};
 
 use crate::{
-    eviction::{Cause, LargeInUse, fullest_list, in_eviction_order, ranks_comparable},
+    eviction::{Cause, LargeInUse, SAMPLE, fullest_list, in_eviction_order, ranks_comparable},
     policy::{POOL_LISTS, Pool},
     records::{Block, Slot, charge},
     table::{Engine, Now, Shard, Shared, Shortage, View},
@@ -19,9 +19,6 @@ const EVICTIONS_MAX: usize = 1_024;
 /// The most list entries that are examined per lock acquisition. A list mixes all ranges of the shard, so only a
 /// fraction of them qualify.
 const EXAMINED_MAX: usize = 4_096;
-
-/// The number of records that are sampled if the lists yield no victim.
-const SAMPLE: usize = 16;
 
 /// The state of a search for victims: the remaining shortage, the conditions and the remaining effort.
 struct Search<'a> {
@@ -69,7 +66,9 @@ impl Engine {
             large,
         };
         let (mut to_drop, mut without) = (Vec::new(), [false; POOL_LISTS]);
-        while !search.is_over(&to_drop) {
+        // While a range is entering the lists, they may hold only its newest records.
+        let is_entering = shard.parts[search.part].is_entering_lists();
+        while !is_entering && !search.is_over(&to_drop) {
             let Some(list) = fullest_list(&pools, search.items > 0, without) else { break };
             without[list] = true;
             let pools = group_pools(&self.shared, &pools, list);
@@ -79,7 +78,7 @@ impl Engine {
         if to_drop.is_empty() && !search.is_covered() {
             // The examined part of the eviction lists held no victim from this range. Fall back on a sample of the
             // range's records from the hash index.
-            let victims = shard.sample(&self.shared, &search);
+            let victims = shard.sample(&self.shared, search.part, |space| search.may_evict_from(&self.shared, space));
             search.steps_left = SAMPLE;
             shard.evict_all(&self.shared, victims, &mut search, &mut to_drop, now.mono_ms);
         }
@@ -217,40 +216,5 @@ impl Shard {
             search.bytes = search.bytes.saturating_sub((shared.charge)(&block));
             to_drop.push(block);
         }
-    }
-
-    /// Samples records of the range, starting at a pseudo-random hash. Returns them by rank, least recently used first.
-    fn sample(&self, shared: &Shared, search: &Search<'_>) -> Vec<u32> {
-        let (first, last) = self.hashes_of(shared, search.part);
-        let anywhere = shared.tick().wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        let start = first | (anywhere >> shared.range_bits);
-        let count = self.spaces.len();
-        let mut found = Vec::new();
-        for place in 0..count {
-            let number = ((anywhere >> 48) as usize + place) % count;
-            let Some(space) = self.spaces[number].as_ref().filter(|_| search.may_evict_from(shared, number as u16))
-            else {
-                continue;
-            };
-            // Scan from the starting hash to the end of the range, then wrap around.
-            for (from, to) in [(start, last), (first, start)] {
-                let mut next = Some(from);
-                while let Some(hash) = next.filter(|hash| *hash <= to && found.len() < SAMPLE) {
-                    let bucket = space.index.bucket_of(hash);
-                    let slots = space.index.chain(&self.slots, bucket).filter(|at| {
-                        let slot = self.slots.get(*at);
-                        (from..=to).contains(&slot.hash) && slot.generation() == space.ordinal && !found.contains(at)
-                    });
-                    let slots: Vec<u32> = slots.collect();
-                    found.extend(slots);
-                    next = space.index.bucket_end(hash, bucket);
-                }
-            }
-            if found.len() >= SAMPLE {
-                break;
-            }
-        }
-        found.sort_by_key(|at| self.slots.rank(*at));
-        found
     }
 }

@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     replica::{Output, Range, Submitted},
-    table::feed::Feed,
+    table::{feed::Feed, relisting::Relisting},
 };
 
 thread_local! {
@@ -49,9 +49,10 @@ pub(crate) struct Ranges {
 #[derive(Debug)]
 #[repr(C, align(64))]
 pub(crate) struct RangeState {
-    /// Whether the range's records are in the eviction lists and the timing wheel, which is the case on the primary. It
-    /// can lag behind a change of role; see `eviction::listing`.
+    /// Whether the range's records belong in the eviction lists and the timing wheel, which is the case on the primary.
     pub is_listed: bool,
+    /// Whether the records have followed the last change of `is_listed`; see `eviction::listing`.
+    pub relisting: Relisting,
     /// Whether this node was the range's primary before the latest change of epoch that it has applied.
     pub led_before: bool,
     /// Whether the plan wants more than one replica of the range.
@@ -84,6 +85,7 @@ impl RangeState {
             range,
             sums: Sums::default(),
             is_listed: false,
+            relisting: Relisting::Done,
             led_before: false,
             wants_replicas: false,
             unsure_until_ms: 0,
@@ -102,6 +104,16 @@ impl RangeState {
     /// current epoch is assumed to belong to the previous epoch.
     pub(crate) fn led_at(&self, index: u64) -> bool {
         if self.range.epoch().0 <= index { self.range.is_primary() } else { self.led_before }
+    }
+
+    /// Whether this node leads the range, and some of its records may not be in the eviction lists yet.
+    pub(crate) fn is_entering_lists(&self) -> bool {
+        self.is_listed && self.relisting != Relisting::Done
+    }
+
+    /// Whether any of the range's records may be in the eviction lists.
+    pub(crate) fn may_be_in_lists(&self) -> bool {
+        self.is_listed || self.relisting != Relisting::Done
     }
 
     /// Returns the range's number of items in the space `only`, or in all spaces if that is `None`.

@@ -80,6 +80,7 @@ fn check_shard(engine: &Engine, shard: &Shard) -> (u64, u64) {
             items += charge::items(slot.block());
             bytes += (engine.shared.charge)(slot.block());
             let is_listed = shard.parts[part].is_listed;
+            assert_eq!(slot.is_listed(), is_listed);
             assert_eq!(listed.remove(&at), is_listed, "{:?} is {is_listed} listed", shard.parts[part].range.role());
             assert_eq!(shard.slots.wheel_prev(at) != NIL, is_listed && slot.deadline_ms() != 0, "in the wheel");
         }
