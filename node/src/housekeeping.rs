@@ -11,7 +11,10 @@ use std::{
 
 use ringhold_engine::{Engine, free_spare_blocks};
 use ringhold_model::{cluster::ClusterState, stats::Room};
-use tokio::{runtime, time::timeout};
+use tokio::{
+    runtime,
+    time::{sleep, timeout},
+};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
@@ -24,6 +27,8 @@ use crate::{
 
 /// Interval of the expiry sweep. An expired item is invisible immediately; the sweep only frees its memory.
 const SWEEP_EVERY: Duration = Duration::from_millis(100);
+/// Interval of the sweep while the evictions for a lowered limit wait for the replicas to catch up.
+const EVICT_EVERY: Duration = Duration::from_millis(5);
 /// Interval at which the node drops the write results that it keeps for the retries of routers that are gone.
 const FORGET_EVERY: Duration = Duration::from_secs(60);
 /// Retry interval for the ledger (the record of which rows on disk are valid) after it could not be written.
@@ -132,7 +137,11 @@ async fn sweep(node: &Arc<Node>) {
     let mut forget_at = Instant::now();
     let mut has_warned = false;
     loop {
-        node.base.pace.next(SWEEP_EVERY).await;
+        if node.engine().is_some_and(Engine::is_waiting_to_evict) {
+            sleep(EVICT_EVERY).await;
+        } else {
+            node.base.pace.next(SWEEP_EVERY).await;
+        }
         let Some(engine) = node.engine() else { continue };
         while engine.step(node.base.clock.now()) {
             tokio::task::yield_now().await;

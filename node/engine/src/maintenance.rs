@@ -1,7 +1,7 @@
 //! Background work in bounded steps: frees expired, cleared and wiped records, evicts down to limits that have been
 //! lowered, and advances the simulations.
 
-use std::sync::Arc;
+use std::sync::{Arc, atomic::Ordering::Relaxed};
 
 use super::{
     eviction::{FullLimit, headroom},
@@ -21,8 +21,26 @@ const SLICES_PER_STEP: usize = 16;
 const FIELDS_PER_STEP: u32 = 1_024;
 /// The most evictions per pool in one call of [`Engine::step`].
 const TRIMS_PER_STEP: usize = 1_024;
+/// Evictions for a lowered limit slow down while this many effects are uncommitted, because clients' writes queue behind
+/// them.
+const BACKLOG_MAX: u64 = 1_024;
+/// The most evictions per pool in such a slower step. It is not zero, because the backlog may be that of other work.
+const TRIMS_PER_SLOW_STEP: usize = 32;
+/// The most records of average size that another primary is asked to evict at once.
+const ASKED_MAX: u64 = 4_096;
 /// A router that has sent no write for this long is forgotten. It is far longer than any request timeout.
 const ROUTER_SILENT_MS: u64 = 600_000;
+
+/// Sums over a node's ranges.
+#[derive(Clone, Copy, Debug, Default)]
+struct RangeTotals {
+    /// The records in the ranges that the node leads.
+    led: u64,
+    /// The records in all its ranges.
+    held: u64,
+    /// The uncommitted effects in the ranges that it leads.
+    backlog: u64,
+}
 
 impl Engine {
     /// Does a bounded amount of background work. Returns `true` if more work is waiting and it should be called again
@@ -60,12 +78,18 @@ impl Engine {
         self.shared.fences.expire(now.mono_ms);
         self.retire_spaces();
         // The best victims are known only once all records are in the eviction lists.
-        let trimmed = if is_relisting { 0 } else { self.trim_part(TRIMS_PER_STEP, now) };
+        let has_excess = !is_relisting && self.trim_part(now);
         if self.is_filled_by_large_records() {
             self.ask_for_room(&self.view.load().pools[0], FullLimit::Total, (0, headroom(&self.shared.total)), now);
         }
         let has_events = self.simulate(now);
-        budget == 0 || fields_left == 0 || trimmed >= TRIMS_PER_STEP || has_events || is_relisting
+        budget == 0 || fields_left == 0 || has_excess || has_events || is_relisting
+    }
+
+    /// Whether the last [`Engine::step`] put off evictions for a lowered limit until the replicas have caught up. The
+    /// next step should then follow within a few milliseconds.
+    pub fn is_waiting_to_evict(&self) -> bool {
+        self.is_waiting_to_evict.load(Relaxed)
     }
 
     /// Drops the stored results of routers that have sent no write for ten minutes.
@@ -79,15 +103,26 @@ impl Engine {
         self.shared.stored_replies.forget_old(since);
     }
 
-    /// Evicts this node's share of the excess over each limit that has been lowered, at most `max` records per limit.
-    /// The other primaries evict the rest. Returns the number of evictions.
-    fn trim_part(&self, max: usize, now: Now) -> usize {
-        self.over().iter().map(|(pool, short)| self.trim_one(pool, *short, max, now)).sum()
+    /// Evicts a part of this node's share of the excess over each limit that has been lowered. The other primaries evict
+    /// their own shares. Returns whether more can be evicted at once.
+    fn trim_part(&self, now: Now) -> bool {
+        let (mut has_more, mut is_waiting) = (false, false);
+        for (pool, short) in self.over() {
+            let totals = self.range_totals();
+            let is_cut_short = |max| self.trim_one(&pool, short, totals, max, now) == max;
+            if totals.backlog < BACKLOG_MAX {
+                has_more |= is_cut_short(TRIMS_PER_STEP);
+            } else {
+                is_waiting |= is_cut_short(TRIMS_PER_SLOW_STEP);
+            }
+        }
+        self.is_waiting_to_evict.store(is_waiting, Relaxed);
+        has_more
     }
 
-    fn trim_one(&self, pool: &Arc<Pool>, short: FullLimit, max: usize, now: Now) -> usize {
-        let budget = self.budget(pool, short);
-        let (led, held) = self.records_led();
+    /// Evicts at most `max` records for one limit, and returns their number.
+    fn trim_one(&self, pool: &Arc<Pool>, short: FullLimit, totals: RangeTotals, max: usize, now: Now) -> usize {
+        let (budget, RangeTotals { led, held, .. }) = (self.budget(pool, short), totals);
         // The other primaries' share is rounded down, so that a node that leads any record evicts at least one.
         let of_others = |excess: u64| (u128::from(excess) * u128::from(held - led) / u128::from(held.max(1))) as u64;
         let (items, bytes) = budget.short(0, 0);
@@ -97,26 +132,29 @@ impl Engine {
             items > goal.0 || bytes > goal.1
         };
         let trimmed = (0..max).take_while(|_| is_too_much() && self.make_room(pool, short, None, now)).count();
+        budget.lower_ceilings();
         let (items, bytes) = budget.short(0, 0);
         if trimmed == 0 && (items, bytes) != (0, 0) {
             // Only replicated records are left, and their primaries may be within their own limits. Half of the excess
             // is requested at a time, because other primaries may be evicting already.
-            self.ask_for_room(pool, short, (items.div_ceil(2), bytes.div_ceil(2)), now);
+            let bytes_max = ASKED_MAX * (budget.bytes() / budget.items().max(1));
+            self.ask_for_room(pool, short, (items.div_ceil(2).min(ASKED_MAX), bytes.div_ceil(2).min(bytes_max)), now);
         }
         trimmed
     }
 
-    /// Returns the number of records in the ranges that this node leads, and the number in all its ranges.
-    fn records_led(&self) -> (u64, u64) {
-        let (mut led, mut held) = (0, 0);
+    fn range_totals(&self) -> RangeTotals {
+        let mut totals = RangeTotals::default();
         for shard in &self.shards {
-            for part in &shard.lock().parts {
-                let records = part.range.records();
-                held += records;
-                led += if part.range.is_primary() { records } else { 0 };
+            for range in shard.lock().parts.iter().map(|part| &part.range) {
+                totals.held += range.records();
+                if range.is_primary() {
+                    totals.led += range.records();
+                    totals.backlog += range.applied().saturating_sub(range.committed());
+                }
             }
         }
-        (led, held)
+        totals
     }
 
     fn retire_spaces(&self) {

@@ -114,3 +114,19 @@ fn a_sweep_hides_nothing_that_is_due() {
         assert!(!next.may_be_due(4));
     });
 }
+
+/// Above a lowered limit, freed room is given once, and the limit binds again as soon as it is reached.
+#[test]
+fn an_excess_does_not_grow() {
+    loom::model(|| {
+        let budget = Arc::new(Budget::default());
+        budget.admit(10, 0);
+        budget.limit(5, 0);
+        budget.release(1, 0);
+        let other = budget.clone();
+        let writer = thread::spawn(move || other.reserve(1, 0, Margin::None));
+        assert_ne!(budget.reserve(1, 0, Margin::None), writer.join().expect("it returns"));
+        budget.release(5, 0);
+        assert!(!budget.reserve(1, 0, Margin::None));
+    });
+}

@@ -158,12 +158,11 @@ impl Engine {
         let budget = self.budget(pool, short);
         // `shortage` says only how much is lacking beyond the room that is already free. Add that free room to get the
         // total amount that has to fit.
-        let needed =
-            |lacking: u64, max: u64, used: u64| if lacking == 0 { 0 } else { lacking + max.saturating_sub(used) };
-        let items = needed(shortage.items, budget.max_items(), budget.items());
-        let bytes = needed(shortage.bytes, budget.max_bytes(), budget.bytes());
+        let needed = |lacking: u64, free: u64| if lacking == 0 { 0 } else { lacking.saturating_add(free) };
+        let (free_items, free_bytes) = budget.free();
+        let (items, bytes) = (needed(shortage.items, free_items), needed(shortage.bytes, free_bytes));
         let mut freed = 0;
-        while freed < EVICTIONS_MAX && budget.short(items, bytes) != (0, 0) {
+        while freed < EVICTIONS_MAX && budget.lacking(items, bytes) != (0, 0) {
             if !self.make_room(pool, short, None, now) {
                 break;
             }

@@ -102,7 +102,10 @@ impl Engine {
             allowance.check_room(keys, bytes)?;
         }
         let pool = growth.pool(space);
-        Ok(self.reserve(pool, items, bytes, if has_peers { margin } else { Margin::None }).map_err(|short| {
+        // Even without replicas, a first attempt leaves alone what the background eviction has freed. Otherwise busy
+        // writers could keep a lowered limit from ever being reached.
+        let margin = if has_peers || margin == Margin::None { margin } else { Margin::Excess };
+        Ok(self.reserve(pool, items, bytes, margin).map_err(|short| {
             pool.common.expect(hash);
             Shortfall { pool: pool.clone(), short, charge: bytes.max(1), needs: Some((keys, bytes)) }
         }))
@@ -138,7 +141,7 @@ impl Engine {
             }
             let evict = || self.make_room(&pool, short, Some(op.hash), context.now);
             let is_freed = evict();
-            let is_short = |(items, bytes)| self.budget(&pool, short).short(items, bytes) != (0, 0);
+            let is_short = |(items, bytes)| self.budget(&pool, short).lacking(items, bytes) != (0, 0);
             while is_freed && left > 0 && needs.is_some_and(is_short) && evict() {
                 left -= 1;
             }
@@ -155,7 +158,7 @@ impl Engine {
                 if attempts_left == 0 {
                     // Ask only for the resource that is short, so that other nodes evict nothing that would not help.
                     let budget = self.budget(&pool, short);
-                    let lacking = match budget.short(1, charge) {
+                    let lacking = match budget.lacking(1, charge) {
                         (0, 0) => (1, charge),
                         (items, 0) => (items, 0),
                         (items, bytes) => (items, bytes + headroom(budget)),

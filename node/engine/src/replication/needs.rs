@@ -44,7 +44,7 @@ impl Needs {
             let (items, bytes) = need.taken();
             if !own.reserve(items, bytes, Margin::None) {
                 give_back(at);
-                return Err((Some(pool.clone()), own.short(items, bytes)));
+                return Err((Some(pool.clone()), own.lacking(items, bytes)));
             }
         }
         let (items, bytes) = self.total().taken();
@@ -52,7 +52,7 @@ impl Needs {
             return Ok(());
         }
         give_back(usize::MAX);
-        Err((None, node.short(items, bytes)))
+        Err((None, node.lacking(items, bytes)))
     }
 
     /// Takes the room even if that exceeds the limits. Returns the items and bytes that were added to the node's

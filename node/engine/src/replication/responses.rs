@@ -21,7 +21,8 @@ use crate::{
 };
 
 /// The most evictions that are made to get back under the limits after the effects of one promise have been applied.
-const EVICTIONS_MAX: u32 = 1_024;
+/// The background work evicts the rest.
+const EVICTIONS_MAX: u32 = 32;
 /// After this many consecutive `NoRoom` refusals, about two seconds, even a large record that is in use may be evicted
 /// for a member.
 const LARGE_REFUSALS_MAX: u8 = 40;

@@ -103,6 +103,8 @@ pub struct Engine {
     /// applied. The promise must then be requested again. Relaxed ordering is enough, because the next timer tick
     /// (`Engine::nudge`) repeats the request even if this flag is missed.
     pub(crate) has_early_promise: AtomicBool,
+    /// See [`Engine::is_waiting_to_evict`]. Only the maintenance step writes it.
+    pub(crate) is_waiting_to_evict: AtomicBool,
     /// The usage history. This lock is taken before any shard's lock, never after.
     pub(crate) timelines: Mutex<Times>,
     /// The simulations, if they are enabled. This lock is taken before all others.
@@ -173,6 +175,7 @@ impl Engine {
             switches: Mutex::default(),
             moving: Mutex::default(),
             has_early_promise: AtomicBool::new(false),
+            is_waiting_to_evict: AtomicBool::new(false),
             timelines: Mutex::default(),
             adviser: Mutex::default(),
         }

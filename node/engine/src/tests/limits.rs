@@ -105,6 +105,8 @@ fn a_lowered_limit_evicts_in_bounded_steps_and_binds_new_writes_at_once() {
     }
     rig.state.configs.get_mut(&(DEFAULT, Backend::Memory)).unwrap().config.max_items = 100;
     rig.apply();
+    rig.put("early", b"1");
+    assert_eq!((rig.stats().evictions, rig.delete("early")), (1, true), "a write evicts only for itself");
     let before = rig.stats().items;
     assert!(rig.engine.step(rig.now), "there is more to do");
     let after = rig.stats().items;

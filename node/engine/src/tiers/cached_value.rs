@@ -84,7 +84,8 @@ impl Engine {
         }
         for _ in 0..EVICTIONS_MAX {
             let Err((pool, short)) = self.try_cache_value(info, location.hash, whole) else { return };
-            if !self.make_room(&pool, short, Some(location.hash), now) {
+            // A read does not help to reach a lowered limit. The value just stays uncached until then.
+            if self.budget(&pool, short).is_over() || !self.make_room(&pool, short, Some(location.hash), now) {
                 return;
             }
         }

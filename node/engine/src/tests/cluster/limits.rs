@@ -247,3 +247,25 @@ fn a_node_over_a_lowered_limit_that_holds_replicas_alone_has_their_primaries_evi
     world.assert_equal(0);
     world.assert_equal(1);
 }
+
+#[test]
+fn writes_are_replicated_above_a_lowered_limit_and_its_evictions_wait_for_the_replicas() {
+    let mut world = World::calm();
+    for n in 0..4_000 {
+        let key = format!("key{n}");
+        drop(world.set(usize::from(world.key_range(&key) != 0), &key, "1"));
+        if n % 200 == 199 {
+            world.deliver_all();
+        }
+    }
+    world.limit(CacheConfig { max_items: 100, ..unlimited() });
+    let key = world.key_in(0, 3_000);
+    world.put(0, &key, "1");
+    assert_eq!(items(&world, 1), 4_000);
+    let before = items(&world, 0);
+    while world.nodes[0].engine.step(world.now()) {}
+    assert!(world.nodes[0].engine.is_waiting_to_evict() && before - items(&world, 0) < 1_100);
+    world.deliver_all();
+    while world.nodes[0].engine.step(world.now()) {}
+    assert_eq!((items(&world, 0), world.nodes[0].engine.is_waiting_to_evict()), (100, false));
+}
