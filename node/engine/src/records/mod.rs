@@ -27,8 +27,11 @@ pub(super) mod removals;
 mod rows;
 pub(super) mod slab;
 mod spare;
+mod split_map;
 pub(super) mod stub;
 pub(super) mod tags;
+#[cfg(test)]
+pub(super) mod visits;
 pub(super) mod wheel;
 
 pub(crate) use ringhold_model::structure::{Contents, ContentsRef, Edited, STRUCTURE_BYTES_MAX, Structure};

@@ -301,6 +301,8 @@ impl Slab {
     }
 
     pub(crate) fn get(&self, at: u32) -> &Slot {
+        #[cfg(test)]
+        super::visits::note();
         &self.chunks[at as usize / CHUNK_SLOTS].slots[at as usize % CHUNK_SLOTS]
     }
 
@@ -360,6 +362,8 @@ impl Slab {
 
     /// Returns the slot if it is in use.
     pub(crate) fn live(&self, at: u32) -> Option<&Slot> {
+        #[cfg(test)]
+        super::visits::note();
         let slot = self.chunks.get(at as usize / CHUNK_SLOTS)?.slots.get(at as usize % CHUNK_SLOTS)?;
         slot.block.is_some().then_some(slot)
     }

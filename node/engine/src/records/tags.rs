@@ -1,13 +1,14 @@
-//! The tag index of one space in one shard. It is updated with every write, so it is always exact.
+//! The tag index of one space in one shard. It is updated with every write, so it is always exact. Its
+//! collections grow in small steps, so no write waits for all tags or slots to be rehashed.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::BTreeSet;
 
-use super::block::Block;
+use super::{block::Block, split_map::SplitMap};
 
 /// Maps each tag to the slots that carry it.
 #[derive(Debug, Default)]
 pub(crate) struct Tags {
-    sets: HashMap<Box<str>, Set>,
+    sets: SplitMap<Set>,
 }
 
 /// The slots of one tag. Many tags belong to a single item, so that case needs no allocation.
@@ -15,7 +16,7 @@ pub(crate) struct Tags {
 #[expect(clippy::box_collection, reason = "keeps the entry of a tag at 16 bytes; most have one slot")]
 enum Set {
     One(u32),
-    Many(Box<HashSet<u32>>),
+    Many(Box<BTreeSet<u32>>),
 }
 
 impl Tags {
@@ -32,7 +33,7 @@ impl Tags {
                 Some(set @ Set::One(_)) => {
                     let Set::One(first) = *set else { unreachable!("matched above") };
                     if first != at {
-                        *set = Set::Many(Box::new(HashSet::from([first, at])));
+                        *set = Set::Many(Box::new(BTreeSet::from([first, at])));
                     }
                 }
                 None => {
@@ -59,9 +60,6 @@ impl Tags {
             if is_empty {
                 self.sets.remove(tag);
             }
-        }
-        if self.sets.is_empty() {
-            self.sets = HashMap::new();
         }
     }
 

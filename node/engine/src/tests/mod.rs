@@ -7,6 +7,7 @@
 mod adviser;
 mod analytics;
 mod atomic;
+mod bulk;
 mod changes;
 mod claims;
 mod cluster;

@@ -1,0 +1,95 @@
+//! Tests that no request, and nothing that a request may wait for, does work that grows with the size of the cache.
+
+use ringhold_model::{Epoch, config::CacheConfig, wire::Action};
+
+use super::rig::{DEFAULT, New, OTHER, Rig, unlimited};
+use crate::{Options, records::visits};
+
+/// The numbers of records. Even the smaller one takes several background steps.
+const SIZES: [u64; 2] = [8_000, 32_000];
+/// The most visits of a write and a read together, or of applying a cluster state.
+const REQUEST_VISITS_MAX: u64 = 2_000;
+/// The most records that background work may examine in one hold of a lock.
+const HOLD_RECORDS_MAX: u32 = 256;
+
+/// The most work that was done at once in a situation.
+#[derive(Debug, Default)]
+struct Peaks {
+    situation: &'static str,
+    request_visits: u64,
+    step_visits: u64,
+    hold_records: u32,
+}
+
+/// Writes a new key with a shared and a unique tag, reads it, and returns the visits. With `is_anywhere` unset, the key
+/// is in range 0, which this node always leads.
+fn request(rig: &mut Rig, is_anywhere: bool) -> u64 {
+    let mut keys = (0..1_000).map(|attempt| format!("{}:{attempt}", rig.n));
+    let key = keys.find(|key| is_anywhere || rig.range_of(key).0 == 0).expect("a quarter of all keys is in range 0");
+    rig.advance(1);
+    visits::count(|| {
+        rig.put_in_epoch(&key, &New { tags: vec!["all", &key], ..New::value(b"1") });
+        rig.run_in_epoch(&key, Action::Get);
+    })
+}
+
+/// Makes a change, and then alternates between requests and background steps until the work is done.
+fn measure(rig: &mut Rig, situation: &'static str, change: impl FnOnce(&mut Rig) -> u64) -> Peaks {
+    let mut peaks = Peaks { situation, request_visits: change(rig), ..Peaks::default() };
+    let mut has_work = true;
+    while has_work {
+        for _ in 0..4 {
+            peaks.request_visits = peaks.request_visits.max(request(rig, false));
+        }
+        peaks.step_visits = peaks.step_visits.max(visits::count(|| has_work = rig.engine.step(rig.now)));
+    }
+    peaks.hold_records = std::mem::take(&mut rig.engine.shards[0].lock().examined).0;
+    peaks
+}
+
+fn situations(records: u64) -> Vec<Peaks> {
+    let limited = |max_items| CacheConfig { max_items, ..unlimited() };
+    let rig = &mut Rig::with(Options { shards: 1, ..Options::new(2) }, limited(records));
+    rig.namespace = OTHER;
+    let peaks = vec![
+        measure(rig, "growing indexes", |rig| (0..records).map(|_| request(rig, true)).max().unwrap_or(0)),
+        measure(rig, "fewer primaries", |rig| visits::count(|| rig.lead(|range| range == 0))),
+        measure(rig, "more primaries", |rig| visits::count(|| rig.lead(|_| true))),
+        measure(rig, "first primaries", |rig| {
+            rig.lead(|_| false);
+            rig.settle();
+            visits::count(|| rig.lead(|_| true))
+        }),
+        measure(rig, "lower max_items", |rig| visits::count(|| rig.configure(DEFAULT, limited(records * 5 / 6)))),
+        measure(rig, "lower max_memory", |rig| {
+            let max_memory = rig.engine.held().1 * 4 / 5;
+            visits::count(|| rig.configure(DEFAULT, CacheConfig { max_memory, ..unlimited() }))
+        }),
+        measure(rig, "first limit of a namespace", |rig| {
+            rig.configure(OTHER, limited(records / 2));
+            request(rig, true)
+        }),
+        measure(rig, "wipe", |rig| {
+            assert_eq!(rig.engine.held().0, records / 2);
+            for record in &mut rig.state.ranges[1..] {
+                (record.resets, record.epoch) = (1, Epoch(1_000));
+            }
+            visits::count(|| rig.apply())
+        }),
+    ];
+    assert!(rig.engine.held().0 < records / 4);
+    peaks
+}
+
+#[test]
+fn requests_steps_and_holds_of_a_lock_visit_no_more_records_in_a_larger_cache() {
+    let [small, large] = SIZES.map(situations);
+    let grows = |(small, large): &(Peaks, Peaks)| {
+        small.request_visits.max(large.request_visits) > REQUEST_VISITS_MAX
+            || small.hold_records.max(large.hold_records) > HOLD_RECORDS_MAX
+            || large.step_visits > small.step_visits * 3 / 2
+    };
+    let pairs = small.into_iter().zip(large).inspect(|pair| println!("{pair:?}"));
+    let growing: Vec<_> = pairs.filter(grows).map(|(small, _)| small.situation).collect();
+    assert!(growing.is_empty(), "{growing:?}");
+}
