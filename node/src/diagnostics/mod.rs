@@ -1,8 +1,9 @@
 //! A node's diagnostic records for operators. Nothing here affects how requests are served.
 //!
-//! Reading order: `times`, `latency` → `history` → `events` → `warnings`.
+//! Reading order: `histogram` → `times`, `latency` → `history` → `events` → `warnings`.
 
 mod events;
+mod histogram;
 mod history;
 mod latency;
 mod times;

@@ -18,7 +18,7 @@ use ringhold_model::{
     wire::{Fault, HistogramParts, Operation, OperationTimes},
 };
 
-use super::latency::Latency;
+use super::{histogram::Histogram, latency::Latency};
 use crate::execution::Job;
 
 /// Number of buckets per doubling of the latency, so that a bucket's bound is at most an eighth above the true value.
@@ -45,11 +45,11 @@ struct SpaceTimes {
     deferred: AtomicU64,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Buckets {
     count: AtomicU64,
     sum_us: AtomicU64,
-    counts: [AtomicU64; BUCKETS],
+    counts: Histogram<STEPS, BUCKETS>,
 }
 
 impl Times {
@@ -141,16 +141,10 @@ impl SpaceTimes {
                 operation: *operation,
                 count: buckets.count.load(Relaxed),
                 sum_us: buckets.sum_us.load(Relaxed),
-                times_us: buckets.parts(),
+                times_us: buckets.counts.parts(),
             })
         };
         iter::zip(Operation::ALL, &self.operations).filter_map(noted).collect()
-    }
-}
-
-impl Default for Buckets {
-    fn default() -> Self {
-        Self { count: AtomicU64::new(0), sum_us: AtomicU64::new(0), counts: [const { AtomicU64::new(0) }; BUCKETS] }
     }
 }
 
@@ -158,33 +152,8 @@ impl Buckets {
     fn note(&self, time: Duration) {
         let us = u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
         self.sum_us.fetch_add(us, Relaxed);
-        self.counts[bucket(us)].fetch_add(1, Relaxed);
+        self.counts.record(us);
     }
-
-    fn parts(&self) -> HistogramParts {
-        let counts = self.counts.iter().enumerate().map(|(at, count)| (bound(at), count.load(Relaxed)));
-        HistogramParts(counts.filter(|(_, count)| *count > 0).collect())
-    }
-}
-
-/// Returns the bucket for a latency. The first buckets are one microsecond wide; after that, there are [`STEPS`] per
-/// doubling.
-fn bucket(us: u64) -> usize {
-    if us < STEPS {
-        return us as usize;
-    }
-    let doublings = u64::from(us.ilog2() - STEPS.ilog2());
-    ((doublings * STEPS + (us >> doublings)) as usize).min(BUCKETS - 1)
-}
-
-/// Returns a bucket's inclusive upper bound in microseconds.
-fn bound(bucket: usize) -> u64 {
-    let bucket = bucket as u64;
-    if bucket < STEPS {
-        return bucket;
-    }
-    let doublings = bucket / STEPS - 1;
-    ((bucket % STEPS + STEPS + 1) << doublings) - 1
 }
 
 #[cfg(test)]
@@ -193,6 +162,7 @@ mod tests {
 
     #[test]
     fn bounds_are_those_of_the_buckets_and_at_most_an_eighth_too_long() {
+        let (bucket, bound) = (Histogram::<STEPS, BUCKETS>::bucket, Histogram::<STEPS, BUCKETS>::bound);
         assert_eq!((bucket(0), bucket(7), bucket(8), bucket(15), bucket(16)), (0, 7, 8, 15, 16));
         for at in 0..BUCKETS - 1 {
             let bound = bound(at);
