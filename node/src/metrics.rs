@@ -12,6 +12,8 @@ use prometheus_client::{
 };
 use ringhold_model::{
     NodeId,
+    config::Backend,
+    key::DEFAULT_NAMESPACE,
     wire::{ProgressReply, SpaceStats},
 };
 use ringhold_rpc::tls::certificate_ends;
@@ -133,7 +135,7 @@ pub(crate) fn render(node: &Node, holders: Option<&BTreeSet<NodeId>>) -> Result<
             .set(stats.total_bytes as i64);
         bytes_gauge(&mut registry, "ringhold_node_resident_memory", "Resident set size of the process")
             .set(stats.rss_bytes as i64);
-        per_space(&mut registry, node, &stats.spaces);
+        per_space(&mut registry, node, &exported_spaces(node, stats.spaces));
     }
     let (logs, log_bytes) = node.engine().map_or((0, 0), |engine| engine.change_log_sizes());
     gauge(&mut registry, "ringhold_node_change_logs", "Namespaces whose changes are logged for listeners", logs as u64);
@@ -189,6 +191,14 @@ fn bytes_gauge(registry: &mut Registry, name: &str, help: &str) -> Gauge {
     let gauge = Gauge::<i64>::default();
     registry.register_with_unit(name, help, Unit::Bytes, gauge.clone());
     gauge
+}
+
+/// Keeps only the memory backend of the namespaces that this node has never seen in use, so that they add few series.
+fn exported_spaces(node: &Node, mut spaces: Vec<SpaceStats>) -> Vec<SpaceStats> {
+    let mut used = node.engine().map(|engine| engine.used_namespaces()).unwrap_or_default();
+    used.extend(node.base.control.state().namespace_id(DEFAULT_NAMESPACE));
+    spaces.retain(|space| space.backend == Backend::Memory || used.contains(&space.namespace));
+    spaces
 }
 
 fn per_space(registry: &mut Registry, node: &Node, spaces: &[SpaceStats]) {

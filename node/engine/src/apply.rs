@@ -159,10 +159,10 @@ impl Engine {
                     shard.clear(&self.shared, info.number, info.generation, now.mono_ms);
                 }
                 if moves {
-                    shard.change_pool(&self.shared, info);
+                    shard.change_pool(info);
                 }
                 if is_allotted {
-                    shard.change_allowance(&self.shared, info);
+                    shard.change_allowance(info);
                 }
             }
         }

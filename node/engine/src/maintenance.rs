@@ -214,6 +214,9 @@ impl Shard {
 
     /// Drops the shard's part of a removed space once it is empty. Returns whether it is gone.
     fn close(&mut self, number: u16) -> bool {
+        if let Some(settings) = self.deferred_settings.get_mut(usize::from(number)) {
+            *settings = None;
+        }
         let Some(part) = self.spaces.get_mut(usize::from(number)) else { return true };
         if part.as_ref().is_some_and(|space| space.index.len() == 0) {
             *part = None;

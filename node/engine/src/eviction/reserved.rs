@@ -9,15 +9,12 @@
 //! slack. That half is divided in proportion to their reservations. While they use more, the namespace that is furthest
 //! over its portion loses its protection.
 
-use std::{
-    borrow::Cow,
-    sync::{Arc, atomic::Ordering::Relaxed},
-};
+use std::sync::{Arc, atomic::Ordering::Relaxed};
 
 use ringhold_model::cluster::Reservation;
 
 use crate::{
-    policy::Pool,
+    policy::{Pool, Pools},
     records::Budget,
     table::{RangeState, Reserved, Shared, View},
 };
@@ -53,7 +50,10 @@ const LIMITS: [Limit; 2] = [
 impl View {
     /// Decides which namespaces are protected now.
     pub(crate) fn protection(&self, shared: &Shared) -> Protection<'_> {
-        let protected = self.reserved.iter().filter(|reserved| is_within_share(reserved, shared)).collect();
+        // An empty namespace has nothing to protect, and would only slow down the sums over all protected ones.
+        let is_used = |reserved: &&Reserved| reserved.info.pool.budget.as_ref().is_some_and(|own| own.bytes() > 0);
+        let protected =
+            self.reserved.iter().filter(is_used).filter(|reserved| is_within_share(reserved, shared)).collect();
         let mut protection = Protection { protected, crowded_out: None };
         if !protection.protected.is_empty() {
             LIMITS.iter().for_each(|limit| protection.fit_into_half(limit, self, shared));
@@ -61,14 +61,22 @@ impl View {
         protection
     }
 
-    /// The pools whose records may be evicted for the node's limits, the default pool first.
+    /// The pools whose records may be evicted for the node's limits, the default pool first. Other pools are left out
+    /// while they are empty.
     #[inline]
-    pub(crate) fn evictable(&self, shared: &Shared) -> Cow<'_, [Arc<Pool>]> {
-        if self.reserved.is_empty() {
-            return Cow::Borrowed(&self.pools);
+    pub(crate) fn evictable(&self, shared: &Shared) -> Pools<'_> {
+        if self.pools.len() == 1 {
+            return Pools::Borrowed(&self.pools);
+        }
+        let pools = self.occupied.among(&self.pools);
+        let is_reserved = |pool: &Arc<Pool>| {
+            self.reserved.binary_search_by_key(&pool.number, |reserved| reserved.info.pool.number).is_ok()
+        };
+        if !pools.iter().any(is_reserved) {
+            return pools;
         }
         let protection = self.protection(shared);
-        self.pools.iter().filter(|pool| !protection.covers(pool)).cloned().collect()
+        Pools::Owned(pools.iter().filter(|pool| !protection.covers(pool)).cloned().collect())
     }
 
     /// Whether the space with this number is protected now.

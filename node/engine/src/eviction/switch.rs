@@ -64,7 +64,9 @@ impl Engine {
     pub(crate) fn switch(&self, known: &SpaceInfo, info: &Arc<SpaceInfo>, may_move: &mut u64) {
         let policy = self.shared.auto_policy.resolve(info.config.strategy);
         for shard in &self.shards {
-            shard.lock().space(&self.shared, info).strategy = policy;
+            if let Some(space) = shard.lock().space_to_change(info) {
+                space.strategy = policy;
+            }
         }
         let mut switches = self.switches.lock();
         let is_alone = switches.is_empty();
@@ -206,10 +208,8 @@ impl Target<'_> {
 impl Shard {
     /// Assigns a new pool to a space. Its records count towards the old pool, and are evicted from it, until they are
     /// moved. This happens at most once, when a namespace gets its own config or a reservation.
-    pub(crate) fn change_pool(&mut self, shared: &Shared, info: &SpaceInfo) {
-        // Create the space in this shard if it is missing. Otherwise a write that started with the old view could
-        // create it later, with the old pool.
-        let space = self.space(shared, info);
+    pub(crate) fn change_pool(&mut self, info: &Arc<SpaceInfo>) {
+        let Some(space) = self.space_to_change(info) else { return };
         debug_assert!(space.former_pool.is_none());
         let former = std::mem::replace(&mut space.pool, info.pool.clone());
         space.former_pool = (space.index.len() > 0).then_some(former);
@@ -243,7 +243,7 @@ impl Shard {
         if target.info.is_removed() {
             return None;
         }
-        let space = self.spaces[usize::from(target.info.number)].as_ref()?;
+        let space = self.space_at(target.info.number)?;
         let (mut next, mut examined) = (Some(from), 0);
         while let Some(hash) = next.filter(|_| examined < SLOTS_PER_LOCK) {
             let bucket = space.index.bucket_of(hash);

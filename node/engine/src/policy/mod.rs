@@ -24,6 +24,7 @@ mod ghost;
 mod lfu;
 pub(crate) mod lists;
 mod lru;
+mod occupied;
 pub(crate) mod order;
 pub(crate) mod pool;
 mod rank;
@@ -37,6 +38,7 @@ mod w_tinylfu;
 pub(crate) use self::{
     common::Common,
     lists::Lists,
+    occupied::{Occupied, Pools},
     order::Verdict,
     pool::{Pool, PoolCharge},
     rank::Rank,

@@ -1,9 +1,16 @@
 //! A *pool* is a set of spaces that share one limit and one eviction order.
 //!
 //! The default pool's limit, from the config of the namespace `default`, bounds everything that the node holds. A
-//! namespace with its own config or a reservation also has its own pool. `records/budget.rs` enforces the limits.
+//! namespace with its own eviction settings or a reservation also has its own pool. `records/budget.rs` enforces the
+//! limits.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::{
+    Arc, OnceLock,
+    atomic::{
+        AtomicBool, AtomicU64, AtomicUsize,
+        Ordering::{Relaxed, Release},
+    },
+};
 
 use ringhold_model::config::{CacheConfig, Strategy};
 
@@ -26,11 +33,11 @@ pub(crate) struct Pool {
     list: AtomicUsize,
     /// For each list, the number of shards in which it is not empty. Written under the shard locks.
     open: [AtomicUsize; POOL_LISTS],
-    /// The rank of each queue's first item in each shard, or `Rank::NONE` if there is none. One queue's ranks are
-    /// adjacent in memory, because every eviction reads them all. Each is written under its shard's lock but read
-    /// without it. A torn read only selects a victim that is not quite the first.
-    firsts: [Box<[First]>; QUEUES],
-    shards: Box<[Published]>,
+    /// The number of times that a list of any of the node's pools has become empty or non-empty.
+    occupancy_changes: Arc<AtomicU64>,
+    shards: usize,
+    /// Allocated for the pool's first record, because it takes 30 KiB.
+    board: OnceLock<Board>,
     /// Whether a namespace's own config sets this pool's limits. False for pools that namespaces share, and for a pool
     /// that exists only because of a reservation. Written when the config changes.
     has_own_limits: AtomicBool,
@@ -38,6 +45,16 @@ pub(crate) struct Pool {
     /// pool belongs to one namespace and stores its values in memory. They are read without a lock, so they may be from
     /// slightly different moments.
     listed: Listed<AtomicU64>,
+}
+
+/// What the shards publish about their parts of a pool.
+#[derive(Debug)]
+struct Board {
+    /// The rank of each queue's first item in each shard, or `Rank::NONE` if there is none. One queue's ranks are
+    /// adjacent in memory, because every eviction reads them all. Each is written under its shard's lock but read
+    /// without it. A torn read only selects a victim that is not quite the first.
+    firsts: [Box<[First]>; QUEUES],
+    shards: Box<[Published]>,
 }
 
 /// Sums over the records in a pool's lists, which are the records that this node leads.
@@ -91,8 +108,13 @@ impl Pool {
         self.budget.iter().chain(self.is_in_total.then_some(total)).for_each(|budget| budget.admit(0, bytes));
     }
 
-    pub(crate) fn new(number: u16, shards: usize, budget: Option<Budget>, is_in_total: bool) -> Self {
-        let none = |_| First { major: AtomicU64::new(Rank::NONE.major), minor: AtomicU64::new(Rank::NONE.minor) };
+    pub(crate) fn new(
+        number: u16,
+        shards: usize,
+        budget: Option<Budget>,
+        is_in_total: bool,
+        occupancy_changes: Arc<AtomicU64>,
+    ) -> Self {
         Self {
             number,
             budget,
@@ -100,8 +122,9 @@ impl Pool {
             common: Common::default(),
             list: AtomicUsize::new(0),
             open: Default::default(),
-            firsts: std::array::from_fn(|_| (0..shards).map(none).collect()),
-            shards: (0..shards).map(|_| Published::default()).collect(),
+            occupancy_changes,
+            shards,
+            board: OnceLock::new(),
             has_own_limits: AtomicBool::new(false),
             listed: Listed::default(),
         }
@@ -166,12 +189,22 @@ impl Pool {
 
     /// Records that a list has become non-empty in one shard.
     pub(crate) fn opened(&self, list: usize) {
-        self.open[list].fetch_add(1, Relaxed);
+        self.board.get_or_init(|| Board::new(self.shards));
+        if self.open[list].fetch_add(1, Relaxed) == 0 {
+            self.occupancy_changes.fetch_add(1, Release);
+        }
     }
 
     /// Records that a list has become empty in one shard.
     pub(crate) fn closed(&self, list: usize) {
-        self.open[list].fetch_sub(1, Relaxed);
+        if self.open[list].fetch_sub(1, Relaxed) == 1 {
+            self.occupancy_changes.fetch_add(1, Release);
+        }
+    }
+
+    /// Whether any list has items.
+    pub(crate) fn is_occupied(&self) -> bool {
+        (0..POOL_LISTS).any(|list| self.is_open(list))
     }
 
     /// Whether a list has items in any shard.
@@ -182,24 +215,22 @@ impl Pool {
     /// Publishes the length and first rank of each queue in a shard's part of a list, so that victims can be chosen
     /// without locking every shard. `bytes` maps that part's old byte count to its new one.
     pub(crate) fn publish(&self, shard: usize, list: usize, policy: &dyn Policy, bytes: impl Fn(u64) -> u64) {
-        let held = &self.shards[shard].bytes[list];
+        let Some(board) = self.board.get() else { return };
+        let held = &board.shards[shard].bytes[list];
         held.store(bytes(held.load(Relaxed)), Relaxed);
-        self.publish_ranks(shard, list, policy);
+        board.publish_ranks(shard, list, policy);
     }
 
     /// Like [`Pool::publish`], when the byte count has not changed.
     pub(crate) fn publish_ranks(&self, shard: usize, list: usize, policy: &dyn Policy) {
-        for (at, queue) in queues_of(list).enumerate() {
-            let (Rank { major, minor }, first) = (policy.rank(at), &self.firsts[queue][shard]);
-            set(&first.major, major);
-            set(&first.minor, minor);
-            set(&self.shards[shard].items[queue], policy.len(at));
+        if let Some(board) = self.board.get() {
+            board.publish_ranks(shard, list, policy);
         }
     }
 
     /// Returns the number of items in a queue, over all shards.
     pub(crate) fn items(&self, queue: usize) -> u64 {
-        self.shards.iter().map(|shard| shard.items[queue].load(Relaxed)).sum()
+        self.published().iter().map(|shard| shard.items[queue].load(Relaxed)).sum()
     }
 
     /// Returns the number of items in a list, over all shards.
@@ -209,12 +240,13 @@ impl Pool {
 
     /// Returns the bytes charged to a list, over all shards.
     pub(crate) fn bytes_of(&self, list: usize) -> u64 {
-        self.shards.iter().map(|shard| shard.bytes[list].load(Relaxed)).sum()
+        self.published().iter().map(|shard| shard.bytes[list].load(Relaxed)).sum()
     }
 
     /// Returns the lowest rank in a shard's part of a list, or `Rank::NONE` if that part is empty.
     pub(crate) fn first_rank(&self, shard: usize, list: usize) -> Rank {
-        queues_of(list).map(|queue| self.firsts[queue][shard].rank()).min().unwrap_or(Rank::NONE)
+        let Some(board) = self.board.get() else { return Rank::NONE };
+        queues_of(list).map(|queue| board.firsts[queue][shard].rank()).min().unwrap_or(Rank::NONE)
     }
 
     /// Returns the shard with the lowest rank in a queue, and that rank.
@@ -225,13 +257,38 @@ impl Pool {
     /// Like [`Pool::lowest`], but skips the shard `except`.
     pub(crate) fn lowest_except(&self, queue: usize, except: Option<usize>) -> Option<(usize, Rank)> {
         let mut lowest = (0, Rank::NONE);
-        for (shard, first) in self.firsts[queue].iter().enumerate().filter(|(shard, _)| Some(*shard) != except) {
+        for (shard, first) in
+            self.board.get()?.firsts[queue].iter().enumerate().filter(|(shard, _)| Some(*shard) != except)
+        {
             let rank = first.rank();
             if rank < lowest.1 {
                 lowest = (shard, rank);
             }
         }
         (lowest.1 != Rank::NONE).then_some(lowest)
+    }
+
+    fn published(&self) -> &[Published] {
+        self.board.get().map_or(&[], |board| &board.shards)
+    }
+}
+
+impl Board {
+    fn new(shards: usize) -> Self {
+        let none = |_| First { major: AtomicU64::new(Rank::NONE.major), minor: AtomicU64::new(Rank::NONE.minor) };
+        Self {
+            firsts: std::array::from_fn(|_| (0..shards).map(none).collect()),
+            shards: (0..shards).map(|_| Published::default()).collect(),
+        }
+    }
+
+    fn publish_ranks(&self, shard: usize, list: usize, policy: &dyn Policy) {
+        for (at, queue) in queues_of(list).enumerate() {
+            let (Rank { major, minor }, first) = (policy.rank(at), &self.firsts[queue][shard]);
+            set(&first.major, major);
+            set(&first.minor, minor);
+            set(&self.shards[shard].items[queue], policy.len(at));
+        }
     }
 }
 

@@ -225,7 +225,9 @@ impl<'a> Plan<'a> {
         // Take the pool from the shard's copy of the space, because the view may name a different one. The room must be
         // reserved in the same pool to which the shard will later release it.
         let space = shard.space_at(planned.info.number);
-        let pool = |has_changed| space.map_or(&planned.info.pool, |space| space.pool_by(has_changed));
+        let pool = |has_changed| {
+            space.map_or_else(|| &shard.settings_for(planned.info).pool, |space| space.pool_by(has_changed))
+        };
         if has_changed == had_changed {
             self.needs.add(pool(has_changed), change);
         } else {

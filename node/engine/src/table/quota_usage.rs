@@ -1,9 +1,8 @@
 //! Tracks each namespace's quota usage, which covers only the ranges that this node leads.
 
-use super::{
-    shard::{Shard, Shared},
-    space::SpaceInfo,
-};
+use std::sync::Arc;
+
+use super::{shard::Shard, space::SpaceInfo};
 use crate::records::Budget;
 
 impl Shard {
@@ -32,10 +31,9 @@ impl Shard {
     }
 
     /// Updates the quota usage after a space has gained or lost its quota.
-    pub(crate) fn change_allowance(&mut self, shared: &Shared, info: &SpaceInfo) {
-        // `self.space` creates the space in this shard if it does not exist yet. If that were left to the first write,
-        // a write that still uses the old view could create the space with the old quota.
-        let before = std::mem::replace(&mut self.space(shared, info).allowance, info.allowance.clone());
+    pub(crate) fn change_allowance(&mut self, info: &Arc<SpaceInfo>) {
+        let Some(space) = self.space_to_change(info) else { return };
+        let before = std::mem::replace(&mut space.allowance, info.allowance.clone());
         for part in self.parts.iter().filter(|part| part.range.is_primary()) {
             let held = part.sums.of(info.number);
             if let Some(before) = &before {

@@ -122,6 +122,9 @@ pub(crate) struct Shard {
     pub field_schedule: FieldSchedule,
     pub parts: Vec<RangeState>,
     pub spaces: Vec<Option<Box<Space>>>,
+    /// By space number, the changed settings of spaces that this shard has not created yet. The request that creates
+    /// one may still use a view from before the change.
+    pub(crate) deferred_settings: Vec<Option<Arc<SpaceInfo>>>,
     pub(crate) lists: Lists,
     pub(crate) relisting_pass: Option<RelistingPass>,
     pub(crate) claims: Claims,
@@ -167,6 +170,7 @@ impl Shard {
             field_schedule: FieldSchedule::default(),
             parts: (first_range..first_range + ranges).map(part).collect(),
             spaces: Vec::new(),
+            deferred_settings: Vec::new(),
             lists: Lists::new(number),
             relisting_pass: None,
             claims: Claims::default(),
@@ -221,8 +225,27 @@ impl Shard {
         if self.spaces.len() <= number {
             self.spaces.resize_with(number + 1, || None);
         }
+        let deferred = self.deferred_settings.get_mut(number).and_then(Option::take);
+        let info = deferred.as_deref().unwrap_or(info);
         let policy = shared.auto_policy.resolve(info.config.strategy);
         self.spaces[number] = Some(Box::new(Space::new(info, policy, shared.shard_bits)));
+    }
+
+    /// Returns the shard's part of a space whose settings have changed to `info`. If there is none, the settings are
+    /// kept for its creation instead, so that an unused space takes no memory.
+    pub(crate) fn space_to_change(&mut self, info: &Arc<SpaceInfo>) -> Option<&mut Space> {
+        let number = usize::from(info.number);
+        let space = self.spaces.get_mut(number).and_then(Option::as_deref_mut);
+        if space.is_none() {
+            self.deferred_settings.resize(self.deferred_settings.len().max(number + 1), None);
+            self.deferred_settings[number] = Some(info.clone());
+        }
+        space
+    }
+
+    /// Returns the settings with which this shard would create a space now.
+    pub(crate) fn settings_for<'a>(&'a self, info: &'a SpaceInfo) -> &'a SpaceInfo {
+        self.deferred_settings.get(usize::from(info.number)).and_then(Option::as_deref).unwrap_or(info)
     }
 
     /// Returns the shard's part of the space with this number, if it exists.

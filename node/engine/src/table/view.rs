@@ -2,13 +2,13 @@
 
 use std::sync::{
     Arc,
-    atomic::{AtomicBool, Ordering::Relaxed},
+    atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
 };
 
 use ringhold_model::{
     FeatureLevel, Generation, NamespaceId, NodeId,
     cluster::{ClusterState, RangeRecord, Reservation},
-    config::{Backend, CacheConfig},
+    config::{Backend, CacheConfig, Strategy},
     key::{DEFAULT_NAMESPACE, OWN_NAMESPACE},
 };
 
@@ -18,7 +18,10 @@ use super::{
     shard::Shared,
     space::{Former, SpaceInfo},
 };
-use crate::{policy::Pool, records::Budget};
+use crate::{
+    policy::{Occupied, Pool},
+    records::Budget,
+};
 
 /// The most items per node in the cluster's internal namespace. They do not count towards the configured limits.
 const OWN_ITEMS_MAX: u64 = 100_000;
@@ -31,6 +34,8 @@ pub(crate) struct View {
     pub spaces: Vec<Arc<SpaceInfo>>,
     /// The pools that count towards the node's limits, with the default pool first.
     pub pools: Vec<Arc<Pool>>,
+    /// Those of `pools` that have records to evict.
+    pub occupied: Occupied,
     /// The pools that do not count towards the node's limits: those of external backends and of the internal namespace.
     pub external: Vec<Arc<Pool>>,
     /// The namespaces with a reservation, sorted by pool number.
@@ -60,6 +65,8 @@ pub(crate) struct Reserved {
 #[derive(Debug)]
 pub(crate) struct Registry {
     shards: usize,
+    /// The counter that all pools share with [`Occupied`].
+    occupancy_changes: Arc<AtomicU64>,
     default_pool: Arc<Pool>,
     /// The shared pool of each external backend, which the namespace `default` configures. It is indexed by
     /// [`Backend`].
@@ -103,10 +110,21 @@ impl View {
 impl Registry {
     pub(crate) fn new(shards: usize) -> Self {
         let mut pools = Numbers::default();
-        let default_pool = Arc::new(Pool::new(pools.take(), shards, None, true));
-        let external = |_: &Backend| Arc::new(Pool::new(pools.take(), shards, Some(Budget::default()), false));
-        let external = Backend::ALL.iter().map(external).collect();
-        Self { shards, default_pool, external, retiring: Vec::new(), spaces: Numbers::default(), pools }
+        let occupancy_changes = Arc::<AtomicU64>::default();
+        let mut pool = |budget, is_in_total| {
+            Arc::new(Pool::new(pools.take(), shards, budget, is_in_total, occupancy_changes.clone()))
+        };
+        let default_pool = pool(None, true);
+        let external = Backend::ALL.iter().map(|_| pool(Some(Budget::default()), false)).collect();
+        Self {
+            shards,
+            occupancy_changes,
+            default_pool,
+            external,
+            retiring: Vec::new(),
+            spaces: Numbers::default(),
+            pools,
+        }
     }
 
     pub(crate) fn empty_view(&self) -> View {
@@ -115,6 +133,7 @@ impl Registry {
             index: 0,
             spaces: Vec::new(),
             pools,
+            occupied: Occupied::new(self.occupancy_changes.clone()),
             external,
             reserved: Vec::new(),
             held_ranges: 0,
@@ -167,10 +186,12 @@ impl Registry {
                     }
                 }
                 let has_limits = own.is_some() && !is_default;
+                let may_share = !is_external && inherited.is_some_and(|node| evicts_alike(&config, &node.config));
+                let needs_pool = has_limits && !may_share;
                 let reservation = state.reservations.get(&namespace).copied().filter(|_| !is_external);
                 // A space needs its own pool if it has its own limits or a reservation. It keeps that pool when they
                 // end, because a record supports only one move between pools.
-                let pool = if has_limits || reservation.is_some() || known.is_some_and(|known| self.is_own(&known.pool))
+                let pool = if needs_pool || reservation.is_some() || known.is_some_and(|known| self.is_own(&known.pool))
                 {
                     let pool = self.own_pool(known, !is_external);
                     // A space that returns to inheriting all fields must lose its former limits. On an external backend,
@@ -254,9 +275,19 @@ impl Registry {
     fn own_pool(&mut self, known: Option<&Arc<SpaceInfo>>, is_in_total: bool) -> Arc<Pool> {
         match known.filter(|known| self.is_own(&known.pool)) {
             Some(known) => known.pool.clone(),
-            None => Arc::new(Pool::new(self.pools.take(), self.shards, Some(Budget::default()), is_in_total)),
+            None => {
+                let changes = self.occupancy_changes.clone();
+                Arc::new(Pool::new(self.pools.take(), self.shards, Some(Budget::default()), is_in_total, changes))
+            }
         }
     }
+}
+
+/// Whether a namespace with the config `own` would lose the same records in its own pool as in the node's. Its limits
+/// must add nothing to the node's, and its policy must keep one order across pools.
+fn evicts_alike(own: &CacheConfig, node: &CacheConfig) -> bool {
+    let settings = |config: &CacheConfig| (config.max_items, config.max_memory, config.strategy, config.lfu_aging);
+    settings(own) == settings(node) && matches!(own.strategy, Strategy::Lru | Strategy::Fifo | Strategy::Ttl)
 }
 
 impl Numbers {

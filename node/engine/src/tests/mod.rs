@@ -16,6 +16,7 @@ mod field_ttls;
 mod golden;
 mod handovers;
 mod holds;
+mod idle;
 mod limits;
 mod lists;
 mod model;

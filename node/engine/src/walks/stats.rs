@@ -1,6 +1,6 @@
 //! The engine's statistics.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use ringhold_model::{NamespaceId, key::OWN_NAMESPACE, wire::SpaceStats};
 
@@ -48,6 +48,15 @@ impl Engine {
             total_records: self.shared.total.items(),
             spaces: infos.map(|info| self.space_stats(info, now)).collect(),
         }
+    }
+
+    /// Returns the namespaces that have been read, written, replicated or cleared on this node since it started.
+    pub fn used_namespaces(&self) -> BTreeSet<NamespaceId> {
+        let mut used = BTreeSet::new();
+        for shard in &self.shards {
+            used.extend(shard.lock().spaces.iter().flatten().map(|space| space.namespace));
+        }
+        used
     }
 
     /// Frees all expired records.

@@ -103,7 +103,7 @@ impl Engine {
         space: Option<(NamespaceId, Backend)>,
     ) -> Option<(Option<u16>, Vec<Arc<Pool>>)> {
         match space {
-            None => Some((None, view.evictable(&self.shared).into_owned())),
+            None => Some((None, view.evictable(&self.shared).to_vec())),
             Some(space) => view.pools_of_space(space).map(|(number, pools)| (Some(number), pools)),
         }
     }

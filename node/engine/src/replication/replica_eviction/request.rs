@@ -4,7 +4,6 @@
 //! its records. If it leads nothing evictable, it asks a primary to evict.
 
 use std::{
-    borrow::Cow,
     collections::BTreeMap,
     sync::{Arc, atomic::Ordering::Relaxed},
 };
@@ -13,7 +12,7 @@ use ringhold_model::{Epoch, MembershipId, NodeId, RangeId, config::Strategy};
 
 use crate::{
     eviction::{Cause, FullLimit, LargeInUse, headroom},
-    policy::{Pool, list_of},
+    policy::{Pool, Pools, list_of},
     records::Block,
     replica::Role,
     table::{Engine, Now, RoomRequest, Shard, Shared, Shortage},
@@ -48,7 +47,7 @@ impl Engine {
         let (mut items, mut bytes, mut to_drop) = (shortage.items, shortage.bytes, Vec::new());
         let first = self.shared.tick() as usize;
         for at in 0..self.shards.len() {
-            let pools = own.as_deref().map_or_else(|| view.evictable(&self.shared), Cow::Borrowed);
+            let pools = own.as_deref().map_or_else(|| view.evictable(&self.shared), Pools::Borrowed);
             let mut shard = self.shards[(first + at) % self.shards.len()].lock();
             for block in pools.iter().flat_map(|pool| shard.drop_some_cached_values(&self.shared, pool, now.mono_ms)) {
                 items = items.saturating_sub(1);

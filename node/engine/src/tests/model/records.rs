@@ -38,6 +38,8 @@ pub(super) struct Model {
     time: u64,
     config: Setup,
     own_config: Option<Setup>,
+    /// Whether `OTHER` has a config that equals `config`, and therefore still shares the default pool.
+    has_equal_config: bool,
     /// The LFU ages of the default pool and of the pool of the namespace `OTHER`. A pool's age is the highest priority
     /// that it has evicted so far.
     ages: [u64; 2],
@@ -47,7 +49,7 @@ pub(super) struct Model {
 }
 
 /// The part of a cache configuration that the model supports.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Setup {
     pub(super) strategy: Strategy,
     pub(super) max_items: u64,
@@ -156,6 +158,9 @@ impl Model {
     }
 
     pub(super) fn configure(&mut self, setup: Setup) {
+        if self.has_equal_config && setup != self.config {
+            self.configure_pool(self.config);
+        }
         self.change(|model| {
             if setup.ages && !model.config.ages {
                 model.ages[0] = 0;
@@ -166,6 +171,14 @@ impl Model {
     }
 
     pub(super) fn configure_own(&mut self, setup: Setup) {
+        self.has_equal_config = self.own_config.is_none() && setup == self.config && setup.strategy != Strategy::Lfu;
+        if !self.has_equal_config {
+            self.configure_pool(setup);
+        }
+    }
+
+    fn configure_pool(&mut self, setup: Setup) {
+        self.has_equal_config = false;
         let is_first = self.own_config.is_none();
         self.change(|model| {
             if setup.ages && model.own_config.is_none_or(|own| !own.ages) {
