@@ -29,6 +29,10 @@ use crate::{
 const SWEEP_EVERY: Duration = Duration::from_millis(100);
 /// Interval of the sweep while the evictions for a lowered limit wait for the replicas to catch up.
 const EVICT_EVERY: Duration = Duration::from_millis(5);
+/// After a step of bulk work, the thread pauses for this many times the step's duration.
+const PAUSE_FACTOR: u32 = 3;
+/// The longest such pause. A step that took longer was probably preempted.
+const PAUSE_MAX: Duration = Duration::from_millis(20);
 /// Interval at which the node drops the write results that it keeps for the retries of routers that are gone.
 const FORGET_EVERY: Duration = Duration::from_secs(60);
 /// Retry interval for the ledger (the record of which rows on disk are valid) after it could not be written.
@@ -143,9 +147,7 @@ async fn sweep(node: &Arc<Node>) {
             node.base.pace.next(SWEEP_EVERY).await;
         }
         let Some(engine) = node.engine() else { continue };
-        while engine.step(node.base.clock.now()) {
-            tokio::task::yield_now().await;
-        }
+        run_steps(node, engine).await;
         free_spare_blocks();
         if node.diagnostics.history.is_due(node.base.clock.now()) {
             let noted = node.clone();
@@ -163,6 +165,21 @@ async fn sweep(node: &Arc<Node>) {
             forget_at = Instant::now();
             engine.forget_silent_routers(node.base.clock.now());
         }
+    }
+}
+
+/// Runs the engine's background work until none is left. Without pauses, bulk work would take the same lock again and
+/// again, and a request for many keys would trail it from shard to shard.
+async fn run_steps(node: &Node, engine: &Engine) {
+    loop {
+        let start = tokio::time::Instant::now();
+        if !engine.step(node.base.clock.now()) {
+            return;
+        }
+        if engine.has_bulk_work() {
+            sleep((start.elapsed() * PAUSE_FACTOR).min(PAUSE_MAX)).await;
+        }
+        tokio::task::yield_now().await;
     }
 }
 

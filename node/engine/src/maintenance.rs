@@ -86,6 +86,12 @@ impl Engine {
         budget == 0 || fields_left == 0 || has_excess || has_events || is_relisting
     }
 
+    /// Whether [`Engine::step`] is working through a change of primary or a lowered limit. No request depends on that
+    /// work, so the caller should pause between steps, and leave the locks and the CPU to requests.
+    pub fn has_bulk_work(&self) -> bool {
+        self.is_relisting() || !self.over().is_empty()
+    }
+
     /// Whether the last [`Engine::step`] put off evictions for a lowered limit until the replicas have caught up. The
     /// next step should then follow within a few milliseconds.
     pub fn is_waiting_to_evict(&self) -> bool {

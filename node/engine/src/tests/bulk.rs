@@ -43,6 +43,7 @@ fn measure(rig: &mut Rig, situation: &'static str, change: impl FnOnce(&mut Rig)
         }
         peaks.step_visits = peaks.step_visits.max(visits::count(|| has_work = rig.engine.step(rig.now)));
     }
+    assert!(!rig.engine.has_bulk_work(), "{situation}");
     peaks.hold_records = std::mem::take(&mut rig.engine.shards[0].lock().examined).0;
     peaks
 }

@@ -108,7 +108,7 @@ fn a_lowered_limit_evicts_in_bounded_steps_and_binds_new_writes_at_once() {
     rig.put("early", b"1");
     assert_eq!((rig.stats().evictions, rig.delete("early")), (1, true), "a write evicts only for itself");
     let before = rig.stats().items;
-    assert!(rig.engine.step(rig.now), "there is more to do");
+    assert!(rig.engine.step(rig.now) && rig.engine.has_bulk_work(), "there is more to do");
     let after = rig.stats().items;
     assert!(after < before && after > 100, "{before} -> {after}");
     rig.settle();
