@@ -142,6 +142,11 @@ impl Handle {
         self.shared.saved.get_or_init(|| saved);
     }
 
+    /// Adds the nodes of a saved state to the peers that [`Node::announce`](crate::Node::announce) calls.
+    pub fn learn_addresses(&self, state: &ClusterState) {
+        self.shared.learn_from(state);
+    }
+
     /// Keeps a stopping node's start out of the Raft log, so that its file of saved ranges stays as valid as it was. If
     /// it is too late for that, returns the boot count of the node's previous start in the log.
     pub fn withdraw_start(&self) -> Option<u64> {

@@ -192,6 +192,7 @@ fn load_ranges(
         return Err(ReadError::Damaged("belongs to another cluster or node"));
     }
     let state = ClusterState::from_saved(&header.state).map_err(|_| ReadError::NewerFormat)?;
+    persistence.base.control.learn_addresses(&state);
     let now = persistence.base.clock.now();
     let elapsed_ms = now.wall_ms.saturating_sub(header.saved_at_ms);
     let mut loader = Loader::new(new_engine(state.range_bits), &state, header.node, elapsed_ms, now);

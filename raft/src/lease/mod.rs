@@ -42,6 +42,6 @@ mod tests;
 pub use book::{Admission, Beginning, LeaseBook, Taking};
 pub use followed::Followed;
 pub use holder::{Asked, Holder};
-pub(crate) use replacement::check_replacement;
+pub(crate) use replacement::{Replacement, check_replacement};
 pub use standing::{Leases, Standing};
 pub use taking::taken_from;

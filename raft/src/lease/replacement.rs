@@ -13,28 +13,42 @@ use super::standing::Leases;
 /// The milliseconds that a running node gets to announce its new address to the leader.
 const ANNOUNCE_MS: u64 = 5_000;
 
-/// Rejects the replacement of `node` for now if it could destroy data. The new node retries. `has_moved` is whether
-/// `node` has announced another address than its registered one.
+/// The attempts of a new node to replace a registered one.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Replacement {
+    /// The registered node.
+    pub(crate) node: NodeId,
+    /// Whether that node has announced another address than its registered one.
+    pub(crate) has_moved: bool,
+    /// The milliseconds since the first attempt.
+    pub(crate) waited_ms: u64,
+}
+
+/// Rejects a replacement for now if it could destroy data. The new node retries.
 pub(crate) fn check_replacement(
-    node: NodeId,
-    has_moved: bool,
+    replacement: Replacement,
     leases: &Leases,
     state: &ClusterState,
 ) -> Result<(), Rejection> {
+    let Replacement { node, has_moved, waited_ms } = replacement;
     let refuse = |why: &str| Err(Rejection::BadNode(format!("its address is registered for node {node}, which {why}")));
-    let Some(down_ms) = leases.down_ms(node) else { return refuse("may still be running") };
+    if leases.may_hold(node) {
+        return refuse("may still be running");
+    }
     let is_endangered = |record: &&RangeRecord| {
         record.in_sync.iter().any(|member| member.node == node)
             && !record.in_sync.iter().any(|member| leases.holds(member.node))
     };
     let most_members = state.ranges.iter().filter(is_endangered).map(|record| record.in_sync.len()).max();
     match most_members {
-        _ if has_moved && (most_members.is_some() || down_ms < ANNOUNCE_MS) => refuse("is starting at another address"),
+        _ if has_moved && (most_members.is_some() || waited_ms < ANNOUNCE_MS) => {
+            refuse("is starting at another address")
+        }
         // Either of the absent members may be the one that has lost its folder.
         Some(2..) => {
             refuse("shares ranges with other nodes that are down; start those nodes, or remove the ones that are lost")
         }
-        Some(_) if down_ms < ANNOUNCE_MS => {
+        Some(_) if waited_ms < ANNOUNCE_MS => {
             refuse("has the last replica of some ranges, and gets a few seconds to return")
         }
         _ => Ok(()),

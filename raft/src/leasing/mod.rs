@@ -61,6 +61,8 @@ pub(crate) struct Leasing {
     followed: Mutex<Followed>,
     /// The lease book, while this node is the leader. Only [`leadership::refresh`] creates and drops it.
     leadership: Mutex<Option<Leadership>>,
+    /// The nodes that a new node with the same address has asked to replace.
+    replacements: Mutex<BTreeMap<NodeId, removal::FirstAttempt>>,
     requests: mpsc::Sender<ServerRequest>,
     removals: mpsc::Sender<InFlightRemoval>,
 }
@@ -90,6 +92,7 @@ impl Leasing {
             level_max: Mutex::new(FeatureLevel::CURRENT),
             followed: Mutex::new(Followed::since(now_ms())),
             leadership: Mutex::new(None),
+            replacements: Mutex::default(),
             requests,
             removals,
         };

@@ -5,13 +5,16 @@ use std::time::Duration;
 
 use openraft::raft::ClientWriteResult;
 
-use ringhold_model::cluster::{ClusterState, Command, Proposal, Rejection};
+use ringhold_model::{
+    NodeId,
+    cluster::{ClusterState, Command, Proposal, Rejection},
+};
 use ringhold_rpc::Deadline;
 use tokio::sync::oneshot;
 
-use super::{Leasing, PendingRemoval, RemovalBlocker};
+use super::{Leasing, PendingRemoval, RemovalBlocker, now_ms};
 use crate::{
-    lease::{check_replacement, taken_from},
+    lease::{Replacement, check_replacement, taken_from},
     shared::Shared,
     types::{TypeConfig, Written},
 };
@@ -70,11 +73,13 @@ pub(crate) async fn begin_removal(
     }
     dry_run(proposal, &state)?;
     check_last_living(shared, &proposal.command, &state)?;
-    if let Command::Register { addresses, .. } = &proposal.command {
+    if let Command::Register { birth, addresses, .. } = &proposal.command {
         let (_, leases) = shared.leases().ok_or(RemovalError::NotNow)?;
         for &node in &nodes {
             let has_moved = shared.book.rpc_address(node).is_some_and(|address| address != addresses.rpc);
-            check_replacement(node, has_moved, &leases, &state).map_err(RemovalError::Refused)?;
+            let waited_ms = shared.leasing.replacement_waited_ms(node, *birth);
+            check_replacement(Replacement { node, has_moved, waited_ms }, &leases, &state)
+                .map_err(RemovalError::Refused)?;
         }
     }
     loop {
@@ -108,7 +113,21 @@ fn dry_run(proposal: &Proposal, state: &ClusterState) -> Result<(), RemovalError
     trial.apply(state.applied + 1, proposal).map(|_| ()).map_err(RemovalError::Refused)
 }
 
+/// The first attempt of the data folder `birth` to replace a node.
+pub(super) struct FirstAttempt {
+    birth: u64,
+    at_ms: u64,
+}
+
 impl Leasing {
+    /// Returns for how long the data folder `birth` has been asking this leader to replace `node`.
+    fn replacement_waited_ms(&self, node: NodeId, birth: u64) -> u64 {
+        let mut attempts = self.replacements.lock();
+        attempts.retain(|replaced, first| *replaced != node || first.birth == birth);
+        let at_ms = now_ms();
+        at_ms - attempts.entry(node).or_insert(FirstAttempt { birth, at_ms }).at_ms
+    }
+
     /// Hands a removal to the lease server, which settles it when Raft reports the outcome, even if the proposer has
     /// stopped waiting. Returns the receiver to await in place of `written`.
     pub(crate) fn track_removal(&self, removal: PendingRemoval, written: Written) -> Written {

@@ -3,7 +3,7 @@
 use ringhold_model::NodeId;
 
 use super::world::World;
-use crate::lease::check_replacement;
+use crate::lease::{Replacement, check_replacement};
 
 #[test]
 fn a_matching_address_destroys_no_replica_that_may_be_the_last() {
@@ -16,10 +16,13 @@ fn a_matching_address_destroys_no_replica_that_may_be_the_last() {
         ("it has not announced itself", "1>1", Some(5_000), false, true),
         ("the other replica is down too", "13>13", Some(600_000), false, false),
     ];
-    for (name, ranges, down_ms, has_moved, is_replaced) in table {
+    for (name, ranges, waited_ms, has_moved, is_replaced) in table {
         let mut world = World::of(3, ranges);
         world.dies(3, 600_000);
-        down_ms.into_iter().for_each(|down_ms| world.dies(1, down_ms));
-        assert_eq!(check_replacement(NodeId(1), has_moved, &world.leases, &world.state).is_ok(), is_replaced, "{name}");
+        if waited_ms.is_some() {
+            world.dies(1, 600_000);
+        }
+        let replacement = Replacement { node: NodeId(1), has_moved, waited_ms: waited_ms.unwrap_or(600_000) };
+        assert_eq!(check_replacement(replacement, &world.leases, &world.state).is_ok(), is_replaced, "{name}");
     }
 }
