@@ -44,7 +44,7 @@ pub(crate) async fn keep_announcing(shared: Arc<Shared>) {
     }
 }
 
-/// Announces this node at its configured addresses until the future is dropped. A node does that before it runs, so
+/// Announces this node to its peers until the future is dropped. A node does that before it runs, so
 /// that no other node takes its place while it reads its disks at a new address.
 pub(crate) async fn announce_early<T>(shared: &Shared, callers: Callers) -> T {
     let request = AnnounceRequest { cluster: shared.me().cluster, me: shared.own_address_entry() };
@@ -122,7 +122,7 @@ fn configured_addresses(shared: &Shared) -> &[String] {
 }
 
 /// Returns the addresses to announce to: all in the address book and all configured ones, except this node's own.
-fn peers(shared: &Shared) -> Vec<String> {
+pub(crate) fn peers(shared: &Shared) -> Vec<String> {
     let known = shared.book.list().into_iter().map(|known| known.addresses.rpc);
     let all: BTreeSet<String> = known.chain(configured_addresses(shared).iter().cloned()).collect();
     all.into_iter().filter(|address| !address.is_empty() && *address != shared.addresses.rpc).collect()

@@ -272,6 +272,7 @@ mod tests {
     #[test]
     fn what_a_request_for_consent_does() {
         let identity = |standing: Standing| Identity {
+            lineage: Default::default(),
             birth: 1,
             boot: 1,
             store: String::new(),

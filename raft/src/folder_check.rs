@@ -4,7 +4,7 @@
 //! ran has the token, but lacks log entries that the node has acknowledged, and the leader reports that. A copy from
 //! the time when the node was the only voter needs no other leader, and is recognised when it meets one.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use ringhold_model::{
@@ -15,6 +15,7 @@ use ringhold_model::{
 use tokio_util::sync::CancellationToken;
 
 use crate::{
+    announce::{announce_to, peers},
     handle::ProposeError,
     propose::propose_own,
     shared::Shared,
@@ -72,7 +73,7 @@ impl FolderCheck {
 }
 
 /// Runs the check, unless it has passed already. An outdated folder fails with [`Rejection::OldStart`].
-pub(crate) async fn run(shared: &Shared, node: NodeId, timeout: Duration) -> Result<(), ProposeError> {
+pub(crate) async fn run(shared: &Arc<Shared>, node: NodeId, timeout: Duration) -> Result<(), ProposeError> {
     let (check, me) = (&shared.folder_check, shared.me());
     if check.outdated.is_cancelled() {
         return Err(Rejection::OldStart(node).into());
@@ -84,35 +85,50 @@ pub(crate) async fn run(shared: &Shared, node: NodeId, timeout: Duration) -> Res
     if me.boot == 1 || FailPoint::TrustOutdatedFolder.is_set() {
         return check.pass(0);
     }
-    if shared.is_sole_voter() {
-        shared.cancel.run_until_cancelled(tokio::time::sleep(LISTEN_FOR)).await;
+    if shared.is_sole_voter() && hears_of_other_leader(shared).await {
+        tracing::warn!(
+            "the other nodes follow another leader, so this data folder may be an outdated copy; the start waits"
+        );
+        return Err(ProposeError::NoLeader);
     }
-    let has_tokens = || shared.view.state().level >= FeatureLevel::START_TOKENS;
-    if !has_tokens() {
-        // Every release applies this command, which changes nothing. It makes this node's state current.
-        commit(shared, node, Command::Promote { changes: Vec::new() }, timeout).await?;
-    }
-    if has_tokens() {
+    // Every release applies this command, which changes nothing. It makes this node's state current, and keeps a log that has
+    // gone backwards from recording a token that the current folder would lack.
+    commit(shared, node, Command::Promote { changes: Vec::new() }, timeout).await?;
+    if shared.view.state().level >= FeatureLevel::START_TOKENS {
         commit(shared, node, Command::NoteStart { node, birth: me.birth, starts: me.starts.clone() }, timeout).await?;
     }
-    match shared.view.state().nodes.get(&node).map_or(0, |known| known.boot) {
-        previous_boot if previous_boot < me.boot => check.pass(previous_boot),
-        _ => Err(Rejection::OldStart(node).into()),
-    }
+    check.pass(shared.view.state().nodes.get(&node).map_or(0, |known| known.boot))
+}
+
+/// Gives a later leader time to reach this node, and then asks the configured peers for their leader.
+async fn hears_of_other_leader(shared: &Arc<Shared>) -> bool {
+    let asking = async {
+        tokio::time::sleep(LISTEN_FOR).await;
+        announce_to(shared, &peers(shared)).await
+    };
+    let (responses, me) = (shared.cancel.run_until_cancelled(asking).await.unwrap_or_default(), shared.me());
+    let mut replies = responses.into_iter().filter_map(|(_, reply)| reply);
+    replies.any(|reply| reply.cluster == me.cluster && reply.leader.is_some() && reply.leader != me.node)
 }
 
 /// Proposes a command, and waits until this node has applied it from its own log. A log that has gone backwards gets no
 /// entries, so such a node waits here until the leader's report ends it.
 async fn commit(shared: &Shared, node: NodeId, command: Command, timeout: Duration) -> Result<(), ProposeError> {
     let (index, _) = propose_own(shared, command, timeout).await?;
-    let is_gone = |state: &ClusterState| state.nodes.get(&node).is_some_and(|known| known.state == NodeState::Gone);
+    let boot = shared.me().boot;
+    // The leader sends no entries to a removed node, nor to the new address of a copy whose boot count is too low.
+    let rejection = |state: &ClusterState| match state.nodes.get(&node)? {
+        known if known.state == NodeState::Gone => Some(Rejection::NodeGone(node)),
+        known => (known.boot >= boot).then_some(Rejection::OldStart(node)),
+    };
     let (mut own, mut newest) = (shared.view.subscribe_own(), shared.view.subscribe());
     tokio::select! {
         biased;
-        () = shared.cancel.cancelled() => Err(ProposeError::ShuttingDown),
-        _ = newest.wait_for(|state| is_gone(state)) => Err(Rejection::NodeGone(node).into()),
-        _ = own.wait_for(|state| state.applied >= index) => Ok(()),
+        () = shared.cancel.cancelled() => return Err(ProposeError::ShuttingDown),
+        _ = newest.wait_for(|state| rejection(state).is_some()) => {}
+        _ = own.wait_for(|state| state.applied >= index) => {}
     }
+    rejection(&shared.view.state()).map_or(Ok(()), |rejection| Err(rejection.into()))
 }
 
 /// Handles the leader's report that this node's log lacks the entry `acknowledged`.

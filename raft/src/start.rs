@@ -76,7 +76,7 @@ pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
 }
 
 /// Makes one attempt to get this process's start into the log.
-async fn propose_start(shared: &Shared, node: NodeId) -> Result<(), ProposeError> {
+async fn propose_start(shared: &Arc<Shared>, node: NodeId) -> Result<(), ProposeError> {
     folder_check::run(shared, node, ATTEMPT_MAX).await?;
     // Releases below feature level 1 cannot read the report of keys, so the report is postponed until all nodes are
     // upgraded. Nothing is encrypted until then.

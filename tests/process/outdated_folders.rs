@@ -17,7 +17,7 @@ fn copy_folder(fleet: &Fleet, number: usize) {
 
 fn restore_folder(fleet: &mut Fleet, number: usize) {
     fleet.kill(&[number]);
-    fleet.wipe(number);
+    fs::rename(&fleet.members[number].data, fleet.folder().join("current")).expect("the folder exists");
     fs::rename(fleet.folder().join("copy"), &fleet.members[number].data).expect("the copy exists");
 }
 
@@ -47,8 +47,11 @@ async fn a_copy_from_before_the_last_start_never_serves() {
         fleet.terminate_together(&ALL);
         copy_folder(&fleet, 0);
         resume(&mut fleet, &ALL).await;
+        let id = fleet.id(0).await;
         api.post("/api/cache/invalidate", &json!({"pattern": "k1*"})).await.ok();
         restore_folder(&mut fleet, 0);
+        wait::until("another leader", async || fleet.cluster().await["leader"].as_u64().filter(|leader| *leader != id))
+            .await;
 
         assert_refuses_every_start(&mut fleet, 0);
 
@@ -103,6 +106,12 @@ async fn the_leader_notices_a_log_that_went_backwards() {
     // A busy machine may cause an election, and a later leader does not know how long the log was.
     assert!(is_refused || fleet.cluster().await["term"] != term);
     assert!(!fleet.errors().iter().any(|error| error.contains("raft stopped") || error.contains("panicked")));
+    if is_refused {
+        fleet.wait_end(follower);
+        fleet.wipe(follower);
+        fs::rename(fleet.folder().join("current"), &fleet.members[follower].data).unwrap();
+        resume(&mut fleet, &[follower]).await;
+    }
 }
 
 #[tokio::test]
