@@ -130,9 +130,9 @@ const EFFECTS: &[(&str, &str, Effect)] = &[
     ("RINGHOLD_SEEDS", "a:1,b:1", Sets(|s| s.node.seeds == ["a:1", "b:1"])),
     ("RINGHOLD_JOIN", "a:1", Sets(|s| s.node.join == ["a:1"])),
     ("RINGHOLD_REJOIN", "true", Asks("RINGHOLD_JOIN or RINGHOLD_SEEDS as well")),
+    ("RINGHOLD_FEATURE_LEVEL", "4", Sets(|s| s.node.feature_level.is_some_and(|level| level.0 == 4))),
     ("RINGHOLD_PERSIST", "true", Sets(|s| s.node.persists)),
     ("RINGHOLD_ZONE", "eu-1", Sets(|s| s.node.zone == "eu-1" && s.router.options.zone == "eu-1")),
-    ("RINGHOLD_FEATURE_LEVEL", "4", Sets(|s| s.node.feature_level.is_some_and(|level| level.0 == 4))),
     ("RINGHOLD_WEIGHT", "200", Sets(|s| s.node.weight == 200)),
     ("RINGHOLD_NODES", "a:1, b:2", Sets(|s| s.router.options.nodes == ["a:1", "b:2"])),
 ];
