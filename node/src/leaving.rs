@@ -231,8 +231,10 @@ impl Handover<'_> {
     async fn pass_vote_on(&mut self) {
         let waiting = async {
             while self.peers.take_vote().await
-                && !self.node.base.control.loses_vote(Deadline::after(POLL_INTERVAL)).await
-            {}
+                && !self.node.base.control.loses_vote(Deadline::after(Duration::ZERO)).await
+            {
+                sleep(POLL_INTERVAL).await;
+            }
         };
         if timeout(STALL_MAX, waiting).await.is_err() {
             tracing::warn!(

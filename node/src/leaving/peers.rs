@@ -110,7 +110,7 @@ impl<'a> Peers<'a> {
         let status = self.base.control.status();
         // A leader lists the new voters before they are committed, and the commit needs it.
         if !status.voters.contains(&self.me) {
-            return status.leader == Some(self.me);
+            return status.leader == Some(self.me) && status.learners.contains(&self.me);
         }
         if state.maintenance.is_some() || others.len() <= STAYING_VOTERS_MIN {
             return false;
