@@ -55,26 +55,9 @@ impl Service for Control {
             shared.pace.note_activity();
         }
         match call.method {
-            Method::RaftAppend => self.raft(call.hello, &body, async move |raft: Raft, request| {
-                let request: AppendEntriesRequest<TypeConfig> = request;
-                if !request.entries.is_empty() {
-                    shared.pace.note_activity();
-                }
-                if folder_check::is_disproved_by(&shared, &request.vote) {
-                    return Err(Fatal::Stopped.into());
-                }
-                shared.leasing.record_leader_contact(request.vote.leader_id().term);
-                shared.record_leader_message(&raft, &request.vote);
-                let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
-                let durability = shared.me().durability.clone();
-                let response = raft.append_entries(request).await?;
-                if let (AppendEntriesResponse::Success, Some(last)) = (&response, last) {
-                    // openraft reports success as soon as the entries are queued for writing. Hold back the response
-                    // until they are on disk, because the leader counts it towards a commit.
-                    durability.reaches(last.index).await.map_err(|_| Fatal::Stopped)?;
-                }
-                Ok(response)
-            }),
+            Method::RaftAppend => {
+                self.raft(call.hello, &body, async move |raft, request| append(&shared, &raft, request).await)
+            }
             Method::RaftVote => {
                 self.raft(call.hello, &body, async move |raft, request| vote(&shared, &raft, request).await)
             }
@@ -242,6 +225,30 @@ where
 
 fn encode<T: Serialize>(reply: &T) -> Result<Vec<u8>, Fault> {
     wire::encode(reply).map_err(|_| Fault::Malformed)
+}
+
+async fn append(
+    shared: &Shared,
+    raft: &Raft,
+    request: AppendEntriesRequest<TypeConfig>,
+) -> Result<AppendEntriesResponse<u64>, RaftError<u64>> {
+    if !request.entries.is_empty() {
+        shared.pace.note_activity();
+    }
+    if folder_check::is_disproved_by(shared, &request.vote) {
+        return Err(Fatal::Stopped.into());
+    }
+    shared.leasing.record_leader_contact(request.vote.leader_id().term);
+    shared.record_leader_message(raft, &request.vote);
+    let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
+    let durability = shared.me().durability.clone();
+    let response = raft.append_entries(request).await?;
+    if let (AppendEntriesResponse::Success, Some(last)) = (&response, last) {
+        // openraft reports success as soon as the entries are queued for writing. Hold back the response
+        // until they are on disk, because the leader counts it towards a commit.
+        durability.reaches(last.index).await.map_err(|_| Fatal::Stopped)?;
+    }
+    Ok(response)
 }
 
 async fn vote(shared: &Shared, raft: &Raft, request: VoteRequest<u64>) -> Result<VoteResponse<u64>, RaftError<u64>> {

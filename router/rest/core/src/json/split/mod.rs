@@ -112,7 +112,7 @@ enum Mode {
         /// The number of bytes that the last, inconclusive attempt to detect the layout examined.
         looked_at: usize,
     },
-    Document(Document),
+    Document(Box<Document>),
     Lines(Lines),
     Values(Values),
 }
@@ -204,8 +204,8 @@ impl Splitter {
             self.mode = match sniff::layout(format, rest, is_ended, self.item_bytes_max) {
                 None => Mode::Undecided { format, looked_at: rest.len() },
                 Some(Layout::Lines) => Mode::Lines(Lines::default()),
-                Some(Layout::Document) => Mode::Document(Document::default()),
-                Some(Layout::Plain) => Mode::Document(Document::plain()),
+                Some(Layout::Document) => Mode::Document(Box::default()),
+                Some(Layout::Plain) => Mode::Document(Box::new(Document::plain())),
                 Some(Layout::Values { is_list }) => Mode::Values(Values::new(is_list)),
             };
         }
