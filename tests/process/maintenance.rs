@@ -14,15 +14,17 @@ fn cli(fleet: &Fleet, line: &str) -> String {
 
 #[tokio::test]
 async fn nodes_that_stop_in_turn_survive_the_loss_of_the_last_disk() {
-    let mut fleet = start(3, &[]).await;
-    store(&fleet.api(), "memory", 1_000).await;
+    let mut fleet = start(3, &[("CACHE_MAX_ITEMS", "3000")]).await;
+    store(&fleet.api(), "memory", 5_000).await;
+    let before = stored(&fleet.api(), "memory").await;
+    assert!(before < 5_000, "the nodes are full");
     assert!(cli(&fleet, "cluster maintenance on --for 30m").contains("maintenance mode is on"));
 
     (0..3).for_each(|number| fleet.terminate_together(&[number]));
     fleet.wipe(2);
     resume(&mut fleet, &[2, 1, 0]).await;
 
-    assert_eq!(stored(&fleet.api(), "memory").await, 1_000);
+    assert_eq!(stored(&fleet.api(), "memory").await, before);
     for line in ["cluster status", "doctor"] {
         assert!(cli(&fleet, line).contains("maintenance for another"), "{line}");
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use ringhold_model::{
     NodeId,
-    cluster::{Command, NodeState, Plan},
+    cluster::{ClusterState, Command, NodeState, Plan},
 };
 
 use super::facts::{Facts, absence_timeout_ms};
@@ -28,10 +28,31 @@ pub(super) fn new_plan(facts: &Facts<'_>) -> Option<Command> {
     };
     let is_eligible = state.candidates_without(&absent).iter().any(|candidate| candidate.weight > 0);
     (is_due && is_eligible).then(|| Command::SetPlan {
-        owners: state.target_without(&absent).owners,
+        owners: with_heirs(state).target_without(&absent).owners,
         computed_at: state.applied,
         absent,
     })
+}
+
+/// Returns the state with each removed node's place in the plan given to the new node at its address. The new plan then
+/// moves nothing between the other nodes, which would make full ones evict.
+fn with_heirs(state: &ClusterState) -> ClusterState {
+    let mut next = state.without_memory();
+    let Some(plan) = &mut next.plan else { return next };
+    let mut planned: BTreeSet<NodeId> = plan.owners.iter().flatten().copied().collect();
+    for (id, gone) in state.nodes.iter().filter(|(_, node)| node.state == NodeState::Gone) {
+        let heir = state
+            .nodes
+            .iter()
+            .find(|(_, node)| node.state == NodeState::Active && node.addresses.rpc == gone.addresses.rpc);
+        if let Some((heir, _)) = heir
+            && planned.contains(id)
+            && planned.insert(*heir)
+        {
+            plan.owners.iter_mut().flatten().filter(|owner| *owner == id).for_each(|owner| *owner = *heir);
+        }
+    }
+    next
 }
 
 /// Returns the active nodes that the plan should leave out, so that their replicas are restored elsewhere: those
