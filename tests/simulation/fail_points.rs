@@ -147,7 +147,14 @@ fn of(seed: u64, point: FailPoint) -> Scenario {
             }
         }
         "C8" => {
-            scenario = Scenario { commands: 0.0, nodes: 3, ..Scenario::operations(seed, 0) };
+            // With one replica, no write excludes the node while it is down, so its old ranges would be served.
+            scenario = Scenario {
+                commands: 0.0,
+                nodes: 3,
+                replication_factor: 1,
+                is_lossless: false,
+                ..Scenario::operations(seed, 0)
+            };
             &[FullStop, Trouble::Restore]
         }
         "C1" => of_filling(point, &mut scenario),
