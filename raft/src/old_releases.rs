@@ -12,7 +12,11 @@ use ringhold_model::{
     wire::{LevelReport, Method},
 };
 
-use crate::{leasing::now_ms, shared::Shared};
+use crate::{
+    leasing::now_ms,
+    shared::Shared,
+    types::{Raft, Vote},
+};
 
 /// The milliseconds after its last message for which a refused node is assumed to be running.
 const REMEMBERED_MS: u64 = 5_000;
@@ -35,9 +39,14 @@ impl OldReleases {
 impl Shared {
     /// Returns whether a caller at this feature level is refused a call with which it would lead or serve.
     pub(crate) fn refuses_call(&self, method: Method, level: FeatureLevel) -> bool {
-        use Method::{PreVote, RaftAppend, RaftSnapshot, RaftVote, Renew, RenewLease};
-        matches!(method, PreVote | RaftVote | RaftAppend | RaftSnapshot | Renew | RenewLease)
-            && level < self.view.state().level
+        use Method::{PreVote, RaftSnapshot, RaftVote, Renew, RenewLease};
+        matches!(method, PreVote | RaftVote | RaftSnapshot | Renew | RenewLease) && level < self.view.state().level
+    }
+
+    /// Returns whether a leader at this feature level is ignored. Once it has a successor, openraft may respond, so that
+    /// it learns that it no longer leads.
+    pub(crate) fn refuses_leader(&self, raft: &Raft, vote: &Vote, level: FeatureLevel) -> bool {
+        level < self.view.state().level && vote.leader_id().term >= raft.metrics().borrow().current_term
     }
 
     /// Returns the rejection of a registration or start that comes from too old a release. That release logs it.

@@ -56,7 +56,8 @@ impl Service for Control {
         }
         match call.method {
             Method::RaftAppend => {
-                self.raft(call.hello, &body, async move |raft, request| append(&shared, &raft, request).await)
+                let level = call.hello.level;
+                self.raft(call.hello, &body, async move |raft, request| append(&shared, &raft, request, level).await)
             }
             Method::RaftVote => {
                 self.raft(call.hello, &body, async move |raft, request| vote(&shared, &raft, request).await)
@@ -231,11 +232,12 @@ async fn append(
     shared: &Shared,
     raft: &Raft,
     request: AppendEntriesRequest<TypeConfig>,
+    level: FeatureLevel,
 ) -> Result<AppendEntriesResponse<u64>, RaftError<u64>> {
     if !request.entries.is_empty() {
         shared.pace.note_activity();
     }
-    if folder_check::is_disproved_by(shared, &request.vote) {
+    if shared.refuses_leader(raft, &request.vote, level) || folder_check::is_disproved_by(shared, &request.vote) {
         return Err(Fatal::Stopped.into());
     }
     shared.leasing.record_leader_contact(request.vote.leader_id().term);
