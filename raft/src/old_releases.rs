@@ -1,6 +1,6 @@
 //! Keeps out the nodes whose release is below the cluster's feature level, as after a late rollback.
 //!
-//! Such a node cannot be taught anything, so the others refuse its start, its lease requests and its candidacy. They
+//! Older releases do not check the level, so the others refuse such a node's start, lease requests and candidacy. They
 //! also send it no heartbeats. It then reports no leader, and routers do not rely on its state, which may be stuck.
 
 use std::collections::BTreeMap;

@@ -47,7 +47,7 @@ pub(crate) struct Pool {
     listed: Listed<AtomicU64>,
 }
 
-/// What the shards publish about their parts of a pool.
+/// The figures that the shards publish about their parts of a pool.
 #[derive(Debug)]
 struct Board {
     /// The rank of each queue's first item in each shard, or `Rank::NONE` if there is none. One queue's ranks are
