@@ -21,6 +21,7 @@
 //!   only spares clients an unknown outcome.
 //! - Scenarios whose names begin with `pause` or `two pauses` follow rule L9. All others follow rule L7, as real nodes
 //!   do next to older releases and for nodes that were unreachable for too long.
+//! - Nodes retain records (rule C9) only in the scenarios whose names contain `return`.
 //!
 //! Not modelled: time (a lease may expire at any step), liveness other than the dead ends of rule L9, expiry, backends
 //! and batches. `docs/correctness.md` lists the rules, and `checker/README.md` shows what goes wrong without each.

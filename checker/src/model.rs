@@ -64,6 +64,8 @@ pub struct Scenario {
     pub wishes: [WriteKind; 2],
     /// The consequence of an expired lease.
     pub lease_end: LeaseEnd,
+    /// Whether nodes retain their records when a membership ends (rule C9).
+    pub retains: bool,
     /// Whether the scenario is too large for the tests.
     pub size: Size,
 }
@@ -102,6 +104,7 @@ pub struct Model {
     operations: u8,
     wishes: [WriteKind; 2],
     lease_end: LeaseEnd,
+    retains: bool,
     sends_again: bool,
     broken: Option<Mutation>,
     search: Search,
@@ -127,6 +130,7 @@ impl Model {
             operations: scenario.budget.operations,
             wishes: scenario.wishes,
             lease_end: scenario.lease_end,
+            retains: scenario.retains,
             sends_again: scenario.budget.retries > 0,
             broken,
             search,
@@ -156,6 +160,11 @@ impl Model {
     /// Returns whether members stay in the range after their lease has expired (rule L9).
     pub fn keeps_members(&self) -> bool {
         self.lease_end == LeaseEnd::TakesLead
+    }
+
+    /// Returns whether nodes retain their records when a membership ends (rule C9).
+    pub fn retains(&self) -> bool {
+        self.retains
     }
 
     /// Returns whether routers retry operations.

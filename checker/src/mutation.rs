@@ -128,6 +128,11 @@ caught {
     ResumesAfterExclusion: "C7", "pause, stop", "A node resumes a membership that has ended since it saved its replica.";
     ResumesInSameEpoch: "C7, C3", "stop, retire", "A node resumes without a new epoch, so an earlier proposal can still remove it.";
     FileStaysValid: "C7", "pause, stop, crash", "A start does not void the file, so it is loaded again after a crash.";
+    ReuseOutdatedRecords: "C9", "pause, return", "A fill reuses a retained record whatever its version.";
+    ReuseIgnoresEpoch: "C9", "pause, return", "A fill compares sequence numbers without epochs, so it reuses an uncommitted write of a former primary.";
+    KeepUnverifiedRecords: "C9", "pause, return", "A fill leaves the retained records that the primary lacks.";
+    EditRetainedRecords: "C9", "pause, return", "A change of members is applied to a retained record before its chunk has verified it.";
+    ServeRetainedRecords: "C9, C6", "retire, reset, return", "A node keeps its retained records when a reset makes it in sync.";
     ClearWithoutBarrier: "O1", "clear", "A clear is answered before every lease holder applied it.";
     ClearWithoutSilence: "O1", "clear", "Copies answer reads while a clear is under way.";
     SilenceEndsWithClear: "O1", "clear", "Copies answer again as soon as they are in the new generation.";

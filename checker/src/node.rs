@@ -16,7 +16,8 @@ pub struct Node {
     pub lease: bool,
     /// The index of the last Raft entry that the node has applied.
     pub applied: Index,
-    /// The membership that the node's data belongs to (rule S1). Zero means that it is not a member and holds no data.
+    /// The membership that the node's data belongs to (rule S1). Zero means that it is not a member, and that its
+    /// records are only retained (rule C9).
     pub membership: MembershipId,
     /// The position of the last effect in its history.
     pub last: Position,

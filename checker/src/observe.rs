@@ -117,7 +117,8 @@ pub(crate) fn steps(all: &mut Successors<'_>) {
     for node in model.nodes() {
         for key in model.keys() {
             let Some(saw) = answers(state, model, node, key) else { continue };
-            if saw.rank > state.ghost.floors[key.at()].rank {
+            let floor = state.ghost.floors[key.at()];
+            if saw.rank >= floor.rank && saw != floor {
                 all.offer(Step::Read { node, key, saw }, |state| state.ghost.promise(key, saw));
             }
         }

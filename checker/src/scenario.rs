@@ -28,7 +28,7 @@ const NONE: Budget = Budget {
 
 const fn of(name: &'static str, nodes: u8, copies: u8, keys: u8, budget: Budget) -> Scenario {
     let (wishes, lease_end) = ([WriteKind::Set, WriteKind::Delete], LeaseEnd::TakesMembership);
-    Scenario { name, nodes, copies, keys, budget, wishes, lease_end, size: Size::Moderate }
+    Scenario { name, nodes, copies, keys, budget, wishes, lease_end, retains: false, size: Size::Moderate }
 }
 
 const fn large(name: &'static str, nodes: u8, copies: u8, keys: u8, budget: Budget) -> Scenario {
@@ -48,6 +48,11 @@ const fn editing(scenario: Scenario) -> Scenario {
 /// Makes members stay in the range after their lease has expired (rule L9).
 const fn keeping(scenario: Scenario) -> Scenario {
     Scenario { lease_end: LeaseEnd::TakesLead, ..scenario }
+}
+
+/// Makes nodes retain their records when a membership ends (rule C9).
+const fn retaining(scenario: Scenario) -> Scenario {
+    Scenario { retains: true, ..scenario }
 }
 
 /// All scenarios.
@@ -149,6 +154,10 @@ pub const ALL: &[Scenario] = &[
     keeping(of("pause, stop, retry", 2, 2, 1, Budget { operations: 2, stops: 1, retries: 1, ..NONE })),
     keeping(of("pause, stop, clear", 2, 2, 1, Budget { operations: 2, stops: 1, clears: 1, ..NONE })),
     keeping(of("pause, stop, reset", 2, 2, 1, Budget { operations: 2, stops: 1, lease_ends: 1, resets: 1, ..NONE })),
+    retaining(keeping(editing(of("pause, return", 2, 2, 1, Budget { operations: 3, lease_ends: 1, joins: 1, ..NONE })))),
+    retaining(of("retire, stop, return", 2, 2, 1, Budget { operations: 2, retirements: 1, stops: 1, joins: 1, ..NONE })),
+    retaining(of("retire, reset, return", 2, 2, 1, Budget { operations: 2, retirements: 1, crashes: 1, resets: 1, joins: 1, ..NONE })),
+    retaining(of("two keys, return, filled anew", 2, 2, 2, Budget { operations: 2, retirements: 1, joins: 1, refills: 1, ..NONE })),
     keeping(large("two pauses, crash, two operations", 3, 3, 1, Budget { operations: 2, lease_ends: 2, crashes: 1, ..NONE })),
     keeping(large("pause, join, pause, two operations", 3, 2, 1, Budget { operations: 2, lease_ends: 2, joins: 1, ..NONE })),
     keeping(large("pause, join, crash, two operations", 3, 2, 1, Budget { operations: 2, lease_ends: 1, joins: 1, crashes: 1, ..NONE })),

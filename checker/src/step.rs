@@ -56,6 +56,7 @@ pub enum Step {
     RaiseGeneration,
     AnswerClear,
     Read { node: NodeId, key: Key, saw: Observed },
+    FreeRetained { node: NodeId, key: Key },
 }
 
 impl Step {
@@ -109,6 +110,7 @@ impl fmt::Display for Step {
             Self::CommitRemoval { node } => write!(out, "raft: NodeDown(node{node})"),
             Self::ProposeExclusion { member } => write!(out, "the leader proposes Exclude(node{member})"),
             Self::CommitExclusion { member } => write!(out, "raft: Exclude(node{member})"),
+            Self::FreeRetained { node, key } => write!(out, "node{node} frees its retained record of key{key}"),
             Self::Rest => out.write_str("nothing more happens"),
             Self::Evict { primary, key } => write!(out, "node{primary} evicts key{key}"),
             Self::ProposeReset { to } => write!(out, "the leader proposes Reset(node{to})"),

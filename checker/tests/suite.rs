@@ -21,7 +21,7 @@ mod holds;
 const STATES_MAX: usize = 2_000_000;
 
 /// All kinds of steps, except those that occur only under a mutation or in the search without reduction.
-const STEPS: [&str; 36] = [
+const STEPS: [&str; 37] = [
     "AddPending",
     "AddToAckSet",
     "AnswerClear",
@@ -38,6 +38,7 @@ const STEPS: [&str; 36] = [
     "DeliverTwice",
     "EndLease",
     "Evict",
+    "FreeRetained",
     "HandOver",
     "Invalidate",
     "LeaderEntryIsVoid",

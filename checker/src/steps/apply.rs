@@ -1,6 +1,6 @@
 //! A node applies the next entry of the Raft log, and assumes the role that the entry gives it.
 
-use super::{Successors, commit, fill, reset, takeover};
+use super::{Successors, commit, fill, reset, retain, takeover};
 use crate::{
     ids::{Index, MembershipId, NodeId},
     model::Model,
@@ -69,12 +69,13 @@ fn follow_membership(state: &mut State, model: &Model, id: NodeId) {
     }
 }
 
-/// Drops the data of a membership that has ended. Also drops the node's waiting clients, because their effects may
-/// never be committed.
+/// Drops the data of a membership that has ended, except for the records that the node retains (rule C9). Also drops
+/// the node's waiting clients, because their effects may never be committed.
 pub(super) fn wipe(state: &mut State, model: &Model, id: NodeId) {
     let node = state.node_mut(id);
     let (waiters, records) = (node.waiters, node.records);
     node.wipe();
+    node.records = retain::retained_of(records, model);
     node.filling = Filling::No;
     node.retired_in = Default::default();
     if model.breaks(Mutation::WaitersSurviveWipe) {

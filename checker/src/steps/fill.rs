@@ -2,7 +2,7 @@
 //! as chunks between those effects. It is promoted once writes wait for its acknowledgement and it has every committed
 //! effect.
 
-use super::{Reception, Successors, apply, commit};
+use super::{Reception, Successors, apply, commit, retain};
 use crate::{
     ids::{KEYS_MAX, Key, MembershipId, NodeId, OpSet, Position, Version},
     message::{Body, Chunk, Digest, Letter, Message, Proposal, Verdict},
@@ -123,7 +123,11 @@ pub(super) fn on_chunk(state: &mut State, model: &Model, letter: Letter, chunk: 
     let Filling::Keys(start, _) = node.filling else { return Ok(()) };
     let record = if model.breaks(Mutation::ChunksWithoutGeneration) { Record { generation, ..record } } else { record };
     if at == node.last || model.breaks(Mutation::ChunkAtAnotherPosition) {
-        node.records[key.at()].take_chunk(record);
+        let held = &mut node.records[key.at()];
+        match model.retains() {
+            true => *held = retain::after_chunk(*held, record, model),
+            false => held.take_chunk(record),
+        }
     }
     if !model.breaks(Mutation::ChunksWithoutOperations) {
         node.operations = node.operations.or(operations);

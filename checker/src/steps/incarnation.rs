@@ -1,8 +1,8 @@
 //! A node crashes, loses its memory and restarts. The new incarnation immediately removes the old one from the range
 //! (rule L7), and assumes no role from entries before its own start. A node that has saved its replica starts in this way
-//! too, if the file is damaged or the membership has ended.
+//! too, if the file is damaged or the membership has ended. It may then retain the saved records (rule C9).
 
-use super::{Successors, removal};
+use super::{Successors, removal, retain};
 use crate::{
     ids::{NodeId, NodeSet},
     model::Model,
@@ -56,7 +56,10 @@ fn start(state: &mut State, model: &Model, id: NodeId) -> Result<(), Violation> 
     }
     let index = state.log.last_index();
     let node = state.node_mut(id);
-    (node.up, node.file) = (true, None);
+    node.up = true;
+    if let Some(file) = node.file.take() {
+        node.records = retain::retained_of(file.records, model);
+    }
     if !model.breaks(Mutation::ActsOnReplay) {
         node.applied = index;
     }

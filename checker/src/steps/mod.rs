@@ -2,7 +2,7 @@
 //!
 //! Reading order: `client` → `stream` → `commit` → `reception` (the write path, rules S1 to S5); `apply` → `takeover` →
 //! `fill` → `retire` → `membership` (rules C1 to C5); `lease` → `removal` → `exclusion` → `incarnation` → `resume`
-//! → `reset` (rules L1 to L9, C6 and C7); `clear`, `invalidate` and `evict` (rules O1, O2 and E2).
+//! → `reset` → `retain` (rules L1 to L9, C6, C7 and C9); `clear`, `invalidate` and `evict` (rules O1, O2 and E2).
 
 mod apply;
 mod clear;
@@ -19,6 +19,7 @@ mod reception;
 mod removal;
 mod reset;
 mod resume;
+mod retain;
 mod retire;
 mod stream;
 mod takeover;
@@ -79,6 +80,7 @@ pub fn successors(state: &State, model: &Model, found: &mut Vec<(Step, Outcome)>
     incarnation::steps(&mut all);
     resume::steps(&mut all);
     reset::steps(&mut all);
+    retain::steps(&mut all);
     lease::steps(&mut all);
     observe::steps(&mut all);
     rest_step(&mut all);

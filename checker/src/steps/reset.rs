@@ -1,7 +1,7 @@
 //! Resets a range that has no live member: it starts empty on some node, in a new epoch (rule C6). No old value may
 //! come back.
 
-use super::Successors;
+use super::{Successors, retain};
 use crate::{
     ids::{Epoch, MembershipId, NODES_MAX, NodeId, NodeSet, Position, Version},
     leader::Entry,
@@ -66,7 +66,8 @@ pub(super) fn begin_empty(state: &mut State, model: &Model, id: NodeId) {
     let view = *state.view(id);
     let node = state.node_mut(id);
     node.retired_in = Default::default();
-    if !model.breaks(Mutation::ResetKeepsOldData) {
+    let serves_retained = model.breaks(Mutation::ServeRetainedRecords) && retain::only_retains(node, model);
+    if !model.breaks(Mutation::ResetKeepsOldData) && !serves_retained {
         node.wipe();
     }
     let keys = model.keys().count();

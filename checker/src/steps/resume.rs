@@ -1,6 +1,7 @@
 //! A node stops cleanly and saves its replica. Its next start keeps the membership if it is still in sync (rule C7).
+//! A node without a replica saves its retained records instead (rule C9).
 
-use super::{Successors, apply};
+use super::{Successors, apply, retain};
 use crate::{
     ids::{Index, NodeId},
     leader::Entry,
@@ -20,7 +21,8 @@ pub(super) fn steps(all: &mut Successors<'_>) {
             }
             continue;
         }
-        if state.left.stops == 0 || !state.view(node).in_sync.has(node) {
+        let has_data = state.view(node).in_sync.has(node) || retain::only_retains(state.node(node), model);
+        if state.left.stops == 0 || !has_data {
             continue;
         }
         all.offer(Step::StopAndSave { node }, |state| {

@@ -1,7 +1,7 @@
 //! The replication stream: the primary orders effects, and the members apply them in order and acknowledge them (rules
 //! S1 to S4).
 
-use super::{Reception, Successors, commit};
+use super::{Reception, Successors, commit, retain};
 use crate::{
     ids::{NodeId, Position, Version},
     message::{Body, Letter},
@@ -66,6 +66,9 @@ pub(super) fn take(node: &mut Node, model: &Model, effect: Effect) {
     let is_skipped = effect.change != Change::RemoveAll
         && !model.breaks(Mutation::AppliesAheadOfChunks)
         && (node.filling.is_before(effect.key) || (is_filling && model.breaks(Mutation::SkipsWhatIsFilled)));
+    if is_skipped && model.breaks(Mutation::EditRetainedRecords) {
+        retain::edit_unverified(node, effect);
+    }
     if is_skipped && model.breaks(Mutation::SkippedNotInTail) {
         node.last = effect.version.position;
     } else {
