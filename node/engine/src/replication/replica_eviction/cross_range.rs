@@ -161,8 +161,17 @@ impl Shard {
             && let Some(list) = fullest_list(pools, false, without)
         {
             without[list] = true;
-            let first = pools.iter().flat_map(|pool| self.lists.walk(&self.slots, pool, list).take(BULK_EXAMINED_MAX));
-            let mut first: Vec<_> = first.collect();
+            let mut first = Vec::new();
+            for pool in pools {
+                let (listed, mut found) = (self.lists.walk(&self.slots, pool, list).take(BULK_EXAMINED_MAX), 0);
+                for (rank, at) in listed.filter(|(_, at)| self.is_evictable_for(shared, filter, *at)) {
+                    first.push((rank, at));
+                    found += (shared.charge)(self.slots.get(at).block());
+                    if found >= bytes {
+                        break;
+                    }
+                }
+            }
             if pools.len() > 1 && ranks_comparable(pools, list) {
                 first.sort_unstable();
             }
