@@ -15,7 +15,8 @@ use crate::{
 };
 
 /// The fail points that hardly any seed detects, each with the file of the unit test that covers it instead.
-const ELSEWHERE: [(FailPoint, &str); 2] = [
+const ELSEWHERE: [(FailPoint, &str); 3] = [
+    (ServeRetainedRecords, "node/engine/src/tests/cluster/retained.rs"),
     (WriteWithoutLease, "node/engine/src/tests/cluster/leases.rs"),
     (TakeLeaseGivenUp, "raft/src/lease/tests/needed.rs"),
 ];
@@ -43,7 +44,15 @@ pub(crate) fn scenario(seed: u64, named: &str) -> Scenario {
     let mut scenario = of(seed, point);
     // Replica digests would detect and repair the damage from these fail points, so digests are turned off. That
     // includes the control run, in which the fail point itself is off.
-    if matches!(point, IgnoreMembershipIds | SkipWipe | AcceptWhileWiping | ApplyMisplacedChunks) {
+    if matches!(
+        point,
+        IgnoreMembershipIds
+            | SkipWipe
+            | AcceptWhileWiping
+            | ApplyMisplacedChunks
+            | ReuseOutdatedRecords
+            | KeepUnverifiedRecords
+    ) {
         scenario.broken.push(SkipDigests);
     }
     if name == named {
@@ -157,7 +166,7 @@ fn of(seed: u64, point: FailPoint) -> Scenario {
             };
             &[FullStop, Trouble::Restore]
         }
-        "C1" => of_filling(point, &mut scenario),
+        "C1" | "C9" => of_filling(point, &mut scenario),
         rule if rule.starts_with('L') => of_leases(point, &mut scenario),
         _ => of_data(point, &mut scenario),
     };
@@ -269,7 +278,7 @@ fn of_filling(point: FailPoint, scenario: &mut Scenario) -> &'static [Trouble] {
             scenario.strike = (Step::Promoted, Victim::Source);
             &[Starve, Strike, Weights]
         }
-        SkipWipe => {
+        SkipWipe | ReuseOutdatedRecords | KeepUnverifiedRecords => {
             (scenario.lease_ms, scenario.commit_ms, scenario.late_ms) = (500, (1, 5), 50);
             (scenario.pause_ms, scenario.lasts_ms) = ((50, 400), Some((1_200, 2_400)));
             &[Isolate, Weights]

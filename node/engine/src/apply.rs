@@ -5,7 +5,7 @@ use std::sync::{
     atomic::Ordering::{Relaxed, Release, SeqCst},
 };
 
-use ringhold_model::{NodeId, cluster::ClusterState, key::range_of};
+use ringhold_model::{FeatureLevel, NodeId, cluster::ClusterState, key::range_of};
 
 use super::table::{Engine, Now, SpaceInfo, Wakeups};
 
@@ -83,6 +83,7 @@ impl Engine {
     fn apply_ranges(&self, state: &ClusterState, me: NodeId, now: Now) {
         let owners = state.plan.as_ref().map_or(&[][..], |plan| &plan.owners);
         let incarnation = state.nodes.get(&me).and_then(|node| node.incarnation).map(|incarnation| incarnation.0);
+        let is_absent = state.plan.as_ref().is_some_and(|plan| plan.absent.contains(&me));
         let mut outputs = Vec::new();
         for shard in &self.shards {
             let count = shard.lock().parts.len();
@@ -99,7 +100,12 @@ impl Engine {
                 let (member, resets) = (part.range.member(), part.range.resets());
                 let (epoch, is_led) = (part.range.epoch(), part.range.is_primary());
                 let was_in_sync = part.range.is_in_sync();
+                let is_expected_back = is_absent || owners.contains(&me);
+                part.range.allow_retention(is_expected_back && state.level >= FeatureLevel::RETAINED_RECORDS);
                 part.range.set_record(record, wanted, me, &mut outputs);
+                if part.range.has_retained() {
+                    self.shared.ranges.has_retained.store(true, Relaxed);
+                }
                 if !was_in_sync || part.range.member() != member || record.resets != resets {
                     part.in_sync_since_ms = now.mono_ms;
                 }

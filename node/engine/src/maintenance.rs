@@ -6,8 +6,7 @@ use std::sync::{Arc, atomic::Ordering::Relaxed};
 use super::{
     eviction::{FullLimit, headroom},
     policy::Pool,
-    records::Reason,
-    table::{Engine, Now, Shard, Shared, SpaceInfo, Wipe},
+    table::{Engine, Now, Shard, Shared, SpaceInfo},
 };
 
 /// The most slots that are examined per acquisition of a shard's lock. The goal is to hold it for at most 200
@@ -15,7 +14,8 @@ use super::{
 const SLOTS_PER_LOCK: u32 = 160;
 /// The most slots that one call of [`Engine::step`] examines.
 const SLOTS_PER_STEP: u32 = 4_096;
-/// The most slices in which one call of [`Engine::step`] moves records after a change of primary.
+/// The most slices in which one call of [`Engine::step`] moves records after a change of primary, or frees
+/// retained ones.
 const SLICES_PER_STEP: usize = 16;
 /// The most expired fields of hashes that one call of [`Engine::step`] removes.
 const FIELDS_PER_STEP: u32 = 1_024;
@@ -75,6 +75,7 @@ impl Engine {
             let unused = shard.lock().slots.take_unused();
             drop(unused);
         }
+        self.maintain_fills(now);
         self.shared.fences.expire(now.mono_ms);
         self.retire_spaces();
         // The best victims are known only once all records are in the eviction lists.
@@ -114,6 +115,11 @@ impl Engine {
     fn trim_part(&self, now: Now) -> bool {
         let (mut has_more, mut is_waiting) = (false, false);
         for (pool, short) in self.over() {
+            let is_freed = |_| self.budget(&pool, short).is_over() && self.free_retained(short.own_pool(&pool));
+            if (0..SLICES_PER_STEP).all(is_freed) {
+                has_more = true;
+                continue;
+            }
             let totals = self.range_totals();
             let is_cut_short = |max| self.trim_one(&pool, short, totals, max, now) == max;
             if totals.backlog < BACKLOG_MAX {
@@ -184,38 +190,11 @@ impl Shard {
         for at in 0..self.parts.len() {
             // Ranges are wiped one at a time, because the shard stores only one wipe position.
             if *budget > 0 && self.parts[at].range.is_wiping() {
-                self.wipe(shared, at, now_ms, budget);
+                self.wipe(shared, at, budget);
                 self.relist(shared, at);
             }
         }
         *budget == 0
-    }
-
-    /// Frees a range's records in all spaces, continuing where the last call stopped. The range accepts no writes
-    /// meanwhile.
-    fn wipe(&mut self, shared: &Shared, range: usize, now_ms: u64, budget: &mut u32) {
-        let (first, last) = self.hashes_of(shared, range);
-        if self.wipe.range != range || self.wipe.hash < first || self.wipe.space >= self.spaces.len() {
-            self.wipe = Wipe { range, space: 0, hash: first };
-        }
-        while *budget > 0 && self.wipe.space < self.spaces.len() {
-            let Some(space) = &self.spaces[self.wipe.space] else {
-                self.wipe = Wipe { range, space: self.wipe.space + 1, hash: first };
-                continue;
-            };
-            let bucket = space.index.bucket_of(self.wipe.hash);
-            let next = space.index.bucket_end(self.wipe.hash, bucket).filter(|next| *next <= last);
-            let inside = |at: &u32| (first..=last).contains(&self.slots.get(*at).hash);
-            let victims: Vec<u32> = space.index.chain(&self.slots, bucket).filter(inside).collect();
-            *budget = budget.saturating_sub(1 + victims.len() as u32);
-            for at in victims {
-                self.remove(shared, at, Reason::Wiped, now_ms);
-            }
-            self.wipe = match next {
-                Some(hash) => Wipe { hash, ..self.wipe },
-                None => Wipe { range, space: self.wipe.space + 1, hash: first },
-            };
-        }
     }
 
     /// Drops the shard's part of a removed space once it is empty. Returns whether it is gone.

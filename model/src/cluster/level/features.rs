@@ -173,7 +173,7 @@ const HEADLINES: [&str; FeatureLevel::CURRENT.0 as usize] = [
     "hashes, sets, sorted sets",
     "transactions, lists, backups",
     "warm restarts, field TTLs, the configuration history",
-    "maintenance mode, the full check for outdated data folders, warnings about lost items after a restart",
+    "maintenance mode, catching up without a full fill, the full check for outdated data folders, warnings about lost items after a restart",
 ];
 
 impl FeatureLevel {
@@ -187,4 +187,12 @@ impl FeatureLevel {
 impl FeatureLevel {
     /// A scan can mark the records that cannot be read, and can report the encryption keys of each record.
     pub const SCAN_NOTES: Self = Self::V5;
+}
+
+/// The features of release 0.4.0 that concern fills.
+impl FeatureLevel {
+    /// A pending member makes room before each chunk is sent.
+    pub const PREPARED_CHUNKS: Self = Self::V5;
+    /// A node retains and saves the records of ended memberships, and fills reuse them (rule C9).
+    pub const RETAINED_RECORDS: Self = Self::V5;
 }

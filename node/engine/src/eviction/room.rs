@@ -32,6 +32,13 @@ pub(crate) enum FullLimit {
     Total,
 }
 
+impl FullLimit {
+    /// Returns `pool` if this is its own limit, and `None` if it is the node's.
+    pub(crate) fn own_pool(self, pool: &Pool) -> Option<&Pool> {
+        (self == Self::Pool).then_some(pool)
+    }
+}
+
 impl Engine {
     /// Reserves room for a write in its pool and in the node's total. The caller holds the shard's lock.
     pub(crate) fn reserve(&self, pool: &Pool, items: u64, bytes: u64, margin: Margin) -> Result<(), FullLimit> {
@@ -88,12 +95,13 @@ impl Engine {
         if growth > max { Err(Fault::TooLarge { bytes: growth, max }) } else { Ok(()) }
     }
 
-    /// Frees expired records or, if there are none, evicts the node's next victim. Returns false if no progress is
+    /// Frees expired or retained records, or else evicts the node's next victim. Returns false if no progress is
     /// possible. The record with the hash `protected_hash`, which is about to be overwritten, is never evicted. The
     /// caller must hold no lock.
     pub(crate) fn make_room(&self, pool: &Arc<Pool>, short: FullLimit, protected_hash: Option<u64>, now: Now) -> bool {
         self.free_expired(now.mono_ms)
             || self.expire_some_fields(now, &mut SLOTS_PER_LOCK.clone())
+            || self.free_retained(short.own_pool(pool))
             || self.evict(pool, short, protected_hash, now)
     }
 

@@ -51,7 +51,7 @@ impl<'a> Request<'a> {
         };
         let of_message = |message: &Message<'_>| match &message.body {
             Body::Append { effect, .. } => of_change(&effect.change),
-            Body::Chunk(chunk) | Body::ChunkIfRoom(chunk) => {
+            Body::Chunk(chunk) | Body::ChunkIfRoom(chunk) | Body::Difference { chunk, .. } => {
                 chunk.records.iter().map(|entry| of_record(&entry.record)).sum()
             }
             _ => 0,

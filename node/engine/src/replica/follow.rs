@@ -7,7 +7,10 @@
 use ringhold_model::{Epoch, MembershipId, NamespaceId, cluster::Member, config::Backend, fail_point::FailPoint};
 use serde::{Deserialize, Serialize};
 
-use super::range::{Entry, Keyed, Output, Range, Role};
+use super::{
+    lead::MISMATCHES_MAX,
+    range::{Entry, Keyed, Output, Range, Role},
+};
 
 /// The highest sequence number. Records store it in 48 bits.
 const SEQ_MAX: u64 = (1 << 48) - 1;
@@ -66,6 +69,8 @@ pub(super) struct Filling {
     start: u64,
     /// The first hash that has not been filled yet, or `None` after the last chunk.
     cursor: Option<u64>,
+    /// The number of times that the digests have differed, or `None` once they were equal.
+    mismatches: Option<u8>,
 }
 
 impl<E: Keyed> Range<E> {
@@ -94,19 +99,20 @@ impl<E: Keyed> Range<E> {
             return Err(Refusal::Damaged);
         }
         match self.filling {
-            Some(filling) if filling.start == start => return Ok(self.applied),
             // This is a delayed `Begin` of an earlier fill.
             Some(filling) if filling.start > start => return Err(Refusal::NotMine),
+            Some(filling) if filling.mismatches > Some(MISMATCHES_MAX) => self.discard_records(),
+            Some(filling) if filling.start == start => return Ok(self.applied),
             _ => {}
         }
-        let is_empty = self.records() == 0 || FailPoint::SkipWipe.is_set();
+        let is_empty = self.records() == 0 || self.has_only_retained() || FailPoint::SkipWipe.is_set();
         if (!is_empty || self.is_wiping()) && !FailPoint::AcceptWhileWiping.is_set() {
             self.start_over();
             return Err(Refusal::Busy);
         }
         self.start_over();
         self.applied = start;
-        self.filling = Some(Filling { start, cursor: Some(first) });
+        self.filling = Some(Filling { start, cursor: Some(first), mismatches: Some(0) });
         Ok(start)
     }
 
@@ -162,6 +168,16 @@ impl<E: Keyed> Range<E> {
     pub fn chunk_applied(&mut self, next: Option<u64>) {
         if let Some(filling) = &mut self.filling {
             filling.cursor = next;
+        }
+        if next.is_none() {
+            self.retention.end();
+        }
+    }
+
+    /// Records the result of a comparison of digests. If they keep differing, the next fill starts with a wipe.
+    pub(crate) fn note_comparison(&mut self, is_equal: bool) {
+        if let Some(filling) = &mut self.filling {
+            filling.mismatches = filling.mismatches.filter(|_| !is_equal).map(|count| count.saturating_add(1));
         }
     }
 

@@ -45,7 +45,7 @@ pub enum Body<'a> {
         /// The sequence number of the new primary's last effect.
         applied: u64,
     },
-    /// Starts a fill. The pending member wipes the range and starts a new history.
+    /// Starts a fill. The pending member wipes the records that it does not retain, and starts a new history.
     Begin {
         /// The sequence number after which the member's history starts.
         start: u64,
@@ -87,6 +87,62 @@ pub enum Body<'a> {
     /// A chunk for which neither node evicts anything, because the sender can save the range instead. Since feature
     /// level 4.
     ChunkIfRoom(#[serde(borrow)] ChunkRef<'a>),
+    /// Asks a pending member to make room for the next chunk, and to list what it has retained. Since feature level 5.
+    Prepare(Preparation),
+    /// A chunk without the records that the member has retained (rule C9). Since feature level 5.
+    Difference {
+        /// The records that the member lacks.
+        #[serde(borrow)]
+        chunk: ChunkRef<'a>,
+        /// The retained records that stay.
+        reuse: Reuse,
+        /// Whether records may be evicted for the chunk.
+        may_evict: bool,
+    },
+}
+
+impl Body<'_> {
+    /// Returns whether records may be evicted to make room for this message.
+    pub(crate) const fn may_evict(&self) -> bool {
+        match self {
+            Self::ChunkIfRoom(_) => false,
+            Self::Prepare(Preparation { may_evict, .. }) | Self::Difference { may_evict, .. } => *may_evict,
+            _ => true,
+        }
+    }
+}
+
+/// The announcement of a chunk.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Preparation {
+    /// The first hash that the chunk covers.
+    pub(crate) from: u64,
+    /// The chunk's approximate size in bytes.
+    pub(crate) chunk_bytes: usize,
+    pub(crate) may_evict: bool,
+    /// The items and bytes that the whole range has at the primary, for each space.
+    pub(crate) spaces: Vec<((NamespaceId, Backend), u64, u64)>,
+}
+
+/// A hash of a record's key and header. It is an array, because a number would take up to ten bytes on the wire.
+pub(crate) type Fingerprint = [u8; 8];
+
+/// The records that a pending member has retained in an interval of hashes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Inventory {
+    pub(crate) from: u64,
+    /// The first hash after the interval, or `None` if it extends to the end of the range.
+    pub(crate) until: Option<u64>,
+    pub(crate) fingerprints: Vec<Fingerprint>,
+}
+
+/// The primary's verdict on an [`Inventory`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Reuse {
+    /// The fingerprints that match no record in the chunk's interval.
+    pub(crate) outdated: Vec<Fingerprint>,
+    /// The count and sum of the other fingerprints, by which the member checks that it still has those records.
+    pub(crate) current: Digest,
 }
 
 /// An effect in its wire form.
@@ -342,6 +398,8 @@ pub enum MessageResponse<'a> {
     Refused(Refusal),
     /// The primary has evicted as much as it could of what the member asked for.
     Evicted,
+    /// The pending member has room for the next chunk. Since feature level 5.
+    Prepared(Box<Inventory>),
 }
 
 /// An alias of [`MessageResponse`].

@@ -13,10 +13,11 @@
 //! - C1: a pending member is promoted only when it already has to acknowledge writes and has every committed effect.
 //! - C2: a new primary serves only after every in-sync member has promised and holds the longest tail.
 //! - C3: a replica is removed only after it has confirmed that it no longer serves.
+//! - C9: the records of an ended membership may be retained, but only a fill makes them part of a replica again.
 //! - L9: an unresponsive member is excluded only when a request has to wait for it.
 //!
 //! Reading order: `range` → `message` → `follow` (the replica's side) → `lead` (the primary's side) → `operations` →
-//! `direct`.
+//! `retention` → `direct`.
 
 mod direct;
 mod follow;
@@ -24,6 +25,7 @@ mod lead;
 pub mod message;
 mod operations;
 mod range;
+mod retention;
 
 pub use follow::{Disposition, Refusal};
 /// An alias of [`MembershipProposal`].

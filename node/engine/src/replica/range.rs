@@ -16,6 +16,7 @@ use super::{
     follow::Filling,
     lead::{Lead, Phase},
     operations::Operations,
+    retention::Retention,
 };
 
 /// The most effects in a range's tail. If replicas do not acknowledge and the tail fills up, the primary refuses
@@ -103,7 +104,7 @@ pub struct Range<E> {
     in_sync: u8,
     /// Whether this replica has declared, in the current epoch, that it no longer serves reads.
     pub(super) is_retired: bool,
-    is_wiping: bool,
+    pub(super) is_wiping: bool,
     resets: u32,
     pub(super) epoch: Epoch,
     pub(super) lead: Option<Lead>,
@@ -123,6 +124,7 @@ pub struct Range<E> {
     pub(super) filling: Option<Filling>,
     /// The number of the range's records in the table, including those of cleared generations.
     records: u64,
+    pub(super) retention: Retention,
     /// The results of recent writes, for detecting retries.
     pub operations: Operations,
 }
@@ -148,6 +150,7 @@ impl<E: Keyed> Range<E> {
             is_retired: false,
             is_wiping: false,
             records: 0,
+            retention: Retention::default(),
             operations: Operations::default(),
         }
     }
@@ -316,6 +319,7 @@ impl<E: Keyed> Range<E> {
         self.records -= 1;
         if self.records == 0 {
             self.is_wiping = false;
+            self.retention.end();
         }
     }
 
@@ -332,7 +336,7 @@ impl<E: Keyed> Range<E> {
 
     /// Discards the range's history and stored results, and starts a wipe if the table still has records of the range.
     pub(super) fn start_over(&mut self) {
-        self.is_wiping = self.records > 0 && !FailPoint::SkipWipe.is_set();
+        self.start_wipe();
         self.operations = Operations::default();
         self.applied = 0;
         self.committed = 0;
@@ -352,11 +356,15 @@ impl<E: Keyed> Range<E> {
         let mine = record.in_sync.iter().find(|member| member.node == me).copied();
         let pending = record.pending.filter(|member| member.node == me);
         let member = mine.or(pending);
+        let keeps = member.is_some() && member == self.me && record.resets == self.resets;
+        let starts_empty = record.resets != self.resets || (mine.is_some() && !keeps);
+        if starts_empty && !FailPoint::ServeRetainedRecords.is_set() {
+            self.discard_records();
+        }
         if member.is_none() && self.me.is_none() {
             (self.epoch, self.primary, self.resets) = (record.epoch, record.primary, record.resets);
             return;
         }
-        let keeps = member.is_some() && member == self.me && record.resets == self.resets;
         let role = match (mine, pending) {
             (Some(_), _) if record.primary == Some(me) => Role::Primary,
             (Some(_), _) => Role::Copy,

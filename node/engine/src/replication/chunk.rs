@@ -1,10 +1,13 @@
 //! Reads a range's records in hash order, one bounded chunk at a time, to fill a pending member (rule C1).
 
+use std::sync::atomic::Ordering::Relaxed;
+
 use ringhold_model::{Generation, NamespaceId, config::Backend};
 
+use super::reuse::Matcher;
 use crate::{
     records::{Slot, Values},
-    replica::message::{ChunkRecord, ChunkRef, OpRecord},
+    replica::message::{ChunkRecord, ChunkRef, Inventory, OpRecord, Preparation, Reuse},
     table::{Record, Shard, Shared},
 };
 
@@ -16,10 +19,14 @@ const RECORD_BYTES: usize = 96;
 pub(crate) struct Chunk {
     from: u64,
     at: u64,
-    next: Option<u64>,
+    pub next: Option<u64>,
     records: Vec<ChunkEntry>,
     operations: Vec<OpRecord>,
+    /// The estimated size of `records`.
     pub bytes: usize,
+    /// The estimated size of all records in the interval, including the reused ones.
+    pub covered_bytes: usize,
+    pub reuse: Reuse,
 }
 
 #[derive(Debug)]
@@ -68,13 +75,26 @@ impl Chunk {
 }
 
 impl Shard {
-    /// Reads the next chunk of a range, starting at the hash `from`. `at` must be the range's last applied sequence
-    /// number.
+    /// Returns the announcement of the chunk that starts at the hash `from`.
+    pub(super) fn preparation(&self, shared: &Shared, part: usize, from: u64, chunk_bytes: usize) -> Preparation {
+        let spaces = self.parts[part].sums.all().filter(|sum| sum.items > 0).filter_map(|sum| {
+            let space = self.space_at(sum.space)?;
+            Some(((space.namespace, space.backend), sum.items, sum.bytes))
+        });
+        let may_evict = !shared.ranges.fills_without_evicting.load(Relaxed);
+        Preparation { from, chunk_bytes, may_evict, spaces: spaces.collect() }
+    }
+
+    /// Reads a chunk of about `bytes_max` from the start of the inventory's interval, without the records that it lists.
     ///
     /// Expired records are included until this node, their primary, has ordered their removal (rule E1).
-    pub(crate) fn read_chunk(&self, shared: &Shared, part: usize, from: u64, at: u64) -> Chunk {
+    pub(super) fn read_chunk(&self, shared: &Shared, part: usize, inventory: &Inventory, bytes_max: usize) -> Chunk {
         let (first, last) = self.hashes_of(shared, part);
-        let (found, next) = self.find_chunk(shared, (from, last));
+        let (from, until) = (inventory.from, inventory.until.filter(|until| *until <= last));
+        let (mut found, next) = self.find_chunk(shared, (from, until.map_or(last, |until| until - 1)), bytes_max);
+        let covered_bytes = found.iter().map(|record| record.bytes).sum();
+        let mut matcher = Matcher::new(&inventory.fingerprints);
+        found.retain(|record| !matcher.confirms(|| self.fingerprint(shared, self.slots.get(record.slot))));
         let range = &self.parts[part].range;
         let mut values = if shared.local.is_any() {
             shared.loads.take(range.id(), |node| shared.ranges.outbox.wake(node))
@@ -98,18 +118,26 @@ impl Shard {
         };
         Chunk {
             from,
-            at,
-            next,
+            at: range.applied(),
+            next: next.or(until),
+            covered_bytes,
+            reuse: matcher.finish(),
             records: found.iter().map(&mut entry).collect(),
             operations: if from == first { range.operations.records().collect() } else { Vec::new() },
             bytes: found.iter().map(|record| record.bytes).sum(),
         }
     }
 
-    /// Returns the slots of the records in the chunk that starts at `from`.
-    pub(crate) fn chunk_slots(&self, shared: &Shared, part: usize, from: u64) -> impl Iterator<Item = &Slot> {
-        let (found, _) = self.find_chunk(shared, (from, self.hashes_of(shared, part).1));
-        found.into_iter().map(|record| self.slots.get(record.slot))
+    /// Returns the slots of the first `bytes_max` of records in an inclusive interval of hashes, and the hash at which the
+    /// rest begins.
+    pub(super) fn chunk_slots(
+        &self,
+        shared: &Shared,
+        hashes: (u64, u64),
+        bytes_max: usize,
+    ) -> (impl Iterator<Item = &Slot>, Option<u64>) {
+        let (found, next) = self.find_chunk(shared, hashes, bytes_max);
+        (found.into_iter().map(|record| self.slots.get(record.slot)), next)
     }
 
     /// Selects the records of a chunk, and returns them with the first hash of the next chunk. Records with the same
@@ -117,15 +145,17 @@ impl Shard {
     ///
     /// The largest space is searched first. It fills a chunk within the shortest interval of hashes, and the other
     /// spaces then have to be searched only in that interval.
-    fn find_chunk(&self, shared: &Shared, (from, last): (u64, u64)) -> (Vec<Selected>, Option<u64>) {
-        let bytes_max = shared.chunk_bytes;
+    fn find_chunk(&self, shared: &Shared, (from, last): (u64, u64), bytes_max: usize) -> (Vec<Selected>, Option<u64>) {
         let mut spaces: Vec<usize> = (0..self.spaces.len()).filter(|at| self.spaces[*at].is_some()).collect();
         spaces.sort_by_key(|at| std::cmp::Reverse(self.spaces[*at].as_ref().map_or(0, |space| space.index.len())));
         let (mut found, mut end) = (Vec::new(), last.checked_add(1));
         for space in spaces {
-            end = self.find_in_space(shared, space, (from, last), end, &mut found);
-            found.sort_by_key(|record| record.hash);
-            end = cut(&mut found, end, bytes_max);
+            let before = found.len();
+            end = self.find_in_space(shared, space, (from, last), (end, bytes_max), &mut found);
+            if found.len() > before {
+                found.sort_by_key(|record| record.hash);
+                end = cut(&mut found, end, bytes_max);
+            }
         }
         (found, end.filter(|end| *end <= last))
     }
@@ -137,14 +167,14 @@ impl Shard {
         shared: &Shared,
         space: usize,
         (from, last): (u64, u64),
-        end: Option<u64>,
+        (end, bytes_max): (Option<u64>, usize),
         found: &mut Vec<Selected>,
     ) -> Option<u64> {
         let Some(space) = &self.spaces[space] else { return end };
         let is_before_end = |hash: u64| hash <= last && end.is_none_or(|end| hash < end);
         let (mut next, mut bytes) = (Some(from), 0);
         while let Some(hash) = next.filter(|hash| is_before_end(*hash)) {
-            if bytes >= shared.chunk_bytes {
+            if bytes >= bytes_max {
                 return Some(hash);
             }
             let bucket = space.index.bucket_of(hash);

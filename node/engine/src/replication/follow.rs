@@ -4,15 +4,15 @@ use std::cell::Cell;
 
 use ringhold_model::{fail_point::FailPoint, key::range_of};
 
-use super::plan::Plan;
+use super::{fill::compare, plan::Plan};
 use crate::{
     eviction::LargeInUse,
     records::Block,
     replica::{
         Disposition, Entry, Output, Refusal,
-        message::{Body, ChunkRef, Digest, Message, MessageResponse},
+        message::{Body, Message, MessageResponse, Reuse},
     },
-    table::{Change, Effect, Engine, Now, Record, Shard, Shared, Shortage, Wakeups},
+    table::{Change, Effect, Engine, Now, Shard, Shared, Shortage, Wakeups},
 };
 
 /// The approximate limit on the effects in one promise, in bytes. A single effect may be larger.
@@ -43,7 +43,7 @@ struct ReceivedEffect {
 
 /// Scratch buffers, reused between replication messages to avoid allocation. They are empty in between.
 pub(super) struct Scratch<'a> {
-    plan: Plan<'a>,
+    pub(super) plan: Plan<'a>,
     run: Vec<ReceivedEffect>,
     pub(super) to_drop: Vec<Block>,
     pub(super) outputs: Vec<Output>,
@@ -78,8 +78,10 @@ impl Engine {
         match &message.body {
             Body::Append { .. } => return self.handle_effect(scope, at, scratch),
             Body::Chunk(chunk) | Body::ChunkIfRoom(chunk) => {
-                return self.handle_chunk(scope, (message, chunk), scratch);
+                return self.handle_chunk(scope, (message, chunk, &Reuse::default()), scratch);
             }
+            Body::Difference { chunk, reuse, .. } => return self.handle_chunk(scope, (message, chunk, reuse), scratch),
+            Body::Prepare(preparation) => return self.prepare_for_chunk(scope, (message, preparation), scratch),
             &Body::Evict { space, items, bytes } => {
                 return self.evict_for_member(scope, message, Shortage { space, items, bytes });
             }
@@ -111,7 +113,12 @@ impl Engine {
                 range.retire();
                 MessageResponse::Retired
             }
-            Body::Append { .. } | Body::Chunk(_) | Body::ChunkIfRoom(_) | Body::Evict { .. } => {
+            Body::Append { .. }
+            | Body::Chunk(_)
+            | Body::ChunkIfRoom(_)
+            | Body::Difference { .. }
+            | Body::Prepare(_)
+            | Body::Evict { .. } => {
                 return Err(Refusal::Damaged);
             }
         }))
@@ -185,38 +192,6 @@ impl Engine {
         Ok(OwnedResponse::Plain(MessageResponse::Acked { applied }))
     }
 
-    fn handle_chunk(
-        &self,
-        scope: &RequestScope<'_>,
-        (message, chunk): (&Message<'_>, &ChunkRef<'_>),
-        Scratch { plan, to_drop, .. }: &mut Scratch<'_>,
-    ) -> Result<OwnedResponse, Refusal> {
-        let records = self.check_chunk(message, chunk, scope.now).ok_or(Refusal::Damaged)?;
-        let mut shard = self.shard_of(self.start_of(message.range)).lock();
-        let part = shard.part_of(message.range);
-        let range = &mut shard.parts[part].range;
-        range.check_sender(message.epoch, message.membership)?;
-        if !range.expects_chunk(chunk.from, chunk.at)? {
-            return Ok(OwnedResponse::Plain(MessageResponse::ChunkTaken { cursor: range.fill_cursor() }));
-        }
-        let applied = range.applied();
-        plan.clear();
-        for (from, record) in chunk.records.iter().zip(records) {
-            plan.add_record(&shard, (from.namespace, from.backend), from.generation, from.hash, record);
-        }
-        plan.reserve(&shard).map_err(|shortage| no_room(applied, shortage))?;
-        plan.execute(&mut shard, to_drop);
-        let range = &mut shard.parts[part].range;
-        for operation in &chunk.operations {
-            range.operations.absorb(*operation, scope.now.mono_ms);
-        }
-        range.chunk_applied(chunk.next);
-        let cursor = range.fill_cursor();
-        drop(shard);
-        to_drop.clear();
-        Ok(OwnedResponse::Plain(MessageResponse::ChunkTaken { cursor }))
-    }
-
     /// Evicts records at the request of a full member, which may not evict them itself (rule E2).
     fn evict_for_member(
         &self,
@@ -243,25 +218,6 @@ impl Engine {
             evict_in_range(LargeInUse::NONE);
         }
         Ok(OwnedResponse::Plain(MessageResponse::Evicted))
-    }
-
-    /// Validates a chunk and copies its records. Returns `None` if its checksum or its hashes are wrong.
-    fn check_chunk(&self, message: &Message<'_>, chunk: &ChunkRef<'_>, now: Now) -> Option<Vec<Record>> {
-        let range_bits = self.shared.range_bits as u8;
-        let is_inside = |hash: u64| {
-            range_of(hash, range_bits) == message.range
-                && hash >= chunk.from
-                && chunk.next.is_none_or(|next| hash < next)
-        };
-        let is_next_valid =
-            chunk.next.is_none_or(|next| next > chunk.from && range_of(next, range_bits) == message.range);
-        if chunk.sum() != chunk.checksum || !is_next_valid {
-            return None;
-        }
-        let record = |from: &crate::replica::message::ChunkRecord<'_>| {
-            is_inside(from.hash).then(|| Record::from_ref(&from.record, now.mono_ms)).flatten()
-        };
-        chunk.records.iter().map(record).collect()
     }
 }
 
@@ -348,18 +304,6 @@ fn promise(range: &crate::replica::Range<Effect>, asked: u64, left: &Cell<usize>
     Ok(OwnedResponse::Promise { applied: range.applied(), committed: range.committed(), entries })
 }
 
-/// Returns whether this replica's digest equals the primary's. Both must be at sequence number `at`, with all chunks
-/// applied.
-fn compare(own: Digest, range: &crate::replica::Range<Effect>, at: u64, digest: Digest) -> Result<bool, Refusal> {
-    if range.applied() < at {
-        return Err(Refusal::Gap { applied: range.applied() });
-    }
-    if range.applied() > at || range.fill_cursor().is_some() {
-        return Err(Refusal::Misplaced);
-    }
-    Ok(own == digest || FailPoint::SkipDigests.is_set())
-}
-
-fn no_room(applied: u64, shortage: Shortage) -> Refusal {
+pub(super) fn no_room(applied: u64, shortage: Shortage) -> Refusal {
     Refusal::NoRoom { applied, space: shortage.space, bytes: shortage.bytes, items: shortage.items }
 }

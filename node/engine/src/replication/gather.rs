@@ -1,10 +1,12 @@
-//! Collects the pending replication messages for one peer, from all ranges, into a batch.
+//! Collects the pending replication messages for one peer, from all ranges, into a batch. `fills` adds the chunks.
+
+mod fills;
 
 use std::{
     cell::Cell,
     mem,
     ops::{ControlFlow, Deref},
-    sync::atomic::Ordering::{Relaxed, SeqCst},
+    sync::atomic::Ordering::SeqCst,
 };
 
 use ringhold_model::{NodeId, RangeId, cluster::Member, wire::encode};
@@ -14,7 +16,7 @@ use crate::{
         Addressee, Entry, Next,
         message::{Body, Message},
     },
-    table::{Effects, Engine, Now, PrefetchTarget, ROUND, RoomRequest, Shard, Shared, Shortage, Wake},
+    table::{Effects, Engine, Now, PrefetchTarget, ROUND, RangeState, RoomRequest, Shortage, Wake},
 };
 
 /// The largest size of a request's header in bytes: two varints, for the applied index and the number of messages.
@@ -44,6 +46,8 @@ pub struct Batch {
     pub body: EncodedBatch,
     /// The bytes of chunks in `body`.
     pub fill_bytes: u64,
+    /// The bytes of the records that the batch's chunks cover or announce, as a measure of the receiver's work.
+    pub fill_work: usize,
     /// Whether the queue of delayed commit notices was drained into the batch.
     pub tells: bool,
     pub(crate) sent: Vec<Sent>,
@@ -93,8 +97,8 @@ impl Drop for EncodedBatch {
 pub(crate) struct Sent {
     pub(crate) range: RangeId,
     pub(crate) to: Addressee,
-    /// The numbers of records and bytes, if the message is a chunk.
-    pub(crate) chunk: (u64, u64),
+    /// The numbers of records and bytes, if the message is a chunk. Both are 0 if it announces one.
+    pub(crate) chunk: Option<(u64, u64)>,
     /// Whether the message is only a commit notice.
     pub(crate) is_commit_notice: bool,
 }
@@ -107,6 +111,7 @@ struct BatchBuilder {
     /// The space reserved for the header, followed by the encoded messages.
     bytes: Vec<u8>,
     fill_bytes: usize,
+    fill_work: usize,
     tells: bool,
     sent: Vec<Sent>,
 }
@@ -144,6 +149,7 @@ impl Engine {
         if let Some(room_request) = outbox.take_room_request(to) {
             builder.add_room_request(&room_request);
         }
+        self.add_fills(to, self.shared.chunk_bytes, &mut builder);
         // The receiver catches up to this applied index before it handles the batch. Read the index last, because the
         // messages above may already reflect a cluster state that is still being applied.
         builder.finish(self.applying_index.load(SeqCst))
@@ -162,11 +168,13 @@ impl Engine {
                 let Some(addressee) = shard.parts[part].range.addressee(to) else { continue };
                 let flow = match builder.is_full() {
                     true => ControlFlow::Break(()),
-                    false => builder.add_range(&self.shared, &mut shard, part, addressee),
+                    false => builder.add_range(&mut shard.parts[part], addressee),
                 };
                 let part = &mut shard.parts[part];
-                if flow.is_break() || part.range.wants_to_fill(to) {
+                if flow.is_break() {
                     part.requeue(&self.shared.ranges.outbox, to);
+                } else if part.range.wants_to_fill(to) {
+                    self.shared.ranges.outbox.push_fill(to, range, part.fills.is_prepared(to));
                 }
             }
         }
@@ -179,42 +187,30 @@ impl BatchBuilder {
         bytes.clear();
         bytes.reserve(HEAD_BYTES + (ranges * MESSAGE_BYTES).min(limits.bytes_max));
         bytes.resize(HEAD_BYTES, 0);
-        Self { limits, now, bytes, fill_bytes: 0, tells: false, sent: Vec::with_capacity(ranges) }
+        Self { limits, now, bytes, fill_bytes: 0, fill_work: 0, tells: false, sent: Vec::with_capacity(ranges) }
     }
 
     fn is_full(&self) -> bool {
         self.bytes.len() - HEAD_BYTES >= self.limits.bytes_max
     }
 
-    /// Adds a range's pending messages to the batch. Returns `Break` if the batch is full first.
-    fn add_range(&mut self, shared: &Shared, shard: &mut Shard, part: usize, to: Addressee) -> ControlFlow<()> {
+    /// Adds a range's pending messages to the batch, except chunks. Returns `Break` if the batch is full first.
+    fn add_range(&mut self, part: &mut RangeState, to: Addressee) -> ControlFlow<()> {
         // A full replica must receive the refused effect and the evictions that make room for it in the same batch.
-        let sends_all = shard.parts[part].range.refusals(to.member.node) > 0;
+        let sends_all = part.range.refusals(to.member.node) > 0;
         loop {
             if self.is_full() && !sends_all {
                 return ControlFlow::Break(());
             }
-            let (node, may_fill) = (to.member.node, !self.is_full() && self.fill_bytes < self.limits.fill_bytes_max);
-            let next = match shard.parts[part].range.next(node, false) {
-                None if may_fill && shard.is_chunk_loaded(shared, part, node, self.now) => {
-                    shard.parts[part].range.next(node, true)
-                }
-                next => next,
-            };
-            let Some(next) = next else { return ControlFlow::Continue(()) };
-            self.add_message(shared, shard, part, to, next);
+            let Some(next) = part.range.next(to.member.node, false) else { return ControlFlow::Continue(()) };
+            self.add_message(part, to, next);
         }
     }
 
-    fn add_message(&mut self, shared: &Shared, shard: &mut Shard, at: usize, to: Addressee, next: Next) {
+    fn add_message(&mut self, part: &mut RangeState, to: Addressee, next: Next) {
         let now_ms = self.now.mono_ms;
-        let part = &mut shard.parts[at];
-        let sent = Sent {
-            range: part.range.id(),
-            to,
-            chunk: (0, 0),
-            is_commit_notice: matches!(next, Next::Committed { .. }),
-        };
+        let sent =
+            Sent { range: part.range.id(), to, chunk: None, is_commit_notice: matches!(next, Next::Committed { .. }) };
         let body = match next {
             Next::Take { applied } => Body::Take { applied },
             Next::Begin { start } => {
@@ -229,14 +225,7 @@ impl BatchBuilder {
                 Body::Append { effect: effect.to_ref(*version, is_whole, now_ms), committed }
             }
             Next::Committed { seq } => Body::Committed { seq },
-            Next::Chunk { from, at: seq } => {
-                let chunk = shard.read_chunk(shared, at, from, seq);
-                self.fill_bytes += chunk.bytes;
-                let sent = Sent { chunk: (chunk.len() as u64, chunk.bytes as u64), ..sent };
-                let body =
-                    if shared.ranges.fills_without_evicting.load(Relaxed) { Body::ChunkIfRoom } else { Body::Chunk };
-                return self.add(sent, body(chunk.to_ref(now_ms)));
-            }
+            Next::Chunk { .. } => return debug_assert!(false, "no chunk was asked for"),
             Next::Compare { at } => Body::Compare { at, digest: part.sums.digest() },
             Next::Retire => Body::Retire,
         };
@@ -250,7 +239,7 @@ impl BatchBuilder {
         let to = Addressee { member, epoch: room_request.epoch };
         let Shortage { space, items, bytes } = room_request.shortage;
         self.add(
-            Sent { range: room_request.range, to, chunk: (0, 0), is_commit_notice: false },
+            Sent { range: room_request.range, to, chunk: None, is_commit_notice: false },
             Body::Evict { space, items, bytes },
         );
     }
@@ -272,7 +261,13 @@ impl BatchBuilder {
         let start = HEAD_BYTES - head.len();
         self.bytes[start..HEAD_BYTES].copy_from_slice(&head);
         let body = EncodedBatch { bytes: self.bytes, start };
-        Some(Batch { body, fill_bytes: self.fill_bytes as u64, tells: self.tells, sent: self.sent })
+        Some(Batch {
+            body,
+            fill_bytes: self.fill_bytes as u64,
+            fill_work: self.fill_work,
+            tells: self.tells,
+            sent: self.sent,
+        })
     }
 }
 
@@ -295,7 +290,7 @@ mod tests {
     #[test]
     fn a_batch_is_the_request_that_nodes_have_always_read() {
         let to = Addressee { member: Member { node: NodeId(2), membership: MembershipId(300) }, epoch: Epoch(7) };
-        let sent = |range| Sent { range: RangeId(range), to, chunk: (0, 0), is_commit_notice: true };
+        let sent = |range| Sent { range: RangeId(range), to, chunk: None, is_commit_notice: true };
         for count in [1, 127, 128, 1_000] {
             for view in [0, 200, u64::MAX] {
                 let limits = GatherLimits { bytes_max: 100, fill_bytes_max: 0, tells: false };

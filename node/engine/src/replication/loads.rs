@@ -9,6 +9,8 @@
 //! Loaded values are keyed by their row's stamp, so a record that is overwritten in the meantime only needs to be
 //! checked again.
 
+use std::sync::atomic::Ordering::Relaxed;
+
 use ringhold_model::{NodeId, RangeId, Version};
 
 use crate::{
@@ -21,12 +23,15 @@ impl Shard {
     /// for `to` is woken when they are loaded.
     pub(crate) fn is_chunk_loaded(&self, shared: &Shared, at: usize, to: NodeId, now: Now) -> bool {
         let range = &self.parts[at].range;
-        let Some(from) = range.fills_from(to).filter(|_| shared.local.is_any()) else { return true };
+        let is_local = |number| self.space_at(number).is_some_and(|space| shared.local.has(space.backend));
+        let may_have_rows =
+            || shared.has_tiers.load(Relaxed) || self.parts[at].sums.all().any(|sum| is_local(sum.space));
+        let Some(from) = range.fills_from(to).filter(|_| shared.local.is_any() && may_have_rows()) else { return true };
         if shared.loads.is_reading(range.id()) {
             return false;
         }
-        let rows: Vec<_> = self
-            .chunk_slots(shared, at, from)
+        let (slots, _) = self.chunk_slots(shared, (from, self.hashes_of(shared, at).1), shared.chunk_bytes);
+        let rows: Vec<_> = slots
             .filter_map(|slot| {
                 let (stub, location) = (self.local_stub(shared, slot)?, self.location_of(slot)?);
                 Some((stub.stamp, WantedRow { location, block: slot.block().clone() }))

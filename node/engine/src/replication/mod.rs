@@ -10,13 +10,15 @@
 //! - S1, S3: a replica applies each range's effects in order, and keeps their versions.
 //! - S4: an operation's result is stored together with its effect.
 //! - C1: a chunk is read and applied at the same position of the range's history.
+//! - C9: a chunk replaces all retained records in its interval, except those that the primary has confirmed.
 //! - E1, E2: a replica never drops a record on its own. If it is full, it refuses the effect and the primary evicts.
 //!
 //! Reading order: `gather` → `request` → `appends` → `follow` → `plan`, `needs` → `responses` → `chunk`, `loads` →
-//! `replica_eviction` → `replicas`, `range_status`, `read_notes`.
+//! `fill`, `reuse` → `replica_eviction` → `replicas`, `range_status`, `read_notes`.
 
 mod appends;
 pub(super) mod chunk;
+mod fill;
 pub(super) mod follow;
 pub(super) mod gather;
 pub(super) mod loads;
@@ -28,3 +30,4 @@ mod replica_eviction;
 pub(super) mod replicas;
 mod request;
 pub(super) mod responses;
+mod reuse;

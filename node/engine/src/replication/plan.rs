@@ -13,8 +13,10 @@ use ringhold_model::{Generation, NamespaceId, Version, config::Backend, value::T
 
 use super::needs::{Need, Needs};
 use crate::{
-    records::{Block, Reason, RecordLocation, charge},
-    table::{Change, Effect, EffectKey, Incoming, Record, Shard, Shared, Shortage, SpaceInfo, View},
+    records::{Block, Reason, RecordLocation, Slot, charge},
+    table::{
+        Change, Effect, EffectKey, Incoming, Record, Shard, Shared, Shortage, SpaceInfo, View, range::fills::ChunkRoom,
+    },
 };
 
 /// The most keys in a plan for which a key is looked up by linear search. Larger plans use a hash map.
@@ -116,6 +118,23 @@ impl<'a> Plan<'a> {
         if let Some(info) = self.space(shard, space, generation) {
             self.store(shard, info, hash, record);
         }
+    }
+
+    /// Adds the removal of a retained record to the plan.
+    pub(crate) fn remove_record(&mut self, shard: &Shard, slot: &Slot) {
+        let Some(space) = shard.space_at(slot.space) else { return };
+        if let Some(info) = self.space(shard, (space.namespace, space.backend), space.generation) {
+            self.remove(shard, info, (slot.hash, &EffectKey::Record(slot.block().clone())), slot.block().version());
+        }
+    }
+
+    /// Reserves room for a chunk that has not arrived yet. The caller must release it.
+    pub(crate) fn reserve_for_chunk(&mut self, shard: &Shard, room: &ChunkRoom) -> Result<(), Shortage> {
+        self.clear();
+        for (pool, items, bytes) in &room.pools {
+            self.needs.add(pool, Need { items: *items as i64, bytes: *bytes as i64 });
+        }
+        self.reserve(shard)
     }
 
     fn space(

@@ -9,7 +9,7 @@ use super::{
 use crate::{
     replica::{
         Refusal,
-        message::{Body, MessageResponse, Reply, Request},
+        message::{MessageResponse, Reply, Request},
     },
     table::{Engine, Now, ROUND, Shortage},
 };
@@ -69,10 +69,13 @@ impl Engine {
         loop {
             let responses = self.handle_message(scope, at, scratch);
             let Err(Refusal::NoRoom { applied, space, items, bytes }) = responses else { return responses };
-            if matches!(scope.messages[at].body, Body::ChunkIfRoom(_)) {
+            let shortage = Shortage { space, items, bytes };
+            if self.free_retained_for(shortage) {
+                continue;
+            }
+            if !scope.messages[at].body.may_evict() {
                 return responses;
             }
-            let shortage = Shortage { space, items, bytes };
             let has_made_room = self.drop_cached_values_for_replicas(shortage, scope.now)
                 || (!std::mem::replace(&mut has_evicted, true)
                     && self.make_room_for_replica(scope.messages[at].range, shortage, scope.now));

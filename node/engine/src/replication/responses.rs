@@ -52,7 +52,7 @@ impl Engine {
                     self.handle_promise(sent, (applied, committed), effects, now);
                 }
                 MessageResponse::Refused(Refusal::NoRoom { .. })
-                    if sent.chunk.0 > 0 && self.shared.ranges.fills_without_evicting.load(Relaxed) => {}
+                    if sent.chunk.is_some() && self.shared.ranges.fills_without_evicting.load(Relaxed) => {}
                 // The member is full, so evict records for it. The response's acknowledgements have been handled first,
                 // because only records that the member is known to have are useful as victims.
                 MessageResponse::Refused(Refusal::NoRoom { space, items, bytes, .. }) => {
@@ -119,7 +119,12 @@ impl Engine {
             }
             MessageResponse::ChunkTaken { cursor } => {
                 range.on_chunk(from, cursor, outputs);
-                part.fills.taken(from.member.node, sent.chunk.0, sent.chunk.1);
+                let (records, bytes) = sent.chunk.unwrap_or_default();
+                part.fills.taken(from.member.node, records, bytes);
+            }
+            MessageResponse::Prepared(ref inventory) => {
+                range.on_prepared(from, outputs);
+                part.fills.set_prepared(from.member.node, inventory);
             }
             MessageResponse::Compared { is_equal } => {
                 if range.on_compared(from, is_equal, outputs) {
@@ -152,11 +157,13 @@ impl Engine {
         // If the range has few records, spare those that the member has not acknowledged yet. Otherwise the victim
         // could be the very record that the member had no room for.
         let newest = if is_sparse { taken } else { u64::MAX };
+        // The victims for a chunk should be records that the member has, and it has few of the chunk's range.
+        let is_spread = is_sparse || (sent.chunk.is_some() && refusals <= cross_range::REFUSALS_MAX);
         // Make room while sending to the member is still paused, so that the evictions go out with the retried effect.
         // Removing expired records is tried first, but only for the first few refusals: the member may hold none of
         // those records, and then gains nothing.
         let has_made_room = (refusals <= cross_range::REFUSALS_MAX && self.free_expired(now.mono_ms))
-            || (is_sparse && self.make_room_at(node, Some(sent.range), shortage, now))
+            || (is_spread && self.make_room_at(node, Some(sent.range), shortage, now))
             || self.evict_in_range(sent.range, shortage, (newest, large), now);
         // After the first refusal, resend at once even if nothing was freed: a member that lacks room for the same
         // effect twice evicts from the ranges that it leads. After later refusals, a resend without new room waits for

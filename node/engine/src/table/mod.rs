@@ -50,6 +50,7 @@ pub(super) mod staged;
 pub(super) mod stored_replies;
 pub(super) mod tick_history;
 pub(super) mod view;
+pub(super) mod wipe;
 
 pub(crate) use self::{
     by_shard::ROUND,

@@ -26,6 +26,7 @@ use super::{
     space::{Space, SpaceInfo},
     stored_replies::StoredReplies,
     tick_history::TickHistory,
+    wipe::Wipe,
 };
 use crate::{
     policy::Lists,
@@ -137,6 +138,8 @@ pub(crate) struct Shard {
     pub(crate) removals: Removals,
     /// The position at which the current wipe continues.
     pub(crate) wipe: Wipe,
+    /// The position at which retained records are freed next.
+    pub(crate) freeing: Wipe,
     /// Whether a space may still have records of a cleared generation. It saves looking at thousands of spaces.
     pub(crate) needs_purge: bool,
     /// A lower bound on this shard's earliest expiry.
@@ -145,17 +148,6 @@ pub(crate) struct Shard {
     /// acquisitions.
     #[cfg(test)]
     pub examined: (u32, u32),
-}
-
-/// The position of a wipe, which frees one range's records in all spaces.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Wipe {
-    /// The range's index in its shard.
-    pub(crate) range: usize,
-    /// The number of the space that is being scanned.
-    pub(crate) space: usize,
-    /// The next hash to scan in that space.
-    pub(crate) hash: u64,
 }
 
 impl Shard {
@@ -180,6 +172,7 @@ impl Shard {
             read_totals: ReadTotals::default(),
             removals: Removals::default(),
             wipe: Wipe::default(),
+            freeing: Wipe::default(),
             needs_purge: false,
             next_due: u64::MAX,
             #[cfg(test)]

@@ -82,7 +82,7 @@ impl Engine {
         for shard in &self.shards {
             let shard = shard.lock();
             let Some(space) = shard.space_at(info.number) else { continue };
-            for part in shard.parts.iter().filter(|part| !part.range.is_wiping()) {
+            for part in shard.parts.iter().filter(|part| !part.range.is_wiping() && !part.range.has_retained()) {
                 let sum = part.sums.of(info.number);
                 let (items, bytes) = if part.range.is_primary() {
                     (&mut stats.items, &mut stats.bytes)

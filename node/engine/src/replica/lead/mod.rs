@@ -15,6 +15,7 @@ use ringhold_model::{
     fail_point::FailPoint,
 };
 
+pub(super) use self::peer::MISMATCHES_MAX;
 use self::peer::{Peer, Retiring};
 pub use self::{send::Next, silence::Silences};
 use super::range::{Entry, Keyed, Output, Range, Submitted, TAIL_BYTES_MAX, TAIL_MAX};

@@ -49,7 +49,7 @@ pub(super) struct FillProgress {
 }
 
 /// The most digest mismatches that are tolerated before a fill is restarted.
-pub(super) const MISMATCHES_MAX: u8 = 2;
+pub(in crate::replica) const MISMATCHES_MAX: u8 = 2;
 
 impl FillProgress {
     pub(super) const fn new(start: u64) -> Self {

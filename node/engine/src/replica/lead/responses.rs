@@ -36,9 +36,17 @@ impl<E: Keyed> Range<E> {
         outputs.push(Output::Send(from.member.node));
     }
 
+    /// Handles a member's confirmation that it has room for the next chunk.
+    pub(crate) fn on_prepared(&mut self, from: Addressee, outputs: &mut Vec<Output>) {
+        let Some(fill) = self.known_peer(from).and_then(|peer| peer.fill.as_mut()) else { return };
+        fill.is_in_flight = false;
+        outputs.push(Output::Send(from.member.node));
+    }
+
     /// Handles the acknowledgement of a chunk. The next chunk starts at `cursor`.
     pub fn on_chunk(&mut self, from: Addressee, cursor: Option<u64>, outputs: &mut Vec<Output>) {
-        let Some(fill) = self.known_peer(from).and_then(|peer| peer.fill.as_mut()) else { return };
+        let Some(Peer { fill: Some(fill), refusals, .. }) = self.known_peer(from) else { return };
+        *refusals = 0;
         fill.cursor = cursor;
         fill.is_in_flight = false;
         outputs.push(Output::Send(from.member.node));

@@ -1,7 +1,7 @@
 //! How a node makes room for a replicated record.
 //!
-//! It first drops cached values. Then it evicts from the ranges that it leads, if they hold more than their share of
-//! its records. If it leads nothing evictable, it asks a primary to evict.
+//! It first frees retained records and drops cached values. Then it evicts from the ranges that it leads, if they hold
+//! more than their share of its records. If it leads nothing evictable, it asks a primary to evict.
 
 use std::{
     collections::BTreeMap,
@@ -34,6 +34,18 @@ struct PrimaryHoldings {
 }
 
 impl Engine {
+    /// Frees retained records until a shortage is covered. Returns `false` if there are none.
+    pub(crate) fn free_retained_for(&self, shortage: Shortage) -> bool {
+        let view = self.view.load();
+        let pool =
+            shortage.space.and_then(|(namespace, backend)| view.space(namespace, backend)).map(|info| &*info.pool);
+        let budget = pool.and_then(|pool| pool.budget.as_ref()).unwrap_or(&self.shared.total);
+        let goal = (budget.items().saturating_sub(shortage.items), budget.bytes().saturating_sub(shortage.bytes));
+        let is_freed = self.free_retained(pool);
+        while is_freed && (budget.items() > goal.0 || budget.bytes() > goal.1) && self.free_retained(pool) {}
+        is_freed
+    }
+
     /// Drops cached values in the ranges that this node leads, to make room for replicated records. Cached values go
     /// first because a backend still has them. Returns `false` if there are no cached values, or if the tails of their
     /// ranges are full.
@@ -79,8 +91,8 @@ impl Engine {
             let mut shard = self.shard_of(first).lock();
             let part = shard.part_of(range);
             let part = &mut shard.parts[part];
-            let applied = Some(part.range.applied());
-            let is_again = std::mem::replace(&mut part.short_after, applied) == applied;
+            let position = part.range.fill_cursor().or(Some(part.range.applied()));
+            let is_again = std::mem::replace(&mut part.short_after, position) == position;
             (part.range.primary(), u64::from(part.range.copies()), is_again)
         };
         let (mut led, mut held, mut of_primary) = (0, 0, 0);

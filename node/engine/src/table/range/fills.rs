@@ -1,22 +1,46 @@
-//! The progress of the fills that a primary is running, for status reports.
+//! The state of a range's fill: its progress at the primary, and the room that the pending member has reserved.
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{
+    Arc,
+    atomic::{AtomicU64, Ordering::Relaxed},
+};
 
 use ringhold_model::{
     NodeId, RangeId,
     wire::{Fill, Filled},
 };
 
+use crate::{policy::Pool, records::Budget, replica::message::Inventory};
+
+/// The room that a pending member has reserved for its next chunk.
+#[derive(Debug, Default)]
+pub(crate) struct ChunkRoom {
+    /// The items and bytes in each pool.
+    pub pools: Vec<(Arc<Pool>, u64, u64)>,
+    /// The monotonic time at which the room is released if no chunk has arrived.
+    pub until_ms: u64,
+}
+
+impl ChunkRoom {
+    pub(crate) fn release(&mut self, total: &Budget) {
+        for (pool, items, bytes) in std::mem::take(&mut self.pools) {
+            pool.release(total, items, bytes);
+        }
+    }
+}
+
 /// The running fills of one range. Usually there are none.
 #[derive(Debug, Default)]
 pub(crate) struct Fills(Vec<Filling>);
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 struct Filling {
     to: NodeId,
     began_ms: u64,
     records: u64,
     bytes: u64,
+    /// The member's response to the last `Prepare`, until a chunk uses it.
+    prepared: Option<Inventory>,
 }
 
 /// The totals of all completed fills. The counters are independent statistics, so they use relaxed ordering.
@@ -31,7 +55,25 @@ impl Fills {
     /// Starts or restarts tracking the fill of the node `to`.
     pub(crate) fn begin(&mut self, to: NodeId, now_ms: u64) {
         self.0.retain(|fill| fill.to != to);
-        self.0.push(Filling { to, began_ms: now_ms, records: 0, bytes: 0 });
+        self.0.push(Filling { to, began_ms: now_ms, records: 0, bytes: 0, prepared: None });
+    }
+
+    /// Stores a member's response to `Prepare`.
+    pub(crate) fn set_prepared(&mut self, to: NodeId, inventory: &Inventory) {
+        if let Some(fill) = self.0.iter_mut().find(|fill| fill.to == to) {
+            fill.prepared = Some(inventory.clone());
+        }
+    }
+
+    /// Returns whether the member has made room for a chunk.
+    pub(crate) fn is_prepared(&self, to: NodeId) -> bool {
+        self.0.iter().any(|fill| fill.to == to && fill.prepared.is_some())
+    }
+
+    /// Takes the member's response to `Prepare`, if it is for the chunk that starts at the hash `from`.
+    pub(crate) fn take_prepared(&mut self, to: NodeId, from: u64) -> Option<Inventory> {
+        let inventory = self.0.iter_mut().find(|fill| fill.to == to)?.prepared.take()?;
+        (inventory.from == from && inventory.until.is_none_or(|until| until > from)).then_some(inventory)
     }
 
     /// Counts an acknowledged chunk.

@@ -1,8 +1,8 @@
 //! Tracks which ranges have messages for which peer, and wakes the peer's sender.
 //!
-//! Each peer has two queues of ranges: one for messages to send at once, and one for commit notices, which may be
-//! delayed. A range is in each queue at most once, which its [`RangeState`](super::state::RangeState) ensures under the
-//! shard's lock. The queues' own locks are held only briefly, and may be taken under a shard's lock.
+//! Each peer has three queues of ranges: for messages to send at once, for commit notices, which may be delayed, and for
+//! chunks, which yield to both. A range is in each queue at most once. The queues' own locks are held only briefly, and
+//! may be taken under a shard's lock.
 
 use std::{
     collections::VecDeque,
@@ -39,6 +39,7 @@ type Queue = Mutex<PeerQueues>;
 struct PeerQueues {
     ranges: VecDeque<RangeId>,
     commit_notices: VecDeque<RangeId>,
+    fills: VecDeque<RangeId>,
     /// The unsent eviction request for this peer. Only the newest is kept, because a write that still lacks room makes
     /// a new one.
     room_request: Option<RoomRequest>,
@@ -108,6 +109,24 @@ impl Outbox {
     /// Removes and returns at most `max` ranges from the queue of commit notices.
     pub(crate) fn pop_notices(&self, to: NodeId, max: usize) -> Vec<RangeId> {
         self.with_queue(to, |queue| queue.commit_notices.drain(..max.min(queue.commit_notices.len())).collect())
+    }
+
+    /// Queues a range whose fill can go on, without waking the sender. A range goes first if the peer has reserved room
+    /// for it, so that few such reservations exist at once.
+    pub(crate) fn push_fill(&self, to: NodeId, range: RangeId, is_prepared: bool) {
+        self.with_queue(to, |queue| {
+            if !queue.fills.contains(&range) {
+                queue.fills.insert(if is_prepared { 0 } else { queue.fills.len() }, range);
+            }
+        });
+    }
+
+    pub(crate) fn pop_fill(&self, to: NodeId) -> Option<RangeId> {
+        self.with_queue(to, |queue| queue.fills.pop_front())
+    }
+
+    pub(crate) fn has_fills(&self, to: NodeId) -> bool {
+        self.with_queue(to, |queue| !queue.fills.is_empty())
     }
 
     /// Queues an eviction request for the primary `of`, unless one was sent very recently.

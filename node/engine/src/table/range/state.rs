@@ -11,7 +11,7 @@ use smallvec::SmallVec;
 use super::{
     commit::{Waiters, Wakeups},
     effect::Effect,
-    fills::{FilledSums, Fills},
+    fills::{ChunkRoom, FilledSums, Fills},
     outbox::Outbox,
     sums::Sums,
     unreported::Unreported,
@@ -41,6 +41,8 @@ pub(crate) struct Ranges {
     pub has_late_members: AtomicBool,
     /// Whether fills use only the free room of their receivers. It is set when a node that saves its ranges stops.
     pub fills_without_evicting: AtomicBool,
+    /// Whether a range may have retained records to free. Only the thread that applies states and runs steps writes it.
+    pub has_retained: AtomicBool,
     pub feed: Feed,
 }
 
@@ -62,8 +64,8 @@ pub(crate) struct RangeState {
     /// A reset of the range discards the stored results of its writes. Until this monotonic time, a retry that has no
     /// stored result may therefore have been applied before, and fails with `Unknown`.
     pub unsure_until_ms: u64,
-    /// At a replica, the range's applied sequence number when an effect last did not fit. If the number is unchanged at
-    /// the next shortage, the same effect has failed to fit again.
+    /// At a replica, the range's fill cursor or applied sequence number when a message last did not fit. If it is
+    /// unchanged at the next shortage, the same chunk or effect has failed to fit again.
     pub short_after: Option<u64>,
     /// The monotonic time since which this node has been in sync without a break, and so has seen all removals.
     pub in_sync_since_ms: u64,
@@ -73,6 +75,7 @@ pub(crate) struct RangeState {
     /// The change events that wait for their effects to be committed. It is `None` until the range's first event.
     pub unreported: Option<Box<Unreported>>,
     pub fills: Fills,
+    pub chunk_room: ChunkRoom,
     /// The peers in whose send queue the range is.
     queued: SmallVec<[NodeId; 2]>,
     /// The peers in whose queue of commit notices the range is.
@@ -95,6 +98,7 @@ impl RangeState {
             waiters: Waiters::default(),
             unreported: None,
             fills: Fills::default(),
+            chunk_room: ChunkRoom::default(),
             queued: SmallVec::new(),
             notice_queued: SmallVec::new(),
         }

@@ -16,7 +16,7 @@ pub(crate) struct Sums {
 /// The totals of one space in one range.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Sum {
-    space: u16,
+    pub space: u16,
     pub items: u64,
     pub bytes: u64,
     digest: u64,
@@ -61,7 +61,8 @@ impl Sums {
     }
 
     pub(crate) fn of(&self, space: u16) -> Sum {
-        self.all().find(|sum| sum.space == space).copied().unwrap_or_default()
+        let other = || self.others.binary_search_by_key(&space, |sum| sum.space).ok().map(|at| self.others[at]);
+        self.first.filter(|sum| sum.space == space).or_else(other).unwrap_or_default()
     }
 
     /// Returns the total bytes of all spaces.
@@ -76,7 +77,7 @@ impl Sums {
         })
     }
 
-    fn all(&self) -> impl Iterator<Item = &Sum> {
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Sum> {
         self.first.iter().chain(&self.others)
     }
 

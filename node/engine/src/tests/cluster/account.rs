@@ -86,6 +86,10 @@ fn check_shard(engine: &Engine, shard: &Shard) -> (u64, u64) {
         }
     }
     assert!(listed.is_empty(), "slots in lists that are in no index");
+    for (_, reserved_items, reserved_bytes) in shard.parts.iter().flat_map(|part| &part.chunk_room.pools) {
+        items += reserved_items;
+        bytes += reserved_bytes;
+    }
     for (part, records) in shard.parts.iter().zip(records) {
         assert_eq!(part.range.records(), records, "records of {:?}", part.range.id());
         assert!(part.range.is_wiping() || part.is_listed == part.range.may_order());

@@ -79,6 +79,7 @@ fn a_chunk_whose_checksum_is_wrong_is_not_taken() {
     world.add_pending(0, 2);
     world.apply_state_on_all();
     world.exchange((0, 2));
+    world.exchange((0, 2));
     let batch = world.nodes[0].engine.gather(id(2), world.now(), WIDE).expect("a chunk");
     let mut request: Request<'_> = decode(&batch.body).unwrap();
     for message in &mut request.messages {
@@ -91,7 +92,7 @@ fn a_chunk_whose_checksum_is_wrong_is_not_taken() {
         if reply.answers.contains(&damaged) { Ok(()) } else { Err(format!("{reply:?}")) }
     };
     world.nodes[2].engine.follow(&request, world.now(), is_refused).unwrap();
-    assert_eq!(world.nodes[2].engine.shared.total.items(), 0);
+    assert_eq!(world.nodes[2].engine.range_statuses()[0].items, 0);
 }
 
 #[test]

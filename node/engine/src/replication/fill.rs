@@ -1,0 +1,147 @@
+//! A pending member's side of a fill: makes room for each chunk, applies it, and compares the digests (rule C1).
+
+use std::sync::atomic::Ordering::Relaxed;
+
+use ringhold_model::{fail_point::FailPoint, key::range_of};
+
+use super::follow::{OwnedResponse, RequestScope, Scratch, no_room};
+use crate::{
+    replica::{
+        Range, Refusal,
+        message::{ChunkRecord, ChunkRef, Digest, Message, MessageResponse, Preparation, Reuse},
+    },
+    table::{Effect, Engine, Now, Record, range::fills::ChunkRoom},
+};
+
+/// The room for a chunk stays reserved for this long.
+const RESERVED_MS: u64 = 1_000;
+/// The room that is reserved for a chunk, as a multiple of its size. Charges exceed sizes, and spaces vary between chunks.
+const ROOM_FACTOR: f64 = 1.5;
+
+impl Engine {
+    /// Releases the room for chunks that have not arrived, and notes whether retained records can be freed.
+    pub(crate) fn maintain_fills(&self, now: Now) {
+        let mut has_retained = false;
+        for shard in &self.shards {
+            for part in &mut shard.lock().parts {
+                has_retained |= part.range.has_only_retained();
+                let room = &mut part.chunk_room;
+                if !room.pools.is_empty() && (room.until_ms <= now.mono_ms || part.range.fill_cursor().is_none()) {
+                    room.release(&self.shared.total);
+                }
+            }
+        }
+        self.shared.ranges.has_retained.store(has_retained, Relaxed);
+    }
+
+    /// Reserves room for the next chunk, and lists the retained records that it may reuse. No more is reserved than the
+    /// range still lacks, so nothing is evicted in vain.
+    pub(super) fn prepare_for_chunk(
+        &self,
+        scope: &RequestScope<'_>,
+        (message, preparation): (&Message<'_>, &Preparation),
+        Scratch { plan, .. }: &mut Scratch<'_>,
+    ) -> Result<OwnedResponse, Refusal> {
+        let mut shard = self.shard_of(self.start_of(message.range)).lock();
+        let part = shard.part_of(message.range);
+        let range = &shard.parts[part].range;
+        range.check_sender(message.epoch, message.membership)?;
+        let applied = range.applied();
+        if !range.expects_chunk(preparation.from, applied)? {
+            return Ok(OwnedResponse::Plain(MessageResponse::ChunkTaken { cursor: range.fill_cursor() }));
+        }
+        shard.parts[part].chunk_room.release(&self.shared.total);
+        let chunk_bytes = preparation.chunk_bytes.min(self.shared.chunk_bytes).max(1);
+        let range_bytes: f64 = preparation.spaces.iter().map(|(_, _, bytes)| *bytes as f64).sum();
+        let share = ROOM_FACTOR * chunk_bytes as f64 / range_bytes;
+        let (view, mut pools) = (self.view.load(), Vec::new());
+        for &((namespace, backend), items, bytes) in &preparation.spaces {
+            let Some(info) = view.space(namespace, backend) else { continue };
+            let held = shard.parts[part].sums.of(info.number);
+            // The casts saturate, so that the numbers of a damaged message cannot overflow a budget.
+            let in_chunk = (items as f64 * share).ceil();
+            let expected = (in_chunk as u32, (in_chunk * bytes as f64 / items as f64).ceil() as u32);
+            // A record whose value is only in a backend does not count as an item, so the totals may be too high.
+            let items = if self.shared.has_tiers.load(Relaxed) { 0 } else { items.saturating_sub(held.items) };
+            let bytes = bytes.saturating_sub(held.bytes);
+            pools.push((info.pool.clone(), items.min(expected.0.into()), bytes.min(expected.1.into())));
+        }
+        let room = ChunkRoom { pools, until_ms: scope.now.mono_ms + RESERVED_MS };
+        plan.reserve_for_chunk(&shard, &room).map_err(|shortage| no_room(applied, shortage))?;
+        shard.parts[part].chunk_room = room;
+        let inventory = shard.inventory(&self.shared, part, preparation.from, chunk_bytes);
+        Ok(OwnedResponse::Plain(MessageResponse::Prepared(Box::new(inventory))))
+    }
+
+    /// Applies a chunk, and removes the retained records in its interval that `reuse` does not confirm.
+    pub(super) fn handle_chunk(
+        &self,
+        scope: &RequestScope<'_>,
+        (message, chunk, reuse): (&Message<'_>, &ChunkRef<'_>, &Reuse),
+        Scratch { plan, to_drop, .. }: &mut Scratch<'_>,
+    ) -> Result<OwnedResponse, Refusal> {
+        let records = self.check_chunk(message, chunk, scope.now).ok_or(Refusal::Damaged)?;
+        let mut shard = self.shard_of(self.start_of(message.range)).lock();
+        let part = shard.part_of(message.range);
+        let range = &mut shard.parts[part].range;
+        range.check_sender(message.epoch, message.membership)?;
+        if !range.expects_chunk(chunk.from, chunk.at)? {
+            return Ok(OwnedResponse::Plain(MessageResponse::ChunkTaken { cursor: range.fill_cursor() }));
+        }
+        let applied = range.applied();
+        let Some(outdated) = shard.outdated_by(&self.shared, part, chunk, reuse) else {
+            shard.parts[part].range.doubt_retained();
+            return Err(Refusal::Misplaced);
+        };
+        plan.clear();
+        outdated.into_iter().for_each(|slot| plan.remove_record(&shard, slot));
+        for (from, record) in chunk.records.iter().zip(records) {
+            plan.add_record(&shard, (from.namespace, from.backend), from.generation, from.hash, record);
+        }
+        shard.parts[part].chunk_room.release(&self.shared.total);
+        plan.reserve(&shard).map_err(|shortage| no_room(applied, shortage))?;
+        plan.execute(&mut shard, to_drop);
+        let range = &mut shard.parts[part].range;
+        for operation in &chunk.operations {
+            range.operations.absorb(*operation, scope.now.mono_ms);
+        }
+        range.chunk_applied(chunk.next);
+        let cursor = range.fill_cursor();
+        drop(shard);
+        to_drop.clear();
+        Ok(OwnedResponse::Plain(MessageResponse::ChunkTaken { cursor }))
+    }
+
+    /// Validates a chunk and copies its records. Returns `None` if its checksum or its hashes are wrong.
+    fn check_chunk(&self, message: &Message<'_>, chunk: &ChunkRef<'_>, now: Now) -> Option<Vec<Record>> {
+        let range_bits = self.shared.range_bits as u8;
+        let is_inside = |hash: u64| {
+            range_of(hash, range_bits) == message.range
+                && hash >= chunk.from
+                && chunk.next.is_none_or(|next| hash < next)
+        };
+        let is_next_valid =
+            chunk.next.is_none_or(|next| next > chunk.from && range_of(next, range_bits) == message.range);
+        if chunk.sum() != chunk.checksum || !is_next_valid {
+            return None;
+        }
+        let record = |from: &ChunkRecord<'_>| {
+            is_inside(from.hash).then(|| Record::from_ref(&from.record, now.mono_ms)).flatten()
+        };
+        chunk.records.iter().map(record).collect()
+    }
+}
+
+/// Returns whether this replica's digest equals the primary's. Both must be at sequence number `at`, with all chunks
+/// applied.
+pub(super) fn compare(own: Digest, range: &mut Range<Effect>, at: u64, digest: Digest) -> Result<bool, Refusal> {
+    if range.applied() < at {
+        return Err(Refusal::Gap { applied: range.applied() });
+    }
+    if range.applied() > at || range.fill_cursor().is_some() {
+        return Err(Refusal::Misplaced);
+    }
+    let is_equal = own == digest || FailPoint::SkipDigests.is_set();
+    range.note_comparison(is_equal);
+    Ok(is_equal)
+}
