@@ -72,6 +72,27 @@ async fn the_kill_of_source_target_or_leader_in_the_middle_of_a_fill_loses_nothi
     assert_eq!(cluster["ranges"]["resets"], 0, "{cluster}");
 }
 
+/// The links need several seconds for the 64 ranges that a node is sent at once, which is more than a request's timeout.
+#[tokio::test]
+async fn a_fill_over_slow_links_finishes_and_costs_no_lease() {
+    let mut ground = Ground::start(Plan { nodes: 3, routers: 1, proxies: true, ..PLAN }).await;
+    let mut load = ground.load(Options { rate: 10, registers: 1_000, ..large() }).await;
+    for source in 0..3 {
+        ground.fleet.network().set(Party::Node(source), Party::Node(3), Rule::Throttle(100_000));
+    }
+    load.start();
+    let fourth = ground.fleet.join(&[0, 1, 2]);
+    ground.fleet.wait_ready(fourth).await;
+    ground.wait_settled().await;
+    load.stop().await;
+    ground.fleet.network().heal();
+    load.read_back().await;
+    load.report().assert_consistent();
+    for log in (0..=fourth).map(|number| ground.fleet.log(number)) {
+        assert!(!log.contains("was not reached") && !log.contains("loses its lease"), "{log}");
+    }
+}
+
 fn is_begun(fill: &Value) -> bool {
     let (keys, total) = (fill["keys"].as_u64().unwrap_or(0), fill["keys_total"].as_u64().unwrap_or(0));
     keys > 0 && keys < total

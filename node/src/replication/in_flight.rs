@@ -33,6 +33,11 @@ impl<R: Ranged, T> InFlight<R, T> {
         self.0.is_empty()
     }
 
+    /// Returns the requests, oldest first.
+    pub(super) fn iter(&self) -> impl Iterator<Item = &R> {
+        self.0.iter().map(|(request, _)| request)
+    }
+
     pub(super) fn push(&mut self, request: R, response: impl Future<Output = T> + Send + 'static) {
         self.0.push_back((request, Box::pin(response)));
     }

@@ -13,9 +13,11 @@
 //! a quiet one is not delayed. The engine also enforces the ordering (rule S1); the tasks handle only connections,
 //! failures and rate limits. Unreachable peers are reported to the control plane, whose leader reassigns their roles.
 //!
-//! Reading order: `state` → `run` → `peer` → `in_flight` → `wakes` → `reach` → `bucket` → `read_notes`.
+//! Reading order: `state` → `run` → `peer` → `in_flight` → `wakes` → `reach` → `fill_window` → `bucket` →
+//! `read_notes`.
 
 mod bucket;
+mod fill_window;
 mod in_flight;
 mod peer;
 mod reach;

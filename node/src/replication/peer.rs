@@ -3,6 +3,7 @@
 use std::{mem, sync::Arc, time::Duration};
 
 use bytes::Bytes;
+use futures_util::future::OptionFuture;
 use ringhold_engine::{
     Batch, Engine, GatherLimits,
     replica::message::{Reply, Request},
@@ -14,10 +15,11 @@ use ringhold_model::{
 use ringhold_rpc::{Backoff, CallError, Caller, Deadline};
 use tokio::{
     sync::{Notify, watch},
-    time::Instant,
+    time::{Instant, sleep_until},
 };
 
 use super::{
+    fill_window::FillWindow,
     in_flight::{InFlight, Ranged},
     reach::Failing,
     run::Shared,
@@ -28,8 +30,8 @@ use super::{
 const WINDOW: usize = 4;
 /// Target size of a request in bytes, small enough to stay in the CPU cache. A single record may exceed it.
 const REQUEST_BYTES_MAX: usize = 128 << 10;
-/// Maximum bytes in flight to one peer. Full-sized requests are pipelined up to this limit, so that distant peers get
-/// the same throughput as near ones.
+/// Maximum bytes in flight to one peer, apart from chunks. Full-sized requests are pipelined up to this limit, so that
+/// distant peers get the same throughput as near ones.
 const IN_FLIGHT_BYTES_MAX: usize = 4 << 20;
 /// Minimum interval between messages that only tell a peer which writes are committed. Usually a range's next effect
 /// carries that notice instead.
@@ -64,6 +66,7 @@ pub(super) struct Peer {
     requests: InFlight<Sent, Result<Bytes, CallError>>,
     /// The bytes that the requests in flight count against [`IN_FLIGHT_BYTES_MAX`].
     in_flight: usize,
+    fill_window: FillWindow,
     backoff: Backoff,
     failing: Failing,
     responded_at: Instant,
@@ -75,6 +78,8 @@ struct Sent {
     /// The batch that was sent, or `None` for a probe.
     batch: Option<Batch>,
     bytes: usize,
+    /// The bytes that a request with chunks counts against the fill window.
+    fill_work: Option<usize>,
     sent_at: Instant,
 }
 
@@ -106,6 +111,7 @@ impl Peer {
             caller,
             requests: InFlight::new(),
             in_flight: 0,
+            fill_window: FillWindow::new(Instant::now()),
             backoff: Backoff::new(PAUSE_MIN, PAUSE_MAX),
             failing: Failing::default(),
             responded_at: Instant::now(),
@@ -117,6 +123,7 @@ impl Peer {
     pub(super) async fn run(mut self) {
         loop {
             self.send();
+            let deadline = self.failing.deadline().filter(|_| !self.shared.replication.reach.is_unreachable(self.id));
             tokio::select! {
                 biased;
                 changed = self.target.changed() => match changed {
@@ -124,6 +131,7 @@ impl Peer {
                     Err(_) => break,
                 },
                 (sent, reply) = self.requests.next() => self.on_completed(sent, reply).await,
+                Some(()) = OptionFuture::from(deadline.map(sleep_until)) => self.shared.replication.reach.mark_unreachable(self.id),
                 () = self.wake.notified() => {}
             }
         }
@@ -138,19 +146,36 @@ impl Peer {
         while self.in_flight < IN_FLIGHT_BYTES_MAX {
             let limits = GatherLimits {
                 bytes_max: REQUEST_BYTES_MAX,
-                fill_bytes_max: self.shared.may_fill(now),
+                fill_bytes_max: 0,
                 tells: now - self.commit_notice_at >= COMMIT_NOTICE_INTERVAL,
             };
             let Some(mut batch) = engine.gather(self.id, replication.base.clock.now(), limits) else { break };
             if batch.tells {
                 self.commit_notice_at = now;
             }
-            self.shared.note_filled(batch.fill_bytes);
             let body = mem::take(&mut batch.body);
-            self.send_request(Some(batch), &body);
+            self.send_request(Some(batch), &body, None);
+        }
+        if engine.has_fills(self.id) {
+            self.send_chunks(engine, now);
         }
         if self.requests.is_empty() {
             self.probe(engine);
+        }
+    }
+
+    /// Sends chunks until their own window is full, so that a fill and the writes cannot starve each other.
+    fn send_chunks(&mut self, engine: &Engine, now: Instant) {
+        while let Some(bytes_max) = self.fill_window.next_bytes(now) {
+            let limits =
+                GatherLimits { bytes_max, fill_bytes_max: self.shared.may_fill(now).min(bytes_max / 2), tells: false };
+            let Some(mut batch) = engine.gather_fills(self.id, self.shared.replication.base.clock.now(), limits) else {
+                break;
+            };
+            self.shared.note_filled(batch.fill_bytes);
+            let body = mem::take(&mut batch.body);
+            let work = batch.fill_work.max(body.len());
+            self.send_request(Some(batch), &body, Some(work));
         }
     }
 
@@ -166,13 +191,16 @@ impl Peer {
             }
         }
         if let Ok(probe) = encode(&Request { view: engine.applied_index(), messages: Vec::new() }) {
-            self.send_request(None, &probe);
+            self.send_request(None, &probe, None);
         }
     }
 
-    fn send_request(&mut self, batch: Option<Batch>, body: &[u8]) {
-        let sent = Sent { batch, bytes: body.len(), sent_at: Instant::now() };
-        self.in_flight += weight_of(sent.bytes);
+    fn send_request(&mut self, batch: Option<Batch>, body: &[u8], fill_work: Option<usize>) {
+        let sent = Sent { batch, bytes: body.len(), fill_work, sent_at: Instant::now() };
+        match fill_work {
+            Some(work) => self.fill_window.on_sent(work),
+            None => self.in_flight += weight_of(sent.bytes),
+        }
         self.shared.replication.base.pace.note_activity();
         let call = self.caller.start(Method::Replicate, (Deadline::after(REQUEST_TIMEOUT), None), |out| {
             out.extend_from_slice(body);
@@ -181,8 +209,11 @@ impl Peer {
         self.requests.push(sent, async move { call?.await });
     }
 
-    async fn on_completed(&mut self, Sent { batch, bytes, sent_at }: Sent, reply: Result<Bytes, CallError>) {
-        self.in_flight -= weight_of(bytes);
+    async fn on_completed(&mut self, Sent { batch, bytes, fill_work, sent_at }: Sent, reply: Result<Bytes, CallError>) {
+        match fill_work {
+            Some(work) => self.fill_window.on_response((work, bytes), sent_at, Instant::now()),
+            None => self.in_flight -= weight_of(bytes),
+        }
         let taken = reply.and_then(|frame| {
             let reply = Reply::read(&frame)?;
             if let (Some(batch), Some(engine)) = (&batch, self.shared.replication.base.engine()) {
@@ -193,6 +224,12 @@ impl Peer {
         });
         match taken {
             Ok(()) => self.on_success(),
+            // A late chunk is no sign of a partition. The peer has been failing only since another request began to wait.
+            Err(error) if fill_work.is_some() => {
+                let waiting = self.requests.iter().find(|sent| sent.fill_work.is_none());
+                let since = waiting.map_or_else(Instant::now, |sent| sent.sent_at);
+                self.failed(since, &error).await;
+            }
             Err(error) => self.failed(sent_at, &error).await,
         }
     }
@@ -224,6 +261,7 @@ impl Peer {
 
     fn abandon_requests(&mut self) {
         (self.requests, self.in_flight) = (InFlight::new(), 0);
+        self.fill_window = FillWindow::new(Instant::now());
         if let Some(engine) = self.shared.replication.base.engine() {
             engine.lost(self.id);
         }

@@ -65,6 +65,11 @@ impl Failing {
         now.saturating_duration_since(since) >= UNREACHABLE_AFTER
     }
 
+    /// Returns the time at which a failing peer becomes unreachable unless it responds.
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.0.map(|since| since + UNREACHABLE_AFTER)
+    }
+
     /// Ends the run of failures, because the peer has responded or there is nothing to send to it.
     pub(super) fn reset(&mut self) {
         self.0 = None;

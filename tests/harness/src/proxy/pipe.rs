@@ -102,6 +102,9 @@ async fn read_chunks(
         }
         let delay = match *rule.borrow() {
             Rule::Delay { by, jitter } => by + jitter.mul_f64(random.random()),
+            Rule::Throttle(rate) => {
+                due.saturating_duration_since(Instant::now()) + Duration::from_secs(chunk.len() as u64) / rate
+            }
             _ => Duration::ZERO,
         };
         // Jitter must not reorder chunks.

@@ -33,4 +33,6 @@ pub enum Rule {
         /// The maximum of an additional random delay.
         jitter: Duration,
     },
+    /// Each connection carries at most this many bytes per second.
+    Throttle(u32),
 }
