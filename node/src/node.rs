@@ -98,7 +98,7 @@ impl Node {
         self.base.engine()
     }
 
-    /// Returns the engine. The first call takes the loaded one, if `state` has kept any of its ranges, or creates one.
+    /// Returns the engine. The first call takes the loaded one, if its ranges are of use in `state`, or creates one.
     pub(crate) fn engine_for(&self, state: &ClusterState, me: NodeId) -> &Engine {
         self.base
             .engine_or_init(|| self.persistence.resume(state, me).unwrap_or_else(|| self.new_engine(state.range_bits)))

@@ -24,6 +24,7 @@ mod proxies;
 mod recovery;
 mod redis_clients;
 mod restarts;
+mod returns;
 mod settings;
 mod signals;
 mod stops;

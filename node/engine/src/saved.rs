@@ -1,7 +1,8 @@
 //! Saves a stopped engine's replicas, and loads them into a new engine (rule C7, decision 26).
 //!
 //! A loaded engine is in the state of a node that has been paused. It therefore needs no rules of its own: the next
-//! cluster state wipes the ranges whose memberships have ended, applies later clears, and starts the takeovers.
+//! cluster state wipes or retains the ranges whose memberships have ended, applies later clears, and starts the
+//! takeovers.
 
 use ringhold_model::{
     Epoch, Generation, Incarnation, NamespaceId, NodeId, RangeId,
@@ -33,6 +34,13 @@ pub enum SavedPart<'a> {
     Effect(#[serde(borrow)] EffectRef<'a>),
     /// The end of the range, without which its other parts are ignored.
     End(SavedRange),
+    /// The end of a range whose records are only retained (rule C9). Since feature level 5.
+    Retained {
+        /// The range's id.
+        range: RangeId,
+        /// The range's number of resets, which must not have changed if the records are to be reused.
+        resets: u32,
+    },
 }
 
 /// The membership and the position in the range's history at which a replica was saved.
@@ -76,6 +84,39 @@ impl Engine {
         Ok(())
     }
 
+    /// Returns the ranges that have only retained records, each with its number of items.
+    pub fn retained_ranges(&self) -> Vec<(RangeId, u64)> {
+        let mut ranges = Vec::new();
+        for shard in &self.shards {
+            let shard = shard.lock();
+            let retained = shard.parts.iter().filter(|part| part.range.has_only_retained());
+            ranges.extend(retained.map(|part| (part.range.id(), part.sums.digest().items)));
+        }
+        ranges
+    }
+
+    /// Passes the retained records of one of the [`Engine::retained_ranges`] to `write`, followed by its end. Any subset of
+    /// them is valid, so they can be left out with `has_records`.
+    ///
+    /// # Errors
+    /// Returns the first error of `write`.
+    pub fn save_retained<E>(
+        &self,
+        range: RangeId,
+        has_records: bool,
+        now: Now,
+        mut write: impl FnMut(&SavedPart<'_>) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let shard = self.shard_of(self.start_of(range)).lock();
+        let part = shard.part_of(range);
+        if has_records && shard.parts[part].range.has_only_retained() {
+            let mut slots = shard.slots_of(&self.shared, part);
+            slots.retain(|at| shard.is_reusable(&self.shared, shard.slots.get(*at)));
+            self.save_records(&shard, slots, now, &mut write)?;
+        }
+        write(&SavedPart::Retained { range, resets: shard.parts[part].range.resets() })
+    }
+
     /// Sets the incarnation of a loaded engine, which is known only when the node has joined its cluster.
     pub const fn set_incarnation(&mut self, incarnation: Incarnation) {
         self.shared.local.set_run(incarnation);
@@ -92,16 +133,7 @@ impl Engine {
         let Some(member) = range.member().filter(|_| range.is_in_sync()) else { return Ok(()) };
         // A range that is being wiped has only the records of an earlier membership.
         let slots = if range.is_wiping() { Vec::new() } else { shard.slots_of(&self.shared, part) };
-        for slot in slots.into_iter().map(|at| shard.slots.get(at)).filter(|slot| !shard.is_cleared(slot)) {
-            let Some(space) = shard.space_at(slot.space) else { continue };
-            let (namespace, backend, generation, hash) = (space.namespace, space.backend, space.generation, slot.hash);
-            let mut record = Record::of(slot);
-            if let Some(stub) = self.stub_of_cached(slot, RecordLocation { namespace, backend, hash }) {
-                record.block = stub;
-            }
-            let record = record.to_ref(now.mono_ms);
-            write(&SavedPart::Record(ChunkRecord { namespace, backend, generation, hash, record }))?;
-        }
+        self.save_records(shard, slots, now, write)?;
         let has_tail = !FailPoint::SaveWithoutTail.is_set();
         for Entry { version, effect } in range.tail().iter().filter(|_| has_tail) {
             write(&SavedPart::Effect(effect.to_ref(*version, false, now.mono_ms)))?;
@@ -115,6 +147,26 @@ impl Engine {
             committed: if has_tail { range.committed() } else { range.applied() },
             operations: range.operations.records().collect(),
         }))
+    }
+
+    fn save_records<E>(
+        &self,
+        shard: &Shard,
+        slots: Vec<u32>,
+        now: Now,
+        write: &mut impl FnMut(&SavedPart<'_>) -> Result<(), E>,
+    ) -> Result<(), E> {
+        for slot in slots.into_iter().map(|at| shard.slots.get(at)).filter(|slot| !shard.is_cleared(slot)) {
+            let Some(space) = shard.space_at(slot.space) else { continue };
+            let (namespace, backend, generation, hash) = (space.namespace, space.backend, space.generation, slot.hash);
+            let mut record = Record::of(slot);
+            if let Some(stub) = self.stub_of_cached(slot, RecordLocation { namespace, backend, hash }) {
+                record.block = stub;
+            }
+            let record = record.to_ref(now.mono_ms);
+            write(&SavedPart::Record(ChunkRecord { namespace, backend, generation, hash, record }))?;
+        }
+        Ok(())
     }
 
     /// Returns a record without its cached value, if its backend has that value.
@@ -149,6 +201,7 @@ impl Loader {
                 self.tail.push(Entry { version: effect.version, effect: Effect::from_ref(&effect, self.now.mono_ms)? });
             }
             SavedPart::End(range) => self.finish_range(range)?,
+            SavedPart::Retained { range, resets } => self.finish_retained(range, resets)?,
         }
         Some(())
     }
@@ -173,6 +226,33 @@ impl Loader {
             }
             _ => {}
         }
+    }
+
+    /// Stores a range's retained records as far as they fit.
+    fn finish_retained(&mut self, id: RangeId, resets: u32) -> Option<()> {
+        let (engine, range_bits) = (&self.engine, self.engine.shared.range_bits as u8);
+        let is_inside = self.records.iter().all(|(_, _, hash, _)| range_of(*hash, range_bits) == id);
+        if u32::from(id.0) >> range_bits != 0 || !is_inside || !self.tail.is_empty() {
+            return None;
+        }
+        let view = engine.view.load();
+        let mut shard = engine.shard_of(engine.start_of(id)).lock();
+        let part = shard.part_of(id);
+        let range = &shard.parts[part].range;
+        if range.member().is_some() {
+            return None;
+        }
+        let is_current = range.resets() == resets;
+        let (mut plan, mut replaced) = (Plan::new(&engine.shared, &view), Vec::new());
+        for (space, generation, hash, record) in self.records.drain(..).filter(|_| is_current) {
+            plan.add_record(&shard, space, generation, hash, record);
+            match plan.reserve(&shard) {
+                Ok(()) => plan.execute(&mut shard, &mut replaced),
+                Err(_) => plan.clear(),
+            }
+        }
+        shard.parts[part].range.retain_loaded();
+        Some(())
     }
 
     fn finish_range(&mut self, saved: SavedRange) -> Option<()> {

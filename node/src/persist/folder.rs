@@ -22,17 +22,24 @@ use super::{Persistence, ReadError, Totals};
 /// is for the identity file, snapshots and the backends' ledgers.
 const START_BYTES: u64 = 10 << 20;
 
-/// The two names that a node's file of saved ranges has while and after it is written.
+/// The names that a node's file of saved ranges has while and after it is written.
 #[derive(Clone, Debug)]
 pub(crate) struct Folder {
     folder: PathBuf,
     complete: PathBuf,
     partial: PathBuf,
+    /// The final name of a file that has only retained records. Such a file never fails a stop or a start.
+    retained: PathBuf,
 }
 
 impl Folder {
     pub(crate) fn new(folder: &Path) -> Self {
-        Self { folder: folder.into(), complete: folder.join("ranges.saved"), partial: folder.join("ranges.saved.tmp") }
+        Self {
+            folder: folder.into(),
+            complete: folder.join("ranges.saved"),
+            partial: folder.join("ranges.saved.tmp"),
+            retained: folder.join("ranges.retained"),
+        }
     }
 
     /// Saves the ranges of a node that has stopped serving and replicating. Blocking.
@@ -42,7 +49,7 @@ impl Folder {
     pub(crate) fn save(&self, persistence: &Persistence) -> Result<(), String> {
         let began = Instant::now();
         let create = || {
-            tracing::info!(file = %self.complete.display(), "saving the ranges that were not handed over");
+            tracing::info!(file = %self.partial.display(), "saving the ranges");
             let file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&self.partial)?;
             Ok(BufWriter::new(file))
         };
@@ -54,13 +61,19 @@ impl Folder {
                 File::open(&self.folder)?.sync_all()?;
                 return Err(io::Error::other("the disk has no room left for the next start"));
             }
-            fs::rename(&self.partial, &self.complete)?;
+            fs::rename(&self.partial, if persistence.has_handed_over() { &self.retained } else { &self.complete })?;
             File::open(&self.folder)?.sync_all()?;
             let (bytes, elapsed_ms) = (file.metadata()?.len(), began.elapsed().as_millis() as u64);
             tracing::info!(ranges, items, bytes, elapsed_ms, "saved the ranges for the next start");
             Ok(())
         };
-        super::save(persistence, create).and_then(|saved| saved.map_or(Ok(()), publish)).map_err(|error| {
+        let saved = super::save(persistence, create).and_then(|saved| saved.map_or(Ok(()), publish));
+        if let (Err(error), true) = (&saved, persistence.has_handed_over()) {
+            tracing::warn!(%error, "the retained items cannot be saved; nothing is lost, but the next start needs a full fill");
+            self.delete();
+            return Ok(());
+        }
+        saved.map_err(|error| {
             format!(
                 "{} cannot be written: {error}. The next start loads the ranges that were saved before this error, and drops the \
                  last of them if the disk is still full. The items of all other ranges are lost, unless another node or a backend has them",
@@ -132,11 +145,17 @@ impl Folder {
         new_engine: impl FnOnce(u8) -> Engine,
         is_stopped: impl Fn() -> bool,
     ) -> Result<(), String> {
-        let Some(path) = [&self.complete, &self.partial].into_iter().find(|path| path.exists()) else { return Ok(()) };
+        let Some(path) = [&self.complete, &self.partial, &self.retained].into_iter().find(|path| path.exists()) else {
+            return Ok(());
+        };
         let began = Instant::now();
         let file = File::open(path).map_err(ReadError::Io);
         let loaded =
             file.and_then(|file| super::load(persistence, BufReader::new(Stoppable { file, is_stopped }), new_engine));
+        if let (Err(error), true) = (&loaded, *path == self.retained) {
+            tracing::warn!(%error, "the retained items cannot be loaded; nothing is lost, but the node needs a full fill");
+            return Ok(());
+        }
         let Totals { ranges, items } = loaded.map_err(|error| {
             format!("{} cannot be loaded: {error}, or move the file away to start without its items", path.display())
         })?;
@@ -146,7 +165,7 @@ impl Folder {
 
     /// Deletes the file after the node's start has voided it. A failure is harmless, and is only logged.
     pub(crate) fn delete(&self) {
-        for path in [&self.complete, &self.partial] {
+        for path in [&self.complete, &self.partial, &self.retained] {
             if let Some(error) = fs::remove_file(path).err().filter(|error| error.kind() != io::ErrorKind::NotFound) {
                 tracing::warn!(file = %path.display(), %error, "the void file of saved ranges cannot be deleted");
             }

@@ -11,6 +11,8 @@
 //! - The node loads before it joins its cluster, so the Raft entry names only ranges that are in memory already.
 //! - The loaded engine is unreachable until that entry is applied, which voids the file.
 //!
+//! A node without replicas saves its retained records instead, so that it is filled only with what changed (rule C9).
+//!
 //! Reading order: this file → `blocks` → `folder`.
 
 mod blocks;
@@ -34,6 +36,9 @@ use self::blocks::{Reader, Writer};
 pub(crate) use self::{blocks::ReadError, folder::Folder};
 use crate::base::Base;
 
+/// The longest time for saving retained records. They only shorten the next fill, and must not hold up a stop.
+const SAVE_RETAINED_MS_MAX: u64 = 15_000;
+
 /// The part of a node that saving and loading use.
 pub(crate) struct Persistence {
     base: Arc<Base>,
@@ -55,7 +60,12 @@ impl Persistence {
         self.persists && self.base.control.state().level >= FeatureLevel::WARM_RESTARTS
     }
 
-    /// Takes the loaded engine, and returns it if `state` has kept any of its ranges.
+    /// Returns whether the node has joined its cluster and has no in-sync replica, so that a failed save loses nothing.
+    fn has_handed_over(&self) -> bool {
+        self.base.engine().is_some_and(|engine| Totals::of(engine).ranges == 0)
+    }
+
+    /// Takes the loaded engine, and returns it if any of its ranges can be kept or reused in `state`.
     pub(crate) fn resume(&self, state: &ClusterState, me: NodeId) -> Option<Engine> {
         let loaded = self.loaded.lock().take();
         loaded?.resume(state, me)
@@ -97,17 +107,22 @@ impl Totals {
         let in_sync = engine.range_statuses().into_iter().filter(|status| status.role.is_in_sync());
         in_sync.fold(Self::default(), |all, status| Self { ranges: all.ranges + 1, items: all.items + status.items })
     }
+
+    fn of_retained(ranges: &[(RangeId, u64)]) -> Self {
+        Self { ranges: ranges.len(), items: ranges.iter().map(|(_, items)| items).sum() }
+    }
 }
 
 impl Loaded {
-    /// Returns the engine for the incarnation that `state` has started, unless none of its ranges is still valid.
+    /// Returns the engine for the incarnation that `state` has started, unless none of its ranges is of any use.
     fn resume(self, state: &ClusterState, me: NodeId) -> Option<Engine> {
-        let Self { mut engine, saved, .. } = self;
+        let Self { mut engine, saved, state: before } = self;
         let is_kept = |(range, record): &(RangeId, &RangeRecord)| {
             record.in_sync.iter().any(|member| member.node == me && saved.contains(*range, *member))
         };
         let kept = (0..=u16::MAX).map(RangeId).zip(&state.ranges).filter(is_kept).count();
         match saved.count() - kept {
+            0 if kept == 0 => {}
             0 => tracing::info!(ranges = kept, "resumed all saved ranges"),
             outdated => tracing::warn!(
                 ranges = kept,
@@ -117,12 +132,15 @@ impl Loaded {
             ),
         }
         engine.set_incarnation(state.nodes.get(&me)?.incarnation?);
-        (kept > 0).then_some(engine)
+        // A reset range rebuilds its index from the rows on disk, which a wipe of its saved stubs would delete.
+        let is_reset = before.ranges.iter().zip(&state.ranges).any(|(old, new)| old.resets != new.resets);
+        let may_retain = state.level >= FeatureLevel::RETAINED_RECORDS && (saved.count() == 0 || !is_reset);
+        (kept > 0 || may_retain).then_some(engine)
     }
 }
 
-/// Writes the node's in-sync replicas to the file that `create` returns. If there are none, it creates no file and
-/// returns `None`.
+/// Writes the node's in-sync replicas, or else its retained records, to the file that `create` returns. If it has
+/// neither, it creates no file and returns `None`.
 ///
 /// A node that stops before it has joined its cluster leaves its file alone. But if the file was valid and the start may
 /// be in the Raft log, which would void it, the node writes the loaded ranges again.
@@ -133,13 +151,17 @@ pub(crate) fn save<W: Write>(
     let loaded = persistence.loaded.lock();
     let (engine, state) = match (&*loaded, persistence.base.engine()) {
         (Some(loaded), _) => match persistence.base.control.withdraw_start() {
-            Some(previous_boot) if previous_boot <= loaded.saved.boot => (&loaded.engine, loaded.state.clone()),
+            Some(previous_boot) if loaded.saved.count() > 0 && previous_boot <= loaded.saved.boot => {
+                (&loaded.engine, loaded.state.clone())
+            }
             _ => return Ok(None),
         },
         (None, Some(engine)) if persistence.is_enabled() => (engine, persistence.base.control.state()),
         (None, _) => return Ok(None),
     };
-    let (totals, now) = (Totals::of(engine), persistence.base.clock.now());
+    let (in_sync, now) = (Totals::of(engine), persistence.base.clock.now());
+    let retained = if in_sync.ranges == 0 { engine.retained_ranges() } else { Vec::new() };
+    let mut totals = if retained.is_empty() { in_sync } else { Totals::of_retained(&retained) };
     let Some(me) = persistence.base.control.node_id().filter(|_| totals.ranges > 0) else { return Ok(None) };
     let mut writer = Writer::new(create()?, &persistence.sealer)?;
     writer.write(&Header {
@@ -151,6 +173,13 @@ pub(crate) fn save<W: Write>(
         state: state.to_saved().map_err(io::Error::other)?,
     })?;
     engine.save(now, |part| writer.write(part))?;
+    // Loading takes longer than saving, and the node should be back before its ranges are rehomed.
+    let until_ms = now.mono_ms + SAVE_RETAINED_MS_MAX.min(u64::from(state.settings.rehome_after_s) * 1_000 / 4);
+    for (range, items) in retained {
+        let is_in_time = persistence.base.clock.now().mono_ms < until_ms;
+        engine.save_retained(range, is_in_time, now, |part| writer.write(part))?;
+        totals.items -= if is_in_time { 0 } else { items };
+    }
     Ok(Some((writer.finish()?, totals)))
 }
 
@@ -200,7 +229,11 @@ fn load_ranges(
     let mut load_range = || loop {
         let part = decode(reader.next_message()?).map_err(|_| MALFORMED)?;
         let end = if let SavedPart::End(end) = &part { Some((end.range, end.member.membership)) } else { None };
+        let is_retained = matches!(part, SavedPart::Retained { .. });
         loader.add(part).ok_or(MALFORMED)?;
+        if is_retained {
+            return Ok(());
+        }
         if let Some((range, membership)) = end {
             saved.insert(range, membership);
             return Ok(());
@@ -208,9 +241,11 @@ fn load_ranges(
     };
     let ended = (0..header.ranges).try_for_each(|_| load_range());
     let engine = loader.finish();
-    *totals = Totals::of(&engine);
+    *totals = if saved.count() > 0 { Totals::of(&engine) } else { Totals::of_retained(&engine.retained_ranges()) };
     if matches!(ended, Ok(()) | Err(ReadError::Damaged(_))) && totals.ranges > 0 {
-        persistence.base.control.resume(saved.clone());
+        if saved.count() > 0 {
+            persistence.base.control.resume(saved.clone());
+        }
         *persistence.loaded.lock() = Some(Loaded { engine, state: Arc::new(state), saved });
     }
     ended
