@@ -1,16 +1,17 @@
 //! Latency histograms per operation and space. All nodes use the same bucket bounds, so their histograms merge exactly.
 
 use std::{
+    cell::RefCell,
     collections::BTreeMap,
     iter,
     sync::{
-        OnceLock,
-        atomic::{AtomicU64, Ordering::Relaxed},
+        Arc, OnceLock,
+        atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed},
     },
     time::Duration,
 };
 
-use parking_lot::RwLock;
+use parking_lot::Mutex;
 use ringhold_engine::{Engine, Outcome};
 use ringhold_model::{
     NamespaceId,
@@ -27,13 +28,22 @@ const STEPS: u64 = 8;
 const BUCKETS: usize = 192;
 
 type Key = (NamespaceId, Backend);
+type Spaces = BTreeMap<Key, Arc<SpaceTimes>>;
+
+thread_local! {
+    /// The map that this thread used last. While it is cached, no other map can have its address.
+    static CACHED: RefCell<Option<Arc<Spaces>>> = const { RefCell::new(None) };
+}
 
 /// The latencies and failure counts of all spaces.
 #[derive(Debug)]
 pub(crate) struct Times {
     /// The latency of all point requests. `None` if latency tracking is off; operations are counted either way.
     latency: Option<Latency>,
-    spaces: RwLock<BTreeMap<Key, SpaceTimes>>,
+    /// The map is replaced when a space is first used. A request takes the lock only if its thread has an outdated map.
+    spaces: Mutex<Arc<Spaces>>,
+    /// The address of the current map, or zero while it is empty. Comparing it costs less than loading an `ArcSwap`.
+    address: AtomicUsize,
 }
 
 /// The counters of one space. They are only statistics, so relaxed ordering is enough.
@@ -54,7 +64,7 @@ struct Buckets {
 
 impl Times {
     pub(crate) fn new(is_tracking: bool) -> Self {
-        Self { latency: is_tracking.then(Latency::new), spaces: RwLock::default() }
+        Self { latency: is_tracking.then(Latency::new), spaces: Mutex::default(), address: AtomicUsize::new(0) }
     }
 
     /// Records an executed point request and its failed operations.
@@ -64,7 +74,7 @@ impl Times {
             latency.record(took);
             took
         });
-        self.at_space(engine, job.key, |space| {
+        self.at_space(is_space_of(engine), job.key, |space| {
             space.note(job.operation, took);
             for outcome in outcomes {
                 if let Outcome::Failed(fault) = outcome {
@@ -76,7 +86,7 @@ impl Times {
 
     /// Records a multi-key call.
     pub(crate) fn note_call(&self, engine: &Engine, job: Job, fault: Option<&Fault>) {
-        self.at_space(engine, job.key, |space| match fault {
+        self.at_space(is_space_of(engine), job.key, |space| match fault {
             None => space.note(job.operation, self.latency.is_some().then(|| job.start.elapsed())),
             Some(fault) => space.fail(fault),
         });
@@ -90,7 +100,7 @@ impl Times {
     /// Returns a space's per-operation histograms, its number of failed operations, and its number of deferred ones
     /// (those that the router retries or runs itself).
     pub(crate) fn of(&self, key: Key) -> (Vec<OperationTimes>, u64, u64) {
-        let spaces = self.spaces.read();
+        let spaces = self.spaces();
         let Some(space) = spaces.get(&key) else { return Default::default() };
         (space.operations(), space.failed.load(Relaxed), space.deferred.load(Relaxed))
     }
@@ -98,24 +108,50 @@ impl Times {
     /// Returns the per-operation histograms, summed over all spaces.
     pub(crate) fn all(&self) -> Vec<OperationTimes> {
         let mut all = ringhold_model::wire::Usage::default();
-        for space in self.spaces.read().values() {
+        for space in self.spaces().values() {
             all.add(&ringhold_model::wire::Usage { operations: space.operations(), ..Default::default() });
         }
         all.operations
     }
 
-    /// Calls `note` with a space's counters, creating them on first use. Does nothing if the engine has no such space.
-    fn at_space(&self, engine: &Engine, key: Key, note: impl FnOnce(&SpaceTimes)) {
-        if let Some(space) = self.spaces.read().get(&key) {
-            return note(space);
-        }
-        if engine.has_space(key.0, key.1) {
-            let mut spaces = self.spaces.write();
-            // Drop the entries of deleted namespaces, which keeps the map bounded.
-            spaces.retain(|(namespace, backend), _| engine.has_space(*namespace, *backend));
-            note(spaces.entry(key).or_default());
-        }
+    /// Calls `note` with a space's counters, creating them on first use. Does nothing if there is no such space.
+    #[inline]
+    fn at_space(&self, exists: impl Fn(Key) -> bool, key: Key, note: impl FnOnce(&SpaceTimes)) {
+        CACHED.with_borrow_mut(|cached| {
+            let current = cached.as_ref().filter(|spaces| Arc::as_ptr(spaces).addr() == self.address.load(Relaxed));
+            let space = match current.and_then(|spaces| spaces.get(&key)) {
+                None if exists(key) => cached.insert(self.spaces_with(key, &exists)).get(&key),
+                space => space,
+            };
+            if let Some(space) = space {
+                note(space);
+            }
+        });
     }
+
+    /// Returns the current map, after adding `key` to it if necessary.
+    #[cold]
+    fn spaces_with(&self, key: Key, exists: &dyn Fn(Key) -> bool) -> Arc<Spaces> {
+        let mut spaces = self.spaces.lock();
+        if !spaces.contains_key(&key) {
+            let mut next = Spaces::clone(&spaces);
+            // Drop the entries of deleted namespaces, which keeps the map bounded.
+            next.retain(|key, _| exists(*key));
+            next.insert(key, Arc::default());
+            let next = Arc::new(next);
+            self.address.store(Arc::as_ptr(&next).addr(), Relaxed);
+            *spaces = next;
+        }
+        spaces.clone()
+    }
+
+    fn spaces(&self) -> Arc<Spaces> {
+        self.spaces.lock().clone()
+    }
+}
+
+fn is_space_of(engine: &Engine) -> impl Fn(Key) -> bool {
+    |(namespace, backend)| engine.has_space(namespace, backend)
 }
 
 impl SpaceTimes {
@@ -174,6 +210,18 @@ mod tests {
         }
         assert!(bound(BUCKETS - 2) >= 60_000_000);
         assert_eq!(bucket(u64::MAX), BUCKETS - 1);
+    }
+
+    #[test]
+    fn a_known_space_is_counted_without_the_lock_and_for_the_right_node() {
+        let key = (NamespaceId(1), Backend::Memory);
+        let fail = |times: &Times| times.at_space(|_| true, key, |space| space.fail(&Fault::Malformed));
+        let (first, second) = (Times::new(false), Times::new(false));
+        [&first, &second, &first].into_iter().for_each(fail);
+        let locked = first.spaces.lock();
+        fail(&first);
+        drop(locked);
+        assert_eq!((first.of(key).1, second.of(key).1), (3, 1));
     }
 
     #[test]
