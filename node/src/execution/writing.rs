@@ -1,6 +1,6 @@
 //! Counts the requests whose writes are waiting for replicas, so that a stopping node can let them finish.
 
-use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 
 use tokio::sync::Notify;
 
@@ -8,6 +8,8 @@ use tokio::sync::Notify;
 #[derive(Debug, Default)]
 pub(crate) struct PendingWrites {
     count: AtomicUsize,
+    /// Whether anything has ever waited. Until then, requests skip the notification, which takes a mutex.
+    is_awaited: AtomicBool,
     idle: Notify,
 }
 
@@ -23,6 +25,7 @@ impl PendingWrites {
 
     /// Waits until no request has uncommitted writes.
     pub(crate) async fn wait_until_idle(&self) {
+        self.is_awaited.store(true, SeqCst);
         loop {
             let idle = self.idle.notified();
             if self.count.load(SeqCst) == 0 {
@@ -35,7 +38,7 @@ impl PendingWrites {
 
 impl Drop for WriteGuard<'_> {
     fn drop(&mut self) {
-        if self.0.count.fetch_sub(1, SeqCst) == 1 {
+        if self.0.count.fetch_sub(1, SeqCst) == 1 && self.0.is_awaited.load(SeqCst) {
             self.0.idle.notify_waiters();
         }
     }
