@@ -6,7 +6,7 @@
 
 use std::{
     collections::BTreeMap,
-    sync::atomic::{AtomicUsize, Ordering::Relaxed},
+    sync::atomic::{AtomicU32, Ordering::Relaxed},
 };
 
 use bytes::Bytes;
@@ -27,16 +27,21 @@ const SHARE_BYTES: u64 = 256 * 1024;
 const SCAN_INTERVAL_MS: u64 = 1_000;
 /// The age at which an entry counts as abandoned. No request takes this long, so its router is gone or idle.
 const ABANDONED_AFTER_MS: u64 = 10_000;
+/// The number of entry counts. Router workers have random ids, and two that share a count only take the lock more often.
+const COUNTS: usize = 1_024;
 
 /// The records and replies that are stored for retries. The lock may be taken under a shard's lock, and is held only
 /// briefly.
 #[derive(Debug, Default)]
 pub(crate) struct StoredReplies {
     table: Mutex<Table>,
-    /// The number of entries, so that requests can skip the lock while the table is empty. It is written under the
-    /// lock.
-    kept: AtomicUsize,
+    counts: Counts,
 }
+
+/// The number of entries of each router worker, so that the requests of one that has none skip the lock. The counts are
+/// written under the lock.
+#[derive(Debug)]
+struct Counts(Box<[AtomicU32; COUNTS]>);
 
 #[derive(Debug, Default)]
 struct Table {
@@ -89,19 +94,19 @@ impl StoredReplies {
     fn insert(&self, id: OpId, lowest_open: u64, kept: Entry) -> bool {
         let Entry { namespace, bytes, at_ms: now_ms, .. } = kept;
         let mut table = self.table.lock();
-        table.drop_received(id.router, lowest_open);
-        table.remove(id);
+        table.drop_received(&self.counts, id.router, lowest_open);
+        table.remove(&self.counts, id);
         if !table.has_room(namespace, bytes) && now_ms >= table.scanned_at_ms + SCAN_INTERVAL_MS {
             table.scanned_at_ms = now_ms;
-            table.forget_old(now_ms.saturating_sub(ABANDONED_AFTER_MS));
+            table.forget_old(&self.counts, now_ms.saturating_sub(ABANDONED_AFTER_MS));
         }
         let fits = table.has_room(namespace, bytes);
         if fits {
             table.bytes += bytes;
             *table.shares.entry(namespace).or_default() += bytes;
             table.items.insert(id, kept);
+            self.counts.of(id.router).fetch_add(1, Relaxed);
         }
-        self.kept.store(table.items.len(), Relaxed);
         fits
     }
 
@@ -123,18 +128,26 @@ impl StoredReplies {
 
     /// Drops the entries of a router's operations below `lowest_open`, for which it has received responses.
     pub(crate) fn drop_received(&self, router: RouterId, lowest_open: u64) {
-        if self.kept.load(Relaxed) > 0 {
-            let mut table = self.table.lock();
-            table.drop_received(router, lowest_open);
-            self.kept.store(table.items.len(), Relaxed);
+        if self.counts.of(router).load(Relaxed) > 0 {
+            self.table.lock().drop_received(&self.counts, router, lowest_open);
         }
     }
 
     /// Drops the entries that were stored before `since_ms`, which must be further back than any request timeout.
     pub(crate) fn forget_old(&self, since_ms: u64) {
-        let mut table = self.table.lock();
-        table.forget_old(since_ms);
-        self.kept.store(table.items.len(), Relaxed);
+        self.table.lock().forget_old(&self.counts, since_ms);
+    }
+}
+
+impl Default for Counts {
+    fn default() -> Self {
+        Self(Box::new([const { AtomicU32::new(0) }; COUNTS]))
+    }
+}
+
+impl Counts {
+    fn of(&self, router: RouterId) -> &AtomicU32 {
+        &self.0[router.0 as usize % COUNTS]
     }
 }
 
@@ -143,20 +156,21 @@ impl Table {
         self.bytes + bytes <= KEPT_BYTES_MAX || self.shares.get(&namespace).is_none_or(|own| own + bytes <= SHARE_BYTES)
     }
 
-    fn forget_old(&mut self, since_ms: u64) {
+    fn forget_old(&mut self, counts: &Counts, since_ms: u64) {
         let old: Vec<OpId> = self.items.iter().filter(|(_, kept)| kept.at_ms < since_ms).map(|(id, _)| *id).collect();
-        old.into_iter().for_each(|id| self.remove(id));
+        old.into_iter().for_each(|id| self.remove(counts, id));
     }
 
-    fn drop_received(&mut self, router: RouterId, lowest_open: u64) {
+    fn drop_received(&mut self, counts: &Counts, router: RouterId, lowest_open: u64) {
         let of = |n| OpId { router, n };
         while let Some((&id, _)) = self.items.range(of(0)..of(lowest_open)).next() {
-            self.remove(id);
+            self.remove(counts, id);
         }
     }
 
-    fn remove(&mut self, id: OpId) {
+    fn remove(&mut self, counts: &Counts, id: OpId) {
         if let Some(kept) = self.items.remove(&id) {
+            counts.of(id.router).fetch_sub(1, Relaxed);
             self.bytes -= kept.bytes;
             let own = self.shares.entry(kept.namespace).or_default();
             *own -= kept.bytes;
@@ -164,5 +178,25 @@ impl Table {
                 self.shares.remove(&kept.namespace);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_router_without_entries_does_not_take_the_lock() {
+        let replies = StoredReplies::default();
+        let [received, abandoned, open] = [1, 2, 3].map(|router| OpId { router: RouterId(router), n: 1 });
+        for (id, now_ms) in [(received, 9), (received, 9), (abandoned, 1), (open, 9)] {
+            replies.keep_reply(id, 1, NamespaceId(1), Bytes::new(), now_ms);
+        }
+        replies.drop_received(received.router, 2);
+        replies.forget_old(5);
+        assert_eq!([received, abandoned, open].map(|id| replies.counts.of(id.router).load(Relaxed)), [0, 0, 1]);
+        let table = replies.table.lock();
+        replies.drop_received(received.router, 3);
+        assert!(table.items.keys().eq([&open]));
     }
 }
