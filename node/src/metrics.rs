@@ -19,7 +19,7 @@ use ringhold_model::{
 use ringhold_rpc::tls::certificate_ends;
 
 use self::operations::Durations;
-use crate::node::Node;
+use crate::{execution::assignments::Traffic, node::Node};
 
 mod backends;
 mod cluster;
@@ -103,6 +103,7 @@ pub(crate) fn render(node: &Node, holders: Option<&BTreeSet<NodeId>>) -> Result<
     cluster::register_zones(&mut registry, &node.base, holders);
     cluster::register_release(&mut registry, node.settings.release);
     register_replication(&mut registry, node);
+    register_workers(&mut registry, node);
     backends::register(&mut registry, &node.tiering);
     let busy = Family::<[(&str, String); 1], Counter<f64, AtomicU64>>::default();
     for (namespace, time) in node.executor.accounts.report(&node.base.control.state()) {
@@ -179,6 +180,17 @@ fn register_replication(registry: &mut Registry, node: &Node) {
     let filled = Counter::<u64>::default();
     filled.inc_by(progress.filled.bytes);
     registry.register_with_unit("ringhold_node_filled_size", "Bytes sent to fill new replicas", Unit::Bytes, filled);
+}
+
+fn register_workers(registry: &mut Registry, node: &Node) {
+    let requests = Family::<Labels, Counter>::default();
+    for traffic in Traffic::ALL {
+        for (worker, calls) in node.executor.assignments.calls(traffic).into_iter().enumerate() {
+            let labels = [("worker", worker.to_string()), ("traffic", traffic.as_str().to_owned())];
+            requests.get_or_create(&labels).inc_by(calls);
+        }
+    }
+    registry.register("ringhold_node_worker_requests", "Requests that each worker thread has received", requests);
 }
 
 fn gauge(registry: &mut Registry, name: &str, help: &str, value: u64) {

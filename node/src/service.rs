@@ -204,7 +204,7 @@ impl Node {
             self.shed_after,
             self.connections,
             (Arc::new(DataService::new(node.clone())), limits),
-            &node.executor.accounts,
+            (&node.executor.accounts, &node.executor.assignments),
             &cancel,
         )?;
         let replication = ReplicationTasks::spawn(node.replication.clone(), self.tls.clone(), workers.runtimes());

@@ -36,7 +36,7 @@ pub(crate) const PROBE: u8 = 0;
 const LENGTH_BYTES: usize = 4;
 const REQUEST_HEAD_BYTES: usize = 13;
 const RESPONSE_HEAD_BYTES: usize = 9;
-const METHOD_AT: usize = LENGTH_BYTES + 8;
+pub(crate) const METHOD_AT: usize = LENGTH_BYTES + 8;
 const TIMEOUT_AT: usize = METHOD_AT + 1;
 /// The smallest step, in bytes, by which the buffer of a long frame grows. The buffer grows with the data that has
 /// arrived, so a peer cannot force an allocation just by announcing a length.
@@ -108,6 +108,11 @@ pub(crate) fn peek_requests(mut inbox: &[u8]) -> impl Iterator<Item = (Method, &
         let body = frame.get(LENGTH_BYTES + REQUEST_HEAD_BYTES..)?;
         Some((Method::from_u8(frame[METHOD_AT])?, body))
     })
+}
+
+/// Returns the method of the request that begins with `bytes`, even if the rest of it is missing.
+pub(crate) fn peek_method(bytes: &[u8]) -> Option<Method> {
+    Method::from_u8(bytes.get(METHOD_AT)? & !TRACED)
 }
 
 /// Returns the bytes of capacity to reserve before the next read, for the incomplete frame at the front of `inbox`.

@@ -16,7 +16,7 @@
 //! - The meaning of each call is defined elsewhere, in `ringhold_model::wire`.
 //!
 //! Reading order: `deadline` → `error` → `frame` → `hello` → `transport` → `caller` → `link` → `connection` → `pool` →
-//! `serve` → `session` → `later` → `listen` → `tls` → `trace` → `memory` → `fair`.
+//! `serve` → `opening` → `session` → `later` → `listen` → `tls` → `trace` → `memory` → `fair`.
 
 mod alarm;
 mod backoff;
@@ -34,6 +34,7 @@ mod link;
 mod listen;
 mod lock;
 pub mod memory;
+mod opening;
 mod pace;
 mod pipe;
 mod pool;
@@ -55,6 +56,7 @@ pub use hello::{Hello, Refusal, Welcome, accept_hello};
 pub use link::{PendingCall, Progress};
 pub use listen::{Listener, ServeOptions, serve_listener};
 pub use lock::Lock;
+pub use opening::Opening;
 pub use pace::Pace;
 pub use pool::{Callers, CallersOptions};
 pub use serve::{

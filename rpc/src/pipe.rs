@@ -67,6 +67,12 @@ impl<S: Stream> Pipe<S> {
         &self.inbox
     }
 
+    /// Appends bytes that were read from the stream before this pipe was created.
+    pub(crate) fn receive(&mut self, bytes: &[u8]) {
+        self.reserve_inbox();
+        self.inbox.extend_from_slice(bytes);
+    }
+
     /// Returns the number of bytes that have yet to be written.
     pub(crate) const fn unsent(&self) -> usize {
         self.outbox.len() - self.written

@@ -67,6 +67,12 @@ impl<S: Stream> Session<S> {
         }
     }
 
+    /// Handles bytes that were read from the stream before the session began.
+    pub(crate) fn receive(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.pipe.receive(bytes);
+        self.handle_arrived()
+    }
+
     pub(crate) async fn run(mut self, cancel: &CancellationToken) -> io::Result<()> {
         {
             let mut cancelled = pin!(cancel.cancelled());

@@ -65,3 +65,4 @@ mod tags;
 mod transactions;
 mod ttl;
 mod values;
+mod workers;

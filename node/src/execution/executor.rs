@@ -4,7 +4,10 @@ use std::sync::Arc;
 
 use ringhold_rpc::fair::Threads;
 
-use super::{accounts::Accounts, threads, waiting::HoldWaiters, walks::WalkQueue, writing::PendingWrites};
+use super::{
+    accounts::Accounts, assignments::Assignments, threads, waiting::HoldWaiters, walks::WalkQueue,
+    writing::PendingWrites,
+};
 use crate::base::Base;
 
 /// The threads, queues and counters of the requests in execution.
@@ -12,6 +15,8 @@ pub(crate) struct Executor {
     pub(super) base: Arc<Base>,
     /// The time spent on each namespace.
     pub(crate) accounts: Arc<Accounts>,
+    /// The connections of each worker.
+    pub(crate) assignments: Arc<Assignments>,
     /// The permits for expensive work on blocking threads.
     pub(super) threads: Threads,
     pub(crate) walks: Arc<WalkQueue>,
@@ -28,6 +33,7 @@ impl Executor {
         Self {
             base,
             accounts: Arc::default(),
+            assignments: Arc::default(),
             walks: Arc::new(WalkQueue::new(threads.clone())),
             threads,
             writing: PendingWrites::default(),

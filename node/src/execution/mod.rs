@@ -1,9 +1,11 @@
 //! Executes requests in the engine without keeping a worker for long, and charges their time to their namespaces. It
 //! knows neither the calls of the data channel nor the backends.
 //!
-//! Reading order: `executor` → `job` → `slices`, `threads` → `waiting` → `walks` → `writing`, `accounts`.
+//! Reading order: `executor` → `job` → `slices`, `threads` → `waiting` → `walks` → `writing`, `accounts`,
+//! `assignments`.
 
 pub(crate) mod accounts;
+pub(crate) mod assignments;
 mod executor;
 mod job;
 pub(crate) mod slices;

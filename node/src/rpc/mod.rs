@@ -6,14 +6,15 @@
 //! runs in slices, and expensive operations and multi-key calls run on a few blocking threads. Replication messages
 //! from other nodes arrive here too, and never wait for a turn.
 //!
-//! Reading order: `worker` → `dispatch` → `point` → `response` → `many` → `bounds`, `walk_result` → `replicate` → the
-//! files for single methods.
+//! Reading order: `worker` → `connections` → `dispatch` → `point` → `response` → `many` → `bounds`, `walk_result` →
+//! `replicate` → the files for single methods.
 
 mod backup;
 mod behind;
 mod bounds;
 mod changes;
 mod claims;
+mod connections;
 mod diagnosis;
 mod dispatch;
 mod fence;

@@ -4,15 +4,17 @@ use std::{io, sync::Arc, thread, time::Duration};
 
 use ringhold_engine::free_spare_blocks;
 use ringhold_raft::DataConnection;
-use ringhold_rpc::{ServeLimits, Service, fair, for_role, serve_connection};
+use ringhold_rpc::{ServeLimits, Service, fair};
 use tokio::{
     runtime,
     sync::{Mutex, mpsc},
 };
-use tokio_util::{sync::CancellationToken, task::TaskTracker};
+use tokio_util::sync::CancellationToken;
 
+use super::connections::Connections;
 use crate::execution::{
     accounts::Accounts,
+    assignments::{Assignments, IDLE_CHECK_INTERVAL},
     threads::{END_MAX, THREADS_MAX},
 };
 
@@ -23,9 +25,6 @@ const SPARES_KEPT: Duration = Duration::from_secs(1);
 /// Maximum number of blocking threads per worker: one for each permit for expensive work, plus a few for disk access,
 /// short walks and large replication requests.
 const BLOCKING_THREADS_MAX: usize = THREADS_MAX + 6;
-
-/// Accepted connections that wait for a worker. The lock is fair, so the workers take connections in turn.
-type Queue = Arc<Mutex<mpsc::Receiver<DataConnection>>>;
 
 /// The handle of the running worker threads.
 #[derive(Debug)]
@@ -64,24 +63,37 @@ pub(crate) fn spawn_workers(
     shed_after: Duration,
     connections: mpsc::Receiver<DataConnection>,
     (service, limits): (Arc<dyn Service>, ServeLimits),
-    accounts: &Arc<Accounts>,
+    (accounts, assignments): (&Arc<Accounts>, &Arc<Assignments>),
     cancel: &CancellationToken,
 ) -> io::Result<Workers> {
-    let queue: Queue = Arc::new(Mutex::new(connections));
     let (drained, draining) = mpsc::channel(1);
     let mut workers = Workers { threads: Vec::new(), runtimes: Vec::new(), draining, end: CancellationToken::new() };
-    for at in 0..count.max(1) {
+    let mut runtimes = Vec::new();
+    for _ in 0..count.max(1) {
         let runtime = fair::worker_runtime_with(
             runtime::Builder::new_current_thread().enable_all().max_blocking_threads(BLOCKING_THREADS_MAX),
             shed_after,
         )?;
         workers.runtimes.push(runtime.handle().clone());
-        let (queue, service, cancel) = (queue.clone(), service.clone(), cancel.clone());
+        runtimes.push(runtime);
+        assignments.add_worker();
+    }
+    let connections = Arc::new(Connections {
+        queue: Mutex::new(connections),
+        service,
+        limits,
+        runtimes: workers.runtimes(),
+        assignments: assignments.clone(),
+        cancel: cancel.clone(),
+    });
+    for (at, runtime) in runtimes.into_iter().enumerate() {
+        let connections = connections.clone();
         let (drained, end, accounts) = (drained.clone(), workers.end.clone(), accounts.clone());
         workers.threads.push(thread::Builder::new().name(format!("data-{at}")).spawn(move || {
             runtime.block_on(end.run_until_cancelled(async {
                 tokio::select! {
-                    () = work(&queue, (&service, limits), &cancel) => {}
+                    () = connections.accept() => {}
+                    () = check_idle(&connections.assignments, at) => {}
                     () = tidy(&accounts) => {}
                 }
                 drop(drained);
@@ -93,28 +105,11 @@ pub(crate) fn spawn_workers(
     Ok(workers)
 }
 
-async fn work(queue: &Queue, (service, limits): (&Arc<dyn Service>, ServeLimits), cancel: &CancellationToken) {
-    let tracker = TaskTracker::new();
+async fn check_idle(assignments: &Assignments, worker: usize) {
     loop {
-        let next = tokio::select! {
-            () = cancel.cancelled() => break,
-            next = async { queue.lock().await.recv().await } => next,
-        };
-        let Some(DataConnection { stream, hello, role }) = next else { break };
-        match stream.resume() {
-            Ok(stream) => {
-                let (service, cancel) = (for_role(service.clone(), role), cancel.clone());
-                tracker.spawn(async move {
-                    if let Err(error) = serve_connection(stream, hello, service, limits, cancel).await {
-                        tracing::debug!(%error, "a data connection ended early");
-                    }
-                });
-            }
-            Err(error) => tracing::warn!(%error, "could not take over a data connection"),
-        }
+        tokio::time::sleep(IDLE_CHECK_INTERVAL).await;
+        assignments.check_idle(worker);
     }
-    tracker.close();
-    tracker.wait().await;
 }
 
 async fn tidy(accounts: &Accounts) {
@@ -145,9 +140,15 @@ mod tests {
     async fn a_quiet_worker_gives_its_spare_blocks_back() {
         let (_open, connections) = mpsc::channel(1);
         let served = (Arc::new(Unasked) as _, ServeLimits::default());
-        let workers =
-            spawn_workers(1, fair::SHED_AFTER, connections, served, &Arc::default(), &CancellationToken::new())
-                .unwrap();
+        let workers = spawn_workers(
+            1,
+            fair::SHED_AFTER,
+            connections,
+            served,
+            (&Arc::default(), &Arc::default()),
+            &CancellationToken::new(),
+        )
+        .unwrap();
         let freed = workers.runtimes()[0].spawn(async {
             Block::build("key", &NewRecord::new(b"1", Kind::Number), 0).unwrap().recycle();
             assert!(kept_bytes() > 0);

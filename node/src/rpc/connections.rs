@@ -1,0 +1,82 @@
+//! Moves each accepted data connection to the worker that is to serve it.
+
+use std::{io, sync::Arc};
+
+use ringhold_model::wire::Method;
+use ringhold_raft::DataConnection;
+use ringhold_rpc::{Call, Handled, Opening, ServeLimits, Service, for_role};
+use tokio::{
+    runtime,
+    sync::{Mutex, mpsc},
+    time::timeout,
+};
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
+
+use crate::execution::assignments::{Assignment, Assignments, Traffic};
+
+/// The state with which all workers accept and serve connections.
+pub(super) struct Connections {
+    /// The connections that have completed their handshake. Any worker may take the next one.
+    pub(super) queue: Mutex<mpsc::Receiver<DataConnection>>,
+    pub(super) service: Arc<dyn Service>,
+    pub(super) limits: ServeLimits,
+    pub(super) runtimes: Vec<runtime::Handle>,
+    pub(super) assignments: Arc<Assignments>,
+    pub(super) cancel: CancellationToken,
+}
+
+impl Connections {
+    /// Accepts connections until the cancellation, and then waits until they have drained.
+    pub(super) async fn accept(self: &Arc<Self>) {
+        let tracker = TaskTracker::new();
+        let next = async || self.queue.lock().await.recv().await;
+        while let Some(Some(connection)) = self.cancel.run_until_cancelled(next()).await {
+            tracker.spawn(log_failure(self.clone().assign(connection, tracker.clone())));
+        }
+        tracker.close();
+        tracker.wait().await;
+    }
+
+    /// Waits for a connection's first call, which shows its purpose, and starts to serve it on the best worker for that.
+    async fn assign(self: Arc<Self>, connection: DataConnection, tracker: TaskTracker) -> io::Result<()> {
+        let DataConnection { stream, hello, role } = connection;
+        // Each poll of a token takes its mutex, so connections must not share one.
+        let (cancel, limits) = (self.cancel.child_token(), self.limits);
+        let warn = |error: &io::Error| tracing::warn!(%error, "could not take over a data connection");
+        let mut stream = stream.resume().inspect_err(warn)?;
+        let opening = timeout(limits.idle_max, cancel.run_until_cancelled(Opening::read(&mut stream))).await?;
+        // After the cancellation the connection is still served, so that its caller gets a goodbye.
+        let opening = opening.transpose()?.unwrap_or_default();
+        let stream = stream.park()?;
+        let assignment = self.assignments.assign(Traffic::of(hello.from.is_some(), opening.method()));
+        let runtime = &self.runtimes[assignment.worker];
+        let service = Arc::new(Counted { service: for_role(self.service.clone(), role), assignment });
+        let serving =
+            async move { opening.serve(stream.resume().inspect_err(warn)?, hello, service, limits, cancel).await };
+        tracker.spawn_on(log_failure(serving), runtime);
+        Ok(())
+    }
+}
+
+async fn log_failure(connection: impl Future<Output = io::Result<()>>) {
+    if let Err(error) = connection.await {
+        tracing::debug!(%error, "a data connection ended early");
+    }
+}
+
+/// The service of one connection, which counts its calls.
+struct Counted {
+    service: Arc<dyn Service>,
+    assignment: Assignment,
+}
+
+impl Service for Counted {
+    fn call(&self, call: Call<'_>) -> Handled {
+        self.assignment.count_call();
+        self.service.call(call)
+    }
+
+    fn prefetch(&self, calls: &mut dyn Iterator<Item = (Method, &[u8])>) {
+        self.service.prefetch(calls);
+    }
+}
