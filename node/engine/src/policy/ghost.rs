@@ -5,9 +5,12 @@ use std::collections::VecDeque;
 use hashbrown::HashTable;
 
 use super::column::Column;
+use crate::records::table_of;
 
-/// The number of hash tables that the ghosts are split over, so that a resize copies only a small part of them.
-const TABLES: usize = 256;
+/// The average number of ghosts per hash table above which a table is split, so that no resize copies many of them.
+const LOAD_MAX: usize = 256;
+/// The most hashes that one addition drops. After a pool has lost many items, its ghosts shrink at this pace.
+const DROPPED_MAX: usize = 32;
 /// The maximum number of hashes that [`Ghosts::expect`] keeps outside the queue at one time.
 const EXPECTED_MAX: usize = 64;
 
@@ -40,12 +43,12 @@ struct Ghost {
 }
 
 impl Ghosts {
-    /// Adds a hash, and drops the oldest ones to keep at most `max`.
+    /// Adds a hash, and drops the oldest ones to keep at most `max`, or to get closer to that.
     pub(super) fn add(&mut self, hash: u64, max: usize) {
         if max == 0 {
             return;
         }
-        while self.len >= max {
+        for _ in 0..(self.len + 1).saturating_sub(max).min(DROPPED_MAX) {
             self.remove(self.by_number.get(self.oldest).hash);
         }
         self.remove(hash);
@@ -55,8 +58,10 @@ impl Ghosts {
         self.by_number.set(number, Ghost { hash, older: self.newest, newer: 0 });
         self.link(self.newest, number);
         self.newest = number;
-        self.numbers.resize_with(TABLES, HashTable::new);
-        self.numbers[table(hash)].insert_unique(hash, number, |number| self.by_number.get(*number).hash);
+        if self.len >= self.numbers.len() * LOAD_MAX {
+            self.split();
+        }
+        self.place(number);
         self.len += 1;
     }
 
@@ -77,9 +82,24 @@ impl Ghosts {
         }
     }
 
+    fn place(&mut self, number: u32) {
+        let hash_of = |number: &u32| hash_of(&self.by_number, *number);
+        let (hash, tables) = (hash_of(&number), self.numbers.len());
+        self.numbers[table_of(hash, tables)].insert_unique(hash, number, hash_of);
+    }
+
+    /// Adds a table, which takes half of the entries of an older one (linear hashing).
+    fn split(&mut self) {
+        let new = self.numbers.len();
+        self.numbers.push(HashTable::new());
+        let old = new - self.numbers.len().next_power_of_two() / 2;
+        std::mem::take(&mut self.numbers[old]).into_iter().for_each(|number| self.place(number));
+    }
+
     fn remove(&mut self, hash: u64) -> bool {
-        let is_it = |number: &u32| self.by_number.get(*number).hash == hash;
-        let found = self.numbers.get_mut(table(hash)).and_then(|table| table.find_entry(hash, is_it).ok());
+        let table = table_of(hash, self.numbers.len());
+        let is_it = |number: &u32| hash_of(&self.by_number, *number) == hash;
+        let found = self.numbers.get_mut(table).and_then(|table| table.find_entry(hash, is_it).ok());
         let Some((number, _)) = found.map(|entry| entry.remove()) else { return false };
         let Ghost { older, newer, .. } = self.by_number.get(number);
         self.link(older, newer);
@@ -105,9 +125,10 @@ impl Ghosts {
     }
 }
 
-/// Selects a table by bits of the hash that the tables do not use internally.
-fn table(hash: u64) -> usize {
-    (hash >> 40) as usize % TABLES
+fn hash_of(by_number: &Column<Ghost>, number: u32) -> u64 {
+    #[cfg(test)]
+    crate::records::visits::note();
+    by_number.get(number).hash
 }
 
 #[cfg(test)]
@@ -129,6 +150,16 @@ mod tests {
         ghosts.expect(1);
         (4..=9).for_each(|hash| ghosts.add(hash, 3));
         assert_eq!([1, 1, 2, 6, 7].map(|hash| ghosts.take(hash)), [true, false, false, false, true]);
+    }
+
+    #[test]
+    fn ghosts_grow_and_shrink_in_small_steps() {
+        let (mut ghosts, hash) = (Ghosts::default(), |n: u64| n.wrapping_mul(0x9e37_79b9_7f4a_7c15));
+        for n in 0..21_000 {
+            let max = if n < 20_000 { usize::MAX } else { 5_000 };
+            assert!(crate::records::visits::count(|| ghosts.add(hash(n), max)) < 10 * LOAD_MAX as u64);
+        }
+        assert!((0..21_000).all(|n| ghosts.take(hash(n)) == (n >= 16_000)));
     }
 
     #[test]

@@ -45,6 +45,7 @@ pub(crate) use self::{
     index::*,
     prefetch::*,
     slab::*,
+    split_map::table_of,
     tags::*,
     wheel::*,
 };

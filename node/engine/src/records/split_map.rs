@@ -84,7 +84,7 @@ fn hash_of(hasher: &RandomState, key: &str) -> u64 {
 }
 
 /// Selects one of `tables` by bits of the hash that the tables do not use internally.
-fn table_of(hash: u64, tables: usize) -> usize {
+pub(crate) fn table_of(hash: u64, tables: usize) -> usize {
     let span = tables.next_power_of_two();
     let at = (hash >> 32) as usize & (span - 1);
     if at < tables { at } else { at - span / 2 }

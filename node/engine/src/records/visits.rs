@@ -6,7 +6,7 @@ thread_local! {
     static VISITS: Cell<u64> = const { Cell::new(0) };
 }
 
-pub(super) fn note() {
+pub(crate) fn note() {
     VISITS.set(VISITS.get() + 1);
 }
 
