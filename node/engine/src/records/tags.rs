@@ -71,13 +71,14 @@ impl Tags {
         }
     }
 
-    /// Returns the slots that carry a tag.
-    pub(crate) fn slots(&self, tag: &str) -> Vec<u32> {
-        match self.sets.get(tag) {
-            Some(Set::One(at)) => vec![*at],
-            Some(Set::Many(set)) => set.iter().copied().collect(),
-            None => Vec::new(),
-        }
+    /// Iterates over the slots that carry a tag, in ascending order from the slot `from`.
+    pub(crate) fn slots(&self, tag: &str, from: u32) -> impl Iterator<Item = u32> {
+        let (one, many) = match self.sets.get(tag) {
+            Some(Set::One(at)) => ((*at >= from).then_some(at), None),
+            Some(Set::Many(set)) => (None, Some(set.range(from..))),
+            None => (None, None),
+        };
+        one.into_iter().chain(many.into_iter().flatten()).copied()
     }
 
     #[cfg(test)]

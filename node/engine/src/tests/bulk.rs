@@ -1,6 +1,10 @@
 //! Tests that no request, and nothing that a request may wait for, does work that grows with the size of the cache.
 
-use ringhold_model::{Epoch, config::CacheConfig, wire::Action};
+use ringhold_model::{
+    Epoch,
+    config::{Backend, CacheConfig},
+    wire::Action,
+};
 
 use super::rig::{DEFAULT, New, OTHER, Rig, unlimited};
 use crate::{Options, records::visits};
@@ -50,7 +54,7 @@ fn measure(rig: &mut Rig, situation: &'static str, change: impl FnOnce(&mut Rig)
 
 fn situations(records: u64) -> Vec<Peaks> {
     let limited = |max_items| CacheConfig { max_items, ..unlimited() };
-    let rig = &mut Rig::with(Options { shards: 1, ..Options::new(2) }, limited(records));
+    let rig = &mut one_shard(limited(records));
     rig.namespace = OTHER;
     let peaks = vec![
         measure(rig, "growing indexes", |rig| (0..records).map(|_| request(rig, true)).max().unwrap_or(0)),
@@ -93,4 +97,23 @@ fn requests_steps_and_holds_of_a_lock_visit_no_more_records_in_a_larger_cache() 
     let pairs = small.into_iter().zip(large).inspect(|pair| println!("{pair:?}"));
     let growing: Vec<_> = pairs.filter(grows).map(|(small, _)| small.situation).collect();
     assert!(growing.is_empty(), "{growing:?}");
+}
+
+fn one_shard(config: CacheConfig) -> Rig {
+    Rig::with(Options { shards: 1, ..Options::new(2) }, config)
+}
+
+#[test]
+fn the_slots_of_large_tags_are_collected_in_slices() {
+    let mut rig = one_shard(unlimited());
+    for n in 0..2_000 {
+        let tags = [("even", n % 2 == 0), ("fifth", n % 5 == 0), ("one", n == 1_001)];
+        let tags = tags.into_iter().filter_map(|(tag, has)| has.then_some(tag)).collect();
+        rig.put_in_epoch(&n.to_string(), &New { tags, ..New::value(b"1") });
+    }
+    let space = rig.engine.view.load().space(DEFAULT, Backend::Memory).unwrap().number;
+    let (slice, _) = rig.engine.shards[0].lock().some_tagged_slots(space, &["even"], 0);
+    assert_eq!(slice.len(), HOLD_RECORDS_MAX as usize);
+    let tags = ["even", "fifth", "one"];
+    assert_eq!((rig.engine.tagged_slots(0, space, &tags).len(), rig.remove(None, &tags)), (1_201, 1_201));
 }

@@ -180,7 +180,8 @@ impl Engine {
         let is_matched = |key: &str| selection.pattern.is_some() && selected.matches_key(key);
         shard.claims.invalidate(selected.info.number, tags, is_matched);
         shard.holds.invalidate(selected.info.number, tags, is_matched);
-        shard.tagged_slots(selected.info.number, tags)
+        drop(shard);
+        self.tagged_slots(number, selected.info.number, tags)
     }
 }
 

@@ -185,7 +185,7 @@ impl Engine {
         visit: &mut dyn FnMut(&Slot),
     ) {
         for number in self.shards_of(selected) {
-            let tagged = self.shards[number].lock().tagged_slots(selected.info.number, tags);
+            let tagged = self.tagged_slots(number, selected.info.number, tags);
             for slots in tagged.chunks(SLOTS_PER_LOCK) {
                 let mut shard = self.shards[number].lock();
                 if selected.begin_lock(shard.first_hash(&self.shared)).is_break() {
@@ -198,6 +198,22 @@ impl Engine {
                 MutexGuard::unlock_fair(shard);
             }
         }
+    }
+
+    /// Returns the slots of a space's records in one shard that carry any of the tags, without duplicates. A record
+    /// that does so throughout the call is included, because it keeps its slot.
+    pub(crate) fn tagged_slots(&self, number: usize, space: u16, tags: &[&str]) -> Vec<u32> {
+        let (mut slots, mut next) = (Vec::new(), (!tags.is_empty()).then_some(0));
+        while let Some(from) = next {
+            let shard = self.shards[number].lock();
+            let (mut found, end) = shard.some_tagged_slots(space, tags, from);
+            MutexGuard::unlock_fair(shard);
+            found.sort_unstable();
+            found.dedup();
+            slots.append(&mut found);
+            next = end;
+        }
+        slots
     }
 
     /// Counts a shard's live records from its per-range counters. Returns `None` if a walk is needed, because there is
@@ -284,13 +300,12 @@ impl Engine {
 }
 
 impl Shard {
-    /// Returns the slots of a space's records that carry any of the tags, without duplicates.
-    pub(crate) fn tagged_slots(&self, space: u16, tags: &[&str]) -> Vec<u32> {
-        let Some(space) = self.space_at(space) else { return Vec::new() };
-        let mut slots: Vec<u32> = tags.iter().flat_map(|tag| space.tags.slots(tag)).collect();
-        slots.sort_unstable();
-        slots.dedup();
-        slots
+    /// Returns a bounded number of slots of each tag, starting at the slot `from`, and the slot at which to continue.
+    pub(crate) fn some_tagged_slots(&self, space: u16, tags: &[&str], from: u32) -> (Vec<u32>, Option<u32>) {
+        let Some(space) = self.space_at(space) else { return (Vec::new(), None) };
+        let of_tags = || tags.iter().map(|tag| space.tags.slots(tag, from));
+        let end = of_tags().filter_map(|mut slots| slots.nth(SLOTS_PER_LOCK)).min();
+        (of_tags().flat_map(|slots| slots.take_while(|at| end.is_none_or(|end| *at < end))).collect(), end)
     }
 
     /// Returns the slot if it still holds a record of the space with any of the tags. It may have been freed and reused
