@@ -64,7 +64,7 @@ impl Shard {
         }
     }
 
-    fn continue_pass(&mut self, shared: &Shared, slots_max: u32) {
+    pub(super) fn continue_pass(&mut self, shared: &Shared, slots_max: u32) {
         let (mut pass, mut budget) = (self.relisting_pass.take().unwrap_or_else(|| self.begin_pass()), slots_max);
         while budget > 0
             && let Some(at) = pass.next

@@ -25,7 +25,7 @@ use crate::{
     table::{Engine, Shard, Shared, Space, SpaceInfo, Switch},
 };
 
-/// The maximum number of records that are moved per acquisition of a shard's lock.
+/// The maximum number of records that are moved or passed per acquisition of a shard's lock.
 const MOVES_PER_LOCK: usize = 256;
 /// The number of slots that are examined per lock acquisition. It may be exceeded to finish an index bucket.
 const SLOTS_PER_LOCK: usize = 240;
@@ -58,8 +58,8 @@ pub(crate) struct Target<'a> {
 }
 
 impl Engine {
-    /// Switches a space to its new config. If the space has at most `may_move` records, they can move to their new
-    /// eviction lists at once, and their number is deducted from `may_move`. Otherwise they are left to
+    /// Switches a space to its new config. If the space and its new eviction list have at most `may_move` records, the
+    /// space's can move at once, and that number is deducted from `may_move`. Otherwise they are left to
     /// [`Engine::finish_switches`].
     pub(crate) fn switch(&self, known: &SpaceInfo, info: &Arc<SpaceInfo>, may_move: &mut u64) {
         let policy = self.shared.auto_policy.resolve(info.config.strategy);
@@ -73,7 +73,11 @@ impl Engine {
         switches
             .push_back(Switch { info: info.clone(), aging_changed: known.config.lfu_aging != info.config.lfu_aging });
         drop(switches);
-        let records = self.records_of(info);
+        let records = match self.records_of(info) {
+            0 => 0,
+            _ if self.is_relisting() => return,
+            own => own + info.pool.items_of(list_of(policy)),
+        };
         if is_alone
             && records <= *may_move
             && let Some(_alone) = self.moving.try_lock()
@@ -146,6 +150,8 @@ impl Engine {
     fn collect_moves(&self, number: usize, target: Target<'_>) -> Vec<Move> {
         let (mut moves, mut from) = (Vec::new(), None);
         loop {
+            // Growing copies all entries, so do it before locking.
+            moves.reserve(2 * SLOTS_PER_LOCK);
             let mut shard = self.shards[number].lock();
             let start = from.unwrap_or_else(|| shard.first_hash(&self.shared));
             match shard.collect_moves((number, start), target, &mut moves) {
@@ -158,16 +164,10 @@ impl Engine {
     /// Moves one shard's records in rank order. Records that were accessed since they were collected move last, as the
     /// most recently used.
     fn move_all(&self, number: usize, moves: Vec<Move>, target: Target<'_>) {
-        let mut late: Vec<Move> = Vec::new();
-        for chunk in moves.chunks(MOVES_PER_LOCK) {
-            let mut shard = self.shards[number].lock();
-            for record in chunk {
-                if !shard.move_one(&self.shared, record, target) {
-                    late.push(Move { rank: shard.slots.rank(record.at), ..*record });
-                }
-            }
-            #[cfg(test)]
-            shard.note_examined(chunk.len() as u32);
+        let (mut rest, mut late) = (&moves[..], Vec::new());
+        while !rest.is_empty() {
+            late.reserve(MOVES_PER_LOCK);
+            self.shards[number].lock().move_some(&self.shared, &mut rest, target, &mut late);
         }
         late.sort_unstable_by_key(|record| record.rank);
         for chunk in late.chunks(MOVES_PER_LOCK) {
@@ -270,19 +270,43 @@ impl Shard {
         next
     }
 
-    /// Moves a record, unless it has been removed or is already in place. Returns false, without moving it, if it was
-    /// accessed or changed since it was collected.
-    fn move_one(&mut self, shared: &Shared, record: &Move, target: Target<'_>) -> bool {
-        let Some(list) = self.target_of(shared, record, target) else { return true };
+    /// Takes a bounded number of records from the front of `rest`, and moves those that still have to move. Records that
+    /// were accessed or changed since they were collected are added to `late` instead.
+    pub(crate) fn move_some(&mut self, shared: &Shared, rest: &mut &[Move], target: Target<'_>, late: &mut Vec<Move>) {
+        let mut budget = MOVES_PER_LOCK as u32;
+        // A list remembers only one search, so a switch and a pass would undo each other's progress.
+        if self.relisting_pass.is_some() {
+            return self.continue_pass(shared, budget);
+        }
+        while budget > 0
+            && let Some((record, others)) = rest.split_first()
+        {
+            budget -= 1;
+            match self.target_of(shared, record, target) {
+                Some(list) if self.is_as_collected(record, list) => {
+                    let space = self.spaces[usize::from(target.info.number)].as_ref();
+                    let pool = &space.expect("a used slot's space is there").pool;
+                    if !self.lists.seek(&self.slots, pool, record.at, (list, record.rank), &mut budget) {
+                        break;
+                    }
+                    self.move_to(shared, record.at, (list, record.rank));
+                }
+                Some(_) => late.push(Move { rank: self.slots.rank(record.at), ..*record }),
+                None => {}
+            }
+            *rest = others;
+        }
+        #[cfg(test)]
+        self.note_examined(MOVES_PER_LOCK as u32 - budget);
+    }
+
+    /// Whether a record's planned position still holds, now that its target is `list`.
+    fn is_as_collected(&self, record: &Move, list: usize) -> bool {
         // Decide whether an access since the record was collected makes its planned position obsolete. It does if the
         // target list is sorted by last access, or if the record only changes pools and so keeps its place in the list.
         let is_ordered = LISTS[list].enters_by_use || list == self.slots.get(record.at).list();
         let is_collected = list == record.list && record.order != LAST;
-        if !is_collected || (is_ordered && entry_order(list, &self.slots, record.at) != record.order) {
-            return false;
-        }
-        self.move_to(shared, record.at, (list, record.rank));
-        true
+        is_collected && (!is_ordered || entry_order(list, &self.slots, record.at) == record.order)
     }
 
     /// Returns a record's target list, or `None` if it has been removed or is already in place. For a record that is in

@@ -18,12 +18,8 @@ impl Policy for Fifo {
         (queue == 0).then_some(&self.0)
     }
 
-    fn merge(&mut self, slots: &mut Slab, common: &Common, at: u32, tick: u64, budget: &mut u32) -> bool {
-        let is_found = self.0.seek(slots, tick, budget);
-        if is_found {
-            self.insert(slots, common, at, tick);
-        }
-        is_found
+    fn seek(&mut self, slots: &Slab, _: &Common, _: u32, tick: u64, budget: &mut u32) -> bool {
+        self.0.seek(slots, tick, budget)
     }
 
     fn touch(&mut self, _: &mut Slab, _: &Common, _: u32, _: u64) -> bool {

@@ -54,11 +54,6 @@ impl Policy for Gdsf {
         self.place(slots, common, at, uses, tick);
     }
 
-    fn merge(&mut self, slots: &mut Slab, common: &Common, at: u32, tick: u64, _: &mut u32) -> bool {
-        self.insert(slots, common, at, tick);
-        true
-    }
-
     fn touch(&mut self, slots: &mut Slab, _: &Common, at: u32, _: u64) -> bool {
         let slot = slots.get_mut(at);
         slot.set_mark(USED | ((slot.mark() & USES) + 1).min(USES));

@@ -56,14 +56,10 @@ impl Policy for Lfu {
         self.len += 1;
     }
 
-    fn merge(&mut self, slots: &mut Slab, common: &Common, at: u32, tick: u64, budget: &mut u32) -> bool {
+    fn seek(&mut self, slots: &Slab, common: &Common, at: u32, tick: u64, budget: &mut u32) -> bool {
         let uses = slots.get(at).access_count.saturating_add(1);
         let bucket = self.buckets.get_mut(&common.lfu_age().saturating_add(uses.into()));
-        let is_found = bucket.is_none_or(|bucket| bucket.seek(slots, tick, budget));
-        if is_found {
-            self.insert(slots, common, at, tick);
-        }
-        is_found
+        bucket.is_none_or(|bucket| bucket.seek(slots, tick, budget))
     }
 
     fn touch(&mut self, slots: &mut Slab, common: &Common, at: u32, tick: u64) -> bool {

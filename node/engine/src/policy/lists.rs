@@ -67,6 +67,18 @@ impl Lists {
         true
     }
 
+    /// Prepares a [`Lists::add`] at a past tick; see [`Policy::seek`].
+    pub(crate) fn seek(
+        &mut self,
+        slots: &Slab,
+        pool: &Pool,
+        at: u32,
+        (list, tick): (usize, u64),
+        budget: &mut u32,
+    ) -> bool {
+        self.policy(pool, list).is_none() || self.policy_mut(pool, list).seek(slots, &pool.common, at, tick, budget)
+    }
+
     /// Records an access to an item: a read, or the start of an overwrite. Does nothing if it is in no list.
     pub(crate) fn touch(&mut self, slots: &mut Slab, pool: &Pool, at: u32, tick: u64) {
         let (shard, list) = (self.shard, slots.get(at).list());

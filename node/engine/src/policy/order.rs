@@ -28,10 +28,22 @@ pub(crate) trait Policy: Send + std::fmt::Debug {
     /// node.
     fn insert(&mut self, slots: &mut Slab, common: &Common, at: u32, tick: u64);
 
-    /// Adds an item that another primary has led, at the position of a past `tick`. Each item that is passed on the way
-    /// there is deducted from `budget`. Returns false, without adding the item, if the budget ran out; the next call
-    /// continues the search.
-    fn merge(&mut self, slots: &mut Slab, common: &Common, at: u32, tick: u64, budget: &mut u32) -> bool;
+    /// Searches for the position of a past `tick`, so that a [`Policy::insert`] of the item takes no search. Each item
+    /// that is passed is deducted from `budget`. Returns false if the budget ran out; the next call continues the
+    /// search. The default suits a tree, which finds any position quickly.
+    fn seek(&mut self, _slots: &Slab, _common: &Common, _at: u32, _tick: u64, _budget: &mut u32) -> bool {
+        true
+    }
+
+    /// Adds an item that another primary has led, at the position of a past `tick`. Returns false, without adding the
+    /// item, if `budget` ran out as in [`Policy::seek`].
+    fn merge(&mut self, slots: &mut Slab, common: &Common, at: u32, tick: u64, budget: &mut u32) -> bool {
+        let is_found = self.seek(slots, common, at, tick, budget);
+        if is_found {
+            self.insert(slots, common, at, tick);
+        }
+        is_found
+    }
 
     /// Records a read, or the start of an overwrite. Returns whether a queue's first item or length may have changed.
     fn touch(&mut self, slots: &mut Slab, common: &Common, at: u32, tick: u64) -> bool;

@@ -52,6 +52,10 @@ impl Policy for S3Fifo {
         [&self.small, &self.main].get(queue).copied()
     }
 
+    fn seek(&mut self, slots: &Slab, _: &Common, _: u32, tick: u64, budget: &mut u32) -> bool {
+        self.small.seek(slots, tick, budget) && self.main.seek(slots, tick, budget)
+    }
+
     fn merge(&mut self, slots: &mut Slab, common: &Common, at: u32, tick: u64, budget: &mut u32) -> bool {
         let uses = slots.get(at).access_count.min(u32::from(USES)) as u8;
         let (queue, items, mark) = match uses.checked_sub(USES_MOVE) {

@@ -65,12 +65,8 @@ impl Policy for Sieve {
         }
     }
 
-    fn merge(&mut self, slots: &mut Slab, common: &Common, at: u32, tick: u64, budget: &mut u32) -> bool {
-        let is_found = self.items.seek(slots, tick, budget);
-        if is_found {
-            self.insert(slots, common, at, tick);
-        }
-        is_found
+    fn seek(&mut self, slots: &Slab, _: &Common, _: u32, tick: u64, budget: &mut u32) -> bool {
+        self.items.seek(slots, tick, budget)
     }
 
     fn touch(&mut self, slots: &mut Slab, _: &Common, at: u32, _: u64) -> bool {

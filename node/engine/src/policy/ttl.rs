@@ -21,11 +21,6 @@ impl Policy for Soonest {
         self.0.insert(slots, at);
     }
 
-    fn merge(&mut self, slots: &mut Slab, common: &Common, at: u32, tick: u64, _: &mut u32) -> bool {
-        self.insert(slots, common, at, tick);
-        true
-    }
-
     fn touch(&mut self, _: &mut Slab, _: &Common, _: u32, _: u64) -> bool {
         false
     }

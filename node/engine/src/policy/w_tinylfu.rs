@@ -117,6 +117,10 @@ impl Policy for WTinyLfu {
         self.queues.get(queue)
     }
 
+    fn seek(&mut self, slots: &Slab, _: &Common, _: u32, tick: u64, budget: &mut u32) -> bool {
+        [IN_WINDOW, ON_PROBATION].into_iter().all(|queue| self.queues[usize::from(queue)].seek(slots, tick, budget))
+    }
+
     fn merge(&mut self, slots: &mut Slab, common: &Common, at: u32, tick: u64, budget: &mut u32) -> bool {
         let (hash, reads) = (slots.get(at).hash, slots.get(at).access_count);
         let [_, probation, protected] = common.segment_items();

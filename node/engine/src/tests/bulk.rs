@@ -2,12 +2,12 @@
 
 use ringhold_model::{
     Epoch,
-    config::{Backend, CacheConfig},
+    config::{Backend, CacheConfig, Strategy},
     wire::Action,
 };
 
-use super::rig::{DEFAULT, New, OTHER, Rig, unlimited};
-use crate::{Options, records::visits};
+use super::rig::{DEFAULT, LISTS, New, OTHER, Rig, unlimited};
+use crate::{Options, eviction::switch::Target, records::visits};
 
 /// The numbers of records. Even the smaller one takes several background steps.
 const SIZES: [u64; 2] = [8_000, 32_000];
@@ -116,4 +116,28 @@ fn the_slots_of_large_tags_are_collected_in_slices() {
     assert_eq!(slice.len(), HOLD_RECORDS_MAX as usize);
     let tags = ["even", "fifth", "one"];
     assert_eq!((rig.engine.tagged_slots(0, space, &tags).len(), rig.remove(None, &tags)), (1_201, 1_201));
+}
+
+#[test]
+fn a_switch_merges_few_records_into_a_long_list_in_slices() {
+    for strategy in LISTS {
+        let before = if strategy == Strategy::Lru { Strategy::Fifo } else { Strategy::Lru };
+        let mut rig = one_shard(CacheConfig { strategy: before, ..unlimited() });
+        for n in 0..SIZES[0] {
+            let strategy = (n % 1_000 != 500).then_some(strategy);
+            rig.put_in_epoch(&n.to_string(), &New { strategy, ..New::value(b"1") });
+        }
+        rig.state.configs.get_mut(&(DEFAULT, Backend::Memory)).unwrap().config.strategy = strategy;
+        assert!(visits::count(|| rig.begin()) <= REQUEST_VISITS_MAX);
+        let (engine, view) = (&rig.engine, rig.engine.view.load());
+        let target = Target { info: view.default_space().unwrap(), aging_changed: false };
+        let moves = engine.collect_all(0..1, target);
+        let mut rest = &moves[..];
+        while !rest.is_empty() {
+            let hold = || engine.shards[0].lock().move_some(&engine.shared, &mut rest, target, &mut Vec::new());
+            let visits = visits::count(hold);
+            assert!(visits <= REQUEST_VISITS_MAX, "{strategy}: {visits}");
+        }
+        assert_eq!((moves.len(), engine.collect_all(0..1, target).len()), (8, 0));
+    }
 }
