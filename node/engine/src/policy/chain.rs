@@ -3,6 +3,9 @@
 use super::rank::Rank;
 use crate::records::{NIL, Slab};
 
+/// The most items that a request passes to insert one at a past rank.
+const NEAR_END: usize = 32;
+
 /// A list linked through the slots, in ascending order of rank.
 #[derive(Clone, Debug)]
 pub(crate) struct Chain {
@@ -66,6 +69,13 @@ impl Chain {
             *budget -= 1;
         }
         false
+    }
+
+    /// Returns `rank`, raised if necessary so that at most [`NEAR_END`] items have a higher one.
+    pub(super) fn near_end(&self, slots: &Slab, rank: u64) -> u64 {
+        let linked = |at: u32| (at != NIL).then_some(at);
+        let backwards = std::iter::successors(linked(self.tail), |at| linked(slots.list_prev(*at)));
+        backwards.map(|at| slots.rank(at)).take_while(|other| *other > rank).nth(NEAR_END).unwrap_or(rank)
     }
 
     /// Inserts an item before the tail, after all items with the same or a lower rank.

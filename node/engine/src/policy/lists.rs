@@ -79,6 +79,13 @@ impl Lists {
         self.policy(pool, list).is_none() || self.policy_mut(pool, list).seek(slots, &pool.common, at, tick, budget)
     }
 
+    /// Returns the tick closest to `tick` at which a [`Lists::add`] takes no long search. Returns `None` if the policy
+    /// cannot tell, because its queues are not plain chains.
+    pub(crate) fn near_end(&self, slots: &Slab, pool: &Pool, list: usize, tick: u64) -> Option<u64> {
+        let Some(policy) = self.policy(pool, list) else { return Some(tick) };
+        (0..LISTS[list].queues).try_fold(tick, |tick, queue| Some(policy.chain(queue)?.near_end(slots, tick)))
+    }
+
     /// Records an access to an item: a read, or the start of an overwrite. Does nothing if it is in no list.
     pub(crate) fn touch(&mut self, slots: &mut Slab, pool: &Pool, at: u32, tick: u64) {
         let (shard, list) = (self.shard, slots.get(at).list());

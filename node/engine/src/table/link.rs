@@ -173,7 +173,10 @@ impl Shard {
         }
         let old = self.slots.get_mut(at).block.replace(block).expect("a linked slot holds a block");
         if is_listed {
-            self.enlist(at, rank, new.charge);
+            // The record keeps its rank, unless finding that position would mean walking the list.
+            let list = space.list_of(self.slots.get(at));
+            let rank = self.lists.near_end(&self.slots, &pool, list, rank).unwrap_or_else(|| shared.tick());
+            self.enlist_in(list, at, rank, new.charge);
         }
         pool.release(&shared.total, items, before.charge.saturating_sub(new.charge));
         old

@@ -6,7 +6,10 @@ use ringhold_model::{
     wire::Action,
 };
 
-use super::rig::{DEFAULT, LISTS, New, OTHER, Rig, unlimited};
+use super::{
+    rig::{DEFAULT, LISTS, New, OTHER, Rig, unlimited},
+    tiers::written,
+};
 use crate::{Options, eviction::switch::Target, records::visits};
 
 /// The numbers of records. Even the smaller one takes several background steps.
@@ -140,4 +143,15 @@ fn a_switch_merges_few_records_into_a_long_list_in_slices() {
         }
         assert_eq!((moves.len(), engine.collect_all(0..1, target).len()), (8, 0));
     }
+}
+
+#[test]
+fn dropping_a_cached_value_does_not_walk_the_stubs() {
+    let mut rig = one_shard(CacheConfig { max_items: 1, ..unlimited() });
+    (0..SIZES[0]).for_each(|n| rig.put(&n.to_string(), written(1).as_bytes()));
+    // The last use of the only cached value is then in the middle of those of the stubs.
+    (0..SIZES[0] / 2).for_each(|n| drop(rig.run(&n.to_string(), Action::Get)));
+    let visits = request(&mut rig, true);
+    assert!(visits <= REQUEST_VISITS_MAX, "{visits}");
+    assert_eq!(rig.stats().items, SIZES[0] + 1);
 }
