@@ -15,10 +15,11 @@
 //!
 //! Reading order: `room` (reserving and freeing), `victim` (choosing a record), `evict_record` (evicting it), then the
 //! exemptions `reserved`, `structures` and `large`, and finally `listing` with `sample` (role changes) and `switch`
-//! (config changes).
+//! (config changes). `idle` only speeds up `victim` on a node with many pools.
 
 pub(super) mod cause;
 pub(super) mod evict_record;
+mod idle;
 pub(super) mod large;
 pub(super) mod listing;
 pub(super) mod reserved;

@@ -9,7 +9,7 @@
 //! slack. That half is divided in proportion to their reservations. While they use more, the namespace that is furthest
 //! over its portion loses its protection.
 
-use std::sync::{Arc, atomic::Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
 
 use ringhold_model::cluster::Reservation;
 
@@ -69,14 +69,16 @@ impl View {
             return Pools::Borrowed(&self.pools);
         }
         let pools = self.occupied.among(&self.pools);
-        let is_reserved = |pool: &Arc<Pool>| {
-            self.reserved.binary_search_by_key(&pool.number, |reserved| reserved.info.pool.number).is_ok()
-        };
-        if !pools.iter().any(is_reserved) {
+        if !pools.iter().any(|pool| self.reservation_of(pool).is_some()) {
             return pools;
         }
         let protection = self.protection(shared);
         Pools::Owned(pools.iter().filter(|pool| !protection.covers(pool)).cloned().collect())
+    }
+
+    /// Returns the position of a pool's reservation in `reserved`.
+    pub(super) fn reservation_of(&self, pool: &Pool) -> Option<usize> {
+        self.reserved.binary_search_by_key(&pool.number, |reserved| reserved.info.pool.number).ok()
     }
 
     /// Whether the space with this number is protected now.
@@ -145,7 +147,7 @@ impl Protection<'_> {
 
 /// Whether a namespace's records in the ranges that this node leads fit into the node's share of its reservation,
 /// allowing for some slack.
-fn is_within_share(reserved: &Reserved, shared: &Shared) -> bool {
+pub(super) fn is_within_share(reserved: &Reserved, shared: &Shared) -> bool {
     let ranges = u128::from(shared.listed_ranges.load(Relaxed));
     // `whole` is the cluster-wide reservation, and `led` is the amount that this node leads. `led` varies because keys
     // spread over the nodes at random. The sum of the records' squared sizes is an upper bound on that variance; for

@@ -16,7 +16,7 @@ use std::{
 use parking_lot::MutexGuard;
 use ringhold_model::config::Strategy;
 
-use super::{cause::Cause, large::LargeInUse, room::FullLimit, structures::Candidate};
+use super::{cause::Cause, idle::FEW_POOLS, large::LargeInUse, room::FullLimit, structures::Candidate};
 use crate::{
     policy::{LISTS, POOL_LISTS, Pool, Rank, STRUCTURES_LIST, UNCACHED, Verdict, queue_of, queues_of, rival_of},
     records::{Budget, Slot, prefetch_lines},
@@ -69,7 +69,16 @@ impl Engine {
             (FullLimit::Pool, Some(_)) => {
                 self.evict_from(slice::from_ref(pool), budget, EvictionContext { only: Some(pool), ..context })
             }
-            _ => self.evict_from(&self.view.load().evictable(&self.shared), budget, context),
+            _ => {
+                let view = self.view.load();
+                let from_shortlist = || {
+                    let shortlist = view.shortlist(&self.shared);
+                    view.evictable_of(&shortlist, &self.shared)
+                        .is_some_and(|pools| self.evict_from(&pools, budget, context))
+                };
+                (view.pools.len() > FEW_POOLS && from_shortlist())
+                    || self.evict_from(&view.evictable(&self.shared), budget, context)
+            }
         }
     }
 
@@ -388,8 +397,13 @@ pub(crate) fn ranks_comparable<P: Borrow<Pool>>(pools: &[P], list: usize) -> boo
         && (LISTS[list].strategy != Strategy::Lfu || !pools.iter().any(|pool| pool.borrow().ages()))
 }
 
-fn holds(pool: &Pool, list: usize, by_items: bool) -> u64 {
-    if by_items { pool.items_of(list) } else { pool.bytes_of(list) }
+/// Returns the items or bytes in a pool's list.
+pub(super) fn holds(pool: &Pool, list: usize, by_items: bool) -> u64 {
+    match (pool.is_open(list), by_items) {
+        (false, _) => 0,
+        (true, true) => pool.items_of(list),
+        (true, false) => pool.bytes_of(list),
+    }
 }
 
 /// Returns the pool and shard with the lowest rank in a queue.

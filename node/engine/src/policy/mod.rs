@@ -29,6 +29,7 @@ pub(crate) mod order;
 pub(crate) mod pool;
 mod rank;
 mod s3fifo;
+mod shortlist;
 mod sieve;
 mod sketch;
 mod treap;
@@ -42,6 +43,7 @@ pub(crate) use self::{
     order::Verdict,
     pool::{Pool, PoolCharge},
     rank::Rank,
+    shortlist::{IdlePools, Shortlist},
 };
 
 use std::ops::Range;

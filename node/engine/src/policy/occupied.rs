@@ -39,9 +39,14 @@ impl Occupied {
         Self { changes, snapshot: ArcSwap::default() }
     }
 
+    /// Returns a counter that rises when a list becomes empty or non-empty, and when a watched pool changes.
+    pub(crate) fn changes(&self) -> u64 {
+        self.changes.load(Acquire)
+    }
+
     /// Returns the default pool and the occupied ones among `all`, which must be the same in every call.
     pub(crate) fn among(&self, all: &[Arc<Pool>]) -> Pools<'_> {
-        let (changes, snapshot) = (Some(self.changes.load(Acquire)), self.snapshot.load());
+        let (changes, snapshot) = (Some(self.changes()), self.snapshot.load());
         if snapshot.changes == changes {
             return Pools::Cached(snapshot);
         }

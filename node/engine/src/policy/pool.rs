@@ -33,8 +33,11 @@ pub(crate) struct Pool {
     list: AtomicUsize,
     /// For each list, the number of shards in which it is not empty. Written under the shard locks.
     open: [AtomicUsize; POOL_LISTS],
-    /// The number of times that a list of any of the node's pools has become empty or non-empty.
+    /// The number of times that a list of any of the node's pools has become empty or non-empty, or that a watch has
+    /// ended.
     occupancy_changes: Arc<AtomicU64>,
+    /// Odd while the pool is watched for changes. [`Pool::watch`] makes it odd, and the next change raises it.
+    watch: AtomicU64,
     shards: usize,
     /// Allocated for the pool's first record, because it takes 30 KiB.
     board: OnceLock<Board>,
@@ -123,6 +126,7 @@ impl Pool {
             list: AtomicUsize::new(0),
             open: Default::default(),
             occupancy_changes,
+            watch: AtomicU64::new(1),
             shards,
             board: OnceLock::new(),
             has_own_limits: AtomicBool::new(false),
@@ -163,6 +167,21 @@ impl Pool {
         }
         add(&self.listed.bytes, |bytes| bytes);
         add(&self.listed.squared_bytes, |bytes| bytes.wrapping_mul(bytes));
+        let watch = self.watch.load(Relaxed);
+        if watch % 2 == 1 && self.watch.compare_exchange(watch, watch + 1, Relaxed, Relaxed).is_ok() {
+            self.occupancy_changes.fetch_add(1, Release);
+        }
+    }
+
+    /// Watches a namespace's own pool until a record enters or leaves its lists, or a write resizes or reorders it.
+    /// Returns the number of the watch if it has lasted since the previous call.
+    pub(crate) fn watch(&self) -> Option<u64> {
+        Some(self.watch.fetch_or(1, Relaxed)).filter(|watch| watch % 2 == 1)
+    }
+
+    /// Whether the watch with this number still lasts.
+    pub(crate) fn is_unchanged(&self, watch: u64) -> bool {
+        self.watch.load(Relaxed) == watch
     }
 
     pub(crate) fn listed(&self) -> Listed<u64> {
@@ -210,6 +229,11 @@ impl Pool {
     /// Whether a list has items in any shard.
     pub(crate) fn is_open(&self, list: usize) -> bool {
         self.open[list].load(Relaxed) > 0
+    }
+
+    /// Whether a list has items in several shards.
+    pub(crate) fn is_spread(&self, list: usize) -> bool {
+        self.open[list].load(Relaxed) > 1
     }
 
     /// Publishes the length and first rank of each queue in a shard's part of a list, so that victims can be chosen

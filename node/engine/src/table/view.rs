@@ -5,6 +5,7 @@ use std::sync::{
     atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
 };
 
+use arc_swap::ArcSwap;
 use ringhold_model::{
     FeatureLevel, Generation, NamespaceId, NodeId,
     cluster::{ClusterState, RangeRecord, Reservation},
@@ -19,7 +20,7 @@ use super::{
     space::{Former, SpaceInfo},
 };
 use crate::{
-    policy::{Occupied, Pool},
+    policy::{Occupied, Pool, Shortlist},
     records::Budget,
 };
 
@@ -36,6 +37,8 @@ pub(crate) struct View {
     pub pools: Vec<Arc<Pool>>,
     /// Those of `pools` that have records to evict.
     pub occupied: Occupied,
+    /// Those of `pools` that are not idle. Any thread that finds it outdated replaces it.
+    pub shortlist: ArcSwap<Shortlist>,
     /// The pools that do not count towards the node's limits: those of external backends and of the internal namespace.
     pub external: Vec<Arc<Pool>>,
     /// The namespaces with a reservation, sorted by pool number.
@@ -134,6 +137,7 @@ impl Registry {
             spaces: Vec::new(),
             pools,
             occupied: Occupied::new(self.occupancy_changes.clone()),
+            shortlist: ArcSwap::default(),
             external,
             reserved: Vec::new(),
             held_ranges: 0,
