@@ -85,6 +85,10 @@ pub(crate) async fn run(shared: &Arc<Shared>, node: NodeId, timeout: Duration) -
     if me.boot == 1 || FailPoint::TrustOutdatedFolder.is_set() {
         return check.pass(0);
     }
+    // The voters are unknown until Raft has started.
+    if shared.settings.has_raft && me.raft.is_none() {
+        return Err(ProposeError::NoLeader);
+    }
     if shared.is_sole_voter() && hears_of_other_leader(shared).await {
         tracing::warn!(
             "the other nodes follow another leader, so this data folder may be an outdated copy; the start waits"

@@ -36,6 +36,7 @@ mod folder_check;
 mod handle;
 mod identity;
 mod idle;
+mod launch;
 mod leader;
 pub mod lease;
 mod leasing;

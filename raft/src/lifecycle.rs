@@ -21,7 +21,7 @@ use crate::{
     folder::Folder,
     folder_check::OUTDATED,
     identity::{Identity, IdentityError, Standing},
-    network::Network,
+    launch::launch,
     options::Formation,
     propose::propose_through,
     recovery::undo_interrupted_install,
@@ -304,10 +304,8 @@ impl Lifecycle {
         let config = raft_config(&self.shared);
         let cluster = self.identity.standing.cluster();
         self.shared.peers.identify(CallersOptions { cluster, from: Some(node) });
-        let network = Network { shared: Arc::clone(&self.shared), log: log.clone() };
-        self.shared.leasing.reset_leader_contacts();
         self.raft_run += 1;
-        let raft = Raft::new(node.0, Arc::new(config), network, log, machine)
+        let raft = launch(&self.shared, node, config, log, machine)
             .await
             .map_err(|error| RunError::Raft(error.to_string()))?;
         self.raft = Some(raft);

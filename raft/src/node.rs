@@ -71,6 +71,7 @@ impl Node {
                 timings: options.timings,
                 compaction: options.compaction,
                 has_data_plane: options.data_sink.is_some(),
+                has_raft: true,
             },
             addresses: Addresses { rpc, health: options.health },
             peers: Callers::new(CallersOptions::default(), Arc::clone(&connector)),
@@ -255,5 +256,28 @@ fn check_formation(formation: &Formation, me: &str) -> Result<(), BuildError> {
             Err(BuildError::Settings("there is no address to join".to_owned()))
         }
         _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use ringhold_model::NodeId;
+
+    use super::*;
+    use crate::{ProposeError, folder_check};
+
+    #[tokio::test]
+    async fn a_restart_proposes_nothing_before_raft_knows_the_voters() {
+        let folder = tempfile::tempdir().unwrap();
+        let build = || Node::build(Options::new(folder.path(), Listen::At("127.0.0.1:0".into()))).unwrap();
+        drop(build());
+        let shared = build().shared;
+
+        assert_eq!(folder_check::run(&shared, NodeId(1), Duration::ZERO).await, Err(ProposeError::NoLeader));
+
+        let next = shared.name(ringhold_model::cluster::Command::CancelMoves);
+        assert_eq!(next.request.n, 1, "no request id was used");
     }
 }

@@ -57,6 +57,8 @@ pub(crate) struct Settings {
     /// Whether a data plane reports its applied index. If not, `Barrier` requests and lease renewals use the state
     /// machine's index.
     pub(crate) has_data_plane: bool,
+    /// Whether the node takes part in Raft. Only one that follows a simulated authority does not.
+    pub(crate) has_raft: bool,
 }
 
 /// This node's current identity and Raft instance. Only the lifecycle task writes it.

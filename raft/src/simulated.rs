@@ -113,6 +113,7 @@ impl Simulated {
                 timings: options.timings,
                 compaction,
                 has_data_plane: true,
+                has_raft: matches!(options.deciders, Deciders::Members(_)),
             },
             addresses,
             peers: Callers::new(identity, Arc::clone(&connector)),

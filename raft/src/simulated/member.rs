@@ -21,9 +21,9 @@ use crate::{
     election,
     error::RunError,
     idle,
+    launch::launch,
     leader::{self, Duties, Facts, Handovers},
     leasing::{self, LeadershipId, now_ms},
-    network::Network,
     options::{Compaction, Founding},
     propose::propose_as_leader,
     shared::{Me, Shared},
@@ -91,11 +91,8 @@ async fn begin(shared: &Arc<Shared>, member: &Member) -> Result<Raft, RunError> 
         Some(_) => raft_config(shared),
         None => Config { snapshot_policy: SnapshotPolicy::Never, ..raft_config(shared) },
     };
-    shared.leasing.reset_leader_contacts();
     let me = shared.me();
-    let network = Network { shared: Arc::clone(shared), log: member.disk.clone() };
-    let node = me.node.unwrap_or_default().0;
-    let raft = Raft::new(node, Arc::new(config), network, member.disk.clone(), machine)
+    let raft = launch(shared, me.node.unwrap_or_default(), config, disk.clone(), machine)
         .await
         .map_err(|error| RunError::Raft(error.to_string()))?;
     shared.set_me(Me { raft: Some(raft.clone()), raft_run: 1, durability: member.disk.durability(), ..Me::clone(&me) });
