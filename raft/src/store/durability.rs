@@ -7,7 +7,7 @@
 //!
 //! | step | waits in | because |
 //! | --- | --- | --- |
-//! | a leader sends an entry | the store's log reader | a restarted leader keeps its term, and would reuse the id of an entry that it lost |
+//! | a leader sends an entry | the store's log reader | a restarted leader may keep its term, and would reuse the id of an entry that it lost |
 //! | a follower acknowledges an entry | the control service | the leader counts the acknowledgement towards a majority |
 //! | a node applies an entry | the store's `save_committed` | a sole voter commits without any acknowledgement |
 //! | a node purges entries | the store's `purge` | openraft purges without waiting until the leader's snapshot is on disk |

@@ -109,6 +109,19 @@ fn the_leader_restarted_alone_is_not_ready_until_it_reaches_a_majority() {
 }
 
 #[test]
+fn a_restarted_leader_does_not_resume_its_term() {
+    let mut cluster = Cluster::started(3);
+    let leader = cluster.leader();
+    let (term, order) = (cluster.handle(leader).status().term, [0, 1, 2].map(|step| (leader + step) % 3));
+    order.into_iter().rev().for_each(|at| cluster.stop(at));
+
+    order.into_iter().for_each(|at| cluster.start(at));
+
+    cluster.wait_healthy();
+    assert!(cluster.handle(cluster.leader()).status().term > term);
+}
+
+#[test]
 fn a_node_whose_place_was_taken_ends_when_its_old_folder_comes_back() {
     let mut cluster = Cluster::started(3);
     let at = cluster.follower();
