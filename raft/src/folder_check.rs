@@ -1,8 +1,8 @@
 //! Checks that a restarted node runs on the data folder of its previous start, and not on an older copy (rule C8).
 //!
-//! A copy from before that start lacks its token, so the state machine rejects it. A copy that was taken while the node
-//! ran has the token, but lacks log entries that the node has acknowledged, and the leader reports that. A copy from
-//! the time when the node was the only voter needs no other leader, and is recognised when it meets one.
+//! The state machine rejects a copy that lacks the token of that start or its last [renewal](crate::token_renewal). A
+//! later copy may lack log entries that the node has acknowledged, and the leader reports that. A copy from the time
+//! when the node was the only voter needs no other leader, and is recognised when it meets one.
 
 use std::{sync::Arc, time::Duration};
 

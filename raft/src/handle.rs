@@ -11,7 +11,7 @@ use ringhold_rpc::Deadline;
 use thiserror::Error;
 use tokio::sync::watch;
 
-use crate::{closing, leasing::Lease, shared::Shared};
+use crate::{closing, leasing::Lease, shared::Shared, token_renewal};
 
 /// A handle for reading the cluster state and proposing changes. It is cheap to clone, and usable from any thread or
 /// runtime, even after the node has stopped.
@@ -156,6 +156,12 @@ impl Handle {
     /// Returns whether the node ends because its data folder is an outdated copy (rule C8).
     pub fn is_folder_outdated(&self) -> bool {
         self.shared.folder_check.outdated.is_cancelled()
+    }
+
+    /// Makes the cluster refuse all copies of the data folder that were taken before this call (rule C8). Returns false
+    /// if that is not recorded by the deadline, or the feature level does not allow it yet.
+    pub async fn renew_token(&self, deadline: Deadline) -> bool {
+        token_renewal::renew(&self.shared, deadline).await
     }
 
     /// Returns the addresses at which other nodes reach this node.

@@ -140,9 +140,19 @@ impl Identity {
 
     /// Writes the identity file atomically and durably.
     pub(crate) fn save(&self, folder: &Folder) -> Result<(), IdentityError> {
+        self.write(folder.identity())
+    }
+
+    /// Like [`Self::save`], but on the blocking pool, because a running node must keep sending heartbeats.
+    pub(crate) async fn save_in_background(&self, folder: &Folder) -> Result<(), IdentityError> {
+        let (identity, path) = (self.clone(), folder.identity());
+        let written = tokio::task::spawn_blocking(move || identity.write(path)).await;
+        written.map_err(|error| IdentityError::Io { path: folder.identity(), source: error.into() })?
+    }
+
+    fn write(&self, path: PathBuf) -> Result<(), IdentityError> {
         let bytes = sealed::seal(CHECKSUM_TAG, &(self, &self.lineage))
             .map_err(|error| IdentityError::Corrupt(error.to_string()))?;
-        let path = folder.identity();
         write_atomically(&path, &bytes).map_err(|source| IdentityError::Io { path, source })
     }
 

@@ -59,6 +59,7 @@ mod start;
 mod state_machine;
 mod status;
 pub mod store;
+mod token_renewal;
 mod types;
 mod view;
 

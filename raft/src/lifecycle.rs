@@ -108,6 +108,9 @@ impl Lifecycle {
                 () = outdated.cancelled() => return self.refuse_folder(),
                 () = newer_level(&self.shared) => return Err(StoreError::newer_release().into()),
                 why = failure(self.raft.as_ref()) => return Err(RunError::Raft(why)),
+                () = self.shared.token_renewals.due.notified() => {
+                    self.shared.token_renewals.store(&mut self.identity, &self.folder).await;
+                }
                 Some(call) = consents.recv() => self.consent(call).await?,
                 () = tokio::time::sleep(TICK), if !is_settled => self.try_bootstrap().await?,
             }

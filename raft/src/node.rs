@@ -30,6 +30,7 @@ use crate::{
     shared::{Parts, ProposeCall, PublishedStatus, Settings, Shared},
     start, status,
     store::StoreError,
+    token_renewal,
 };
 
 /// The capacity of the queue of consent requests. Seeds send them only while a cluster is being formed.
@@ -129,6 +130,7 @@ impl Node {
         tasks.spawn(leader::do_urgent(Arc::clone(&shared)));
         tasks.spawn(leasing::server::run(Arc::clone(&shared), self.leases));
         tasks.spawn(leasing::client::run(Arc::clone(&shared)));
+        tasks.spawn(token_renewal::record_first_token(Arc::clone(&shared)));
         let mut started = JoinSet::new();
         started.spawn(start::announce_start(Arc::clone(&shared)));
         let mut serving = JoinSet::new();

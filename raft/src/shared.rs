@@ -33,6 +33,7 @@ use crate::{
     options::{Compaction, Formation, Founding, Timings},
     propose::Appended,
     store::{Durability, ENTRY_BYTES_MAX},
+    token_renewal::TokenRenewals,
     types::{LogId, Raft},
     view::View,
 };
@@ -125,6 +126,7 @@ pub(crate) struct Shared {
     pub(crate) closings: Closings,
     pub(crate) diagnosis: Diagnosis,
     pub(crate) folder_check: FolderCheck,
+    pub(crate) token_renewals: TokenRenewals,
     pub(crate) old_releases: OldReleases,
     /// Whether the cluster has rejected this node's start because it was removed, and no longer needs its vote.
     pub(crate) is_removal_confirmed: AtomicBool,
@@ -168,6 +170,7 @@ impl Shared {
             closings: Closings::default(),
             diagnosis: Diagnosis::default(),
             folder_check: FolderCheck::default(),
+            token_renewals: TokenRenewals::default(),
             old_releases: OldReleases::default(),
             is_removal_confirmed: AtomicBool::new(false),
             saved: OnceLock::new(),

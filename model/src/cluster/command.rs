@@ -345,9 +345,10 @@ pub enum Command {
         command: PlainCommand,
     },
     /// Records the token of a restart, before its `NodeStart`. It is rejected with [`Rejection::OldStart`] if the
-    /// node's previous start happened on another copy of the data folder (rule C8).
+    /// node's previous start happened on another copy of the data folder (rule C8). A running node also records
+    /// the renewals of its token with it.
     NoteStart {
-        /// The node that is starting.
+        /// The node that is starting or running.
         node: NodeId,
         /// The random id of the node's data folder.
         birth: u64,

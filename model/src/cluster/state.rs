@@ -265,7 +265,7 @@ pub struct ClusterState {
     pub own_fields: BTreeMap<(NamespaceId, Backend), BTreeSet<Field>>,
     /// The recent revisions of the configuration.
     pub history: History,
-    /// The latest recorded start of each node that has restarted (rule C8). Format version 5 omits this field and the
+    /// The latest recorded token of each node (rule C8). Format version 5 omits this field and the
     /// following ones.
     pub starts: BTreeMap<NodeId, StartToken>,
     /// The state of maintenance mode, or `None` while it is off.

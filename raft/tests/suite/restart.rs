@@ -141,3 +141,9 @@ fn a_node_whose_place_was_taken_ends_when_its_old_folder_comes_back() {
     cluster.start(at);
     cluster.wait_healthy();
 }
+
+#[test]
+fn every_node_records_a_token_without_a_restart() {
+    let cluster = Cluster::started(3);
+    wait_for("three tokens", || cluster.handle(0).state().starts.len() == 3);
+}

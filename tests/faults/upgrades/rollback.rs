@@ -41,34 +41,39 @@ async fn an_upgrade_from_431bbbc_can_be_rolled_back_only_while_the_level_is_held
     wait::until("the level to rise", async || (ground.state().await.level == FeatureLevel::CURRENT).then_some(()))
         .await;
 
-    // The former leader has the best chance to lead again.
-    let number = ground.fleet.leader().await;
-    let id = ground.fleet.id(number).await;
-    ground.fleet.terminate(number);
-    ground.fleet.binary = old;
-    ground.fleet.start_nodes(&[number]);
-
-    wait::until("the start to be refused", async || {
-        ground.fleet.log(number).contains("start it with the newer release").then_some(())
-    })
-    .await;
-    let status = wait::until("another leader", async || {
-        Some(ground.fleet.cluster().await).filter(|status| status["leader"].as_u64().is_some_and(|leader| leader != id))
-    })
-    .await;
-    let node = status["nodes"].as_array().unwrap().iter().find(|node| node["id"] == id).unwrap();
-    assert_eq!([&node["ranges"], &status["refused_nodes"][0]["feature_level"]], [0, 4], "{status}");
-    for line in [&["doctor"][..], &["cluster", "status"]] {
-        let output = command(ground.fleet.folder(), line).env("RINGHOLD_URL", api.base()).output().unwrap();
-        assert!(String::from_utf8_lossy(&output.stdout).contains("supports only feature level 4"), "{output:?}");
+    // The old release exits on every node's folder, so no majority of it can elect a leader.
+    for number in 0..PLAN.nodes {
+        ground.fleet.terminate(number);
+        ground.fleet.binary = old.clone();
+        ground.fleet.start_nodes(&[number]);
+        assert_eq!(ground.fleet.wait_end(number).code(), Some(1));
+        wait_for_explanation(&ground, "locks older releases out").await;
+        ground.fleet.binary = new.into();
+        ground.restart(number).await;
+        ground.wait_settled().await;
     }
+
+    // With an empty folder, the old release runs and is refused by the others.
+    ground.fleet.binary = old;
+    let joined = ground.fleet.join(&[0]);
+    wait::until("the start to be refused", async || {
+        ground.fleet.log(joined).contains("start it with the newer release").then_some(())
+    })
+    .await;
+    wait_for_explanation(&ground, "supports only feature level 4").await;
+    assert!(ground.fleet.get_from_node(joined, "/readyz").await.is_some_and(|response| response.status == 503));
     for n in 0..50 {
         assert_eq!(api.value(&format!("k{n}")).await, Some(json!(n)));
     }
-    assert!(ground.fleet.get_from_node(number, "/readyz").await.is_some_and(|response| response.status == 503));
+}
 
-    ground.fleet.terminate(number);
-    ground.fleet.binary = new.into();
-    ground.restart(number).await;
-    ground.wait_settled().await;
+/// Waits until both `doctor` and `cluster status` print these words.
+async fn wait_for_explanation(ground: &Ground, words: &str) {
+    for line in [&["doctor"][..], &["cluster", "status"]] {
+        wait::until(words, async || {
+            let output = command(ground.fleet.folder(), line).env("RINGHOLD_URL", ground.fleet.api().base()).output();
+            String::from_utf8_lossy(&output.ok()?.stdout).contains(words).then_some(())
+        })
+        .await;
+    }
 }

@@ -67,6 +67,13 @@ impl ClusterState {
     pub(super) fn note_start(&mut self, id: NodeId, birth: u64, starts: &Starts) -> Outcome {
         let (node, known) = (self.starting_node(id, birth)?, self.starts.get(&id).copied());
         let token = starts.latest().ok_or_else(|| Rejection::BadNode("its start has no token".to_owned()))?;
+        if token.is_renewed() {
+            // A delayed renewal must replace neither a later one nor the token of the next start.
+            if token.boot == node.boot && known.is_none_or(|known| known.boot < token.boot || token.covers(known)) {
+                self.starts.insert(id, token);
+            }
+            return Ok(Reply::Done);
+        }
         let is_retry = known == Some(token);
         if !is_retry && (token.boot <= node.boot || known.is_some_and(|known| starts.has_missed(known))) {
             return Err(Rejection::OldStart(id));

@@ -157,7 +157,7 @@ impl FeatureLevel {
     /// The cluster state has format version 5, if version 4 cannot hold it.
     pub const STATE_FORMAT_5: Self = Self::V4;
 
-    /// Each restart records a token, by which an outdated data folder is recognised.
+    /// Each node records a token, by which an outdated data folder is recognised.
     pub const START_TOKENS: Self = Self::V5;
     /// The cluster has a maintenance mode.
     pub const MAINTENANCE: Self = Self::V5;

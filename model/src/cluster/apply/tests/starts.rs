@@ -39,3 +39,30 @@ fn any_number_of_starts_that_the_cluster_never_saw_keeps_a_folder_current() {
         assert_eq!(note(&mut world, &folder), Ok(Reply::Done), "{unseen}");
     }
 }
+
+#[test]
+fn a_copy_from_before_a_recorded_renewal_is_rejected() {
+    for (stored, outcome) in [(1, Err(Rejection::OldStart(NODE))), (2, Ok(Reply::Done)), (3, Ok(Reply::Done))] {
+        let (mut world, mut folder) = restarted();
+        for recorded in [2, 1] {
+            note(&mut world, &folder.renew(recorded)).unwrap();
+        }
+        folder.renew(stored);
+        folder.push(3, 30);
+        assert_eq!(note(&mut world, &folder), outcome, "{stored}");
+    }
+}
+
+#[test]
+fn a_renewal_records_a_first_token_but_never_replaces_that_of_the_next_start() {
+    let (mut world, mut folder) = (World::serving(3), Starts::default());
+    folder.push(1, 10);
+    note(&mut world, &folder.renew(1)).unwrap();
+    assert_eq!(world.state.starts[&NODE].boot, 1);
+
+    let delayed = folder.renew(2);
+    folder.push(2, 20);
+    note(&mut world, &folder).unwrap();
+    note(&mut world, &delayed).unwrap();
+    assert_eq!(world.state.starts[&NODE].boot, 2);
+}
