@@ -56,6 +56,7 @@ pub(crate) async fn run_tasks(node: &Arc<Node>, cancel: &CancellationToken) {
             switch_policies(node),
             proposals::run(&node.base, &node.tiering),
             clean(&node.tiering),
+            node.tiering.keep_renewing_token(),
             close_for_handovers(node),
             node.base.pace.watch()
         )

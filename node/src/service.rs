@@ -232,6 +232,7 @@ impl Node {
         if self.handle.state().maintenance.is_some() {
             self.handle.release_lease();
         }
+        runtime.block_on(node.tiering.renew_last_token());
         // All threads that could acknowledge a write have ended. After a panic in one of them, the engine may be
         // inconsistent. Raft still runs, because it holds the data folder's lock and others may need this node's vote.
         let is_intact = replication_stopped.is_ok() && kept.is_ok();

@@ -17,6 +17,10 @@ fn copy_folder(fleet: &Fleet, number: usize) {
 
 fn restore_folder(fleet: &mut Fleet, number: usize) {
     fleet.kill(&[number]);
+    swap_folders(fleet, number);
+}
+
+fn swap_folders(fleet: &Fleet, number: usize) {
     fs::rename(&fleet.members[number].data, fleet.folder().join("current")).expect("the folder exists");
     fs::rename(fleet.folder().join("copy"), &fleet.members[number].data).expect("the copy exists");
 }
@@ -111,6 +115,33 @@ async fn the_leader_notices_a_log_that_went_backwards() {
         fleet.wipe(follower);
         fs::rename(fleet.folder().join("current"), &fleet.members[follower].data).unwrap();
         resume(&mut fleet, &[follower]).await;
+    }
+}
+
+#[tokio::test]
+async fn a_copy_of_the_running_leader_with_older_rows_never_serves() {
+    for is_crash in [false, true] {
+        let mut fleet = start(3, &[("RUST_LOG", "info,ringhold_node::tiering::local::token=debug")]).await;
+        let (api, leader) = (fleet.api(), fleet.leader().await);
+        // In this mode the node stays a replica of its ranges, so its rows stay valid.
+        api.post("/api/cluster/maintenance", &json!({"enabled": true})).await.ok();
+        copy_folder(&fleet, leader);
+        store(&api, "file", 50).await;
+        if is_crash {
+            wait::until("a renewal", async || fleet.log(leader).contains("renewed the start token").then_some(()))
+                .await;
+            fleet.kill(&[leader]);
+        } else {
+            assert_eq!(fleet.terminate(leader).code(), Some(0));
+        }
+        swap_folders(&fleet, leader);
+
+        assert_refuses_every_start(&mut fleet, leader);
+
+        fleet.wipe(leader);
+        fs::rename(fleet.folder().join("current"), &fleet.members[leader].data).unwrap();
+        resume(&mut fleet, &[leader]).await;
+        assert_eq!(stored(&api, "file").await, 50);
     }
 }
 

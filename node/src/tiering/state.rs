@@ -1,6 +1,9 @@
 //! The state that the backends' requests and background tasks share.
 
-use std::{fmt, sync::Arc};
+use std::{
+    fmt,
+    sync::{Arc, atomic::AtomicU64},
+};
 
 use parking_lot::Mutex;
 use ringhold_engine::Engine;
@@ -21,6 +24,8 @@ pub(crate) struct Tiering {
     pub(super) settle_callers: SettleCallers,
     /// The rows that the previous incarnation left on this node's disks, until the housekeeping thread takes them.
     pub(crate) leftovers: Mutex<Vec<LeftoverRows>>,
+    /// The number of changes to the disks' rows before the last recorded renewal of the start token.
+    pub(super) renewed_changes: AtomicU64,
 }
 
 impl fmt::Debug for Tiering {
@@ -31,7 +36,8 @@ impl fmt::Debug for Tiering {
 
 impl Tiering {
     pub(crate) fn new(base: Arc<Base>, executor: Arc<Executor>, stores: Stores) -> Self {
-        Self { base, executor, stores, settle_callers: SettleCallers::default(), leftovers: Mutex::default() }
+        let (settle_callers, leftovers, renewed_changes) = Default::default();
+        Self { base, executor, stores, settle_callers, leftovers, renewed_changes }
     }
 
     /// Returns the engine, or `None` until this incarnation has joined a cluster.

@@ -41,6 +41,8 @@ pub(crate) struct Store {
     call_timeout: Duration,
     state: Mutex<State>,
     stats: Counters,
+    /// The number of rows that finished calls may have written or deleted.
+    changes: AtomicU64,
     pub(crate) ledger: DeferredLedger,
     /// One wake-up signal per backend for the tasks that delete dropped rows.
     removals: [Notify; Backend::ALL.len()],
@@ -92,8 +94,8 @@ pub(crate) struct StoreStats {
 
 impl Store {
     pub(crate) fn new(backend: Backend, driver: Box<dyn Driver>, codec: Arc<RowCodec>, call_timeout: Duration) -> Self {
-        let (state, stats, ledger, removals) = Default::default();
-        Self { backend, driver, codec, call_timeout, state, stats, ledger, removals, removed: Notify::new() }
+        let (state, stats, changes, ledger, removals) = Default::default();
+        Self { backend, driver, codec, call_timeout, state, stats, changes, ledger, removals, removed: Notify::new() }
     }
 
     pub(crate) fn backend(&self) -> Backend {
@@ -103,6 +105,11 @@ impl Store {
     /// Returns true if all nodes access the same rows, and false if each node has its own rows on its disk.
     pub(crate) fn is_shared(&self) -> bool {
         self.driver.is_shared()
+    }
+
+    /// Returns a count that rises after each change of a row. The ledger does not count, because every node writes one.
+    pub(super) fn changes(&self) -> u64 {
+        self.changes.load(Relaxed)
     }
 
     /// Returns whether any node can rebuild a lost index by scanning this store.
@@ -143,7 +150,9 @@ impl Store {
         if !self.is_shared() {
             self.begin_use(deadline).await?;
         }
-        self.put_now(rows, deadline).await
+        let puts = self.put_now(rows, deadline).await;
+        self.changes.fetch_add(rows.len() as u64, Relaxed);
+        puts
     }
 
     /// Records that this disk holds rows, or is about to. Writes its ledger (the record of which rows are valid) if
@@ -264,6 +273,7 @@ impl Store {
 
     async fn delete_each(&self, rows: &[(RowKey, Stamp)], deadline: Deadline) -> Vec<Result<bool, Error>> {
         let deleted = self.call("delete", self.driver.delete(rows), deadline).await;
+        self.changes.fetch_add(rows.len() as u64, Relaxed);
         deleted.unwrap_or_else(|error| rows.iter().map(|_| Err(error.clone())).collect())
     }
 

@@ -12,7 +12,7 @@
 //! - Rows from an earlier membership are invalid (`ledger`). They are orphans, and `sweep` deletes them.
 //! - A key's lock is held while its row is written, re-read or swept.
 //!
-//! Reading order: `write` → `key` → `heal` → `fill` → `replicas` → `ledger` → `leftover_rows` → `sweep`.
+//! Reading order: `write` → `key` → `heal` → `fill` → `replicas` → `ledger` → `leftover_rows` → `sweep` → `token`.
 
 mod fill;
 mod heal;
@@ -21,6 +21,7 @@ mod ledger;
 mod leftover_rows;
 mod replicas;
 mod sweep;
+mod token;
 mod write;
 
 pub(super) use self::sweep::{sweep_located, sweep_rows};
