@@ -269,10 +269,14 @@ async fn read_disks(
     }
 }
 
-/// Deletes the file of saved ranges once the node has joined its cluster, which voids that file. Never returns.
+/// Deletes the file of saved ranges once the node has joined its cluster, which voids that file. Then reserves room for
+/// the next start. Never returns.
 async fn delete_void_file<T>(node: &node::Node, saved: &persist::Folder) -> T {
     node.base.wait_until_applied(1).await;
     saved.delete();
+    if node.settings.persists {
+        saved.reserve_room();
+    }
     std::future::pending().await
 }
 

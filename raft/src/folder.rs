@@ -4,6 +4,7 @@
 //! <folder>/lock                        held while a process uses the folder
 //!          identity                    this node's identity
 //!          ranges.saved                the data plane's items, between a clean stop and the next start
+//!          start.reserve               the room that the data plane keeps for the next start
 //!          raft-<cluster>/log-sled/    the Raft log (log-redb/ with redb)
 //!                         snapshots/   the last two snapshots
 //!          removed-<cluster>-<node>/   the former content, after a removed node has started afresh

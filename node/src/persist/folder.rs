@@ -1,19 +1,22 @@
 //! The file of saved ranges in a node's data folder.
 //!
-//! A start must write to the folder before it can use and delete that file. So a file that has filled the disk keeps its
-//! temporary name, and the next start shortens it if the disk is still full. A file with the final name is never changed.
+//! A start must write to the folder before it can use and delete that file. So a running node reserves that room, where
+//! neither its own save nor that of another node on the same disk can take it.
+//!
+//! Not every disk allows a reserve. A file that has filled the disk therefore keeps its temporary name, and the next start
+//! shortens it if the disk is still full. A file with the final name is never changed.
 
 use std::{
     fs::{self, File, OpenOptions},
     io::{self, BufReader, BufWriter, Read, Write},
-    os::unix::fs::OpenOptionsExt as _,
+    os::unix::fs::{MetadataExt as _, OpenOptionsExt as _},
     path::{Path, PathBuf},
     time::Instant,
 };
 
 use ringhold_engine::Engine;
 use ringhold_rpc::Lock;
-use rustix::fs::statvfs;
+use rustix::fs::{FallocateFlags, fallocate, statvfs};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::{Persistence, ReadError, Totals};
@@ -30,6 +33,8 @@ pub(crate) struct Folder {
     partial: PathBuf,
     /// The final name of a file that has only retained records. Such a file never fails a stop or a start.
     retained: PathBuf,
+    /// The file that holds the room for the next start.
+    reserve: PathBuf,
 }
 
 impl Folder {
@@ -39,7 +44,28 @@ impl Folder {
             complete: folder.join("ranges.saved"),
             partial: folder.join("ranges.saved.tmp"),
             retained: folder.join("ranges.retained"),
+            reserve: folder.join("start.reserve"),
         }
+    }
+
+    /// Reserves the room for the next start, unless that would leave the running node less than as much again.
+    pub(crate) fn reserve_room(&self) {
+        if self.has_reserve() || self.free_bytes().is_none_or(|free| free < 2 * START_BYTES) {
+            return;
+        }
+        let allocate = |file| Ok(fallocate(file, FallocateFlags::empty(), 0, START_BYTES)?);
+        if let Err(error) = File::create(&self.reserve).and_then(allocate) {
+            tracing::info!(file = %self.reserve.display(), %error, "no room is reserved for the next start");
+        }
+    }
+
+    /// Returns whether the reserve takes up its room. Some file systems report success without allocating any blocks.
+    fn has_reserve(&self) -> bool {
+        fs::metadata(&self.reserve).is_ok_and(|file| file.blocks() * 512 >= START_BYTES)
+    }
+
+    fn free_bytes(&self) -> Option<u64> {
+        statvfs(&self.folder).ok().map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize))
     }
 
     /// Saves the ranges of a node that has stopped serving and replicating. Blocking.
@@ -50,6 +76,7 @@ impl Folder {
         let began = Instant::now();
         let create = || {
             tracing::info!(file = %self.partial.display(), "saving the ranges");
+            self.reserve_room();
             let file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&self.partial)?;
             Ok(BufWriter::new(file))
         };
@@ -57,7 +84,8 @@ impl Folder {
             let file = file.into_inner().map_err(io::IntoInnerError::into_error)?;
             file.sync_all()?;
             // Fail only if this file has taken the room. Replacing an earlier file frees that file's space.
-            if !self.complete.exists() && (1..=file.metadata()?.len()).contains(&self.missing_bytes()) {
+            let has_room = self.has_reserve() || self.complete.exists();
+            if !has_room && (1..=file.metadata()?.len()).contains(&self.missing_bytes()) {
                 File::open(&self.folder)?.sync_all()?;
                 return Err(io::Error::other("the disk has no room left for the next start"));
             }
@@ -82,23 +110,27 @@ impl Folder {
         })
     }
 
-    /// Shortens the file of an unfinished save if the disk has no room for a start. Must be called before the control
-    /// plane opens the folder. A failure is only logged, because the start may succeed anyway.
+    /// Frees the reserve, and shortens the file of an unfinished save if the disk still has no room for a start. Must be
+    /// called before the control plane opens the folder. A failure is only logged, because the start may succeed anyway.
     pub(crate) fn make_room(&self) {
         if let Err(error) = self.trim(|| self.missing_bytes()) {
-            tracing::warn!(file = %self.partial.display(), %error, "the partial file of saved ranges cannot be shortened");
+            tracing::warn!(folder = %self.folder.display(), %error, "no room can be made for this start");
         }
     }
 
     fn trim(&self, missing_bytes: impl FnOnce() -> u64) -> io::Result<()> {
-        if !self.partial.exists() {
+        if !self.partial.exists() && !self.reserve.exists() {
             return Ok(());
         }
         // This is the control plane's lock. If another process holds it, that one may be saving or loading the file,
         // and the control plane will refuse this start.
         let lock = OpenOptions::new().create(true).truncate(false).write(true).open(self.folder.join("lock"))?;
         let Ok(_lock) = Lock::take(lock) else { return Ok(()) };
-        let missing @ 1.. = missing_bytes() else { return Ok(()) };
+        if self.reserve.exists() {
+            fs::remove_file(&self.reserve)?;
+            File::open(&self.folder)?.sync_all()?;
+        }
+        let Some(missing @ 1..) = self.partial.exists().then(missing_bytes) else { return Ok(()) };
         let file = OpenOptions::new().write(true).open(&self.partial)?;
         let kept_bytes = file.metadata()?.len().saturating_sub(missing);
         file.set_len(kept_bytes)?;
@@ -174,9 +206,8 @@ impl Folder {
 
     /// Returns a warning if the disk has no room for this many bytes of items.
     pub(crate) fn space_warning(&self, bytes: u64) -> Option<String> {
-        let disk = statvfs(&self.folder).ok()?;
         let reusable = fs::metadata(&self.complete).map_or(0, |file| file.len());
-        let free = disk.f_bavail.saturating_mul(disk.f_frsize).saturating_add(reusable);
+        let free = self.free_bytes()?.saturating_add(reusable);
         (free < bytes).then(|| {
             format!(
                 "RINGHOLD_PERSIST needs up to {bytes} bytes in {}, but only {free} are free. Make room or lower max_memory, or items \
@@ -222,6 +253,20 @@ mod tests {
         drop(running);
         saved.trim(|| 93).unwrap();
         assert_eq!(lengths(), [whole, 7]);
+    }
+
+    #[test]
+    fn the_reserve_is_kept_until_the_next_start() {
+        let folder = tempfile::tempdir().unwrap();
+        let saved = Folder::new(folder.path());
+        let running = Lock::take(File::create(folder.path().join("lock")).unwrap()).unwrap();
+        saved.reserve_room();
+        saved.make_room();
+        assert!(saved.has_reserve(), "a second process does not free it");
+
+        drop(running);
+        saved.make_room();
+        assert!(!saved.reserve.exists());
     }
 
     #[test]
