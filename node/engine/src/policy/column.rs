@@ -34,6 +34,11 @@ impl<T: Copy + Default + PartialEq> Column<T> {
         }
         self.0[chunk][at as usize % CHUNK] = value;
     }
+
+    /// Frees the chunks that only the slots from `len` on use.
+    pub(super) fn truncate(&mut self, len: usize) {
+        self.0.truncate(len.div_ceil(CHUNK));
+    }
 }
 
 #[cfg(test)]

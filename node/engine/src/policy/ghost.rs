@@ -13,6 +13,8 @@ const LOAD_MAX: usize = 256;
 const DROPPED_MAX: usize = 32;
 /// The maximum number of hashes that [`Ghosts::expect`] keeps outside the queue at one time.
 const EXPECTED_MAX: usize = 64;
+/// The unused entries that stay allocated, so that a queue of steady length does not allocate.
+const SPARE_ENTRIES: usize = 64;
 
 /// A bounded FIFO of hashes, with lookup and removal in constant time.
 #[derive(Debug, Default)]
@@ -24,10 +26,8 @@ pub(crate) struct Ghosts {
     /// The entry numbers of the two ends of the list, or 0 if it is empty.
     oldest: u32,
     newest: u32,
+    /// The number of entries, which is also the highest entry number. Without gaps, a shorter queue takes less memory.
     len: usize,
-    /// The highest entry number used so far. `free` is the head of the list of reusable numbers.
-    highest: u32,
-    free: u32,
     /// Hashes whose keys are about to be written again. They are kept outside the queue, so that the evictions that
     /// make room for those writes cannot push them out.
     expected: VecDeque<u64>,
@@ -38,7 +38,6 @@ pub(crate) struct Ghosts {
 struct Ghost {
     hash: u64,
     older: u32,
-    /// The number of the next newer entry or, if this entry is free, of the next free one.
     newer: u32,
 }
 
@@ -52,9 +51,7 @@ impl Ghosts {
             self.remove(self.by_number.get(self.oldest).hash);
         }
         self.remove(hash);
-        let number = if self.free == 0 { self.highest + 1 } else { self.free };
-        self.highest = self.highest.max(number);
-        self.free = self.by_number.get(number).newer;
+        let number = self.len as u32 + 1;
         self.by_number.set(number, Ghost { hash, older: self.newest, newer: 0 });
         self.link(self.newest, number);
         self.newest = number;
@@ -106,10 +103,30 @@ impl Ghosts {
         if newer == 0 {
             self.newest = older;
         }
-        self.by_number.set(number, Ghost { hash: 0, older: 0, newer: self.free });
-        self.free = number;
+        self.fill_gap(number);
         self.len -= 1;
+        self.by_number.truncate(self.len + SPARE_ENTRIES);
+        let table = &mut self.numbers[table(hash)];
+        if table.capacity() > 4 * table.len() + SPARE_ENTRIES {
+            table.shrink_to_fit(|number| self.by_number.get(*number).hash);
+        }
         true
+    }
+
+    /// Gives the number of a removed entry to the entry with the highest number.
+    fn fill_gap(&mut self, gap: u32) {
+        let last = self.len as u32;
+        let ghost = self.by_number.get(last);
+        let Some(number) = self.numbers[table(ghost.hash)].find_mut(ghost.hash, |number| *number == last) else {
+            return;
+        };
+        *number = gap;
+        self.by_number.set(gap, ghost);
+        self.link(ghost.older, gap);
+        self.link(gap, ghost.newer);
+        if self.newest == last {
+            self.newest = gap;
+        }
     }
 
     /// Links two entries as neighbours. The number 0 stands for the end of the list.
@@ -182,6 +199,6 @@ mod tests {
             }
             assert_eq!(ghosts.len, plain.len());
         }
-        assert!(ghosts.highest <= 140, "numbers are used again: {}", ghosts.highest);
+        assert!(ghosts.numbers.iter().flatten().all(|number| *number as usize <= plain.len()), "numbers have no gaps");
     }
 }

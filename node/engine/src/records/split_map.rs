@@ -51,6 +51,9 @@ impl<V> SplitMap<V> {
         if let Ok(entry) = table.find_entry(hash, |(known, _)| **known == *key) {
             entry.remove();
             self.len -= 1;
+            if table.len() * 3 < table.capacity() {
+                table.shrink_to_fit(|(key, _)| hash_of(&self.hasher, key));
+            }
         }
         if self.is_empty() {
             self.tables = Vec::new();
@@ -104,6 +107,7 @@ mod tests {
             assert_eq!(map.get(&key), Some(&n));
             map.remove(&key);
             assert_eq!(map.get_mut(&key), None);
+            assert!(map.tables.iter().map(HashTable::capacity).sum::<usize>() <= 4 * map.len);
         }
         assert!(map.tables.is_empty());
     }
