@@ -3,12 +3,13 @@
 //! Members are looked up by name. They are ordered by their *place*, a hash of the name, so a scan cursor stays valid
 //! while other members change. A sorted set is also ordered by score, and a list only by its [positions](Position).
 //!
-//! Reading order: `tree` → this file → `packed` → `position`, `bulk`, `deadlines`.
+//! Reading order: `tree` → this file → `packed` → `position`, `bulk`, `deadlines`, `relocation`.
 
 mod bulk;
 mod deadlines;
 mod packed;
 mod position;
+mod relocation;
 mod size_class;
 mod tree;
 
@@ -19,6 +20,7 @@ pub use self::{
     deadlines::DeadlineChange,
     packed::{Contents, ContentsRef},
     position::Position,
+    relocation::Relocator,
     size_class::size_class,
 };
 use crate::{

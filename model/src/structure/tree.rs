@@ -14,7 +14,7 @@ use std::{cmp::Ordering, ops::Range};
 
 use triomphe::Arc;
 
-use super::size_class::size_class;
+use super::{relocation::Relocator, size_class::size_class};
 use crate::members::{Member, append, next};
 
 /// The maximum size of a leaf, in bytes. A leaf with a single member may be larger.
@@ -25,6 +25,8 @@ const CHILDREN_MAX: usize = 16;
 /// neighbour, if the two fit into one node.
 const MERGE_DIVISOR: usize = 4;
 const ORDER_BYTES: usize = 8;
+/// The size of a node with its reference count.
+const NODE_BYTES: usize = size_of::<Node>() + size_of::<usize>();
 
 /// The sort key of an entry: a number, and then the member's name. The number is the hash of the name, the score, or
 /// the integer part of a list position.
@@ -34,7 +36,7 @@ pub(crate) type Key<'a> = (u64, &'a [u8]);
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tree(Option<Arc<Node>>);
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 struct Node {
     members: u64,
     /// The memory of this node and all its descendants, rounded to the allocator's size classes.
@@ -163,6 +165,12 @@ impl Tree {
     /// Removes the member with this key, if there is one.
     pub(crate) fn remove(&mut self, key: Key<'_>) {
         self.change(key, None);
+    }
+
+    /// Offers `relocator` the nodes that start at or after the member at position `from`. Returns the position at which
+    /// to continue, or `None` at the end.
+    pub(crate) fn relocate(&mut self, from: u64, relocator: &mut impl Relocator) -> Option<u64> {
+        Node::relocate(self.0.as_mut()?, 0, from, relocator)
     }
 
     fn change(&mut self, key: Key<'_>, entry: Option<Entry<'_>>) {
@@ -311,7 +319,28 @@ impl Node {
 
     /// Returns the memory of a node and its entries, without its children.
     fn own_bytes(entries: &[u8]) -> u64 {
-        size_class((size_of::<Self>() + size_of::<usize>()) as u64) + size_class(entries.len() as u64)
+        size_class(NODE_BYTES as u64) + size_class(entries.len() as u64)
+    }
+
+    /// Does the work of [`Tree::relocate`] for a subtree whose first member is at position `start`.
+    fn relocate(node: &mut Arc<Self>, mut start: u64, from: u64, relocator: &mut impl Relocator) -> Option<u64> {
+        let end = start + node.members;
+        let own = Arc::get_mut(node).filter(|_| from < end)?;
+        if start >= from {
+            relocator.visit(&mut own.entries);
+            relocator.visit(&mut own.children);
+            if relocator.should_move((&raw const *own).addr(), NODE_BYTES) {
+                *node = Arc::new(std::mem::take(own));
+                relocator.note_moved((&raw const **node).addr(), NODE_BYTES);
+            }
+        }
+        for child in &mut Arc::get_mut(node)?.children {
+            if let Some(next) = Self::relocate(child, start, from, relocator) {
+                return Some(next);
+            }
+            start += child.members;
+        }
+        relocator.is_spent().then_some(end)
     }
 
     fn is_small(&self) -> bool {

@@ -19,7 +19,7 @@ const ENGINE: Layers = &[
     &["operations"],
     &["walks"],
     &["tiers"],
-    &["adviser", "changes", "diagnosis"],
+    &["adviser", "changes", "compaction", "diagnosis"],
     &["apply"],
     &["maintenance", "saved"],
 ];

@@ -27,11 +27,12 @@
 //!
 //! `ARCHITECTURE.md` describes the folders. Each depends only on those before it, which is also the reading order:
 //! `records`, `policy`, `simulation`, `table`, `eviction`, `replication`, `operations`, `walks`, `tiers`. The modules
-//! `adviser`, `apply`, `changes`, `diagnosis`, `maintenance` and `saved` drive them all.
+//! `adviser`, `apply`, `changes`, `compaction`, `diagnosis`, `maintenance` and `saved` drive them all.
 
 mod adviser;
 mod apply;
 mod changes;
+mod compaction;
 mod diagnosis;
 mod eviction;
 mod maintenance;
@@ -55,6 +56,7 @@ pub use self::records::kept_bytes;
 #[doc(hidden)]
 pub use self::replication::range_status;
 pub use self::{
+    compaction::Compaction,
     operations::{
         deferred::Deferred,
         prepare::Prepared,

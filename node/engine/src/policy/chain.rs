@@ -152,6 +152,22 @@ impl Chain {
         self.len -= 1;
     }
 
+    /// Follows an item that has moved to another slot with its links.
+    pub(super) fn renumber(&mut self, slots: &mut Slab, from: u32, to: u32) {
+        let (prev, next) = (slots.list_prev(to), slots.list_next(to));
+        if prev != NIL {
+            slots.set_list_next(prev, to);
+        }
+        if next != NIL {
+            slots.set_list_prev(next, to);
+        }
+        for at in [&mut self.head, &mut self.tail, &mut self.finger, &mut self.cursor] {
+            if *at == from {
+                *at = to;
+            }
+        }
+    }
+
     pub(super) fn first(&self) -> Option<u32> {
         (self.head != NIL).then_some(self.head)
     }

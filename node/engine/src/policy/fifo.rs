@@ -33,6 +33,10 @@ impl Policy for Fifo {
         is_new
     }
 
+    fn renumber(&mut self, slots: &mut Slab, from: u32, to: u32) {
+        self.0.renumber(slots, from, to);
+    }
+
     fn remove(&mut self, slots: &mut Slab, _: &Common, at: u32) {
         self.0.unlink(slots, at);
     }

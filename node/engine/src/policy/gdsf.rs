@@ -67,6 +67,16 @@ impl Policy for Gdsf {
         true
     }
 
+    fn renumber(&mut self, slots: &mut Slab, from: u32, to: u32) {
+        self.0.remove(slots, from);
+        self.0.major.set(to, self.0.major.get(from));
+        self.0.insert(slots, to);
+    }
+
+    fn shrink(&mut self, slots: usize) {
+        self.0.major.truncate(slots);
+    }
+
     fn remove(&mut self, slots: &mut Slab, _: &Common, at: u32) {
         self.0.remove(slots, at);
         if self.0.len() == 0 {

@@ -106,7 +106,7 @@ impl Ghosts {
         self.fill_gap(number);
         self.len -= 1;
         self.by_number.truncate(self.len + SPARE_ENTRIES);
-        let table = &mut self.numbers[table(hash)];
+        let table = &mut self.numbers[table];
         if table.capacity() > 4 * table.len() + SPARE_ENTRIES {
             table.shrink_to_fit(|number| self.by_number.get(*number).hash);
         }
@@ -117,7 +117,8 @@ impl Ghosts {
     fn fill_gap(&mut self, gap: u32) {
         let last = self.len as u32;
         let ghost = self.by_number.get(last);
-        let Some(number) = self.numbers[table(ghost.hash)].find_mut(ghost.hash, |number| *number == last) else {
+        let table = table_of(ghost.hash, self.numbers.len());
+        let Some(number) = self.numbers[table].find_mut(ghost.hash, |number| *number == last) else {
             return;
         };
         *number = gap;

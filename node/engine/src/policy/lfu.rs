@@ -68,6 +68,18 @@ impl Policy for Lfu {
         true
     }
 
+    fn renumber(&mut self, slots: &mut Slab, from: u32, to: u32) {
+        self.uses.set(to, self.uses.get(from));
+        self.ages.set(to, self.ages.get(from));
+        let priority = self.priority(to);
+        self.buckets.get_mut(&priority).expect("a listed item's bucket is there").renumber(slots, from, to);
+    }
+
+    fn shrink(&mut self, slots: usize) {
+        self.uses.truncate(slots);
+        self.ages.truncate(slots);
+    }
+
     fn remove(&mut self, slots: &mut Slab, _: &Common, at: u32) {
         self.leave(slots, at);
         self.len -= 1;

@@ -154,6 +154,17 @@ impl Lists {
         }
     }
 
+    /// Follows a listed item that has moved to another slot.
+    pub(crate) fn renumber(&mut self, slots: &mut Slab, pool: &Pool, from: u32, to: u32) {
+        self.policy_mut(pool, slots.get(to).list()).renumber(slots, from, to);
+    }
+
+    /// Tells all policies that the shard has shrunk to this number of slots.
+    pub(crate) fn shrink(&mut self, slots: usize) {
+        let policies = self.pools.iter_mut().flatten().flat_map(|own| own.iter_mut().flatten());
+        policies.for_each(|policy| policy.shrink(slots));
+    }
+
     /// Asks the policy whether to evict the first item of a queue.
     pub(crate) fn examine(
         &mut self,

@@ -61,6 +61,12 @@ pub(crate) trait Policy: Send + std::fmt::Debug {
     /// Removes an item.
     fn remove(&mut self, slots: &mut Slab, common: &Common, at: u32);
 
+    /// Follows an item that has moved to another slot, keeping its place in the order. See [`Slab::shrink`].
+    fn renumber(&mut self, slots: &mut Slab, from: u32, to: u32);
+
+    /// Frees the memory that was sized for more items, after the shard has shrunk to this number of slots.
+    fn shrink(&mut self, _slots: usize) {}
+
     /// Returns the queue if it is a plain [`Chain`]. A policy with another data structure returns `None`, and overrides
     /// the methods below whose defaults read the chain.
     fn chain(&self, _queue: usize) -> Option<&Chain> {

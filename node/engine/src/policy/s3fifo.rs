@@ -78,6 +78,11 @@ impl Policy for S3Fifo {
         false
     }
 
+    fn renumber(&mut self, slots: &mut Slab, from: u32, to: u32) {
+        let queue = if slots.get(to).mark() & MAIN == 0 { &mut self.small } else { &mut self.main };
+        queue.renumber(slots, from, to);
+    }
+
     fn remove(&mut self, slots: &mut Slab, common: &Common, at: u32) {
         if slots.get(at).mark() & MAIN == 0 {
             self.small.unlink(slots, at);

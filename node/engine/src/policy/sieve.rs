@@ -74,6 +74,13 @@ impl Policy for Sieve {
         false
     }
 
+    fn renumber(&mut self, slots: &mut Slab, from: u32, to: u32) {
+        self.items.renumber(slots, from, to);
+        if self.hand == from {
+            self.hand = to;
+        }
+    }
+
     fn remove(&mut self, slots: &mut Slab, _: &Common, at: u32) {
         if at == self.hand {
             self.advance(slots);

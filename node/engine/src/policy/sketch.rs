@@ -31,6 +31,17 @@ impl Sketch {
         }
     }
 
+    /// Halves the table if it then still has `items` words. Each counter keeps the higher of the two counts that it
+    /// replaces.
+    pub(super) fn shrink(&mut self, items: usize) {
+        let half = self.words.len() / 2;
+        if half >= items.max(WORDS_MIN) {
+            let masks = || (0..u64::BITS).step_by(4).map(|shift| COUNT_MAX << shift);
+            let higher = |(low, high): (&u64, &u64)| masks().map(|mask| (low & mask).max(high & mask)).sum::<u64>();
+            self.words = self.words.iter().zip(&self.words[half..]).map(higher).collect();
+        }
+    }
+
     /// Returns the number of items for which the table is sized, which is a power of two.
     pub(super) fn capacity(&self) -> usize {
         self.words.len()

@@ -37,6 +37,11 @@ impl Policy for Soonest {
         true
     }
 
+    fn renumber(&mut self, slots: &mut Slab, from: u32, to: u32) {
+        self.0.remove(slots, from);
+        self.0.insert(slots, to);
+    }
+
     fn remove(&mut self, slots: &mut Slab, _: &Common, at: u32) {
         self.0.remove(slots, at);
     }

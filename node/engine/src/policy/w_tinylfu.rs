@@ -150,6 +150,14 @@ impl Policy for WTinyLfu {
         true
     }
 
+    fn renumber(&mut self, slots: &mut Slab, from: u32, to: u32) {
+        self.queues[usize::from(slots.get(to).mark())].renumber(slots, from, to);
+    }
+
+    fn shrink(&mut self, slots: usize) {
+        self.sketch.shrink(slots);
+    }
+
     fn remove(&mut self, slots: &mut Slab, common: &Common, at: u32) {
         self.pop(slots, common, at);
     }

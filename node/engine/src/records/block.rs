@@ -33,6 +33,7 @@ use crate::seal;
 
 mod fields;
 mod patch;
+mod relocation;
 mod stale;
 
 /// The longest stale window that a block can store, in milliseconds.

@@ -34,6 +34,14 @@ impl FieldSchedule {
         }
     }
 
+    /// Transfers a scheduled visit to the slot to which its hash has moved.
+    pub(crate) fn renumber(&mut self, from: u32, to: u32) {
+        if let Some(&wall_ms) = self.by_slot.get(&from) {
+            self.remove(from);
+            self.insert(to, wall_ms);
+        }
+    }
+
     /// Removes and returns a slot whose visit is due.
     pub(crate) fn pop_due(&mut self, wall_ms: u64) -> Option<u32> {
         let (_, at) = *self.by_time.first().filter(|(due_ms, _)| *due_ms <= wall_ms)?;

@@ -1,4 +1,4 @@
-//! The slots of a shard, which hold the mutable per-item state, in chunks that never move.
+//! The slots of a shard, which hold the mutable per-item state, in chunks of a fixed size.
 //!
 //! A slot takes 40 bytes, plus 16 for its links in a separate array. Moving an item in its list changes the links of
 //! two neighbours, and densely packed links are more likely to be in the CPU cache. Links have 24 bits (8 million items
@@ -8,6 +8,8 @@ use super::{
     block::Block,
     prefetch::{prefetch, prefetch_line},
 };
+
+mod shrinking;
 
 /// The null link: the largest 24-bit value.
 pub(crate) const NIL: u32 = (1 << 24) - 1;
@@ -49,7 +51,7 @@ pub(crate) struct Slot {
 struct Links {
     /// The next slot in the index bucket, or in the free list.
     chain: Link,
-    /// The neighbours in the eviction list.
+    /// The neighbours in the eviction list. In all free slots but the first, `list_prev` is the previous free one.
     list_prev: Link,
     list_next: Link,
     /// The neighbours in the expiry wheel; see `wheel.rs` for the encoding.
@@ -254,7 +256,7 @@ pub(crate) struct Slab {
     live: usize,
 }
 
-/// A fixed number of slots that never move in memory.
+/// A fixed number of slots.
 #[derive(Debug)]
 pub(crate) struct Chunk {
     slots: Box<[Slot; CHUNK_SLOTS]>,
@@ -295,6 +297,9 @@ impl Slab {
         let block = self.get_mut(at).block.take();
         *self.get_mut(at) = Slot::FREE;
         *self.links_mut(at) = Links::free(self.free);
+        if self.free != NIL {
+            self.set_list_prev(self.free, at);
+        }
         self.free = at;
         self.live -= 1;
         block
@@ -379,7 +384,8 @@ impl Slab {
         let last = first + CHUNK_SLOTS as u32 - 1;
         let chain = |at: u32| if at == last { NIL } else { at + 1 };
         let slots: Box<[Slot]> = (first..=last).map(|_| Slot::FREE).collect();
-        let links: Box<[Links]> = (first..=last).map(|at| Links::free(chain(at))).collect();
+        let free = |at: u32| Links { list_prev: pack(at.saturating_sub(1).into()), ..Links::free(chain(at)) };
+        let links: Box<[Links]> = (first..=last).map(free).collect();
         let slots = slots.try_into().expect("as many slots as a chunk has");
         self.chunks.push(Chunk { slots, links: links.try_into().expect("as many links as a chunk has") });
         self.free = first;

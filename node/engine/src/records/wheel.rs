@@ -58,6 +58,19 @@ impl Wheel {
         }
     }
 
+    /// Points the neighbours of an item that has moved to the slot `to` at that slot.
+    pub(crate) fn renumber(&mut self, slots: &mut Slab, to: u32) {
+        let (prev, next) = (slots.wheel_prev(to), slots.wheel_next(to));
+        match prev {
+            NIL => return,
+            _ if prev & FLAG == 0 => slots.set_wheel_next(prev, to),
+            _ => self.heads[(prev & !FLAG) as usize] = to,
+        }
+        if next != NIL {
+            slots.set_wheel_prev(next, to);
+        }
+    }
+
     /// Relinks a popped slot so that it is popped again at `until_ms`. Its deadline is unchanged.
     pub(crate) fn defer(&mut self, slots: &mut Slab, at: u32, until_ms: u64) {
         self.link(slots, at, clamped(until_ms));

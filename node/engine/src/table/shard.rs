@@ -119,6 +119,8 @@ impl Shared {
 pub(crate) struct Shard {
     first_range: usize,
     pub slots: Slab,
+    /// Each [`PinnedSlots`] of this shard holds a clone, which it takes under the shard's lock.
+    pins: Arc<()>,
     pub wheel: Wheel,
     pub field_schedule: FieldSchedule,
     pub parts: Vec<RangeState>,
@@ -150,6 +152,14 @@ pub(crate) struct Shard {
     pub examined: (u32, u32),
 }
 
+/// Slot numbers that are used after their shard was unlocked. While they exist, compaction moves no record of that
+/// shard to another slot. A slot may still be freed and reused.
+#[derive(Debug)]
+pub(crate) struct PinnedSlots {
+    pub slots: Vec<u32>,
+    _pin: Arc<()>,
+}
+
 impl Shard {
     pub(crate) fn new(number: usize, shared: &Shared) -> Self {
         let ranges = 1usize << (shared.range_bits - shared.shard_bits);
@@ -158,6 +168,7 @@ impl Shard {
         Self {
             first_range,
             slots: Slab::new(),
+            pins: Arc::default(),
             wheel: Wheel::new(),
             field_schedule: FieldSchedule::default(),
             parts: (first_range..first_range + ranges).map(part).collect(),
@@ -178,6 +189,16 @@ impl Shard {
             #[cfg(test)]
             examined: (0, 0),
         }
+    }
+
+    /// Keeps the records in their slots until the result is dropped.
+    pub(crate) fn pin(&self) -> PinnedSlots {
+        PinnedSlots { slots: Vec::new(), _pin: self.pins.clone() }
+    }
+
+    /// Whether a walk or a change of primary relies on the records staying in their slots.
+    pub(crate) fn is_pinning_slots(&self) -> bool {
+        Arc::strong_count(&self.pins) > 1 || self.relisting_pass.is_some()
     }
 
     /// Records how many slots one lock acquisition has examined, so that tests can check the bound.

@@ -118,7 +118,7 @@ fn the_slots_of_large_tags_are_collected_in_slices() {
     let (slice, _) = rig.engine.shards[0].lock().some_tagged_slots(space, &["even"], 0);
     assert_eq!(slice.len(), HOLD_RECORDS_MAX as usize);
     let tags = ["even", "fifth", "one"];
-    assert_eq!((rig.engine.tagged_slots(0, space, &tags).len(), rig.remove(None, &tags)), (1_201, 1_201));
+    assert_eq!((rig.engine.tagged_slots(0, space, &tags).slots.len(), rig.remove(None, &tags)), (1_201, 1_201));
 }
 
 #[test]

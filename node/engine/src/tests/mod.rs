@@ -11,6 +11,7 @@ mod bulk;
 mod changes;
 mod claims;
 mod cluster;
+mod compaction;
 mod expiry;
 mod field_ttls;
 mod golden;

@@ -12,7 +12,7 @@ use ringhold_model::{
 use super::selection::{SLOTS_PER_LOCK, Selected, Stop};
 use crate::{
     records::{Reason, Rows},
-    table::{Commit, CommitOutcome, Engine, Now, Shard, Shared},
+    table::{Commit, CommitOutcome, Engine, Now, PinnedSlots, Shard, Shared},
 };
 
 /// The progress of a removal by tag or pattern.
@@ -118,7 +118,7 @@ impl Engine {
         now: Now,
     ) -> ControlFlow<()> {
         let tagged = self.begin_removal(number, selected, request);
-        for slots in tagged.chunks(SLOTS_PER_LOCK) {
+        for slots in tagged.slots.chunks(SLOTS_PER_LOCK) {
             selected.check_stop()?;
             let mut shard = self.shards[number].lock();
             let served = selected.serve(&mut shard);
@@ -130,6 +130,7 @@ impl Engine {
             }
             MutexGuard::unlock_fair(shard);
         }
+        drop(tagged);
         if request.selection.pattern.is_none() {
             return ControlFlow::Continue(());
         }
@@ -175,7 +176,7 @@ impl Engine {
         number: usize,
         selected: &Selected<'_>,
         RemoveRequest { selection, tags }: &RemoveRequest<'_>,
-    ) -> Vec<u32> {
+    ) -> PinnedSlots {
         let mut shard = self.shards[number].lock();
         let is_matched = |key: &str| selection.pattern.is_some() && selected.matches_key(key);
         shard.claims.invalidate(selected.info.number, tags, is_matched);

@@ -12,7 +12,7 @@ use ringhold_model::{
 
 use crate::{
     records::{Reason, Slot},
-    table::{Change, Commit, Effect, Engine, Now, Shard, Shared, SpaceInfo, Tickets},
+    table::{Change, Commit, Effect, Engine, Now, PinnedSlots, Shard, Shared, SpaceInfo, Tickets},
 };
 
 /// The number of slots and buckets that are examined per acquisition of a shard's lock.
@@ -186,7 +186,7 @@ impl Engine {
     ) {
         for number in self.shards_of(selected) {
             let tagged = self.tagged_slots(number, selected.info.number, tags);
-            for slots in tagged.chunks(SLOTS_PER_LOCK) {
+            for slots in tagged.slots.chunks(SLOTS_PER_LOCK) {
                 let mut shard = self.shards[number].lock();
                 if selected.begin_lock(shard.first_hash(&self.shared)).is_break() {
                     return;
@@ -202,18 +202,19 @@ impl Engine {
 
     /// Returns the slots of a space's records in one shard that carry any of the tags, without duplicates. A record
     /// that does so throughout the call is included, because it keeps its slot.
-    pub(crate) fn tagged_slots(&self, number: usize, space: u16, tags: &[&str]) -> Vec<u32> {
-        let (mut slots, mut next) = (Vec::new(), (!tags.is_empty()).then_some(0));
+    pub(crate) fn tagged_slots(&self, number: usize, space: u16, tags: &[&str]) -> PinnedSlots {
+        let mut pinned = self.shards[number].lock().pin();
+        let mut next = (!tags.is_empty()).then_some(0);
         while let Some(from) = next {
             let shard = self.shards[number].lock();
             let (mut found, end) = shard.some_tagged_slots(space, tags, from);
             MutexGuard::unlock_fair(shard);
             found.sort_unstable();
             found.dedup();
-            slots.append(&mut found);
+            pinned.slots.append(&mut found);
             next = end;
         }
-        slots
+        pinned
     }
 
     /// Counts a shard's live records from its per-range counters. Returns `None` if a walk is needed, because there is
