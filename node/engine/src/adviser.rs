@@ -83,7 +83,7 @@ impl Engine {
     fn conditions(&self, view: &View) -> Option<Conditions> {
         let (config, total) = (&view.default_space()?.config, &self.shared.total);
         let limit = |max: u64| if max == 0 { f64::INFINITY } else { max as f64 };
-        let limits = Size { items: limit(config.max_items), bytes: limit(config.max_memory) };
+        let limits = Size { items: limit(config.max_items), bytes: limit(total.max_bytes()) };
         let others = view.spaces.iter().filter(|info| !info.is_sampled && info.pool.is_in_total);
         let others = others.filter_map(|info| info.pool.budget.as_ref());
         let (items, bytes) = others.fold((0, 0), |(items, bytes), own| (items + own.items(), bytes + own.bytes()));

@@ -9,7 +9,7 @@ use ringhold_model::{
     cluster::{ClusterState, Member, RangeRecord},
     config::Backend,
     fail_point::FailPoint,
-    key::range_of,
+    key::{OWN_NAMESPACE, range_of},
 };
 use serde::{Deserialize, Serialize};
 
@@ -22,6 +22,10 @@ use crate::{
     replication::plan::Plan,
     table::{Effect, Engine, Now, Record, Shard},
 };
+
+/// Loaded records may exceed the memory cap by the cap divided by this number. A node that was full can have saved a
+/// little more than its limit, and its structures can have other charges when they are rebuilt.
+const CAP_TOLERANCE_DIVISOR: u64 = 16;
 
 /// One message of a node's file. Each range consists of its records, its tail and its end, in that order.
 ///
@@ -67,6 +71,8 @@ pub struct Loader {
     /// The records and the tail of the current range, which enter the table only when the range is complete.
     records: Vec<((NamespaceId, Backend), Generation, u64, Record)>,
     tail: Vec<Entry<Effect>>,
+    /// The charge of all records so far that count towards the node's limit.
+    bytes: u64,
 }
 
 impl Engine {
@@ -185,15 +191,22 @@ impl Loader {
             *record = RangeRecord { epoch: record.epoch, resets: record.resets, ..RangeRecord::default() };
         }
         engine.apply_view(&without_roles, me, now);
-        Self { engine, elapsed_ms, now, records: Vec::new(), tail: Vec::new() }
+        Self { engine, elapsed_ms, now, records: Vec::new(), tail: Vec::new(), bytes: 0 }
     }
 
-    /// Adds the next part. Returns `None` if it is inconsistent, after which no more parts may be added.
+    /// Adds the next part. Returns `None` if it is inconsistent or [does not fit](Self::is_full), after which no more
+    /// parts may be added.
     pub fn add(&mut self, part: SavedPart<'_>) -> Option<()> {
         match part {
             SavedPart::Record(ChunkRecord { namespace, backend, generation, hash, mut record }) => {
                 self.age(&mut record.ttl_ms);
                 let record = Record::from_ref(&record, self.now.mono_ms)?;
+                if backend == Backend::Memory && namespace != OWN_NAMESPACE {
+                    self.bytes += (self.engine.shared.charge)(&record.block);
+                }
+                if self.is_full() {
+                    return None;
+                }
                 self.records.push(((namespace, backend), generation, hash, record));
             }
             SavedPart::Effect(mut effect) => {
@@ -204,6 +217,12 @@ impl Loader {
             SavedPart::Retained { range, resets } => self.finish_retained(range, resets)?,
         }
         Some(())
+    }
+
+    /// Whether the records exceed the engine's [cap](Engine::with_memory_cap). A replica may not drop single records
+    /// (rule E2), so the current range and all later ones are left out.
+    pub fn is_full(&self) -> bool {
+        self.engine.shared.memory_cap.is_some_and(|cap| self.bytes > cap + cap / CAP_TOLERANCE_DIVISOR)
     }
 
     /// Returns the engine with all complete ranges. It leads none of them until it applies the next cluster state.

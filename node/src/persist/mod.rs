@@ -213,6 +213,7 @@ fn load_ranges(
     totals: &mut Totals,
 ) -> Result<(), ReadError> {
     const MALFORMED: ReadError = ReadError::Damaged("has malformed content");
+    const TOO_LARGE: ReadError = ReadError::Damaged("is cut off where it exceeds the memory that the container allows");
     let mut reader = Reader::new(file, &persistence.sealer)?;
     let header: Header = decode(reader.next_message()?).map_err(|_| MALFORMED)?;
     if (header.cluster, Some(header.node))
@@ -230,7 +231,7 @@ fn load_ranges(
         let part = decode(reader.next_message()?).map_err(|_| MALFORMED)?;
         let end = if let SavedPart::End(end) = &part { Some((end.range, end.member.membership)) } else { None };
         let is_retained = matches!(part, SavedPart::Retained { .. });
-        loader.add(part).ok_or(MALFORMED)?;
+        loader.add(part).ok_or_else(|| if loader.is_full() { TOO_LARGE } else { MALFORMED })?;
         if is_retained {
             return Ok(());
         }

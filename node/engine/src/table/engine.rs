@@ -142,6 +142,7 @@ impl Engine {
             cpu_clock: options.cpu_clock,
             script_time_us: AtomicU64::new(0),
             total: Budget::default(),
+            memory_cap: None,
             ticks: AtomicU64::new(FIRST_TICK),
             tick_history: Mutex::default(),
             relisting_shards: AtomicU64::new(0),
@@ -179,6 +180,13 @@ impl Engine {
             timelines: Mutex::default(),
             adviser: Mutex::default(),
         }
+    }
+
+    /// Makes a new engine use `cap` bytes as its limit wherever `max_memory` is higher or unlimited.
+    #[must_use]
+    pub const fn with_memory_cap(mut self, cap: Option<u64>) -> Self {
+        self.shared.memory_cap = cap;
+        self
     }
 
     /// Returns the applied index of the last cluster state that the engine has fully applied.

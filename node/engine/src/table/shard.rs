@@ -56,6 +56,8 @@ pub(crate) struct Shared {
     pub script_time_us: AtomicU64,
     /// The node's total usage and limits.
     pub total: Budget,
+    /// The highest byte limit that `total` may have, whatever the configuration says.
+    pub memory_cap: Option<u64>,
     /// The logical clock that orders all accesses; see [`Shared::tick`].
     pub ticks: AtomicU64,
     /// The past values of `ticks`. No other lock may be taken while this one is held.

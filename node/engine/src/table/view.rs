@@ -186,7 +186,7 @@ impl Registry {
                     if is_external {
                         shared.limit_by(&config)
                     } else {
-                        node.total.limit(config.max_items, config.max_memory)
+                        node.total.limit(config.max_items, capped(config.max_memory, node.memory_cap))
                     }
                 }
                 let has_limits = own.is_some() && !is_default;
@@ -285,6 +285,11 @@ impl Registry {
             }
         }
     }
+}
+
+/// Returns the lower of `max_memory`, where 0 means unlimited, and the node's cap.
+fn capped(max_memory: u64, cap: Option<u64>) -> u64 {
+    cap.filter(|cap| !(1..=*cap).contains(&max_memory)).unwrap_or(max_memory)
 }
 
 /// Whether a namespace with the config `own` would lose the same records in its own pool as in the node's. Its limits

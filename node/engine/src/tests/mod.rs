@@ -20,6 +20,7 @@ mod holds;
 mod idle;
 mod limits;
 mod lists;
+mod memory_cap;
 mod model;
 mod overhead;
 mod policies;
