@@ -54,16 +54,21 @@ pub(crate) fn prepare() {
 /// returns pages only while it is freeing other pages, so a node that is idle after a clear would keep all its memory.
 /// The thread ends with the process.
 pub(crate) fn purge_while_quiet() -> io::Result<()> {
-    let purge = || {
+    let run = || {
         // mimalloc ignores `mi_collect` on a thread that has never allocated.
         drop(black_box(Box::new(0)));
         loop {
             thread::sleep(PURGE_EVERY);
-            // SAFETY: `mi_collect` may be called from any thread at any time.
-            unsafe { mi::mi_collect(true) }
+            purge();
         }
     };
-    thread::Builder::new().name("purge".into()).spawn(purge).map(drop)
+    thread::Builder::new().name("purge".into()).spawn(run).map(drop)
+}
+
+/// Returns freed pages to the system now.
+pub(crate) fn purge() {
+    // SAFETY: `mi_collect` may be called from any thread at any time.
+    unsafe { mi::mi_collect(true) }
 }
 
 /// Delays the return of freed pages to the system, in a process that stores no items. The next request then reuses

@@ -53,7 +53,7 @@ pub(crate) async fn serve(
         }
     };
     let logging = async {
-        warnings.log_at_start(&node.base).await;
+        warnings.log(&node.base).await;
         std::future::pending().await
     };
     tokio::select! {

@@ -21,6 +21,7 @@ mod health;
 mod housekeeping;
 mod lease;
 mod leaving;
+mod memory;
 mod metrics;
 mod node;
 mod options;
@@ -34,6 +35,7 @@ mod service;
 pub mod simulated;
 mod tiering;
 
+pub use memory::ProcessMemory;
 pub use options::{IgnoredSettings, MachineWarnings, Options};
 pub use ringhold_engine::{self as engine, replica, seal};
 pub use ringhold_raft::{Formation, Founding, Handle, Listen, StoreKind, Timings};

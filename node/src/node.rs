@@ -16,6 +16,7 @@ use crate::{
     diagnostics::Diagnostics,
     execution::Executor,
     lease::ServingLease,
+    memory::{ProcessMemory, Resident},
     persist::Persistence,
     pubsub::PubSub,
     replication::Replication,
@@ -53,6 +54,8 @@ pub(crate) struct Settings {
     pub(crate) is_single_threaded: bool,
     /// The size of a fill chunk, passed on as [`Options::chunk_bytes`].
     pub(crate) chunk_bytes: usize,
+    /// The memory of the process, if the node manages it.
+    pub(crate) memory: Option<Arc<ProcessMemory>>,
 }
 
 impl Default for Settings {
@@ -66,6 +69,7 @@ impl Default for Settings {
             has_adviser: true,
             is_single_threaded: false,
             chunk_bytes: CHUNK_BYTES,
+            memory: None,
         }
     }
 }
@@ -115,7 +119,8 @@ impl Node {
             chunk_bytes: self.settings.chunk_bytes,
             cpu_clock: ringhold_rpc::thread_cpu_time,
             ..Options::new(range_bits)
-        });
+        })
+        .with_memory_cap(self.settings.memory.as_deref().and_then(ProcessMemory::cap));
         if self.settings.has_adviser {
             engine.enable_adviser();
         }
@@ -143,7 +148,7 @@ impl Node {
             primary_ranges: counts.primary_ranges,
             total_bytes: counts.total_bytes,
             total_records: counts.total_records,
-            rss_bytes: resident_bytes(),
+            rss_bytes: Resident::now().total,
             latency_us: self.diagnostics.times.latency(),
             spaces: counts.spaces,
             backends: self.tiering.stores.states(),
@@ -160,11 +165,4 @@ impl Node {
         let (operations, failed, deferred) = self.diagnostics.times.of((namespace, backend));
         Some(Usage { operations, failed, deferred, ..usage })
     }
-}
-
-/// Returns the resident set size of the process in bytes, or 0 if the system does not report it.
-fn resident_bytes() -> u64 {
-    let statm = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
-    let pages: u64 = statm.split_whitespace().nth(1).and_then(|pages| pages.parse().ok()).unwrap_or(0);
-    pages * rustix::param::page_size() as u64
 }

@@ -19,6 +19,7 @@ use crate::{
     diagnostics::Warnings,
     execution::threads::END_MAX,
     health, housekeeping, leaving,
+    memory::{Compactor, ProcessMemory},
     node::{self, Settings},
     options::Options,
     persist,
@@ -133,6 +134,14 @@ impl Node {
         self
     }
 
+    /// Makes the node keep its items within what the process's container allows, and compact them when the resident
+    /// memory grows. All nodes of the process must get the same `memory`, and stop together.
+    #[must_use]
+    pub fn with_memory(mut self, memory: Arc<ProcessMemory>) -> Self {
+        self.settings.memory = Some(memory);
+        self
+    }
+
     /// Sets how long a namespace must overload a worker before its REST requests are refused. The default is one second.
     #[must_use]
     pub const fn shedding_after(mut self, overload: Duration) -> Self {
@@ -213,6 +222,8 @@ impl Node {
             let (node, cancel) = (node.clone(), keeper_cancel.clone());
             thread::Builder::new().name("housekeeping".into()).spawn(move || housekeeping::run(&node, &cancel))?
         };
+        let compact = |memory| Compactor::spawn(memory, node.base.clone(), &workers.runtimes(), keeper_cancel.clone());
+        let compactor = node.settings.memory.clone().map(compact).transpose()?;
         let drained = runtime.block_on(async {
             let draining = async {
                 until_drained(&node, &leave, &end).await;
@@ -229,6 +240,7 @@ impl Node {
         let replication_stopped = runtime.block_on(replication.stop()).and(workers.end());
         keeper_cancel.cancel();
         let kept = keeping.join().unwrap_or_else(|_| Err(io::Error::other("the housekeeping thread panicked")));
+        let kept = kept.and(compactor.map_or(Ok(()), Compactor::join));
         if self.handle.state().maintenance.is_some() {
             self.handle.release_lease();
         }

@@ -145,6 +145,7 @@ fn build_nodes(settings: &Settings) -> anyhow::Result<Vec<(SocketAddr, Node)>> {
     }
     let seeds =
         locations.iter().map(|(_, listen, _)| Ok(listen.local_addr()?.to_string())).collect::<io::Result<Vec<_>>>()?;
+    let memory = parts::process_memory(settings.dev.nodes);
     let build = |(number, (folder, listen, health)): (usize, (PathBuf, TcpListener, TcpListener))| {
         let address = listen.local_addr()?;
         let mut node = settings.node.clone();
@@ -153,14 +154,14 @@ fn build_nodes(settings: &Settings) -> anyhow::Result<Vec<(SocketAddr, Node)>> {
         }
         let formation = Formation::Seeds(seeds.clone());
         let location = NodeLocation { nodes_here: settings.dev.nodes, folder, listen, health, formation };
-        let mut options = parts::node_options(&node, location);
+        let mut options = parts::node_options(&node, location, &memory);
         // One worker each, because the nodes share the machine's cores with each other and with the router.
         options.workers = 1;
         // All nodes have the same settings, so only the first node warns about settings that have no effect.
         if number > 0 {
             options.ignored_settings = Arc::new(|_, _| Vec::new());
         }
-        Ok((address, Node::build(options)?.with_adviser(settings.node.has_adviser)))
+        Ok((address, Node::build(options)?.with_adviser(settings.node.has_adviser).with_memory(memory.clone())))
     };
     warn_of_unstarted_nodes(&settings.dev.data, settings.dev.nodes);
     locations.into_iter().enumerate().map(build).collect()

@@ -43,12 +43,14 @@ fn build(settings: &NodeSettings) -> anyhow::Result<Node> {
         health,
         formation: formation(&settings.seeds, &settings.join, &advertise),
     };
-    let mut options = parts::node_options(settings, location);
+    let memory = parts::process_memory(1);
+    let mut options = parts::node_options(settings, location, &memory);
     options.advertise = Some(advertise.clone());
     options.advertise_health.clone_from(&settings.advertise_health);
     options.tls = parts::internal_tls(settings.internal_tls.as_ref(), Role::Node)?;
     options.encrypts_health = settings.health_tls;
-    let node = Node::build(options)?.persisting(settings.persists).with_adviser(settings.has_adviser);
+    let node =
+        Node::build(options)?.persisting(settings.persists).with_adviser(settings.has_adviser).with_memory(memory);
     if let Some(level) = settings.feature_level {
         node.handle().limit_level(level);
     }

@@ -4,11 +4,11 @@
 use std::{net::TcpListener, path::PathBuf, sync::Arc};
 
 use anyhow::Context;
-use ringhold_node::{Formation, Listen, Options};
+use ringhold_node::{Formation, Listen, Options, ProcessMemory};
 use ringhold_rpc::tls::{Role, Tls};
 
 use crate::{
-    build_info,
+    build_info, memory,
     settings::{InternalTls, Machine, NodeSettings},
 };
 
@@ -46,9 +46,15 @@ pub(super) struct NodeLocation {
     pub(super) formation: Formation,
 }
 
-pub(super) fn node_options(settings: &NodeSettings, location: NodeLocation) -> Options {
+/// Describes the memory of a process with this many nodes.
+pub(super) fn process_memory(nodes: usize) -> Arc<ProcessMemory> {
+    let machine = Machine::here();
+    Arc::new(ProcessMemory::new(machine.is_confined.then_some(machine.memory), nodes, memory::purge))
+}
+
+pub(super) fn node_options(settings: &NodeSettings, location: NodeLocation, memory: &ProcessMemory) -> Options {
     let NodeLocation { nodes_here, folder, listen, health, formation } = location;
-    let (data, initial) = (folder.clone(), settings.initial.clone());
+    let (data, initial, cap) = (folder.clone(), settings.initial.clone(), memory.cap());
     Options {
         formation,
         backends: settings.backends.clone().in_folder(&folder),
@@ -60,7 +66,7 @@ pub(super) fn node_options(settings: &NodeSettings, location: NodeLocation) -> O
         workers: settings.workers,
         metrics: settings.metrics_enabled,
         tracking: settings.performance_tracking,
-        machine_warnings: Arc::new(move |max_memory| Machine::here().warnings(nodes_here, max_memory, &data)),
+        machine_warnings: Arc::new(move |max_memory| Machine::here().warnings(nodes_here, max_memory, cap, &data)),
         ignored_settings: Arc::new(move |state, node| initial.ignored_in(state, node)),
         release: build_info::VERSION,
         ..Options::new(folder, Listen::Bound(listen), health, settings.founding.clone())

@@ -15,6 +15,8 @@ const ROUTER_WORKERS_MAX: usize = 8;
 const GROUPS: &str = "/sys/fs/cgroup";
 /// The environment variable with which tests override the number of cores.
 const TEST_CORES: &str = "RINGHOLD_TEST_CORES";
+/// The environment variable with which tests override the container's memory limit, in bytes.
+const TEST_MEMORY: &str = "RINGHOLD_TEST_MEMORY";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Machine {
@@ -31,6 +33,7 @@ impl Machine {
     pub(crate) fn here() -> Self {
         let cores = env::var(TEST_CORES).ok().and_then(|text| text.parse().ok());
         let limit = memory_limit(&fs::read_to_string("/proc/self/cgroup").unwrap_or_default(), Path::new(GROUPS));
+        let limit = env::var(TEST_MEMORY).ok().and_then(|text| text.parse().ok()).or(limit);
         let installed = installed_memory();
         Self {
             // The standard library already respects the CPU quotas of cgroup v1 and v2.
@@ -57,35 +60,54 @@ impl Machine {
     }
 
     /// Returns warnings if the memory is too small for `nodes` nodes with `max_memory` bytes of items each (0 means no
-    /// limit), or if the disk of `folder` is nearly full.
-    pub(crate) fn warnings(self, nodes: usize, max_memory: u64, folder: &Path) -> Vec<String> {
+    /// limit), or if the disk of `folder` is nearly full. `cap` is the most that each node holds in its container.
+    pub(crate) fn warnings(self, nodes: usize, max_memory: u64, cap: Option<u64>, folder: &Path) -> Vec<String> {
         let disk = statvfs(folder).ok().and_then(|disk| {
             nearly_full(disk.f_bavail.saturating_mul(disk.f_frsize), disk.f_blocks.saturating_mul(disk.f_frsize))
         });
         let disk = disk.map(|problem| format!("the disk of {} {problem}", folder.display()));
-        self.too_small_for(nodes, max_memory).into_iter().chain(disk).collect()
+        let capped = cap.filter(|cap| !(1..=*cap).contains(&max_memory)).map(|cap| {
+            format!(
+                "max_memory (CACHE_MAX_MEMORY) = {max_memory} is {} the container allows, so this node uses a lower limit of \
+                 {cap} bytes, and items are evicted to keep it. The container has {} bytes of memory. Set max_memory to at \
+                 most {}, or restart the node with more memory",
+                excess(max_memory),
+                self.memory,
+                self.allowed(nodes).min(cap)
+            )
+        });
+        capped.or_else(|| self.too_small_for(nodes, max_memory)).into_iter().chain(disk).collect()
     }
 
     /// Returns a warning if `nodes` nodes with `max_memory` bytes of items each (0 means no limit) do not fit into the
     /// available memory.
     pub(super) fn too_small_for(self, nodes: usize, max_memory: u64) -> Option<String> {
         let place = if self.is_confined { "container" } else { "machine" };
-        let allowed = self.memory / 10 * 7 / (nodes as u64).max(1);
+        let allowed = self.allowed(nodes);
         let is_too_much = if max_memory == 0 { self.is_confined } else { max_memory > allowed };
         (nodes > 0 && is_too_much).then(|| {
             format!(
                 "max_memory (CACHE_MAX_MEMORY) = {max_memory} is {} the {place} allows: it has {} bytes of memory, and nodes \
                  need 30 % of that for other things than items. Set it to at most {allowed}, or a node may be killed when it is \
                  full",
-                if max_memory == 0 { "no limit, which is more than" } else { "more than" },
+                excess(max_memory),
                 self.memory
             )
         })
     }
 
+    /// Returns the highest `max_memory` that the manual allows for each of `nodes` nodes.
+    fn allowed(self, nodes: usize) -> u64 {
+        self.memory / 10 * 7 / (nodes as u64).max(1)
+    }
+
     fn workers(self, each: u64) -> usize {
         self.cores.min(usize::try_from(self.memory / each).unwrap_or(usize::MAX)).max(1)
     }
+}
+
+const fn excess(max_memory: u64) -> &'static str {
+    if max_memory == 0 { "no limit, which is more than" } else { "more than" }
 }
 
 /// Returns a warning if a disk with `free` of `size` bytes is nearly full.

@@ -28,7 +28,7 @@ const NODE: Layers = &[
     &["clock", "filled", "lease"],
     &["base"],
     &["execution"],
-    &["persist", "pubsub", "replication", "tiering"],
+    &["memory", "persist", "pubsub", "replication", "tiering"],
     &["backend", "proposals"],
     &["options"],
     &["diagnostics"],

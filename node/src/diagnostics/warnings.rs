@@ -31,13 +31,17 @@ impl Warnings {
         [(self.machine)(max_memory(&control.state())), certificate_warnings(), settings, foreign.collect()].concat()
     }
 
-    /// Waits until the node has joined its cluster, and logs the warnings about its settings and its machine.
-    pub(crate) async fn log_at_start(&self, base: &Base) {
-        let mut states = base.control.watch();
+    /// Waits until the node has joined its cluster, and logs the warnings about its settings and its machine. The latter
+    /// are logged again whenever `max_memory` changes.
+    pub(crate) async fn log(&self, base: &Base) {
+        let (mut states, mut logged_limit) = (base.control.watch(), None);
         loop {
-            if let Some(warnings) = self.about_settings(base) {
-                let machine = (self.machine)(max_memory(&base.control.state()));
-                return machine.iter().chain(&warnings).for_each(|warning| tracing::warn!("{warning}"));
+            let limit = max_memory(&base.control.state());
+            if logged_limit != Some(limit)
+                && let Some(settings) = self.about_settings(base)
+            {
+                let settings = if logged_limit.replace(limit).is_none() { settings } else { Vec::new() };
+                (self.machine)(limit).iter().chain(&settings).for_each(|warning| tracing::warn!("{warning}"));
             }
             if states.changed().await.is_err() {
                 return;
