@@ -102,6 +102,9 @@ struct Health {
     /// Problems that need an operator's attention.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
+    /// Findings that may need no action.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    notes: Vec<String>,
 }
 
 async fn health(State(node): State<Arc<Node>>, Extension(warnings): Extension<Warnings>) -> Json<Health> {
@@ -123,6 +126,7 @@ async fn health(State(node): State<Arc<Node>>, Extension(warnings): Extension<Wa
         bytes: stats.as_ref().map_or(0, |stats| stats.total_bytes),
         checks,
         warnings: warnings.current(&node.base),
+        notes: warnings.notes(&node.base),
     })
 }
 

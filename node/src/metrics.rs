@@ -23,6 +23,7 @@ use crate::{execution::assignments::Traffic, node::Node};
 
 mod backends;
 mod cluster;
+mod memory;
 mod operations;
 
 pub(crate) use cluster::lease_holders;
@@ -138,6 +139,7 @@ pub(crate) fn render(node: &Node, holders: Option<&BTreeSet<NodeId>>) -> Result<
             .set(stats.rss_bytes as i64);
         per_space(&mut registry, node, &exported_spaces(node, stats.spaces));
     }
+    memory::register(&mut registry, node);
     let (logs, log_bytes) = node.engine().map_or((0, 0), |engine| engine.change_log_sizes());
     gauge(&mut registry, "ringhold_node_change_logs", "Namespaces whose changes are logged for listeners", logs as u64);
     bytes_gauge(&mut registry, "ringhold_node_change_logs_size", "Memory of the logs of changes").set(log_bytes as i64);

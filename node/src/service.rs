@@ -98,7 +98,12 @@ impl Node {
         let control = ringhold_raft::Node::build(raft)?;
         let stores = Stores::open(&options.backends, RowCodec::new(options.row_format, sealer.clone()))?;
         let handle = control.handle();
-        let warnings = Warnings { machine: options.machine_warnings, settings: options.ignored_settings, saved: None };
+        let warnings = Warnings {
+            machine: options.machine_warnings,
+            settings: options.ignored_settings,
+            saved: None,
+            memory: None,
+        };
         let Options { health, workers, grace, metrics, tracking, release, tls, encrypts_health, .. } = options;
         Ok(Self {
             control,
@@ -138,6 +143,7 @@ impl Node {
     /// memory grows. All nodes of the process must get the same `memory`, and stop together.
     #[must_use]
     pub fn with_memory(mut self, memory: Arc<ProcessMemory>) -> Self {
+        self.warnings.memory = Some(memory.clone());
         self.settings.memory = Some(memory);
         self
     }

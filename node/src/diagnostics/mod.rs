@@ -1,11 +1,12 @@
 //! A node's diagnostic records for operators. Nothing here affects how requests are served.
 //!
-//! Reading order: `histogram` → `times`, `latency` → `history` → `events` → `warnings`.
+//! Reading order: `histogram` → `times`, `latency` → `history` → `events` → `resident` → `warnings`.
 
 mod events;
 mod histogram;
 mod history;
 mod latency;
+mod resident;
 mod times;
 mod warnings;
 

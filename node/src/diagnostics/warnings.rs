@@ -1,5 +1,7 @@
 //! Problems with a node's machine and settings that do not stop it from serving.
 
+use std::sync::Arc;
+
 use ringhold_model::{
     cluster::{ClusterState, NodeState},
     config::Backend,
@@ -7,19 +9,22 @@ use ringhold_model::{
 };
 use ringhold_rpc::tls::certificate_warnings;
 
+use super::resident;
 use crate::{
     base::Base,
+    memory::ProcessMemory,
     options::{IgnoredSettings, MachineWarnings},
     persist,
 };
 
-/// The warning callbacks that the embedding program provides.
+/// The sources of a node's warnings and notes, which the embedding program provides.
 #[derive(Clone)]
 pub(crate) struct Warnings {
     pub(crate) machine: MachineWarnings,
     pub(crate) settings: IgnoredSettings,
     /// The folder in which the node will save its ranges, if it does.
     pub(crate) saved: Option<persist::Folder>,
+    pub(crate) memory: Option<Arc<ProcessMemory>>,
 }
 
 impl Warnings {
@@ -28,7 +33,16 @@ impl Warnings {
         let control = &base.control;
         let foreign = control.foreign_peers().into_iter().map(|address| about_foreign_peer(base, &address));
         let settings = self.about_settings(base).unwrap_or_default();
-        [(self.machine)(max_memory(&control.state())), certificate_warnings(), settings, foreign.collect()].concat()
+        let mut machine = (self.machine)(max_memory(&control.state()));
+        machine.extend(self.memory.as_deref().and_then(resident::warning));
+        [machine, certificate_warnings(), settings, foreign.collect()].concat()
+    }
+
+    /// Returns the findings that may need no action.
+    pub(crate) fn notes(&self, base: &Base) -> Vec<String> {
+        let Some(engine) = base.engine() else { return Vec::new() };
+        let resident = self.memory.as_deref().and_then(|memory| resident::note(memory, engine));
+        resident.into_iter().collect()
     }
 
     /// Waits until the node has joined its cluster, and logs the warnings about its settings and its machine. The latter
