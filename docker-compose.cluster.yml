@@ -78,6 +78,7 @@ x-node-settings: &node-settings
   RINGHOLD_STORE: ${RINGHOLD_STORE:-}
   RINGHOLD_RANGES: ${RINGHOLD_RANGES:-}
   RINGHOLD_PERSIST: ${RINGHOLD_PERSIST:-}
+  RINGHOLD_STOP_TIMEOUT: ${RINGHOLD_STOP_TIMEOUT:-}
   RINGHOLD_REJOIN: ${RINGHOLD_REJOIN:-}
   RINGHOLD_FEATURE_LEVEL: ${RINGHOLD_FEATURE_LEVEL:-}
   RINGHOLD_WEIGHT: ${RINGHOLD_WEIGHT:-}
@@ -119,8 +120,8 @@ x-router-settings: &router-settings
 x-node: &node
   <<: *ringhold
   command: [node]
-  # It hands over its data before it stops, and saves the rest with RINGHOLD_PERSIST=true.
-  stop_grace_period: 70s
+  # It hands over its data before it stops, and saves the rest with RINGHOLD_PERSIST=true. The time needs a unit, as in 300s.
+  stop_grace_period: ${RINGHOLD_STOP_TIMEOUT:-70s}
   healthcheck: &health
     test: [CMD, ringhold, health, --timeout, "2"]
     interval: 2s

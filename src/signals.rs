@@ -17,11 +17,11 @@ use tokio_util::sync::CancellationToken;
 const INTERRUPTED: i32 = 130;
 const HANGUP: &str = "SIGHUP";
 
-/// Returns a token that is cancelled by the first SIGINT, SIGTERM or SIGHUP.
+/// Returns a token that is cancelled by the first SIGINT, SIGTERM or SIGHUP. `on_stop` runs just before that.
 ///
 /// The signal thread has its own runtime, so that a second signal works however busy the other threads are. It lives as
 /// long as the process and is never joined.
-pub(crate) fn cancel_on_signal() -> anyhow::Result<CancellationToken> {
+pub(crate) fn cancel_on_signal(on_stop: impl FnOnce() + Send + 'static) -> anyhow::Result<CancellationToken> {
     let cancel = CancellationToken::new();
     let runtime =
         runtime::Builder::new_current_thread().enable_all().build().context("signals cannot be waited for")?;
@@ -32,6 +32,7 @@ pub(crate) fn cancel_on_signal() -> anyhow::Result<CancellationToken> {
     let token = cancel.clone();
     let wait = move || {
         let first = runtime.block_on(signals.next());
+        on_stop();
         token.cancel();
         if first == HANGUP {
             tracing::info!("{first} received: draining");

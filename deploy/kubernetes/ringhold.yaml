@@ -161,7 +161,7 @@ spec:
       annotations:
         checksum/settings: f6e880f8a5843d724381e3e54b94d19aea0f61e73192bd9d00b942b99c07c1f0
     spec:
-      terminationGracePeriodSeconds: 90
+      terminationGracePeriodSeconds: 90 # stop timeout
       enableServiceLinks: false
       automountServiceAccountToken: false
       securityContext:
@@ -209,6 +209,7 @@ spec:
               value: ringhold-node-0.ringhold-node.default.svc.cluster.local:7400,ringhold-node-1.ringhold-node.default.svc.cluster.local:7400,ringhold-node-2.ringhold-node.default.svc.cluster.local:7400
             # After a scale-in, a pod finds the files of a removed node on its volume.
             - {name: RINGHOLD_REJOIN, value: "true"}
+            - {name: RINGHOLD_STOP_TIMEOUT, value: "90"} # stop timeout
           ports:
             - {name: internal, containerPort: 7400}
             - {name: health, containerPort: 7480}

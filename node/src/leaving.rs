@@ -26,10 +26,6 @@ use self::{
 };
 use crate::{node::Node, proposals, tiering::behind::drain};
 
-/// Timeout of the whole handover.
-const LEAVE_MAX: Duration = Duration::from_secs(60);
-/// Timeout of the handover of a node that saves its ranges. It leaves the rest of the grace period for saving.
-const LEAVE_BEFORE_SAVING_MAX: Duration = Duration::from_secs(30);
 /// The longest wait for open transactions before the ranges are saved. No hold lasts longer.
 const HOLDS_MAX: Duration = Duration::from_secs(3);
 /// A stopping node gives up handing over its ranges after this long without progress. This is long enough for the
@@ -177,8 +173,8 @@ impl Handover<'_> {
         }
     }
 
-    const fn timeout(&self) -> Duration {
-        if self.saves { LEAVE_BEFORE_SAVING_MAX } else { LEAVE_MAX }
+    fn timeout(&self) -> Duration {
+        self.node.settings.stop_timeout.handover(self.saves)
     }
 
     fn burden(&self, state: &ClusterState) -> Burden {
@@ -221,7 +217,9 @@ impl Handover<'_> {
 
     /// Delays this node's exit while other stopping nodes need its Raft vote to commit their own handovers.
     async fn keep_majority(&mut self) {
-        while self.began.elapsed() < LEAVE_MAX && self.peers.need_vote(&self.node.base.control.state()) {
+        // This node has handed everything over, so it needs no time for saving.
+        let wait_max = self.node.settings.stop_timeout.handover(false);
+        while self.began.elapsed() < wait_max && self.peers.need_vote(&self.node.base.control.state()) {
             sleep(POLL_INTERVAL).await;
             self.peers.refresh().await;
         }

@@ -33,6 +33,7 @@ mod rpc;
 mod service;
 #[doc(hidden)]
 pub mod simulated;
+mod stop_timeout;
 mod tiering;
 
 pub use memory::ProcessMemory;

@@ -20,6 +20,7 @@ use crate::{
     persist::Persistence,
     pubsub::PubSub,
     replication::Replication,
+    stop_timeout::StopTimeout,
     tiering::{Store, Stores, Tiering},
 };
 
@@ -56,6 +57,7 @@ pub(crate) struct Settings {
     pub(crate) chunk_bytes: usize,
     /// The memory of the process, if the node manages it.
     pub(crate) memory: Option<Arc<ProcessMemory>>,
+    pub(crate) stop_timeout: StopTimeout,
 }
 
 impl Default for Settings {
@@ -70,6 +72,7 @@ impl Default for Settings {
             is_single_threaded: false,
             chunk_bytes: CHUNK_BYTES,
             memory: None,
+            stop_timeout: StopTimeout::default(),
         }
     }
 }

@@ -25,6 +25,7 @@ use crate::{
     persist,
     replication::ReplicationTasks,
     rpc::{DataService, spawn_workers},
+    stop_timeout::StopTimeout,
     tiering::{RowCodec, Stores, local::LeftoverRows},
 };
 
@@ -103,6 +104,7 @@ impl Node {
             settings: options.ignored_settings,
             saved: None,
             memory: None,
+            stop_timeout: None,
         };
         let Options { health, workers, grace, metrics, tracking, release, tls, encrypts_health, .. } = options;
         Ok(Self {
@@ -145,6 +147,14 @@ impl Node {
     pub fn with_memory(mut self, memory: Arc<ProcessMemory>) -> Self {
         self.warnings.memory = Some(memory.clone());
         self.settings.memory = Some(memory);
+        self
+    }
+
+    /// Sets the time that a clean stop may take, which is 70 seconds by default. `/health` then notes if it is too short.
+    #[must_use]
+    pub const fn stopping_within(mut self, timeout: Duration) -> Self {
+        self.settings.stop_timeout = StopTimeout(timeout);
+        self.warnings.stop_timeout = Some(StopTimeout(timeout));
         self
     }
 

@@ -10,6 +10,7 @@ mod port;
 mod private_router;
 mod router;
 mod snapshot;
+mod systemd;
 
 use tokio_util::sync::CancellationToken;
 
@@ -29,7 +30,8 @@ pub(crate) fn start(role: Role, given: &Given) -> Result<(), Failure> {
     }
     descriptors::raise_limit();
     let traces = traces::start(&settings.traces, role)?;
-    let cancel = signals::cancel_on_signal()?;
+    let stop_timeout = (role == Role::Node).then_some(settings.node.stop_timeout);
+    let cancel = signals::cancel_on_signal(move || stop_timeout.into_iter().for_each(systemd::extend_stop))?;
     tracing::debug!(version = build_info::VERSION, %role, "ringhold starts");
     run(role, settings, &cancel)?;
     drop(traces);

@@ -49,8 +49,11 @@ fn build(settings: &NodeSettings) -> anyhow::Result<Node> {
     options.advertise_health.clone_from(&settings.advertise_health);
     options.tls = parts::internal_tls(settings.internal_tls.as_ref(), Role::Node)?;
     options.encrypts_health = settings.health_tls;
-    let node =
-        Node::build(options)?.persisting(settings.persists).with_adviser(settings.has_adviser).with_memory(memory);
+    let node = Node::build(options)?
+        .persisting(settings.persists)
+        .with_adviser(settings.has_adviser)
+        .with_memory(memory)
+        .stopping_within(settings.stop_timeout);
     if let Some(level) = settings.feature_level {
         node.handle().limit_level(level);
     }

@@ -3,6 +3,7 @@
 use std::{
     net::{Ipv6Addr, TcpListener},
     path::PathBuf,
+    time::Duration,
 };
 
 use clap::ValueEnum;
@@ -154,6 +155,7 @@ fn node(
             u8::try_from(small(text)?).ok().filter(|level| *level > 0).map(FeatureLevel)
         }),
         persists: reader.boolean("RINGHOLD_PERSIST"),
+        stop_timeout: Duration::from_secs(reader.seconds("RINGHOLD_STOP_TIMEOUT", 20..=u32::MAX.into())),
         zone: zone(reader),
         weight,
         store: reader.parsed("RINGHOLD_STORE", |text| StoreKind::named(&text.to_ascii_lowercase())),

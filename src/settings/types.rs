@@ -98,6 +98,8 @@ pub(crate) struct NodeSettings {
     pub(crate) feature_level: Option<ringhold_model::FeatureLevel>,
     /// Whether the node saves the ranges that it cannot hand over when it stops cleanly.
     pub(crate) persists: bool,
+    /// The time that a clean stop may take.
+    pub(crate) stop_timeout: Duration,
     /// The failure zone, or empty if none is set.
     pub(crate) zone: String,
     /// The node's share of the ranges relative to other nodes. The default is 100.

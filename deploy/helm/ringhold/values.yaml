@@ -30,7 +30,7 @@ node:
   resources:
     requests: {cpu: 500m, memory: 1Gi}
     limits: {memory: 1Gi}
-  # How long a stopping pod may take to hand over its data and, with RINGHOLD_PERSIST, to save the rest.
+  # How long a stopping pod may take to hand over its data and, with RINGHOLD_PERSIST, to save the rest. It sets RINGHOLD_STOP_TIMEOUT.
   terminationGracePeriodSeconds: 90
   nodeSelector: {}
   tolerations: []

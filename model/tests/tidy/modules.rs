@@ -25,7 +25,7 @@ const ENGINE: Layers = &[
 ];
 
 const NODE: Layers = &[
-    &["clock", "filled", "lease"],
+    &["clock", "filled", "lease", "stop_timeout"],
     &["base"],
     &["execution"],
     &["memory", "persist", "pubsub", "replication", "tiering"],

@@ -15,6 +15,7 @@ use crate::{
     memory::ProcessMemory,
     options::{IgnoredSettings, MachineWarnings},
     persist,
+    stop_timeout::StopTimeout,
 };
 
 /// The sources of a node's warnings and notes, which the embedding program provides.
@@ -25,6 +26,7 @@ pub(crate) struct Warnings {
     /// The folder in which the node will save its ranges, if it does.
     pub(crate) saved: Option<persist::Folder>,
     pub(crate) memory: Option<Arc<ProcessMemory>>,
+    pub(crate) stop_timeout: Option<StopTimeout>,
 }
 
 impl Warnings {
@@ -42,7 +44,10 @@ impl Warnings {
     pub(crate) fn notes(&self, base: &Base) -> Vec<String> {
         let Some(engine) = base.engine() else { return Vec::new() };
         let resident = self.memory.as_deref().and_then(|memory| resident::note(memory, engine));
-        resident.into_iter().collect()
+        let (bytes, fill_rate) =
+            (engine.limits().1.max(engine.held().1), base.control.state().settings.fill_bytes_per_s);
+        let stop = self.stop_timeout.and_then(|timeout| timeout.note(bytes, self.saved.is_some(), fill_rate));
+        resident.into_iter().chain(stop).collect()
     }
 
     /// Waits until the node has joined its cluster, and logs the warnings about its settings and its machine. The latter

@@ -22,7 +22,7 @@ fn every_size_and_time_means_the_same_with_a_unit_as_without() {
         assert_eq!(meaning(variable.name, with_unit).as_ref(), Ok(&expected), "{}", variable.name);
         tested += 1;
     }
-    assert_eq!(tested, 18);
+    assert_eq!(tested, 19);
 }
 
 #[test]

@@ -43,7 +43,7 @@ spec:
       annotations:
         checksum/settings: {{ include "ringhold.settings" . | sha256sum }}
     spec:
-      terminationGracePeriodSeconds: {{ .Values.node.terminationGracePeriodSeconds }}
+      terminationGracePeriodSeconds: {{ .Values.node.terminationGracePeriodSeconds }} # stop timeout
       enableServiceLinks: false
       automountServiceAccountToken: false
       securityContext:
@@ -80,6 +80,7 @@ spec:
               value: {{ include "ringhold.founders" . }}
             # After a scale-in, a pod finds the files of a removed node on its volume.
             - {name: RINGHOLD_REJOIN, value: "true"}
+            - {name: RINGHOLD_STOP_TIMEOUT, value: "{{ .Values.node.terminationGracePeriodSeconds }}"} # stop timeout
             {{- with include "ringhold.zoneEnv" . }}
             {{- . | trim | nindent 12 }}
             {{- end }}
