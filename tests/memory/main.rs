@@ -9,3 +9,4 @@ mod churn;
 mod confined;
 mod idle;
 mod resident;
+mod shifts;

@@ -23,6 +23,7 @@ mod outside;
 mod proxies;
 mod recovery;
 mod redis_clients;
+mod resources;
 mod restarts;
 mod returns;
 mod settings;
