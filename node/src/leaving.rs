@@ -217,7 +217,7 @@ impl Handover<'_> {
 
     /// Delays this node's exit while other stopping nodes need its Raft vote to commit their own handovers.
     async fn keep_majority(&mut self) {
-        // This node has handed everything over, so it needs no time for saving.
+        // This node has handed everything over, so it has nothing that it must save.
         let wait_max = self.node.settings.stop_timeout.handover(false);
         while self.began.elapsed() < wait_max && self.peers.need_vote(&self.node.base.control.state()) {
             sleep(POLL_INTERVAL).await;

@@ -90,7 +90,7 @@ impl Node {
         Self {
             replication: Arc::new(Replication::new(base.clone())),
             tiering: Tiering::new(base.clone(), executor.clone(), stores),
-            persistence: Persistence::new(base.clone(), sealer.clone(), settings.persists),
+            persistence: Persistence::new(base.clone(), sealer.clone(), settings.persists, settings.stop_timeout.0),
             pubsub: Arc::default(),
             diagnostics: Diagnostics::new(settings.tracks_latency),
             base,

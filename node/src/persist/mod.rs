@@ -21,6 +21,7 @@ mod folder;
 use std::{
     io::{self, Read, Write},
     sync::Arc,
+    time::Duration,
 };
 
 use parking_lot::Mutex;
@@ -36,22 +37,21 @@ use self::blocks::{Reader, Writer};
 pub(crate) use self::{blocks::ReadError, folder::Folder};
 use crate::base::Base;
 
-/// The longest time for saving retained records. They only shorten the next fill, and must not hold up a stop.
-const SAVE_RETAINED_MS_MAX: u64 = 15_000;
-
 /// The part of a node that saving and loading use.
 pub(crate) struct Persistence {
     base: Arc<Base>,
     sealer: Arc<Sealer>,
     /// Whether the node is configured to save its ranges when it stops cleanly.
     persists: bool,
+    /// The time that is allowed for a whole stop.
+    stop_timeout: Duration,
     /// The ranges that the previous incarnation saved, until this one has joined the cluster.
     loaded: Mutex<Option<Loaded>>,
 }
 
 impl Persistence {
-    pub(crate) fn new(base: Arc<Base>, sealer: Arc<Sealer>, persists: bool) -> Self {
-        Self { base, sealer, persists, loaded: Mutex::default() }
+    pub(crate) fn new(base: Arc<Base>, sealer: Arc<Sealer>, persists: bool, stop_timeout: Duration) -> Self {
+        Self { base, sealer, persists, stop_timeout, loaded: Mutex::default() }
     }
 
     /// Returns whether the node will save its ranges when it stops. Nodes of older releases cannot read the Raft entry
@@ -174,7 +174,8 @@ pub(crate) fn save<W: Write>(
     })?;
     engine.save(now, |part| writer.write(part))?;
     // Loading takes longer than saving, and the node should be back before its ranges are rehomed.
-    let until_ms = now.mono_ms + SAVE_RETAINED_MS_MAX.min(u64::from(state.settings.rehome_after_s) * 1_000 / 4);
+    let timeout = persistence.stop_timeout.min(Duration::from_secs(state.settings.rehome_after_s.into()));
+    let until_ms = now.mono_ms + (timeout / 4).as_millis() as u64;
     for (range, items) in retained {
         let is_in_time = persistence.base.clock.now().mono_ms < until_ms;
         engine.save_retained(range, is_in_time, now, |part| writer.write(part))?;
