@@ -105,7 +105,7 @@ impl Engine {
         let (only, protection) = (only.map(|info| info.number), view.protection(&self.shared));
         let mut held = Holdings { replicas_per_led: 1, ..Holdings::default() };
         for shard in &self.shards {
-            for part in &shard.lock().parts {
+            for part in shard.lock().parts.iter().filter(|part| !part.range.has_retained()) {
                 let (items, bytes) = match part.range.is_primary() {
                     true => (&mut held.led_items, &mut held.led_bytes),
                     false => (&mut held.replica_items, &mut held.replica_bytes),

@@ -54,17 +54,24 @@ impl Engine {
         let chunk_bytes = preparation.chunk_bytes.min(self.shared.chunk_bytes).max(1);
         let range_bytes: f64 = preparation.spaces.iter().map(|(_, _, bytes)| *bytes as f64).sum();
         let share = ROOM_FACTOR * chunk_bytes as f64 / range_bytes;
+        // Retained records of one space make room for those of another, so the whole range's lack is a limit too.
+        let sums = &shard.parts[part].sums;
+        let range_items = preparation.spaces.iter().map(|(_, items, _)| *items).fold(0, u64::saturating_add);
+        let mut lacking =
+            (range_items.saturating_sub(sums.digest().items), (range_bytes as u64).saturating_sub(sums.bytes()));
         let (view, mut pools) = (self.view.load(), Vec::new());
         for &((namespace, backend), items, bytes) in &preparation.spaces {
             let Some(info) = view.space(namespace, backend) else { continue };
-            let held = shard.parts[part].sums.of(info.number);
+            let held = sums.of(info.number);
             // The casts saturate, so that the numbers of a damaged message cannot overflow a budget.
             let in_chunk = (items as f64 * share).ceil();
             let expected = (in_chunk as u32, (in_chunk * bytes as f64 / items as f64).ceil() as u32);
             // A record whose value is only in a backend does not count as an item, so the totals may be too high.
             let items = if self.shared.has_tiers.load(Relaxed) { 0 } else { items.saturating_sub(held.items) };
-            let bytes = bytes.saturating_sub(held.bytes);
-            pools.push((info.pool.clone(), items.min(expected.0.into()), bytes.min(expected.1.into())));
+            let items = items.min(expected.0.into()).min(lacking.0);
+            let bytes = bytes.saturating_sub(held.bytes).min(expected.1.into()).min(lacking.1);
+            lacking = (lacking.0 - items, lacking.1 - bytes);
+            pools.push((info.pool.clone(), items, bytes));
         }
         let room = ChunkRoom { pools, until_ms: scope.now.mono_ms + RESERVED_MS };
         plan.reserve_for_chunk(&shard, &room).map_err(|shortage| no_room(applied, shortage))?;
