@@ -21,7 +21,7 @@ use crate::{
 impl Shard {
     /// Returns whether all values of the next chunk for `to` are in memory. If not, it requests them, and the sender
     /// for `to` is woken when they are loaded.
-    pub(crate) fn is_chunk_loaded(&self, shared: &Shared, at: usize, to: NodeId, now: Now) -> bool {
+    pub(crate) fn is_chunk_loaded(&self, shared: &Shared, at: usize, to: NodeId, chunk_bytes: usize, now: Now) -> bool {
         let range = &self.parts[at].range;
         let is_local = |number| self.space_at(number).is_some_and(|space| shared.local.has(space.backend));
         let may_have_rows =
@@ -30,7 +30,7 @@ impl Shard {
         if shared.loads.is_reading(range.id()) {
             return false;
         }
-        let (slots, _) = self.chunk_slots(shared, (from, self.hashes_of(shared, at).1), shared.chunk_bytes);
+        let (slots, _) = self.chunk_slots(shared, (from, self.hashes_of(shared, at).1), chunk_bytes);
         let rows: Vec<_> = slots
             .filter_map(|slot| {
                 let (stub, location) = (self.local_stub(shared, slot)?, self.location_of(slot)?);

@@ -42,13 +42,19 @@ impl Engine {
             // The range's own effects go first, because a chunk is applied at the position at which it was read.
             if builder.add_range(&mut shard.parts[part], addressee).is_break() {
                 shard.parts[part].requeue(outbox, to);
-            } else if !shard.is_chunk_loaded(&self.shared, part, to, builder.now) {
+            } else if (!self.prepares_chunks() || shard.parts[part].fills.is_prepared(to))
+                && !shard.is_chunk_loaded(&self.shared, part, to, chunk_bytes, builder.now)
+            {
                 loading.push(range);
             } else if let Some(Next::Chunk { from, .. }) = shard.parts[part].range.next(to, true) {
                 self.add_chunk((&mut shard, part), addressee, (from, chunk_bytes), builder);
             }
         }
-        loading.into_iter().for_each(|range| outbox.push_fill(to, range, false));
+        loading.into_iter().rev().for_each(|range| outbox.push_fill(to, range, true));
+    }
+
+    fn prepares_chunks(&self) -> bool {
+        self.view.load().level >= FeatureLevel::PREPARED_CHUNKS
     }
 
     /// Adds the chunk that starts at the hash `from`, or its announcement if the member has not made room yet.
@@ -60,7 +66,7 @@ impl Engine {
         builder: &mut BatchBuilder,
     ) {
         let sent = Sent { range: shard.parts[part].range.id(), to, chunk: Some((0, 0)), is_commit_notice: false };
-        let prepares = self.view.load().level >= FeatureLevel::PREPARED_CHUNKS;
+        let prepares = self.prepares_chunks();
         let inventory = match prepares {
             true => shard.parts[part].fills.take_prepared(to.member.node, from),
             false => Some(Inventory { from, until: None, fingerprints: Vec::new() }),
