@@ -226,6 +226,9 @@ impl Peer {
             Ok(()) => self.on_success(),
             // A late chunk is no sign of a partition. The peer has been failing only since another request began to wait.
             Err(error) if fill_work.is_some() => {
+                if matches!(error, CallError::TimedOut) {
+                    tracing::warn!(node.id = self.id.0, bytes, "a chunk of a fill has timed out, and is sent again");
+                }
                 let waiting = self.requests.iter().find(|sent| sent.fill_work.is_none());
                 let since = waiting.map_or_else(Instant::now, |sent| sent.sent_at);
                 self.failed(since, &error).await;
