@@ -3,6 +3,7 @@
 
 use std::{env, fs, path::Path, thread::available_parallelism};
 
+use ringhold_node::engine::MemoryCap;
 use rustix::fs::statvfs;
 
 const MIB: u64 = 1 << 20;
@@ -61,12 +62,12 @@ impl Machine {
 
     /// Returns warnings if the memory is too small for `nodes` nodes with `max_memory` bytes of items each (0 means no
     /// limit), or if the disk of `folder` is nearly full. `cap` is the most that each node holds in its container.
-    pub(crate) fn warnings(self, nodes: usize, max_memory: u64, cap: Option<u64>, folder: &Path) -> Vec<String> {
+    pub(crate) fn warnings(self, nodes: usize, max_memory: u64, cap: Option<MemoryCap>, folder: &Path) -> Vec<String> {
         let disk = statvfs(folder).ok().and_then(|disk| {
             nearly_full(disk.f_bavail.saturating_mul(disk.f_frsize), disk.f_blocks.saturating_mul(disk.f_frsize))
         });
         let disk = disk.map(|problem| format!("the disk of {} {problem}", folder.display()));
-        let capped = cap.filter(|cap| !(1..=*cap).contains(&max_memory)).map(|cap| {
+        let capped = cap.and_then(|cap| cap.lowered(max_memory)).map(|cap| {
             format!(
                 "max_memory (CACHE_MAX_MEMORY) = {max_memory} is {} the container allows, so this node uses a lower limit of \
                  {cap} bytes, and items are evicted to keep it. The container has {} bytes of memory. Set max_memory to at \

@@ -5,9 +5,9 @@ use std::os::unix::net::UnixDatagram;
 use ringhold_harness::{fleet::Fleet, process::command, wait};
 use serde_json::json;
 
-/// The pretended size of a container, of which items may take 70 %.
-const CONTAINER: u64 = 2_000_000;
-const CAP: u64 = CONTAINER / 10 * 7;
+/// The pretended size of a container, of which items get half.
+const CONTAINER: u64 = 2_800_000;
+const CAP: u64 = CONTAINER / 2;
 
 async fn start(mut fleet: Fleet) -> Fleet {
     fleet.start_nodes(&Vec::from_iter(0..fleet.members.len()));

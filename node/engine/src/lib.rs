@@ -69,8 +69,8 @@ pub use self::{
     replication::gather::{Batch, EncodedBatch, GatherLimits},
     saved::{Loader, SavedPart, SavedRange},
     table::{
-        Always, CHUNK_BYTES, Commit, CommitOutcome, Engine, Executed, Item, Lease, Now, Options, Outcome, SHARDS_MAX,
-        Sealing, Turn,
+        Always, CHUNK_BYTES, Commit, CommitOutcome, Engine, Executed, Item, Lease, MemoryCap, Now, Options, Outcome,
+        SHARDS_MAX, Sealing, Turn,
     },
     tiers::{behind::Lag, local::Unwritten},
     walks::{

@@ -73,6 +73,7 @@ pub struct Loader {
     tail: Vec<Entry<Effect>>,
     /// The charge of all records so far that count towards the node's limit.
     bytes: u64,
+    bytes_max: Option<u64>,
 }
 
 impl Engine {
@@ -191,7 +192,9 @@ impl Loader {
             *record = RangeRecord { epoch: record.epoch, resets: record.resets, ..RangeRecord::default() };
         }
         engine.apply_view(&without_roles, me, now);
-        Self { engine, elapsed_ms, now, records: Vec::new(), tail: Vec::new(), bytes: 0 }
+        let max_memory = engine.view.load().default_space().map_or(0, |info| info.config.max_memory);
+        let bytes_max = engine.shared.memory_cap.map(|cap| cap.loadable(max_memory));
+        Self { engine, elapsed_ms, now, records: Vec::new(), tail: Vec::new(), bytes: 0, bytes_max }
     }
 
     /// Adds the next part. Returns `None` if it is inconsistent or [does not fit](Self::is_full), after which no more
@@ -222,7 +225,7 @@ impl Loader {
     /// Whether the records exceed the engine's [cap](Engine::with_memory_cap). A replica may not drop single records
     /// (rule E2), so the current range and all later ones are left out.
     pub fn is_full(&self) -> bool {
-        self.engine.shared.memory_cap.is_some_and(|cap| self.bytes > cap + cap / CAP_TOLERANCE_DIVISOR)
+        self.bytes_max.is_some_and(|cap| self.bytes > cap + cap / CAP_TOLERANCE_DIVISOR)
     }
 
     /// Returns the engine with all complete ranges. It leads none of them until it applies the next cluster state.

@@ -9,6 +9,7 @@ mod trigger;
 use std::sync::{Weak, atomic::AtomicU64};
 
 use parking_lot::Mutex;
+use ringhold_engine::MemoryCap;
 use tokio::sync::watch;
 
 pub(crate) use self::compactor::Compactor;
@@ -16,6 +17,8 @@ use crate::base::Base;
 
 /// The memory that a busy node needs for its code, threads and buffers.
 pub(crate) const FIXED_BYTES: u64 = 96 << 20;
+/// The smallest container in which 30 % is enough for everything but the items.
+const CONTAINER_MIN: u64 = 512 << 20;
 
 /// The memory of a process, which all its nodes share. See [`Node::with_memory`](crate::Node::with_memory).
 #[derive(Debug)]
@@ -55,9 +58,13 @@ impl ProcessMemory {
         }
     }
 
-    /// Returns the most bytes of items that each node holds, whatever `max_memory` says.
-    pub fn cap(&self) -> Option<u64> {
-        self.container.map(|container| room_for_items(container).div_ceil(self.node_count))
+    /// Returns the bound on each node's `max_memory`. A very small container accepts 70 % too, which is enough for light
+    /// loads, but falls back to a limit that leaves room for fills.
+    pub fn cap(&self) -> Option<MemoryCap> {
+        let container = self.container?;
+        let accepted = room_for_items(container);
+        let fallback = if container < CONTAINER_MIN { container / 2 } else { accepted };
+        Some(MemoryCap::new(accepted.div_ceil(self.node_count), fallback.div_ceil(self.node_count)))
     }
 
     /// Returns one node's even share of the resident memory.
@@ -91,11 +98,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_cap_is_never_below_seven_tenths_of_the_container() {
-        for (mib, cap_mib) in [(256, 179), (512, 358), (1_024, 788), (8_192, 6_881)] {
+    fn seven_tenths_of_the_container_are_never_lowered() {
+        for (mib, cap_mib) in [(256, 128), (512, 358), (1_024, 788), (8_192, 6_881)] {
             let cap = ProcessMemory::new(Some(mib << 20), 1, || ()).cap().unwrap();
-            assert!(cap >> 20 == cap_mib && cap * 10 >= (mib << 20) * 7, "{mib} MiB: {cap}");
+            assert_eq!((cap.lowered(0).unwrap() >> 20, cap.lowered((mib << 20) * 7 / 10)), (cap_mib, None));
         }
-        assert_eq!(ProcessMemory::new(None, 1, || ()).cap(), None);
+        assert!(ProcessMemory::new(None, 1, || ()).cap().is_none());
     }
 }

@@ -17,6 +17,7 @@ use super::{
     fences::Fences,
     key_stats::times::Times,
     lease::{Always, Lease},
+    memory_cap::MemoryCap,
     range::state::Ranges,
     shard::{Shard, Shared},
     space::SpaceInfo,
@@ -182,9 +183,9 @@ impl Engine {
         }
     }
 
-    /// Makes a new engine use `cap` bytes as its limit wherever `max_memory` is higher or unlimited.
+    /// Makes a new engine use a lower limit while `max_memory` is above `cap`.
     #[must_use]
-    pub const fn with_memory_cap(mut self, cap: Option<u64>) -> Self {
+    pub const fn with_memory_cap(mut self, cap: Option<MemoryCap>) -> Self {
         self.shared.memory_cap = cap;
         self
     }

@@ -30,6 +30,7 @@ pub(super) mod key_stats;
 pub(super) mod key_waits;
 pub(super) mod lease;
 pub(super) mod link;
+pub(super) mod memory_cap;
 pub(super) mod misses;
 pub(super) mod now;
 pub(super) mod order;
@@ -65,4 +66,4 @@ pub(crate) use self::{
     staged::*,
     view::*,
 };
-pub use self::{engine::*, holds::Turn, lease::*, now::*, outcome::*, range::*, sealing::*};
+pub use self::{engine::*, holds::Turn, lease::*, memory_cap::MemoryCap, now::*, outcome::*, range::*, sealing::*};

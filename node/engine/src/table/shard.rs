@@ -20,6 +20,7 @@ use super::{
     holds::Holds,
     key_waits::KeyWaits,
     lease::Lease,
+    memory_cap::MemoryCap,
     range::state::{RangeState, Ranges},
     read_notes::ReadNotes,
     relisting::{Relisting, RelistingPass},
@@ -56,8 +57,8 @@ pub(crate) struct Shared {
     pub script_time_us: AtomicU64,
     /// The node's total usage and limits.
     pub total: Budget,
-    /// The highest byte limit that `total` may have, whatever the configuration says.
-    pub memory_cap: Option<u64>,
+    /// The bound on the byte limit of `total`, whatever the configuration says.
+    pub memory_cap: Option<MemoryCap>,
     /// The logical clock that orders all accesses; see [`Shared::tick`].
     pub ticks: AtomicU64,
     /// The past values of `ticks`. No other lock may be taken while this one is held.

@@ -14,6 +14,7 @@ use ringhold_model::{
 };
 
 use super::{
+    memory_cap::MemoryCap,
     quota::Allowance,
     sealing::Sealing,
     shard::Shared,
@@ -287,9 +288,9 @@ impl Registry {
     }
 }
 
-/// Returns the lower of `max_memory`, where 0 means unlimited, and the node's cap.
-fn capped(max_memory: u64, cap: Option<u64>) -> u64 {
-    cap.filter(|cap| !(1..=*cap).contains(&max_memory)).unwrap_or(max_memory)
+/// Returns the limit that is in force under the node's cap.
+fn capped(max_memory: u64, cap: Option<MemoryCap>) -> u64 {
+    cap.and_then(|cap| cap.lowered(max_memory)).unwrap_or(max_memory)
 }
 
 /// Whether a namespace with the config `own` would lose the same records in its own pool as in the node's. Its limits

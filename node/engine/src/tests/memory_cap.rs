@@ -3,18 +3,18 @@
 use ringhold_model::config::CacheConfig;
 
 use super::rig::{DEFAULT, ME, Rig, unlimited};
-use crate::{Engine, Loader, Options};
+use crate::{Engine, Loader, MemoryCap, Options};
 
 const CAP: u64 = 100_000;
 
 fn capped() -> Engine {
-    Engine::new(Options::new(5)).with_memory_cap(Some(CAP))
+    Engine::new(Options::new(5)).with_memory_cap(Some(MemoryCap::new(CAP * 3 / 2, CAP)))
 }
 
 #[test]
 fn the_cap_replaces_only_a_higher_limit() {
     let mut rig = Rig { engine: capped(), ..Rig::new(unlimited()) };
-    for (max_memory, limit) in [(CAP / 2, CAP / 2), (2 * CAP, CAP), (0, CAP)] {
+    for (max_memory, limit) in [(CAP / 2, CAP / 2), (2 * CAP, CAP), (0, CAP), (CAP * 3 / 2, CAP * 3 / 2)] {
         rig.configure(DEFAULT, CacheConfig { max_memory, ..unlimited() });
         (0..2_000).for_each(|n| rig.put(&n.to_string(), b"1"));
         assert!((limit * 9 / 10..=limit).contains(&rig.engine.held().1), "{max_memory}");
