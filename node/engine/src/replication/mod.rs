@@ -14,13 +14,14 @@
 //! - E1, E2: a replica never drops a record on its own. If it is full, it refuses the effect and the primary evicts.
 //!
 //! Reading order: `gather` → `request` → `appends` → `follow` → `plan`, `needs` → `responses` → `chunk`, `loads` →
-//! `fill`, `reuse` → `replica_eviction` → `replicas`, `range_status`, `read_notes`.
+//! `fill`, `reuse`, `inventory` → `replica_eviction` → `replicas`, `range_status`, `read_notes`.
 
 mod appends;
 pub(super) mod chunk;
 mod fill;
 pub(super) mod follow;
 pub(super) mod gather;
+mod inventory;
 pub(super) mod loads;
 pub(super) mod needs;
 pub(super) mod plan;

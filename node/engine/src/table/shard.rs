@@ -27,7 +27,6 @@ use super::{
     space::{Space, SpaceInfo},
     stored_replies::StoredReplies,
     tick_history::TickHistory,
-    wipe::Wipe,
 };
 use crate::{
     policy::Lists,
@@ -161,6 +160,17 @@ pub(crate) struct Shard {
 pub(crate) struct PinnedSlots {
     pub slots: Vec<u32>,
     _pin: Arc<()>,
+}
+
+/// The position of a pass over one range's records in all spaces.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Wipe {
+    /// The range's index in its shard, or `None` between passes.
+    pub range: Option<usize>,
+    /// The number of the space that is being scanned.
+    pub space: usize,
+    /// The next hash to scan in that space.
+    pub hash: u64,
 }
 
 impl Shard {

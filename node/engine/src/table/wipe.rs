@@ -6,7 +6,7 @@ use ringhold_model::config::Backend;
 
 use super::{
     engine::Engine,
-    shard::{Shard, Shared},
+    shard::{Shard, Shared, Wipe},
     space::Space,
 };
 use crate::{
@@ -16,17 +16,6 @@ use crate::{
 
 /// The slots that are examined to free retained records for one write. Each freed record must be sent again later.
 const SLOTS_PER_SHORTAGE: u32 = if cfg!(test) { 1 } else { 64 };
-
-/// The position of a pass over one range's records in all spaces.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Wipe {
-    /// The range's index in its shard, or `None` between passes.
-    range: Option<usize>,
-    /// The number of the space that is being scanned.
-    space: usize,
-    /// The next hash to scan in that space.
-    hash: u64,
-}
 
 impl Engine {
     /// Frees a few retained records that count against the limits of `pool`, or against the node's. Returns false if there
