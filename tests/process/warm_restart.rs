@@ -160,6 +160,10 @@ async fn a_clear_while_a_node_is_down_applies_to_its_saved_ranges() {
     fleet.wait_settled().await;
     fleet.terminate_together(&[0, 1, 2]);
     fleet.start_nodes(&[0, 1]);
+    // A clear that is committed before the nodes serve would count no items.
+    for number in 0..2 {
+        fleet.wait_ready(number).await;
+    }
     // The clear is committed once it deletes items. It is reported as incomplete, because a third of the ranges is away.
     wait::until("two nodes to commit the clear", async || {
         let response = cleared.post("/api/cache/clear", &Value::Null).await.json();
