@@ -139,7 +139,7 @@ async fn a_copy_of_the_running_leader_with_older_rows_never_serves() {
         assert_refuses_every_start(&mut fleet, leader);
 
         fleet.wipe(leader);
-        fs::rename(fleet.folder().join("current"), &fleet.members[leader].data).unwrap();
+
         resume(&mut fleet, &[leader]).await;
         assert_eq!(stored(&api, "file").await, 50);
     }
