@@ -66,7 +66,7 @@ pub use self::{
         work::Place,
     },
     records::{Block, DroppedRow, Reason, RecordLocation, Rows, STUB_BYTES, WantedRow, charge, free_spare_blocks},
-    replication::gather::{Batch, EncodedBatch, GatherLimits},
+    replication::batch::{Batch, EncodedBatch, GatherLimits},
     saved::{Loader, SavedPart, SavedRange},
     table::{
         Always, CHUNK_BYTES, Commit, CommitOutcome, Engine, Executed, Item, Lease, MemoryCap, Now, Options, Outcome,
@@ -82,5 +82,5 @@ pub use self::{
     },
 };
 #[doc(hidden)]
-pub use self::{replica::Wish, replication::gather::EncodedBatch as Spoken};
+pub use self::{replica::Wish, replication::batch::EncodedBatch as Spoken};
 pub use crate::replica::{MembershipProposal, Silences};

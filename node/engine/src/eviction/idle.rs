@@ -21,8 +21,6 @@ use crate::{
     table::{Shared, View},
 };
 
-/// With at most this many pools, searching all is as fast as keeping a shortlist.
-pub(super) const FEW_POOLS: usize = if cfg!(test) { 1 } else { 3 };
 /// A survey is due when evictions have done the work of this many searches of all pools. It costs about two.
 const SEARCHES_PER_SURVEY: usize = 32;
 

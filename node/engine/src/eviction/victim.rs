@@ -16,13 +16,15 @@ use std::{
 use parking_lot::MutexGuard;
 use ringhold_model::config::Strategy;
 
-use super::{cause::Cause, idle::FEW_POOLS, large::LargeInUse, room::FullLimit, structures::Candidate};
+use super::{cause::Cause, large::LargeInUse, room::FullLimit, structures::Candidate};
 use crate::{
     policy::{LISTS, POOL_LISTS, Pool, Rank, STRUCTURES_LIST, UNCACHED, Verdict, queue_of, queues_of, rival_of},
     records::{Budget, Slot, prefetch_lines},
     table::{Engine, Now, Shard, Shared},
 };
 
+/// With at most this many pools, searching all is as fast as keeping a shortlist.
+const FEW_POOLS: usize = if cfg!(test) { 1 } else { 3 };
 /// The maximum number of records that are examined to find one that can be removed now.
 const VICTIMS_MAX: usize = 64;
 

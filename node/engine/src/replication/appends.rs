@@ -9,7 +9,10 @@ use std::ops::Range;
 use ringhold_model::{fail_point::FailPoint, key::range_of};
 use smallvec::SmallVec;
 
-use super::follow::{OwnedResponse, RequestScope, Scratch, append_to_history};
+use super::{
+    follow::append_to_history,
+    scope::{OwnedResponse, RequestScope, Scratch},
+};
 use crate::{
     records::{Block, Margin},
     replica::{

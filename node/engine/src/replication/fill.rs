@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use ringhold_model::{fail_point::FailPoint, key::range_of};
 
-use super::follow::{OwnedResponse, RequestScope, Scratch, no_room};
+use super::scope::{OwnedResponse, RequestScope, Scratch, no_room};
 use crate::{
     replica::{
         Range, Refusal,

@@ -4,63 +4,22 @@ use std::cell::Cell;
 
 use ringhold_model::{fail_point::FailPoint, key::range_of};
 
-use super::{fill::compare, plan::Plan};
+use super::{
+    fill::compare,
+    plan::Plan,
+    scope::{OwnedResponse, ReceivedEffect, RequestScope, Scratch, no_room},
+};
 use crate::{
     eviction::LargeInUse,
-    records::Block,
     replica::{
-        Disposition, Entry, Output, Refusal,
+        Disposition, Entry, Refusal,
         message::{Body, Message, MessageResponse, Reuse},
     },
-    table::{Change, Effect, Engine, Now, Shard, Shared, Shortage, Wakeups},
+    table::{Change, Effect, Engine, Now, Shard, Shared, Shortage},
 };
 
 /// The approximate limit on the effects in one promise, in bytes. A single effect may be larger.
 const PROMISE_BYTES: usize = 1 << 20;
-/// The limit on the effects of all promises in one response, in bytes, so that it fits into a frame and arrives in
-/// time. Further promises carry no effects, and the primary requests them again.
-const PROMISES_BYTES: usize = 16 << 20;
-
-/// The context of one replication request while it is being handled.
-pub(super) struct RequestScope<'a> {
-    pub(super) messages: &'a [Message<'a>],
-    pub(super) now: Now,
-    /// The remaining byte budget for the effects in promises.
-    promises: Cell<usize>,
-}
-
-impl<'a> RequestScope<'a> {
-    pub(super) const fn new(messages: &'a [Message<'a>], now: Now) -> Self {
-        Self { messages, now, promises: Cell::new(PROMISES_BYTES) }
-    }
-}
-
-/// A decoded `Append` message: the effect, and the commit position that came with it.
-struct ReceivedEffect {
-    entry: Entry<Effect>,
-    committed: u64,
-}
-
-/// Scratch buffers, reused between replication messages to avoid allocation. They are empty in between.
-pub(super) struct Scratch<'a> {
-    pub(super) plan: Plan<'a>,
-    run: Vec<ReceivedEffect>,
-    pub(super) to_drop: Vec<Block>,
-    pub(super) outputs: Vec<Output>,
-    pub(super) wakeups: Wakeups,
-}
-
-impl<'a> Scratch<'a> {
-    pub(super) fn new(plan: Plan<'a>) -> Self {
-        Self { plan, run: Vec::new(), to_drop: Vec::new(), outputs: Vec::new(), wakeups: Wakeups::default() }
-    }
-}
-
-/// A response that owns its data, so that it can outlive the shard's lock.
-pub(super) enum OwnedResponse {
-    Plain(MessageResponse<'static>),
-    Promise { applied: u64, committed: u64, entries: Vec<Entry<Effect>> },
-}
 
 impl Engine {
     /// Handles the message at index `at` of the request.
@@ -221,19 +180,6 @@ impl Engine {
     }
 }
 
-impl OwnedResponse {
-    pub(super) fn to_wire(&self, now: Now) -> MessageResponse<'_> {
-        match self {
-            Self::Plain(response) => response.clone(),
-            Self::Promise { applied, committed, entries } => MessageResponse::Promise {
-                applied: *applied,
-                committed: *committed,
-                effects: entries.iter().map(|entry| entry.effect.to_ref(entry.version, false, now.mono_ms)).collect(),
-            },
-        }
-    }
-}
-
 /// Adds effects from the start of `run` to `plan` until they fit into memory together, and reserves their room. Returns
 /// the number of those effects, or 0 if the first effect is a duplicate.
 fn fit_run(plan: &mut Plan<'_>, shard: &Shard, part: usize, run: &mut [ReceivedEffect]) -> Result<usize, Refusal> {
@@ -302,8 +248,4 @@ fn promise(range: &crate::replica::Range<Effect>, asked: u64, left: &Cell<usize>
     };
     let entries = range.promise(asked)?.take_while(is_in_bounds).cloned().collect();
     Ok(OwnedResponse::Promise { applied: range.applied(), committed: range.committed(), entries })
-}
-
-pub(super) fn no_room(applied: u64, shortage: Shortage) -> Refusal {
-    Refusal::NoRoom { applied, space: shortage.space, bytes: shortage.bytes, items: shortage.items }
 }

@@ -13,14 +13,17 @@
 //! - C9: a chunk replaces all retained records in its interval, except those that the primary has confirmed.
 //! - E1, E2: a replica never drops a record on its own. If it is full, it refuses the effect and the primary evicts.
 //!
-//! Reading order: `gather` → `request` → `appends` → `follow` → `plan`, `needs` → `responses` → `chunk`, `loads` →
-//! `fill`, `reuse`, `inventory` → `replica_eviction` → `replicas`, `range_status`, `read_notes`.
+//! Reading order: `gather`, `batch` → `request`, `scope` → `appends` → `follow` → `plan`, `needs` → `responses` →
+//! `gather_fills`, `chunk`, `loads` → `fill`, `reuse`, `inventory` → `replica_eviction` → `replicas`, `range_status`,
+//! `read_notes`.
 
 mod appends;
+pub(super) mod batch;
 pub(super) mod chunk;
 mod fill;
 pub(super) mod follow;
 pub(super) mod gather;
+mod gather_fills;
 mod inventory;
 pub(super) mod loads;
 pub(super) mod needs;
@@ -32,3 +35,4 @@ pub(super) mod replicas;
 mod request;
 pub(super) mod responses;
 mod reuse;
+mod scope;

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::{
-    follow::{OwnedResponse, RequestScope, Scratch},
     plan::Plan,
+    scope::{OwnedResponse, RequestScope, Scratch},
 };
 use crate::{
     replica::{

@@ -6,8 +6,8 @@ use ringhold_model::{NodeId, RangeId, key::range_of};
 use smallvec::SmallVec;
 
 use super::{
+    batch::{Batch, Sent},
     follow::append_to_history,
-    gather::{Batch, Sent},
     plan::Plan,
     replica_eviction::cross_range,
 };

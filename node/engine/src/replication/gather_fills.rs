@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 
 use ringhold_model::{FeatureLevel, NodeId};
 
-use super::{Batch, BatchBuilder, GatherLimits, Sent};
+use super::batch::{Batch, BatchBuilder, GatherLimits, Sent};
 use crate::{
     replica::{
         Addressee, Next,
