@@ -81,7 +81,8 @@ async fn stays_near_the_limit(nodes: usize, shapes: &[Shape]) {
             }
             kept.extend(keys.into_iter().step_by(KEPT_EVERY).map(|key| (key, *shape)));
             read(&mut client, &kept);
-            if (phase, quarter) == (0, 2) {
+            // Only strings of one size are known to fill their pages densely.
+            if matches!((phase, quarter, shape), (0, 2, Shape::Text(_))) {
                 let metrics = fleet.get_from_node(0, "/metrics").await.expect("the node runs").text;
                 assert!(metrics.contains("compacted_size_bytes_total 0\n"), "dense pages are left alone");
             }
