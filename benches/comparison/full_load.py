@@ -50,6 +50,8 @@ class Items:
         keys = [b"######%03d" % number for number in range(BLOCK_KEYS)]
         self.template = encode("MSET", *(word for name in keys for word in (name, self.value(name, 0))))
         self.append(BLOCK_KEYS)
+        # The capacity at the last fill. The load keeps to it, so that a node that joins or leaves does not change the choice of keys.
+        self.filled_capacity = 0
         cluster.set_limit(records * cluster.total("records_size_bytes") // cluster.total("records"))
 
     @property
@@ -65,6 +67,7 @@ class Items:
         evictions = self.cluster.total("evictions_total")
         while self.cluster.total("evictions_total") == evictions:
             self.append(max(self.capacity - self.cluster.total("records") // REPLICAS, BLOCK_KEYS))
+        self.filled_capacity = self.capacity
         self.cluster.settle()
 
     def append(self, count: int) -> None:
@@ -133,7 +136,7 @@ class Client:
 
     def pick(self, count: int, skew: int) -> list[bytes]:
         """Chooses among twice as many keys as fit. A skew above 1 prefers the keys that were filled in last."""
-        span = 2 * self.items.capacity // CLIENTS
+        span = 2 * self.items.filled_capacity // CLIENTS
         return [self.key_at(int(span * self.random.random() ** skew)) for _ in range(count)]
 
     def key_at(self, age: int) -> bytes:
