@@ -195,4 +195,6 @@ impl FeatureLevel {
     pub const PREPARED_CHUNKS: Self = Self::V5;
     /// A node retains and saves the records of ended memberships, and fills reuse them (rule C9).
     pub const RETAINED_RECORDS: Self = Self::V5;
+    /// A replicated removal may leave out its key's hash.
+    pub const SHORT_REMOVALS: Self = Self::V5;
 }

@@ -5,7 +5,7 @@
 use std::borrow::Cow;
 
 use ringhold_model::{
-    Epoch, Generation, MembershipId, NamespaceId, OpId, RangeId, Version, config::Backend, wire::raw,
+    Epoch, Generation, MembershipId, NamespaceId, OpId, RangeId, Version, config::Backend, key::key_hash, wire::raw,
 };
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
@@ -156,13 +156,35 @@ pub struct EffectRef<'a> {
     pub backend: Backend,
     /// The generation of the space in which the effect was created. After a clear, the effect changes nothing.
     pub generation: Generation,
-    /// The hash of the namespace and key.
+    /// The hash of the namespace and key. From feature level 5 on, it may be 0 in the `Append` of a removal, and the
+    /// receiver then computes it.
     pub hash: u64,
     /// The change to the record.
     #[serde(borrow)]
     pub change: ChangeRef<'a>,
     /// The operation that caused the effect, with its result. Evictions and expiries have none.
     pub op: Option<OpRecord>,
+}
+
+impl EffectRef<'_> {
+    /// Leaves out the hash of a removal, which takes a fifth of an eviction's bytes if the key is short.
+    #[inline]
+    pub(crate) fn omit_hash(&mut self, hash_seed: Option<u64>) {
+        if let ChangeRef::Remove { key, .. } = self.change
+            && hash_seed.is_some_and(|seed| key_hash(seed, self.namespace, key) == self.hash)
+        {
+            self.hash = 0;
+        }
+    }
+
+    /// Returns the key's hash, even if the sender has left it out.
+    #[inline]
+    pub(crate) fn key_hash(&self, hash_seed: u64) -> u64 {
+        match (self.hash, &self.change) {
+            (0, ChangeRef::Remove { key, .. }) => key_hash(hash_seed, self.namespace, key),
+            _ => self.hash,
+        }
+    }
 }
 
 /// The change that an effect makes to a record.

@@ -72,8 +72,10 @@ impl Engine {
         // follow directly, and usually commit the same entries.
         let is_first = at == 0 || messages[at - 1].range != range;
         let effects = if is_first { Effects::Until(committed) } else { Effects::None };
-        let inside = effect.filter(|effect| range_of(effect.hash, self.shared.range_bits as u8) == range);
-        match inside.and_then(|effect| Some((view.space(effect.namespace, effect.backend)?, effect.hash))) {
+        let inside = effect
+            .map(|effect| (effect, effect.key_hash(view.hash_seed)))
+            .filter(|(_, hash)| range_of(*hash, self.shared.range_bits as u8) == range);
+        match inside.and_then(|(effect, hash)| Some((view.space(effect.namespace, effect.backend)?, hash))) {
             Some((info, hash)) => {
                 PrefetchTarget { effects, ..PrefetchTarget::key(Access::Replicate, info.number, hash) }
             }

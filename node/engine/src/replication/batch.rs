@@ -6,14 +6,14 @@ use std::{
     ops::{ControlFlow, Deref},
 };
 
-use ringhold_model::{NodeId, RangeId, cluster::Member, wire::encode};
+use ringhold_model::{FeatureLevel, NodeId, RangeId, cluster::Member, wire::encode};
 
 use crate::{
     replica::{
         Addressee, Entry, Next,
         message::{Body, Message},
     },
-    table::{Now, RangeState, RoomRequest, Shortage},
+    table::{Now, RangeState, RoomRequest, Shortage, View},
 };
 
 /// The largest size of a request's header in bytes: two varints, for the applied index and the number of messages.
@@ -105,6 +105,8 @@ pub(crate) struct Sent {
 pub(super) struct BatchBuilder {
     pub(super) limits: GatherLimits,
     pub(super) now: Now,
+    /// The seed of the keys' hashes, if the peer can compute those of removals.
+    hash_seed: Option<u64>,
     /// The space reserved for the header, followed by the encoded messages.
     bytes: Vec<u8>,
     pub(super) fill_bytes: usize,
@@ -119,7 +121,13 @@ impl BatchBuilder {
         bytes.clear();
         bytes.reserve(HEAD_BYTES + (ranges * MESSAGE_BYTES).min(limits.bytes_max));
         bytes.resize(HEAD_BYTES, 0);
-        Self { limits, now, bytes, fill_bytes: 0, fill_work: 0, tells: false, sent: Vec::with_capacity(ranges) }
+        let sent = Vec::with_capacity(ranges);
+        Self { limits, now, hash_seed: None, bytes, fill_bytes: 0, fill_work: 0, tells: false, sent }
+    }
+
+    /// Leaves out the hashes of removals, if the feature level allows it.
+    pub(super) fn shorten_removals(&mut self, view: &View) {
+        self.hash_seed = (view.level >= FeatureLevel::SHORT_REMOVALS).then_some(view.hash_seed);
     }
 
     pub(super) fn is_full(&self) -> bool {
@@ -154,7 +162,9 @@ impl BatchBuilder {
                     debug_assert!(false, "effect {seq} is to be sent and not kept");
                     return;
                 };
-                Body::Append { effect: effect.to_ref(*version, is_whole, now_ms), committed }
+                let mut effect = effect.to_ref(*version, is_whole, now_ms);
+                effect.omit_hash(self.hash_seed);
+                Body::Append { effect, committed }
             }
             Next::Committed { seq } => Body::Committed { seq },
             Next::Chunk { .. } => return debug_assert!(false, "no chunk was asked for"),

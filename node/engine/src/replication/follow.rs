@@ -93,7 +93,7 @@ impl Engine {
     ) -> Result<OwnedResponse, Refusal> {
         let message = &scope.messages[at];
         scratch.run.clear();
-        scratch.run.push(self.decode_append(message, scope.now)?);
+        scratch.run.push(self.decode_append(scope, message)?);
         let refusal = match self.apply_run(scope, message, scratch) {
             Err(refusal @ Refusal::NoRoom { .. }) => refusal,
             taken => return taken,
@@ -102,18 +102,19 @@ impl Engine {
             other.range == message.range && other.epoch == message.epoch && other.membership == message.membership
         };
         let later = scope.messages[at + 1..].iter().filter(of_range);
-        scratch.run.extend(later.map_while(|message| self.decode_append(message, scope.now).ok()));
+        scratch.run.extend(later.map_while(|message| self.decode_append(scope, message).ok()));
         if scratch.run.len() > 1 { self.apply_run(scope, message, scratch) } else { Err(refusal) }
     }
 
     /// Validates an `Append` message and copies its effect, without holding the lock.
-    fn decode_append(&self, message: &Message<'_>, now: Now) -> Result<ReceivedEffect, Refusal> {
+    fn decode_append(&self, scope: &RequestScope<'_>, message: &Message<'_>) -> Result<ReceivedEffect, Refusal> {
         let Body::Append { effect, committed } = &message.body else { return Err(Refusal::Damaged) };
-        if range_of(effect.hash, self.shared.range_bits as u8) != message.range {
+        let hash = effect.key_hash(scope.hash_seed);
+        if range_of(hash, self.shared.range_bits as u8) != message.range {
             return Err(Refusal::Damaged);
         }
         let mut version = effect.version;
-        let mut effect = Effect::from_ref(effect, now.mono_ms).ok_or(Refusal::Damaged)?;
+        let mut effect = Effect { hash, ..Effect::from_ref(effect, scope.now.mono_ms).ok_or(Refusal::Damaged)? };
         if FailPoint::RestampVersions.is_set() {
             version.epoch = message.epoch;
             effect.set_version(version);

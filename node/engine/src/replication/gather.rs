@@ -24,6 +24,9 @@ impl Engine {
         let outbox = &self.shared.ranges.outbox;
         let mut waiting = outbox.begin_drain(to);
         let mut builder = BatchBuilder::new(limits, now, waiting);
+        if waiting > 0 {
+            builder.shorten_removals(&self.view.load());
+        }
         while waiting > 0 && !builder.is_full() {
             let ranges = outbox.pop(to, waiting.min(ROUND));
             waiting = if ranges.is_empty() { 0 } else { waiting - ranges.len() };
@@ -40,7 +43,9 @@ impl Engine {
         if let Some(room_request) = outbox.take_room_request(to) {
             builder.add_room_request(&room_request);
         }
-        self.add_fills(to, self.shared.chunk_bytes, &mut builder);
+        if limits.fill_bytes_max > 0 {
+            self.add_fills(to, self.shared.chunk_bytes, &mut builder);
+        }
         // The receiver catches up to this applied index before it handles the batch. Read the index last, because the
         // messages above may already reflect a cluster state that is still being applied.
         builder.finish(self.applying_index.load(SeqCst))

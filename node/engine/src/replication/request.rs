@@ -29,7 +29,7 @@ impl Engine {
         write: impl FnOnce(&Reply<'_>) -> Result<(), E>,
     ) -> Result<(), E> {
         let view = self.view.load_full();
-        let scope = RequestScope::new(&request.messages, now);
+        let scope = RequestScope::new(&request.messages, view.hash_seed, now);
         let mut scratch = Scratch::new(Plan::new(&self.shared, &view));
         let all = 0..scope.messages.len();
         let mut responses: Vec<_> = all.clone().map(|_| Err(Refusal::Damaged)).collect();

@@ -20,13 +20,14 @@ const PROMISES_BYTES: usize = 16 << 20;
 pub(super) struct RequestScope<'a> {
     pub(super) messages: &'a [Message<'a>],
     pub(super) now: Now,
+    pub(super) hash_seed: u64,
     /// The remaining byte budget for the effects in promises.
     pub(super) promises: Cell<usize>,
 }
 
 impl<'a> RequestScope<'a> {
-    pub(super) const fn new(messages: &'a [Message<'a>], now: Now) -> Self {
-        Self { messages, now, promises: Cell::new(PROMISES_BYTES) }
+    pub(super) const fn new(messages: &'a [Message<'a>], hash_seed: u64, now: Now) -> Self {
+        Self { messages, now, hash_seed, promises: Cell::new(PROMISES_BYTES) }
     }
 }
 

@@ -52,6 +52,8 @@ pub(crate) struct View {
     pub min_in_sync: u8,
     /// The cluster's feature level.
     pub level: FeatureLevel,
+    /// The seed of the keys' hashes.
+    pub hash_seed: u64,
     /// The index in `spaces` of the default namespace's memory space, which lookups try first.
     usual: usize,
 }
@@ -145,6 +147,7 @@ impl Registry {
             is_led: Vec::new(),
             min_in_sync: 1,
             level: FeatureLevel::BASELINE,
+            hash_seed: 0,
             usual: 0,
         }
     }
@@ -167,6 +170,7 @@ impl Registry {
             index: state.applied,
             min_in_sync: state.settings.min_in_sync,
             level: state.level,
+            hash_seed: state.hash_seed,
             ..self.empty_view()
         };
         let led = (state.primaries_of(me).count(), state.ranges.len());

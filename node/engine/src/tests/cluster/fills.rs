@@ -1,11 +1,11 @@
 //! Tests that fills yield to writes, and that room is made before a chunk is sent.
 
-use ringhold_model::{RangeId, config::CacheConfig, wire::decode};
+use ringhold_model::{FeatureLevel, RangeId, cluster::ClusterState, config::CacheConfig, wire::decode};
 
 use super::{calm::WIDE, log::id, world::World};
 use crate::{
     GatherLimits,
-    replica::message::{Body, Request},
+    replica::message::{Body, ChangeRef, Request},
     tests::rig::unlimited,
 };
 
@@ -49,4 +49,28 @@ fn a_full_member_is_sent_each_record_once() {
     }
     assert_eq!((sent, world.finish_fill(0)), (30, 30));
     assert_eq!(world.nodes[2].engine.held().0, 45, "nothing was evicted in vain");
+}
+
+#[test]
+fn an_eviction_travels_without_its_hash_once_all_nodes_can_compute_it() {
+    for level in [FeatureLevel::V4, FeatureLevel::SHORT_REMOVALS] {
+        let mut world = World::calm_with(CacheConfig { max_items: 1, ..unlimited() });
+        let mut state = ClusterState::clone(world.log.now());
+        state.level = level;
+        world.nodes[1].engine.apply_view(&state, id(1), world.now());
+        let victim = world.key_in(1, 0);
+        world.put(1, &victim, "1");
+        drop(world.set(1, &world.key_in(1, 1), "1"));
+        world.send((1, 2), WIDE);
+
+        let bodies = world.bodies((1, 2));
+        let sent =
+            decode::<Request<'_>>(&bodies[0]).unwrap().messages.into_iter().find_map(|message| match message.body {
+                Body::Append { effect, .. } if matches!(effect.change, ChangeRef::Remove { .. }) => Some(effect.hash),
+                _ => None,
+            });
+        assert_eq!(sent, Some(if level == FeatureLevel::V4 { world.hash(&victim) } else { 0 }));
+        world.deliver_all();
+        world.assert_equal(1);
+    }
 }
