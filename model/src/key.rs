@@ -83,8 +83,13 @@ pub fn check_key(key: &str, bytes_max: usize) -> Result<(), KeyFault> {
 pub fn key_text(key: &[u8]) -> Cow<'_, str> {
     match std::str::from_utf8(key) {
         Ok(text) if !text.is_empty() && !text.contains(char::is_control) => text.into(),
-        _ => format!("{ESCAPE}{}", percent_encode(key, ESCAPED)).into(),
+        _ => escaped(key).into(),
     }
+}
+
+/// Returns the escaped form of a key. That of a key's prefix is a prefix of it.
+pub(crate) fn escaped(key: &[u8]) -> String {
+    format!("{ESCAPE}{}", percent_encode(key, ESCAPED))
 }
 
 /// Returns the original bytes of a key. This is the inverse of [`key_text`].
@@ -95,6 +100,12 @@ pub fn key_bytes(text: &str) -> Cow<'_, [u8]> {
 /// Returns whether `text` is the escaped form of a key.
 pub fn is_escaped(text: &str) -> bool {
     text.starts_with(ESCAPE)
+}
+
+/// Like [`is_escaped`], for the bytes of a key's text form.
+#[inline]
+pub fn is_escaped_bytes(text: &[u8]) -> bool {
+    text.first() == Some(&(ESCAPE as u8))
 }
 
 /// Returns whether `name` is a valid namespace name: `[A-Za-z0-9._-]{1,64}`.

@@ -29,8 +29,12 @@ impl Literals {
         Some(Self { middle: parts.iter().map(|part| Finder::new(part).into_owned()).collect(), last })
     }
 
-    pub(super) fn matches(&self, key: &str) -> bool {
-        let Some(mut rest) = key.as_bytes().strip_suffix(self.last.as_bytes()) else { return false };
+    pub(super) fn matches(&self, key: &[u8]) -> bool {
+        // Most keys differ in their last byte, which is cheaper to compare than a slice.
+        if self.last.as_bytes().last().is_some_and(|last| key.last() != Some(last)) {
+            return false;
+        }
+        let Some(mut rest) = key.strip_suffix(self.last.as_bytes()) else { return false };
         for part in &self.middle {
             match part.find(rest) {
                 Some(at) => rest = &rest[at + part.needle().len()..],

@@ -25,7 +25,7 @@ use thiserror::Error;
 
 pub use self::map::PatternMap;
 use self::{automaton::Automaton, literals::Literals, parse::Token};
-use crate::key::{is_escaped, key_bytes};
+use crate::key::{escaped, is_escaped, is_escaped_bytes, key_bytes};
 
 /// The maximum length of a pattern, in bytes.
 pub const PATTERN_BYTES_MAX: usize = 1_024;
@@ -42,6 +42,28 @@ pub enum PatternFault {
         /// The length of the pattern, in bytes.
         bytes: usize,
     },
+}
+
+/// The way in which a node finds the records of a listing or a removal. Each has its own queues, so that cheap requests
+/// do not wait for expensive ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum Lookup {
+    /// Through the tag index.
+    Tags,
+    /// Through the prefix index.
+    Prefix,
+    /// By reading every key.
+    Scan,
+}
+
+impl Lookup {
+    /// Returns the lookup for a pattern.
+    pub fn of(pattern: &str) -> Self {
+        let has_prefix =
+            pattern.len() <= PATTERN_BYTES_MAX && matches!(parse::tokens(pattern)[..], [Token::One(_), ..]);
+        if has_prefix { Self::Prefix } else { Self::Scan }
+    }
 }
 
 /// A compiled pattern.
@@ -94,6 +116,30 @@ impl Pattern {
         self.matches_counting(key, || ())
     }
 
+    /// Like [`Pattern::matches`], for the bytes of a key's text form. Common patterns need not validate them as UTF-8.
+    pub fn matches_stored(&self, key: &[u8]) -> bool {
+        let as_text = || std::str::from_utf8(key).is_ok_and(|key| self.matches(key));
+        if is_escaped_bytes(key) {
+            return as_text();
+        }
+        let rest = if self.prefix.is_empty() { Some(key) } else { key.strip_prefix(self.prefix.as_bytes()) };
+        rest.is_some_and(|rest| match &self.rest {
+            Rest::Nothing => rest.is_empty(),
+            Rest::Anything => true,
+            Rest::Literals(literals) => literals.matches(rest),
+            Rest::Automaton(_) => as_text(),
+        })
+    }
+
+    /// Returns texts such that the text form of each matching key begins with exactly one of them: one for escaped keys,
+    /// and one for the others. Returns none if the pattern does not begin with literal text.
+    pub fn stored_prefixes(&self) -> Vec<String> {
+        // U+FFFD also matches any invalid byte, so only the text before it is certain.
+        let certain = self.prefix.split(char::REPLACEMENT_CHARACTER).next().unwrap_or_default();
+        let plain = (!is_escaped(&self.prefix)).then(|| self.prefix.clone());
+        [escaped(certain.as_bytes())].into_iter().chain(plain).filter(|_| !self.prefix.is_empty()).collect()
+    }
+
     /// Returns whether the pattern matches every key.
     pub fn matches_all(&self) -> bool {
         self.prefix.is_empty() && matches!(self.rest, Rest::Anything)
@@ -117,7 +163,7 @@ impl Pattern {
         match &self.rest {
             Rest::Nothing => rest.is_empty(),
             Rest::Anything => true,
-            Rest::Literals(literals) => literals.matches(rest),
+            Rest::Literals(literals) => literals.matches(rest.as_bytes()),
             Rest::Automaton(automaton) => automaton.matches(rest, on_step),
         }
     }

@@ -150,6 +150,9 @@ methods! {
     LargestKeys = 62,
     /// Passes queries and their responses between routers. Needs feature level 4 (data channel).
     Relay = 63,
+    /// Like `FirstKeys`, but the total is only a lower bound, so the node need not visit all matches. Needs feature
+    /// level 5 (data channel).
+    UncountedKeys = 64,
 }
 
 impl Method {
@@ -160,6 +163,7 @@ impl Method {
             self,
             Self::Scan
                 | Self::FirstKeys
+                | Self::UncountedKeys
                 | Self::TaggedKeys
                 | Self::Count
                 | Self::Remove
@@ -172,6 +176,12 @@ impl Method {
                 | Self::Changes
                 | Self::PointWait
         )
+    }
+
+    /// Returns whether a node may end this call after some of its ranges, so that the router continues the walk with
+    /// another call. See [`FeatureLevel::WALK_STEPS`](crate::FeatureLevel::WALK_STEPS).
+    pub const fn walks_in_steps(self) -> bool {
+        matches!(self, Self::FirstKeys | Self::UncountedKeys | Self::TaggedKeys | Self::Count | Self::Remove)
     }
 
     /// Returns whether the node may apply writes as soon as it receives this call, before it knows whether it has to
@@ -209,6 +219,7 @@ impl Method {
             | Self::Point
             | Self::Scan
             | Self::FirstKeys
+            | Self::UncountedKeys
             | Self::TaggedKeys
             | Self::Count
             | Self::Remove

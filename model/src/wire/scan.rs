@@ -1,7 +1,8 @@
 //! The calls that scan, count or remove many keys on a node.
 //!
 //! Each request names its ranges with their epochs. The response's `done` list omits any range that the node does not
-//! hold in that epoch, and the router retries those with a newer view.
+//! hold in that epoch, and the router retries those with a newer view. It also omits the ranges that a step of a long
+//! walk has not reached.
 
 use std::collections::BTreeSet;
 

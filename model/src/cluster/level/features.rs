@@ -173,7 +173,7 @@ const HEADLINES: [&str; FeatureLevel::CURRENT.0 as usize] = [
     "hashes, sets, sorted sets",
     "transactions, lists, backups",
     "warm restarts, field TTLs, the configuration history",
-    "maintenance mode, catching up without a full fill, the full check for outdated data folders, warnings about lost items after a restart",
+    "maintenance mode, faster listings without a total, catching up without a full fill, the full check for outdated data folders, warnings about lost items after a restart",
 ];
 
 impl FeatureLevel {
@@ -187,6 +187,11 @@ impl FeatureLevel {
 impl FeatureLevel {
     /// A scan can mark the records that cannot be read, and can report the encryption keys of each record.
     pub const SCAN_NOTES: Self = Self::V5;
+    /// A router continues a listing, count or removal for as long as it advances, so a node may serve it in short steps.
+    /// This depends on the router's release, not on the cluster's level.
+    pub const WALK_STEPS: Self = Self::V5;
+    /// A node can list its first keys without counting the others.
+    pub const UNCOUNTED_KEYS: Self = Self::V5;
 }
 
 /// The features of release 0.4.0 that concern fills.
