@@ -76,7 +76,7 @@ pub use self::{
     walks::{
         remove::{Purge, Removal},
         scan::{Count, FirstKeys, Page},
-        selection::Stop,
+        selection::{Stop, WalkLimits},
         stats::Counts,
         survey::Surveyed,
     },

@@ -1,5 +1,5 @@
 //! Background work in bounded steps: frees expired, cleared and wiped records, evicts down to limits that have been
-//! lowered, and advances the simulations.
+//! lowered, builds prefix indexes, and advances the simulations.
 
 use std::sync::{Arc, atomic::Ordering::Relaxed};
 
@@ -77,6 +77,7 @@ impl Engine {
         }
         self.maintain_fills(now);
         self.shared.fences.expire(now.mono_ms);
+        let is_indexing = self.maintain_prefix_indexes(now);
         self.retire_spaces();
         // The best victims are known only once all records are in the eviction lists.
         let has_excess = !is_relisting && self.trim_part(now);
@@ -84,13 +85,13 @@ impl Engine {
             self.ask_for_room(&self.view.load().pools[0], FullLimit::Total, (0, headroom(&self.shared.total)), now);
         }
         let has_events = self.simulate(now);
-        budget == 0 || fields_left == 0 || has_excess || has_events || is_relisting
+        budget == 0 || fields_left == 0 || has_excess || has_events || is_relisting || is_indexing
     }
 
-    /// Whether [`Engine::step`] is working through a change of primary or a lowered limit. No request depends on that
-    /// work, so the caller should pause between steps, and leave the locks and the CPU to requests.
+    /// Whether [`Engine::step`] is working through a change of primary, a lowered limit or a new prefix index. No request
+    /// depends on that work, so the caller should pause between steps, and leave the locks and the CPU to requests.
     pub fn has_bulk_work(&self) -> bool {
-        self.is_relisting() || !self.over().is_empty()
+        self.is_relisting() || self.is_indexing.load(Relaxed) || !self.over().is_empty()
     }
 
     /// Whether the last [`Engine::step`] put off evictions for a lowered limit until the replicas have caught up. The
@@ -203,7 +204,7 @@ impl Shard {
             *settings = None;
         }
         let Some(part) = self.spaces.get_mut(usize::from(number)) else { return true };
-        if part.as_ref().is_some_and(|space| space.index.len() == 0) {
+        if part.as_ref().is_some_and(|space| space.index.len() == 0 && space.prefixes.is_none()) {
             *part = None;
         }
         part.is_none()

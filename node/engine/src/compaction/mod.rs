@@ -109,6 +109,10 @@ impl Shard {
             space.index.insert(slots, to);
             space.tags.remove(from, slots.get(to).block());
             space.tags.insert(to, slots.get(to).block());
+            if let Some(prefixes) = &mut space.prefixes {
+                prefixes.remove(slots.get(to), from);
+                prefixes.insert(slots, to);
+            }
             self.wheel.renumber(slots, to);
             self.field_schedule.renumber(from, to);
             if slots.get(to).is_listed() {

@@ -206,6 +206,25 @@ impl Index {
         chain(slots, slot_of(*self.head(bucket)))
     }
 
+    /// Returns the slots of `count` buckets, beginning with that of `from`, and prefetches them with their keys. Also
+    /// returns the lowest hash of the next bucket. The chains are followed side by side, so that their misses overlap.
+    pub(crate) fn read_ahead(&self, slots: &Slab, from: u64, count: usize) -> (Vec<u32>, Option<u64>) {
+        let (mut found, mut next) = (Vec::with_capacity(2 * count), Some(from));
+        let fetched = |at: u32| Some(at).filter(|at| *at != NIL).inspect(|at| slots.prefetch(*at));
+        for _ in 0..count {
+            let Some(bucket) = next.map(|hash| self.bucket_of(hash)) else { break };
+            found.extend(fetched(slot_of(*self.head(bucket))));
+            next = self.bucket_end(from, bucket);
+        }
+        let mut followed = 0;
+        while let Some(&at) = found.get(followed) {
+            slots.get(at).prefetch_key();
+            found.extend(fetched(slots.chain(at)));
+            followed += 1;
+        }
+        (found, next)
+    }
+
     /// Iterates over all slots, in no particular order.
     #[cfg(test)]
     pub(crate) fn all<'a>(&'a self, slots: &'a Slab) -> impl Iterator<Item = u32> + 'a {

@@ -9,18 +9,21 @@
 //! inserted and released only after it is removed.
 //!
 //! Reading order: `block` (with `head` and `allocation`), `slab`, `index`, `charge`, `budget`, then `wheel`, `due` and
-//! `field_schedule` for expiry. `stub`, `held` and `rows` cover values that a backend stores.
+//! `field_schedule` for expiry. `stub`, `held` and `rows` cover values that a backend stores. `tags` and `key_tree`
+//! (with `directory`) find records by tag and by prefix.
 
 mod actors;
 mod allocation;
 pub(super) mod block;
 pub(super) mod budget;
 pub mod charge;
+mod directory;
 pub(super) mod due;
 mod field_schedule;
 mod head;
 mod held;
 pub(super) mod index;
+mod key_tree;
 pub(super) mod prefetch;
 pub(super) mod reason;
 pub(super) mod removals;
@@ -43,6 +46,7 @@ pub(crate) use self::{
     due::*,
     field_schedule::FieldSchedule,
     index::*,
+    key_tree::KeyTree,
     prefetch::*,
     slab::*,
     split_map::table_of,

@@ -6,7 +6,7 @@
 
 use super::{
     block::Block,
-    prefetch::{prefetch, prefetch_line},
+    prefetch::{prefetch, prefetch_line, prefetch_lines},
 };
 
 mod shrinking;
@@ -223,6 +223,11 @@ impl Slot {
         self.block.as_ref().expect("a linked slot holds a block")
     }
 
+    /// Prefetches the block's header and the start of its key.
+    pub(crate) fn prefetch_key(&self) {
+        prefetch_lines(self.block().address(), 2);
+    }
+
     const FREE: Self = Self {
         hash: 0,
         block: None,
@@ -339,6 +344,11 @@ impl Slab {
             prefetch(&chunk.slots[at as usize % CHUNK_SLOTS]);
             prefetch_line(&raw const chunk.links[at as usize % CHUNK_SLOTS]);
         }
+    }
+
+    /// Prefetches a slot without its links.
+    pub(crate) fn prefetch_slot(&self, at: u32) {
+        prefetch(&self.chunks[at as usize / CHUNK_SLOTS].slots[at as usize % CHUNK_SLOTS]);
     }
 
     /// Prefetches the links of an item's neighbours in its eviction list.

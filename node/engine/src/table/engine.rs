@@ -106,6 +106,8 @@ pub struct Engine {
     pub(crate) has_early_promise: AtomicBool,
     /// See [`Engine::is_waiting_to_evict`]. Only the maintenance step writes it.
     pub(crate) is_waiting_to_evict: AtomicBool,
+    /// Whether a prefix index is being built. Only the maintenance step writes it.
+    pub(crate) is_indexing: AtomicBool,
     /// The usage history. This lock is taken before any shard's lock, never after.
     pub(crate) timelines: Mutex<Times>,
     /// The simulations, if they are enabled. This lock is taken before all others.
@@ -178,6 +180,7 @@ impl Engine {
             moving: Mutex::default(),
             has_early_promise: AtomicBool::new(false),
             is_waiting_to_evict: AtomicBool::new(false),
+            is_indexing: AtomicBool::new(false),
             timelines: Mutex::default(),
             adviser: Mutex::default(),
         }

@@ -85,6 +85,9 @@ impl Shard {
         let space = self.spaces[usize::from(info.number)].as_mut().expect("made above");
         space.index.insert(&mut self.slots, at);
         space.tags.insert(at, self.slots.get(at).block());
+        if let Some(prefixes) = &mut space.prefixes {
+            prefixes.insert(&self.slots, at);
+        }
         space.tally.items += 1;
         space.tally.bytes += counted.charge;
         let part = &mut self.parts[part];
@@ -194,6 +197,9 @@ impl Shard {
         let space = self.spaces[usize::from(number)].as_mut().expect("a used slot's space is there");
         space.index.remove(&mut self.slots, at);
         space.tags.remove(at, self.slots.get(at).block());
+        if let Some(prefixes) = &mut space.prefixes {
+            prefixes.remove(self.slots.get(at), at);
+        }
         let is_cleared = generation != space.ordinal;
         if !is_cleared {
             space.tally.items -= 1;

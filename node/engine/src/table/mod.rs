@@ -36,6 +36,7 @@ pub(super) mod now;
 pub(super) mod order;
 pub(super) mod outcome;
 pub(super) mod prefetch;
+pub(super) mod prefix_index;
 pub(super) mod quota;
 pub(super) mod quota_usage;
 pub(super) mod range;
@@ -60,6 +61,7 @@ pub(crate) use self::{
     key_stats::{prefix::*, timeline::*, times::*},
     link::*,
     prefetch::*,
+    prefix_index::{INDEXED_RECORDS_MIN, PrefixIndex},
     relisting::*,
     shard::*,
     space::*,

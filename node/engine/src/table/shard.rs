@@ -21,6 +21,7 @@ use super::{
     key_waits::KeyWaits,
     lease::Lease,
     memory_cap::MemoryCap,
+    prefix_index::PrefixIndex,
     range::state::{RangeState, Ranges},
     read_notes::ReadNotes,
     relisting::{Relisting, RelistingPass},
@@ -130,6 +131,8 @@ pub(crate) struct Shard {
     /// By space number, the changed settings of spaces that this shard has not created yet. The request that creates
     /// one may still use a view from before the change.
     pub(crate) deferred_settings: Vec<Option<Arc<SpaceInfo>>>,
+    /// The numbers of the spaces that have a prefix index. It saves looking at thousands of spaces.
+    pub(crate) indexed_spaces: Vec<u16>,
     pub(crate) lists: Lists,
     pub(crate) relisting_pass: Option<RelistingPass>,
     pub(crate) claims: Claims,
@@ -187,6 +190,7 @@ impl Shard {
             parts: (first_range..first_range + ranges).map(part).collect(),
             spaces: Vec::new(),
             deferred_settings: Vec::new(),
+            indexed_spaces: Vec::new(),
             lists: Lists::new(number),
             relisting_pass: None,
             claims: Claims::default(),
@@ -278,6 +282,11 @@ impl Shard {
     /// Returns the shard's part of the space with this number, if it exists.
     pub(crate) fn space_at(&self, number: u16) -> Option<&Space> {
         self.spaces.get(usize::from(number))?.as_deref()
+    }
+
+    /// Returns a space's prefix index, built or not, and the slots that it refers to.
+    pub(crate) fn prefix_index(&mut self, number: u16) -> Option<(&mut PrefixIndex, &Slab)> {
+        Some((self.spaces.get_mut(usize::from(number))?.as_mut()?.prefixes.as_mut()?, &self.slots))
     }
 
     /// Returns a space's generation in this shard, which may be newer than that of `info`.

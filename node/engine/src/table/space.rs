@@ -18,6 +18,7 @@ use ringhold_model::{
 use super::{
     key_stats::{KeyStats, timeline::Totals},
     now::Now,
+    prefix_index::PrefixIndex,
     quota::Allowance,
     sealing::Sealing,
 };
@@ -116,6 +117,8 @@ pub(crate) struct Space {
     pub backend: Backend,
     pub index: Index,
     pub tags: Tags,
+    /// Exists only while the space is large and is searched by prefix.
+    pub prefixes: Option<Box<PrefixIndex>>,
     /// The pool for new records.
     pub pool: Arc<Pool>,
     /// The previous pool, if the space had records when its pool changed. It holds the records that have not
@@ -194,6 +197,7 @@ impl Space {
             backend: info.backend,
             index: Index::new(shard_bits),
             tags: Tags::default(),
+            prefixes: None,
             pool: info.pool.clone(),
             former_pool: None,
             allowance: info.allowance.clone(),

@@ -25,6 +25,7 @@ mod model;
 mod overhead;
 mod policies;
 mod pools;
+mod prefixes;
 mod quota;
 mod ranges;
 mod reads;

@@ -9,11 +9,16 @@ use ringhold_model::{
     wire::{Attribution, Fault, RemoveRequest, Selection},
 };
 
-use super::selection::{SLOTS_PER_LOCK, Selected, Stop};
+use super::selection::{SLOTS_PER_LOCK, Selected, Stop, WalkLimits};
 use crate::{
     records::{Reason, Rows},
     table::{Commit, CommitOutcome, Engine, Now, PinnedSlots, Shard, Shared},
 };
+
+/// A step ends after about this many deletes, because its response waits until the replicas have applied them all.
+const DELETES_PER_STEP: u64 = 8_192;
+/// A step also ends after about this many deletes that a backend has to follow.
+const ROWS_PER_STEP: u64 = 1_024;
 
 /// The progress of a removal by tag or pattern.
 #[derive(Debug)]
@@ -65,6 +70,10 @@ struct Sweep<'a> {
     /// The number of that actor. It gets one at the first removed record.
     actor: Option<u32>,
     removed: u64,
+    /// The number of removed records that had a row in a backend.
+    rows: u64,
+    /// Whether the removal is one step of a longer one.
+    is_step: bool,
     /// The ranges in which records were skipped, because too many effects were waiting to be replicated or too many
     /// rows to be deleted from a backend.
     full: BTreeSet<RangeId>,
@@ -90,16 +99,29 @@ impl Engine {
         now: Now,
         stop: Stop<'_>,
     ) -> Result<Removal, Fault> {
-        let mut selected = self.select(&request.selection, stop)?;
+        self.remove_within(client, request, now, WalkLimits::whole(stop))
+    }
+
+    /// Like [`Engine::remove_for`], possibly as one step. A step that removes many records may finish no range.
+    pub fn remove_within(
+        &self,
+        client: Option<&Attribution<'_>>,
+        request: &RemoveRequest<'_>,
+        now: Now,
+        limits: WalkLimits<'_>,
+    ) -> Result<Removal, Fault> {
+        let mut selected = self.select_within(&request.selection, limits)?;
         selected.replicas_min = self.view.load().min_in_sync;
         let mut sweep = Sweep { origin: client.map(|client| (client, request)), ..Sweep::default() };
-        for number in self.shards_of(&selected) {
-            let is_cut = selected.check_stop().is_break()
-                || self.remove_in(number, request, &mut selected, &mut sweep, now).is_break();
-            if is_cut {
+        sweep.is_step = selected.is_step();
+        self.each_shard(&mut selected, |number, selected| {
+            if selected.check_stop().is_break() || self.remove_in(number, request, selected, &mut sweep, now).is_break()
+            {
                 selected.lose_all(&self.shards[number].lock());
+                return ControlFlow::Break(());
             }
-        }
+            ControlFlow::Continue(())
+        });
         let Sweep { removed, mut full, without_lease, .. } = sweep;
         full.extend(without_lease.iter().copied());
         full.iter().for_each(|range| selected.lose(*range));
@@ -120,6 +142,8 @@ impl Engine {
         let tagged = self.begin_removal(number, selected, request);
         for slots in tagged.slots.chunks(SLOTS_PER_LOCK) {
             selected.check_stop()?;
+            sweep.check_step()?;
+            selected.examined += slots.len();
             let mut shard = self.shards[number].lock();
             let served = selected.serve(&mut shard);
             for at in slots {
@@ -134,9 +158,10 @@ impl Engine {
         if request.selection.pattern.is_none() {
             return ControlFlow::Continue(());
         }
-        self.walk_shard(number, selected, 0, now, &mut |shard, served, found, _| {
+        self.search_all(number, selected, now, &mut |shard, found, _| {
+            sweep.check_step()?;
             for at in found {
-                if shard.slots.live(*at).is_some_and(|slot| served.holds(&self.shared, slot.hash)) {
+                if shard.slots.live(*at).is_some() {
                     sweep.remove(&self.shared, shard, *at, now);
                 }
             }
@@ -187,6 +212,12 @@ impl Engine {
 }
 
 impl Sweep<'_> {
+    /// Returns `Break` if the step has removed enough.
+    fn check_step(&self) -> ControlFlow<()> {
+        let is_over = self.is_step && (self.removed >= DELETES_PER_STEP || self.rows >= ROWS_PER_STEP);
+        if is_over { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    }
+
     /// Removes a record, unless the node has no lease or the range has too large a backlog.
     fn remove(&mut self, shared: &Shared, shard: &mut Shard, at: u32, now: Now) {
         let slot = shard.slots.get(at);
@@ -210,6 +241,7 @@ impl Sweep<'_> {
                 shard.removals.set_detail(hash, backend, *self.actor.get_or_insert_with(number));
             }
             self.removed += u64::from(was_shown);
+            self.rows += u64::from(was_shown && has_row);
         }
     }
 }

@@ -20,10 +20,40 @@ pub(crate) const SLOTS_PER_LOCK: usize = 256;
 /// A walk yields its CPU after this many lock acquisitions, well before its time slice ends. Otherwise the scheduler
 /// could preempt the walk while it holds a lock, which would block the shard until the walk runs again.
 const LOCKS_IN_A_ROW: u32 = 32;
+/// The number of buckets whose records are prefetched together.
+const BUCKETS_AHEAD: usize = 32;
+/// A step examines at least this many slots, so that a short walk needs no second one even if it is preempted.
+const STEP_SLOTS_MIN: usize = 4_096;
 
 /// Returns true if a walk should stop, because it was cancelled or its deadline has passed. It is called before every
 /// lock acquisition except the first.
 pub type Stop<'a> = &'a dyn Fn() -> bool;
+
+/// The conditions that end a walk before it has covered all its ranges.
+#[derive(Clone, Copy)]
+pub struct WalkLimits<'a> {
+    stop: Stop<'a>,
+    is_step_over: Option<Stop<'a>>,
+}
+
+impl<'a> WalkLimits<'a> {
+    /// Lets a walk cover all its ranges, unless it is stopped.
+    pub const fn whole(stop: Stop<'a>) -> Self {
+        Self { stop, is_step_over: None }
+    }
+
+    /// Makes a walk one step of a longer one. Once `is_over` returns true, it begins no further shard. Its result is
+    /// exact for the ranges that it reports as done.
+    pub const fn step(stop: Stop<'a>, is_over: Stop<'a>) -> Self {
+        Self { stop, is_step_over: Some(is_over) }
+    }
+}
+
+impl std::fmt::Debug for WalkLimits<'_> {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.debug_struct("WalkLimits").finish_non_exhaustive()
+    }
+}
 
 /// The callback of a walk, which runs under the shard's lock. Its arguments are the shard, the requested ranges that
 /// the shard serves, the slots of live matching records in hash order, and the hash at which the walk continues, if
@@ -32,13 +62,17 @@ pub(crate) type Visit<'a> = dyn FnMut(&mut Shard, &Served, &[u32], Option<u64>) 
 
 /// The state of a walk: which records it selects, and which ranges it could not serve.
 pub(crate) struct Selected<'a> {
-    stop: Stop<'a>,
+    limits: WalkLimits<'a>,
+    /// The number of slots that were examined so far.
+    pub examined: usize,
     /// The hash at which to resume, if the walk was stopped.
     pub stopped_at: Option<u64>,
     /// The number of lock acquisitions so far.
     locks: u32,
     pub info: Arc<SpaceInfo>,
     pattern: Option<Pattern>,
+    /// Each matching key begins with one of these texts. There are none if the pattern begins with a wildcard.
+    pub prefixes: Vec<String>,
     /// The requested ranges, sorted and without duplicates.
     ranges: Vec<RangeRef>,
     /// The ranges that were not served in the requested epoch at some point during the walk, sorted.
@@ -59,23 +93,41 @@ impl Served {
     pub(crate) fn holds(&self, shared: &Shared, hash: u64) -> bool {
         self.epochs[(hash >> (64 - shared.range_bits)) as usize - self.first].is_some()
     }
+
+    /// Returns the lowest hash from `hash` on that is in one of these ranges.
+    fn first_from(&self, shared: &Shared, hash: u64) -> Option<u64> {
+        let range = (hash >> (64 - shared.range_bits)) as usize;
+        let skipped = self.epochs[range - self.first..].iter().position(Option::is_some)?;
+        Some(hash.max(((range + skipped) as u64) << (64 - shared.range_bits)))
+    }
 }
 
 impl Engine {
     pub(crate) fn select<'a>(&self, selection: &Selection<'_>, stop: Stop<'a>) -> Result<Selected<'a>, Fault> {
+        self.select_within(selection, WalkLimits::whole(stop))
+    }
+
+    pub(crate) fn select_within<'a>(
+        &self,
+        selection: &Selection<'_>,
+        limits: WalkLimits<'a>,
+    ) -> Result<Selected<'a>, Fault> {
         let view = self.view.load();
         let info = view.space(selection.namespace, selection.backend).ok_or(Fault::UnknownNamespace)?;
         let pattern = selection.pattern.map(Pattern::parse).transpose().map_err(|_| Fault::Malformed)?;
+        let pattern = pattern.filter(|pattern| !pattern.matches_all());
         let mut ranges = selection.ranges.clone();
         ranges.retain(|wanted| u32::from(wanted.range.0) >> self.shared.range_bits == 0);
         ranges.sort_unstable_by_key(|wanted| wanted.range);
         ranges.dedup_by_key(|wanted| wanted.range);
         Ok(Selected {
-            stop,
+            limits,
+            examined: 0,
             stopped_at: None,
             locks: 0,
             info: info.clone(),
-            pattern: pattern.filter(|pattern| !pattern.matches_all()),
+            prefixes: pattern.as_ref().map_or_else(|| vec![String::new()], Pattern::stored_prefixes),
+            pattern,
             ranges,
             lost: Vec::new(),
             replicas_min: 0,
@@ -117,9 +169,10 @@ impl Engine {
         let mut held = self.done(selected).0;
         loop {
             selected.ranges.retain(|wanted| held.binary_search(&wanted.range).is_ok());
+            selected.examined = 0;
             let result = walk(selected);
             let (done, commit) = self.done(selected);
-            if done.len() == held.len() {
+            if done.len() == selected.ranges.len() {
                 return (result, done, commit);
             }
             held = done;
@@ -133,6 +186,21 @@ impl Engine {
         let mut shards: Vec<usize> = selected.ranges.iter().map(shard).collect();
         shards.dedup();
         shards
+    }
+
+    /// Calls `walk` with each shard that has requested ranges, until it returns `Break` or the step is over. The ranges
+    /// of the later shards then no longer count as requested.
+    pub(crate) fn each_shard(
+        &self,
+        selected: &mut Selected<'_>,
+        mut walk: impl FnMut(usize, &mut Selected<'_>) -> ControlFlow<()>,
+    ) {
+        for number in self.shards_of(selected) {
+            if walk(number, selected).is_break() || selected.has_ended_step() {
+                let end = (number + 1) << (self.shared.range_bits - self.shared.shard_bits);
+                return selected.ranges.retain(|wanted| usize::from(wanted.range.0) < end);
+            }
+        }
     }
 
     /// Passes the live matching records with a hash of at least `from_hash` to `visit`, bucket by bucket. A record that
@@ -163,41 +231,34 @@ impl Engine {
             let from = from.max(shard.first_hash(&self.shared));
             selected.begin_lock(from)?;
             let held = self.walk_under_lock(selected, &mut shard, from, now, visit);
-            // Hand the lock directly to a waiting thread. After a normal unlock, the walk could relock at once and keep
-            // that thread waiting for half a millisecond. That adds up for a thread that applies a cluster state, which
-            // takes a shard lock once for every range.
-            MutexGuard::unlock_fair(shard);
-            if selected.locks.is_multiple_of(LOCKS_IN_A_ROW) {
-                thread::yield_now();
-            }
+            selected.end_lock(shard);
             next = held?;
         }
         ControlFlow::Continue(())
     }
 
-    /// Passes the live matching records that carry any of `tags` to `visit`, in no particular order. It uses the tag
-    /// index, so other records cost nothing.
+    /// Passes a shard's live records that carry any of `tags` to `visit`, in no particular order, and says whether each
+    /// also matches the pattern. It uses the tag index, so other records cost nothing.
     pub(crate) fn walk_tagged(
         &self,
+        number: usize,
         selected: &mut Selected<'_>,
         tags: &[&str],
         now: Now,
-        visit: &mut dyn FnMut(&Slot),
-    ) {
-        for number in self.shards_of(selected) {
-            let tagged = self.tagged_slots(number, selected.info.number, tags);
-            for slots in tagged.slots.chunks(SLOTS_PER_LOCK) {
-                let mut shard = self.shards[number].lock();
-                if selected.begin_lock(shard.first_hash(&self.shared)).is_break() {
-                    return;
-                }
-                let served = selected.serve(&mut shard);
-                let slots = slots.iter().filter_map(|at| shard.still_tagged(*at, selected.info.number, tags));
-                let is_shown = |slot: &&Slot| served.holds(&self.shared, slot.hash) && shard.is_visible(slot, now);
-                slots.filter(is_shown).filter(|slot| selected.matches(slot)).for_each(&mut *visit);
-                MutexGuard::unlock_fair(shard);
-            }
+        visit: &mut dyn FnMut(&Slot, bool),
+    ) -> ControlFlow<()> {
+        let tagged = self.tagged_slots(number, selected.info.number, tags);
+        selected.examined += tagged.slots.len();
+        for slots in tagged.slots.chunks(SLOTS_PER_LOCK) {
+            let mut shard = self.shards[number].lock();
+            selected.begin_lock(shard.first_hash(&self.shared))?;
+            let served = selected.serve(&mut shard);
+            let slots = slots.iter().filter_map(|at| shard.still_tagged(*at, selected.info.number, tags));
+            let is_shown = |slot: &&Slot| served.holds(&self.shared, slot.hash) && shard.is_visible(slot, now);
+            slots.filter(is_shown).for_each(|slot| visit(slot, selected.matches(slot)));
+            MutexGuard::unlock_fair(shard);
         }
+        ControlFlow::Continue(())
     }
 
     /// Returns the slots of a space's records in one shard that carry any of the tags, without duplicates. A record
@@ -256,26 +317,26 @@ impl Engine {
         let served = selected.serve(shard);
         let number = selected.info.number;
         let (mut examined, mut from) = (0, from_hash);
-        let mut found = Vec::new();
+        let (mut found, mut unfetched_from) = (Vec::new(), Some(0));
         #[cfg(test)]
         let mut buckets = 0;
         while examined < SLOTS_PER_LOCK {
             let Some(space) = shard.space_at(number) else { return ControlFlow::Continue(None) };
+            let Some(requested) = served.first_from(&self.shared, from) else { return ControlFlow::Continue(None) };
+            from = requested;
+            if unfetched_from.is_some_and(|unfetched| unfetched <= from) {
+                unfetched_from = space.index.read_ahead(&shard.slots, from, BUCKETS_AHEAD).1;
+            }
             let bucket = space.index.bucket_of(from);
             let after = space.index.bucket_end(from, bucket);
             examined += 1;
             found.clear();
             for at in space.index.chain(&shard.slots, bucket) {
                 examined += 1;
+                selected.examined += 1;
                 let slot = shard.slots.get(at);
                 let is_wanted = slot.hash >= from && served.holds(&self.shared, slot.hash);
-                // A read (`replicas_min` is 0) sees only live records. A removal also selects expired records that are
-                // still in their stale window, because those could still be served.
-                let is_there = match selected.replicas_min {
-                    0 => shard.is_visible(slot, now),
-                    _ => shard.is_kept(slot, now.mono_ms),
-                };
-                if is_wanted && is_there && selected.matches(slot) {
+                if is_wanted && selected.selects(shard, slot, now) {
                     found.push(at);
                 }
             }
@@ -328,16 +389,52 @@ fn is_visible_change(effect: &Effect) -> bool {
 impl Selected<'_> {
     /// Returns `Break` if the walk should stop.
     pub(crate) fn check_stop(&self) -> ControlFlow<()> {
-        if (self.stop)() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        if (self.limits.stop)() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     }
 
     /// Counts a lock acquisition, or returns `Break` if the walk should stop. The first acquisition is always allowed,
     /// so that a walk makes progress however little time it has.
     fn begin_lock(&mut self, from_hash: u64) -> ControlFlow<()> {
-        let flow = if self.locks > 0 { self.check_stop() } else { ControlFlow::Continue(()) };
+        self.begin_lock_if(true, from_hash)
+    }
+
+    /// Like [`Selected::begin_lock`], but stops the walk only if `may_stop` is set.
+    pub(crate) fn begin_lock_if(&mut self, may_stop: bool, from_hash: u64) -> ControlFlow<()> {
+        let flow = if may_stop && self.locks > 0 { self.check_stop() } else { ControlFlow::Continue(()) };
         self.stopped_at = flow.is_break().then_some(from_hash);
         self.locks = self.locks.wrapping_add(u32::from(flow.is_continue()));
         flow
+    }
+
+    /// Hands the lock directly to a waiting thread. After a normal unlock, the walk could relock at once and keep that
+    /// thread waiting for half a millisecond. That adds up for a thread that applies a cluster state, which takes a
+    /// shard lock once for every range.
+    pub(crate) fn end_lock(&self, shard: MutexGuard<'_, Shard>) {
+        MutexGuard::unlock_fair(shard);
+        if self.locks.is_multiple_of(LOCKS_IN_A_ROW) {
+            thread::yield_now();
+        }
+    }
+
+    /// Whether the walk is one step of a longer one.
+    pub(crate) fn is_step(&self) -> bool {
+        self.limits.is_step_over.is_some()
+    }
+
+    fn has_ended_step(&self) -> bool {
+        self.examined >= STEP_SLOTS_MIN && self.limits.is_step_over.is_some_and(|is_over| is_over())
+    }
+
+    /// Whether there is a pattern that excludes any key.
+    pub(crate) fn has_pattern(&self) -> bool {
+        self.pattern.is_some()
+    }
+
+    /// Whether the walk selects a record of a served range. A read sees only live records. A removal also selects expired
+    /// records that are still in their stale window, because those could still be served.
+    pub(crate) fn selects(&self, shard: &Shard, slot: &Slot, now: Now) -> bool {
+        self.matches(slot)
+            && if self.replicas_min == 0 { shard.is_visible(slot, now) } else { shard.is_kept(slot, now.mono_ms) }
     }
 
     /// Returns the result of a walk that had to be complete, or `DeadlinePassed` if it was stopped.
@@ -347,7 +444,7 @@ impl Selected<'_> {
 
     /// Whether the pattern matches the record's key. Without a pattern, the key is not read.
     fn matches(&self, slot: &Slot) -> bool {
-        self.pattern.is_none() || self.matches_key(slot.block().key())
+        self.pattern.as_ref().is_none_or(|pattern| pattern.matches_stored(slot.block().key_bytes()))
     }
 
     /// Whether the pattern, if there is one, matches `key`.
