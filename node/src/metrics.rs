@@ -120,6 +120,10 @@ pub(crate) fn render(node: &Node, holders: Option<&BTreeSet<NodeId>>) -> Result<
     unreadable.inc_by(node.sealer.unsealable());
     let help = "Values that could not be decrypted or were damaged, each time one was wanted";
     registry.register("ringhold_node_unreadable_values", help, unreadable);
+    if let Some(engine) = node.engine() {
+        bytes_gauge(&mut registry, "ringhold_node_prefix_index_size", "Bytes charged to the prefix indexes")
+            .set(engine.prefix_index_bytes() as i64);
+    }
     if let Some(stats) = node.stats(None) {
         gauge(
             &mut registry,

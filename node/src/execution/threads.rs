@@ -11,6 +11,8 @@ use crate::base::Base;
 
 /// Maximum number of threads that do expensive work at once. The rest of the CPU is left to the workers and to Raft.
 pub(crate) const THREADS_MAX: usize = 4;
+/// The number of further threads for listings and removals by tag, which therefore never wait for a scan.
+pub(crate) const TAG_THREADS_MAX: usize = 3;
 /// Maximum number of those threads that one namespace uses for one kind of work.
 const LANE_THREADS_MAX: usize = 2;
 /// Maximum time that a hanging disk call can delay the node's shutdown.
@@ -27,11 +29,20 @@ pub(super) enum Lane {
     Pages,
     /// Removals by tag or pattern.
     Removals,
+    /// Key listings and counts by a pattern that begins with literal text.
+    PrefixLists,
+    /// Removals by such a pattern.
+    PrefixRemovals,
 }
 
 /// Creates the permits of a node.
 pub(super) fn new() -> Threads {
     Threads::new(THREADS_MAX, LANE_THREADS_MAX)
+}
+
+/// Creates the permits of a node for walks through the tag index.
+pub(super) fn for_tags() -> Threads {
+    Threads::new(TAG_THREADS_MAX, LANE_THREADS_MAX)
 }
 
 /// Runs an expensive part of a single-key request on a blocking thread, once it is its namespace's turn.

@@ -19,6 +19,7 @@ use futures_util::{
 use parking_lot::Mutex;
 use ringhold_model::{
     NamespaceId,
+    pattern::Lookup,
     wire::{Fault, Method},
 };
 use ringhold_rpc::{
@@ -27,7 +28,7 @@ use ringhold_rpc::{
 };
 use tokio::time::timeout_at;
 
-use super::threads::Lane;
+use super::threads::{self, Lane};
 
 /// A method and its encoded request.
 pub(crate) type ListRequest = (Method, Bytes);
@@ -37,6 +38,7 @@ type ResponseFuture = BoxFuture<'static, Result<Bytes, Fault>>;
 /// The queues in which walks over many records wait for a permit to run.
 pub(crate) struct WalkQueue {
     threads: Threads,
+    tag_threads: Threads,
     /// The key listings and counts that have not started yet, which identical requests can still join.
     waiting: Mutex<HashMap<ListRequest, QueuedList>>,
 }
@@ -54,7 +56,7 @@ struct SharedWalk {
 
 impl WalkQueue {
     pub(crate) fn new(threads: Threads) -> Self {
-        Self { threads, waiting: Mutex::default() }
+        Self { threads, tag_threads: threads::for_tags(), waiting: Mutex::default() }
     }
 
     /// Waits for a permit to run a walk. Returns `None` if the method needs none.
@@ -65,19 +67,24 @@ impl WalkQueue {
     pub(crate) async fn take(
         &self,
         method: Method,
+        lookup: Lookup,
         namespace: NamespaceId,
         deadline: Deadline,
     ) -> Result<Option<ThreadPermit>, Fault> {
-        let lane = match method {
-            Method::Scan => Lane::Pages,
-            Method::Remove => Lane::Removals,
-            Method::FirstKeys | Method::TaggedKeys | Method::Count | Method::Survey | Method::LargestKeys => {
-                Lane::Lists
-            }
-            _ => return Ok(None),
+        timeout_at(half(deadline).instant(), self.turn(method, lookup, namespace)).await.map_err(|_| Fault::Overloaded)
+    }
+
+    async fn turn(&self, method: Method, lookup: Lookup, namespace: NamespaceId) -> Option<ThreadPermit> {
+        let lane = match (method, lookup) {
+            (Method::Purge, _) => return None,
+            (Method::Scan, _) => Lane::Pages,
+            (Method::Remove, Lookup::Prefix) => Lane::PrefixRemovals,
+            (Method::Remove, _) => Lane::Removals,
+            (_, Lookup::Prefix) => Lane::PrefixLists,
+            _ => Lane::Lists,
         };
-        let turn = timeout_at(half(deadline).instant(), self.threads.take(namespace.into(), lane as u8)).await;
-        turn.map(Some).map_err(|_| Fault::Overloaded)
+        let threads = if lookup == Lookup::Tags { &self.tag_threads } else { &self.threads };
+        Some(threads.take(namespace.into(), lane as u8).await)
     }
 
     /// Serves a key listing or count. Identical requests that wait at the same time share one walk over the records,
@@ -88,6 +95,7 @@ impl WalkQueue {
     pub(crate) async fn share<F>(
         self: &Arc<Self>,
         request: ListRequest,
+        lookup: Lookup,
         namespace: NamespaceId,
         deadline: Deadline,
         walk: impl FnOnce(Option<ThreadPermit>) -> F + Send + 'static,
@@ -95,7 +103,7 @@ impl WalkQueue {
     where
         F: Future<Output = Result<Vec<u8>, Fault>> + Send,
     {
-        let mut joined = self.join(request, namespace, walk);
+        let mut joined = self.join(request, lookup, namespace, walk);
         let response = match timeout_at(half(deadline).instant(), &mut joined.response).await {
             Ok(response) => response,
             Err(_) if joined.has_begun.load(SeqCst) => joined.response.await,
@@ -107,6 +115,7 @@ impl WalkQueue {
     fn join<F>(
         self: &Arc<Self>,
         request: ListRequest,
+        lookup: Lookup,
         namespace: NamespaceId,
         walk: impl FnOnce(Option<ThreadPermit>) -> F + Send + 'static,
     ) -> SharedWalk
@@ -122,7 +131,7 @@ impl WalkQueue {
         let has_begun = Arc::<AtomicBool>::default();
         let (entry, begun) = (Entry { turns: self.clone(), request: request.clone() }, has_begun.clone());
         let response = async move {
-            let turn = Some(entry.turns.threads.take(namespace.into(), Lane::Lists as u8).await);
+            let turn = entry.turns.turn(entry.request.0, lookup, namespace).await;
             // The walk is about to start, so remove it from the waiting list. A request that joined it later could miss
             // writes that were acknowledged before that request.
             drop(entry);
@@ -160,7 +169,7 @@ mod tests {
 
     use tokio::{join, sync::watch, time::Instant};
 
-    use super::{super::threads, *};
+    use super::*;
 
     /// A fake node whose walks are counted, and block until a gate opens.
     #[derive(Clone)]
@@ -189,7 +198,9 @@ mod tests {
                 Ok(vec![number])
             };
             let request = (Method::Count, Bytes::from_static(what.as_bytes()));
-            self.turns.share(request, NamespaceId(1), Deadline::after(Duration::from_millis(ms)), walk).await
+            self.turns
+                .share(request, Lookup::Scan, NamespaceId(1), Deadline::after(Duration::from_millis(ms)), walk)
+                .await
         }
 
         fn walks(&self) -> usize {
@@ -236,7 +247,8 @@ mod tests {
         assert_eq!((refused, after), (Err(Fault::Overloaded), Duration::from_millis(500)));
         assert_eq!(node.walks(), 2, "nobody looks for one that has gone");
         assert!(node.turns.waiting.lock().is_empty());
-        let removal = node.turns.take(Method::Remove, NamespaceId(1), Deadline::after(Duration::ZERO)).await;
+        let removal =
+            node.turns.take(Method::Remove, Lookup::Scan, NamespaceId(1), Deadline::after(Duration::ZERO)).await;
         assert!(removal.is_ok_and(|turn| turn.is_some()), "removals have turns of their own");
     }
 
@@ -250,12 +262,25 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn tags_get_a_thread_while_scans_hold_all_others() {
+        let turns = WalkQueue::new(threads::new());
+        let take = |method, lookup| turns.take(method, lookup, NamespaceId(1), Deadline::after(Duration::from_secs(1)));
+        let _removals = join!(take(Method::Remove, Lookup::Scan), take(Method::Remove, Lookup::Scan));
+        assert!(take(Method::Remove, Lookup::Prefix).await.is_ok(), "a prefix does not queue behind scans");
+        let _counts = join!(take(Method::Count, Lookup::Scan), take(Method::Count, Lookup::Scan));
+        assert_eq!(turns.threads.free(), 0);
+        for method in [Method::Remove, Method::TaggedKeys] {
+            assert!(take(method, Lookup::Tags).await.is_ok(), "{method:?}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn the_queue_of_one_namespace_does_not_hold_up_another() {
         let (turns, work) = (WalkQueue::new(threads::new()), Duration::from_millis(100));
         for method in [Method::Remove, Method::Scan, Method::Survey] {
             let start = Instant::now();
             let waited = async |namespace| {
-                let turn = turns.take(method, NamespaceId(namespace), Deadline::after(100 * work)).await;
+                let turn = turns.take(method, Lookup::Scan, NamespaceId(namespace), Deadline::after(100 * work)).await;
                 let waited = start.elapsed();
                 tokio::time::sleep(work).await;
                 turn.map(|_| waited)

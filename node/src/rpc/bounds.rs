@@ -2,7 +2,7 @@
 
 use std::{cell::OnceCell, time::Duration};
 
-use ringhold_engine::Stop;
+use ringhold_engine::{Stop, WalkLimits};
 use ringhold_model::wire::Method;
 use ringhold_rpc::Deadline;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -11,6 +11,8 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 const SURVEY_MAX: Duration = Duration::from_millis(1_500);
 /// Time limit for gathering one page of a scan. The next page continues where this one stopped.
 const PAGE_MAX: Duration = Duration::from_millis(50);
+/// The time after which a step of a listing, count or removal begins no further shard.
+const STEP_MAX: Duration = Duration::from_millis(25);
 
 /// The limits at which a walk stops and returns a partial result.
 #[derive(Clone, Copy, Debug)]
@@ -28,7 +30,7 @@ impl Bounds {
             Method::Scan => (PAGE_MAX, left),
             Method::Survey | Method::LargestKeys => (SURVEY_MAX, left / 2),
             Method::Remove | Method::Purge => (left, left * 9 / 10),
-            // A partial result of these methods is useless, so they stop only when the caller stops waiting.
+            // A partly walked shard is useless to these methods, so they stop only when the caller stops waiting.
             _ => (Duration::MAX, Duration::MAX),
         };
         Self { longest, until: Deadline::after(until) }
@@ -51,6 +53,12 @@ impl Bounds {
         };
         (walk, wanted)
     }
+}
+
+/// Runs a walk as one step if its router continues walks, and otherwise as a whole.
+pub(super) fn within_limits<T>(is_step: bool, stop: Stop<'_>, walk: impl FnOnce(WalkLimits<'_>) -> T) -> T {
+    let end = Deadline::after(STEP_MAX);
+    if is_step { walk(WalkLimits::step(stop, &|| end.has_passed())) } else { walk(WalkLimits::whole(stop)) }
 }
 
 #[cfg(test)]

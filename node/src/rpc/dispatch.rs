@@ -78,6 +78,7 @@ impl DataService {
             Method::Point | Method::PointWith | Method::PointWait => point::call(&self.node, call),
             Method::Scan
             | Method::FirstKeys
+            | Method::UncountedKeys
             | Method::TaggedKeys
             | Method::Count
             | Method::Remove

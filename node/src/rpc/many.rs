@@ -4,10 +4,11 @@
 use std::{borrow::Cow, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use ringhold_engine::{Commit, Engine, Removal, Rows, Stop};
+use ringhold_engine::{Commit, Engine, Removal, Rows, Stop, WalkLimits};
 use ringhold_model::{
     FeatureLevel, NamespaceId, RangeId,
     config::Backend,
+    pattern::Lookup,
     wire::{
         AnalyticsReply, Attribution, Fault, FirstKeysRequest, FirstSpaceStats, LargestKeysRequest, Method, Operation,
         RemoveRequest, ScanEntry, ScanReply, ScanRequest, Selection, StatsReply, StatsRequest, SurveyRequest,
@@ -18,7 +19,7 @@ use ringhold_rpc::{Call, Deadline, Handled, fair::ThreadPermit};
 use tokio::time::Instant;
 
 use super::{
-    bounds::Bounds,
+    bounds::{Bounds, within_limits},
     diagnosis, field_ttls,
     walk_result::{WalkResult, write},
 };
@@ -43,11 +44,13 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     let (node, method, body, deadline) = (node.clone(), call.method, call.body, call.deadline);
     let (start, level) = (Instant::now(), call.hello.level);
     Handled::later(async move {
-        let Some(Subject { view, key, operation }) = subject(method, &body)? else {
+        let Some(Subject { view, key, operation, lookup }) = subject(method, &body)? else {
             return blocking(&node.executor.clone(), move || serve_stats(&node, method, &body, deadline)).await;
         };
         let (namespace, backend) = key;
-        let mut outcome = run(&node, Request { method, body, namespace, backend }, view, deadline).await;
+        let is_step = level >= FeatureLevel::WALK_STEPS;
+        let mut outcome =
+            run(&node, Request { method, body, namespace, backend, lookup, is_step }, view, deadline).await;
         if method == Method::Scan && level < FeatureLevel::FIELD_TTLS {
             outcome = outcome.and_then(field_ttls::page_without_deadlines).and_then(|page| for_level(&page, level));
         }
@@ -84,12 +87,15 @@ struct Request {
     body: Bytes,
     namespace: NamespaceId,
     backend: Backend,
+    lookup: Lookup,
+    /// Whether the router continues a walk that ends before it has covered all its ranges.
+    is_step: bool,
 }
 
 /// Serves a multi-key request once the node has caught up with `view`. In a large space, it also waits for a turn (a
 /// permit to run one of the few concurrent walks).
 async fn run(node: &Arc<Node>, request: Request, view: u64, deadline: Deadline) -> Result<Vec<u8>, Fault> {
-    let Request { method, namespace, backend, .. } = request;
+    let Request { method, namespace, backend, lookup, .. } = request;
     let engine = node.base.caught_up(view, deadline).await?;
     if backend != Backend::Memory && !matches!(method, Method::Remove | Method::Purge) {
         node.tiering.stores.require(backend)?;
@@ -101,12 +107,12 @@ async fn run(node: &Arc<Node>, request: Request, view: u64, deadline: Deadline) 
     if is_short {
         return respond(node, request, None, deadline).await;
     }
-    if matches!(method, Method::FirstKeys | Method::TaggedKeys | Method::Count) {
+    if matches!(method, Method::FirstKeys | Method::UncountedKeys | Method::TaggedKeys | Method::Count) {
         let (shared, list) = (node.clone(), (method, request.body.clone()));
         let walk = async move |turn| respond(&shared, request, turn, deadline).await;
-        return node.executor.walks.share(list, namespace, deadline, walk).await;
+        return node.executor.walks.share(list, lookup, namespace, deadline, walk).await;
     }
-    let turn = node.executor.walks.take(method, namespace, deadline).await?;
+    let turn = node.executor.walks.take(method, lookup, namespace, deadline).await?;
     respond(node, request, turn, deadline).await
 }
 
@@ -118,12 +124,15 @@ async fn respond(
     turn: Option<ThreadPermit>,
     deadline: Deadline,
 ) -> Result<Vec<u8>, Fault> {
-    let Request { method, namespace, backend, .. } = request;
+    let Request { method, namespace, backend, is_step, .. } = request;
     let body = request.body.clone();
     let bounds = Bounds::of(method, deadline);
     let walked = {
         let body = body.clone();
-        run_walk(node, namespace, bounds, move |base, stop| walk(base, method, &body, stop)).await?
+        run_walk(node, namespace, bounds, move |base, stop| {
+            within_limits(is_step, stop, |limits| walk(base, method, &body, stop, limits))
+        })
+        .await?
     };
     drop(turn);
     match walked {
@@ -173,7 +182,7 @@ async fn run_walk<T: Send + 'static>(
 }
 
 /// Resumes a removal by tag or pattern in the ranges where backpressure from replicas or a backend had paused it.
-/// Continues until it is finished or out of time.
+/// Continues until it is finished or out of time, or until a step has progress to report.
 async fn resume_removal(
     node: &Arc<Node>,
     removal: &mut Removal,
@@ -181,13 +190,18 @@ async fn resume_removal(
     bounds: Bounds,
     deadline: Deadline,
 ) -> Result<(), Fault> {
-    let &Request { ref body, namespace, backend, .. } = request;
+    let &Request { ref body, namespace, backend, lookup, is_step, .. } = request;
     while !removal.unfinished.is_empty() && !bounds.until.has_passed() {
+        if is_step && removal.removed > 0 {
+            break;
+        }
         rows_gone(node, backend, deadline).await?;
-        let Ok(turn) = node.executor.walks.take(Method::Remove, namespace, bounds.until).await else { break };
+        let Ok(turn) = node.executor.walks.take(Method::Remove, lookup, namespace, bounds.until).await else { break };
         let (ranges, body) = (std::mem::take(&mut removal.unfinished), body.clone());
-        let mut more =
-            run_walk(node, namespace, bounds, move |base, stop| remove_from(base, &body, &ranges, stop)).await?;
+        let mut more = run_walk(node, namespace, bounds, move |base, stop| {
+            within_limits(is_step, stop, |limits| remove_from(base, &body, &ranges, limits))
+        })
+        .await?;
         drop(turn);
         if let Some(commit) = more.commit.take() {
             let written = node.executor.writing.begin();
@@ -211,11 +225,11 @@ async fn rows_gone(node: &Node, backend: Backend, deadline: Deadline) -> Result<
     }
 }
 
-fn remove_from(base: &Base, body: &Bytes, ranges: &[RangeId], stop: Stop<'_>) -> Result<Removal, Fault> {
+fn remove_from(base: &Base, body: &Bytes, ranges: &[RangeId], limits: WalkLimits<'_>) -> Result<Removal, Fault> {
     let engine = base.engine().ok_or(Fault::NotFormed)?;
     let (mut request, client) = read_removal(body)?;
     request.selection.ranges.retain(|wanted| ranges.contains(&wanted.range));
-    engine.remove_for(client.as_ref(), &request, base.clock.now(), stop)
+    engine.remove_within(client.as_ref(), &request, base.clock.now(), limits)
 }
 
 /// Decodes a removal by tag or pattern, and the attribution that follows it from feature level 4 on.
@@ -239,13 +253,16 @@ struct Subject {
     view: u64,
     key: (NamespaceId, Backend),
     operation: Operation,
+    lookup: Lookup,
 }
 
 /// Decodes which space and operation a call addresses. Returns `None` for statistics calls.
 fn subject(method: Method, body: &Bytes) -> Result<Option<Subject>, Fault> {
     let (selection, operation) = match method {
         Method::Scan => (read::<ScanRequest<'_>>(body)?.selection, Operation::Scan),
-        Method::FirstKeys => (read::<FirstKeysRequest<'_>>(body)?.selection, Operation::FirstKeys),
+        Method::FirstKeys | Method::UncountedKeys => {
+            (read::<FirstKeysRequest<'_>>(body)?.selection, Operation::FirstKeys)
+        }
         Method::TaggedKeys => (read::<TaggedKeysRequest<'_>>(body)?.selection, Operation::FirstKeys),
         Method::Remove => (read_removal(body)?.0.selection, Operation::Remove),
         Method::LargestKeys => (read::<LargestKeysRequest<'_>>(body)?.selection, Operation::Survey),
@@ -254,7 +271,12 @@ fn subject(method: Method, body: &Bytes) -> Result<Option<Subject>, Fault> {
         Method::Purge => (read::<Selection<'_>>(body)?, Operation::Purge),
         _ => return Ok(None),
     };
-    Ok(Some(Subject { view: selection.view, key: (selection.namespace, selection.backend), operation }))
+    let lookup = match (method, selection.pattern) {
+        (Method::Remove | Method::TaggedKeys, None) => Lookup::Tags,
+        (Method::TaggedKeys, _) if !read::<TaggedKeysRequest<'_>>(body)?.is_union => Lookup::Tags,
+        (_, pattern) => pattern.map_or(Lookup::Scan, Lookup::of),
+    };
+    Ok(Some(Subject { view: selection.view, key: (selection.namespace, selection.backend), operation, lookup }))
 }
 
 /// Serves a statistics call, which needs no walk.
@@ -289,7 +311,7 @@ fn serve_stats(node: &Node, method: Method, body: &Bytes, deadline: Deadline) ->
     }
 }
 
-fn walk(base: &Base, method: Method, body: &Bytes, stop: Stop<'_>) -> Result<Walked, Fault> {
+fn walk(base: &Base, method: Method, body: &Bytes, stop: Stop<'_>, limits: WalkLimits<'_>) -> Result<Walked, Fault> {
     // The call may have waited a long time for a blocking thread, so check that it is still wanted before starting.
     if stop() {
         return Err(Fault::DeadlinePassed);
@@ -301,16 +323,14 @@ fn walk(base: &Base, method: Method, body: &Bytes, stop: Stop<'_>) -> Result<Wal
             let request: ScanRequest<'_> = read(body)?;
             WalkResult::Page(engine.scan(&request, now, stop)?, request.content, Notes::new())
         }
-        Method::FirstKeys => {
-            WalkResult::FirstKeys(engine.first_keys(&read::<FirstKeysRequest<'_>>(body)?, now, stop)?)
+        Method::FirstKeys | Method::UncountedKeys => {
+            WalkResult::FirstKeys(engine.first_keys_within(&read(body)?, method == Method::FirstKeys, now, limits)?)
         }
-        Method::TaggedKeys => {
-            WalkResult::FirstKeys(engine.tagged_keys(&read::<TaggedKeysRequest<'_>>(body)?, now, stop)?)
-        }
-        Method::Count => WalkResult::Count(engine.count(&read::<Selection<'_>>(body)?, now, stop)?),
+        Method::TaggedKeys => WalkResult::FirstKeys(engine.tagged_keys_within(&read(body)?, now, limits)?),
+        Method::Count => WalkResult::Count(engine.count_within(&read(body)?, now, limits)?),
         Method::Remove => {
             let (request, client) = read_removal(body)?;
-            WalkResult::Removal(engine.remove_for(client.as_ref(), &request, now, stop)?)
+            WalkResult::Removal(engine.remove_within(client.as_ref(), &request, now, limits)?)
         }
         Method::LargestKeys => {
             let (reply, commit) = engine.largest_keys(&read(body)?, now, stop)?;

@@ -15,7 +15,7 @@ use super::connections::Connections;
 use crate::execution::{
     accounts::Accounts,
     assignments::{Assignments, IDLE_CHECK_INTERVAL},
-    threads::{END_MAX, THREADS_MAX},
+    threads::{END_MAX, TAG_THREADS_MAX, THREADS_MAX},
 };
 
 /// Interval at which a worker frees the spare buffers that it keeps from overwritten records, and reports the
@@ -24,7 +24,7 @@ const SPARES_KEPT: Duration = Duration::from_secs(1);
 
 /// Maximum number of blocking threads per worker: one for each permit for expensive work, plus a few for disk access,
 /// short walks and large replication requests.
-const BLOCKING_THREADS_MAX: usize = THREADS_MAX + 6;
+const BLOCKING_THREADS_MAX: usize = THREADS_MAX + TAG_THREADS_MAX + 6;
 
 /// The handle of the running worker threads.
 #[derive(Debug)]
