@@ -229,7 +229,7 @@ fn run_worker(
                 () = subscriptions => {}
                 () = forget_idle_shares() => {}
             }
-            api.finish_transactions().await;
+            tokio::join!(api.finish_transactions(), cache.finish_removals(shared.options.request_timeout));
         };
         if !is_first {
             serving.await;

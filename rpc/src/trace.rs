@@ -76,6 +76,17 @@ pub fn current() -> Option<TraceContext> {
     if is_kept() { CURRENT.try_with(|context| *context).ok() } else { None }
 }
 
+/// Keeps a future in the current span, although another task will poll it.
+pub fn inherit<F: Future>(future: F) -> impl Future<Output = F::Output> {
+    let context = current();
+    async move {
+        match context {
+            Some(context) => CURRENT.scope(context, future).await,
+            None => future.await,
+        }
+    }
+}
+
 impl Span {
     /// Starts a span, if a recorder is installed and samples it. A span without a `parent` starts a new trace.
     pub fn begin(kind: Kind, name: impl Into<Cow<'static, str>>, parent: Option<TraceContext>) -> Option<Self> {

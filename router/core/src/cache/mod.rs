@@ -40,7 +40,7 @@ mod tests;
 mod transaction;
 
 pub use admission::{Admission, Authentication};
-pub use bulk::Removed;
+pub use bulk::{FailedRemoval, Removal, Removed};
 pub use capacity::{Capacity, Estimate, Estimator, Evicted, Evictions, Footprint, Limit, LimitScope};
 pub use changes::{Batch, Event, Listener, Notice, Position, ResetCause};
 /// Another name for [`poll_state`].
@@ -49,7 +49,9 @@ pub use cluster::poll_state;
 #[cfg(any(test, feature = "mock-cluster"))]
 #[doc(hidden)]
 pub use dispatch::mock_cluster;
-pub use dispatch::{Afterwards, Counters, Coverage, Entry, Filter, OwnWrites, Page, PageRequest, Reads, Tagged};
+pub use dispatch::{
+    Afterwards, Counters, Coverage, Entry, Filter, Observer, OwnWrites, Page, PageRequest, Progress, Reads, Tagged,
+};
 pub use pubsub::{Feed, Mailbox, MessageId};
 pub use rate_limit::Demand;
 pub use reports::{Findings, ReadSums};

@@ -16,7 +16,7 @@ use ringhold_model::{
     config::Backend,
     events::NotifyFlags,
     key::{key_hash, range_of},
-    wire::{NodeStatus, RangeRef},
+    wire::NodeStatus,
 };
 use ringhold_rpc::Deadline;
 use tokio::sync::watch;
@@ -149,16 +149,6 @@ impl View {
     #[inline]
     pub fn holders(&self) -> usize {
         self.holders
-    }
-
-    /// Groups all ranges by primary, each group in ascending order. Ranges without a primary are under `None`.
-    pub(crate) fn ranges_by_primary(&self) -> BTreeMap<Option<NodeId>, Vec<RangeRef>> {
-        let mut by_primary: BTreeMap<Option<NodeId>, Vec<RangeRef>> = BTreeMap::new();
-        for (at, route) in self.routes.iter().enumerate() {
-            let range = RangeRef { range: RangeId(at as u16), epoch: route.epoch };
-            by_primary.entry(route.primary).or_default().push(range);
-        }
-        by_primary
     }
 
     /// Returns a node's RPC address.

@@ -7,7 +7,7 @@ use tokio::sync::Semaphore;
 
 use super::token::Tokens;
 use crate::{
-    cache::rate_limit::Ledger,
+    cache::{bulk::RemovalQueue, rate_limit::Ledger},
     identity::{Grant, Identity, Keys, Secret, secret},
 };
 
@@ -44,6 +44,8 @@ pub struct Admission {
     pub(in crate::cache) requests_per_minute: u32,
     /// The timeout of a call to a rate limit's cluster-wide counter.
     pub(in crate::cache) counter_wait: Duration,
+    /// The removals by tag or pattern that have been admitted.
+    pub(in crate::cache) removals: RemovalQueue,
 }
 
 impl Admission {
@@ -61,6 +63,7 @@ impl Admission {
             ledger: Ledger::default(),
             requests_per_minute,
             counter_wait,
+            removals: RemovalQueue::default(),
         }
     }
 

@@ -52,7 +52,27 @@ impl Cache {
         deadline: Deadline,
     ) -> Result<Listing, Failure> {
         let tagged = Tagged { tags: tag.as_slice(), is_union: false };
+        let timeout = deadline.remaining();
         let first = self.first_keys(filter, tagged, skipped + count, deadline).await?;
+        Ok(self.read_listed(filter, first, skipped, Deadline::after(timeout)).await)
+    }
+
+    /// Like [`Cache::list`] without a tag, but the total is only a lower bound. It exceeds `skipped + count` exactly if
+    /// more items follow.
+    pub async fn list_uncounted(
+        &self,
+        filter: Filter<'_>,
+        skipped: usize,
+        count: usize,
+        deadline: Deadline,
+    ) -> Result<Listing, Failure> {
+        let timeout = deadline.remaining();
+        let mut first = self.dispatcher.uncounted_keys(filter, skipped + count + 1, deadline).await?;
+        first.keys.truncate(skipped + count);
+        Ok(self.read_listed(filter, first, skipped, Deadline::after(timeout)).await)
+    }
+
+    async fn read_listed(&self, filter: Filter<'_>, first: FirstKeys, skipped: usize, deadline: Deadline) -> Listing {
         let keys = first.keys.get(skipped..).unwrap_or_default();
         let backend = Some(filter.backend);
         let ops: Vec<One<'_>> = keys.iter().map(|key| One { key, backend, action: Action::Peek }).collect();
@@ -68,6 +88,6 @@ impl Cache {
         // Primaries have the most exact access counts.
         let reads = (Reads::PrimaryFirst, deadline);
         coverage.join(&self.run_in(filter.namespace, reads, &&ops[..], &mut on_outcome).await);
-        Ok(Listing { items, total: first.total, coverage })
+        Listing { items, total: first.total, coverage }
     }
 }

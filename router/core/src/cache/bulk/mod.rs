@@ -4,10 +4,15 @@
 //! A clear or an invalidation is reported as done only when no removed record can be read any more (rules O1 and O2),
 //! and it runs behind a fence (rule O3).
 //!
-//! Reading order: `scan` (pages in hash order, and counts) → `listing` (pages in key order) → `removal`.
+//! Reading order: `scan` (pages in hash order, and counts) → `listing` (pages in key order) → `removal` → `queue`.
 
 mod listing;
+mod queue;
 mod removal;
 mod scan;
+#[cfg(test)]
+mod tests;
 
+pub(super) use queue::RemovalQueue;
+pub use queue::{FailedRemoval, Removal};
 pub use removal::Removed;

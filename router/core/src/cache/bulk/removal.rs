@@ -19,11 +19,13 @@ use crate::{
 
 /// The timeout for collecting the nodes' statistics at the start of a clear.
 const STATS_TIMEOUT: Duration = Duration::from_millis(250);
+/// The most walks of one removal. It walks again if its fence may have lapsed, as it does in a failover.
+const WALKS_MAX: usize = 5;
 /// The pattern and tags of a fence that covers all items.
 const EVERYTHING: (Option<&str>, &[&str]) = (Some("*"), &[]);
 
 /// The result of a bulk removal.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Removed {
     /// The number of removed records.
     pub count: u64,
@@ -41,13 +43,30 @@ impl Cache {
         Removed { count: 0, coverage: self.whole(), is_done: true, is_estimate: false }
     }
 
-    /// Removes the records that match the filter's pattern or carry one of `tags`.
+    /// Removes the records that match the filter's pattern or carry one of `tags`. The time until `deadline` bounds each
+    /// period without progress. Dropping the future ends the removal; see [`Cache::remove_queued`].
     pub async fn remove(&self, filter: Filter<'_>, tags: &[&str], deadline: Deadline) -> Result<Removed, Failure> {
         usage::note_selector(tags, filter.pattern);
-        let removal = self.dispatcher.remove(filter, tags, deadline);
-        let total = self.dispatcher.behind_fence(with_holds(filter), (filter.pattern, tags), deadline, removal).await?;
-        let is_done = total.coverage.is_complete();
-        Ok(Removed { count: total.count, coverage: total.coverage, is_done, is_estimate: false })
+        let (dispatcher, timeout, mut all) = (&self.dispatcher, deadline.remaining(), self.nothing_removed());
+        for _ in 0..WALKS_MAX {
+            let walk = async { dispatcher.remove(filter, tags, Deadline::after(timeout)).await };
+            let fenced = dispatcher.behind_checked_fence(
+                with_holds(filter),
+                filter.pattern,
+                tags,
+                Deadline::after(timeout),
+                walk,
+            );
+            let (total, lapsed) = fenced.await;
+            let total = total?;
+            (all.count, all.coverage) = (all.count + total.count, total.coverage);
+            if lapsed.is_empty() || !all.coverage.is_complete() {
+                break;
+            }
+            // A transaction may have moved an item into any range that the walk had passed, so none is confirmed.
+            (all.coverage.missing, all.coverage.ranges_done) = (lapsed, 0);
+        }
+        Ok(Removed { is_done: all.coverage.is_complete(), ..all })
     }
 
     /// Clears a space, so that no older record can be read. An unreachable node applies the clear before it serves

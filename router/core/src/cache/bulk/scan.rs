@@ -36,8 +36,8 @@ impl Cache {
 
     /// Returns a page with the full number of records, unless the scan ends first, by joining several pages.
     ///
-    /// A single page can be short, because one node may own most ranges in that part of the hash space, and because
-    /// nodes limit how long they search. If few keys match, this function stops after half of the remaining time and
+    /// A single page can be short, because nodes limit its size and how long they search.
+    /// If few keys match, this function stops after half of the remaining time and
     /// returns a short page.
     pub async fn whole_page(&self, request: PageRequest<'_>, deadline: Deadline) -> Result<Page, Failure> {
         let give_up_at = Deadline::after(deadline.remaining() / 2);
@@ -50,6 +50,10 @@ impl Cache {
             let more = self.page(PageRequest { from_hash, records_max, ..request }, deadline).await;
             // Return the records found so far. If the error persists, the request for the next page reports it.
             let Ok(more) = more else { break };
+            // The next request has its whole timeout to wait for a failover.
+            if whole.coverage.is_complete() && !more.coverage.is_complete() {
+                break;
+            }
             whole.entries.extend(more.entries);
             whole.next_hash = more.next_hash;
             whole.coverage.join(&more.coverage);

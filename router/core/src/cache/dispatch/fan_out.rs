@@ -1,7 +1,11 @@
 //! Sends a request to the primaries of all ranges concurrently, and tracks which ranges contributed.
+//!
+//! A node may end a listing, count or removal after a short step. The fan-out then asks for the remaining ranges. Its
+//! timeout bounds only the time without progress.
 
 use std::{
-    collections::{BTreeSet, HashMap},
+    collections::{BTreeMap, BTreeSet, HashMap},
+    ops::RangeInclusive,
     time::Duration,
 };
 
@@ -16,7 +20,7 @@ use ringhold_model::{
 use ringhold_rpc::{Backoff, CallError, Deadline};
 use serde::Serialize;
 
-use super::{coverage::Coverage, dispatcher::Dispatcher};
+use super::{coverage::Coverage, dispatcher::Dispatcher, progress::note_step};
 use crate::{
     cache::{Failure, Reason},
     view::View,
@@ -69,6 +73,14 @@ pub(crate) struct Gathered<T> {
     pub coverage: Coverage,
 }
 
+/// The method of a fan-out, and the records that it asks about.
+pub(super) struct FanOut<'f> {
+    pub method: Method,
+    pub filter: Filter<'f>,
+    /// Only the ranges that overlap these hashes are asked for.
+    pub hashes: RangeInclusive<u64>,
+}
+
 impl Dispatcher {
     /// Sends a request about the filter's records to the primary of every range. The ranges before the one that
     /// contains `from_hash` are skipped.
@@ -83,13 +95,34 @@ impl Dispatcher {
         read: impl Fn(NodeId, &Bytes) -> Result<NodeResult<T>, CallError>,
         deadline: Deadline,
     ) -> Result<Gathered<T>, Failure> {
+        let mut parts = Vec::new();
+        let keep = |part| {
+            parts.push(part);
+            0
+        };
+        let fan_out = FanOut { method, filter, hashes: from_hash..=u64::MAX };
+        let coverage = self.gather_into(fan_out, ask, read, keep, deadline).await?;
+        Ok(Gathered { parts, coverage })
+    }
+
+    /// Like [`Dispatcher::gather`], but passes each result to `merge`. That returns the number of records that the call
+    /// has removed, which is progress even if no range is finished.
+    pub(super) async fn gather_into<'f, T, R: Serialize>(
+        &self,
+        FanOut { method, filter, hashes }: FanOut<'f>,
+        ask: impl Fn(Selection<'f>) -> R,
+        read: impl Fn(NodeId, &Bytes) -> Result<NodeResult<T>, CallError>,
+        mut merge: impl FnMut(T) -> u64,
+        mut deadline: Deadline,
+    ) -> Result<Coverage, Failure> {
         let view = self.view.load_full();
         if view.index() == 0 {
             return Err(Failure::not_applied(Reason::NoView));
         }
-        let first = usize::from(range_of(from_hash, view.state.range_bits).0);
+        let [first, last] = [hashes.start(), hashes.end()].map(|hash| range_of(*hash, view.state.range_bits).0);
         let mut run = Gather {
-            open: (first..view.ranges()).map(|at| RangeId(at as u16)).collect(),
+            open: (first..=last).take_while(|at| usize::from(*at) < view.ranges()).map(RangeId).collect(),
+            begun: BTreeSet::new(),
             lost: HashMap::new(),
             needed_view: 0,
             is_scan: method == Method::Scan,
@@ -97,20 +130,35 @@ impl Dispatcher {
             refused: None,
             backend_fault: None,
         };
-        let mut parts = Vec::new();
-        let give_up_at = Deadline::after(FAILOVER_TIMEOUT).earlier(deadline);
+        let (timeout, mut is_long) = (deadline.remaining(), false);
+        let mut give_up_at = Deadline::after(FAILOVER_TIMEOUT).earlier(deadline);
         let mut backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(100));
         loop {
-            let view = self.view.load_full();
+            let (view, left) = (self.view.load_full(), run.unfinished());
             let ask = |ranges: &[RangeRef]| ask(filter.selection(&view, ranges));
-            parts.extend(self.gather_once(&view, &mut run, method, ask, &read, deadline).await);
+            let parts = self.gather_once(&view, &mut run, method, ask, &read, deadline).await;
+            let (removed, finished) = (parts.into_iter().map(&mut merge).sum::<u64>(), left - run.unfinished());
             if let Some(fault) = run.refused {
                 return Err(Failure::from_fault(&fault));
             }
+            if method.walks_in_steps() && (removed > 0 || finished > 0) {
+                let was_long = is_long;
+                is_long |= !run.open.is_empty();
+                note_step(|progress| {
+                    progress.removed += removed;
+                    progress.ranges += if is_long { finished as u64 } else { 0 };
+                    progress.ranges_total += if is_long && !was_long { left as u64 } else { 0 };
+                });
+                if !run.open.is_empty() {
+                    deadline = Deadline::after(timeout);
+                    give_up_at = Deadline::after(FAILOVER_TIMEOUT).earlier(deadline);
+                    continue;
+                }
+            }
             if run.open.is_empty() || give_up_at.has_passed() {
-                let coverage = run.coverage(&self.view.load_full(), first);
+                let coverage = run.coverage(&self.view.load_full());
                 if run.has_contribution {
-                    return Ok(Gathered { parts, coverage });
+                    return Ok(coverage);
                 }
                 // No range contributed, so report the backend's error as the cause.
                 if let Some(fault) = run.backend_fault {
@@ -119,7 +167,7 @@ impl Dispatcher {
                 // No node responded. Fail, because an empty result would be mistaken for "no records". Only a removal
                 // returns its result, whose coverage tells the caller that it is incomplete.
                 return match method {
-                    Method::Remove | Method::Purge => Ok(Gathered { parts, coverage }),
+                    Method::Remove | Method::Purge => Ok(coverage),
                     _ => Err(Failure::not_applied(Reason::NoAnswer)),
                 };
             }
@@ -141,10 +189,14 @@ impl Dispatcher {
         read: &impl Fn(NodeId, &Bytes) -> Result<NodeResult<T>, CallError>,
         deadline: Deadline,
     ) -> Vec<T> {
+        let mut by_primary = BTreeMap::<NodeId, Vec<RangeRef>>::new();
+        for &range in &run.open {
+            let route = view.route_of(range);
+            let Some(node) = route.primary else { continue };
+            by_primary.entry(node).or_default().push(RangeRef { range, epoch: route.epoch });
+        }
         let mut calls = Vec::new();
-        for (node, mut ranges) in view.ranges_by_primary() {
-            ranges.retain(|range| run.open.contains(&range.range));
-            let Some(node) = node.filter(|_| !ranges.is_empty()) else { continue };
+        for (node, ranges) in by_primary {
             let request = ask(&ranges);
             calls.push(async move {
                 let reply = tokio::select! {
@@ -161,6 +213,7 @@ impl Dispatcher {
                 Ok(part) => {
                     run.needed_view = run.needed_view.max(part.view);
                     part.done.iter().for_each(|range| run.has_contribution |= run.open.remove(range));
+                    run.begun.insert(node);
                     parts.push(part.value);
                 }
                 Err(error) => run.handle_error(&self.view.load(), node, &ranges, &error),
@@ -204,6 +257,8 @@ impl Dispatcher {
 /// The progress of a fan-out.
 struct Gather {
     open: BTreeSet<RangeId>,
+    /// The nodes that have served a step.
+    begun: BTreeSet<NodeId>,
     /// The ranges that are no longer retried, each with the node that failed to respond for it.
     lost: HashMap<RangeId, NodeId>,
     needed_view: u64,
@@ -221,8 +276,10 @@ impl Gather {
     /// Handles a failed call to a node. The node's ranges stay open if a retry may succeed.
     fn handle_error(&mut self, view: &View, node: NodeId, ranges: &[RangeRef], error: &CallError) {
         // Ranges that failed with a transient fault are retried, unless the node is overloaded: a retry would prolong
-        // the overload.
-        if matches!(error, CallError::Fault(fault) if fault.is_retryable() && *fault != Fault::Overloaded) {
+        // the overload. A walk that the node has begun does go on, so that its earlier steps are not wasted.
+        let has_begun = self.begun.contains(&node);
+        if matches!(error, CallError::Fault(fault) if fault.is_retryable() && (has_begun || *fault != Fault::Overloaded))
+        {
             return;
         }
         if let CallError::Fault(fault @ (Fault::ReplyFull { .. } | Fault::Unsupported(_))) = error {
@@ -244,7 +301,14 @@ impl Gather {
         }
     }
 
-    fn coverage(&self, view: &View, first: usize) -> Coverage {
+    fn unfinished(&self) -> usize {
+        self.open.len() + self.lost.len()
+    }
+
+    fn coverage(&self, view: &View) -> Coverage {
+        if self.unfinished() == 0 {
+            return Coverage::whole(view);
+        }
         let mut missing: BTreeSet<NodeId> = self.lost.values().copied().collect();
         missing.extend(self.open.iter().filter_map(|range| view.state.range(*range).and_then(|record| record.primary)));
         let holders: BTreeSet<NodeId> =
@@ -252,7 +316,7 @@ impl Gather {
         Coverage {
             nodes_total: holders.len(),
             ranges_total: view.ranges(),
-            ranges_done: view.ranges() - (self.open.len() + self.lost.len()).min(view.ranges() - first),
+            ranges_done: view.ranges().saturating_sub(self.unfinished()),
             missing,
         }
     }

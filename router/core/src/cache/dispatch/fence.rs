@@ -1,8 +1,10 @@
 //! Runs a clear or an invalidation behind a fence. Otherwise a transaction could read an item before the removal and
 //! write it back, or to another key, afterwards (rule O3).
+//!
+//! A fence expires unless it is renewed. The router therefore tracks whether every primary has had it without a gap.
 
 use std::{
-    collections::{BTreeSet, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     convert::Infallible,
     time::Duration,
 };
@@ -10,21 +12,23 @@ use std::{
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use ringhold_model::{
-    FeatureLevel, NamespaceId, NodeId,
+    FeatureLevel, Incarnation, NamespaceId, NodeId,
     fail_point::FailPoint,
     wire::{Fault, FenceRequest, HOLD_MS, Method, decode, encode_onto},
 };
 use ringhold_rpc::{CallError, Deadline, PendingCall};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::dispatcher::Dispatcher;
+use crate::view::View;
 
 /// The longest wait for transactions to release the items that a fence covers. Their holds cannot be renewed behind a
 /// fence, so they have expired by then.
 const HOLDS_WAIT_MAX: Duration = Duration::from_millis(HOLD_MS + 200);
-/// The timeout of a fence request. A slower node has stalled, and its transactions are not isolated anyway, so the
-/// removal proceeds without it.
+/// The timeout of a fence request. A slower node has stalled, so the removal proceeds without it.
 const RESPONSE_WAIT: Duration = Duration::from_secs(1);
+/// A fence counts as raised for this long after a confirmed request was sent. The margin covers clock drift.
+const CONFIRMED_FOR: Duration = Duration::from_millis(HOLD_MS - 100);
 /// The pause between requests while covered items are held.
 const POLL_PAUSE: Duration = Duration::from_millis(2);
 /// The pause between the requests that keep a fence up during a long removal.
@@ -59,6 +63,35 @@ struct Fence<'a> {
     request: FenceRequest<'a>,
 }
 
+/// One run of a node. A restart loses the fences.
+type Run = (NodeId, Option<Incarnation>);
+
+/// Tracks whether a fence has been up on every primary since no covered item was held.
+#[derive(Debug, Default)]
+struct Continuity {
+    /// The time until which each primary certainly has the fence.
+    confirmed_until: BTreeMap<Run, Instant>,
+    /// The nodes that may have led ranges without the fence.
+    lapsed: BTreeSet<NodeId>,
+}
+
+impl Continuity {
+    /// Notes the nodes whose fence may have expired, and the primaries that have not had it from the beginning.
+    fn check(&mut self, view: &View) {
+        let (primaries, now) = (primaries(view), Instant::now());
+        let expired = self.confirmed_until.iter().filter(|(_, until)| **until <= now).map(|(run, _)| run);
+        let unconfirmed = primaries.iter().filter(|run| !self.confirmed_until.contains_key(run));
+        self.lapsed.extend(expired.chain(unconfirmed).map(|(node, _)| *node));
+        self.confirmed_until.retain(|run, _| primaries.contains(run));
+    }
+}
+
+fn primaries(view: &View) -> BTreeSet<Run> {
+    let mut nodes = BTreeSet::new();
+    nodes.extend(view.state.ranges.iter().filter_map(|range| range.primary));
+    nodes.into_iter().map(|node| (node, view.incarnation(node))).collect()
+}
+
 impl Dispatcher {
     /// Runs `removal` while no transaction can read an item of these namespaces that matches the pattern or has one of the tags.
     pub(crate) async fn behind_fence<T>(
@@ -68,71 +101,102 @@ impl Dispatcher {
         deadline: Deadline,
         removal: impl Future<Output = T>,
     ) -> T {
+        self.behind_checked_fence(namespaces, pattern, tags, deadline, removal).await.0
+    }
+
+    /// Like [`Dispatcher::behind_fence`], and also returns the primaries on which the fence may have lapsed.
+    pub(crate) async fn behind_checked_fence<T>(
+        &self,
+        namespaces: Vec<NamespaceId>,
+        pattern: Option<&str>,
+        tags: &[&str],
+        deadline: Deadline,
+        removal: impl Future<Output = T>,
+    ) -> (T, BTreeSet<NodeId>) {
         let is_supported = self.view.load().state.level >= FeatureLevel::FENCES;
         if namespaces.is_empty() || !is_supported || FailPoint::RemoveWithoutFence.is_set() {
-            return removal.await;
+            return (removal.await, BTreeSet::new());
         }
         let id = (self.router, rand::random());
         let request = FenceRequest { id, namespaces, pattern, tags: tags.to_vec(), lifts: false };
         let fence = Fence { dispatcher: self, request };
-        fence.raise(Deadline::after(HOLDS_WAIT_MAX).earlier(deadline)).await;
-        tokio::select! {
+        let mut continuity = fence.raise(Deadline::after(HOLDS_WAIT_MAX).earlier(deadline)).await;
+        let result = tokio::select! {
             biased;
             result = removal => result,
-            never = fence.keep_up() => match never {},
-        }
+            never = fence.keep_up(&mut continuity) => match never {},
+        };
+        continuity.check(&self.view.load());
+        (result, continuity.lapsed)
     }
 }
 
 impl Fence<'_> {
     /// Waits until every primary has the fence, and no transaction holds an item that the fence covers.
-    async fn raise(&self, deadline: Deadline) {
+    async fn raise(&self, deadline: Deadline) -> Continuity {
         let mut pause = POLL_PAUSE;
         loop {
-            let is_free = |response: Result<bytes::Bytes, CallError>| match response {
-                Ok(frame) => decode(&frame).unwrap_or(true),
-                Err(error) => !matches!(error, CallError::Overloaded | CallError::Fault(Fault::Overloaded)),
+            let must_wait = |response: &Result<bool, CallError>| {
+                matches!(response, Ok(false) | Err(CallError::Overloaded | CallError::Fault(Fault::Overloaded)))
             };
-            let calls = self.send(Deadline::after(RESPONSE_WAIT).earlier(deadline));
-            let responses = join_all(calls.into_iter().map(|call| async { call?.await })).await;
-            if responses.into_iter().all(is_free) || deadline.has_passed() {
-                return;
+            let until = Instant::now() + CONFIRMED_FOR;
+            let responses = self.ask(Deadline::after(RESPONSE_WAIT).earlier(deadline)).await;
+            if !responses.iter().any(|(_, response)| must_wait(response)) || deadline.has_passed() {
+                let mut continuity = Continuity::default();
+                for (run, response) in responses {
+                    match response {
+                        Ok(true) => _ = continuity.confirmed_until.insert(run, until),
+                        _ => _ = continuity.lapsed.insert(run.0),
+                    }
+                }
+                return continuity;
             }
             sleep(pause.min(deadline.remaining())).await;
             pause = (pause * 2).min(RENEWAL_PAUSE / 10);
         }
     }
 
-    async fn keep_up(&self) -> Infallible {
+    async fn keep_up(&self, continuity: &mut Continuity) -> Infallible {
+        let mut sent_at = Instant::now();
         loop {
-            sleep(RENEWAL_PAUSE).await;
-            self.send_without_waiting();
+            sleep_until(sent_at + RENEWAL_PAUSE).await;
+            sent_at = Instant::now();
+            let responses = self.ask(Deadline::after(RESPONSE_WAIT)).await;
+            // The check comes first, because a late renewal raises the fence again without closing the gap.
+            continuity.check(&self.dispatcher.view.load());
+            for (run, _) in responses.into_iter().filter(|(_, response)| response.is_ok()) {
+                continuity.confirmed_until.entry(run).and_modify(|until| *until = sent_at + CONFIRMED_FOR);
+            }
         }
     }
 
-    fn send_without_waiting(&self) {
-        self.dispatcher.fence_calls.keep(self.send(Deadline::after(RESPONSE_WAIT)));
+    /// Sends the request, and returns for each primary whether no covered item is held there.
+    async fn ask(&self, deadline: Deadline) -> Vec<(Run, Result<bool, CallError>)> {
+        async fn is_free(call: Result<PendingCall, CallError>) -> Result<bool, CallError> {
+            Ok(decode(&call?.await?)?)
+        }
+        join_all(self.send(deadline).into_iter().map(|(run, call)| async move { (run, is_free(call).await) })).await
     }
 
     /// Sends the request to every node, since any of them may become a primary meanwhile. Returns the calls to the
     /// present primaries.
-    fn send(&self, deadline: Deadline) -> Vec<Result<PendingCall, CallError>> {
+    fn send(&self, deadline: Deadline) -> Vec<(Run, Result<PendingCall, CallError>)> {
         let view = self.dispatcher.view.load();
         let start = |node| {
             let connection = self.dispatcher.nodes.connection(&view, node)?;
             connection.data.start(Method::Fence, (deadline, None), |out| encode_onto(&self.request, out))
         };
-        let mut primaries = BTreeSet::<NodeId>::new();
-        primaries.extend(view.state.ranges.iter().filter_map(|range| range.primary));
-        self.dispatcher.fence_calls.keep(view.active_nodes().filter(|node| !primaries.contains(node)).map(start));
-        primaries.into_iter().map(start).collect()
+        let primaries = primaries(&view);
+        let others = view.active_nodes().filter(|node| !primaries.contains(&(*node, view.incarnation(*node))));
+        self.dispatcher.fence_calls.keep(others.map(start));
+        primaries.into_iter().map(|run| (run, start(run.0))).collect()
     }
 }
 
 impl Drop for Fence<'_> {
     fn drop(&mut self) {
         (self.request.lifts, self.request.pattern, self.request.tags) = (true, None, Vec::new());
-        self.send_without_waiting();
+        self.dispatcher.fence_calls.keep(self.send(Deadline::after(RESPONSE_WAIT)).into_iter().map(|(_, call)| call));
     }
 }
 

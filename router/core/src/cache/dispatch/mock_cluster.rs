@@ -174,6 +174,7 @@ impl MockCluster {
             dispatcher: self.dispatcher.clone(),
             admission: Arc::new(Admission::new(None, 0, Duration::ZERO)),
             feeds: Arc::default(),
+            removals: Default::default(),
         }
     }
 

@@ -6,7 +6,7 @@
 //!
 //! Invariants:
 //! - A request never waits beyond its deadline. Only the waits in `claims` and `key_wait` are limited by their callers
-//!   instead.
+//!   instead, and a walk gets a new deadline with each step that advances.
 //! - A retried write keeps its operation id, so that it is applied only once. After a failover, only the new primary
 //!   can reject it (rule S4).
 //! - The operations of a request on one key take effect in their order, across retries, hedged reads and failovers.
@@ -18,7 +18,8 @@
 //! 2. `first`, with `batch`, `response` and `op_window`: the first attempt, which completes nearly every request.
 //! 3. `run` and `flight`: retries and hedged reads. `pending`, `plan` and `verdict` make the decisions, using `health`,
 //!    `latency` and `budget`.
-//! 4. `fan_out`, `scan` and `coverage`: calls to the primaries of all ranges. `ask`: calls to particular nodes.
+//! 4. `fan_out`, `page`, `scan`, `progress` and `coverage`: calls to the primaries of many ranges.
+//!    `ask`: calls to particular nodes.
 //! 5. `claims` and `key_wait`: long waits at a key's primary.
 //! 6. `propose`, `lease_holders`, `catch_up`, `clear` and `fence`: changes of the cluster state, and waiting for the
 //!    nodes to apply them.
@@ -47,8 +48,10 @@ pub mod mock_cluster;
 mod nodes;
 mod op_window;
 mod own_writes;
+mod page;
 mod pending;
 mod plan;
+mod progress;
 mod propose;
 mod response;
 mod run;
@@ -67,7 +70,9 @@ pub use fan_out::Filter;
 pub(crate) use fan_out::NodeResult;
 pub(crate) use nodes::Nodes;
 pub use own_writes::OwnWrites;
+pub(crate) use page::PAGE_BYTES_MAX;
+pub use page::{Entry, Page, PageRequest};
 pub use pending::Reads;
-pub(crate) use scan::PAGE_BYTES_MAX;
-pub use scan::{Entry, Page, PageRequest, Tagged};
+pub use progress::{Observer, Progress};
+pub use scan::Tagged;
 pub(crate) use scan::{FirstKeys, Total};

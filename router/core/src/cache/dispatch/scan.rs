@@ -1,74 +1,23 @@
-//! Requests over many keys: scans in hash order, key listings in key order, counts and removals.
+//! Requests over many keys: key listings in key order, counts and removals.
 
 use bytes::Bytes;
 use ringhold_model::{
-    NodeId,
+    FeatureLevel, NodeId,
     wire::{
-        Attribution, CountReply, FirstKeysReply, FirstKeysRequest, Method, RemoveReply, RemoveRequest, ScanContent,
-        ScanNote, ScanReply, ScanRequest, TaggedKeysRequest, decode, decode_next,
+        Attribution, CountReply, FirstKeysReply, FirstKeysRequest, Method, RemoveReply, RemoveRequest, Selection,
+        TaggedKeysRequest, decode,
     },
 };
 use ringhold_rpc::{CallError, Deadline};
+use serde::Serialize;
 
 use super::{
     attribution::{Attributed, append_attribution},
     coverage::Coverage,
     dispatcher::Dispatcher,
-    fan_out::{Filter, Gathered, NodeResult},
+    fan_out::{FanOut, Filter, Gathered, NodeResult},
 };
-use crate::cache::{Failure, Item};
-
-/// The maximum number of bytes of records that one node returns for one page.
-pub(crate) const PAGE_BYTES_MAX: u32 = 4 * 1024 * 1024;
-
-/// A request for one page of a scan in hash order.
-#[derive(Clone, Copy, Debug)]
-pub struct PageRequest<'a> {
-    /// The records to scan.
-    pub filter: Filter<'a>,
-    /// The key hash at which the page starts. The first page starts at 0.
-    pub from_hash: u64,
-    /// The maximum number of records in the page.
-    pub records_max: usize,
-    /// The parts of each record to return.
-    pub content: ScanContent,
-}
-
-/// One record in a page.
-#[derive(Clone, Debug)]
-pub struct Entry {
-    hash: u64,
-    key: Bytes,
-    /// The item's value and metadata.
-    pub item: Item,
-    /// How long the item is kept as stale after its TTL, in milliseconds. It is 0 unless the [`ScanContent`] includes it.
-    pub stale_ms: u64,
-    /// The node's note on the record, if the [`ScanContent`] asks for notes.
-    pub note: Option<ScanNote>,
-}
-
-impl Entry {
-    /// Returns the key.
-    pub fn key(&self) -> &str {
-        std::str::from_utf8(&self.key).unwrap_or_default()
-    }
-
-    /// Returns why the value could not be read, in which case `item` has none.
-    pub fn unreadable(&self) -> Option<&str> {
-        if let Some(ScanNote::Unreadable(why)) = &self.note { Some(why) } else { None }
-    }
-}
-
-/// One page of a scan.
-#[derive(Debug)]
-pub struct Page {
-    /// The records, in hash order.
-    pub entries: Vec<Entry>,
-    /// The key hash at which the next page starts, or `None` if this is the last page.
-    pub next_hash: Option<u64>,
-    /// The nodes and ranges that contributed.
-    pub coverage: Coverage,
-}
+use crate::cache::Failure;
 
 /// The first matching keys in key order.
 #[derive(Debug)]
@@ -100,27 +49,6 @@ pub struct Total {
 }
 
 impl Dispatcher {
-    /// Returns one page of a scan in hash order. A key that exists throughout the scan is returned exactly once, even
-    /// if ranges move, because the cursor is a position in the hash space and not on a node.
-    pub(crate) async fn page(&self, request: PageRequest<'_>, deadline: Deadline) -> Result<Page, Failure> {
-        let share = self.page_share(request.records_max);
-        let PageRequest { filter, from_hash, content, .. } = request;
-        let ask =
-            |selection| ScanRequest { selection, from_hash, records_max: share, bytes_max: PAGE_BYTES_MAX, content };
-        let gathered = self.gather((Method::Scan, from_hash), filter, ask, read_page, deadline).await?;
-        let next = gathered.parts.iter().filter_map(|(_, next)| *next).min();
-        let mut entries: Vec<Entry> = gathered.parts.into_iter().flat_map(|(entries, _)| entries).collect();
-        entries.sort_unstable_by(|a, b| (a.hash, &a.key).cmp(&(b.hash, &b.key)));
-        let next_hash = cut(&mut entries, request.records_max, next);
-        Ok(Page { entries, next_hash, coverage: gathered.coverage })
-    }
-
-    /// Returns the number of records to request from each node for a page: an even share plus some slack.
-    fn page_share(&self, records_max: usize) -> u32 {
-        let nodes = self.view.load().holders().max(1);
-        (records_max.div_ceil(nodes) * 5 / 4 + 8).min(records_max.max(1)) as u32
-    }
-
     /// Returns the first `keys_max` matching keys in key order.
     pub(crate) async fn first_keys(
         &self,
@@ -129,8 +57,20 @@ impl Dispatcher {
         deadline: Deadline,
     ) -> Result<FirstKeys, Failure> {
         let ask = |selection| FirstKeysRequest { selection, keys_max: keys_max as u32 };
-        let gathered = self.gather((Method::FirstKeys, 0), filter, ask, read_keys, deadline).await?;
-        Ok(FirstKeys::of(gathered, keys_max))
+        self.lowest_keys(Method::FirstKeys, filter, ask, keys_max, deadline).await
+    }
+
+    /// Like [`Dispatcher::first_keys`], but the total is only a lower bound.
+    pub(crate) async fn uncounted_keys(
+        &self,
+        filter: Filter<'_>,
+        keys_max: usize,
+        deadline: Deadline,
+    ) -> Result<FirstKeys, Failure> {
+        let is_supported = self.view.load().state.level >= FeatureLevel::UNCOUNTED_KEYS;
+        let method = if is_supported { Method::UncountedKeys } else { Method::FirstKeys };
+        let ask = |selection| FirstKeysRequest { selection, keys_max: keys_max as u32 };
+        self.lowest_keys(method, filter, ask, keys_max, deadline).await
     }
 
     /// Returns the first `keys_max` keys that match the tags and the filter, in key order.
@@ -142,8 +82,30 @@ impl Dispatcher {
         deadline: Deadline,
     ) -> Result<FirstKeys, Failure> {
         let ask = |selection| TaggedKeysRequest { selection, tags: tags.to_vec(), is_union, keys_max: keys_max as u32 };
-        let gathered = self.gather((Method::TaggedKeys, 0), filter, ask, read_keys, deadline).await?;
-        Ok(FirstKeys::of(gathered, keys_max))
+        self.lowest_keys(Method::TaggedKeys, filter, ask, keys_max, deadline).await
+    }
+
+    /// Merges the keys of each step at once, so that the memory does not grow with the number of steps.
+    async fn lowest_keys<'f, R: Serialize>(
+        &self,
+        method: Method,
+        filter: Filter<'f>,
+        ask: impl Fn(Selection<'f>) -> R,
+        keys_max: usize,
+        deadline: Deadline,
+    ) -> Result<FirstKeys, Failure> {
+        let (mut keys, mut total) = (Vec::new(), 0);
+        let merge = |(more, count): KeysPart| {
+            total += count;
+            keys.extend(more);
+            // The stable sort merges the two sorted runs in linear time.
+            keys.sort();
+            keys.truncate(keys_max);
+            0
+        };
+        let fan_out = FanOut { method, filter, hashes: 0..=u64::MAX };
+        let coverage = self.gather_into(fan_out, ask, read_keys, merge, deadline).await?;
+        Ok(FirstKeys { keys, total, coverage })
     }
 
     /// Counts the matching records.
@@ -165,17 +127,14 @@ impl Dispatcher {
         append_attribution(&self.view.load(), &[(0, 0, None)], &mut attribution);
         let attribution: Option<Attribution<'_>> = decode(&attribution).ok();
         let ask = |selection| Attributed(RemoveRequest { selection, tags: tags.to_vec() }, attribution.as_ref());
-        self.gather((Method::Remove, 0), filter, ask, read, deadline).await.map(Total::of)
-    }
-}
-
-impl FirstKeys {
-    fn of(Gathered { parts, coverage }: Gathered<KeysPart>, keys_max: usize) -> Self {
-        let total = parts.iter().map(|(_, total)| total).sum();
-        let mut keys: Vec<String> = parts.into_iter().flat_map(|(keys, _)| keys).collect();
-        keys.sort_unstable();
-        keys.truncate(keys_max);
-        Self { keys, total, coverage }
+        let mut count = 0;
+        let merge = |removed: u64| {
+            count += removed;
+            removed
+        };
+        let fan_out = FanOut { method: Method::Remove, filter, hashes: 0..=u64::MAX };
+        let coverage = self.gather_into(fan_out, ask, read, merge, deadline).await?;
+        Ok(Total { count, coverage })
     }
 }
 
@@ -192,37 +151,4 @@ fn read_keys(_: NodeId, frame: &Bytes) -> Result<NodeResult<KeysPart>, CallError
     let reply: FirstKeysReply<'_> = decode(frame)?;
     let keys = reply.keys.into_iter().map(str::to_owned).collect();
     Ok(NodeResult { value: (keys, reply.total), done: reply.done, view: reply.view })
-}
-
-type PagePart = (Vec<Entry>, Option<u64>);
-
-fn read_page(_: NodeId, frame: &Bytes) -> Result<NodeResult<PagePart>, CallError> {
-    let (reply, rest): (ScanReply<'_>, _) = decode_next(frame)?;
-    let (stale_times, rest): (Vec<u64>, _) = if rest.is_empty() { (Vec::new(), rest) } else { decode_next(rest)? };
-    let mut notes: Vec<Option<ScanNote>> = if rest.is_empty() { Vec::new() } else { decode(rest)? };
-    let entries = reply.entries.iter().enumerate().map(|(at, entry)| Entry {
-        stale_ms: stale_times.get(at).copied().unwrap_or(0),
-        note: notes.get_mut(at).and_then(Option::take),
-        hash: entry.hash,
-        key: frame.slice_ref(entry.key.as_bytes()),
-        item: entry.item.map(|bytes| frame.slice_ref(bytes)),
-    });
-    Ok(NodeResult { value: (entries.collect(), reply.next_hash), done: reply.done, view: reply.view })
-}
-
-/// Truncates a page that was merged from the nodes' pages, and returns the hash at which the next page starts. `next`
-/// is the lowest hash at which any node stopped, so only the records below it are complete and are kept. At most
-/// `records_max` records are kept, except that records with the same hash are never split across pages.
-fn cut(entries: &mut Vec<Entry>, records_max: usize, next: Option<u64>) -> Option<u64> {
-    let mut next = next;
-    if entries.len() > records_max {
-        let boundary = entries[records_max].hash;
-        if next.is_none_or(|next| boundary < next) && entries[0].hash < boundary {
-            next = Some(boundary);
-        }
-    }
-    if let Some(next) = next {
-        entries.truncate(entries.partition_point(|entry| entry.hash < next));
-    }
-    next
 }

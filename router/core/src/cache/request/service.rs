@@ -9,6 +9,7 @@ use ringhold_model::{
     wire::{self, Action, Condition, Conflict, Fault},
 };
 use ringhold_rpc::{Callers, Deadline};
+use tokio_util::task::TaskTracker;
 
 use super::memory;
 use crate::{
@@ -35,6 +36,8 @@ pub struct Cache {
     pub(crate) dispatcher: Arc<Dispatcher>,
     pub(in crate::cache) admission: Arc<Admission>,
     pub(in crate::cache) feeds: Arc<SharedFeeds>,
+    /// The tasks of this worker's removals.
+    pub(in crate::cache) removals: TaskTracker,
 }
 
 /// The parameters that all operations of a request share.
@@ -64,6 +67,7 @@ impl Cache {
             dispatcher: Arc::new(Dispatcher::new(view, Nodes::new(callers), router, counters)),
             admission,
             feeds: Arc::default(),
+            removals: TaskTracker::new(),
         }
     }
 

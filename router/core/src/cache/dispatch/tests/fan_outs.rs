@@ -13,7 +13,8 @@ use crate::cache::{
     dispatch::{
         fan_out::Filter,
         mock_cluster::{Answer, Asked, MockCluster, SPACE, soon, state},
-        scan::{PageRequest, Total},
+        page::PageRequest,
+        scan::Total,
     },
 };
 
