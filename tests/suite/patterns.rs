@@ -1,6 +1,8 @@
 //! Tests `fnmatch` patterns in every endpoint that accepts one.
 
-use ringhold_harness::client::Api;
+use std::{io::Write, net::TcpStream};
+
+use ringhold_harness::{client::Api, cluster::Cluster, wait};
 use serde_json::{Value, json};
 
 use crate::shared;
@@ -155,4 +157,51 @@ async fn empty_and_overlong_patterns_are_refused_everywhere() {
         api.get("/api/cache/keys?pattern=a&pattern=b").await.validation_errors(),
         ["duplicate_field query.pattern"]
     );
+}
+
+#[tokio::test]
+async fn a_page_without_the_total_differs_in_nothing_else() {
+    let api = filled().await;
+    for query in ["limit=3", "limit=4", "limit=2&offset=2", "limit=3&cursor=", "tag=none"] {
+        let path = format!("/api/cache/keys?pattern=user:*&{query}");
+        let pages = [api.get(&path).await.ok(), api.get(&format!("{path}&include_total=false")).await.ok()];
+        assert!(pages[0]["total_keys"].is_u64() && pages[1]["total_keys"].is_null(), "{query}");
+        let [counted, uncounted] = pages.map(|page| {
+            let keys: Vec<_> = page["keys"].as_array().expect("a list").iter().map(|row| &row["key"]).collect();
+            json!([keys, page["next_offset"], page["next_cursor"]])
+        });
+        assert_eq!(counted, uncounted, "{query}");
+    }
+}
+
+#[tokio::test]
+async fn a_removal_goes_on_after_its_client_has_disconnected() {
+    let api = filled().await;
+    let request = api.request(reqwest::Method::POST, "/").build().unwrap();
+    let namespace = request.headers()["x-cache-namespace"].to_str().unwrap();
+    let head = format!(
+        "POST /api/cache/clear?pattern=*b HTTP/1.1\r\nHost: localhost\r\nX-Cache-Namespace: {namespace}\r\n\r\n"
+    );
+    TcpStream::connect(api.base().trim_start_matches("http://")).unwrap().write_all(head.as_bytes()).unwrap();
+    wait::until("the removal", async || matched(&api, "*b").await.is_empty()).await;
+}
+
+/// The first step finishes the ranges of the living nodes, and the others take until the failover.
+#[tokio::test]
+async fn a_removal_reports_its_progress_and_finishes_through_a_failover() {
+    const PROGRESS: &str = "application/vnd.ringhold.progress+ndjson";
+    let mut cluster = Cluster::start_for_faults().await;
+    let api = cluster.api();
+    let follower = cluster.follower().await;
+    api.set("kept", json!(1)).await;
+    api.set("a:draft", json!(1)).await;
+    cluster.nodes[follower].kill();
+    let request = api.request(reqwest::Method::POST, "/api/cache/invalidate").header("Accept", PROGRESS);
+    let response = api.send(request.json(&json!({"pattern": "*:draft"}))).await;
+    assert_eq!(response.header("content-type"), Some(PROGRESS), "{}", response.text);
+    let lines: Vec<Value> = response.text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    let [first, .., status, body] = &lines[..] else { panic!("{lines:?}") };
+    assert!(first["ranges"].as_u64() > Some(0), "{first}");
+    assert_eq!(json!([status["status"], body["deleted_count"]]), json!([200, 1]), "{body}");
+    assert_eq!(matched(&api, "*").await, ["kept"]);
 }

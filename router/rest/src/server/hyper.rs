@@ -84,10 +84,11 @@ where
 }
 
 /// Returns whether the request that starts with `head` makes the nodes scan their keys, or is an endless stream.
+/// Removals do not count, because they go on without their clients.
 fn is_scan(head: &[u8]) -> bool {
     let target = head.split(|byte| *byte == b' ').nth(1).unwrap_or_default();
     let Some(call) = target.strip_prefix(b"/api/cache/") else { return false };
-    ["keys", "export", "analytics/", "clear", "invalidate", "warm/", "events"]
+    ["keys", "export", "analytics/", "clear/preview", "invalidate/preview", "warm/", "events"]
         .iter()
         .any(|scan| call.starts_with(scan.as_bytes()))
 }

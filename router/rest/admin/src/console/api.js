@@ -17,13 +17,15 @@
  * @property {AbortSignal} [signal]
  */
 
-/** Longest wait for an answer, in milliseconds. */
+/** Longest wait for an answer or for progress, in milliseconds. */
 const PATIENCE_MS = 30000;
 /** A stream that is silent for this long is broken, because routers send a heartbeat after 3 seconds. */
 const SILENCE_MS = 10000;
 /** How often a router may say that it does not know a call, and how long to wait for another one, in milliseconds. */
 const UNKNOWN_MAX = 5;
 const OTHER_ROUTER_MS = 300;
+/** The media type of a response with lines of progress, a line with the status, and a line with the body. */
+const PROGRESS = 'application/vnd.ringhold.progress+ndjson';
 const UNKNOWN_CALL = 'not_found';
 
 /** Why a call did not do what it should. */
@@ -118,14 +120,19 @@ function fetchApi(method, path, { query = {}, body, headers = {}, signal }) {
 async function send(method, path, ask = {}) {
   const { signal } = ask;
   const stop = new AbortController();
-  const timer = setTimeout(() => stop.abort(), PATIENCE_MS);
+  let timer = setTimeout(() => stop.abort(), PATIENCE_MS);
   if (signal?.aborted) stop.abort();
   const abort = () => stop.abort();
   signal?.addEventListener('abort', abort);
   let answer;
   let text;
   try {
-    answer = await fetchApi(method, path, { ...ask, signal: stop.signal });
+    const headers = { Accept: `*/*, ${PROGRESS}`, ...ask.headers };
+    answer = await fetchApi(method, path, { ...ask, headers, signal: stop.signal });
+    answer = await afterProgress(answer, () => {
+      clearTimeout(timer);
+      timer = setTimeout(abort, PATIENCE_MS);
+    });
     text = await answer.text();
   } catch (fault) {
     if (signal?.aborted) throw fault;
@@ -136,6 +143,24 @@ async function send(method, path, ask = {}) {
   }
   if (answer.ok) return text;
   throw refusal(answer, text);
+}
+
+/**
+ * If a response reports progress, waits for the response that follows. Any other is returned as it is.
+ * @param {Response} answer
+ * @param {() => void} onprogress
+ */
+async function afterProgress(answer, onprogress) {
+  if (!answer.body || answer.headers.get('Content-Type') !== PROGRESS) return answer;
+  const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();
+  let lines = [''];
+  for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
+    onprogress();
+    lines = (lines.join('\n') + chunk.value).split('\n').slice(-3);
+  }
+  const { status } = JSON.parse(lines[0]);
+  if (!status) throw new Error('The progress reports ended without a result');
+  return new Response(lines[1], { status });
 }
 
 /**

@@ -1,4 +1,4 @@
-// The Keys screen. Each search scans the nodes, so it starts when the form is submitted, not with each letter.
+// The Keys screen. A search may scan all keys, so it starts when the form is submitted, not with each letter.
 
 import { call, may, seesSpace, session, told } from './api.js';
 import { button, choice, foreign, h, part, show } from './dom.js';
@@ -169,7 +169,9 @@ async function load(place, parameters, signal) {
     try {
       const cursor = search.cursor === FIRST ? null : search.cursor;
       const query = { ...wanted(search), backend: session.backend, limit: PAGE, offset: search.offset, cursor };
-      const page = await call('GET', 'cache/keys', { query, signal });
+      // A page of a prefix costs little however many keys match, so it is shown before they are counted.
+      const isCountedLater = Boolean(search.text) && (search.by || 'prefix') === 'prefix' && !search.cursor;
+      const page = await call('GET', 'cache/keys', { query: { ...query, include_total: !isCountedLater }, signal });
       // A router of the last release steps over what it does not know.
       if (search.by === 'tag' && page.keys.some((/** @type {Row} */ row) => !row.tags)) {
         throw new Error('This router cannot search by tag. If an upgrade is under way, try again in a moment');
@@ -183,7 +185,18 @@ async function load(place, parameters, signal) {
       place.removeAttribute('aria-busy');
     }
   }
+  const { page } = list;
+  const isLast = page.next_offset === null && (page.keys.length > 0 || page.offset === 0);
+  if (!search.cursor && isLast) page.total_keys ??= page.offset + page.keys.length;
   showPage(place, parameters);
+  if (page.total_keys !== null || search.cursor) return;
+  try {
+    const query = { ...wanted(search), backend: session.backend, limit: 1 };
+    page.total_keys = (await call('GET', 'cache/keys', { query, signal })).total_keys;
+  } catch (fault) {
+    if (!signal.aborted) throw fault;
+  }
+  if (list.page === page && !signal.aborted) showPage(place, parameters);
 }
 
 /**

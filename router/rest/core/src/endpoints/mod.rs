@@ -17,6 +17,7 @@ mod items;
 pub mod keys;
 mod locate;
 mod members;
+mod progress;
 pub mod set;
 pub(crate) mod transaction;
 mod warm;

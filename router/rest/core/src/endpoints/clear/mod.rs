@@ -5,10 +5,9 @@ pub(super) mod preview;
 
 use std::sync::Arc;
 
-use futures_util::future::join_all;
 use http::Method;
 use ringhold_model::{config::Backend, key::TAGS_MAX};
-use ringhold_router_core::cache::{Afterwards, Filter, Permission, Reach, Scope};
+use ringhold_router_core::cache::{Afterwards, Filter, Permission, Reach, Removal, Removed, Scope};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use utoipa::{
@@ -22,6 +21,7 @@ use crate::{
         state::{ApiState, require_complete},
     },
     definition::{Covered, Endpoint, EndpointBuilder, Input, Nothing, word},
+    endpoints::progress::with_progress,
     error::{ApiError, CallKind},
     openapi::{example::COVERAGE, schema},
 };
@@ -34,7 +34,7 @@ pub(super) fn definitions() -> [Endpoint; 2] {
     let pattern = Some("temp:*".into());
     let invalidated = Invalidated { message: message("Invalidated", 7), deleted_count: 7, tags, pattern };
     [
-        EndpointBuilder::new(Method::POST, "/api/cache/clear", permission, clear)
+        EndpointBuilder::new(Method::POST, "/api/cache/clear", permission, with_progress(clear))
             .about(
                 "clear",
                 "keys",
@@ -45,8 +45,8 @@ pub(super) fn definitions() -> [Endpoint; 2] {
             .in_namespace()
             .pattern_param("Include only the keys that match this glob.")
             .backend_param()
-            .responds(done, Covered(cleared, COVERAGE), &[422, 500, 5030, 504]),
-        EndpointBuilder::new(Method::POST, "/api/cache/invalidate", permission, invalidate)
+            .responds_as(done, Covered(cleared, COVERAGE), &[422, 500, 5030, 504]),
+        EndpointBuilder::new(Method::POST, "/api/cache/invalidate", permission, with_progress(invalidate))
             .about(
                 "invalidate",
                 "keys",
@@ -56,7 +56,7 @@ pub(super) fn definitions() -> [Endpoint; 2] {
             .in_namespace()
             .required_body(json!({"tags": ["user", "profile"], "pattern": "temp:*"}))
             .at_least_one("At least one of `tags` and `pattern` must be given.", &["backend"])
-            .responds(done, Covered(invalidated, COVERAGE), &[400, 408, 413, 415, 422, 500, 5030, 504]),
+            .responds_as(done, Covered(invalidated, COVERAGE), &[400, 408, 413, 415, 422, 500, 5030, 504]),
     ]
 }
 
@@ -133,13 +133,15 @@ async fn clear(api: Arc<ApiState>, input: Input<Nothing, ClearParams>) -> Result
         api.check_configured(named, &["query", "backend"], deadline).await?;
     }
     let namespace = api.namespace(&input.head.headers, deadline, CallKind::Write).await?;
-    let filter = namespace.map(|namespace| Filter { namespace, backend, pattern: pattern.as_deref() });
-    let removed = match filter {
-        None => Ok(api.cache.nothing_removed()),
-        Some(filter) if pattern.is_some() => api.cache.remove(filter, &[], deadline).await,
-        Some(filter) => api.cache.clear(filter, caller(&input.head.extensions), Afterwards::Speak, deadline).await,
+    let removed = match (namespace, pattern.as_deref()) {
+        (None, _) => api.cache.nothing_removed(),
+        (Some(namespace), None) => {
+            let (filter, caller) = (Filter { namespace, backend, pattern: None }, caller(&input.head.extensions));
+            let cleared = api.cache.clear(filter, caller, Afterwards::Speak, deadline).await;
+            cleared.map_err(|failure| api.deletion_error(&failure, 0))?
+        }
+        (Some(namespace), pattern) => remove(&api, Removal::new(namespace, &[backend], pattern, &[])).await?,
     };
-    let removed = removed.map_err(|failure| api.deletion_error(&failure, 0))?;
     let coverage = require_complete(&removed)?;
     let verb = if removed.is_estimate { "Cleared about" } else { "Cleared" };
     let (message, deleted_count) = (message(verb, removed.count), removed.count);
@@ -154,32 +156,22 @@ async fn invalidate(api: Arc<ApiState>, input: Input<Invalidation>) -> Result<Co
         api.check_configured(backend, &["body", "backend"], deadline).await?;
     }
     let namespace = api.namespace(&input.head.headers, deadline, CallKind::Write).await?;
-    let mut all = api.cache.nothing_removed();
-    let words: Vec<&str> = tags.iter().map(String::as_str).collect();
-    // Without a `backend` field, all backends are invalidated. The removals run concurrently, because each waits for a
-    // round trip to the slowest replica.
-    let backends = Backend::ALL.iter().filter(|backend| named.is_none_or(|named| named == **backend));
-    let filters =
-        backends.filter_map(|&backend| Some(Filter { namespace: namespace?, backend, pattern: pattern.as_deref() }));
-    let mut failure = None;
-    for removed in join_all(filters.map(|filter| api.cache.remove(filter, &words, deadline))).await {
-        match removed {
-            Ok(removed) => {
-                all.count += removed.count;
-                all.coverage.join(&removed.coverage);
-            }
-            Err(failed) => failure = failure.or(Some(failed)),
-        }
-    }
-    if let Some(failure) = failure {
-        return Err(api.deletion_error(&failure, all.count));
-    }
+    let backends: &[Backend] = if named.is_some() { named.as_slice() } else { Backend::ALL };
+    let all = match namespace {
+        Some(namespace) => remove(&api, Removal::new(namespace, backends, pattern.as_deref(), &tags)).await?,
+        None => api.cache.nothing_removed(),
+    };
     let coverage = require_complete(&all)?;
     let (message, deleted_count) = match all.count {
         0 => ("No item has such a tag or matches the pattern".into(), 0),
         count => (message("Invalidated", count), count),
     };
     Ok(Covered(Invalidated { message, deleted_count, tags, pattern }, coverage))
+}
+
+async fn remove(api: &ApiState, removal: Removal) -> Result<Removed, ApiError> {
+    let removed = api.cache.remove_queued(removal, api.options().request_timeout).await;
+    removed.map_err(|failed| api.deletion_error(&failed.failure, failed.count))
 }
 
 /// Rejects an invalidation that has neither tags nor a pattern.

@@ -16,6 +16,7 @@ use super::{ClearParams, Invalidation, check_not_empty};
 use crate::{
     context::state::{ApiState, coverage_counts},
     definition::{Covered, Endpoint, EndpointBuilder, Input, Nothing},
+    endpoints::progress::with_progress,
     error::{ApiError, CallKind},
     openapi::example::{COVERAGE, KEY},
 };
@@ -27,7 +28,7 @@ pub(in crate::endpoints) fn definitions() -> [Endpoint; 2] {
     let permission = Permission::Granted(Scope::Read, Reach::Namespace);
     let example = || Covered(Preview { count: 42, keys: vec![KEY.into()] }, COVERAGE);
     [
-        EndpointBuilder::new(Method::POST, "/api/cache/clear/preview", permission, clear)
+        EndpointBuilder::new(Method::POST, "/api/cache/clear/preview", permission, with_progress(clear))
             .about(
                 "previewClear",
                 "keys",
@@ -37,8 +38,8 @@ pub(in crate::endpoints) fn definitions() -> [Endpoint; 2] {
             .in_namespace()
             .pattern_param("Include only the keys that match this glob, as `clear` does.")
             .backend_param()
-            .responds("The number of items that match now, and their first keys.", example(), &[422, 500, 503, 504]),
-        EndpointBuilder::new(Method::POST, "/api/cache/invalidate/preview", permission, invalidate)
+            .responds_as("The number of items that match now, and their first keys.", example(), &[422, 500, 503, 504]),
+        EndpointBuilder::new(Method::POST, "/api/cache/invalidate/preview", permission, with_progress(invalidate))
             .about(
                 "previewInvalidate",
                 "keys",
@@ -48,7 +49,7 @@ pub(in crate::endpoints) fn definitions() -> [Endpoint; 2] {
             .in_namespace()
             .required_body(json!({"tags": ["user", "profile"], "pattern": "temp:*"}))
             .at_least_one("At least one of `tags` and `pattern` must be given.", &["backend"])
-            .responds(
+            .responds_as(
                 "The number of items that match now, and their first keys.",
                 example(),
                 &[400, 408, 413, 415, 422, 500, 503, 504],
@@ -90,7 +91,7 @@ async fn invalidate(api: Arc<ApiState>, input: Input<Invalidation>) -> Result<Co
         };
         for backend in backends {
             let filter = Filter { namespace, backend, pattern: pattern.as_deref() };
-            found.add(&api, filter, &tags, deadline).await?;
+            found.add(&api, filter, &tags, api.deadline()).await?;
         }
     }
     Ok(found.finish())

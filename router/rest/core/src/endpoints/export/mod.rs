@@ -7,7 +7,7 @@
 pub mod response;
 pub(super) mod schemas;
 
-use std::{io, sync::Arc};
+use std::{io, sync::Arc, time::Duration};
 
 use axum::{
     body::Body,
@@ -24,6 +24,7 @@ use ringhold_router_core::{
     cache::{Coverage, Failure, Filter, PageRequest, Permission, Reach, Scope, wall_ms},
     usage,
 };
+use ringhold_rpc::Deadline;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use utoipa::openapi::Content;
@@ -42,6 +43,8 @@ use crate::{
 };
 
 const PAGE_ITEMS: usize = 1_000;
+/// An export that finds no readable match for this long sends whitespace, so that it is not taken for a stalled stream.
+const SILENCE_MAX: Duration = Duration::from_millis(250);
 
 pub(super) fn definitions() -> [Endpoint; 1] {
     let about = "Streams the items. The export ends with its item count and coverage. If the stream breaks off, that \
@@ -175,12 +178,15 @@ impl Export {
             }
             self.stage = Stage::From(0);
         }
-        let head = out.len();
+        let (head, silence_ends) = (out.len(), Deadline::after(SILENCE_MAX));
         while out.len() == head || matches!(self.stage, Stage::Tail) {
             match self.stage {
                 Stage::Head | Stage::From(_) => self.page(&mut out).await?,
                 Stage::Tail => self.tail(&mut out),
                 Stage::Done => break,
+            }
+            if out.len() == head && silence_ends.has_passed() {
+                out.push(b' ');
             }
         }
         // The chunk is held until the client has read it and asks for the next one.
@@ -215,10 +221,6 @@ impl Export {
             self.omitted.get_or_insert_default().add(entry.key(), why);
             false
         });
-        if entries.is_empty() && self.omitted.is_some() {
-            // Send whitespace, so that the client does not take a long run of unreadable items for a stalled stream.
-            out.push(b' ');
-        }
         self.items += entries.len() as u64;
         let is_large = entries.iter().any(|entry| entry.item.value.len() > ON_WORKER_BYTES_MAX);
         let mut text = std::mem::take(out);

@@ -26,6 +26,7 @@ use crate::{
         state::{ApiState, coverage_counts},
     },
     definition::{Covered, Endpoint, EndpointBuilder, Input, Nothing, word},
+    endpoints::progress::with_progress,
     error::{ApiError, CallKind, FieldFault},
     openapi::{
         example::{COVERAGE, ITEM, KEY},
@@ -44,21 +45,22 @@ pub(super) fn definitions() -> [Endpoint; 1] {
         its page, and returns exactly once each key that exists throughout.";
     let example =
         Page { total_keys: Some(250), next_offset: Some(1), keys: vec![Entry::new(KEY, &ITEM)], ..Page::of(1) };
-    let endpoint =
-        EndpointBuilder::new(Method::GET, "/api/cache/keys", Permission::Granted(Scope::Read, Reach::Namespace), list)
-            .about("keys", "keys", "List keys", about)
-            .in_namespace()
-            .pattern_param("List only the keys that match this glob. If omitted, all keys are listed.")
-            .query(
-                "tag",
-                schema::tag(),
-                "Only items with this tag. The pages of a scan may then be shorter than `limit`.",
-            )
-            .query("limit", schema::limit(), "The maximum number of keys on the page.")
-            .query("offset", schema::offset(), "The number of keys to skip, in key order. It is ignored with `cursor`.")
-            .query("cursor", schema::cursor(), "Empty to begin a scan, or the `next_cursor` to continue it.")
-            .backend_param()
-            .responds("A page of keys.", Covered(example, COVERAGE), &[422, 500, 503, 504]);
+    let endpoint = EndpointBuilder::new(
+        Method::GET,
+        "/api/cache/keys",
+        Permission::Granted(Scope::Read, Reach::Namespace),
+        with_progress(list),
+    )
+    .about("keys", "keys", "List keys", about)
+    .in_namespace()
+    .pattern_param("List only the keys that match this glob. If omitted, all keys are listed.")
+    .query("tag", schema::tag(), "Only items with this tag. The pages of a scan may then be shorter than `limit`.")
+    .query("limit", schema::limit(), "The maximum number of keys on the page.")
+    .query("offset", schema::offset(), "The number of keys to skip, in key order. It is ignored with `cursor`.")
+    .query("cursor", schema::cursor(), "Empty to begin a scan, or the `next_cursor` to continue it.")
+    .backend_param()
+    .query("include_total", schema::boolean(""), "If false, `total_keys` is null, which saves counting all matches.")
+    .responds_as("A page of keys.", Covered(example, COVERAGE), &[422, 500, 503, 504]);
     [endpoint]
 }
 
@@ -69,6 +71,7 @@ struct KeysParams {
     limit: u32,
     offset: Option<u32>,
     cursor: Option<String>,
+    include_total: Option<bool>,
     #[serde(default, deserialize_with = "word")]
     backend: Option<Backend>,
 }
@@ -77,7 +80,8 @@ struct KeysParams {
 #[derive(Serialize, ToSchema)]
 #[schema(as = KeysResponse)]
 struct Page {
-    /// The total number of matching keys. When paging by `cursor`, it is null on every page but the first.
+    /// The total number of matching keys. When paging by `cursor`, it is null on every page but the first. It is
+    /// always null with `include_total=false`.
     #[schema(required)]
     total_keys: Option<u64>,
     /// The `limit` of the request, or its default.
@@ -155,15 +159,16 @@ async fn list(api: Arc<ApiState>, input: Input<Nothing, KeysParams>) -> Result<C
     let namespace = api.namespace(&input.head.headers, deadline, CallKind::Read).await?;
     // A cursor takes precedence over an offset.
     let offset = if params.cursor.is_some() { 0 } else { params.offset.unwrap_or(0) };
+    let has_total = params.include_total.unwrap_or(true);
     let Some(namespace) = namespace else {
-        let page = Page { total_keys: Some(0), offset, ..Page::of(params.limit) };
+        let page = Page { total_keys: has_total.then_some(0), offset, ..Page::of(params.limit) };
         return Ok(Covered(page, coverage_counts(&api.full_coverage())));
     };
     let filter = Filter { namespace, backend, pattern: params.pattern.as_deref() };
     let tag = params.tag.as_deref();
     let (page, coverage) = match &params.cursor {
-        Some(cursor) => scan(&api, (filter, tag), cursor, params.limit, deadline).await?,
-        None => sorted(&api, (filter, tag), (offset, params.limit), deadline).await?,
+        Some(cursor) => scan(&api, (filter, tag), cursor, params.limit, has_total, deadline).await?,
+        None => sorted(&api, (filter, tag), (offset, params.limit), has_total, deadline).await?,
     };
     Ok(Covered(page, coverage_counts(&coverage)))
 }
@@ -173,17 +178,24 @@ async fn sorted(
     api: &ApiState,
     (filter, tag): (Filter<'_>, Option<&str>),
     (offset, limit): (u32, u32),
+    has_total: bool,
     deadline: Deadline,
 ) -> Result<(Page, cache::Coverage), ApiError> {
     let mut memory = Reservation::default();
     let bytes = (offset as usize + limit as usize) * api.shared.view.load().holders() * LISTED_KEY_BYTES;
     memory.resize_by(bytes, deadline).await.map_err(|error| out_of_memory(error, CallKind::Read))?;
-    let listing = api.cache.list(filter, tag, (offset as usize, limit as usize), deadline).await;
+    let listing = match has_total || tag.is_some() {
+        true => api.cache.list(filter, tag, (offset as usize, limit as usize), deadline).await,
+        false => api.cache.list_uncounted(filter, offset as usize, limit as usize, deadline).await,
+    };
     let listing = api.to_api_error(listing, CallKind::Read)?;
     let end = u64::from(offset) + u64::from(limit);
     let next_offset = (end < listing.total).then_some(end);
     let keys = listing.items.iter().map(|(key, item)| Entry::new(key, &item.borrow())).collect();
-    Ok((Page { total_keys: Some(listing.total), offset, next_offset, keys, ..Page::of(limit) }, listing.coverage))
+    Ok((
+        Page { total_keys: has_total.then_some(listing.total), offset, next_offset, keys, ..Page::of(limit) },
+        listing.coverage,
+    ))
 }
 
 /// Returns one page of a scan in hash order. Only the first page includes the total number of keys.
@@ -192,6 +204,7 @@ async fn scan(
     (filter, tag): (Filter<'_>, Option<&str>),
     text: &str,
     limit: u32,
+    has_total: bool,
     deadline: Deadline,
 ) -> Result<(Page, cache::Coverage), ApiError> {
     let view = api.shared.view.load_full();
@@ -205,8 +218,8 @@ async fn scan(
     let page = api.cache.whole_page(request, deadline).await.map_err(failed)?;
     let mut coverage = page.coverage;
     let mut total_keys = None;
-    if text.is_empty() {
-        let total = api.cache.count_records(filter, tag, deadline).await.map_err(failed)?;
+    if text.is_empty() && has_total {
+        let total = api.cache.count_records(filter, tag, api.deadline()).await.map_err(failed)?;
         coverage.join(&total.coverage);
         total_keys = Some(total.count);
     }
