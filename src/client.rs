@@ -18,7 +18,7 @@ use ringhold_router::Secret;
 use serde_json::{Value, json};
 
 pub(crate) use self::{
-    explain::{reason, root_cause, without_password},
+    explain::{http_error, reason, root_cause, without_password},
     response::{ApiResponse, gap},
     retry::{AttemptError, Retrying},
     tls::{handshake_failure, http_client},

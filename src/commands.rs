@@ -34,6 +34,7 @@ mod schedule;
 mod set;
 mod settings;
 mod stats;
+mod walk;
 mod warm;
 mod watch;
 

@@ -54,7 +54,7 @@ pub(crate) fn root_cause(error: &reqwest::Error) -> String {
 }
 
 /// Explains a response with an HTTP error status.
-pub(super) fn http_error(status: StatusCode, body: &str) -> Failure {
+pub(crate) fn http_error(status: StatusCode, body: &str) -> Failure {
     let Ok(fields) = serde_json::from_str::<Fields<'_>>(body) else {
         let shown: String = body.chars().take(FOREIGN_CHARS_MAX).collect();
         return Failure::failed(format!("HTTP {status}; does --url name a ringhold router? it said: {shown}"));

@@ -4,6 +4,7 @@ use anyhow::Context;
 use reqwest::Method;
 use serde_json::value::RawValue;
 
+use super::walk;
 use crate::{
     cli::{KeysArgs, Output},
     client::{Client, Path},
@@ -22,7 +23,7 @@ pub(super) async fn keys(arguments: &KeysArgs, client: &Client) -> Result<(), Fa
         return walk(arguments, client).await;
     }
     let path = path(arguments, arguments.limit).query("offset", Some(arguments.offset));
-    let response = client.call(Method::GET, &path).await?;
+    let response = walk::call(client, client.request(Method::GET, &path)).await?;
     response.warn_if_incomplete();
     if client.output == Output::Json {
         return print_line(response.text());
@@ -40,7 +41,7 @@ pub(super) async fn keys(arguments: &KeysArgs, client: &Client) -> Result<(), Fa
 async fn walk(arguments: &KeysArgs, client: &Client) -> Result<(), Failure> {
     let mut cursor = Some(String::new());
     while let Some(at) = cursor {
-        let path = path(arguments, WALK_PAGE).query("cursor", Some(at));
+        let path = path(arguments, WALK_PAGE).query("cursor", Some(at)).query("include_total", Some(false));
         let response = client.call(Method::GET, &path).await?;
         response.warn_if_incomplete();
         let keys: Vec<&RawValue> =

@@ -2,10 +2,11 @@
 
 use std::borrow::Cow;
 
-use reqwest::Method;
+use reqwest::{Method, header::CONTENT_TYPE};
 use ringhold_model::config::Backend;
 use serde_json::{json, value::RawValue};
 
+use super::walk;
 use crate::{
     cli::{ClearArgs, InvalidateArgs, Output},
     client::{ApiResponse, Client, Path, given},
@@ -19,7 +20,7 @@ pub(super) async fn clear(arguments: &ClearArgs, client: &Client) -> Result<(), 
         return clear_everywhere(&path, client).await;
     }
     let path = path.query("pattern", arguments.pattern.as_deref()).query("backend", backend);
-    show(&client.call(Method::POST, &path).await?, client)
+    show(&walk::call(client, client.request(Method::POST, &path)).await?, client)
 }
 
 /// Clears every configured backend, with one API call each. A failure on one backend does not stop the others.
@@ -51,7 +52,8 @@ async fn clear_everywhere(path: &Path, client: &Client) -> Result<(), Failure> {
 pub(super) async fn invalidate(arguments: &InvalidateArgs, client: &Client) -> Result<(), Failure> {
     let InvalidateArgs { tags, pattern, target } = arguments;
     let body = given(json!({"tags": tags, "pattern": pattern, "backend": target.backend}));
-    show(&client.call_with(Method::POST, &Path::new("/api/cache/invalidate"), body).await?, client)
+    let request = client.request(Method::POST, &Path::new("/api/cache/invalidate"));
+    show(&walk::call(client, request.header(CONTENT_TYPE, "application/json").body(body)).await?, client)
 }
 
 fn show(response: &ApiResponse, client: &Client) -> Result<(), Failure> {

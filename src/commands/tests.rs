@@ -45,7 +45,12 @@ fn serve(listener: &TcpListener, status: u16, body: &str) -> String {
     let request = read_request(&stream);
     // A body ending in `<cut>` simulates a truncated response by announcing one byte too many.
     let length = body.len() + if body.ends_with("<cut>") { 1 } else { 0 };
-    write!(stream, "HTTP/1.1 {status} X\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n{body}").unwrap();
+    let kind = if body.starts_with("{\"ranges\"") { super::walk::PROGRESS } else { "application/json" };
+    write!(
+        stream,
+        "HTTP/1.1 {status} X\r\ncontent-type: {kind}\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n{body}"
+    )
+    .unwrap();
     request
 }
 
@@ -142,8 +147,11 @@ fn all_keys_are_listed_by_following_the_cursor() {
     ];
     let (ended, seen) = Canned::responding(&pages).run(&["keys", "*", "--all"]);
     ended.unwrap();
-    assert!(seen[0].starts_with("GET /api/cache/keys?pattern=%2A&limit=1000&cursor= "), "{seen:?}");
-    assert!(seen[1].starts_with("GET /api/cache/keys?pattern=%2A&limit=1000&cursor=c%2F1 "), "{seen:?}");
+    assert!(seen[0].starts_with("GET /api/cache/keys?pattern=%2A&limit=1000&cursor=&include_total=false "), "{seen:?}");
+    assert!(
+        seen[1].starts_with("GET /api/cache/keys?pattern=%2A&limit=1000&cursor=c%2F1&include_total=false "),
+        "{seen:?}"
+    );
 }
 
 #[test]
@@ -346,4 +354,17 @@ fn a_watched_cluster_is_shown_until_the_router_is_gone_for_a_while() {
     let (ended, seen) = Canned::responding(&responses).run(&["cluster", "status", "--watch", "--every", "0.1"]);
     assert!(message(ended).contains("is a router running?"));
     assert_eq!(seen.len(), 3);
+}
+
+#[test]
+fn a_removal_with_progress_succeeds_only_if_its_last_lines_say_so() {
+    let run = |end: &str| {
+        let body = format!("{{\"ranges\":1,\"ranges_total\":4,\"deleted_count\":2}}\n{end}");
+        let (ended, seen) = Canned::responding(&[(200, &body)]).run(&["clear", "*:a"]);
+        assert!(seen[0].contains(super::walk::PROGRESS), "{seen:?}");
+        ended
+    };
+    run("{\"status\":200}\n{\"success\":true,\"deleted_count\":7}\n").unwrap();
+    assert!(message(run("{\"status\":503}\n{\"detail\":\"No node responded\"}\n")).contains("No node responded"));
+    assert!(message(run("{\"status\":200}\n")).contains("broke off"));
 }

@@ -245,3 +245,23 @@ def test_a_connection_that_opens_while_the_client_closes_is_closed_too() -> None
     with contextlib.suppress(RingholdError, RuntimeError):
         cache.get("k")
     assert [socket.fileno() for socket in sockets] == [-1]
+
+
+def test_a_removal_is_awaited_while_it_reports_progress(connect: Connect, relay: Relay, library: Options) -> None:
+    def invalidate(reports: int, end: bytes) -> int:
+        def parts(_: str) -> Iterator[bytes]:
+            yield b"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Type: application/vnd.ringhold.progress+ndjson\r\n\r\n"
+            for _report in range(reports):
+                yield b'{"ranges":1,"ranges_total":4,"deleted_count":2}\n'
+                time.sleep(0.1)
+            yield end
+
+        relay.respond = parts
+        return connect(relay.url, timeout=1, retries=0, **library).invalidate(pattern="*:a")
+
+    assert invalidate(12, b'{"status":200}\n{"deleted_count":7}\n') == 7
+    failed = b'{"status":503}\n{"code":"incomplete","detail":"no","request_id":"1"}\n'
+    for end, code in ((failed, "incomplete"), (b'{"status":200}\n', "unreachable")):
+        with pytest.raises(RingholdError) as raised:
+            invalidate(1, end)
+        assert raised.value.code == code

@@ -3,6 +3,9 @@
 /** How often a request that is still waiting asks `isFutile`, in milliseconds. */
 const POLL_MS = 100;
 
+/** The media type of a response with lines of progress, a line with the status, and a line with the body. */
+export const PROGRESS = 'application/vnd.ringhold.progress+ndjson';
+
 /** Node.js' codes for a certificate that is not accepted, and for a handshake that the peer does not take part in. */
 const HANDSHAKE_CODES = [
   /CERT|^CRL_|^UNABLE_TO_|^(INVALID_CA|INVALID_PURPOSE|PATH_LENGTH_EXCEEDED|HOSTNAME_MISMATCH)$/,
@@ -13,7 +16,7 @@ const HANDSHAKE_CODES = [
 export interface HttpRequest {
   method: string;
   url: string;
-  /** The seconds for the whole attempt, or for a stream until its headers have arrived. */
+  /** The seconds for the whole attempt, or for a stream until its headers have arrived. Progress renews them. */
   timeout: number;
   /** JSON text. */
   body?: string;
@@ -64,7 +67,7 @@ export class Http {
     const { fetch } = this;
     const controller = new AbortController();
     const abort = () => controller.abort(new Error('The request has timed out'));
-    const timer = setTimeout(abort, timeout * 1000);
+    let timer = setTimeout(abort, timeout * 1000);
     const poll = isFutile && setInterval(() => isFutile() && abort(), POLL_MS);
     signal?.addEventListener('abort', abort);
     try {
@@ -77,6 +80,12 @@ export class Http {
         redirect: 'manual',
       });
       clearInterval(poll);
+      if (response.body && response.headers.get('Content-Type') === PROGRESS) {
+        return await afterProgress(response.body, response.headers, () => {
+          clearTimeout(timer);
+          timer = setTimeout(abort, timeout * 1000);
+        });
+      }
       const stream = isStream && response.ok ? response.body?.getReader() : undefined;
       return { status: response.status, headers: response.headers, stream, text: stream ? '' : await response.text() };
     } catch (cause) {
@@ -91,6 +100,24 @@ export class Http {
       signal?.removeEventListener('abort', abort);
     }
   }
+}
+
+/** Waits for as long as the router reports progress, and returns the response that follows. */
+async function afterProgress(
+  body: ReadableStream<Uint8Array>,
+  headers: Headers,
+  onProgress: () => void,
+): Promise<Reply> {
+  const [reader, decoder] = [body.getReader(), new TextDecoder()];
+  let lines = [''];
+  for (let part = await reader.read(); !part.done; part = await reader.read()) {
+    onProgress();
+    lines = (lines.join('\n') + decoder.decode(part.value, { stream: true })).split('\n').slice(-3);
+  }
+  const [head = '', text = ''] = lines;
+  if (lines.length < 3 || !head.startsWith('{"status":'))
+    throw new Error('The progress reports ended without a result');
+  return { status: JSON.parse(head).status, headers, text };
 }
 
 /** Whether no connection was made. Only Node.js says so; elsewhere, every request counts as possibly sent. */

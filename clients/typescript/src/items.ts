@@ -14,6 +14,7 @@ import {
 } from './encoding.js';
 import { apiError, BatchError, type ErrorBody, mayRetry, RingholdError } from './errors.js';
 import { type CacheEvent, type EventOptions, follow } from './events.js';
+import { PROGRESS } from './http.js';
 import type { LocalStore } from './local.js';
 import { now } from './time.js';
 import { decodeReply, type RequestOptions, type Transport } from './transport.js';
@@ -135,7 +136,7 @@ export class Items {
   async *keys({ pattern, tag }: { pattern?: string; tag?: string } = {}): AsyncGenerator<Key, void, undefined> {
     for (let cursor: string | null = ''; cursor !== null; ) {
       const page: KeysPage = await this.transport.call('GET', 'keys', undefined, {
-        params: { pattern, tag, cursor, limit: PAGE_SIZE },
+        params: { pattern, tag, cursor, limit: PAGE_SIZE, include_total: false },
       });
       if (!page.complete)
         throw apiError({ code: 'incomplete', detail: 'Some nodes did not contribute to the list of keys' });
@@ -188,7 +189,8 @@ export class Items {
   }
 
   async #deleteAll(path: string, body: unknown): Promise<number> {
-    const request = this.transport.call<{ deleted_count: number }>('POST', path, body, { repeatable: true });
+    const headers = { Accept: `application/json, ${PROGRESS}` };
+    const request = this.transport.call<{ deleted_count: number }>('POST', path, body, { headers, repeatable: true });
     return (await request.finally(() => this.local?.clear())).deleted_count;
   }
 

@@ -88,3 +88,25 @@ clusterTest('a long Retry-After is left to the caller', async (fixture) => {
   await rejects(cache.get('k'), { name: 'UnavailableError', code: 'rate_limited' });
   deepEqual(statuses, [200, 429]);
 });
+
+clusterTest('a removal is awaited while it reports progress', async (fixture) => {
+  const type = 'application/vnd.ringhold.progress+ndjson';
+  const invalidate = (reports: number, end: string) => {
+    const reporting: typeof fetch = async (_, init) => {
+      ok(new Headers(init?.headers).get('Accept')?.includes(type));
+      const lines = [...Array(reports).fill('{"ranges":1,"ranges_total":4,"deleted_count":2}\n'), end];
+      const pull = async (body: ReadableStreamDefaultController) => {
+        await new Promise((resolve) => setTimeout(resolve, 100));
+        if (init?.signal?.aborted) body.error(init.signal.reason);
+        else if (lines.length) body.enqueue(new TextEncoder().encode(lines.shift()));
+        else body.close();
+      };
+      return new Response(new ReadableStream({ pull }), { headers: { 'Content-Type': type } });
+    };
+    return fixture.connect({ fetch: reporting, timeout: 1, retries: 0 }).invalidate({ pattern: '*:a' });
+  };
+  equal(await invalidate(12, '{"status":200}\n{"deleted_count":7}\n'), 7);
+  const failed = '{"status":503}\n{"code":"incomplete","detail":"no","request_id":"1"}\n';
+  await rejects(invalidate(1, failed), { code: 'incomplete' });
+  await rejects(invalidate(1, '{"status":200}\n'), { code: 'unreachable' });
+});

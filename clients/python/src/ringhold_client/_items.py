@@ -24,6 +24,7 @@ from ._encoding import (
 )
 from ._errors import BatchError, RingholdError, api_error, may_retry
 from ._events import Event, follow
+from ._http.messages import PROGRESS
 from ._local import LocalStore
 from ._process import PerProcess
 from ._transaction import Transaction
@@ -135,7 +136,8 @@ class Items:
         """Yields the keys that match the glob and have the tag. Each key that exists throughout comes exactly once."""
         cursor = ""
         while cursor is not None:
-            page = await self._transport.call("GET", "keys", params=given(pattern=pattern, tag=tag, limit=PAGE_SIZE, cursor=cursor))
+            params = {**given(pattern=pattern, tag=tag, limit=PAGE_SIZE, cursor=cursor), "include_total": False}
+            page = await self._transport.call("GET", "keys", params=params)
             if not page["complete"]:
                 raise api_error({"code": "incomplete", "detail": "Some nodes did not contribute to the list of keys"})
             for entry in page["keys"]:
@@ -179,8 +181,9 @@ class Items:
                     self._local.invalidate(name)
 
     async def _delete_all(self, path: str, body: object) -> int:
+        headers = {"Accept": f"application/json, {PROGRESS}"}
         try:
-            return int((await self._transport.call("POST", path, body, repeatable=True))["deleted_count"])
+            return int((await self._transport.call("POST", path, body, headers=headers, repeatable=True))["deleted_count"])
         finally:
             if self._local:
                 self._local.clear()

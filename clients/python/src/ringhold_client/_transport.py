@@ -15,7 +15,7 @@ import httpx
 
 from ._encoding import decode_json, encode_json
 from ._errors import RingholdError, api_error, may_retry
-from ._http.messages import Failure, NoResponse, Request, Response
+from ._http.messages import Failure, Headers, NoResponse, Request, Response, Stream
 from ._outage import OutageLog
 from ._routers import Router, Routers
 from ._runtime import Runtime
@@ -91,6 +91,8 @@ class Transport:
         started_at = time.monotonic()
         try:
             response = await self.runtime.send(request)
+            if response.stream and not request.is_stream:
+                response = await _after_progress(response.stream, response.headers)
         except NoResponse as problem:
             self._routers.record_failure(router, problem.failure, started_at)
             if not may_repeat or problem.failure is not Failure.BROKEN:
@@ -108,6 +110,19 @@ class Transport:
             raise
         response.is_repeat = True
         return response
+
+
+async def _after_progress(stream: Stream, headers: Headers) -> Response:
+    """Waits for as long as the router reports progress, and returns the response that follows."""
+    lines = [b""]
+    try:
+        while part := await stream.read():
+            lines = (lines[:-1] + (lines[-1] + part).split(b"\n"))[-3:]
+    finally:
+        await stream.close()
+    if len(lines) < 3 or not lines[0].startswith(b'{"status":'):
+        raise NoResponse(Failure.TIMED_OUT) from EOFError("the progress reports ended without a result")
+    return Response(decode_json(lines[0])["status"], headers, lines[1])
 
 
 def decode_response(response: Response) -> Any:

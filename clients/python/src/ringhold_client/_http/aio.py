@@ -55,7 +55,7 @@ class AioHttp:
                 timeout=_connect_timeout(request.connect_timeout),
                 allow_redirects=False,
             )
-            if request.is_stream and response.status == 200:
+            if request.is_streamed(response.status, response.headers):
                 return Response(response.status, response.headers, stream=_Stream(response, request.timeout))
             # `read` returns the connection to the pool, or closes it if it fails or is cancelled.
             return Response(response.status, response.headers, await response.read())

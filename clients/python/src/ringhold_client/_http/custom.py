@@ -26,7 +26,7 @@ class BlockingHttpx:
             # If another thread closed the client while this one was connecting, the pool has missed the connection.
             if self._client.is_closed and (connection := response.extensions.get("network_stream")):
                 connection.close()
-            if request.is_stream and response.status_code == 200:
+            if request.is_streamed(response.status_code, response.headers):
                 return Response(response.status_code, response.headers, stream=_BlockingStream(response))
             with contextlib.closing(response):
                 body = _Body(request)
@@ -93,7 +93,7 @@ class AsyncHttpx:
     async def _exchange(self, request: Request) -> Response:
         try:
             response = await self._client.send(_build(self._client, request), stream=True)
-            if request.is_stream and response.status_code == 200:
+            if request.is_streamed(response.status_code, response.headers):
                 return Response(response.status_code, response.headers, stream=_AsyncStream(response))
             async with contextlib.aclosing(response):
                 body = _Body(request)

@@ -11,6 +11,8 @@ IDLE_SECONDS_MAX = 30.0
 """An unused connection is closed after this long, which is before a router would close it."""
 POLL_SECONDS = 0.1
 """How often a request that is still waiting asks `is_futile`."""
+PROGRESS = "application/vnd.ringhold.progress+ndjson"
+"""The media type of a response with lines of progress, a line with the status, and a line with the body."""
 _CONNECT_SECONDS_MAX = 2.0
 
 
@@ -43,6 +45,10 @@ class Request:
     def connect_timeout(self) -> float:
         # It ends before the attempt does, so that a write that was never sent is known as such.
         return min(0.9 * self.timeout, _CONNECT_SECONDS_MAX)
+
+    def is_streamed(self, status: int, headers: "Headers") -> bool:
+        """Whether the body of this response is left for `Response.stream`."""
+        return status == 200 and (self.is_stream or ("Accept" in self.headers and headers.get("Content-Type", "") == PROGRESS))
 
 
 class Stream(Protocol):

@@ -30,7 +30,7 @@ class StandardHttp:
         self._busy.add(connection)
         try:
             response = connection.exchange(request, deadline)
-            if request.is_stream and response.status == 200:
+            if request.is_streamed(response.status, response.headers):
                 return Response(response.status, response.headers, stream=_Stream(self, connection, response, request.timeout))
             content = response.read()
         except BaseException as error:
