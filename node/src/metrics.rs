@@ -144,6 +144,7 @@ pub(crate) fn render(node: &Node, holders: Option<&BTreeSet<NodeId>>) -> Result<
         per_space(&mut registry, node, &exported_spaces(node, stats.spaces));
     }
     memory::register(&mut registry, node);
+    register_claims(&mut registry, node);
     let (logs, log_bytes) = node.engine().map_or((0, 0), |engine| engine.change_log_sizes());
     gauge(&mut registry, "ringhold_node_change_logs", "Namespaces whose changes are logged for listeners", logs as u64);
     bytes_gauge(&mut registry, "ringhold_node_change_logs_size", "Memory of the logs of changes").set(log_bytes as i64);
@@ -186,6 +187,13 @@ fn register_replication(registry: &mut Registry, node: &Node) {
     let filled = Counter::<u64>::default();
     filled.inc_by(progress.filled.bytes);
     registry.register_with_unit("ringhold_node_filled_size", "Bytes sent to fill new replicas", Unit::Bytes, filled);
+}
+
+fn register_claims(registry: &mut Registry, node: &Node) {
+    let overflows = Counter::<u64>::default();
+    overflows.inc_by(node.engine().map_or(0, |engine| engine.claim_overflows()));
+    let help = "Load leases that outlasted the log of invalidated tags";
+    registry.register("ringhold_node_load_lease_overflows", help, overflows);
 }
 
 fn register_workers(registry: &mut Registry, node: &Node) {

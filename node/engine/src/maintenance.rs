@@ -75,6 +75,7 @@ impl Engine {
             let unused = shard.lock().slots.take_unused();
             drop(unused);
         }
+        self.shared.invalidations.trim();
         self.maintain_fills(now);
         self.shared.fences.expire(now.mono_ms);
         let is_indexing = self.maintain_prefix_indexes(now);

@@ -90,7 +90,7 @@ impl Engine {
         let slot = existing.map(|at| shard.slots.get(at));
         context.check_unchanged(slot)?;
         if !when.is_empty()
-            && let Some(conflict) = unmet(when, slot, context.token(shard, op))
+            && let Some(conflict) = unmet(when, slot, context.token(&self.shared, shard, op))
         {
             return self.finish_without_effect(shard, op, (id, OpResult::Conflict(conflict)), waits).map(Break);
         }

@@ -38,13 +38,19 @@ impl Engine {
         let outcome = if version == seen {
             let by = OpId { router: context.router, n };
             let unique = Version { epoch: op.epoch, seq: self.shared.tick() };
-            let claim = Claim::new(op.key, by, unique, now_ms.saturating_add(lease_ms));
+            let since = self.shared.invalidations.position(number);
+            let claim = Claim::new(op.key, by, unique, now_ms.saturating_add(lease_ms), since);
             let (token, is_own) = shard.claims.enter((number, op.hash), claim, now_ms)?;
             Outcome::Claimed { token, is_own }
         } else {
             Outcome::Conflict(Conflict::Unmet { at: 0, version })
         };
         if self.shared.lease.holds_now() { Ok(outcome) } else { Err(Fault::NoLease) }
+    }
+
+    /// Returns how many claims have outlasted the log of invalidated tags, after which they admit no value with tags.
+    pub fn claim_overflows(&self) -> u64 {
+        self.shared.invalidations.overflows()
     }
 
     /// Returns a future that completes when the claim has ended and the value stored under it is readable, with the

@@ -12,7 +12,7 @@ use ringhold_model::{
 use super::{stub_write::StubWrite, work::Work};
 use crate::{
     replica::{OpResult, message::OpRecord},
-    table::{Now, RangeState, Shard, SpaceInfo, Tickets, Turn, View},
+    table::{Now, RangeState, Shard, Shared, SpaceInfo, Tickets, Turn, View},
 };
 
 /// The state that all operations of one request share.
@@ -98,14 +98,14 @@ impl<'a> RequestContext<'a> {
 
     /// Returns the token of the key's claim, if the write may use it. This depends on the write's tags, because a claim
     /// does not allow storing an item with a tag that has been invalidated since the claim was granted.
-    pub(crate) fn token(&self, shard: &Shard, op: &PointOp<'_>) -> Option<Version> {
+    pub(crate) fn token(&self, shared: &Shared, shard: &Shard, op: &PointOp<'_>) -> Option<Version> {
         let tags = match &op.action {
             Action::Set { record, .. } | Action::Swap { record, .. } | Action::Increment { record, .. } => {
                 &record.tags[..]
             }
             _ => &[],
         };
-        shard.claims.token((self.info.number, op.hash), tags, self.now.mono_ms)
+        shard.claims.token((self.info.number, op.hash), tags, &shared.invalidations, self.now.mono_ms)
     }
 
     /// Converts a TTL into a deadline on the monotonic clock.

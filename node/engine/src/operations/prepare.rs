@@ -111,7 +111,7 @@ impl Engine {
         }
         let current = shard.find_for_write(&self.shared, context.info, (op.hash, op.key.as_bytes()), context.now);
         let current = current.map(|at| shard.slots.get(at));
-        let conflict = unmet(when, current, context.token(&shard, op));
+        let conflict = unmet(when, current, context.token(&self.shared, &shard, op));
         let conflict = conflict.or_else(|| match (&op.action, current.map(Slot::block)) {
             (Action::Edit { edit, .. }, Some(block)) => kind_conflict(edit, block),
             _ => None,

@@ -11,7 +11,10 @@ use std::{
 
 use ringhold_model::{OpId, Version, wire::Fault};
 
-use super::range::{Commit, Tickets, Waiters, Wakeups};
+use super::{
+    invalidations::{Invalidations, LogPosition},
+    range::{Commit, Tickets, Waiters, Wakeups},
+};
 
 /// The most claims of one space in one shard.
 const SPACE_CLAIMS_MAX: usize = 1_024;
@@ -19,8 +22,6 @@ const SPACE_CLAIMS_MAX: usize = 1_024;
 const SHARD_CLAIMS_MAX: usize = 4 * SPACE_CLAIMS_MAX;
 /// The number of claims that a space can always have in one shard, regardless of other spaces.
 const SPACE_CLAIMS_MIN: usize = 32;
-/// The most invalidated tags that a claim records. If there are more, the claim ends.
-const TAGS_MAX: usize = 64;
 /// The bit that marks a sequence number as a token. No record's version has it set.
 const IS_TOKEN: u64 = 1 << 63;
 
@@ -43,16 +44,16 @@ pub(crate) struct Claim {
     by: OpId,
     token: Version,
     ends_at_ms: u64,
-    /// The tags that were invalidated since the claim began. A value with one of them may be outdated, and is refused.
-    invalidated: Vec<Box<str>>,
+    /// A value with a tag that was invalidated after this position may be outdated, and is refused.
+    since: LogPosition,
     waiters: Waiters,
 }
 
 impl Claim {
     /// Creates a claim. Its token is derived from `unique`, whose sequence number must never have been used before.
-    pub(crate) fn new(key: &str, by: OpId, unique: Version, ends_at_ms: u64) -> Self {
+    pub(crate) fn new(key: &str, by: OpId, unique: Version, ends_at_ms: u64, since: LogPosition) -> Self {
         let token = Version { seq: unique.seq | IS_TOKEN, ..unique };
-        Self { key: key.into(), by, token, ends_at_ms, invalidated: Vec::new(), waiters: Waiters::default() }
+        Self { key: key.into(), by, token, ends_at_ms, since, waiters: Waiters::default() }
     }
 }
 
@@ -98,10 +99,9 @@ impl Claims {
 
     /// Returns the token that a write with these tags must present, or `None` if there is no valid claim or one of the
     /// tags was invalidated.
-    pub(crate) fn token(&self, place: Place, tags: &[&str], now_ms: u64) -> Option<Version> {
+    pub(crate) fn token(&self, place: Place, tags: &[&str], log: &Invalidations, now_ms: u64) -> Option<Version> {
         let claim = self.find_valid(place, now_ms)?;
-        let is_invalidated = |tag: &&str| claim.invalidated.iter().any(|invalidated| **invalidated == **tag);
-        (!tags.iter().any(is_invalidated)).then_some(claim.token)
+        (!log.has_any(place.0, &claim.since, tags)).then_some(claim.token)
     }
 
     /// Returns a future that completes when the claim ends, and the claim's remaining time in milliseconds. Returns
@@ -133,17 +133,10 @@ impl Claims {
         self.retain(|place, _| !is_over(place));
     }
 
-    /// Applies an invalidation to a space's claims: ends those whose keys match, and records `tags` in the others.
-    pub(crate) fn invalidate(&mut self, space: u16, tags: &[&str], matches: impl Fn(&str) -> bool) {
+    /// Ends the claims of a space whose keys match an invalidation's pattern.
+    pub(crate) fn invalidate(&mut self, space: u16, matches: impl Fn(&str) -> bool) {
         let Some(claims) = self.spaces.get_mut(&space) else { return };
-        claims.retain(|_, claim| {
-            for tag in tags {
-                if !claim.invalidated.iter().any(|known| **known == **tag) {
-                    claim.invalidated.push((*tag).into());
-                }
-            }
-            claim.invalidated.len() <= TAGS_MAX && !matches(&claim.key)
-        });
+        claims.retain(|_, claim| !matches(&claim.key));
         if claims.is_empty() {
             self.spaces.remove(&space);
         }

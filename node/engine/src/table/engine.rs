@@ -15,6 +15,7 @@ use ringhold_model::{Incarnation, RangeId, config::Backend, key::range_start};
 
 use super::{
     fences::Fences,
+    invalidations::Invalidations,
     key_stats::times::Times,
     lease::{Always, Lease},
     memory_cap::MemoryCap,
@@ -160,6 +161,7 @@ impl Engine {
             loads: Loads::default(),
             stored_replies: StoredReplies::default(),
             fences: Fences::default(),
+            invalidations: Invalidations::default(),
             actors: Actors::default(),
             sampler: Sampler::default(),
             auto_policy: AutoPolicy::default(),

@@ -26,6 +26,7 @@ pub(super) mod feed;
 pub(super) mod fences;
 pub(super) mod field_expiry;
 pub(super) mod holds;
+pub(super) mod invalidations;
 pub(super) mod key_stats;
 pub(super) mod key_waits;
 pub(super) mod lease;

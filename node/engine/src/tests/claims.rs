@@ -160,7 +160,7 @@ fn a_token_is_refused_after_any_change_that_concerns_it() {
 #[test]
 fn unrelated_changes_leave_a_token_valid() {
     let mut rig = Rig::new(unlimited());
-    let (a, b) = (own(&mut rig, "a"), own(&mut rig, "b"));
+    let a = own(&mut rig, "a");
     rig.put("c", b"1");
     rig.delete("d");
     rig.remove(Some("c*"), &["t"]);
@@ -171,10 +171,23 @@ fn unrelated_changes_leave_a_token_valid() {
     assert!(!stores(&mut rig, "a", a, &["s", "u"]), "its tag was invalidated while it was loaded");
     assert!(!stores(&mut rig, "a", a, &["t"]));
     assert!(stores(&mut rig, "a", a, &["s"]));
-    for tag in 0..200 {
-        rig.remove(None, &[&format!("many-{tag}")]);
+}
+
+#[test]
+fn a_claim_survives_100_000_unrelated_invalidations() {
+    let mut rig = Rig::with(Options { shards: 1, ..Options::new(1) }, unlimited());
+    let (tagged, untagged) = (own(&mut rig, "tagged"), own(&mut rig, "untagged"));
+    for n in 0..100_000 {
+        rig.remove(None, &[&format!("product:{n}")]);
     }
-    assert!(!stores(&mut rig, "b", b, &[]), "more than anybody remembers");
+    rig.engine.step(rig.now);
+    assert!(matches!(claim(&mut rig, "tagged", None), Outcome::Claimed { is_own: false, .. }));
+    for tag in ["product:0", "product:50000", "product:99999"] {
+        assert!(!stores(&mut rig, "tagged", tagged, &["report", tag]), "{tag}");
+    }
+    let later = own(&mut rig, "later");
+    assert!(stores(&mut rig, "later", later, &["product:0", "product:99999"]));
+    assert!(stores(&mut rig, "tagged", tagged, &["report"]) && stores(&mut rig, "untagged", untagged, &[]));
 }
 
 #[test]

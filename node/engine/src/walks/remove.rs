@@ -112,6 +112,7 @@ impl Engine {
     ) -> Result<Removal, Fault> {
         let mut selected = self.select_within(&request.selection, limits)?;
         selected.replicas_min = self.view.load().min_in_sync;
+        self.shared.invalidations.record(selected.info.number, &request.tags);
         let mut sweep = Sweep { origin: client.map(|client| (client, request)), ..Sweep::default() };
         sweep.is_step = selected.is_step();
         self.each_shard(&mut selected, |number, selected| {
@@ -204,7 +205,7 @@ impl Engine {
     ) -> PinnedSlots {
         let mut shard = self.shards[number].lock();
         let is_matched = |key: &str| selection.pattern.is_some() && selected.matches_key(key);
-        shard.claims.invalidate(selected.info.number, tags, is_matched);
+        shard.claims.invalidate(selected.info.number, is_matched);
         shard.holds.invalidate(selected.info.number, tags, is_matched);
         drop(shard);
         self.tagged_slots(number, selected.info.number, tags)
