@@ -183,6 +183,8 @@ def limited(case):
         for tags in (body.get("tags"), metadata.get("tags")):
             for tag in tags if isinstance(tags, list) else []:
                 yield tag, 128
+        if isinstance(metadata.get("tags"), list):
+            yield "".join(tag for tag in metadata["tags"] if isinstance(tag, str)), 8000
 
 
 def size_of(text):

@@ -25,7 +25,11 @@ pub const NAMESPACE_BYTES_MAX: usize = 64;
 /// shard.
 pub const NAMESPACES_MAX: usize = 1_000;
 /// The maximum number of tags on one item.
-pub const TAGS_MAX: usize = 32;
+pub const TAGS_MAX: usize = 128;
+/// The maximum number of tags on one item below [`FeatureLevel::MANY_TAGS`](crate::FeatureLevel::MANY_TAGS).
+pub const BASELINE_TAGS_MAX: usize = 32;
+/// The maximum length of all tags of one item together, in bytes.
+pub const TAGS_TOTAL_BYTES_MAX: usize = 8_000;
 /// The maximum length of a tag, in bytes.
 pub const TAG_BYTES_MAX: usize = 128;
 /// The maximum size of an item's metadata, in bytes of JSON.

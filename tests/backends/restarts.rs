@@ -3,7 +3,12 @@
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use futures_util::future::join_all;
-use ringhold_harness::{client::Api, cluster::Cluster, server::Server, wait};
+use ringhold_harness::{
+    client::{Api, most_tags},
+    cluster::Cluster,
+    server::Server,
+    wait,
+};
 use ringhold_model::config::Backend;
 use ringhold_node::backend::{DatabaseSettings, Settings};
 use serde_json::{Value, json};
@@ -278,6 +283,9 @@ pub async fn outlive(mut cluster: Cluster, backend: &str) {
     assert_eq!(found["value"], "newer");
     assert_eq!(item(&api, backend, "k2").await, None, "it was invalidated");
     assert_eq!(item(&api, backend, "k3").await.expect("it is there")["value"], "3, with a text that is not short");
+    healthy(&api).await;
+    let last_tag = json!({"tags": [most_tags()[127]], "backend": backend});
+    assert_eq!(api.post("/api/cache/invalidate", &last_tag).await.ok()["deleted_count"], 1);
 }
 
 /// Stores and removes the test's items. Returns the item with the key `there`.
@@ -300,7 +308,7 @@ async fn fill(api: &Api, other: &Api, backend: &str) -> Value {
     set(api, backend, json!({"key": "count", "value": 41})).await;
     let body = json!({
         "key": "there", "value": {"b": 1.50, "a": [1, "ü"]}, "data_type": "json", "ttl": 600,
-        "metadata": {"tags": ["user"], "source": "db"},
+        "metadata": {"tags": most_tags(), "source": "db"},
         "strategy": if backend == "memory" { "write_through" } else { "lfu" },
     });
     set(api, backend, body).await;

@@ -1,6 +1,11 @@
 //! Invalidation by tags.
 
-use ringhold_harness::client::{Api, Response};
+use ringhold_harness::{
+    client::{Api, Response, most_tags},
+    cluster::{Cluster, Options},
+    resp::Client,
+};
+use ringhold_model::FeatureLevel;
 use serde_json::{Value, json};
 
 use crate::{shared, small::keys};
@@ -64,14 +69,14 @@ async fn tags_go_with_their_item() {
 }
 
 #[tokio::test]
-async fn an_item_has_at_most_32_tags_of_at_most_128_bytes() {
+async fn an_item_has_at_most_128_tags_of_at_most_128_bytes() {
     let api = shared::api();
     let tags = |count: usize| (0..count).map(|n| format!("{n}{}", "x".repeat(125))).collect::<Vec<String>>();
     let set = |tags: Value| json!({"key": "k", "value": 1, "metadata": {"tags": tags}});
     api.post("/api/cache/set", &set(json!(tags(32)))).await.ok();
-    assert_eq!(invalidate(&api, json!({"tags": tags(32)})).await["deleted_count"], 1);
+    assert_eq!(invalidate(&api, json!({"tags": tags(128)})).await["deleted_count"], 1);
     for (tags, kind) in [
-        (json!(tags(33)), "too_long"),
+        (json!(Vec::from_iter((0..129).map(|n| n.to_string()))), "too_long"),
         (json!(["x".repeat(129)]), "string_too_long"),
         (json!(["é".repeat(65)]), "string_too_long"),
         (json!([""]), "string_too_short"),
@@ -114,4 +119,37 @@ async fn a_body_that_is_refused_as_a_whole_is_echoed() {
     assert_eq!(input(api.patch("/api/cluster/settings", &json!({})).await), json!({}));
     let other = json!({"backend": "memory", "default_ttl": 5});
     assert_eq!(input(api.patch("/api/cache/config?backend=file", &other).await), "memory");
+}
+
+#[tokio::test]
+async fn the_last_of_128_tags_finds_an_item_however_it_was_written() {
+    let cluster = Cluster::start().await;
+    let (api, mut tags) = (cluster.api(), most_tags());
+    let item = |key: &str| json!({"key": key, "value": "text", "metadata": {"tags": tags}});
+    api.post("/api/cache/set", &item("set")).await.ok();
+    api.post("/api/cache/set-batch", &json!([item("batch"), item("old")])).await.ok();
+    api.post("/api/cache/incr/counter", &json!({"metadata": {"tags": tags}})).await.ok();
+    let mut redis = Client::with_new_key(&cluster, json!({})).await;
+    assert_eq!(redis.pipeline("RENAME old renamed\nCOPY set copied\nAPPEND set s").await, ["OK", "1", "5"]);
+    let imported = api.in_namespace("imported");
+    imported.post("/api/cache/import", &api.get("/api/cache/export").await.ok()).await.ok();
+    for api in [&api, &imported] {
+        let listed = api.get(&format!("/api/cache/keys?tag={}", tags[127])).await.ok();
+        assert_eq!(listed["keys"][4]["tags"], json!(tags));
+        assert_eq!(invalidate(api, json!({"tags": [tags[127]]})).await["deleted_count"], 5);
+    }
+    tags[0].push('x');
+    let refused = api.post("/api/cache/set", &json!({"key": "k", "value": 1, "metadata": {"tags": tags}})).await;
+    assert_eq!(refused.validation_errors(), ["too_long body.metadata.tags"]);
+}
+
+#[tokio::test]
+async fn more_than_32_tags_wait_for_the_upgrade() {
+    let cluster = Cluster::start_with(Options { nodes: 1, level: FeatureLevel::V4, ..Options::default() }).await;
+    let (api, tags) = (cluster.api(), most_tags());
+    let item = |count: usize| json!({"key": "k", "value": 1, "metadata": {"tags": tags[..count]}});
+    let refused = api.post("/api/cache/set", &item(33)).await;
+    assert!(refused.status == 422 && refused.text.contains("all nodes are upgraded"), "{}", refused.text);
+    assert_eq!(api.post("/api/cache/set-batch", &json!([item(32), item(33)])).await.ok()["successful_count"], 1);
+    assert_eq!(invalidate(&api, json!({"tags": tags})).await["deleted_count"], 1);
 }

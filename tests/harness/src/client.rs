@@ -224,3 +224,8 @@ impl Api {
 fn found_value(response: &Value) -> Option<Value> {
     (response["found"] == true).then(|| response["cache_item"]["value"].clone())
 }
+
+/// Returns the largest list of tags that an item can have: 128 tags with 8,000 bytes in all.
+pub fn most_tags() -> Vec<String> {
+    (0..128).map(|n| format!("{n:0width$}", width = 62 + n % 2)).collect()
+}

@@ -5,8 +5,9 @@ use ringhold_commands::FIELD_TTLS_NOT_UPGRADED;
 use ringhold_model::{
     FeatureLevel, Version,
     config::{Backend, Strategy},
-    key::{KEY_BYTES_LIMIT, METADATA_BYTES_MAX, TAG_BYTES_MAX, TAGS_MAX},
+    key::{BASELINE_TAGS_MAX, KEY_BYTES_LIMIT, METADATA_BYTES_MAX, TAG_BYTES_MAX, TAGS_MAX, TAGS_TOTAL_BYTES_MAX},
     members::{Member, members, split_deadlines},
+    metadata::known_tags,
     value::Kind,
     wire::{Action, CONDITIONS_MAX, Condition, Conflict, Edit, Fault, NewRecord, PointOp},
 };
@@ -100,12 +101,31 @@ fn check_record(key: &str, record: &NewRecord<'_>, level: FeatureLevel) -> Resul
     if record.ttl.stale_ms() > 0 && level < FeatureLevel::STALE_ITEMS {
         return Err(Fault::Unsupported("stale items are kept when all nodes are upgraded".into()));
     }
+    if record.tags.len() >= BASELINE_TAGS_MAX {
+        check_many_tags(record, level)?;
+    }
     let fits = (1..=KEY_BYTES_LIMIT).contains(&key.len())
         && (record.data_type.is_json() || record.size() > 0)
         && record.metadata.is_none_or(|metadata| metadata.len() <= METADATA_BYTES_MAX)
-        && record.tags.len() <= TAGS_MAX
         && record.tags.iter().all(|tag| (1..=TAG_BYTES_MAX).contains(&tag.len()));
     if fits { check_conditions(&record.when) } else { Err(Fault::Malformed) }
+}
+
+/// Checks the limits that only a long list of tags can exceed.
+#[cold]
+fn check_many_tags(record: &NewRecord<'_>, level: FeatureLevel) -> Result<(), Fault> {
+    let count = record.tags.len();
+    if count > TAGS_MAX || record.tags.iter().map(|tag| tag.len()).sum::<usize>() > TAGS_TOTAL_BYTES_MAX {
+        return Err(Fault::Malformed);
+    }
+    let outdated = if count > BASELINE_TAGS_MAX {
+        (level < FeatureLevel::MANY_TAGS).then_some("nodes")
+    } else {
+        // An older router that copies an item passes on only its first tags. Invalidations would miss the others.
+        (known_tags(record.metadata).len() > count).then_some("routers")
+    };
+    let refusal = |role| format!("an item can have more than {BASELINE_TAGS_MAX} tags when all {role} are upgraded");
+    outdated.map_or(Ok(()), |role| Err(Fault::Unsupported(refusal(role))))
 }
 
 /// Checks that a write has at most `CONDITIONS_MAX` conditions.

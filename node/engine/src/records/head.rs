@@ -2,7 +2,13 @@
 
 use std::num::NonZeroU8;
 
-use ringhold_model::{Epoch, Version, config::Strategy, structure::Structure, value::Kind};
+use ringhold_model::{
+    Epoch, Version,
+    config::Strategy,
+    key::{TAGS_MAX, TAGS_TOTAL_BYTES_MAX},
+    structure::Structure,
+    value::Kind,
+};
 
 pub(super) const LOW_48: u64 = (1 << 48) - 1;
 const LOW_40: u64 = (1 << 40) - 1;
@@ -26,6 +32,7 @@ const TAGS_BITS: u32 = 13;
 const KIND_BITS: u32 = 3;
 const STRATEGY_BITS: u32 = 4;
 const WORDS_BITS: u32 = KIND_BITS + STRATEGY_BITS;
+const _: () = assert!(TAGS_TOTAL_BYTES_MAX + TAGS_MAX < 1 << TAGS_BITS, "the tags and their length bytes must fit");
 
 /// The packed header. The low 48 bits of its three words hold the version's epoch (40 bits, plus 8 flag bits), the
 /// version's sequence number, and the creation time in wall clock milliseconds. The high 16 bits of each together hold

@@ -62,7 +62,7 @@ fn ttl(limits: &Limits) -> ObjectBuilder {
 fn metadata() -> AnySchema {
     object(
         "Your own data about the item, at most 16 KiB. If omitted, it is `{}`.",
-        [optional("tags", tags("The tags by which the item can be invalidated."))],
+        [optional("tags", tags("The tags by which the item can be invalidated, with at most 8,000 bytes in all."))],
     )
     .schema_type(or_null(Type::Object))
     .into()

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use ringhold_model::key::{METADATA_BYTES_MAX, TAGS_MAX};
+use ringhold_model::key::{METADATA_BYTES_MAX, TAGS_MAX, TAGS_TOTAL_BYTES_MAX};
 
 use super::{key, scalar};
 use crate::{
@@ -99,6 +99,11 @@ pub(super) fn tag_list<'a>(
                 faults.push(fault);
             }
         }
+    }
+    let bytes: usize = tags.iter().map(|tag| tag.len()).sum();
+    if total <= TAGS_MAX && bytes > TAGS_TOTAL_BYTES_MAX {
+        let msg = format!("The tags are {bytes} bytes long together; at most {TAGS_TOTAL_BYTES_MAX} are allowed");
+        faults.push(location.fault("too_long", path, msg).with_raw(raw));
     }
     tags
 }

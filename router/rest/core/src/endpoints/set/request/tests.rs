@@ -153,8 +153,8 @@ fn keys_follow_the_one_rule() {
 #[test]
 fn metadata_and_tags_are_bounded() {
     let tags = |tags: &[String]| with(&format!(r#""metadata":{{"tags":{}}}"#, serde_json::to_string(tags).unwrap()));
-    let numbered: Vec<_> = (0..33).map(|n| format!("t{n}")).collect();
-    assert_eq!(read(&tags(&numbered[..32])).unwrap().tags.len(), 32);
+    let numbered: Vec<_> = (0..129).map(|n| format!("t{n}")).collect();
+    assert_eq!(read(&tags(&numbered[..128])).unwrap().tags.len(), 128);
     assert_eq!(faults(&tags(&numbered)), ["too_long body.metadata.tags"]);
     assert!(read(&tags(&["x".repeat(128)])).is_ok());
     assert_eq!(
