@@ -8,12 +8,15 @@ use ringhold_harness::{
     server::Server,
 };
 use ringhold_node::{
-    backend::{Format, Settings},
+    backend::{DatabaseSettings, Driver, Format, Put, Row, Settings, Stamp, database::Database},
     seal::Keys,
 };
 use serde_json::json;
 
-use crate::cluster::{item, set};
+use crate::{
+    cluster::{item, set},
+    conformance::key,
+};
 
 const CANARY: &str = "canary-in-a-mine";
 
@@ -90,4 +93,28 @@ fn look(folder: &Path, see: &mut impl FnMut(&[u8])) {
         let path = entry.unwrap().path();
         if path.is_dir() { look(&path, see) } else { see(&fs::read(path).unwrap()) }
     }
+}
+
+#[tokio::test]
+async fn a_corrupt_row_does_not_block_a_fill() {
+    let database = Some(DatabaseSettings::Sqlite("cache.db".into()));
+    let mut cluster = start(1, Settings { database, ..Settings::default() }).await;
+    let api = cluster.api();
+    encrypt(&api, "database", true).await;
+    for key in ["corrupt", "intact"] {
+        set(&api, "database", json!({"key": key, "value": CANARY.repeat(9)})).await;
+    }
+    let disk = Database::new(&DatabaseSettings::Sqlite(cluster.folder().join("node-0/cache.db"))).unwrap();
+    let key = key("default", "corrupt");
+    let mut body = disk.get(std::slice::from_ref(&key)).await.unwrap().remove(0).unwrap().to_vec();
+    *body.last_mut().unwrap() ^= 1;
+    let row = Row { key, stamp: Stamp::of(&body).unwrap(), ttl_ms: None, body: body.into() };
+    assert_eq!(disk.put(&[row]).await.unwrap(), [Put::Stored]);
+
+    cluster.add_node();
+
+    let is_filled = async || cluster.state().ranges.iter().all(|range| range.in_sync.len() == 2).then_some(());
+    ringhold_harness::wait::until("the new node to be filled", is_filled).await;
+    assert_eq!(item(&api, "database", "corrupt").await, None);
+    assert!(item(&api, "database", "intact").await.is_some());
 }

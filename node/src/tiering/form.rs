@@ -20,7 +20,7 @@ use ringhold_backends::{
 };
 use ringhold_engine::{
     Engine, Sealing,
-    seal::{AssociatedData, Sealer, Wants, key_fingerprint},
+    seal::{AssociatedData, Sealer, Unsealable, Wants, key_fingerprint},
 };
 use ringhold_model::{
     cluster::{ClusterState, Namespace},
@@ -157,6 +157,11 @@ impl RowCodec {
             self.sealer.open(sealed, associated_data(stamp, key)).map_err(|why| Error::Unreadable(why.to_string()))?;
         Ok(as_json(opened.into()))
     }
+}
+
+/// Returns whether a row that is unreadable for this reason is corrupt. Otherwise the right encryption key opens it.
+pub(super) fn is_corrupt(reason: &str) -> bool {
+    reason != Unsealable::UnknownKey.to_string()
 }
 
 impl fmt::Debug for RowCodec {

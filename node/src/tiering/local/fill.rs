@@ -3,13 +3,13 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use futures_util::future::join_all;
-use ringhold_backends::row::value_in;
+use ringhold_backends::{Error, row::value_in};
 use ringhold_engine::{Block, Engine, WantedRow};
 use ringhold_model::{RangeId, Version, config::Backend};
 use ringhold_rpc::Deadline;
 
 use super::LocalKey;
-use crate::tiering::Tiering;
+use crate::tiering::{Tiering, form::is_corrupt};
 
 /// Bounds of the interval at which the engine is polled for rows that replication needs from disk. The interval is
 /// short while a fill is running.
@@ -56,8 +56,8 @@ async fn read(tiering: &Tiering, engine: &Engine, range: RangeId, wanted: Vec<Wa
 /// Reads the rows that replication needs. Returns the complete records, each with its row's stamp, and whether all
 /// reads succeeded.
 ///
-/// If a row is missing because it was overwritten, the engine requests the new one. If the disk has lost it, it is
-/// fetched from another replica.
+/// If a row is missing because it was overwritten, the engine requests the new one. If the disk has lost or corrupted
+/// it, it is fetched from another replica. If none has it, the item is removed.
 async fn read_rows(
     tiering: &Tiering,
     engine: &Engine,
@@ -70,13 +70,22 @@ async fn read_rows(
     let keys: Vec<_> = rows.iter().map(|(_, key)| key.clone()).collect();
     let bodies = store.get_each(&keys, Deadline::after(CALL_TIMEOUT)).await;
     let (mut records, mut is_complete) = (Vec::new(), true);
-    for ((row, _), body) in rows.iter().zip(bodies) {
-        let Ok(body) = body else {
+    for ((row, key), body) in rows.iter().zip(bodies) {
+        let Some(stub) = row.block.absent() else { continue };
+        let stamp = local_key(tiering, engine, row).stamp(stub.stamp);
+        let body = match body {
+            Err(Error::Unreadable(why)) if is_corrupt(&why) => {
+                tracing::warn!(%backend, "a fill has found a corrupt row on this node's disk, and discards it");
+                let deleted = store.delete(&[(key.clone(), stamp)], Deadline::after(CALL_TIMEOUT)).await;
+                deleted.ok().filter(|deleted| deleted.contains(&true)).map(|_| None)
+            }
+            body => body.ok(),
+        };
+        let Some(body) = body else {
             is_complete = false;
             continue;
         };
-        let Some(stub) = row.block.absent() else { continue };
-        let value = body.as_ref().and_then(|body| value_in(body, local_key(tiering, engine, row).stamp(stub.stamp)));
+        let value = body.as_ref().and_then(|body| value_in(body, stamp));
         match value {
             Some(value) => {
                 if let Ok(whole) = engine.whole(row.location, &row.block, &value) {

@@ -11,6 +11,7 @@ use ringhold_model::{
 use ringhold_rpc::{Caller, Callers, CallersOptions, Deadline};
 
 use super::LocalKey;
+use crate::tiering::form::is_corrupt;
 
 /// Maximum number of requests to a replica that cannot serve the version yet.
 const ATTEMPTS: u32 = 10;
@@ -83,6 +84,7 @@ async fn ask(
         match reply.results.first() {
             Some(PointResult::Hit(item)) if item.version == version => return Ok(Some(item.value.to_vec())),
             Some(PointResult::Miss | PointResult::Failed(Fault::ValueLost)) => return Ok(None),
+            Some(PointResult::Failed(Fault::Unreadable(why))) if is_corrupt(why) => return Ok(None),
             Some(PointResult::Hit(_)) => "it shows another version".clone_into(&mut reason),
             Some(PointResult::Failed(fault)) if fault.is_retryable() => reason = fault.to_string(),
             other => return Err(format!("{other:?}")),
