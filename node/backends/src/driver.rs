@@ -89,6 +89,22 @@ pub trait Driver: fmt::Debug + Send + Sync {
     /// Checks that the backend works.
     fn check(&self) -> CallFuture<'_, ()>;
 
+    /// Checks that the backend admits writes, without storing anything. A backend that is full may still pass.
+    fn check_writes(&self) -> CallFuture<'_, ()> {
+        Box::pin(async { Ok(()) })
+    }
+
+    /// Follows the backend's announcements, such as that of a failover, until the future is dropped.
+    fn watch(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
+        Box::pin(std::future::pending())
+    }
+
+    /// Returns a count that rises whenever the driver notices that the backend may have returned to an earlier state,
+    /// as after a restart or a failover.
+    fn setbacks(&self) -> u64 {
+        0
+    }
+
     /// Describes a partial outage, in which some of the backend's servers are down while others work.
     fn trouble(&self) -> Option<String> {
         None

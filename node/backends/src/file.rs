@@ -55,11 +55,13 @@ struct Inner {
     root: PathBuf,
     /// An exclusive lock on the folder, which keeps another node from overwriting the rows. `None` if the file system
     /// does not support locks.
-    _lock: Option<Lock>,
+    folder_lock: Mutex<Option<Lock>>,
     locks: [Mutex<()>; LOCKS],
     /// A counter that makes the names of temporary and quarantined files unique.
     next: AtomicU64,
     damaged: AtomicU64,
+    /// How often the folder was found emptied.
+    losses: AtomicU64,
     /// For each subfolder, whether its entry in the root is known to be durable. Relaxed ordering is enough, because a
     /// stale value only causes another sync.
     folders: [AtomicBool; FOLDERS as usize],
@@ -88,8 +90,8 @@ impl Files {
         }
         let (locks, folders) =
             (std::array::from_fn(|_| Mutex::default()), std::array::from_fn(|_| AtomicBool::default()));
-        let (next, damaged) = Default::default();
-        Ok(Self(Arc::new(Inner { root, _lock: lock.ok(), locks, next, damaged, folders })))
+        let (next, damaged, losses) = Default::default();
+        Ok(Self(Arc::new(Inner { root, folder_lock: Mutex::new(lock.ok()), locks, next, damaged, losses, folders })))
     }
 
     fn run<'a, T: Send + 'static>(
@@ -131,6 +133,7 @@ impl Driver for Files {
 
     fn check(&self) -> CallFuture<'_, ()> {
         self.run(|files| {
+            files.restore_folder().map_err(refused)?;
             let path = files.scratch_path("check");
             let written = File::create(&path).and_then(|mut file| file.write_all(MAGIC));
             // Remove the health check's test file even if writing to it failed, because it may have been created.
@@ -141,12 +144,31 @@ impl Driver for Files {
         })
     }
 
+    fn setbacks(&self) -> u64 {
+        self.0.losses.load(Relaxed)
+    }
+
     fn damaged(&self) -> u64 {
         self.0.damaged.load(Relaxed)
     }
 }
 
 impl Inner {
+    /// Sets the folder up again if it was emptied or deleted.
+    fn restore_folder(&self) -> io::Result<()> {
+        if self.root.join(DAMAGED).try_exists()? {
+            return Ok(());
+        }
+        self.folders.iter().for_each(|is_durable| is_durable.store(false, Relaxed));
+        make_folder(&self.root.join(DAMAGED))?;
+        self.losses.fetch_add(1, Relaxed);
+        // This fails if the folder itself has survived, because it is then still locked.
+        if let Ok(lock) = Lock::take(File::open(&self.root)?) {
+            *self.folder_lock.lock() = Some(lock);
+        }
+        Ok(())
+    }
+
     fn get(&self, key: &RowKey) -> Result<Option<Bytes>, Error> {
         let found = self.read(&self.path(key))?;
         let is_there = |found: &StoredRow| {

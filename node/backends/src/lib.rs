@@ -4,7 +4,8 @@
 //! because a former primary may still have a call in flight. The drivers know nothing of the engine or the cluster; the
 //! node's `tiering` module decides what to store.
 //!
-//! Reading order: `row` → `driver` → `error` → `version` → `settings` → the drivers → `breaker` → `packed`.
+//! Reading order: `row` → `driver` → `error` → `version` → `settings` → `url_options` → `time_limit` → the drivers →
+//! `breaker` → `packed`.
 
 pub mod breaker;
 pub mod database;
@@ -16,6 +17,8 @@ pub mod packed;
 pub mod redis;
 pub mod row;
 mod settings;
+pub mod time_limit;
+mod url_options;
 mod version;
 
 pub use self::{

@@ -104,6 +104,19 @@ pub enum DatabaseSettings {
     Server(String),
 }
 
+impl DatabaseSettings {
+    /// Checks the URL without connecting, and returns warnings about the options that are ignored.
+    ///
+    /// # Errors
+    /// The URL cannot be used. The error describes what was expected, and contains no password.
+    pub fn check(&self) -> Result<Vec<String>, String> {
+        match self {
+            Self::Sqlite(_) => Ok(Vec::new()),
+            Self::Server(url) => crate::database::ServerUrl::parse(url).map(|url| url.warnings),
+        }
+    }
+}
+
 impl fmt::Debug for DatabaseSettings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -126,6 +139,16 @@ pub struct RedisSettings {
     pub password: Option<String>,
     /// A PEM file with the CAs that verify the server's certificate. `None` uses the system's CAs.
     pub ca_file: Option<PathBuf>,
+}
+
+impl RedisSettings {
+    /// Checks the URL without connecting, and returns warnings about the options that are ignored.
+    ///
+    /// # Errors
+    /// The URL cannot be used. The error describes what was expected, and contains no password.
+    pub fn check(&self) -> Result<Vec<String>, String> {
+        crate::redis::ServersUrl::parse(&self.url).map(|url| url.options.warnings("REDIS_URL"))
+    }
 }
 
 impl fmt::Debug for RedisSettings {

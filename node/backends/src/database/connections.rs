@@ -1,53 +1,61 @@
-//! A bounded pool of connections to one database. Connections are opened on demand and closed on their first error.
+//! A bounded pool of connections to one database. Connections are opened on demand and closed after an error.
 //!
 //! sqlx's own pool pings the server before and after every use, and retries silently while the server refuses
 //! connections. With this pool, a call costs one round trip and errors are reported immediately.
 
 use std::{
-    sync::atomic::{AtomicU64, Ordering::Relaxed},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+    },
     time::{Duration, Instant},
 };
 
 use parking_lot::Mutex;
 use sqlx::{
-    AnyConnection, Connection,
-    any::{AnyConnectOptions, AnyRow, install_default_drivers},
+    Connection,
+    any::{AnyConnectOptions, AnyRow},
 };
 use tokio::{
-    sync::{OnceCell, Semaphore},
+    sync::{OwnedSemaphorePermit, Semaphore},
     time::timeout,
 };
 
 use super::{
     dialect::Dialect,
-    refusal::{failed, is_conflict, text},
+    reaper::Reaper,
+    refusal::{failed, is_conflict, is_lock_timeout, is_missing_table},
     schema,
+    session::{CONNECT_TIMEOUT, Connector, Selector, Session},
     statement::Statement,
 };
 use crate::error::Error;
 
-pub(super) const CONNECTIONS_MAX: usize = 8;
-/// Timeout for opening or pinging a connection.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// Maximum number of connections for statements. The reaper has one more.
+pub(super) const CONNECTIONS_MAX: usize = 7;
 /// A connection that has been idle for longer than this is pinged before use.
 const PING_AFTER: Duration = Duration::from_secs(1);
 /// A connection that has been idle for longer than this is closed.
 const IDLE_MAX: Duration = Duration::from_secs(60);
+/// A connection that is younger than this survives a refusal, so that a read-only server is not flooded with logins.
+const REPLACE_AGE_MIN: Duration = Duration::from_secs(5);
 /// Maximum number of retries of a statement after a deadlock or serialization failure.
 const RETRIES_MAX: u32 = 5;
 
 pub(super) struct Connections {
     pub(super) dialect: Dialect,
-    options: AnyConnectOptions,
-    /// Whether each statement runs in an explicit transaction. This is needed behind a connection pooler such as
-    /// PgBouncer, which keeps a client on the same server process only within a transaction.
-    in_transactions: bool,
+    connector: Arc<Connector>,
+    reaper: Reaper,
     /// The idle connections. The most recently used one is last, and is reused first.
-    idle: Mutex<Vec<(AnyConnection, Instant)>>,
-    free: Semaphore,
+    idle: Mutex<Vec<(Session, Instant)>>,
+    free: Arc<Semaphore>,
     writers: Semaphore,
-    /// Set once the tables exist.
-    prepared: OnceCell<()>,
+    /// Whether the tables are known to exist. A stale value is corrected by the next statement.
+    has_tables: AtomicBool,
+    /// Held while the tables are checked or created.
+    preparing: tokio::sync::Mutex<()>,
+    /// How often the tables have vanished.
+    losses: AtomicU64,
     /// The database's statement size limit in bytes, or zero if it is not known yet. Each new connection refreshes it.
     /// Relaxed ordering is enough, because a stale value is corrected on the next connection.
     bytes_max: AtomicU64,
@@ -57,38 +65,37 @@ pub(super) struct Connections {
 pub(super) enum Access {
     Read,
     Write,
+    /// A read that the server may deny without anything being wrong with it.
+    Optional,
+}
+
+/// The right to one connection. Unless its session returns to the pool, dropping the slot hands it to the reaper.
+struct Slot<'a> {
+    reaper: &'a Reaper,
+    permit: Option<OwnedSemaphorePermit>,
+    selector: Option<Arc<Selector>>,
 }
 
 impl Connections {
-    pub(super) fn new(dialect: Dialect, options: AnyConnectOptions, in_transactions: bool) -> Self {
-        install_default_drivers();
+    pub(super) fn new(dialect: Dialect, options: AnyConnectOptions) -> Self {
+        let connector = Arc::new(Connector::new(dialect, options));
         Self {
             dialect,
-            options,
-            in_transactions,
+            reaper: Reaper::new(connector.clone()),
+            connector,
             idle: Mutex::default(),
-            free: Semaphore::new(CONNECTIONS_MAX),
+            free: Arc::new(Semaphore::new(CONNECTIONS_MAX)),
             writers: Semaphore::new(dialect.writers_max()),
-            prepared: OnceCell::new(),
+            has_tables: AtomicBool::new(false),
+            preparing: tokio::sync::Mutex::default(),
+            losses: AtomicU64::new(0),
             bytes_max: AtomicU64::new(0),
         }
     }
 
-    /// Returns the database's statement size limit in bytes. The first call also checks the server's version and
-    /// creates the tables.
+    /// Returns the database's statement size limit in bytes, after creating the tables if necessary.
     pub(super) async fn bytes_max(&self) -> Result<u64, Error> {
-        let open = || async {
-            let _free = self.free.acquire().await.map_err(|_| closed())?;
-            let mut connection = self.connect().await?;
-            // Report any error during this setup as `Down`, which tells the caller that none of its rows was written.
-            let version = schema::server_version(&mut connection, self.dialect).await.map_err(down)?;
-            self.dialect.check(&version)?;
-            schema::prepare(&mut connection, self.dialect).await.map_err(down)?;
-            self.keep(connection);
-            Ok(())
-        };
-        self.prepared.get_or_try_init(open).await?;
-        Ok(self.known_bytes_max())
+        self.prepare().await.map(|()| self.known_bytes_max())
     }
 
     /// Returns the statement size limit if it is already known, and zero otherwise.
@@ -96,7 +103,40 @@ impl Connections {
         self.bytes_max.load(Relaxed)
     }
 
-    /// Runs a statement and returns its rows. [`bytes_max`](Self::bytes_max) must have succeeded before.
+    /// Records that the tables have vanished, so that the next statement creates them again.
+    pub(super) fn forget_tables(&self) {
+        self.losses.fetch_add(self.has_tables.swap(false, Relaxed).into(), Relaxed);
+    }
+
+    pub(super) fn losses(&self) -> u64 {
+        self.losses.load(Relaxed)
+    }
+
+    /// Checks the server's version and creates the tables, unless they are known to exist.
+    async fn prepare(&self) -> Result<(), Error> {
+        if self.has_tables.load(Relaxed) {
+            return Ok(());
+        }
+        let _preparing = self.preparing.lock().await;
+        if self.has_tables.load(Relaxed) {
+            return Ok(());
+        }
+        if self.dialect == Dialect::Sqlite {
+            // If the file was deleted, the open connections still refer to it.
+            let _all = self.free.acquire_many(CONNECTIONS_MAX as u32).await.map_err(|_| closed())?;
+            let idle = std::mem::take(&mut *self.idle.lock());
+            for (session, _) in idle {
+                drop(session.connection.close().await);
+            }
+        }
+        let (slot, mut session) = self.connect().await?;
+        Box::pin(schema::prepare(&mut session, self.dialect)).await?;
+        self.keep(slot, session);
+        self.has_tables.store(true, Relaxed);
+        Ok(())
+    }
+
+    /// Runs a statement and returns its rows.
     pub(super) async fn run<'a>(
         &self,
         access: Access,
@@ -104,85 +144,100 @@ impl Connections {
     ) -> Result<Vec<AnyRow>, Error> {
         let _turn = match access {
             Access::Write => Some(self.writers.acquire().await.map_err(|_| closed())?),
-            Access::Read => None,
+            Access::Read | Access::Optional => None,
         };
-        let _free = self.free.acquire().await.map_err(|_| closed())?;
-        let mut connection = self.connect().await?;
         let mut retries = 0;
         loop {
+            self.prepare().await?;
+            let (slot, mut session) = self.connect().await?;
             let statement = statement();
-            let (bytes, max) = (statement.bytes(), self.known_bytes_max());
+            let (bytes, max) = (statement.bytes(), session.bytes_max);
             if bytes > max {
                 // Do not send a statement above the server's size limit, because the server would close the connection.
-                // The connection is unused, so return it to the pool.
-                self.keep(connection);
+                self.keep(slot, session);
                 return Err(Error::TooLarge { bytes, max });
             }
-            match self.fetch(&mut connection, statement).await {
+            let error = match session.fetch(statement).await {
                 Ok(rows) => {
-                    self.keep(connection);
+                    self.keep(slot, session);
                     return Ok(rows);
                 }
-                Err(error) if retries < RETRIES_MAX && is_conflict(&error) => retries += 1,
-                Err(error) => {
-                    let error = failed(error, self.dialect);
-                    if matches!(error, Error::Unfit(_)) {
-                        self.keep(connection);
-                    } else {
-                        // Close the idle connections too, because their server may be down or no longer accept writes.
-                        self.close_idle();
-                    }
-                    return Err(error);
-                }
+                Err(error) => error,
+            };
+            let lacks_table = retries == 0 && access != Access::Optional && is_missing_table(&error);
+            if lacks_table {
+                self.forget_tables();
             }
+            if lacks_table || (retries < RETRIES_MAX && is_conflict(&error)) {
+                self.keep(slot, session);
+                retries += 1;
+                continue;
+            }
+            let (is_locked, is_rejected) = (is_lock_timeout(&error), error.as_database_error().is_some());
+            let error = failed(error, self.dialect);
+            let is_usable = match error {
+                Error::Unfit(_) => true,
+                Error::Refused(_) => {
+                    is_rejected && (access == Access::Optional || session.opened_at.elapsed() < REPLACE_AGE_MIN)
+                }
+                _ => is_locked,
+            };
+            if is_usable {
+                self.keep(slot, session);
+            } else {
+                // Close the idle connections too, because their server may be down or no longer accept writes.
+                self.close_idle();
+            }
+            return Err(error);
         }
     }
 
-    async fn fetch(&self, connection: &mut AnyConnection, statement: Statement<'_>) -> sqlx::Result<Vec<AnyRow>> {
-        if !self.in_transactions {
-            return statement.query().fetch_all(connection).await;
-        }
-        let mut transaction = connection.begin().await?;
-        let rows = statement.query().fetch_all(&mut *transaction).await?;
-        transaction.commit().await.map(|()| rows)
-    }
-
-    async fn connect(&self) -> Result<AnyConnection, Error> {
-        loop {
+    async fn connect(&self) -> Result<(Slot<'_>, Session), Error> {
+        self.reaper.blockage(CONNECTIONS_MAX).map_or(Ok(()), Err)?;
+        let permit = self.free.clone().acquire_owned().await.map_err(|_| closed())?;
+        let session = loop {
             let idle = self.idle.lock().pop();
-            let Some((mut connection, since)) = idle else { break };
-            if since.elapsed() < PING_AFTER || matches!(timeout(CONNECT_TIMEOUT, connection.ping()).await, Ok(Ok(()))) {
-                return Ok(connection);
+            let Some((mut session, since)) = idle else {
+                let session = Box::pin(self.connector.open()).await?;
+                self.bytes_max.store(session.bytes_max, Relaxed);
+                break session;
+            };
+            if since.elapsed() < PING_AFTER
+                || matches!(timeout(CONNECT_TIMEOUT, session.connection.ping()).await, Ok(Ok(())))
+            {
+                break session;
             }
             self.close_idle();
-        }
-        let connect = async {
-            let mut connection = AnyConnection::connect_with(&self.options).await?;
-            self.bytes_max.store(schema::begin(&mut connection, self.dialect).await?, Relaxed);
-            Ok(connection)
         };
-        match timeout(CONNECT_TIMEOUT, connect).await {
-            Ok(connected) => connected.map_err(down),
-            Err(_) => Err(Error::Down(format!("no connection within {} ms", CONNECT_TIMEOUT.as_millis()))),
-        }
+        Ok((Slot { reaper: &self.reaper, permit: Some(permit), selector: session.selector.clone() }, session))
     }
 
-    fn keep(&self, connection: AnyConnection) {
+    fn keep(&self, mut slot: Slot<'_>, session: Session) {
+        slot.selector = None;
         let mut idle = self.idle.lock();
         idle.retain(|(_, since)| since.elapsed() < IDLE_MAX);
-        idle.push((connection, Instant::now()));
+        idle.push((session, Instant::now()));
     }
 
+    /// Closes the idle connections. Their slots stay taken until the server has closed them too.
     fn close_idle(&self) {
-        self.idle.lock().clear();
+        let idle = std::mem::take(&mut *self.idle.lock());
+        for (session, _) in idle {
+            let permit = self.free.clone().try_acquire_owned().ok();
+            drop(Slot { reaper: &self.reaper, permit, selector: session.selector });
+        }
+    }
+}
+
+impl Drop for Slot<'_> {
+    fn drop(&mut self) {
+        if let Some((selector, permit)) = self.selector.take().zip(self.permit.take()) {
+            self.reaper.end(selector, permit);
+        }
     }
 }
 
 /// Returns the error for a closed semaphore, which cannot happen because they are never closed.
 fn closed() -> Error {
     Error::Down("it is closed".into())
-}
-
-fn down(error: sqlx::Error) -> Error {
-    Error::Down(text(error))
 }

@@ -60,11 +60,12 @@ impl Dialect {
         !matches!(self, Self::MySql)
     }
 
-    /// Returns the maximum number of concurrent writers. SQLite allows only one, and would starve the others.
+    /// Returns the maximum number of concurrent writers. SQLite allows only one, and would starve the others. On a
+    /// server, one connection stays free for reads while writes are blocked.
     pub(super) const fn writers_max(self) -> usize {
         match self {
             Self::Sqlite => 1,
-            Self::Postgres | Self::MySql => super::connections::CONNECTIONS_MAX,
+            Self::Postgres | Self::MySql => super::connections::CONNECTIONS_MAX - 1,
         }
     }
 }

@@ -4,29 +4,43 @@
 //! A batch is one statement, up to a size limit. The writing statement itself compares stamps, so an older row never
 //! replaces a newer one. Rows expire by the database's clock, and scans delete the expired rows that they find.
 //!
-//! Reading order: this file → `dialect` → `schema` → `statement` → `connections` → `refusal` → `writes`.
+//! Reading order: this file → `dialect` → `url` → `statement` → `refusal` → `session` → `schema` → `reaper` →
+//! `connections` → `writes` → `incarnation`.
 
-use std::{collections::HashSet, io, path::Path, str::FromStr, sync::Arc};
+use std::{
+    collections::HashSet,
+    io,
+    path::{Path, PathBuf},
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+};
 
 use bytes::Bytes;
 use sqlx::{
     ConnectOptions, Row as _,
     any::{AnyConnectOptions, AnyRow},
-    mysql::MySqlConnectOptions,
-    postgres::PgConnectOptions,
     sqlite::SqliteConnectOptions,
 };
+use tokio::sync::Mutex;
 
 mod connections;
 mod dialect;
+mod incarnation;
+mod reaper;
 mod refusal;
 mod schema;
+mod session;
 mod statement;
+mod url;
 mod writes;
 
+pub(crate) use self::url::ServerUrl;
 use self::{
     connections::{Access, Connections},
     dialect::Dialect,
+    incarnation::Incarnation,
     statement::{Id, Statement, id},
     writes::{ROWS_MAX, Writes},
 };
@@ -36,12 +50,18 @@ use super::{
     file::make_folder,
     row::{Row, RowKey, Stamp},
     settings::DatabaseSettings,
+    url_options::invalid,
 };
 
 /// The driver for SQLite, PostgreSQL, MySQL and MariaDB.
 pub struct Database {
     connections: Arc<Connections>,
     writes: Arc<Writes>,
+    /// SQLite's file.
+    file: Option<PathBuf>,
+    /// The incarnation of the server at the last health check, and how often it has changed.
+    incarnation: Mutex<Option<Incarnation>>,
+    restarts: AtomicU64,
 }
 
 impl std::fmt::Debug for Database {
@@ -57,24 +77,50 @@ impl Database {
     /// # Errors
     /// The folder cannot be created, or the URL is invalid.
     pub fn new(settings: &DatabaseSettings) -> io::Result<Self> {
-        let bad = |error: sqlx::Error| io::Error::new(io::ErrorKind::InvalidInput, error.to_string());
-        let (dialect, options) = match settings {
-            DatabaseSettings::Sqlite(file) => (Dialect::Sqlite, sqlite(file)?),
+        let (dialect, options, file) = match settings {
+            DatabaseSettings::Sqlite(file) => {
+                let options = sqlite(file)?;
+                let read = SqliteConnectOptions::from_url(&options.database_url).map_err(io::Error::other)?;
+                (Dialect::Sqlite, options, Some(read.get_filename().to_owned()))
+            }
             DatabaseSettings::Server(url) => {
-                let dialect = Dialect::of(url);
-                let dialect = dialect.ok_or_else(|| io::Error::from(io::ErrorKind::InvalidInput))?;
-                let checked = match dialect {
-                    Dialect::MySql => MySqlConnectOptions::from_str(url).map(drop),
-                    _ => PgConnectOptions::from_str(url).map(drop),
-                };
-                checked.map_err(bad)?;
-                (dialect, AnyConnectOptions::from_str(url).map_err(bad)?)
+                let url = ServerUrl::parse(url).map_err(|expected| invalid("DATABASE_URL", &expected))?;
+                (url.dialect, url.options, None)
             }
         };
-        let in_transactions =
-            matches!(settings, DatabaseSettings::Server(url) if dialect == Dialect::Postgres && is_pooled(url));
-        let connections = Arc::new(Connections::new(dialect, options.disable_statement_logging(), in_transactions));
-        Ok(Self { writes: Arc::new(Writes::new(connections.clone())), connections })
+        let connections = Arc::new(Connections::new(dialect, options.disable_statement_logging()));
+        let (incarnation, restarts) = Default::default();
+        Ok(Self { writes: Arc::new(Writes::new(connections.clone())), connections, file, incarnation, restarts })
+    }
+
+    /// Arranges for SQLite's file to be created again if it was deleted.
+    async fn check_file(&self) {
+        let Some(file) = self.file.clone() else { return };
+        // If the folder cannot be created, opening the file reports the failure.
+        let is_lost = move || {
+            let is_lost = matches!(file.try_exists(), Ok(false));
+            drop(file.parent().filter(|_| is_lost).map(make_folder));
+            is_lost
+        };
+        if tokio::task::spawn_blocking(is_lost).await.unwrap_or(false) {
+            self.connections.forget_tables();
+        }
+    }
+
+    /// Notices a restart of the server. The connections cannot show one, because a pooler keeps them open.
+    async fn check_incarnation(&self) -> Result<(), Error> {
+        let dialect = self.connections.dialect;
+        let Some(query) = Incarnation::query(dialect) else { return Ok(()) };
+        let mut known = self.incarnation.lock().await;
+        let rows = match self.connections.run(Access::Optional, || Statement::new(dialect, query)).await {
+            Err(error) if error.is_outage() => return Err(error),
+            rows => rows.unwrap_or_default(),
+        };
+        if let Some(current) = Incarnation::parse(&rows) {
+            self.restarts.fetch_add(known.as_ref().is_some_and(|known| !current.continues(known)).into(), Relaxed);
+            *known = Some(current);
+        }
+        Ok(())
     }
 
     async fn get_some(&self, keys: &[RowKey]) -> Result<Vec<Option<Bytes>>, Error> {
@@ -103,7 +149,6 @@ impl Database {
     }
 
     async fn page(&self, namespace: &str, after: Option<&str>, rows_max: usize) -> Result<ScanPage, Error> {
-        self.connections.bytes_max().await?;
         let rows_max = rows_max.clamp(1, ROWS_MAX);
         let after = after.and_then(|after| u128::from_str_radix(after, 16).ok());
         let found = self
@@ -121,8 +166,12 @@ impl Database {
                 page.rows.push((key.into(), stamp));
             }
         }
-        if !ended.is_empty() {
-            self.delete_some(&ended).await?;
+        // A read-only database can still be scanned.
+        if !ended.is_empty()
+            && let Err(error) = self.delete_some(&ended).await
+            && error.is_outage()
+        {
+            return Err(error);
         }
         if let Some(last) = found.last().filter(|_| found.len() == rows_max) {
             page.next = id_in(last)?.last_chunk::<16>().map(|hash| format!("{:032x}", u128::from_be_bytes(*hash)));
@@ -138,7 +187,6 @@ impl Driver for Database {
 
     fn get<'a>(&'a self, keys: &'a [RowKey]) -> CallFuture<'a, Vec<Option<Bytes>>> {
         Box::pin(async move {
-            self.connections.bytes_max().await?;
             let mut bodies = Vec::with_capacity(keys.len());
             for keys in keys.chunks(ROWS_MAX) {
                 bodies.extend(self.get_some(keys).await?);
@@ -153,7 +201,6 @@ impl Driver for Database {
 
     fn delete<'a>(&'a self, rows: &'a [(RowKey, Stamp)]) -> CallFuture<'a, Vec<Result<bool, Error>>> {
         Box::pin(async move {
-            self.connections.bytes_max().await?;
             let mut gone = Vec::with_capacity(rows.len());
             for some in rows.chunks(ROWS_MAX) {
                 match self.delete_some(some).await {
@@ -177,16 +224,26 @@ impl Driver for Database {
 
     fn check(&self) -> CallFuture<'_, ()> {
         Box::pin(async move {
-            self.connections.bytes_max().await?;
-            self.connections.run(Access::Read, || Statement::get(self.connections.dialect, &[[0; 32]])).await.map(drop)
+            self.check_file().await;
+            self.connections.run(Access::Read, || Statement::get(self.connections.dialect, &[[0; 32]])).await?;
+            self.check_incarnation().await
         })
     }
-}
 
-/// Returns whether a URL disables the statement cache, as is required behind PgBouncer in transaction mode.
-fn is_pooled(url: &str) -> bool {
-    url.split_once('?')
-        .is_some_and(|(_, options)| options.split('&').any(|option| option == "statement-cache-capacity=0"))
+    fn check_writes(&self) -> CallFuture<'_, ()> {
+        Box::pin(async move {
+            // In SQLite, the check would compete with the node's own writes for the only write lock.
+            if self.is_shared() {
+                // The check does not queue behind the writers, because a busy backend is not a failing one.
+                self.connections.run(Access::Read, || Statement::empty_writes(self.connections.dialect)).await?;
+            }
+            Ok(())
+        })
+    }
+
+    fn setbacks(&self) -> u64 {
+        self.restarts.load(Relaxed) + self.connections.losses()
+    }
 }
 
 /// Returns the connection options for an SQLite file, which is created if it is missing.

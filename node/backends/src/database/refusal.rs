@@ -1,22 +1,27 @@
 //! Classifies database errors: an outage, a refusal of all statements, or a rejection of particular rows.
 
+use std::io::ErrorKind;
+
 use sqlx::{error::DatabaseError, mysql::MySqlDatabaseError};
 
 use super::dialect::Dialect;
-use crate::error::Error;
+use crate::{error::Error, url_options::tls_remedy};
 
 /// The SQLSTATE classes that affect every statement, such as a missing permission, a missing table, a full disk or a
 /// read-only replica.
 const GLOBAL_SQLSTATES: [&str; 12] = ["0A", "25", "28", "3D", "3F", "40", "42", "53", "55", "57", "58", "70"];
 /// The MySQL and MariaDB error numbers that affect every statement but have no specific SQLSTATE: disk full (1021,
-/// 1114), disk error (1030), lock wait timeout (1205) and read-only (1290, 1836).
-const GLOBAL_MYSQL_ERRORS: [u16; 6] = [1021, 1030, 1114, 1205, 1290, 1836];
+/// 1114), disk error (1030) and read-only (1290, 1836).
+const GLOBAL_MYSQL_ERRORS: [u16; 5] = [1021, 1030, 1114, 1290, 1836];
 /// The SQLite errors that are caused by a row: SQLITE_TOOBIG, SQLITE_CONSTRAINT and SQLITE_MISMATCH. All others concern
 /// the whole file.
 const SQLITE_ROW_ERRORS: [u32; 3] = [18, 19, 20];
 
 pub(super) fn failed(error: sqlx::Error, dialect: Dialect) -> Error {
     match &error {
+        _ if is_lock_timeout(&error) => Error::Down(text(error)),
+        // The server's own statement timeout has ended the statement. A smaller batch may succeed.
+        _ if has_code(&error, &["57014", "70100"], &[3024]) => Error::Silent(text(error)),
         sqlx::Error::Database(refusal) if is_end_of_connection(refusal.code().as_deref()) => Error::Silent(text(error)),
         sqlx::Error::Database(refusal) if is_row_error(refusal.as_ref(), dialect) => Error::Unfit(text(error)),
         sqlx::Error::Database(_)
@@ -25,6 +30,26 @@ pub(super) fn failed(error: sqlx::Error, dialect: Dialect) -> Error {
         | sqlx::Error::ColumnDecode { .. } => Error::Refused(text(error)),
         _ => Error::Silent(text(error)),
     }
+}
+
+/// Describes a failed attempt to connect, with the setting and the remedy.
+pub(super) fn not_connected(error: sqlx::Error, dialect: Dialect) -> Error {
+    if dialect == Dialect::Sqlite {
+        return Error::Down(text(error));
+    }
+    let remedy = match &error {
+        _ if has_code(&error, &["3D000"], &[1049]) => "create the database, or name one that exists",
+        _ if has_code(&error, &["28000", "28P01"], &[1044]) => "check the user, the password and the TLS options",
+        sqlx::Error::Io(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::PermissionDenied) => {
+            "make the files that it names readable for the node"
+        }
+        sqlx::Error::Configuration(_) | sqlx::Error::Tls(_) => {
+            "check the TLS options; a client certificate needs sslcert and an unencrypted sslkey, both as PEM"
+        }
+        _ => "check that the server at this address accepts connections",
+    };
+    let reason = text(error);
+    Error::Down(format!("{reason} (DATABASE_URL: {})", tls_remedy(&reason).unwrap_or(remedy)))
 }
 
 /// Returns the database's own message, without sqlx's prefix.
@@ -39,8 +64,31 @@ pub(super) fn text(error: sqlx::Error) -> String {
 
 /// Returns whether the statement was rolled back because of a deadlock or serialization failure.
 pub(super) fn is_conflict(error: &sqlx::Error) -> bool {
+    has_code(error, &["40001", "40P01"], &[])
+}
+
+/// Returns whether the statement was rolled back because it waited too long for a lock.
+pub(super) fn is_lock_timeout(error: &sqlx::Error) -> bool {
+    has_code(error, &["55P03"], &[1205])
+}
+
+pub(super) fn is_missing_table(error: &sqlx::Error) -> bool {
+    // SQLite has no error code for this.
+    has_code(error, &["42P01", "42S02"], &[])
+        || error.as_database_error().is_some_and(|refusal| refusal.message().starts_with("no such table"))
+}
+
+/// Returns whether the user lacks a privilege for the statement, or the server does not implement it.
+pub(super) fn is_denied(error: &sqlx::Error) -> bool {
     let code = error.as_database_error().and_then(|refusal| refusal.code());
-    matches!(code.as_deref(), Some("40001" | "40P01"))
+    code.is_some_and(|code| code.starts_with("42") || code.starts_with("0A"))
+}
+
+pub(super) fn has_code(error: &sqlx::Error, sqlstates: &[&str], mysql_numbers: &[u16]) -> bool {
+    error.as_database_error().is_some_and(|refusal| {
+        refusal.code().is_some_and(|code| sqlstates.contains(&&*code))
+            || refusal.try_downcast_ref::<MySqlDatabaseError>().is_some_and(|own| mysql_numbers.contains(&own.number()))
+    })
 }
 
 /// Returns whether an SQLSTATE means that the server is shutting down or closing the connection.

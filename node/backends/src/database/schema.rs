@@ -1,8 +1,13 @@
 //! Creates and migrates the tables in numbered steps. A lock serializes nodes that start at the same time.
 
-use sqlx::{AnyConnection, Executor, Row, raw_sql};
+use sqlx::Row;
 
-use super::dialect::Dialect;
+use super::{
+    dialect::Dialect,
+    refusal::{is_denied, is_missing_table, text},
+    session::Session,
+};
+use crate::error::Error;
 
 const SQLITE: &[&str] = &["CREATE TABLE IF NOT EXISTS ringhold_items (
     id BLOB PRIMARY KEY, namespace TEXT NOT NULL, item_key TEXT NOT NULL,
@@ -33,7 +38,7 @@ impl Dialect {
     const fn lock(self) -> &'static str {
         match self {
             Self::Sqlite => "PRAGMA journal_mode = WAL; BEGIN IMMEDIATE",
-            Self::Postgres => "BEGIN; SELECT pg_advisory_xact_lock(8243108311474103)",
+            Self::Postgres => "BEGIN; SET LOCAL lock_timeout = '60s'; SELECT pg_advisory_xact_lock(8243108311474103)",
             Self::MySql => "SELECT GET_LOCK('ringhold_schema', 60)",
         }
     }
@@ -46,54 +51,61 @@ impl Dialect {
     }
 }
 
-/// Migrates the tables to the current version. If they are already current, no privilege to create tables is needed.
-pub(super) async fn prepare(connection: &mut AnyConnection, dialect: Dialect) -> sqlx::Result<()> {
-    let steps = dialect.steps();
-    if version(connection).await.is_ok_and(|version| version == steps.len()) {
-        return Ok(());
+/// Checks the server's version, and creates or migrates the tables. If they are already current, no privilege to create
+/// tables is needed.
+///
+/// # Errors
+/// Always `Down`, which tells the caller that none of its rows was written.
+pub(super) async fn prepare(session: &mut Session, dialect: Dialect) -> Result<(), Error> {
+    let down = |error| Error::Down(text(error));
+    dialect.check(&server_version(session, dialect).await.map_err(down)?)?;
+    // The subquery fails if only the table of the items is missing.
+    match version(session, "WHERE NOT EXISTS (SELECT 1 FROM ringhold_items WHERE 1 = 0)").await {
+        Ok(version) if version == dialect.steps().len() => return Ok(()),
+        Err(error) if !is_missing_table(&error) && !is_denied(&error) => return Err(down(error)),
+        _ => {}
     }
-    connection.execute(raw_sql(dialect.lock())).await?;
-    connection.execute("CREATE TABLE IF NOT EXISTS ringhold_schema (version BIGINT PRIMARY KEY)").await?;
-    let version = version(connection).await?;
+    migrate(session, dialect).await.map_err(|error| match error {
+        sqlx::Error::Database(_) if dialect != Dialect::Sqlite => Error::Down(format!(
+            "the tables ringhold_items and ringhold_schema cannot be used or created: {}; restore them with their \
+             grants, or grant CREATE to the user of DATABASE_URL",
+            text(error)
+        )),
+        error => down(error),
+    })
+}
+
+async fn migrate(session: &mut Session, dialect: Dialect) -> sqlx::Result<()> {
+    let steps = dialect.steps();
+    session.all(dialect.lock()).await?;
+    session.all("CREATE TABLE IF NOT EXISTS ringhold_schema (version BIGINT PRIMARY KEY)").await?;
+    let version = version(session, "").await?;
     if version > steps.len() {
         let text = format!("its tables are of version {version}, and this node knows them up to {}", steps.len());
         return Err(sqlx::Error::Configuration(text.into()));
     }
-    for (done, &step) in steps.iter().enumerate().skip(version) {
-        connection.execute(raw_sql(step)).await?;
-        let note = format!("INSERT INTO ringhold_schema (version) VALUES ({})", done + 1);
-        connection.execute(raw_sql(sqlx::AssertSqlSafe(note))).await?;
+    // The recorded steps are repeated, because their tables may have been dropped since.
+    for (done, &step) in steps.iter().enumerate() {
+        session.all(step).await?;
+        if done >= version {
+            session.all(&format!("INSERT INTO ringhold_schema (version) VALUES ({})", done + 1)).await?;
+        }
     }
-    connection.execute(raw_sql(dialect.unlock())).await.map(drop)
+    session.all(dialect.unlock()).await.map(drop)
 }
 
 /// Returns the number of migration steps that have been applied.
-async fn version(connection: &mut AnyConnection) -> sqlx::Result<usize> {
-    let row = connection.fetch_one("SELECT COALESCE(MAX(version), 0) FROM ringhold_schema").await?;
+async fn version(session: &mut Session, filter: &str) -> sqlx::Result<usize> {
+    let row = session.one(&format!("SELECT COALESCE(MAX(version), 0) FROM ringhold_schema {filter}")).await?;
     let version: i64 = row.try_get(0)?;
     Ok(usize::try_from(version).unwrap_or(0))
 }
 
-pub(super) async fn server_version(connection: &mut AnyConnection, dialect: Dialect) -> sqlx::Result<String> {
+async fn server_version(session: &mut Session, dialect: Dialect) -> sqlx::Result<String> {
     let ask = match dialect {
         Dialect::Sqlite => return Ok(String::new()),
         Dialect::Postgres => "SELECT current_setting('server_version')",
         Dialect::MySql => "SELECT CAST(VERSION() AS CHAR)",
     };
-    connection.fetch_one(ask).await?.try_get(0)
-}
-
-/// Initializes a new connection. Returns the server's size limit for a statement with its parameters, in bytes.
-pub(super) async fn begin(connection: &mut AnyConnection, dialect: Dialect) -> sqlx::Result<u64> {
-    if dialect != Dialect::MySql {
-        // Only MySQL has a configurable limit. For the others, use SQLite's maximum size of a value, which is close to
-        // PostgreSQL's.
-        return Ok(1_000_000_000);
-    }
-    // Turn autocommit on explicitly. On a server that has it off by default, all writes would be rolled back when the
-    // connection closes.
-    connection.execute("SET autocommit = 1").await?;
-    let row = connection.fetch_one("SELECT CAST(@@max_allowed_packet AS SIGNED)").await?;
-    let bytes: i64 = row.try_get(0)?;
-    Ok(u64::try_from(bytes).unwrap_or(0))
+    session.one(ask).await?.try_get(0)
 }

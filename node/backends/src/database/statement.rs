@@ -111,6 +111,24 @@ impl<'a> Statement<'a> {
         page
     }
 
+    /// Makes each kind of write without matching a row. This fails if the table is locked or read-only.
+    pub(super) fn empty_writes(dialect: Dialect) -> Self {
+        let writes = "INSERT INTO ringhold_items (id, namespace, item_key, stamp, expires_at, body) \
+            SELECT id, namespace, item_key, stamp, expires_at, body FROM ringhold_items WHERE 1 = 0; \
+            UPDATE ringhold_items SET expires_at = 0 WHERE 1 = 0; \
+            DELETE FROM ringhold_items WHERE 1 = 0";
+        match dialect {
+            // The rollback keeps the statements out of the binary log.
+            Dialect::MySql => Self::new(dialect, &format!("BEGIN; {writes}; ROLLBACK")),
+            _ => Self::new(dialect, writes),
+        }
+    }
+
+    /// Returns the text if it has no parameters. It then need not be prepared, and may hold several statements.
+    pub(super) fn as_script(&self) -> Option<&str> {
+        self.values.is_empty().then_some(self.text.as_str())
+    }
+
     /// Returns an upper estimate of the statement's size on the wire, in bytes.
     pub(super) fn bytes(&self) -> u64 {
         let value = |value: &Value<'_>| match value {
@@ -123,7 +141,9 @@ impl<'a> Statement<'a> {
         (self.text.len() + values) as u64
     }
 
-    pub(super) fn query(self) -> Query<'a, Any, AnyArguments> {
+    /// Converts the statement into a query whose text starts with the comment `tag`.
+    pub(super) fn query(mut self, tag: &str) -> Query<'a, Any, AnyArguments> {
+        self.text.insert_str(0, tag);
         // Only single-row statements are cached, because the text of a larger one rarely repeats.
         let is_common = self.values.len() <= VALUES_OF_ONE_ROW_MAX;
         let query = query(AssertSqlSafe(self.text)).persistent(is_common);
@@ -135,7 +155,7 @@ impl<'a> Statement<'a> {
         })
     }
 
-    fn new(dialect: Dialect, text: &str) -> Self {
+    pub(super) fn new(dialect: Dialect, text: &str) -> Self {
         Self { dialect, text: text.to_owned(), values: Vec::new() }
     }
 

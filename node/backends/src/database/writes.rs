@@ -22,6 +22,7 @@ use crate::{
     driver::{CallFuture, Put},
     error::Error,
     row::Row,
+    time_limit,
 };
 
 /// Maximum number of rows in one statement. SQLite allows 32,766 parameters and conditions with 1,000 terms.
@@ -61,7 +62,7 @@ impl Writes {
         // The batch runs in its own task, so that one caller's cancellation does not affect the rows of others. Every
         // put spawns a task and every task takes at least one queued put, so none is left behind.
         let writes = self.clone();
-        self.tasks.spawn(async move { writes.write_next_batch().await });
+        self.tasks.spawn(time_limit::extended(time_limit::current(), async move { writes.write_next_batch().await }));
         outcome.await.unwrap_or_else(|_| Err(Error::Silent("the node ended meanwhile".into())))
     }
 
@@ -90,7 +91,7 @@ impl Writes {
         }
     }
 
-    /// Writes a batch. If all its callers cancel first, returns `None` and closes the connection, which may be hanging.
+    /// Writes a batch. If all its callers cancel first, returns `None` and abandons the statement.
     async fn put_for(&self, callers: &mut [Caller], rows: &[Row]) -> Option<Result<Vec<Put>, Error>> {
         let cancelled = join_all(callers.iter_mut().map(|(caller, _)| caller.closed()));
         tokio::select! {
@@ -174,7 +175,9 @@ impl Writes {
             returned.iter().map(id_in).collect::<Result<_, _>>()?
         } else {
             let ids: Vec<Id> = named.iter().map(|(id, _)| *id).collect();
-            let there = connections.run(Access::Read, || Statement::stamps(dialect, &ids)).await?;
+            let there = connections.run(Access::Read, || Statement::stamps(dialect, &ids)).await;
+            // The rows are already written, so no error may claim that nothing was applied.
+            let there = there.map_err(|error| Error::Silent(error.to_string()))?;
             let there: HashSet<(Id, &str)> =
                 there.iter().map(|row| Ok((id_in(row)?, column(row, 1)?))).collect::<Result<_, Error>>()?;
             named.iter().filter(|(id, row)| there.contains(&(*id, &row.stamp.to_text()))).map(|(id, _)| *id).collect()

@@ -13,7 +13,7 @@ use tokio::{sync::Semaphore, time::timeout};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::connection::{ConnectError, Connection};
-use crate::{breaker::Breaker, error::Error};
+use crate::{breaker::Breaker, error::Error, time_limit};
 
 /// Maximum number of connections from a node to one server.
 const CONNECTIONS_MAX: usize = 16;
@@ -76,10 +76,11 @@ impl Server {
             }
         }
         let silent = |reason| Err(Error::Silent(format!("{}: {reason}", self.address)));
-        let outcome = match timeout(CALL_TIMEOUT, request).await {
+        let limit = CALL_TIMEOUT.max(time_limit::current() * 3 / 4);
+        let outcome = match timeout(limit, request).await {
             Ok(Err(Error::Silent(reason))) => silent(reason),
             Ok(outcome) => outcome,
-            Err(_) => silent(format!("no answer within {} ms", CALL_TIMEOUT.as_millis())),
+            Err(_) => silent(format!("no answer within {} ms", limit.as_millis())),
         };
         let (breaker, trouble) = &mut *self.health.lock();
         *trouble = outcome.as_ref().err().filter(|error| error.is_outage()).map(ToString::to_string);

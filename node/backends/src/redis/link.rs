@@ -1,5 +1,5 @@
-//! The multiplexed connection that carries all of a node's Redis calls. It is replaced when it breaks or its server
-//! becomes read-only.
+//! The multiplexed connection that carries all of a node's Redis calls. It is replaced when it breaks, when its
+//! server becomes read-only, and when the sentinels name another primary.
 
 use std::{
     sync::{
@@ -9,7 +9,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use futures_util::future::{join, join_all};
+use futures_util::future::{join_all, join3};
 use redis::{
     Cmd, ErrorKind, FromRedisValue, Pipeline, RedisError, RedisResult, ServerErrorKind, Value,
     aio::{ConnectionLike, MultiplexedConnection},
@@ -21,10 +21,11 @@ use tokio::{sync::Mutex, time::timeout};
 use super::{
     failed,
     script::unwrap_script_error,
+    sentinels::Primary,
     servers::Servers,
     walk::{self, KeyPage, Search},
 };
-use crate::{error::Error, version::MinVersion};
+use crate::{error::Error, url_options::tls_remedy, version::MinVersion};
 
 /// Timeout for connecting, including the discovery of the servers.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_millis(1_500);
@@ -35,6 +36,8 @@ const REPLACE_AGE_MIN: Duration = Duration::from_secs(3);
 const MIN_VERSION: MinVersion = MinVersion { server: "Redis", version: [4, 0, 0], setting: "REDIS_URL" };
 /// Timeout of a health check on the servers of a Redis Cluster.
 const PING_TIMEOUT: Duration = Duration::from_secs(1);
+/// Interval at which the sentinels are asked for the primary.
+const SENTINEL_INTERVAL: Duration = Duration::from_millis(250);
 
 #[derive(Debug)]
 pub(super) struct Link {
@@ -46,6 +49,8 @@ pub(super) struct Link {
     /// A counter from which a unique id is made up for a server process that does not report its `run_id`. Only
     /// uniqueness matters, so relaxed ordering is enough.
     connections: AtomicU64,
+    /// The ids of the server processes that were last seen, and how often a new one has appeared.
+    processes: parking_lot::Mutex<(Vec<String>, u64)>,
 }
 
 #[derive(Default)]
@@ -62,6 +67,8 @@ struct Established {
     /// A unique id of the server process, normally its `run_id`. It is not used for a cluster, which has several
     /// processes.
     process: Arc<str>,
+    /// The server as the sentinels named it, if there are any.
+    primary: Option<Arc<Primary>>,
     at: Instant,
     /// Set when the connection must be replaced. Relaxed ordering is enough, because a caller that misses it gets an
     /// error of its own.
@@ -89,7 +96,43 @@ impl Link {
             state: Mutex::default(),
             partial: parking_lot::Mutex::default(),
             connections: AtomicU64::new(0),
+            processes: parking_lot::Mutex::default(),
         }
+    }
+
+    /// Replaces the connection whenever the sentinels name a newer primary. Never returns.
+    pub(super) async fn follow_sentinels(&self) {
+        let Some(sentinels) = &self.servers.sentinels else { return std::future::pending().await };
+        loop {
+            tokio::time::sleep(SENTINEL_INTERVAL).await;
+            // The current server stays in use while no sentinel responds.
+            let Ok(named) = sentinels.primary().await else { continue };
+            if let State::Connected(established) = &*self.state.lock().await
+                && established
+                    .primary
+                    .as_ref()
+                    .is_some_and(|own| own.address != named.address && own.epoch <= named.epoch)
+            {
+                established.is_stale.store(true, Relaxed);
+            }
+        }
+    }
+
+    /// Returns how often a server has restarted or was replaced.
+    pub(super) fn restarts(&self) -> u64 {
+        self.processes.lock().1
+    }
+
+    fn note_processes(&self, current: Vec<String>) {
+        let (known, restarts) = &mut *self.processes.lock();
+        if !current.is_empty() {
+            *restarts += u64::from(!known.is_empty() && current.iter().any(|process| !known.contains(process)));
+            *known = current;
+        }
+    }
+
+    pub(super) async fn is_cluster(&self) -> Result<bool, Error> {
+        Ok(matches!(self.connection().await?.connection, Connection::Cluster(_)))
     }
 
     /// Returns the partial outage of a cluster that the last health check found.
@@ -115,12 +158,19 @@ impl Link {
             let replies = self.all(vec![ping]).await?;
             return replies.into_iter().try_for_each(|reply| reply.map(drop).map_err(failed)).map(|()| None);
         };
-        let mut anyone = everyone.clone();
+        let (mut anyone, primaries) = (everyone.clone(), everyone.clone());
         let first = (MultipleNodeRoutingInfo::AllMasters, Some(ResponsePolicy::OneSucceeded));
         let info = redis::cmd("CLUSTER").arg("INFO").take();
         let info = anyone.route_command(info, RoutingInfo::MultiNode(first));
-        let asked = join(timeout(PING_TIMEOUT, everyone.req_packed_command(&ping)), timeout(PING_TIMEOUT, info));
-        let (pinged, info) = asked.await;
+        let (pinged, info, processes) = join3(
+            timeout(PING_TIMEOUT, everyone.req_packed_command(&ping)),
+            timeout(PING_TIMEOUT, info),
+            timeout(PING_TIMEOUT, walk::processes(&primaries)),
+        )
+        .await;
+        if let Ok(Ok(processes)) = processes {
+            self.note_processes(processes.into_iter().map(|(_, id)| id).collect());
+        }
         let silent = || Error::Silent(format!("no answer within {} ms", PING_TIMEOUT.as_millis()));
         let pinged = pinged.map_or_else(|_| Err(silent()), |reply| reply.map_err(failed));
         // `CLUSTER INFO` shows whether the cluster still works while a server is down. If the Redis user may not run
@@ -167,18 +217,29 @@ impl Link {
             State::Failed(error, at) if *at > asked_at => return Err(error.clone()),
             _ => {}
         }
-        let connected = match tokio::time::timeout(CONNECT_TIMEOUT, self.servers.connect()).await {
-            Ok(connected) => connected.map_err(|error| Error::Down(error.to_string())),
+        let connect = async {
+            let primary = match &self.servers.sentinels {
+                Some(sentinels) => Some(Arc::new(sentinels.primary().await?)),
+                None => None,
+            };
+            let (connection, info) = self.servers.connect(primary.as_deref()).await?;
+            Ok((connection, info, primary))
+        };
+        let connected = match timeout(CONNECT_TIMEOUT, Box::pin(connect)).await {
+            Ok(connected) => connected.map_err(not_connected),
             Err(_) => Err(Error::Down(format!("no connection within {} ms", CONNECT_TIMEOUT.as_millis()))),
         };
         let at = Instant::now();
-        let established = connected.and_then(|(connection, info)| {
+        let established = connected.and_then(|(connection, info, primary)| {
             MIN_VERSION.check(info_of(&info, "redis_version").unwrap_or_default())?;
             // If the server does not report its `run_id`, a restart cannot be detected. So make up a new process id for
             // each connection, which keeps a scan from reusing a cursor across connections.
             let nameless = || format!("connection-{}", self.connections.fetch_add(1, Relaxed));
-            let process = info_of(&info, "run_id").map_or_else(nameless, str::to_owned).into();
-            Ok(Established { connection, process, at, is_stale: Arc::default() })
+            let process = info_of(&info, "run_id").map_or_else(nameless, str::to_owned);
+            if matches!(connection, Connection::One(_)) {
+                self.note_processes(vec![process.clone()]);
+            }
+            Ok(Established { connection, process: process.into(), primary, at, is_stale: Arc::default() })
         });
         *state = match &established {
             Ok(established) => State::Connected(established.clone()),
@@ -249,6 +310,13 @@ impl Drop for AbandonGuard<'_> {
             established.is_stale.store(true, Relaxed);
         }
     }
+}
+
+/// Describes a failed attempt to connect, with the setting and the remedy.
+fn not_connected(error: RedisError) -> Error {
+    let reason = error.to_string();
+    let remedy = tls_remedy(&reason).unwrap_or("check the address, the credentials and whether the server uses TLS");
+    Error::Down(format!("{reason} (REDIS_URL: {remedy})"))
 }
 
 /// Returns whether the error means that the server is no longer the primary.

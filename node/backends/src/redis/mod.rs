@@ -4,22 +4,25 @@
 //! A batch is one pipeline; on a Redis Cluster, each row goes to the server of its slot. Lua scripts compare stamps on
 //! the server, so an older row never replaces a newer one, even if calls are reordered.
 //!
-//! Reading order: this file → `script` → `servers` → `names` → `link` → `walk`.
+//! Reading order: this file → `script` → `url` → `sentinels` → `servers` → `names` → `link` → `walk`.
 
 mod link;
 mod names;
 mod script;
+mod sentinels;
 mod servers;
+mod url;
 mod walk;
 
-use std::io;
+use std::{io, pin::Pin};
 
 use bytes::Bytes;
 use redis::{Cmd, ErrorKind, FromRedisValue, RedisError, ServerErrorKind, Value};
 
+pub(crate) use self::url::ServersUrl;
 use self::{
     link::Link,
-    script::{DELETE, PUT},
+    script::{DELETE, EMPTY_WRITE, PUT},
     walk::Search,
 };
 use super::{
@@ -28,6 +31,9 @@ use super::{
     row::{HEAD_BYTES, Row, RowKey, Stamp},
     settings::RedisSettings,
 };
+
+/// Number of keys with which a health check tries writes in a cluster, so as to reach its different servers.
+const CLUSTER_CHECK_KEYS: usize = 32;
 
 /// The driver for Redis.
 #[derive(Debug)]
@@ -109,6 +115,29 @@ impl Driver for Redis {
         Box::pin(self.0.check())
     }
 
+    fn check_writes(&self) -> CallFuture<'_, ()> {
+        let write = |n: usize| redis::cmd("EVAL").arg(EMPTY_WRITE).arg(1).arg(format!("ringhold:@health:{n}")).take();
+        Box::pin(async move {
+            let keys = if self.0.is_cluster().await? { CLUSTER_CHECK_KEYS } else { 1 };
+            for reply in self.0.all((0..keys).map(write).collect()).await? {
+                match reply {
+                    // The user may be restricted to the keys of its namespaces.
+                    Err(error) if error.code() == Some("NOPERM") && error.to_string().contains("to access") => {}
+                    reply => drop(reply.map_err(failed)?),
+                }
+            }
+            Ok(())
+        })
+    }
+
+    fn watch(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
+        Box::pin(self.0.follow_sentinels())
+    }
+
+    fn setbacks(&self) -> u64 {
+        self.0.restarts()
+    }
+
     fn trouble(&self) -> Option<String> {
         self.0.partial_trouble()
     }
@@ -132,6 +161,8 @@ fn failed(error: RedisError) -> Error {
         | ErrorKind::ClusterConnectionNotFound => Error::Down(text),
         _ if error.is_connection_refusal() => Error::Down(text),
         _ if error.is_io_error() || error.is_timeout() || error.is_connection_dropped() => Error::Silent(text),
+        // Another application has stored a list or hash under this row's key.
+        _ if text.contains("WRONGTYPE") => Error::Unfit(text),
         _ => Error::Refused(text),
     }
 }

@@ -35,6 +35,9 @@ pub(super) const PUT: &str = unless_newer!(
 /// The script that deletes a row. KEYS: the key. ARGV: the stamp.
 pub(super) const DELETE: &str = unless_newer!("ARGV[1]", "return redis.call('DEL', KEYS[1])");
 
+/// The script that checks whether writes are admitted. KEYS: a key that does not exist, so that nothing is stored.
+pub(super) const EMPTY_WRITE: &str = "redis.call('SET', KEYS[1], '', 'XX') return 1";
+
 /// Extracts the error of the command that failed inside a script. Redis up to 6.2 wraps it in another error: `ERR Error
 /// running script (call to f_…): @user_script:3: @user_script: 3: -READONLY You can't write against a read only
 /// replica.`

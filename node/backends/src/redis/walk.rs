@@ -108,6 +108,11 @@ async fn on_all_primaries(connection: &ClusterConnection, command: Cmd) -> Redis
     servers.into_iter().map(|(address, reply)| Ok((FromRedisValue::from_redis_value(address)?, reply))).collect()
 }
 
+/// Returns the address and the run id of each primary. The list is empty if the user may not run `INFO`.
+pub(super) async fn processes(connection: &ClusterConnection) -> Result<Vec<(String, String)>, Error> {
+    texts(on_all_primaries(connection, redis::cmd("INFO").arg("server").take()).await, |info| info_of(info, "run_id"))
+}
+
 /// The assignment of a cluster's slots to server processes.
 #[derive(Debug, PartialEq, Eq)]
 struct Layout {
@@ -122,10 +127,9 @@ impl Layout {
     /// # Errors
     /// `Refused` if some slots are not served, because their keys cannot be listed.
     async fn of(connection: &ClusterConnection) -> Result<Self, Error> {
-        let info = redis::cmd("INFO").arg("server").take();
         let nodes = redis::cmd("CLUSTER").arg("NODES").take();
-        let (info, nodes) = join(on_all_primaries(connection, info), on_all_primaries(connection, nodes)).await;
-        Self::from_texts(texts(info, |info| info_of(info, "run_id"))?, texts(nodes, own_slots)?)
+        let (processes, nodes) = join(processes(connection), on_all_primaries(connection, nodes)).await;
+        Self::from_texts(processes?, texts(nodes, own_slots)?)
     }
 
     /// Builds the layout from the servers' run ids and slots, each paired with the server's address.

@@ -1,0 +1,48 @@
+//! Recognises that a database server has restarted or was replaced, or that its table was restored.
+
+use sqlx::{Row, any::AnyRow};
+
+use super::dialect::Dialect;
+
+/// Identifies a run of a MySQL server, regardless of its tables. The third column is the id of the asking session.
+pub(super) const MYSQL_SERVER: &str = "SELECT CAST(CONCAT_WS(' ', @@server_id, @@hostname, @@port) AS CHAR), \
+    CAST(UNIX_TIMESTAMP() AS SIGNED), CAST(CONNECTION_ID() AS SIGNED); SHOW GLOBAL STATUS LIKE 'Uptime'";
+
+/// One run of a server with one table.
+#[derive(Debug)]
+pub(super) struct Incarnation {
+    name: String,
+    /// MySQL's start time and uptime, in seconds. The start time is calculated, so it can be off by one.
+    started: i64,
+    uptime: i64,
+}
+
+impl Incarnation {
+    /// Returns the SQL whose rows [`Self::parse`] reads. It needs no privilege.
+    pub(super) const fn query(dialect: Dialect) -> Option<&'static str> {
+        match dialect {
+            Dialect::Sqlite => None,
+            // Crash recovery keeps the postmaster, but resets the statistics.
+            Dialect::Postgres => Some(
+                "SELECT concat_ws(' ', extract(epoch FROM pg_postmaster_start_time()), \
+                 extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()), pg_relation_filenode('ringhold_items'))",
+            ),
+            Dialect::MySql => Some(
+                "SELECT CAST(CONCAT_WS(' ', @@server_id, MAX(CREATE_TIME)) AS CHAR), CAST(UNIX_TIMESTAMP() AS SIGNED) \
+                 FROM information_schema.TABLES WHERE TABLE_SCHEMA = DATABASE() AND TABLE_NAME = 'ringhold_items'; \
+                 SHOW GLOBAL STATUS LIKE 'Uptime'",
+            ),
+        }
+    }
+
+    pub(super) fn parse(rows: &[AnyRow]) -> Option<Self> {
+        let name = rows.first()?.try_get(0).ok()?;
+        let [first, status] = rows else { return Some(Self { name, started: 0, uptime: 0 }) };
+        let uptime: i64 = status.try_get::<String, _>(1).ok()?.parse().ok()?;
+        Some(Self { name, started: first.try_get::<i64, _>(1).ok()? - uptime, uptime })
+    }
+
+    pub(super) fn continues(&self, earlier: &Self) -> bool {
+        self.name == earlier.name && self.started.abs_diff(earlier.started) <= 1 && self.uptime >= earlier.uptime
+    }
+}
