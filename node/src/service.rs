@@ -44,13 +44,25 @@ pub enum Error {
     /// The control plane failed.
     #[error(transparent)]
     Run(#[from] ringhold_raft::RunError),
-    /// A socket, thread or runtime could not be created or failed.
-    #[error("the node's sockets or threads failed: {0}")]
+    /// A socket, thread, runtime or backend could not be created or failed.
+    #[error("{}: {}", what_failed(.0), .0)]
     Io(#[from] io::Error),
     /// The rows or ranges that the previous incarnation left on the node's disk cannot be read, or the ranges cannot be
     /// saved.
     #[error("{0}")]
     Disk(String),
+}
+
+/// Marks an [`Error::Io`] that comes from opening a backend.
+#[derive(Debug, Error)]
+#[error(transparent)]
+struct BackendError(io::Error);
+
+fn what_failed(error: &io::Error) -> &'static str {
+    match error.get_ref() {
+        Some(cause) if cause.is::<BackendError>() => "a backend cannot be used",
+        _ => "the node's sockets or threads failed",
+    }
 }
 
 /// A node that listens but does not serve yet.
@@ -97,7 +109,8 @@ impl Node {
         let sealer = Arc::new(sealer);
         // This locks the data folder, which must come first: by default the backends keep their files in it.
         let control = ringhold_raft::Node::build(raft)?;
-        let stores = Stores::open(&options.backends, RowCodec::new(options.row_format, sealer.clone()))?;
+        let stores = Stores::open(&options.backends, RowCodec::new(options.row_format, sealer.clone()));
+        let stores = stores.map_err(|error| io::Error::new(error.kind(), BackendError(error)))?;
         let handle = control.handle();
         let warnings = Warnings {
             machine: options.machine_warnings,

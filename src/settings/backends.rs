@@ -10,7 +10,7 @@ use super::{parse, read::Reader};
 const REDIS: &[&str] = &["redis", "rediss", "redis+sentinel", "rediss+sentinel"];
 
 /// Reads the backends' addresses and paths. Records an error if `default_backend` or the write store is not configured.
-pub(crate) fn backends(reader: &mut Reader<'_>, default_backend: Backend) -> Settings {
+pub(crate) fn backends(reader: &mut Reader<'_>, default_backend: Backend, warnings: &mut Vec<String>) -> Settings {
     let url = reader.optional("REDIS_URL", |text| parse::url(text, REDIS));
     let db = reader.integer("REDIS_DB", 0..=65_535);
     let password = reader.optional("REDIS_PASSWORD", parse::plain);
@@ -19,6 +19,13 @@ pub(crate) fn backends(reader: &mut Reader<'_>, default_backend: Backend) -> Set
     let memcached = reader.optional("MEMCACHED_URL", servers).unwrap_or_default();
     let database = reader.parsed("DATABASE_URL", database);
     let file = reader.parsed("FILE_CACHE_PATH", |text| parse::plain(text).map(PathBuf::from));
+    let redis_checked = redis.as_ref().map_or(Ok(Vec::new()), RedisSettings::check);
+    for (name, checked) in [("REDIS_URL", redis_checked), ("DATABASE_URL", database.check())] {
+        match checked {
+            Ok(ignored) => warnings.extend(ignored),
+            Err(expected) => reader.refuse(name, &expected),
+        }
+    }
     let missing = match default_backend {
         Backend::Redis if redis.is_none() => Some("one that is configured; redis needs REDIS_URL"),
         Backend::Memcached if memcached.is_empty() => Some("one that is configured; memcached needs MEMCACHED_URL"),
@@ -80,7 +87,7 @@ mod tests {
     fn memcached_may_be_several_servers() {
         let some = |servers: &[&str]| Some(servers.iter().map(ToString::to_string).collect());
         assert_eq!(servers("memcached://a:1,b"), some(&["a:1", "b:11211"]));
-        for text in ["memcached://", "memcached://a b", "redis://a", "memcached://a/1"] {
+        for text in ["memcached://", "memcached://a b", "redis://a", "memcached://a/1", "memcached://a:1?tls=true"] {
             assert_eq!(servers(text), None, "{text}");
         }
     }

@@ -49,7 +49,7 @@ pub(crate) fn build(given: &Given) -> Result<Settings, SettingErrors> {
     let mut warnings = given.warnings.clone();
     let limits = limits(&mut reader);
     let founding = founding(&mut reader, limits, &mut warnings);
-    let backends = backends(&mut reader, founding.default_backend);
+    let backends = backends(&mut reader, founding.default_backend, &mut warnings);
     let sealing = sealing(&mut reader, founding.config.encryption_enabled);
     if limits.body_bytes < limits.value_bytes {
         warnings

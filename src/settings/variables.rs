@@ -77,15 +77,18 @@ const MASK: &str = "****";
 
 fn mask_url(text: &str) -> String {
     let Some((scheme, rest)) = text.split_once("://") else {
-        return if text.contains('@') { MASK.to_owned() } else { text.to_owned() };
+        return if text.contains(['@', '=']) { MASK.to_owned() } else { text.to_owned() };
     };
     // Split at the last `@`, because a password may contain an unescaped one.
     let hidden = match rest.rsplit_once('@') {
+        // The `@` may also be part of an option's value.
+        Some((before, _)) if before.contains('=') && before.contains(['?', ';', ',']) => format!("{scheme}://{MASK}"),
         Some((_, place)) => format!("{scheme}://{MASK}@{place}"),
         None => text.to_owned(),
     };
-    match hidden.split_once('?') {
-        Some((before, _)) => format!("{before}?{MASK}"),
+    // Some drivers separate their options with commas or semicolons instead.
+    match hidden.find(['?', '=']) {
+        Some(at) => format!("{}{MASK}", &hidden[..=at]),
         None => hidden,
     }
 }
@@ -233,6 +236,9 @@ mod tests {
             ("postgres://db/x?password=pw", "postgres://db/x?****"),
             ("postgres://u:p@db/x?password=pw", "postgres://****@db/x?****"),
             ("u:p@db", "****"),
+            ("host=db password=pw", "****"),
+            ("postgres://db/x?password=p@ss", "postgres://****"),
+            ("redis://db,password=pw", "redis://db,password=****"),
         ] {
             assert_eq!(mask_url(url), shown);
         }
