@@ -28,6 +28,9 @@ const COUNTERS: &[Column] = &[
 
 const GAUGES: &[Column] = &[
     ("ringhold_backend_up", "1 when the backend answered last time", |stats| stats.trouble.is_none().into()),
+    ("ringhold_backend_refuses_writes", "1 while the backend refuses writes", |stats| {
+        stats.write_failure.is_some().into()
+    }),
     ("ringhold_backend_breaker_open", "1 while the backend is not asked, or by one call that tries", |stats| {
         (stats.breaker != "closed").into()
     }),

@@ -20,10 +20,12 @@
 //!
 //! This module handles rows as JSON. `form` converts them to and from their stored encoding.
 //!
-//! Reading order: `ringhold_backends` → `form` → `store` → `stores` → `state` → `folder` → `keys` → `removals` →
+//! Reading order: `ringhold_backends` → `form` → `budget` → `write_health` → `setbacks` →
+//! `store` → `stores` → `state` → `folder` → `keys` → `removals` →
 //! `index_rebuild` → `cleaner` → `local` → `behind` → `requests`.
 
 pub(crate) mod behind;
+mod budget;
 mod cleaner;
 mod deferred_ledger;
 mod folder;
@@ -34,9 +36,11 @@ pub(crate) mod local;
 mod own_operations;
 pub(crate) mod removals;
 pub(crate) mod requests;
+mod setbacks;
 mod state;
 mod store;
 mod stores;
+mod write_health;
 
 pub use self::form::Format;
 pub(crate) use self::{

@@ -13,7 +13,7 @@ use ringhold_engine::{DroppedRow, Engine, Rows};
 use ringhold_model::{config::Backend, wire::Fault};
 use ringhold_rpc::Deadline;
 
-use super::{Tiering, folder::journal_folder, local, store::Store, stores::fault_of};
+use super::{Tiering, budget::Budget, folder::journal_folder, local, store::Store, stores::fault_of};
 
 /// Poll interval for dropped rows. A request that waits for a removal wakes the task immediately.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -23,19 +23,19 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 const ROWS_MAX: usize = 256;
 
 pub(super) async fn run(tiering: &Tiering, (rows, store): (Rows, &Store)) {
-    let backend = backend_of(rows);
+    let (backend, budget) = (backend_of(rows), Budget::default());
     loop {
         tokio::select! {
             () = tiering.base.pace.next(POLL_INTERVAL) => {}
             () = store.removals(backend).notified() => {}
         }
         let Some(engine) = tiering.engine() else { continue };
-        remove(tiering, engine, (rows, store)).await;
+        remove(tiering, engine, (rows, store), &budget).await;
     }
 }
 
 /// Deletes all queued rows, retrying until the backend succeeds. Failures of memcached are not retried.
-async fn remove(tiering: &Tiering, engine: &Engine, (of, store): (Rows, &Store)) {
+async fn remove(tiering: &Tiering, engine: &Engine, (of, store): (Rows, &Store), budget: &Budget) {
     loop {
         let dropped = engine.take_dropped(of, ROWS_MAX);
         if dropped.is_empty() {
@@ -53,12 +53,18 @@ async fn remove(tiering: &Tiering, engine: &Engine, (of, store): (Rows, &Store))
         }
         let others: Vec<&DroppedRow> = dropped.iter().filter(|row| !needs_recheck(row)).collect();
         let rows: Vec<(RowKey, Stamp)> = others.iter().filter_map(|row| row_key_of(tiering, of, row)).collect();
-        while !rows.is_empty() {
+        let mut rest = &rows[..];
+        while !rest.is_empty() {
+            let (batch, later) = rest.split_at(budget.rows(rest.len()));
             // Without the row locks, an in-flight write-behind flush could recreate a row after its deletion.
             let locks = tiering.stores.lock_rows(others.iter().map(|row| row.location.hash)).await;
             // Retry until the rows are deleted, except in memcached. Items are never restored from memcached, so a row
             // that stays there is harmless.
-            if store.remove(&rows, Deadline::after(CALL_TIMEOUT)).await.is_ok() || !store.outlives_nodes() {
+            if budget.run(batch.len(), |deadline| store.remove(batch, deadline)).await.is_ok() {
+                rest = later;
+                continue;
+            }
+            if !store.outlives_nodes() {
                 break;
             }
             drop(locks);

@@ -16,6 +16,7 @@ use ringhold_backends::{
     driver::{CallFuture, Driver, Put, ScanPage},
     error::Error,
     row::{Row, RowKey, Stamp},
+    time_limit,
 };
 use ringhold_model::config::Backend;
 use ringhold_rpc::{
@@ -24,7 +25,9 @@ use ringhold_rpc::{
 };
 use tokio::sync::Notify;
 
-use super::{deferred_ledger::DeferredLedger, form::RowCodec};
+use super::{
+    budget::Budget, deferred_ledger::DeferredLedger, form::RowCodec, setbacks::Setbacks, write_health::WriteHealth,
+};
 
 /// The longest time for which a backend call is assumed to still take effect after its caller has given up. Also the
 /// TTL of tombstones.
@@ -44,6 +47,13 @@ pub(crate) struct Store {
     /// The number of rows that finished calls may have written or deleted.
     changes: AtomicU64,
     pub(crate) ledger: DeferredLedger,
+    /// The newest ledger, which is written again if the disk is emptied. The lock orders the two kinds of write.
+    last_ledger: tokio::sync::Mutex<Vec<Row>>,
+    write_health: WriteHealth,
+    pub(super) setbacks: Setbacks,
+    /// The budgets with which sweeps and index rebuilds list keys and read rows.
+    pub(super) listing: Budget,
+    pub(super) reading: Budget,
     /// One wake-up signal per backend for the tasks that delete dropped rows.
     removals: [Notify; Backend::ALL.len()],
     /// Notified after rows have been deleted.
@@ -60,6 +70,7 @@ struct State {
     /// Why this disk's ledger (the record of which rows are valid) could not be written. Without a ledger, no row is
     /// restored after a restart of all nodes.
     ledger_error: Option<String>,
+    is_write_failure_logged: bool,
     /// Until this time, delayed puts may still arrive from calls that this node abandoned or from a former primary.
     late_puts_until: Option<Instant>,
     /// The backends whose index is being rebuilt from this store.
@@ -86,6 +97,8 @@ pub(crate) struct StoreStats {
     pub(crate) breaker: &'static str,
     /// The current problem, or `None` if the backend is healthy.
     pub(crate) trouble: Option<String>,
+    /// Why writes fail although the backend responds.
+    pub(crate) write_failure: Option<String>,
     pub(crate) sum_us: u64,
     /// The latency histogram, as pairs of an upper bound in microseconds and a non-cumulative count. The last bound is
     /// `u64::MAX`.
@@ -95,7 +108,24 @@ pub(crate) struct StoreStats {
 impl Store {
     pub(crate) fn new(backend: Backend, driver: Box<dyn Driver>, codec: Arc<RowCodec>, call_timeout: Duration) -> Self {
         let (state, stats, changes, ledger, removals) = Default::default();
-        Self { backend, driver, codec, call_timeout, state, stats, changes, ledger, removals, removed: Notify::new() }
+        let (last_ledger, write_health, setbacks, listing, reading, removed) = Default::default();
+        Self {
+            backend,
+            driver,
+            codec,
+            call_timeout,
+            state,
+            stats,
+            changes,
+            ledger,
+            last_ledger,
+            write_health,
+            setbacks,
+            listing,
+            reading,
+            removals,
+            removed,
+        }
     }
 
     pub(crate) fn backend(&self) -> Backend {
@@ -164,12 +194,20 @@ impl Store {
     /// Writes this disk's ledger (the record of which rows are valid). With `may_defer`, a disk without rows postpones
     /// the write until just before its first row.
     pub(crate) async fn put_ledger(&self, rows: &[Row], may_defer: bool, until: Deadline) -> Result<Vec<Put>, Error> {
+        let mut last = self.last_ledger.lock().await;
+        *last = rows.to_vec();
         if !may_defer {
             self.ledger.discard().await;
         } else if self.ledger.defer(rows).await {
             return Ok(Vec::new());
         }
         self.put_now(rows, until).await
+    }
+
+    /// Writes the newest ledger again, because the disk may have lost it. Returns whether that worked.
+    pub(super) async fn restore_ledger(&self, deadline: Deadline) -> bool {
+        let last = self.last_ledger.lock().await;
+        self.put_now(&last, deadline).await.is_ok_and(|puts| !puts.iter().any(|put| matches!(put, Put::Refused(_))))
     }
 
     async fn put_now(&self, rows: &[Row], deadline: Deadline) -> Result<Vec<Put>, Error> {
@@ -179,6 +217,7 @@ impl Store {
         }
         let mut call = AbandonGuard(Some(self));
         let mut puts = self.call("put", self.driver.put(&rows), deadline).await;
+        self.write_health.record(&rows, &puts);
         let is_silent = |put: &Put| matches!(put, Put::Refused(Error::Silent(_)));
         if !matches!(&puts, Err(Error::Silent(_))) && !puts.iter().flatten().any(is_silent) {
             call.0 = None;
@@ -287,15 +326,30 @@ impl Store {
         self.call("scan", self.driver.scan(namespace, after, rows_max), deadline).await
     }
 
-    /// Runs a health check, unless the circuit breaker is open.
-    pub(crate) async fn check(&self, deadline: Deadline) -> Result<(), Error> {
-        let checked = self.call("check", self.driver.check(), deadline).await;
-        match &checked {
+    /// Checks that reads and writes work, each within `timeout`, unless the circuit breaker is open.
+    pub(super) async fn check(&self, timeout: Duration) {
+        let checked = self.call("check", self.driver.check(), Deadline::after(timeout)).await;
+        self.setbacks.note_count(self.driver.setbacks());
+        match checked {
             Ok(()) => self.set_refusal(None),
-            Err(Error::Refused(reason)) => self.set_refusal(Some(reason.clone())),
-            Err(_) => {}
+            Err(Error::Refused(reason)) => return self.set_refusal(Some(reason)),
+            Err(_) => return,
         }
-        checked
+        if self.is_partly_down() {
+            return;
+        }
+        self.write_health.check(&*self.driver, Deadline::after(timeout)).await;
+        let reason = self.write_health.reason();
+        let was_logged = std::mem::replace(&mut self.state.lock().is_write_failure_logged, reason.is_some());
+        match (was_logged, reason) {
+            (false, Some(error)) => tracing::warn!(backend = %self.backend, error, "the backend refuses writes"),
+            (true, None) => tracing::info!(backend = %self.backend, "the backend takes writes again"),
+            _ => {}
+        }
+    }
+
+    pub(super) fn driver(&self) -> &dyn Driver {
+        &*self.driver
     }
 
     /// Records why the backend rejects writes, or clears the reason. While it is set,
@@ -347,7 +401,7 @@ impl Store {
             }
         }
         // A local disk can be slow but not unreachable, so only the request's deadline applies.
-        let max = if self.is_shared() { self.call_timeout } else { Duration::MAX };
+        let max = if self.is_shared() { self.call_timeout.max(time_limit::current()) } else { Duration::MAX };
         let (start, wait) = (Instant::now(), deadline.remaining().min(max));
         let outcome = match tokio::time::timeout(wait, call).await {
             Ok(outcome) => outcome,
@@ -390,9 +444,19 @@ impl Store {
             damaged: self.driver.damaged(),
             breaker: state.breaker.state(),
             trouble: state.trouble.as_ref().or(state.refusal()).cloned(),
+            write_failure: self.write_health.reason().or_else(|| state.refusal().cloned()),
             sum_us: sum_us.load(Relaxed),
             times: times.iter().enumerate().map(|(at, count)| (bound(at), count.load(Relaxed))).collect(),
         }
+    }
+}
+
+impl StoreStats {
+    /// Describes the backend's problem for the health report. Routers look for "it refuses writes: ", and show the
+    /// reason after it only to administrators.
+    pub(super) fn problem(self) -> Option<String> {
+        let outage = self.trouble.filter(|trouble| Some(trouble) != self.write_failure.as_ref());
+        outage.or_else(|| self.write_failure.map(|reason| format!("it refuses writes: {reason}")))
     }
 }
 

@@ -103,10 +103,13 @@ impl Stores {
             add(Backend::Memcached, Box::new(Memcached::new(&settings.memcached)));
         }
         if let Some(database) = &settings.database {
-            add(Backend::Database, Box::new(Database::new(database)?));
+            add(
+                Backend::Database,
+                Box::new(Database::new(database).map_err(|error| in_setting("DATABASE_URL", error))?),
+            );
         }
         if let Some(folder) = &settings.file {
-            add(Backend::File, Box::new(Files::new(folder)?));
+            add(Backend::File, Box::new(Files::new(folder).map_err(|error| in_setting("FILE_CACHE_PATH", error))?));
         }
         if stores.all().any(Store::is_shared) {
             let journal = Database::new(&DatabaseSettings::Sqlite(settings.journal.clone()))?;
@@ -303,14 +306,22 @@ impl Stores {
         let state = |store: &Store| {
             let is_rebuilding =
                 store.is_rebuilding().then(|| "its index is being rebuilt after a restart of all nodes".into());
-            BackendState { backend: store.backend(), trouble: store.stats().trouble.or(is_rebuilding) }
+            BackendState { backend: store.backend(), trouble: store.stats().problem().or(is_rebuilding) }
         };
-        let journal = self.journal.as_ref().and_then(|journal| journal.stats().trouble);
+        let journal = self.journal.as_ref().and_then(|journal| journal.stats().problem());
         let journal = journal.map(|trouble| BackendState {
             backend: Backend::Memory,
             trouble: Some(format!("the write-behind journal: {trouble}")),
         });
         self.all().map(state).chain(journal).collect()
+    }
+}
+
+/// Adds the setting and the remedy to an error of the file system. Other errors already have them.
+fn in_setting(setting: &str, error: io::Error) -> io::Error {
+    match error.raw_os_error() {
+        Some(_) => io::Error::new(error.kind(), format!("{setting}: {error}; name a path that the node may write to")),
+        None => error,
     }
 }
 

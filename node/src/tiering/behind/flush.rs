@@ -11,7 +11,7 @@ use ringhold_model::{
 };
 use ringhold_rpc::{Backoff, Deadline};
 
-use crate::tiering::{Store, Tiering, local::row_of};
+use crate::tiering::{Store, Tiering, budget::Budget, local::row_of};
 
 /// Poll interval for dirty records.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -20,7 +20,6 @@ const COALESCE_MS: u64 = 500;
 /// Bounds of the exponential backoff after a failed flush.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
-const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 /// Limits of one flush: the number of record locations, and the bytes of values. The last location may exceed the byte
 /// limit.
 const LOCATIONS_MAX: usize = 256;
@@ -29,12 +28,24 @@ const BYTES_MAX: usize = 4 << 20;
 const DRAIN_MAX: Duration = Duration::from_secs(20);
 const STALL_MAX: Duration = Duration::from_secs(2);
 
+/// The state that lets a pass get further than the failed one before it.
+#[derive(Default)]
+struct Progress {
+    budget: Budget,
+    /// The end of the batch that failed. The next pass starts after it, so that a locked row does not block the others.
+    resume_after: Option<RecordLocation>,
+}
+
 pub(in crate::tiering) async fn run(tiering: &Tiering, (backend, store): (Backend, &Store)) {
     let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
+    let mut progress = Progress::default();
     loop {
         tiering.base.pace.next(POLL_INTERVAL).await;
         let Some(engine) = tiering.engine().filter(|engine| engine.has_behind()) else { continue };
-        match pass(tiering, engine, (backend, store)).await {
+        let is_resumed = progress.resume_after.is_some();
+        match pass(tiering, engine, (backend, store), &mut progress).await {
+            // The batch that failed is still to be retried.
+            Ok(()) if is_resumed => {}
             Ok(()) => backoff.reset(),
             Err(error) => {
                 tiering.stores.behind.count_retry(backend);
@@ -47,10 +58,16 @@ pub(in crate::tiering) async fn run(tiering: &Tiering, (backend, store): (Backen
 
 /// Flushes all records that are due for a backend. Stops at the first outage of the whole backend, but continues if
 /// only an item or one of several servers fails.
-async fn pass(tiering: &Tiering, engine: &Engine, (backend, store): (Backend, &Store)) -> Result<(), Error> {
+async fn pass(
+    tiering: &Tiering,
+    engine: &Engine,
+    (backend, store): (Backend, &Store),
+    progress: &mut Progress,
+) -> Result<(), Error> {
     let now = tiering.base.clock.now();
     let until_ms = if tiering.base.is_leaving() { u64::MAX } else { now.mono_ms.saturating_sub(COALESCE_MS) };
-    let (state, me, mut after) = (tiering.base.control.state(), tiering.base.control.node_id(), None);
+    let (state, me, mut after) =
+        (tiering.base.control.state(), tiering.base.control.node_id(), progress.resume_after.take());
     let mut failure = None;
     let is_mine =
         |location: &RecordLocation| state.range(state.range_of(location.hash)).is_some_and(|range| range.primary == me);
@@ -61,24 +78,28 @@ async fn pass(tiering: &Tiering, engine: &Engine, (backend, store): (Backend, &S
         let led: Vec<RecordLocation> = locations.into_iter().filter(is_mine).collect();
         let mut rest = &led[..];
         while !rest.is_empty() {
-            let (done, outage) = flush(tiering, engine, (backend, store), rest).await;
+            let (done, outage) = flush(tiering, engine, (backend, store), rest, &progress.budget).await;
+            let end = rest[done - 1];
             rest = &rest[done..];
             failure = outage.or(failure);
             if let Some(error) = failure.take_if(|_| !store.is_partly_down()) {
+                progress.resume_after = Some(end);
                 return Err(error);
             }
         }
     }
 }
 
-/// Writes the dirty records at `locations` to the backend, up to the byte limit of one batch. Returns the number of
+/// Writes the dirty records at `locations` to the backend, up to the limits of one batch. Returns the number of
 /// locations that it handled, and the error if the backend had an outage.
 async fn flush(
     tiering: &Tiering,
     engine: &Engine,
     (backend, store): (Backend, &Store),
     locations: &[RecordLocation],
+    budget: &Budget,
 ) -> (usize, Option<Error>) {
+    let locations = &locations[..budget.rows(locations.len())];
     let behind = &tiering.stores.behind;
     // Lock the rows, so that none of them is deleted during this flush. Otherwise a put could reach the backend after
     // the delete and recreate the row.
@@ -103,10 +124,20 @@ async fn flush(
     if rows.is_empty() {
         return (done, None);
     }
-    let puts = match store.put(&rows, Deadline::after(CALL_TIMEOUT)).await {
-        Ok(puts) => puts,
-        Err(error) => return (done, Some(error)),
-    };
+    let written = budget.run(done, |deadline| write(tiering, engine, (backend, store), &records, &rows, deadline));
+    (done, written.await.err())
+}
+
+/// Writes the `rows` of these `records`, and marks each record as flushed or rejected.
+async fn write(
+    tiering: &Tiering,
+    engine: &Engine,
+    (backend, store): (Backend, &Store),
+    records: &[Unwritten],
+    rows: &[Row],
+    deadline: Deadline,
+) -> Result<(), Error> {
+    let (behind, puts) = (&tiering.stores.behind, store.put(rows, deadline).await?);
     let mut failure = None;
     for (record, put) in records.iter().zip(puts) {
         match put {
@@ -126,7 +157,7 @@ async fn flush(
             }
         }
     }
-    (done, failure)
+    failure.map_or(Ok(()), Err)
 }
 
 /// Writes a dirty record again with a higher stamp, so that its next flush succeeds. This is needed when the backend

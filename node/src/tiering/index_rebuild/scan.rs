@@ -8,7 +8,6 @@ use std::{
 use futures_util::{StreamExt as _, stream};
 use ringhold_backends::driver::ScanPage;
 use ringhold_model::{NamespaceId, config::Backend, key::key_hash, wire::Fault};
-use ringhold_rpc::Deadline;
 
 use super::{IncompleteRanges, Index, adopt::Key};
 use crate::tiering::{Tiering, local::note_tiers, store::Store, stores::fault_of};
@@ -21,7 +20,6 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(250);
 /// Number of attempts for one page or batch before the whole scan restarts.
 const ATTEMPTS: u32 = 20;
-const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 const NAMES_MAX: usize = 512;
 /// Maximum number of rows in one read. It is small because values may be large.
 const ROWS_MAX: usize = 32;
@@ -142,7 +140,8 @@ impl Index<'_> {
         let mut attempts = 0;
         loop {
             attempts += 1;
-            match self.store.scan(namespace, after, NAMES_MAX, Deadline::after(CALL_TIMEOUT)).await {
+            let rows = self.store.listing.rows(NAMES_MAX);
+            match self.store.listing.run(rows, |deadline| self.store.scan(namespace, after, rows, deadline)).await {
                 Ok(page) => return Ok(page),
                 Err(error) if attempts == ATTEMPTS => return Err(fault_of(self.store.backend(), error, false)),
                 Err(_) => tokio::time::sleep(PAUSE).await,
@@ -153,21 +152,24 @@ impl Index<'_> {
     async fn adopt_with_retries(
         &self,
         namespace: NamespaceId,
-        keys: &[Key<'_>],
+        mut keys: &[Key<'_>],
         incomplete: &IncompleteRanges,
     ) -> Result<u64, Fault> {
-        let mut attempts = 0;
-        loop {
+        let (budget, mut attempts, mut items) = (&self.store.reading, 0, 0);
+        while !keys.is_empty() {
             attempts += 1;
-            let locks = self.tiering.stores.lock(keys.iter().map(|(hash, _)| *hash)).await;
-            let adopted = self.adopt(namespace, keys, incomplete, Deadline::after(CALL_TIMEOUT)).await;
+            let (batch, later) = keys.split_at(budget.rows(keys.len()));
+            let locks = self.tiering.stores.lock(batch.iter().map(|(hash, _)| *hash)).await;
+            let adopted = budget.run(batch.len(), |deadline| self.adopt(namespace, batch, incomplete, deadline)).await;
             drop(locks);
             match adopted {
+                Ok(count) => (keys, attempts, items) = (later, 0, items + count),
                 // The ranges have moved to another primary, which runs its own scan, so a retry is pointless.
-                Err(Fault::WrongEpoch { .. } | Fault::NotPrimary { .. }) | Ok(_) => return adopted,
+                Err(Fault::WrongEpoch { .. } | Fault::NotPrimary { .. }) => return adopted,
                 Err(_) if attempts == ATTEMPTS => return adopted,
                 Err(_) => tokio::time::sleep(PAUSE).await,
             }
         }
+        Ok(items)
     }
 }

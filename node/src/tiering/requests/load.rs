@@ -49,7 +49,7 @@ impl Serving<'_> {
         let bodies = if keys.is_empty() { Vec::new() } else { self.store.get_each(&keys, self.deadline).await };
         for ((at, stub), body) in uncached.into_iter().zip(bodies) {
             let Outcome::Hit(item) = &outcomes[at] else { continue };
-            let found = body.map(|body| body.and_then(|body| filled(item, &body, self.stamp(stub.stamp))));
+            let found = body.map(|body| body.and_then(|body| filled(self.store, item, &body, self.stamp(stub.stamp))));
             outcomes[at] = match found {
                 Ok(Some(found)) => {
                     self.cache_value(&ops[at], item, &found)?;

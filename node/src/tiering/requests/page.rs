@@ -51,7 +51,7 @@ impl ExternalPage<'_> {
             };
             let stamp = Stamp { cluster, number: stub.stamp };
             let body = bodies.next().ok_or(Fault::Malformed)?;
-            let loaded = match body.map(|body| filled(&item, &body?, stamp)) {
+            let loaded = match body.map(|body| filled(store, &item, &body?, stamp)) {
                 Ok(None) if !store.is_shared() => self.read_again(tiering, store, &item, deadline).await,
                 loaded => loaded.map_err(|error| fault_of(store.backend(), error, false)),
             };

@@ -27,7 +27,7 @@ impl Serving<'_> {
         let bodies = self.store.get_each(&keys, self.deadline).await;
         for ((at, stub), body) in stubs.into_iter().zip(bodies) {
             let Outcome::Hit(item) = &outcomes[at] else { continue };
-            let item = body.map(|body| body.and_then(|body| filled(item, &body, self.stamp(stub.stamp))));
+            let item = body.map(|body| body.and_then(|body| filled(self.store, item, &body, self.stamp(stub.stamp))));
             outcomes[at] = match item {
                 Ok(Some(item)) => Outcome::Hit(item),
                 Ok(None) => self.reread(&ops[at]).await.unwrap_or_else(Outcome::Failed),
@@ -57,7 +57,7 @@ impl Serving<'_> {
         let bodies = self.store.get(&[self.key(op.key, item.block.is_in_tiers())], self.deadline).await;
         let mut bodies = bodies.map_err(|error| fault_of(self.store.backend(), error, false))?;
         let body = bodies.pop().flatten();
-        if let Some(item) = body.as_ref().and_then(|body| filled(item, body, self.stamp(stub.stamp))) {
+        if let Some(item) = body.as_ref().and_then(|body| filled(self.store, item, body, self.stamp(stub.stamp))) {
             return Ok(Outcome::Hit(item));
         }
         let newer = body.as_ref().filter(|body| {
@@ -86,7 +86,7 @@ impl Serving<'_> {
         match (self.execute_one(peek).await, body) {
             (Outcome::Hit(item), Some(body)) => {
                 let Some(stub) = item.block.absent() else { return self.unsealed(&item) };
-                let item = filled(&item, &body, self.stamp(stub.stamp));
+                let item = filled(self.store, &item, &body, self.stamp(stub.stamp));
                 Ok(item.map_or(Outcome::Miss, Outcome::Hit))
             }
             (Outcome::Hit(_), None) => Ok(Outcome::Miss),

@@ -10,10 +10,16 @@ use ringhold_model::{
 };
 
 use super::write_path::WritePath;
+use crate::tiering::Store;
 
-/// Returns the item with the row's value, or `None` if the row does not have the expected stamp.
-pub(super) fn filled(item: &Item, body: &Bytes, stamp: Stamp) -> Option<Item> {
-    let block = item.block.with_value(&value_in(body, stamp)?);
+/// Returns the item with the row's value, or `None` if the row does not have the expected stamp. An older row tells the
+/// `store` that it was set back.
+pub(super) fn filled(store: &Store, item: &Item, body: &Bytes, stamp: Stamp) -> Option<Item> {
+    let Some(value) = value_in(body, stamp) else {
+        store.setbacks.note_row(body, stamp);
+        return None;
+    };
+    let block = item.block.with_value(&value);
     Some(Item { block, ..item.clone() })
 }
 
