@@ -58,6 +58,15 @@ groups:
           summary: A backend does not answer
           description: "At least one node skips {{ $labels.backend }} for now. Items there can be neither read nor written; everything else works."
 
+      - alert: RingholdBackendRefusesWrites
+        expr: max by (backend) (ringhold_backend_refuses_writes) > 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          runbook: docs/runbook.md#ringholdbackendrefuseswrites
+          summary: A backend refuses writes
+          description: "{{ $labels.backend }} is full, read-only or locked. `ringhold doctor` with an admin key shows the server's reason."
+
       - alert: RingholdWriteBehindLag
         expr: max by (backend) (ringhold_write_behind_lag_seconds) > 30
         for: 1m

@@ -8,7 +8,7 @@ mod settings_file;
 use std::{collections::BTreeSet, net::SocketAddr, path::Path, time::Duration};
 
 use futures_util::future::join_all;
-use reqwest::{Method, Response, header::DATE};
+use reqwest::{Method, RequestBuilder, Response, header::DATE};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use time::{OffsetDateTime, format_description::well_known::Rfc2822};
@@ -82,7 +82,14 @@ struct Check {
 pub(super) async fn doctor(arguments: &DoctorArgs, client: &Client, global: &Global) -> Result<(), Failure> {
     let urls: Vec<_> = [&global.url].into_iter().chain(&arguments.places).collect();
     let http = http_client(global, global.ca_file.is_some() || urls.iter().any(|url| url.starts_with("https:")))?;
-    let check_router = async |url: &&String| CheckResult::new(without_password(url), fetch_health(&http, url).await);
+    let check_router = async |url: &&String| {
+        // The API key reveals why a backend refuses writes. It is sent only to the router that it was given for.
+        let request = match **url == global.url {
+            true => client.request(Method::GET, &crate::client::Path::new("/health")),
+            false => http.get(format!("{url}/health")),
+        };
+        CheckResult::new(without_password(url), fetch_health(request).await)
+    };
     let mut places = join_all(urls.iter().map(check_router)).await;
     let mut ranges = None;
     // The list of nodes comes from the first router. If it is down or has no cluster, its own result already reports
@@ -125,8 +132,8 @@ pub(super) async fn doctor(arguments: &DoctorArgs, client: &Client, global: &Glo
 /// those that the router has `relayed`.
 async fn check_node(http: &reqwest::Client, node: &Node, relayed: &[NodeWarning]) -> CheckResult {
     let address = &node.addresses.health;
-    let fetched = match fetch_health(http, &format!("http://{address}")).await {
-        Err(_) => fetch_health(http, &format!("https://{address}")).await,
+    let fetched = match fetch_health(http.get(format!("http://{address}/health"))).await {
+        Err(_) => fetch_health(http.get(format!("https://{address}/health"))).await,
         reached => reached,
     };
     let other = fetched.as_ref().ok().and_then(|(health, _)| health.node).filter(|other| *other != node.id);
@@ -180,9 +187,9 @@ fn check_cluster(cluster: Result<Status, Failure>, places: &[CheckResult]) -> Ch
 
 /// Fetches a process's `/health`. Returns it with the seconds by which that process's clock is ahead of the local one,
 /// or an error message.
-async fn fetch_health(http: &reqwest::Client, url: &str) -> Result<(Health, f64), String> {
+async fn fetch_health(request: RequestBuilder) -> Result<(Health, f64), String> {
     let begin = OffsetDateTime::now_utc();
-    let response = http.get(format!("{url}/health")).timeout(HEALTH_TIMEOUT).send().await;
+    let response = request.timeout(HEALTH_TIMEOUT).send().await;
     let response = response.map_err(|error| match handshake_failure(&error) {
         Some(cause) => format!("the TLS connection failed: {cause}"),
         None => format!("cannot be reached from here: {}", root_cause(&error)),

@@ -9,7 +9,7 @@ use std::{
     process::{Command, Stdio},
 };
 
-use ringhold_harness::{client::Api, fleet::Fleet, process::free_address, wait};
+use ringhold_harness::{client::Api, fleet::Fleet, process::free_address, server::Server, wait};
 use serde_json::{Value, json};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
@@ -28,6 +28,7 @@ const NO_LEADER: &str = "RingholdNoLeader";
 const UNDER_REPLICATED: &str = "RingholdRangesUnderReplicated";
 const RANGES_LOST: &str = "RingholdRangesLost";
 const BACKEND_DOWN: &str = "RingholdBackendDown";
+const REFUSES_WRITES: &str = "RingholdBackendRefusesWrites";
 const BEHIND: &str = "RingholdWriteBehindLag";
 const CERTIFICATE: &str = "RingholdCertificateEnds";
 const MEMORY: &str = "RingholdMemoryNearLimit";
@@ -52,7 +53,9 @@ fn prometheus_takes_the_configuration_and_the_rules() {
 #[ignore = "needs prometheus: cargo test-slow --test process -- --include-ignored watching"]
 async fn every_panel_has_data_and_every_alert_fires_on_its_fault() {
     let (memcached, url) = memcached();
-    let flags = ["--ranges", "16", "--cache-default-ttl", "0", "--memcached-url", &url];
+    let store = Server::redis().await;
+    let redis_url = format!("redis://{}", store.address);
+    let flags = ["--ranges", "16", "--cache-default-ttl", "0", "--memcached-url", &url, "--redis-url", &redis_url];
     let mut fleet = Fleet::prepare(3).with_flags(&flags);
     certs(fleet.folder(), &["init", "127.0.0.1"]);
     (0..3).for_each(|number| set(&mut fleet, number, &shows("127.0.0.1")));
@@ -81,6 +84,9 @@ async fn every_panel_has_data_and_every_alert_fires_on_its_fault() {
 
     fleet.router().process.kill();
     prometheus.wait_for_alert(&traffic, ROUTER_DOWN).await;
+
+    store.ask("CONFIG SET maxmemory 1\r\n");
+    prometheus.wait_for_alert(&traffic, REFUSES_WRITES).await;
 
     let outside = json!({"key": "outside", "value": 1, "backend": "memcached"});
     api.post("/api/cache/set", &outside).await.ok();

@@ -6,14 +6,18 @@ use std::{sync::Arc, time::Duration};
 
 use axum::response::{IntoResponse, Response};
 use futures_util::future::join;
-use http::{HeaderValue, Method, StatusCode, header::CONTENT_TYPE};
+use http::{HeaderValue, Method, StatusCode, header::CONTENT_TYPE, request::Parts};
 use ringhold_model::{
     NodeId,
     config::Backend,
     wire::{DiagnosisRequest, NodeStats},
 };
 use ringhold_rest_core::{
-    context::state::{ApiState, coverage_counts},
+    context::{
+        origin::Origin,
+        parsed_headers::ParsedHeaders,
+        state::{ApiState, coverage_counts},
+    },
     definition::{Endpoint, EndpointBuilder, Input, Nothing, Plain},
     error::ApiError,
     openapi::{
@@ -24,7 +28,7 @@ use ringhold_rest_core::{
     respond::{self, splice::time},
 };
 use ringhold_router_core::{
-    cache::{Permission, Reach, Scope, wall_ms},
+    cache::{ADMIN, Permission, Reach, Scope, wall_ms},
     metrics,
 };
 use ringhold_rpc::{Deadline, tls::certificate_warnings};
@@ -34,6 +38,8 @@ use utoipa::ToSchema;
 
 /// The timeout for the nodes' statistics. It is short, because `/health` is polled often and must respond quickly.
 const HEALTH_WAIT: Duration = Duration::from_millis(1_000);
+/// In a node's report on a backend, these words precede the server's own message, which may quote keys or values.
+const REFUSES_WRITES: &str = "it refuses writes: ";
 
 pub(super) fn definitions() -> [Endpoint; 4] {
     let check = || vec![Check { name: "leader", ok: true, detail: "node 2 leads".into() }];
@@ -162,12 +168,15 @@ async fn ready(
 
 /// Handles `/health`, a report for people and dashboards. The status code is always 200, and the verdict is in the
 /// body.
-async fn health(api: Arc<ApiState>, _: Input) -> Result<Response, ApiError> {
+async fn health(api: Arc<ApiState>, input: Input) -> Result<Response, ApiError> {
     let mut checks = checks(&api);
     let (deadline, request) =
         (Deadline::after(HEALTH_WAIT), DiagnosisRequest { with_spaces: true, namespace: None, with_warnings: true });
     let (nodes, findings) = join(api.cache.node_stats(None, deadline), api.cache.findings(request, deadline)).await;
-    checks.extend(backends(&nodes));
+    let detailed = backends(&nodes, true);
+    let has_reasons = detailed.iter().any(|check| check.detail.contains(REFUSES_WRITES));
+    let hides_reasons = has_reasons && !is_administrator(&api, &input.head).await;
+    checks.extend(if hides_reasons { backends(&nodes, false) } else { detailed });
     let coverage = api.cache.contributors(&nodes);
     // A node that has lost its majority still reports its statistics, but serves no request.
     let has_no_lease = !findings.0.is_empty() && findings.0.iter().all(|(_, node)| !node.has_lease);
@@ -195,6 +204,15 @@ async fn health(api: Arc<ApiState>, _: Input) -> Result<Response, ApiError> {
         .flat_map(|(id, node)| node.warnings.into_iter().map(move |text| NodeWarning { node: id.0, text }));
     let health = Health { checks, warnings, node_warnings: of_nodes.collect(), notes, ..Health::now(&api, state) };
     Ok(respond::covered(Plain(health).into_response(), &coverage_counts(&coverage)))
+}
+
+/// Returns whether a request to a public route has an administrator's credential, or authentication is off.
+async fn is_administrator(api: &ApiState, head: &Parts) -> bool {
+    let Some(origin) = head.extensions.get::<Origin>() else { return false };
+    let credential = ParsedHeaders::new(api, &head.method, head.uri.authority(), &head.headers).credential;
+    let caller = api.cache.identify(credential.as_deref(), origin.peer.address).await;
+    // Guessing API keys is rate limited here as on every other route.
+    (credential.is_none() || api.cache.charge_request(&caller).await.is_ok()) && caller.check(ADMIN, None).is_ok()
 }
 
 fn checks(api: &ApiState) -> Vec<Check> {
@@ -239,7 +257,11 @@ fn without_state(api: &ApiState) -> String {
 }
 
 /// Returns one check for each configured backend, listing the nodes that report an error for it.
-fn backends(nodes: &[(NodeId, Option<NodeStats>)]) -> Vec<Check> {
+fn backends(nodes: &[(NodeId, Option<NodeStats>)], with_reasons: bool) -> Vec<Check> {
+    let shown = |trouble: &String| match trouble.split_once(REFUSES_WRITES).filter(|_| !with_reasons) {
+        Some((subject, _)) => format!("{subject}{REFUSES_WRITES}an admin credential shows the reason"),
+        None => trouble.clone(),
+    };
     let states = || {
         let reports = nodes.iter().filter_map(|(node, stats)| Some((node, stats.as_ref()?)));
         reports.flat_map(|(node, stats)| stats.backends.iter().map(move |state| (*node, state)))
@@ -248,7 +270,7 @@ fn backends(nodes: &[(NodeId, Option<NodeStats>)]) -> Vec<Check> {
         states().any(|(_, state)| state.backend == backend).then_some(())?;
         let troubles: Vec<String> = states()
             .filter(|(_, state)| state.backend == backend)
-            .filter_map(|(node, state)| Some(format!("node {node}: {}", state.trouble.as_ref()?)))
+            .filter_map(|(node, state)| Some(format!("node {node}: {}", shown(state.trouble.as_ref()?))))
             .collect();
         let ok = troubles.is_empty();
         let detail = if ok { "answers".to_owned() } else { troubles.join("; ") };
