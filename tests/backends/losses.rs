@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, fs, process::Command};
 
 use futures_util::future::join_all;
 use ringhold_harness::{
-    server::{Server, database_at, redis_at},
+    server::{Server, redis_at},
     wait,
 };
 use ringhold_node::backend::{Driver, Error, Put, Row, redis::Redis};
@@ -100,20 +100,7 @@ async fn a_walk_through_redis_does_without_the_right_to_ask_which_process_it_is(
 #[cfg_attr(not(all(has_postgres, has_pgbouncer)), ignore = "PostgreSQL or PgBouncer is not installed")]
 async fn postgres_is_reached_through_pgbouncer_in_transaction_mode() {
     let server = Server::postgres().await;
-    let mut pooler = Server::new("pgbouncer");
-    pooler.own("postgres");
-    let settings = format!(
-        "[databases]\npostgres = host=127.0.0.1 port={} user=postgres\n[pgbouncer]\nlisten_addr = 127.0.0.1\n\
-         listen_port = {}\nunix_socket_dir =\nauth_type = any\npool_mode = transaction\ndefault_pool_size = 4\n\
-         ignore_startup_parameters = extra_float_digits\n",
-        server.address.port(),
-        pooler.address.port()
-    );
-    fs::write(pooler.folder.path().join("pgbouncer.ini"), settings).unwrap();
-    pooler.arguments(&["pgbouncer.ini"]);
-    pooler.settings =
-        database_at(format!("postgres://postgres@{}/postgres?statement-cache-capacity=0", pooler.address));
-    pooler.restart().await;
+    let pooler = server.pgbouncer("postgres", "pool_mode = transaction\ndefault_pool_size = 4").await;
     let (drivers, rows) = ([pooler.driver(), pooler.driver()], rows("pooled", 0..400, 10));
     let puts = rows.chunks(2).enumerate().map(|(n, rows)| drivers[n % 2].put(rows));
     for put in join_all(puts).await {

@@ -19,5 +19,7 @@ mod rebuilds;
 mod redis;
 mod restarts;
 mod sealing;
+mod states;
 mod tiers;
+mod urls;
 mod warming;

@@ -4,10 +4,13 @@ use std::time::{Duration, Instant};
 
 use ringhold_harness::{
     client::Api,
+    cluster::{Cluster, Options},
+    process,
     server::{Server, redis_at},
     wait,
 };
 use ringhold_node::backend::{DatabaseSettings, Settings};
+use ringhold_router::{Authentication, Secret};
 use serde_json::{Value, json};
 
 use crate::cluster::{item, set, start};
@@ -107,15 +110,15 @@ async fn hangs(server: &Server, backend: &str) {
 
 #[tokio::test]
 async fn a_server_that_is_away_at_the_start_keeps_nobody_from_starting() {
-    let nobody = ringhold_harness::process::free_address();
+    let nobody = process::free_address();
     let database = DatabaseSettings::Server(format!("postgres://me:s3cret@{nobody}/cache"));
     let backends = Settings {
         memcached: vec![nobody.to_string()],
         database: Some(database),
         ..redis_at(&format!("redis://{nobody}"))
     };
-    let nodes = ringhold_harness::cluster::Options { nodes: 1, backends, ..Default::default() };
-    let cluster = ringhold_harness::cluster::Cluster::build(nodes);
+    let nodes = Options { nodes: 1, backends, ..Default::default() };
+    let cluster = Cluster::build(nodes);
     let api = cluster.api();
     wait::until("the router to serve", async || (api.get("/readyz").await.status == 200).then_some(())).await;
     for backend in ["redis", "memcached", "database"] {
@@ -139,4 +142,49 @@ async fn a_server_without_memory_refuses_and_says_so() {
     server.ask("CONFIG SET maxmemory 0\r\n");
     set(&api, "redis", json!({"key": "k", "value": 3})).await;
     assert_eq!(item(&api, "redis", "k").await.expect("it is there")["value"], 3);
+}
+
+#[tokio::test]
+#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+async fn only_administrators_see_why_a_backend_refuses_writes() {
+    const KEY: &str = "the-admin-key-of-this-test";
+    let server = Server::redis().await;
+    let router = |router: &mut ringhold_router::Options| {
+        let api_key = Some(Secret(KEY.into()));
+        router.authentication = Some(Authentication { api_key, jwt_secret: None, jwt_audiences: Vec::new() });
+    };
+    let cluster =
+        Cluster::start_with(Options { nodes: 1, backends: server.settings.clone(), router, ..Options::default() })
+            .await;
+    let api = cluster.api();
+    server.ask("CONFIG SET maxmemory 1\r\n");
+    degraded(&api, "redis").await;
+    for (caller, sees_reason) in [(api.clone(), false), (api.with_key("wrong"), false), (api.with_key(KEY), true)] {
+        let report = caller.get("/health").await.text;
+        assert!(report.contains("refuses writes") && report.contains("maxmemory") == sees_reason, "{report}");
+    }
+    let doctor =
+        process::command(cluster.folder(), &["doctor", "--url", api.base(), "--api-key", KEY]).output().unwrap();
+    assert!(!doctor.status.success() && String::from_utf8_lossy(&doctor.stdout).contains("maxmemory"), "{doctor:?}");
+}
+
+#[tokio::test]
+#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+async fn reading_an_outdated_row_removes_the_other_rows_that_have_returned() {
+    let server = Server::redis().await;
+    let cluster = start(1, server.settings.clone()).await;
+    let api = cluster.api();
+    for key in ["read", "deleted"] {
+        set(&api, "redis", json!({"key": key, "value": "outdated"})).await;
+        let copied = server.ask(&format!("COPY ringhold:default:{key} ringhold:default:{key} DB 1\r\n"));
+        assert_eq!(copied.as_deref(), Some(":1\r\n"));
+    }
+    set(&api, "redis", json!({"key": "read", "value": "new"})).await;
+    api.delete("/api/cache/delete/deleted?backend=redis").await.ok();
+    server.ask("SWAPDB 0 1\r\n");
+    assert_eq!(item(&api, "redis", "read").await, None);
+    wait::until("the sweep", async || {
+        (!server.ask("GET ringhold:default:deleted\r\n")?.contains("outdated")).then_some(())
+    })
+    .await;
 }

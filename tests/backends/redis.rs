@@ -67,7 +67,11 @@ async fn a_redis_cluster_keeps_rows_wherever_their_slots_are() {
 async fn a_walk_through_a_redis_cluster_leaves_nothing_out_when_a_server_starts_again() {
     let mut servers = cluster(&[]).await;
     let driver = servers[1].driver();
+    driver.check().await.unwrap();
+    assert_eq!(driver.setbacks(), 0);
     walks_on_after_a_restart(&*driver, &mut servers[0]).await;
+    wait::until("the restart to be noticed", async || driver.check().await.ok().filter(|()| driver.setbacks() == 1))
+        .await;
     // While a server is down, a scan must fail instead of returning a partial list.
     servers[0].kill();
     wait::until("it to be missed", async || driver.scan("walk", None, 10).await.is_err().then_some(())).await;
@@ -136,7 +140,9 @@ async fn the_rights_in_the_manual_are_enough() {
     for (server, db) in [(&alone, 3), (&servers[0], 0)] {
         let url = format!("redis://ringhold:s3cret@{}", server.address);
         let settings = RedisSettings { url, db, password: None, ca_file: None };
-        conforms(&Redis::new(&settings).unwrap(), Lists::Yes).await;
+        let driver = Redis::new(&settings).unwrap();
+        conforms(&driver, Lists::Yes).await;
+        assert_eq!(driver.check_writes().await, Ok(()));
     }
 }
 
@@ -251,7 +257,28 @@ async fn sentinels_lead_to_the_next_primary_when_one_hangs() {
     fails_over(|primary| primary.pause()).await;
 }
 
-async fn fails_over(lose: impl FnOnce(&mut Server)) {
+#[tokio::test]
+#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+async fn a_planned_failover_is_followed_while_the_former_primary_still_takes_writes() {
+    let [primary, replica, sentinel] = monitored().await;
+    let ringhold = start(1, sentinel.settings.clone()).await;
+    let api = ringhold.api();
+    set(&api, "redis", json!({"key": "k", "value": 1})).await;
+    // Keep the sentinel from demoting the former primary, so that only its announcement shows the failover.
+    told(&primary, "ACL SETUSER default -slaveof -replicaof").await;
+    wait::until("the failover", async || (sentinel.ask("SENTINEL FAILOVER main\r\n")? == "+OK\r\n").then_some(()))
+        .await;
+    wait::until("the promotion", async || replica.ask("ROLE\r\n")?.contains("master").then_some(())).await;
+    wait::until("writes to reach the new primary", async || {
+        set(&api, "redis", json!({"key": "later", "value": 1})).await;
+        (replica.ask("EXISTS ringhold:default:later\r\n")? == ":1\r\n").then_some(())
+    })
+    .await;
+    assert!(primary.ask("ROLE\r\n").unwrap().contains("master"));
+}
+
+/// Starts a primary, its replica and their sentinel.
+async fn monitored() -> [Server; 3] {
     let mut primary = Server::redis_with(&["--repl-diskless-sync-delay", "0"]);
     primary.restart().await;
     let port = primary.address.port().to_string();
@@ -271,6 +298,11 @@ async fn fails_over(lose: impl FnOnce(&mut Server)) {
     sentinel.arguments(&["sentinel.conf", "--sentinel"]);
     sentinel.settings = redis_at(&format!("redis+sentinel://{}/main", sentinel.address));
     sentinel.restart().await;
+    [primary, replica, sentinel]
+}
+
+async fn fails_over(lose: impl FnOnce(&mut Server)) {
+    let [mut primary, replica, sentinel] = monitored().await;
     let driver = sentinel.driver();
     let (first, second) = (key("default", "first"), key("default", "second"));
     driver.put(&[row(&first, stamp(1, 1), "v", None)]).await.unwrap();

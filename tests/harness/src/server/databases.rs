@@ -1,9 +1,10 @@
-//! Starts PostgreSQL and MariaDB servers, each in a new data folder and as its package's system user.
+//! Starts PostgreSQL, PgBouncer, MariaDB and MySQL servers, each in a new data folder and as its package's system user.
 
 use std::{
     fs,
     os::unix::fs::chown,
     path::{Path, PathBuf},
+    process::Command,
 };
 
 use rustix::process::{Signal, getuid};
@@ -30,9 +31,33 @@ impl Server {
 
     /// Runs an SQL statement as the PostgreSQL superuser.
     pub fn tell_postgres(&self, statement: &str) {
-        let (host, port) = (self.address.ip().to_string(), self.address.port().to_string());
-        let arguments = ["-h", &host, "-p", &port, "-U", "postgres", "-v", "ON_ERROR_STOP=1", "-c", statement];
-        self.make(&postgres_program("psql"), &arguments);
+        let done = self.psql().args(["-c", statement]).output();
+        assert!(done.as_ref().is_ok_and(|output| output.status.success()), "{done:?}");
+    }
+
+    /// Returns a client that connects as the PostgreSQL superuser and prints only values.
+    pub fn psql(&self) -> Command {
+        let mut psql = Command::new(postgres_program("psql"));
+        psql.args(["-XqAt", "-v", "ON_ERROR_STOP=1", "-d", &format!("postgres://postgres@{}/postgres", self.address)]);
+        psql
+    }
+
+    /// Starts a PgBouncer that connects to this server as `user`, with the manual's settings and the lines `more`.
+    pub async fn pgbouncer(&self, user: &str, more: &str) -> Self {
+        let mut pooler = Self::new("pgbouncer");
+        pooler.own("postgres");
+        let settings = format!(
+            "[databases]\npostgres = host=127.0.0.1 port={} user={user}\n[pgbouncer]\nlisten_addr = 127.0.0.1\n\
+             listen_port = {}\nunix_socket_dir =\nauth_type = any\nignore_startup_parameters = extra_float_digits\n{more}\n",
+            self.address.port(),
+            pooler.address.port()
+        );
+        fs::write(pooler.folder.path().join("pgbouncer.ini"), settings).expect("written");
+        pooler.arguments(&["pgbouncer.ini"]);
+        pooler.settings =
+            database_at(format!("postgres://{user}@{}/postgres?statement-cache-capacity=0", pooler.address));
+        pooler.restart().await;
+        pooler
     }
 
     /// Starts an empty MariaDB server and waits until it responds.
@@ -50,21 +75,47 @@ impl Server {
             Path::new("mariadb-install-db"),
             &["--no-defaults", "--datadir=./data", "--skip-test-db", as_it_is, small],
         );
+        server.arguments(&["--no-defaults", small]);
+        server.serve_mysql(more).await;
+        server
+    }
+
+    /// Starts an empty MySQL server from the folder of programs that `RINGHOLD_MYSQL_BIN` names.
+    pub async fn mysql() -> Self {
+        let folder = std::env::var_os("RINGHOLD_MYSQL_BIN").expect("RINGHOLD_MYSQL_BIN names the folder of mysqld");
+        let mut server = Self::new(Path::new(&folder).join("mysqld"));
+        // MySQL requires `--user` when it runs as root, and ignores it otherwise.
+        let common = ["--no-defaults", "--user=root", "--innodb-redo-log-capacity=16M", "--performance-schema=OFF"];
+        let data = format!("--datadir={}/data", server.folder.path().display());
+        server.make(&server.program, &[&common[..], &["--initialize-insecure", &data]].concat());
+        server.arguments(&common);
+        server.serve_mysql(&["--mysqlx=OFF", "--skip-log-bin"]).await;
+        server
+    }
+
+    /// Returns a client that connects to MariaDB or MySQL as `root` and prints only values.
+    pub fn mysql_client(&self) -> Command {
+        let name = if self.program.ends_with("mysqld") { "mysql" } else { "mariadb" };
+        let mut client = Command::new(self.program.with_file_name(name));
+        client.args(["--no-defaults", "-NBn", "-uroot", "-Dcache", "-S"]).arg(self.folder.path().join("socket"));
+        client
+    }
+
+    async fn serve_mysql(&mut self, more: &[&str]) {
         let begin = "CREATE DATABASE IF NOT EXISTS cache;\n\
             CREATE USER IF NOT EXISTS ringhold@'%' IDENTIFIED BY 's3cret';\n\
             GRANT ALL ON cache.* TO ringhold@'%';\n";
-        fs::write(server.folder.path().join("begin.sql"), begin).expect("written");
-        let folder = server.folder.path().display().to_string();
-        let port = format!("--port={}", server.address.port());
-        server.arguments(&["--no-defaults", &format!("--datadir={folder}/data"), &port, "--bind-address=127.0.0.1"]);
-        server.arguments(&[&format!("--socket={folder}/socket"), &format!("--init-file={folder}/begin.sql"), small]);
+        fs::write(self.folder.path().join("begin.sql"), begin).expect("written");
+        let folder = self.folder.path().display().to_string();
+        let port = format!("--port={}", self.address.port());
+        self.arguments(&[&format!("--datadir={folder}/data"), &port, "--bind-address=127.0.0.1"]);
+        self.arguments(&[&format!("--socket={folder}/socket"), &format!("--init-file={folder}/begin.sql")]);
         // With a flush setting of 2, MariaDB loses nothing when it is killed, but does not wait for the disk as it does
         // with 1.
-        server.arguments(&["--skip-name-resolve", "--innodb-flush-log-at-trx-commit=2", "--max-allowed-packet=2M"]);
-        server.arguments(more);
-        server.settings = database_at(format!("mysql://ringhold:s3cret@{}/cache", server.address));
-        server.restart().await;
-        server
+        self.arguments(&["--skip-name-resolve", "--innodb-flush-log-at-trx-commit=2", "--max-allowed-packet=2M"]);
+        self.arguments(more);
+        self.settings = database_at(format!("mysql://ringhold:s3cret@{}/cache", self.address));
+        self.restart().await;
     }
 
     /// If the tests run as root, makes `user` own the folder and run the server, because neither database runs as root.

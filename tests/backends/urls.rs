@@ -1,0 +1,53 @@
+//! Checks against real servers that no value travels with less protection than its URL asks for.
+
+use std::{
+    fs,
+    os::unix::fs::{MetadataExt, PermissionsExt, chown},
+};
+
+use rcgen::generate_simple_self_signed;
+use ringhold_harness::server::{Server, redis_at};
+use ringhold_node::backend::{DatabaseSettings, Driver, database::Database, redis::Redis};
+
+async fn connect(url: String) -> Result<(), String> {
+    Database::new(&DatabaseSettings::Server(url)).unwrap().check().await.map_err(|error| error.to_string())
+}
+
+#[tokio::test]
+#[cfg_attr(not(has_postgres), ignore = "PostgreSQL is not installed")]
+async fn postgres_is_verified_as_far_as_the_url_asks() {
+    let mut server = Server::postgres().await;
+    let (url, data) =
+        (format!("postgres://postgres:s3cret@{}/postgres", server.address), server.folder.path().join("data"));
+    for option in ["ssl=true", "requiressl=1", "sslMode=REQUIRED", "channel_binding=require"] {
+        let error = connect(format!("{url}?{option}")).await.expect_err(option);
+        assert!(error.contains("DATABASE_URL: turn TLS on") && !error.contains("s3cret"), "{error}");
+    }
+    let [own, other] = [(); 2].map(|()| generate_simple_self_signed(["db.example".to_owned()]).unwrap());
+    for (name, text) in [
+        ("server.crt", own.cert.pem()),
+        ("server.key", own.signing_key.serialize_pem()),
+        ("other.crt", other.cert.pem()),
+    ] {
+        fs::write(data.join(name), text).unwrap();
+        fs::set_permissions(data.join(name), fs::Permissions::from_mode(0o600)).unwrap();
+        chown(data.join(name), Some(data.metadata().unwrap().uid()), None).unwrap();
+    }
+    server.kill();
+    server.arguments(&["-l"]);
+    server.restart().await;
+    let with = |mode: &str, ca: &str| connect(format!("{url}?sslmode={mode}&sslrootcert={}", data.join(ca).display()));
+    assert_eq!(with("require", "server.crt").await, Ok(()));
+    assert!(with("require", "other.crt").await.unwrap_err().contains("name the CA"));
+    assert!(with("verify-full", "server.crt").await.unwrap_err().contains("use a host name"));
+}
+
+#[tokio::test]
+#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+async fn redis_without_tls_is_not_used_if_an_option_asks_for_tls() {
+    let server = Server::redis().await;
+    let driver =
+        |option: &str| Redis::new(&redis_at(&format!("redis://{}?{option}", server.address)).redis.unwrap()).unwrap();
+    assert_eq!(driver("timeout=5").check().await, Ok(()));
+    assert!(driver("ssl=true").check().await.is_err());
+}
