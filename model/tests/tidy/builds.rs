@@ -14,9 +14,10 @@ fn only_fail_points_depend_on_debug_assertions() {
 #[test]
 fn ci_runs_every_ignored_test() {
     /// The folders whose ignored tests `cargo test-large` or `.ci/release` runs. The simulation starts its own.
-    const COVERED: [&str; 8] = [
+    const COVERED: [&str; 9] = [
         "checker",
         "node/engine/src",
+        "tests/backends/states",
         "tests/containers",
         "tests/faults",
         "tests/memory",
