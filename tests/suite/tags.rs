@@ -129,7 +129,7 @@ async fn the_last_of_128_tags_finds_an_item_however_it_was_written() {
     api.post("/api/cache/set", &item("set")).await.ok();
     api.post("/api/cache/set-batch", &json!([item("batch"), item("old")])).await.ok();
     api.post("/api/cache/incr/counter", &json!({"metadata": {"tags": tags}})).await.ok();
-    let mut redis = Client::with_new_key(&cluster, json!({})).await;
+    let mut redis = Client::connect(cluster.redis_addresses()[0]).await;
     assert_eq!(redis.pipeline("RENAME old renamed\nCOPY set copied\nAPPEND set s").await, ["OK", "1", "5"]);
     let imported = api.in_namespace("imported");
     imported.post("/api/cache/import", &api.get("/api/cache/export").await.ok()).await.ok();

@@ -135,7 +135,7 @@ fn what_breaks_the_protocol_is_refused() {
 
 #[test]
 fn a_copy_whose_tags_an_older_router_has_cut_short_is_refused() {
-    let mut rig = Rig::new(unlimited());
+    let rig = Rig::new(unlimited());
     let all: Vec<String> = (0..33).map(|n| n.to_string()).collect();
     let metadata = format!(r#"{{"tags":{all:?}}}"#);
     let mut record = New::value(b"1").record();
