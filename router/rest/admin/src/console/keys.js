@@ -12,6 +12,9 @@ import { go, link } from './route.js';
 import { ago, bytes, count, duration, many } from './text.js';
 import { card, controls, emptyState, iconButton, numeric, table, typeBadge } from './widgets.js';
 
+/** The most tags in a row of the table. The item's page shows all. */
+const ROW_TAGS = 10;
+
 /**
  * @typedef {object} Row
  * @property {string} key
@@ -215,7 +218,7 @@ function showPage(place, parameters) {
       foreign(row.key),
     ),
     typeBadge(row),
-    (row.tags || []).map(tagLink),
+    firstTags(row.tags || []),
     bytes(row.size),
     row.ttl === null ? h('span', { class: 'faint' }, 'none') : duration(row.ttl),
     count(row.access_count),
@@ -338,4 +341,10 @@ async function removeTicked(search) {
   if (!isDone) return;
   list.ticked.clear();
   restart(search)();
+}
+
+/** @param {string[]} tags */
+function firstTags(tags) {
+  const links = tags.slice(0, ROW_TAGS).map(tagLink);
+  return tags.length > ROW_TAGS ? [...links, `and ${tags.length - ROW_TAGS} more`] : links;
 }
