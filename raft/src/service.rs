@@ -117,7 +117,12 @@ impl Service for Control {
             Method::Leases => Handled::later(async move { encode(&leases(&shared).await?) }),
             Method::Barrier => later(&body, async move |request| barrier(&shared, request, deadline).await),
             Method::Audit => later(&body, async move |request| audit(&shared, request, deadline).await),
-            Method::Revisions => later(&body, async move |request| history(&shared, request, deadline).await),
+            Method::Revisions => {
+                let level = call.hello.level;
+                later(&body, async move |request| {
+                    history(&shared, request, deadline).await.map(|page| page.for_level(level))
+                })
+            }
             Method::JoinObstacle => Handled::later(async move { encode(&shared.join_obstacle()) }),
             _ => Handled::Failed(Fault::Malformed),
         }

@@ -14,7 +14,7 @@ pub(super) fn fields() -> String {
     format!(
         "Fields to change: strategy ({strategies}), max_memory (bytes, or a size such as 1gb), max_items, default_ttl and \
          cleanup_interval (seconds, or a duration such as 10m), compression_enabled, encryption_enabled, lfu_aging (none or dynamic), \
-         read_from (primary or nearest), default_backend"
+         read_from (primary or nearest), write_behind_ack (disk or memory), default_backend"
     )
 }
 

@@ -161,7 +161,12 @@ impl ClusterState {
                 }
             }
         }
-        let mut with_settings = self.reservations.keys().chain(self.notifications.keys()).chain(&self.nearest_reads);
+        let mut with_settings = self
+            .reservations
+            .keys()
+            .chain(self.notifications.keys())
+            .chain(&self.nearest_reads)
+            .chain(&self.memory_acks);
         if let Some(id) = with_settings.find(|id| !self.namespaces.contains_key(id)) {
             broken.push(format!("namespace {id} has settings but does not exist"));
         }

@@ -31,7 +31,7 @@ mod numbers;
 
 use std::borrow::Cow;
 
-use super::{AccessCommand, ClusterState, Command, Reply};
+use super::{AccessCommand, ClusterState, Command, Edits, Reply};
 use crate::{
     config::{Backend, CacheConfig, ConfigPatch, Strategy},
     ids::FeatureLevel,
@@ -112,8 +112,8 @@ impl Command {
             Self::SetNotifications { .. } => FeatureLevel::CHANGE_FEED,
             Self::Exclude { .. } => FeatureLevel::MEMBER_EXCLUSION,
             Self::NodeResume { .. } => FeatureLevel::WARM_RESTARTS,
-            Self::Configure { .. } => FeatureLevel::CONFIG_FIELDS,
-            Self::Guarded { .. } => FeatureLevel::GUARDED_COMMANDS,
+            Self::Configure { edits, .. } => level_of_edits(edits),
+            Self::Guarded { command, .. } => higher(FeatureLevel::GUARDED_COMMANDS, command.get().level()),
             Self::NoteStart { .. } => FeatureLevel::START_TOKENS,
             Self::SetMaintenance { .. } | Self::CountMaintenance { .. } | Self::NoteSaving { .. } => {
                 FeatureLevel::MAINTENANCE
@@ -124,6 +124,23 @@ impl Command {
             Self::RaiseLevel { .. } => FeatureLevel::BASELINE,
         }
     }
+}
+
+/// Returns the level of the newest field that the edits name.
+const fn level_of_edits(edits: &Edits) -> FeatureLevel {
+    let (mut level, mut owners) = (FeatureLevel::CONFIG_FIELDS, edits.as_slice());
+    while let [(_, values), other_owners @ ..] = owners {
+        let mut values = values.as_slice();
+        while let [(field, _), other_values @ ..] = values {
+            (level, values) = (higher(level, field.level()), other_values);
+        }
+        owners = other_owners;
+    }
+    level
+}
+
+const fn higher(one: FeatureLevel, other: FeatureLevel) -> FeatureLevel {
+    if one.0 > other.0 { one } else { other }
 }
 
 impl Strategy {

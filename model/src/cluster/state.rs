@@ -16,7 +16,7 @@ use super::{
     value_keys::ValueKeys,
 };
 use crate::{
-    config::{Backend, CacheConfig, ReadFrom},
+    config::{Backend, CacheConfig, ReadFrom, WriteBehindAck},
     events::NotifyFlags,
     fail_point::FailPoint,
     ids::{ClusterId, Epoch, FeatureLevel, Generation, Incarnation, KeyId, MembershipId, NamespaceId, NodeId, RangeId},
@@ -272,6 +272,8 @@ pub struct ClusterState {
     pub maintenance: Option<Maintenance>,
     /// The loss of ranges that operators are still warned of.
     pub recent_loss: Option<RecentLoss>,
+    /// The namespaces with `write_behind_ack=memory`.
+    pub memory_acks: BTreeSet<NamespaceId>,
 }
 
 /// Deserializes `range_bits` and rejects values above 16, because the input may be corrupt and the value is used as a
@@ -351,6 +353,7 @@ impl ClusterState {
             starts: BTreeMap::new(),
             maintenance: self.maintenance.clone(),
             recent_loss: self.recent_loss,
+            memory_acks: self.memory_acks.clone(),
         }
     }
 
@@ -377,6 +380,11 @@ impl ClusterState {
     /// Returns the replica that serves a namespace's reads.
     pub fn read_from(&self, namespace: NamespaceId) -> ReadFrom {
         if self.nearest_reads.contains(&namespace) { ReadFrom::Nearest } else { ReadFrom::Primary }
+    }
+
+    /// Returns the point at which a namespace's write-behind writes are acknowledged.
+    pub fn write_behind_ack(&self, namespace: NamespaceId) -> WriteBehindAck {
+        if self.memory_acks.contains(&namespace) { WriteBehindAck::Memory } else { WriteBehindAck::Disk }
     }
 
     /// Returns the feed index, by which the change feed orders events. It is the log index of the latest entry that

@@ -116,6 +116,17 @@ words!(
 );
 
 words!(
+    /// The point at which a namespace's write-behind writes are acknowledged.
+    #[non_exhaustive]
+    WriteBehindAck {
+        /// When they are on the disks of all replicas.
+        Disk = "disk",
+        /// When they are in the memory of all replicas, if there are at least two and their disks keep up.
+        Memory = "memory",
+    }
+);
+
+words!(
     /// The data type that a client declares for a value.
     DataType {
         /// A JSON string.

@@ -217,6 +217,23 @@ pub struct HistoryReply {
     pub past: Option<Past>,
 }
 
+impl HistoryReply {
+    /// Returns this page without the fields that a router at feature level `level` cannot decode.
+    #[must_use]
+    pub fn for_level(mut self, level: FeatureLevel) -> Self {
+        if level < FeatureLevel::CURRENT {
+            for revision in self.revisions.iter_mut().map(Arc::make_mut) {
+                revision.differences.retain(|one| one.setting.field.level() <= level);
+                revision.before_gap.retain(|setting, _| setting.field.level() <= level);
+            }
+            if let Some(past) = &mut self.past {
+                past.configuration.retain(|setting, _| setting.field.level() <= level);
+            }
+        }
+        self
+    }
+}
+
 impl HistoryRequest {
     /// The size of revisions after which a page ends.
     const PAGE_BYTES: usize = 1 << 20;

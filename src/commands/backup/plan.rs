@@ -93,6 +93,9 @@ pub(super) fn plan(backup: &Contents, target: &Target, allows_eviction: bool) ->
     for namespace in backup.state.nearest_reads.iter().filter_map(|id| backup.state.namespaces.get(id)) {
         planner.push(Step::NearestReads(namespace.name.clone()))?;
     }
+    for namespace in backup.state.memory_acks.iter().filter_map(|id| backup.state.namespaces.get(id)) {
+        planner.push(Step::MemoryAcks(namespace.name.clone()))?;
+    }
     let (saved, nodes) = (backup.state.settings.min_in_sync, planner.nodes());
     if u64::from(saved) > nodes {
         planner.warnings.push(format!("min_in_sync is {nodes} instead of {saved}, because there are no more nodes"));

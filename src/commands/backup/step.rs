@@ -9,7 +9,7 @@ use ringhold_model::{
         AccessCommand, AccessKey, ClusterState, Command, Field, Proposal, Quota, Rejection, RequestId, Reservation,
         SettingsPatch,
     },
-    config::{Backend, CacheConfig, ConfigPatch, ReadFrom},
+    config::{Backend, CacheConfig, ConfigPatch, ReadFrom, WriteBehindAck},
     events::NotifyFlags,
     key::DEFAULT_NAMESPACE,
 };
@@ -44,6 +44,7 @@ pub(super) enum Step {
         fields: Vec<Field>,
     },
     NearestReads(String),
+    MemoryAcks(String),
     DefaultBackend(Backend),
     Settings(SettingsPatch),
     ApiKey {
@@ -76,6 +77,11 @@ impl Step {
             Self::NearestReads(_) => {
                 Command::patch(namespace, Backend::Memory, &[(Field::ReadFrom, Some(ReadFrom::Nearest as u64))])
             }
+            Self::MemoryAcks(_) => Command::patch(
+                namespace,
+                Backend::Memory,
+                &[(Field::WriteBehindAck, Some(WriteBehindAck::Memory as u64))],
+            ),
             Self::DefaultBackend(backend) => Command::PatchConfig {
                 namespace,
                 backend,
@@ -114,6 +120,9 @@ impl Step {
                 (Method::PATCH, Path::new("/api/cache/config"), json!({"backend": backend.as_str(), "unset": names}))
             }
             Self::NearestReads(_) => (Method::PATCH, Path::new("/api/cache/config"), json!({"read_from": "nearest"})),
+            Self::MemoryAcks(_) => {
+                (Method::PATCH, Path::new("/api/cache/config"), json!({"write_behind_ack": "memory"}))
+            }
             Self::DefaultBackend(backend) => {
                 (Method::PATCH, Path::new("/api/cache/config"), json!({"default_backend": backend.as_str()}))
             }
@@ -134,6 +143,7 @@ impl Step {
             | Self::Config { namespace, .. }
             | Self::Inherit { namespace, .. }
             | Self::NearestReads(namespace)
+            | Self::MemoryAcks(namespace)
             | Self::Notifications { namespace, .. } => namespace,
             Self::DefaultBackend(_) | Self::Settings(_) | Self::ApiKey { .. } => DEFAULT_NAMESPACE,
         }
@@ -152,6 +162,7 @@ impl std::fmt::Display for Step {
                 write!(f, "the inherited fields of namespace {namespace} on backend {backend}")
             }
             Self::NearestReads(namespace) => write!(f, "read_from of namespace {namespace}"),
+            Self::MemoryAcks(namespace) => write!(f, "write_behind_ack of namespace {namespace}"),
             Self::DefaultBackend(backend) => write!(f, "the default backend {backend}"),
             Self::Settings(_) => f.write_str("the cluster settings"),
             Self::ApiKey { id, key, .. } => write!(f, "the API key {} ({})", id_text(*id), key.name),

@@ -26,10 +26,11 @@ const FIELDS: &[&str] = &[
     "encryption_enabled",
     "lfu_aging",
     "read_from",
+    "write_behind_ack",
     "default_backend",
 ];
-/// The fields that are not part of any backend's configuration: one applies to the namespace, and one to the cluster.
-const BESIDE_CONFIG: [&str; 2] = ["read_from", "default_backend"];
+/// The fields that are not part of any backend's configuration: they apply to the namespace or to the cluster.
+const BESIDE_CONFIG: [&str; 3] = ["read_from", "write_behind_ack", "default_backend"];
 
 pub(in crate::commands) async fn run(command: FieldCommand, client: &Client) -> Result<(), Failure> {
     match command {

@@ -1,7 +1,7 @@
 //! Restores into a cluster whose configuration or settings differ from the backup's.
 
 use ringhold_harness::{
-    client::Api,
+    client::{Api, most_tags},
     cluster::{Cluster, Options},
     resp::Client,
 };
@@ -127,4 +127,19 @@ async fn keyspace_notifications_come_back() {
     shell.run(&target.api(), "restore all", 0).await;
     let mut after = Client::connect(target.redis_addresses()[0]).await;
     assert_eq!(after.pipeline("SELECT 2\nCONFIG GET notify*").await, ["OK", "[notify-keyspace-events gxE]"]);
+}
+
+#[tokio::test]
+async fn write_behind_ack_and_all_128_tags_come_back() {
+    let (source, target, shell) =
+        (Cluster::start_with(one_node()).await, Cluster::start_with(one_node()).await, Shell::new());
+    let tags = most_tags();
+    shell.run(&source.api(), "config set write_behind_ack=memory", 0).await;
+    shell.run(&source.api(), &format!("set k 1 --tag {}", tags.join(" --tag ")), 0).await;
+    shell.run(&source.api(), "backup all", 0).await;
+    let api = target.api();
+    shell.run(&api, "restore all", 0).await;
+    assert_eq!(api.get("/api/cache/config").await.ok()["write_behind_ack"], "memory");
+    assert_eq!(api.in_namespace("other").get("/api/cache/config").await.ok()["write_behind_ack"], "disk");
+    assert_eq!(api.post("/api/cache/invalidate", &json!({"tags": [tags[127]]})).await.ok()["deleted_count"], 1);
 }

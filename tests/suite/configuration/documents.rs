@@ -14,7 +14,7 @@ async fn an_export_changes_nothing_and_reproduces_the_cluster_elsewhere() {
     let (first, second) = (one_node().await, one_node().await);
     apply(
         &first.api(),
-        &format!("{EXAMPLE}  \"1.0\": {{notifications: Ex, read_from: nearest, quota: {{reserved_items: 5}}}}"),
+        &format!("{EXAMPLE}  \"1.0\": {{notifications: Ex, read_from: nearest, write_behind_ack: memory, quota: {{reserved_items: 5}}}}"),
     )
     .await
     .ok();

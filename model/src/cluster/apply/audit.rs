@@ -166,6 +166,9 @@ fn config_fields(state: &ClusterState, namespace: NamespaceId, backend: Backend)
     if state.level >= FeatureLevel::NEAREST_READS {
         fields.push(("read_from", state.read_from(namespace).to_string()));
     }
+    if state.level >= FeatureLevel::MEMORY_ACKS {
+        fields.push(("write_behind_ack", state.write_behind_ack(namespace).to_string()));
+    }
     fields
 }
 
@@ -188,6 +191,9 @@ fn namespace_fields(state: &ClusterState, id: NamespaceId) -> Fields {
     }
     if state.level >= FeatureLevel::NEAREST_READS {
         fields.push(("read_from", state.read_from(id).to_string()));
+    }
+    if state.level >= FeatureLevel::MEMORY_ACKS {
+        fields.push(("write_behind_ack", state.write_behind_ack(id).to_string()));
     }
     fields
 }

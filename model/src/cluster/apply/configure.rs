@@ -11,7 +11,7 @@ use crate::{
         configuration::{Edits, Field, Owner, Section},
         state::{ClusterState, ConfigRecord, SettingsPatch},
     },
-    config::{Backend, ReadFrom},
+    config::{Backend, ReadFrom, WriteBehindAck},
     events::NotifyFlags,
     ids::NamespaceId,
     key::DEFAULT_NAMESPACE,
@@ -93,6 +93,12 @@ impl ClusterState {
             match ReadFrom::ALL[read_from as usize] {
                 ReadFrom::Nearest => self.nearest_reads.insert(id),
                 ReadFrom::Primary => self.nearest_reads.remove(&id),
+            };
+        }
+        if let Some(ack) = new_value(values, Field::WriteBehindAck) {
+            match WriteBehindAck::ALL[ack as usize] {
+                WriteBehindAck::Memory => self.memory_acks.insert(id),
+                WriteBehindAck::Disk => self.memory_acks.remove(&id),
             };
         }
         if let Some(bits) = new_value(values, Field::Notifications) {

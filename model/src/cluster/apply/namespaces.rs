@@ -37,6 +37,7 @@ impl ClusterState {
                 self.reservations.remove(&id);
                 self.notifications.remove(&id);
                 self.nearest_reads.remove(&id);
+                self.memory_acks.remove(&id);
                 self.own_fields.retain(|(namespace, _), _| *namespace != id);
                 self.configs.retain(|(namespace, _), _| *namespace != id);
                 Ok(Reply::Done)

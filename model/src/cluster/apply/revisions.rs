@@ -24,8 +24,11 @@ impl ClusterState {
         if differences.is_empty() {
             return Ok(reply);
         }
-        // The API returns these two fields with each cache configuration, under its version and entity tag.
-        if differences.iter().any(|one| matches!(one.setting.field, Field::DefaultBackend | Field::ReadFrom)) {
+        // The API returns these fields with each cache configuration, under its version and entity tag.
+        if differences
+            .iter()
+            .any(|one| matches!(one.setting.field, Field::DefaultBackend | Field::ReadFrom | Field::WriteBehindAck))
+        {
             self.configs.values_mut().for_each(|record| record.version = index);
         }
         let limited = |message: &str| message.chars().take(MESSAGE_CHARS_MAX).collect();

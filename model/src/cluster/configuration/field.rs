@@ -12,9 +12,10 @@ use crate::{
     cluster::{COPIES_MAX, Settings, WAIT_MAX_S},
     config::{
         Backend, CLEANUP_INTERVAL_MAX_SECONDS, CacheConfig, ConfigPatch, DEFAULT_TTL_MAX_SECONDS, LfuAging, ReadFrom,
-        Strategy,
+        Strategy, WriteBehindAck,
     },
     events::NotifyFlags,
+    ids::FeatureLevel,
     units,
 };
 
@@ -123,6 +124,8 @@ fields! {
     Encryption = "encryption_enabled", Cache, Switch;
     /// Whether `lfu` gives older accesses less weight.
     LfuAging = "lfu_aging", Cache, Word;
+    /// Whether write-behind writes are acknowledged from the disks or from the memory of their replicas.
+    WriteBehindAck = "write_behind_ack", Namespace, Word;
 }
 
 impl Section {
@@ -137,6 +140,14 @@ impl Field {
     /// when it is named.
     pub const fn is_temporary(self) -> bool {
         matches!(self, Self::MovesPaused)
+    }
+
+    /// Returns the lowest feature level whose processes can decode this field.
+    pub(crate) const fn level(self) -> FeatureLevel {
+        match self {
+            Self::WriteBehindAck => FeatureLevel::MEMORY_ACKS,
+            _ => FeatureLevel::CONFIG_FIELDS,
+        }
     }
 
     /// Returns the built-in default.
@@ -155,6 +166,7 @@ impl Field {
             Self::ReadFrom => ReadFrom::ALL.iter().map(|word| word.as_str()).collect(),
             Self::Strategy => Strategy::ALL.iter().map(|word| word.as_str()).collect(),
             Self::LfuAging => LfuAging::ALL.iter().map(|word| word.as_str()).collect(),
+            Self::WriteBehindAck => WriteBehindAck::ALL.iter().map(|word| word.as_str()).collect(),
             _ => Vec::new(),
         }
     }

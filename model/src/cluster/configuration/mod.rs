@@ -23,8 +23,8 @@ pub use self::{
 };
 use super::{command::Command, state::ClusterState};
 use crate::{
-    config::{Backend, ReadFrom},
-    ids::NamespaceId,
+    config::{Backend, ReadFrom, WriteBehindAck},
+    ids::{FeatureLevel, NamespaceId},
     key::{DEFAULT_NAMESPACE, NO_NAMESPACE},
 };
 
@@ -178,7 +178,9 @@ impl Guard {
     /// them.
     pub fn new(state: &ClusterState, owners: &[Owner<NamespaceId>], is_guarded: impl Fn(Field) -> bool) -> Self {
         let all = owners.iter().flat_map(|owner| owner.fields().map(|field| (*owner, field)));
-        let settings: Vec<_> = all.filter(|(_, field)| is_guarded(*field)).collect();
+        // A field that older nodes cannot decode cannot have been set either.
+        let level = state.level.max(FeatureLevel::CONFIG_FIELDS);
+        let settings: Vec<_> = all.filter(|(_, field)| field.level() <= level && is_guarded(*field)).collect();
         Self { fingerprint: state.fingerprint_of(settings.iter().copied()), settings }
     }
 
@@ -232,6 +234,7 @@ impl ClusterState {
         let quota = self.namespaces.get(&id)?.quota;
         match field {
             Field::ReadFrom => self.nearest_reads.contains(&id).then_some(ReadFrom::Nearest as u64),
+            Field::WriteBehindAck => self.memory_acks.contains(&id).then_some(WriteBehindAck::Memory as u64),
             Field::Notifications => self.notifications.get(&id).map(|flags| flags.bits().into()),
             Field::QuotaMemory => Some(quota.max_memory),
             Field::QuotaItems => Some(quota.max_items),

@@ -6,7 +6,7 @@ use crate::{
     config::{CacheConfig, ConfigPatch},
     document::{Document, Format, export},
     ids::{ClusterId, FeatureLevel, NodeId},
-    wire::{decode, encode},
+    wire::{HistoryRequest, decode, encode},
 };
 
 const NAMES: [&str; 4] = ["default", "shop", "no", "1.0"];
@@ -307,5 +307,21 @@ proptest! {
             }
         }
         prop_assert_eq!(ClusterState::from_bytes(&state.to_bytes().unwrap()), Ok(state));
+    }
+}
+
+#[test]
+fn older_processes_are_never_sent_write_behind_ack() {
+    let mut state = cluster();
+    let command = applying(&state, "namespaces: {shop: {read_from: nearest, write_behind_ack: memory}}");
+    let guard = Guard::new(&state, &[Owner::Namespace(shop(&state).0)], |_| true);
+    assert!(guard.settings.iter().all(|(_, field)| *field != Field::WriteBehindAck));
+    assert_eq!([command.level(), command.clone().guarded(guard).level()], [FeatureLevel::V5; 2]);
+    state.level = FeatureLevel::V5;
+    run(&mut state, command).unwrap();
+    let request = HistoryRequest { before: 9, revisions_max: 9, at: Some(1), ..HistoryRequest::default() };
+    for (level, fields) in [(FeatureLevel::V4, 1), (FeatureLevel::V5, 2)] {
+        let page = request.answer(&state).for_level(level);
+        assert_eq!([page.revisions[0].differences.len(), page.past.unwrap().configuration.len()], [fields; 2]);
     }
 }

@@ -14,7 +14,10 @@ pub(super) const V5: u8 = 5;
 
 /// Returns whether the fields that version 6 adds are empty.
 pub(super) fn fits_version_5(state: &ClusterState) -> bool {
-    state.starts.is_empty() && state.maintenance.is_none() && state.recent_loss.is_none()
+    state.starts.is_empty()
+        && state.maintenance.is_none()
+        && state.recent_loss.is_none()
+        && state.memory_acks.is_empty()
 }
 
 /// Returns whether the fields that version 5 adds are empty.
@@ -24,7 +27,8 @@ pub(super) fn fits_version_4(state: &ClusterState) -> bool {
 
 /// Encodes `state` in one of these versions, with the version byte.
 pub(super) fn encode(state: &ClusterState, version: u8) -> postcard::Result<Vec<u8>> {
-    let mut newer = postcard::to_extend(&(&state.starts, &state.maintenance, &state.recent_loss), Vec::new())?;
+    let mut newer =
+        postcard::to_extend(&(&state.starts, &state.maintenance, &state.recent_loss, &state.memory_acks), Vec::new())?;
     if version <= V4 {
         newer = postcard::to_extend(&(&state.nearest_reads, &state.own_fields, &state.history), newer)?;
     }
@@ -40,9 +44,9 @@ pub(super) fn encode(state: &ClusterState, version: u8) -> postcard::Result<Vec<
 /// fields are all collections or options, and an empty one is encoded as one zero byte.
 pub(super) fn upgrade(body: &[u8], version: u8) -> Vec<u8> {
     let empty_fields: &[u8] = match version {
-        V3 => &[0; 9],
-        V4 => &[0; 6],
-        _ => &[0; 3],
+        V3 => &[0; 10],
+        V4 => &[0; 7],
+        _ => &[0; 4],
     };
     [body, empty_fields].concat()
 }

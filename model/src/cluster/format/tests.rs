@@ -326,9 +326,18 @@ fn the_sixth_format_reaches_neither_backups_nor_older_programs() {
     state.recent_loss = Some(crate::cluster::RecentLoss { resets: 3, index: 8 });
     assert_eq!(hex(&state.to_bytes_for(FeatureLevel::V4).unwrap()), fourth);
     assert_eq!(state.to_saved().unwrap(), backup);
-    let golden = format!("06{}0000000101020900013c07010105010308", &fourth[2..]);
+    let golden = format!("06{}0000000101020900013c0701010501030800", &fourth[2..]);
     assert_eq!(hex(&state.to_bytes().unwrap()), golden);
     assert_eq!(ClusterState::from_bytes(&unhex(&golden)), Ok(state));
+}
+
+#[test]
+fn memory_acks_reach_backups_but_not_older_routers() {
+    let mut state = ClusterState { level: FeatureLevel::V5, ..sample() };
+    let before = state.to_bytes_for(FeatureLevel::V4);
+    state.memory_acks.insert(NamespaceId(6));
+    assert_eq!(state.to_bytes_for(FeatureLevel::V4), before);
+    assert_eq!(ClusterState::from_saved(&state.to_saved().unwrap()).unwrap().memory_acks, state.memory_acks);
 }
 
 #[test]

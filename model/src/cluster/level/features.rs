@@ -165,6 +165,8 @@ impl FeatureLevel {
     pub const RECENT_LOSSES: Self = Self::V5;
     /// An item can have more than 32 tags.
     pub const MANY_TAGS: Self = Self::V5;
+    /// A namespace can have its write-behind writes acknowledged from memory.
+    pub const MEMORY_ACKS: Self = Self::V5;
     /// The cluster state has format version 6, if version 5 cannot hold it.
     pub const STATE_FORMAT_6: Self = Self::V5;
 }
@@ -175,7 +177,7 @@ const HEADLINES: [&str; FeatureLevel::CURRENT.0 as usize] = [
     "hashes, sets, sorted sets",
     "transactions, lists, backups",
     "warm restarts, field TTLs, the configuration history",
-    "maintenance mode, faster listings without a total, catching up without a full fill, the full check for outdated data folders, warnings about lost items after a restart, 128 tags per item",
+    "maintenance mode, faster listings without a total, catching up without a full fill, the full check for outdated data folders, warnings about lost items after a restart, 128 tags per item, write-behind from memory",
 ];
 
 impl FeatureLevel {

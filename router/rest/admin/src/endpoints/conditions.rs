@@ -64,5 +64,6 @@ impl Resource {
 
 /// Returns whether `/api/cache/config` reads and changes this field.
 pub(super) fn is_in_config(field: Field) -> bool {
-    field.section() == Section::Cache || matches!(field, Field::ReadFrom | Field::DefaultBackend)
+    field.section() == Section::Cache
+        || matches!(field, Field::ReadFrom | Field::WriteBehindAck | Field::DefaultBackend)
 }

@@ -10,7 +10,7 @@ use ringhold_model::{
     cluster::{ClusterState, Command, Field as Setting, Owner, Section},
     config::{
         Backend, CLEANUP_INTERVAL_MAX_SECONDS, CacheConfig, ConfigPatch, DEFAULT_TTL_MAX_SECONDS, LfuAging, ReadFrom,
-        Strategy,
+        Strategy, WriteBehindAck,
     },
     key::{DEFAULT_NAMESPACE, NO_NAMESPACE},
 };
@@ -102,6 +102,8 @@ struct Fields {
     default_backend: Option<Backend>,
     #[serde(default, deserialize_with = "word")]
     read_from: Option<ReadFrom>,
+    #[serde(default, deserialize_with = "word")]
+    write_behind_ack: Option<WriteBehindAck>,
     #[serde(default)]
     unset: Vec<String>,
 }
@@ -131,11 +133,15 @@ impl PartialSchema for Change {
         let about = "The backend for requests that name none. It applies to the whole cluster.";
         let default_backend = optional("default_backend", schema::backend_word().description(Some(about)));
         let read_from = optional("read_from", response::read_from());
+        let ack = optional("write_behind_ack", response::write_behind_ack());
         let names = schema::word("The name of a field.", changeable().map(Setting::name));
         let about = "The fields that return to their inherited values, or to their built-in defaults if they are not inherited.";
         let unset = optional("unset", schema::list(about, names).min_items(Some(1)));
-        schema::object("The fields to change.", fields(false).into_iter().chain([default_backend, read_from, unset]))
-            .into()
+        schema::object(
+            "The fields to change.",
+            fields(false).into_iter().chain([default_backend, read_from, ack, unset]),
+        )
+        .into()
     }
 }
 
@@ -210,6 +216,7 @@ impl Fields {
         let value = |field: Setting| match field {
             Setting::DefaultBackend => self.default_backend.map(|backend| backend as u64),
             Setting::ReadFrom => self.read_from.map(|read_from| read_from as u64),
+            Setting::WriteBehindAck => self.write_behind_ack.map(|ack| ack as u64),
             _ => field.in_patch(&patch),
         };
         let set = changeable().filter_map(|field| Some((field, Some(value(field)?))));
@@ -235,6 +242,7 @@ async fn read(
     let (view, backend) = (api.shared.view.load_full(), api.backend_now(input.query.backend));
     let (config, version) = view.state.config_of(namespace, backend);
     let mut response = response::config(&config, view.default_backend(), version);
+    response.write_behind_ack = view.state.write_behind_ack(namespace).as_str();
     (response.read_from, response.sources) =
         (view.state.read_from(namespace).as_str(), sources(&view.state, namespace, backend));
     Ok(Tagged(Success(response), version))
@@ -280,7 +288,7 @@ async fn patch(api: Arc<ApiState>, input: Input<Change, BackendParam>) -> Change
         api.check_configured(backend, &["body", "default_backend"], deadline).await?;
     }
     // Until all nodes are upgraded, use the earlier command if it can express the change.
-    let needs_upgrade = !given.unset.is_empty() || given.read_from.is_some();
+    let needs_upgrade = !given.unset.is_empty() || given.read_from.is_some() || given.write_behind_ack.is_some();
     let command = if needs_upgrade
         || api.to_api_error(api.cache.supports(FeatureLevel::CONFIG_FIELDS, deadline).await, CallKind::Write)?
     {
@@ -308,6 +316,7 @@ async fn change(
     let view = api.shared.view.load();
     let (config, version) = view.state.config_of(namespace, backend);
     let mut response = response::config_changed(&config, view.default_backend(), version);
+    response.write_behind_ack = view.state.write_behind_ack(namespace).as_str();
     (response.read_from, response.sources) =
         (view.state.read_from(namespace).as_str(), sources(&view.state, namespace, backend));
     Ok(Tagged(Covered(response, coverage_counts(&coverage)), version))

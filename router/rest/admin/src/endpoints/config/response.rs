@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use ringhold_model::config::{Backend, CacheConfig, LfuAging, ReadFrom};
+use ringhold_model::config::{Backend, CacheConfig, LfuAging, ReadFrom, WriteBehindAck};
 use serde::Serialize;
 use utoipa::{
     ToSchema,
@@ -56,6 +56,8 @@ pub struct ConfigResponse {
     default_backend: &'static str,
     #[schema(schema_with = read_from)]
     pub(super) read_from: &'static str,
+    #[schema(required = false, schema_with = write_behind_ack)]
+    pub(super) write_behind_ack: &'static str,
     /// Where each field of `config` gets its value from. Routers of earlier releases omit it.
     #[schema(required = false, value_type = BTreeMap<String, Source>)]
     pub(super) sources: Sources,
@@ -72,6 +74,8 @@ pub struct ConfigChangeResponse {
     default_backend: &'static str,
     #[schema(schema_with = read_from)]
     pub(super) read_from: &'static str,
+    #[schema(required = false, schema_with = write_behind_ack)]
+    pub(super) write_behind_ack: &'static str,
     /// Where each field of `config` gets its value from. Routers of earlier releases omit it.
     #[schema(required = false, value_type = BTreeMap<String, Source>)]
     pub(super) sources: Sources,
@@ -82,7 +86,14 @@ pub struct ConfigChangeResponse {
 /// Builds the response to reading the configuration. `version` is 0 if the configuration was never changed.
 pub fn config(config: &CacheConfig, default_backend: Backend, version: u64) -> ConfigResponse {
     let (default_backend, read_from) = (default_backend.as_str(), ReadFrom::Primary.as_str());
-    ConfigResponse { config: config.into(), default_backend, read_from, sources: Sources::new(), version }
+    ConfigResponse {
+        config: config.into(),
+        default_backend,
+        read_from,
+        write_behind_ack: WriteBehindAck::Disk.as_str(),
+        sources: Sources::new(),
+        version,
+    }
 }
 
 /// Builds the response to a configuration change that every serving node has applied.
@@ -94,6 +105,7 @@ pub fn config_changed(config: &CacheConfig, default_backend: Backend, version: u
         config: config.into(),
         default_backend,
         read_from,
+        write_behind_ack: WriteBehindAck::Disk.as_str(),
         sources: Sources::new(),
         version,
     }
@@ -118,6 +130,13 @@ pub(super) fn read_from() -> ObjectBuilder {
     let about = "The replica that serves the namespace's reads. With `nearest`, a router prefers a replica in its own zone. It \
         applies to this namespace alone, and other namespaces do not inherit it.";
     let words = ReadFrom::ALL.iter().map(|word| word.as_str());
+    ObjectBuilder::new().schema_type(Type::String).description(Some(about)).enum_values(Some(words))
+}
+
+pub(super) fn write_behind_ack() -> ObjectBuilder {
+    let about = "Whether `write_behind` writes are acknowledged from the disks or from the memory of their replicas. With `memory`, a \
+        crash of all replicas can lose the last second of writes. Other namespaces do not inherit it.";
+    let words = WriteBehindAck::ALL.iter().map(|word| word.as_str());
     ObjectBuilder::new().schema_type(Type::String).description(Some(about)).enum_values(Some(words))
 }
 
