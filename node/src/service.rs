@@ -267,6 +267,7 @@ impl Node {
             }
         });
         let replication_stopped = runtime.block_on(replication.stop()).and(workers.end());
+        runtime.block_on(node.tiering.sync_before_stop());
         keeper_cancel.cancel();
         let kept = keeping.join().unwrap_or_else(|_| Err(io::Error::other("the housekeeping thread panicked")));
         let kept = kept.and(compactor.map_or(Ok(()), Compactor::join));

@@ -10,7 +10,7 @@ use std::{
 use futures_util::future::join_all;
 use ringhold_harness::{client::Api, cluster::Cluster, server::Server, wait};
 use ringhold_model::config::Backend;
-use ringhold_node::backend::{RowKey, Settings};
+use ringhold_node::backend::{DatabaseSettings, RowKey, Settings};
 use serde_json::{Value, json};
 
 use crate::{
@@ -341,4 +341,39 @@ async fn what_was_written_behind_outlives_all_nodes() {
 async fn nothing_acknowledged_is_lost_or_undone_when_all_nodes_are_killed_under_load_with_redis_behind() {
     let server = Server::redis().await;
     killed_under_load(behind(3, server.settings.clone(), Backend::Redis).await, "memory").await;
+}
+
+async fn sqlite_behind_memory_acks() -> Cluster {
+    let database = Some(DatabaseSettings::Sqlite("cache.db".into()));
+    let cluster = behind(3, Settings { database, ..Settings::default() }, Backend::Database).await;
+    let config = json!({"strategy": "write_behind", "write_behind_ack": "memory"});
+    cluster.api().patch("/api/cache/config?backend=database", &config).await.ok();
+    cluster.settled().await;
+    cluster
+}
+
+#[tokio::test]
+async fn sqlite_with_memory_acks_serves_the_api() {
+    let cluster = sqlite_behind_memory_acks().await;
+    let api = cluster.api();
+    for backend in ["memory", "database"] {
+        conditions(&api, backend).await;
+        batches(&api, backend).await;
+        listings(&api, backend).await;
+        removals(&api, backend).await;
+        change_items(&api, backend).await;
+    }
+    survives(cluster, "memory").await;
+}
+
+#[tokio::test]
+async fn a_batch_with_memory_acks_can_exceed_memory() {
+    let cluster = sqlite_behind_memory_acks().await;
+    let api = cluster.api();
+    api.patch("/api/cache/config", &json!({"max_items": 20})).await.ok();
+    let expected: BTreeMap<_, _> = (0..200).map(|n| (format!("k{n}"), json!(format!("{n:0100}")))).collect();
+    let items: Vec<_> = expected.iter().map(|(key, value)| json!({"key": key, "value": value})).collect();
+    let stored = api.post("/api/cache/set-batch", &json!(items)).await.ok();
+    assert_eq!(stored["successful_count"], 200, "{stored}");
+    all_there(&api, "memory", &expected).await;
 }

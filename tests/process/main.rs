@@ -16,6 +16,7 @@ mod lists;
 mod maintenance;
 mod manual;
 mod members;
+mod memory_acks;
 mod migration;
 mod neighbours;
 mod outdated_folders;

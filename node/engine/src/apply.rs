@@ -59,6 +59,7 @@ impl Engine {
         if new.spaces.iter().any(|info| info.config.strategy.is_in_tiers()) {
             self.shared.has_tiers.store(true, Relaxed);
         }
+        self.shared.local.has_deferred.fetch_or(!state.memory_acks.is_empty(), Relaxed);
         self.view.store(Arc::new(new));
         self.shared.ranges.feed.finish_state(state, me);
         self.applied.store(state.applied, Release);

@@ -95,8 +95,22 @@ pub(super) fn register(registry: &mut Registry, tiering: &Tiering) {
         }
         registry.register(*name, *help, family);
     }
+    register_unsynced(registry, tiering);
     let help = "Time of a call to the backend";
     registry.register_with_unit("ringhold_backend_call_duration", help, Unit::Seconds, Durations(stats));
+}
+
+fn register_unsynced(registry: &mut Registry, tiering: &Tiering) {
+    let (mut keys, waits) = (0, Counter::<u64>::default());
+    for (backend, _) in tiering.stores.served() {
+        let unsynced = tiering.unsynced(backend).lock();
+        keys += unsynced.keys();
+        waits.inc_by(unsynced.waits());
+    }
+    let help = "Items with write_behind_ack=memory that the disks of their replicas have not confirmed yet";
+    super::gauge(registry, "ringhold_write_behind_unsynced_items", help, keys);
+    let help = "Writes with write_behind_ack=memory that waited because the disks lagged behind";
+    registry.register("ringhold_write_behind_disk_waits", help, waits);
 }
 
 impl EncodeMetric for Durations {

@@ -149,6 +149,7 @@ async fn respond(
             }
             if let WalkResult::Removal(removal) = &mut found {
                 resume_removal(node, removal, &request, bounds, deadline).await?;
+                node.tiering.sync_space(namespace, backend, deadline).await?;
                 rows_gone(node, backend, deadline).await?;
                 let has_journal = node.engine().is_some_and(Engine::has_behind);
                 let has_rows = backend != Backend::Memory || node.engine().is_some_and(Engine::has_tiers);

@@ -278,6 +278,8 @@ async fn sweep_rows(
     let outcomes = engine.execute(&request, tiering.base.clock.now()).outcomes;
     let is_orphan = |outcome: &Outcome, stamp: &Stamp| match outcome {
         Outcome::Miss => true,
+        // The journals may lack the new value, and a crash would then lose the whole item. The flush replaces the row.
+        Outcome::Hit(item) if item.block.is_dirty() && engine.defers_rows(namespace) => false,
         Outcome::Hit(item) => item.block.stub().map_or(backend == Backend::Memory, |stub| stamp.number < stub.stamp),
         _ => false,
     };

@@ -41,6 +41,7 @@ mod state;
 mod store;
 mod stores;
 mod write_health;
+mod unsynced;
 
 pub use self::form::Format;
 pub(crate) use self::{

@@ -7,10 +7,13 @@ use std::{
 
 use parking_lot::Mutex;
 use ringhold_engine::Engine;
+use ringhold_model::config::Backend;
 
 use super::{
     Stores,
+    keys::KeyLocks,
     local::{LeftoverRows, SettleCallers},
+    unsynced::Unsynced,
 };
 use crate::{base::Base, execution::Executor};
 
@@ -26,6 +29,10 @@ pub(crate) struct Tiering {
     pub(crate) leftovers: Mutex<Vec<LeftoverRows>>,
     /// The number of changes to the disks' rows before the last recorded renewal of the start token.
     pub(super) renewed_changes: AtomicU64,
+    /// Per-key locks that order the requests for a key. They are acquired before the key locks of `stores`, which
+    /// background tasks also hold while they wait for a disk.
+    pub(super) request_locks: KeyLocks,
+    unsynced: [Mutex<Unsynced>; Backend::ALL.len()],
 }
 
 impl fmt::Debug for Tiering {
@@ -36,8 +43,13 @@ impl fmt::Debug for Tiering {
 
 impl Tiering {
     pub(crate) fn new(base: Arc<Base>, executor: Arc<Executor>, stores: Stores) -> Self {
-        let (settle_callers, leftovers, renewed_changes) = Default::default();
-        Self { base, executor, stores, settle_callers, leftovers, renewed_changes }
+        let (settle_callers, leftovers, renewed_changes, request_locks, unsynced) = Default::default();
+        Self { base, executor, stores, settle_callers, leftovers, renewed_changes, request_locks, unsynced }
+    }
+
+    /// Returns a backend's writes that may have been acknowledged before the disks had them.
+    pub(crate) fn unsynced(&self, backend: Backend) -> &Mutex<Unsynced> {
+        &self.unsynced[backend as usize]
     }
 
     /// Returns the engine, or `None` until this incarnation has joined a cluster.

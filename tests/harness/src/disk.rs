@@ -8,33 +8,7 @@ use std::{
 
 /// The C source of the `LD_PRELOAD` library. It overrides only these three libc functions, so the rest of the process
 /// keeps running.
-const SHIM: &str = r#"
-#define _GNU_SOURCE
-#include <errno.h>
-#include <stdlib.h>
-#include <sys/syscall.h>
-#include <unistd.h>
-
-static int is_there(const char *variable) {
-    const char *file = getenv(variable);
-    return file && access(file, F_OK) == 0;
-}
-
-static void wait_while_stalled(void) {
-    const char *sync_ms = getenv("SYNC_MS");
-    if (sync_ms) usleep(atoi(sync_ms) * 1000);
-    while (is_there("STALL_WHILE_EXISTS")) usleep(5000);
-}
-
-int fdatasync(int fd) { wait_while_stalled(); return syscall(SYS_fdatasync, fd); }
-int fsync(int fd) { wait_while_stalled(); return syscall(SYS_fsync, fd); }
-
-ssize_t pwrite64(int fd, const void *bytes, size_t count, off64_t at) {
-    if (!is_there("FULL_WHILE_EXISTS")) return syscall(SYS_pwrite64, fd, bytes, count, at);
-    errno = ENOSPC;
-    return -1;
-}
-"#;
+const SHIM: &str = include_str!("disk.c");
 
 /// The fault switches for one process's disk.
 pub struct Disk {

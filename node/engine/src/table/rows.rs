@@ -30,7 +30,7 @@ impl Shared {
         if is_dirty {
             self.dirty.add(location);
         }
-        let lacks_row = !in_tiers || is_dirty || (block.is_cached() && !has_row);
+        let lacks_row = !in_tiers || is_dirty || (block.is_cached() && (!has_row || info.defers_rows));
         if lacks_row && self.local.has_row_of(info.backend, block) {
             self.local.add_unwritten(location);
         }
@@ -67,6 +67,13 @@ impl Shard {
         if is_plain && !shared.has_tiers.load(Relaxed) {
             return;
         }
+        let location = RecordLocation { namespace, backend, hash };
+        // A row normally expires with its record. But if this record's row was never written, the key's previous row
+        // is still there, and a later delete or invalidation must wait until it is gone.
+        let leaves_previous_row = reason == Reason::Expired
+            && shared.local.has_deferred.load(Relaxed)
+            && (block.is_dirty() || shared.local.is_unwritten(location));
+        let reason = if leaves_previous_row { Reason::Deleted } else { reason };
         if block.is_dirty() {
             self.drop_journal_row(shared, (number, hash), block);
         }
@@ -78,12 +85,7 @@ impl Shard {
             None if is_local => shared.local.last_row(),
             _ => return,
         };
-        shared.queue_orphan(
-            backend.into(),
-            RecordLocation { namespace, backend, hash },
-            (block, stamp),
-            (reason, after),
-        );
+        shared.queue_orphan(backend.into(), location, (block, stamp), (reason, after));
     }
 
     /// Queues an overwritten record's row for deletion if the new record will not overwrite that row. This happens when

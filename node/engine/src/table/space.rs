@@ -53,6 +53,8 @@ pub(crate) struct SpaceInfo {
     pub is_sampled: bool,
     /// Whether the namespace is read from the nearest replica.
     pub reads_nearest: bool,
+    /// Whether the namespace has had `write_behind_ack=memory` in this or any earlier view.
+    pub defers_rows: bool,
     /// Whether the namespace has been removed. It is set before the shards are cleared and read under their locks, so a
     /// write that uses an old view cannot slip in afterwards. All views of the space share it.
     pub is_removed: Arc<AtomicBool>,

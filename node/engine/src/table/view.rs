@@ -2,7 +2,7 @@
 
 use std::sync::{
     Arc,
-    atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+    atomic::{AtomicU64, Ordering::Relaxed},
 };
 
 use arc_swap::ArcSwap;
@@ -233,8 +233,8 @@ impl Registry {
                     is_primary_only: record.silent.contains_key(&backend),
                     is_sampled: !is_external && state.shares_memory(namespace),
                     reads_nearest: state.nearest_reads.contains(&namespace),
-                    is_removed: known
-                        .map_or_else(|| Arc::new(AtomicBool::new(false)), |known| known.is_removed.clone()),
+                    defers_rows: state.memory_acks.contains(&namespace) || known.is_some_and(|known| known.defers_rows),
+                    is_removed: known.map_or_else(Arc::default, |known| known.is_removed.clone()),
                 };
                 let info = Arc::new(info);
                 view.reserved.extend(reservation.map(|reservation| Reserved { info: info.clone(), reservation }));
@@ -272,6 +272,7 @@ impl Registry {
             is_primary_only: false,
             is_sampled: false,
             reads_nearest: false,
+            defers_rows: false,
             is_removed: Arc::default(),
         }
     }

@@ -4,12 +4,12 @@ use ringhold_model::{
     Epoch, Version,
     config::{Backend, CacheConfig},
     value::{Stub, Tier},
-    wire::{Action, Fault, RemoveRequest},
+    wire::{Action, Fault, RemoveRequest, Ttl},
 };
 
 use super::rig::{DEFAULT, New, OTHER, Rig, unlimited};
 use crate::{
-    Item, Outcome, RecordLocation, Rows,
+    Item, Options, Outcome, RecordLocation, Rows,
     records::{reason::Reason, stub::to_bytes},
 };
 
@@ -210,4 +210,21 @@ fn a_sweep_covers_the_orphans_that_overflowed_the_queue() {
     queue_orphan(Reason::Deleted);
     rig.engine.rows_swept(of, lost);
     assert!(rig.engine.are_rows_gone(of, kept.len() as u64) && !rig.engine.are_rows_gone(of, u64::MAX));
+}
+
+#[test]
+fn a_record_that_expires_before_its_row_is_written_still_ends_the_previous_row() {
+    let mut rig = Rig::with(Options { local_tiers: vec![Backend::Memory], ..Options::new(5) }, unlimited());
+    rig.state.memory_acks.insert(DEFAULT);
+    rig.apply();
+    // The write was admitted just before the setting was taken back.
+    rig.state.memory_acks.clear();
+    rig.apply();
+    rig.set("k", &New { ttl: Ttl::Millis(5), ..New::value(written(2).as_bytes()) });
+    let location = RecordLocation { namespace: DEFAULT, backend: Backend::Memory, hash: rig.hash("k") };
+    assert!(rig.engine.needs_previous_row(location));
+    rig.advance(5_000);
+    assert_eq!(rig.engine.unwritten(location, rig.now).pop().map(|record| record.ttl_ms), Some(Some(0)));
+    rig.settle();
+    assert!(!rig.engine.are_rows_gone(Backend::Memory, u64::MAX), "a delete must wait for the row");
 }

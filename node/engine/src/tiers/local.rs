@@ -12,7 +12,8 @@ use std::{
 };
 
 use ringhold_model::{
-    Generation, MembershipId, Version,
+    Generation, MembershipId, NamespaceId, Version,
+    config::Backend,
     value::{Stub, Tier},
 };
 
@@ -56,6 +57,38 @@ impl Engine {
         self.shared.local.is_unwritten(location)
     }
 
+    /// Returns whether a namespace has had `write_behind_ack=memory` since this node started. The engine then never
+    /// assumes that a new record's local row is written already. This stays true when the setting is taken back,
+    /// because writes that rely on it may still be in progress.
+    pub fn defers_rows(&self, namespace: NamespaceId) -> bool {
+        self.has_deferred_rows()
+            && self.view.load().space(namespace, Backend::Memory).is_some_and(|info| info.defers_rows)
+    }
+
+    /// Returns whether [`Engine::defers_rows`] has ever been true for any namespace.
+    pub fn has_deferred_rows(&self) -> bool {
+        self.shared.local.has_deferred.load(Relaxed)
+    }
+
+    /// Returns whether a write at this location may have been acknowledged without its local row. The key's previous
+    /// row must then stay until it is overwritten, or a crash would lose the whole item.
+    pub fn needs_previous_row(&self, location: RecordLocation) -> bool {
+        self.defers_rows(location.namespace) && self.is_unwritten(location)
+    }
+
+    /// Returns whether this node leads a location's range, and another replica is in sync.
+    pub fn leads_with_replica(&self, location: RecordLocation) -> bool {
+        let shard = self.shard_of(location.hash).lock();
+        let range = &shard.parts[shard.part_index(&self.shared, location.hash)].range;
+        range.is_primary() && range.copies() > 1
+    }
+
+    /// Returns all locations of a space whose records may lack their local row.
+    pub fn unwritten_in(&self, namespace: NamespaceId, backend: Backend) -> Vec<RecordLocation> {
+        let location = |hash| RecordLocation { namespace, backend, hash };
+        self.shared.local.unwritten.lock().range(location(0)..=location(u64::MAX)).copied().collect()
+    }
+
     /// Returns the number of locations whose records may lack their local row.
     pub fn unwritten_count(&self) -> usize {
         self.shared.local.unwritten.lock().len()
@@ -67,21 +100,26 @@ impl Engine {
     /// An uncommitted record is skipped if its row would overwrite one that readers can still see.
     pub fn unwritten(&self, location: RecordLocation, now: Now) -> Vec<Unwritten> {
         let local = &self.shared.local;
-        if !local.unwritten.lock().remove(&location) {
+        if !local.is_unwritten(location) {
             return Vec::new();
         }
         let view = self.view.load();
-        let Some(info) = view.space(location.namespace, location.backend) else { return Vec::new() };
+        let Some(info) = view.space(location.namespace, location.backend) else {
+            local.needs_no_row(location);
+            return Vec::new();
+        };
         let shard = self.shard_of(location.hash).lock();
         let part = &shard.parts[shard.part_index(&self.shared, location.hash)];
         let since = part.range.member().map_or(MembershipId(0), |member| member.membership);
         let generation = shard.generation(info);
-        let mut found = Vec::new();
+        let (mut found, mut stays_unwritten) = (Vec::new(), false);
         for slot in shard.at_hash(info.number, location.hash).map(|at| shard.slots.get(at)) {
             let block = slot.block();
             let named = block.stub();
             let has_row = local.has_row_of(location.backend, block);
-            if !has_row || block.absent().is_some() || !shard.is_live(slot, now.mono_ms) {
+            // An expired record may have been acknowledged without its row, which must still replace the previous one.
+            let is_wanted = shard.is_live(slot, now.mono_ms) || (info.defers_rows && !shard.is_cleared(slot));
+            if !has_row || block.absent().is_some() || !is_wanted {
                 continue;
             }
             let shows_row = |effect: &Effect| {
@@ -90,11 +128,11 @@ impl Engine {
                     && effect.before.as_ref().is_some_and(has_row)
             };
             if !block.is_dirty() && part.range.uncommitted(location.hash, shows_row).is_some() {
-                local.add_unwritten(location);
+                stays_unwritten = true;
                 continue;
             }
             let Ok(block) = self.opened(info.key(), block) else {
-                local.add_unwritten(location);
+                stays_unwritten = true;
                 continue;
             };
             // A write-through or write-behind record brings its stamp in its stub, so that all nodes use the same one.
@@ -103,10 +141,13 @@ impl Engine {
             if named.is_some() {
                 // Keep the location marked as unwritten until `settle` confirms the write. The mark keeps eviction from
                 // dropping the cached value before its row exists.
-                local.add_unwritten(location);
+                stays_unwritten = true;
             }
             let (ttl_ms, in_tiers, is_dirty) = (slot.ttl_ms(now.mono_ms), named.is_some(), slot.block().is_dirty());
             found.push(Unwritten { location, block, ttl_ms, row, generation, since, in_tiers, is_dirty });
+        }
+        if !stays_unwritten {
+            local.needs_no_row(location);
         }
         found
     }

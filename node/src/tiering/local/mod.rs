@@ -8,12 +8,13 @@
 //! Invariants:
 //! - A write or delete is acknowledged to the client only when it is on the disks of all replicas (`replicas`). After a
 //!   restart of all nodes, the last member of each range therefore has every acknowledged write, and restores it before
-//!   serving (`leftover_rows`).
+//!   serving (`leftover_rows`). The exception is a write with `write_behind_ack=memory` (`checkpoint`).
 //! - Rows from an earlier membership are invalid (`ledger`). They are orphans, and `sweep` deletes them.
 //! - A key's lock is held while its row is written, re-read or swept.
 //!
 //! Reading order: `write` → `key` → `heal` → `fill` → `replicas` → `ledger` → `leftover_rows` → `sweep` → `token`.
 
+mod checkpoint;
 mod fill;
 mod heal;
 mod key;
@@ -38,6 +39,7 @@ use super::Tiering;
 /// Runs the background tasks that write pending rows to disk and read the values that a fill needs.
 pub(super) async fn run(tiering: &Tiering) {
     if tiering.stores.disks().next().is_some() {
-        tokio::join!(write::run(tiering), fill::run(tiering));
+        let checkpoints = tiering.stores.served().map(|(backend, _)| checkpoint::run(tiering, backend));
+        tokio::join!(write::run(tiering), fill::run(tiering), futures_util::future::join_all(checkpoints));
     }
 }

@@ -39,6 +39,7 @@ struct SettleRequest {
     backend: Backend,
     /// The namespaces and hashes of the records whose current values must be written.
     locations: Vec<(NamespaceId, u64)>,
+    /// Whether all records must be written. If `locations` is not empty, this applies only to its first namespace.
     all: bool,
     removals: bool,
 }
@@ -55,17 +56,32 @@ pub(crate) async fn settled(
     removals: bool,
     deadline: Deadline,
 ) -> Result<(), Fault> {
+    let locations = locations.iter().map(|location| (location.namespace, location.hash)).collect();
+    ask_replicas(tiering, SettleRequest { backend, locations, all: false, removals }, deadline).await
+}
+
+/// Like [`settled`], for all records and removals of a space.
+pub(super) async fn space_settled(
+    tiering: &Tiering,
+    namespace: NamespaceId,
+    backend: Backend,
+    deadline: Deadline,
+) -> Result<(), Fault> {
+    let request = SettleRequest { backend, locations: vec![(namespace, 0)], all: true, removals: true };
+    ask_replicas(tiering, request, deadline).await
+}
+
+async fn ask_replicas(tiering: &Tiering, request: SettleRequest, deadline: Deadline) -> Result<(), Fault> {
     let state = tiering.base.control.state();
-    let ranges: BTreeSet<usize> = match removals && locations.is_empty() {
+    let ranges: BTreeSet<usize> = match request.all || (request.removals && request.locations.is_empty()) {
         true => (0..state.ranges.len()).collect(),
-        false => locations.iter().map(|location| usize::from(state.range_of(location.hash).0)).collect(),
+        false => request.locations.iter().map(|(_, hash)| usize::from(state.range_of(*hash).0)).collect(),
     };
     let replicas = replicas_of(&state, tiering.base.control.node_id(), &ranges);
     if replicas.is_empty() {
         return Ok(());
     }
-    let locations = locations.iter().map(|location| (location.namespace, location.hash)).collect();
-    let request = encode(&SettleRequest { backend, locations, all: false, removals }).map_err(|_| Fault::Malformed)?;
+    let request = encode(&request).map_err(|_| Fault::Malformed)?;
     let ask = |replica| {
         let (request, ranges) = (&request, &ranges);
         async move {
@@ -131,7 +147,11 @@ pub(crate) async fn serve(tiering: &Tiering, body: &Bytes, deadline: Deadline) -
     let request: SettleRequest = decode(body).map_err(|_| Fault::Malformed)?;
     let (engine, backend) = (tiering.engine().ok_or(Fault::NotFormed)?, request.backend);
     let location = |(namespace, hash)| RecordLocation { namespace, backend, hash };
-    let locations: Vec<RecordLocation> = request.locations.into_iter().map(location).collect();
+    let is_whole_node = request.all && request.locations.is_empty();
+    let locations = match request.locations.first() {
+        Some((namespace, _)) if request.all => engine.unwritten_in(*namespace, backend),
+        _ => request.locations.into_iter().map(location).collect(),
+    };
     // A failed disk write fails the request only if a write-behind value is missing from the journal. Any other value
     // may stay in memory until the disk accepts it.
     if !write(tiering, engine, &locations, deadline).await
@@ -139,7 +159,7 @@ pub(crate) async fn serve(tiering: &Tiering, body: &Bytes, deadline: Deadline) -
     {
         return Err(Fault::Busy);
     }
-    let (mut after, mut is_over) = (None, !request.all);
+    let (mut after, mut is_over) = (None, !is_whole_node);
     while !is_over && !deadline.has_passed() {
         let locations = engine.unwritten_locations(after, LOCATIONS_MAX);
         after = locations.last().copied();
@@ -151,12 +171,13 @@ pub(crate) async fn serve(tiering: &Tiering, body: &Bytes, deadline: Deadline) -
             is_over = true;
         }
     }
-    if request.all {
+    if is_whole_node {
         // Other tasks may still be writing rows, each under its key's lock. Acquiring all key locks waits for them to
         // finish.
         drop(tiering.stores.lock_all().await);
     }
-    let is_asked_for = |(served, store): &(Backend, &Store)| !store.is_shared() && (request.all || *served == backend);
+    let is_asked_for =
+        |(served, store): &(Backend, &Store)| !store.is_shared() && (is_whole_node || *served == backend);
     for (served, _) in tiering.stores.served().filter(is_asked_for).filter(|_| request.removals) {
         removals::settled(tiering, served, deadline).await?;
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ringhold_backends::{RowKey, Stamp};
-use ringhold_engine::{RecordLocation, Rows};
+use ringhold_engine::{Engine, RecordLocation, Rows};
 use ringhold_model::key::key_hash;
 use ringhold_rpc::Deadline;
 
@@ -23,7 +23,8 @@ pub(in crate::tiering) async fn sweep_rows(
         let location = RecordLocation { namespace, backend, hash: key_hash(state.hash_seed, namespace, key) };
         (location, (RowKey { namespace: name.clone(), key: key.clone() }, *stamp))
     };
-    sweep_located(tiering, (of, store), &rows.iter().map(named).collect::<Vec<_>>(), deadline).await
+    let rows: Vec<_> = rows.iter().map(named).collect();
+    delete_orphans(tiering, (of, store), &rows, Engine::needs_previous_row, deadline).await
 }
 
 /// Deletes the orphans among rows whose record locations are already known. Returns their number, or `None` on an
@@ -32,6 +33,16 @@ pub(in crate::tiering) async fn sweep_located(
     tiering: &Tiering,
     (of, store): (Rows, &Store),
     rows: &[(RecordLocation, (RowKey, Stamp))],
+    deadline: Deadline,
+) -> Option<u64> {
+    delete_orphans(tiering, (of, store), rows, |_, _| false, deadline).await
+}
+
+async fn delete_orphans(
+    tiering: &Tiering,
+    (of, store): (Rows, &Store),
+    rows: &[(RecordLocation, (RowKey, Stamp))],
+    is_spared: fn(&Engine, RecordLocation) -> bool,
     deadline: Deadline,
 ) -> Option<u64> {
     let (engine, cluster) = (tiering.engine()?, tiering.base.control.cluster_id());
@@ -43,7 +54,7 @@ pub(in crate::tiering) async fn sweep_located(
             Rows::Of(_) => engine.names_row(*location, &key.key, stamp.number),
             Rows::Journal => engine.names_journal_row(*location, &key.key, stamp.number),
         };
-        stamp.cluster != cluster || !is_named
+        stamp.cluster != cluster || !(is_named || is_spared(engine, *location))
     };
     let orphans: Vec<(RowKey, Stamp)> = rows.iter().filter(is_orphan).map(|(_, row)| row.clone()).collect();
     if orphans.is_empty() {

@@ -2,10 +2,10 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use futures_util::{StreamExt as _, stream};
+use futures_util::future::join_all;
 use ringhold_backends::{Error, Home, Put, Row, RowKey, Stamp, row::body_of};
 use ringhold_engine::{Engine, RecordLocation, Rows, Unwritten};
-use ringhold_model::{Epoch, Version};
+use ringhold_model::{Epoch, Version, config::Backend};
 use ringhold_rpc::Deadline;
 
 use crate::tiering::{Tiering, journal_folder};
@@ -15,11 +15,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(25);
 /// Pause after the disk has rejected a write.
 const PAUSE: Duration = Duration::from_millis(500);
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
-/// Maximum number of record locations in one poll, and in one batch.
-const LOCATIONS_MAX: usize = 1_024;
-const BATCH_LOCATIONS: usize = 64;
-/// Number of concurrent batches, which lets the disk combine their syncs.
-const BATCHES: usize = 4;
+/// Maximum number of record locations that one caller writes at the same time.
+const LOCATIONS_MAX: usize = 256;
+/// Number of concurrent batches, which lets the disk combine their syncs. It divides the number of key locks, so
+/// batches that are split by hash never wait for each other's locks.
+const BATCHES: usize = 8;
 /// Target size of the values in one batch, in bytes. The last value may exceed it.
 const BATCH_BYTES: usize = 1 << 20;
 
@@ -36,10 +36,7 @@ pub(super) async fn run(tiering: &Tiering) {
             let locations = engine.unwritten_locations(after, LOCATIONS_MAX);
             let Some(last) = locations.last() else { break };
             after = Some(*last);
-            let batch = |part| write(tiering, engine, part, Deadline::after(CALL_TIMEOUT));
-            let batches: Vec<_> = locations.chunks(BATCH_LOCATIONS).map(batch).collect();
-            let written = stream::iter(batches).buffer_unordered(BATCHES);
-            is_complete = written.all(async |is_complete| is_complete).await;
+            is_complete = write(tiering, engine, &locations, Deadline::after(CALL_TIMEOUT)).await;
         }
         if !is_complete {
             tokio::time::sleep(PAUSE).await;
@@ -54,13 +51,30 @@ pub(crate) async fn write(
     locations: &[RecordLocation],
     deadline: Deadline,
 ) -> bool {
+    // Rows of `memory` count as unwritten until their writes have ended, so the others need no lock.
+    let is_open = |location: &RecordLocation| location.backend != Backend::Memory || engine.is_unwritten(*location);
+    let locations: Vec<_> = locations.iter().copied().filter(is_open).collect();
+    let mut is_complete = true;
+    for locations in locations.chunks(LOCATIONS_MAX) {
+        let mut parts: [Vec<RecordLocation>; BATCHES] = Default::default();
+        locations.iter().for_each(|location| parts[location.hash as usize % BATCHES].push(*location));
+        let parts = parts.iter().filter(|part| !part.is_empty());
+        let writes: Vec<_> = parts.map(|part| write_part(tiering, engine, part, deadline)).collect();
+        is_complete &= !join_all(writes).await.contains(&false);
+        if !is_complete && deadline.has_passed() {
+            break;
+        }
+    }
+    is_complete
+}
+
+async fn write_part(tiering: &Tiering, engine: &Engine, locations: &[RecordLocation], deadline: Deadline) -> bool {
     let (mut rest, mut is_complete) = (locations, true);
     while !rest.is_empty() {
-        let part = &rest[..rest.len().min(BATCH_LOCATIONS)];
-        let lock = tiering.stores.lock(part.iter().map(|location| location.hash));
+        let lock = tiering.stores.lock(rest.iter().map(|location| location.hash));
         let Ok(_locks) = tokio::time::timeout(deadline.remaining(), lock).await else { return false };
         let (mut batch, mut bytes, mut done) = (BTreeMap::<Rows, Vec<Unwritten>>::new(), 0, 0);
-        for location in part {
+        for location in rest {
             if bytes >= BATCH_BYTES {
                 break;
             }
@@ -102,7 +116,9 @@ async fn write_batch(
     for ((record, row), put) in std::mem::take(&mut in_flight.records).into_iter().zip(&rows).zip(puts) {
         let error = match put {
             Put::Stored => {
-                if !engine.settle(&record) {
+                let is_needed =
+                    engine.settle(&record) || (record.in_tiers && engine.needs_previous_row(record.location));
+                if !is_needed {
                     orphaned_rows.push((row.key.clone(), row.stamp));
                 }
                 continue;

@@ -35,7 +35,7 @@ impl Serving<'_> {
         self.check_level(write_path).await.map_err(Outcome::Failed)?;
         let _locks = self.lock(std::slice::from_ref(op), write_path).await.map_err(Outcome::Failed)?;
         self.admit(op).await?;
-        if write_path == WritePath::Behind {
+        if write_path.is_behind() {
             self.check_behind(op).map_err(Outcome::Failed)?;
         }
         let former = match self.current(op).await.map_err(Outcome::Failed)? {

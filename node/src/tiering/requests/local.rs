@@ -44,7 +44,7 @@ impl Serving<'_> {
     pub(super) async fn wait_until_durable(&self, ops: &[PointOp<'_>], outcomes: &mut [Outcome], stale: StaleRows) {
         let (mut locations, mut is_removal) = (Vec::new(), stale.rows);
         let is_changed = |outcome: &Outcome| match outcome {
-            Outcome::Deleted { found } => *found,
+            Outcome::Deleted { found } => *found || self.defers_rows,
             outcome => has_row(outcome),
         };
         for (op, outcome) in ops.iter().zip(&*outcomes).filter(|(_, outcome)| is_changed(outcome)) {
@@ -109,7 +109,7 @@ impl Serving<'_> {
     }
 }
 
-fn has_row(outcome: &Outcome) -> bool {
+pub(super) fn has_row(outcome: &Outcome) -> bool {
     matches!(
         outcome,
         Outcome::Stored { .. } | Outcome::Counted { .. } | Outcome::Swapped { .. } | Outcome::Touched { .. }

@@ -9,7 +9,8 @@
 //! and reconciles the two.
 //!
 //! Reading order: this file → `write_path` (where a value is stored) → `write` → `fate` → `change` (read-modify-write)
-//! → `read` → `rows` → `page` (scans) → `load` (reloading cached values) → `local` → `index_rebuild`.
+//! → `read` → `rows` → `page` (scans) → `load` (reloading cached values) → `local` → `memory_ack` →
+//! `index_rebuild`.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -31,6 +32,7 @@ mod fate;
 mod index_rebuild;
 mod load;
 mod local;
+mod memory_ack;
 mod page;
 mod read;
 mod rows;
@@ -55,6 +57,8 @@ struct Serving<'a> {
     cluster: ClusterId,
     deadline: Deadline,
     terms: Terms,
+    /// See [`Engine::defers_rows`].
+    defers_rows: bool,
 }
 
 /// The class of an operation. Only adjacent operations of the same class are batched.
@@ -127,7 +131,18 @@ fn serving<'a>(
     let state = tiering.base.control.state();
     let store = tiering.stores.require(request.backend)?;
     let namespace = tiering.stores.name_of(request.namespace, &state).ok_or(Fault::UnknownNamespace)?;
-    Ok(Serving { tiering, engine, store, request, namespace, cluster: state.cluster, deadline: terms.deadline, terms })
+    let defers_rows = engine.defers_rows(request.namespace);
+    Ok(Serving {
+        tiering,
+        engine,
+        store,
+        request,
+        namespace,
+        cluster: state.cluster,
+        deadline: terms.deadline,
+        terms,
+        defers_rows,
+    })
 }
 
 impl Serving<'_> {
@@ -161,7 +176,7 @@ impl Serving<'_> {
             } else {
                 self.stale(part, write_path)
             };
-            let done = match (Class::of(&first.action), write_path) {
+            let mut done = match (Class::of(&first.action), write_path) {
                 _ if blocked.contains_key(&first.hash) => vec![Outcome::Failed(Fault::clone(&blocked[&first.hash]))],
                 (Class::Program, _) => self.execute_in_turn(part).await,
                 (Class::Read, _) => self.read(part).await,
@@ -172,8 +187,11 @@ impl Serving<'_> {
                 (Class::Write, _) => self.write(part, write_path).await,
                 (Class::Change, _) => vec![self.change(first, write_path).await],
             };
+            let is_early = write_path.is_behind()
+                && !self.write_through_if_full(part, write_path, &mut done).await
+                && self.may_acknowledge(part, &done);
             if stale.is_any()
-                || write_path == WritePath::Behind
+                || (write_path.is_behind() && !is_early)
                 || (write_path == WritePath::Tiers && !self.store.is_shared())
             {
                 late.extend(outcomes.len()..outcomes.len() + part.len());
@@ -208,8 +226,13 @@ impl Serving<'_> {
     async fn lock(&self, ops: &[PointOp<'_>], write_path: WritePath) -> Result<Vec<MutexGuard<'_, ()>>, Fault> {
         let hashes = || ops.iter().map(|op| op.hash);
         let lock = async {
-            let mut locks = self.tiering.stores.lock(hashes()).await;
-            if write_path != WritePath::Behind && self.engine.has_behind() {
+            let mut locks = self.tiering.request_locks.lock(hashes()).await;
+            // Such a request changes no row itself, so it need not wait while the key's previous value is synced.
+            if write_path.is_behind() && self.defers_rows {
+                return locks;
+            }
+            locks.extend(self.tiering.stores.lock(hashes()).await);
+            if !write_path.is_behind() && self.engine.has_behind() {
                 locks.extend(self.tiering.stores.lock_rows(hashes()).await);
             }
             locks

@@ -37,7 +37,7 @@ impl Serving<'_> {
         for (at, prepared) in prepared.into_iter().enumerate() {
             match (prepared, &ops[at].action) {
                 (Prepared::Told(outcome), _) => outcomes[at] = Some(outcome),
-                (Prepared::Go(_), Action::Set { .. }) if write_path == WritePath::Behind => {
+                (Prepared::Go(_), Action::Set { .. }) if write_path.is_behind() => {
                     outcomes[at] = self.check_behind(&ops[at]).err().map(Outcome::Failed);
                 }
                 (Prepared::Go(ttl_ms), Action::Set { record, .. }) if write_path.has_row() => {

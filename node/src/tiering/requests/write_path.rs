@@ -13,7 +13,7 @@ use ringhold_model::{
 };
 
 use super::Serving;
-use crate::tiering::index_rebuild;
+use crate::tiering::{fault_of, index_rebuild};
 
 /// Maximum time to wait for the nodes of a new cluster to report their feature level.
 const LEVEL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -30,6 +30,8 @@ pub(super) enum WritePath {
     Tiers,
     /// Write-behind: the value is stored in memory and the journals, and later flushed to a shared backend.
     Behind,
+    /// Write-behind to a local backend: the value is cached in memory first, and each node then writes its row.
+    LocalBehind,
 }
 
 /// The kinds of outdated rows that a write leaves behind. They must be removed separately, because the write does not
@@ -61,14 +63,19 @@ impl WritePath {
         match self {
             Self::Memory | Self::Disk => (Form::default(), value),
             Self::Shared => (stub(Tier::Backend), &[]),
-            Self::Tiers => (stub(Tier::Both), value),
+            Self::Tiers | Self::LocalBehind => (stub(Tier::Both), value),
             Self::Behind => (stub(Tier::Dirty), value),
         }
     }
 
     /// Returns whether the item is stored in both memory and a backend.
     pub(super) fn is_in_tiers(self) -> bool {
-        matches!(self, Self::Tiers | Self::Behind)
+        self == Self::Tiers || self.is_behind()
+    }
+
+    /// Returns whether this is one of the write-behind paths.
+    pub(super) fn is_behind(self) -> bool {
+        matches!(self, Self::Behind | Self::LocalBehind)
     }
 
     /// Returns whether the row is written to the backend before the record is stored in the engine.
@@ -98,9 +105,9 @@ impl Serving<'_> {
             Action::Increment { record, .. } => there().unwrap_or_else(|| asks(record)),
         };
         match self.request.backend {
-            // Write-behind applies only to shared backends. On a local disk, writing the row costs the same as writing
-            // the journal.
             _ if strategy == Some(Strategy::WriteBehind) && self.store.is_shared() => WritePath::Behind,
+            // A local disk needs no journal. Unless the write may be acknowledged from memory, it is written through.
+            _ if strategy == Some(Strategy::WriteBehind) && self.defers_rows => WritePath::LocalBehind,
             _ if strategy.is_some() => WritePath::Tiers,
             Backend::Memory => WritePath::Memory,
             _ if self.store.is_shared() => WritePath::Shared,
@@ -117,9 +124,12 @@ impl Serving<'_> {
     /// Checks that a write-behind write can be accepted.
     ///
     /// # Errors
-    /// `Overloaded` if too many items are dirty, and `BackendDown` if the journal is unavailable.
+    /// `Overloaded` if too many items are dirty, and `BackendDown` if the journal or the local disk is unavailable.
     pub(super) fn check_behind(&self, op: &PointOp<'_>) -> Result<(), Fault> {
         let (stores, backend) = (&self.tiering.stores, self.request.backend);
+        if !self.store.is_shared() {
+            return self.store.check_available().map_err(|error| fault_of(self.store.backend(), error, true));
+        }
         if !self.engine.has_room_behind(self.request.namespace, stores.behind.max)
             && !self.engine.is_dirty(self.location(op))
         {
@@ -144,7 +154,11 @@ impl Serving<'_> {
         if !self.engine.has_tiers() {
             return StaleRows::default();
         }
-        let has_journal = self.engine.has_behind() && write_path != WritePath::Behind;
+        // Even a key without a record may still have the row of its previous value.
+        if self.defers_rows && ops.iter().any(|op| matches!(op.action, Action::Delete { .. })) {
+            return StaleRows { rows: true, journal: true };
+        }
+        let has_journal = self.engine.has_behind() && !write_path.is_behind();
         let there = || ops.iter().filter_map(|op| self.is_in_tiers(op));
         StaleRows {
             rows: !self.store.is_shared() && there().any(|in_tiers| in_tiers != write_path.is_in_tiers()),

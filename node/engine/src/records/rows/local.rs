@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeSet,
-    sync::atomic::{AtomicU64, Ordering::Relaxed},
+    sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
 };
 
 use parking_lot::Mutex;
@@ -25,6 +25,8 @@ pub(crate) struct Local {
     /// The locations of records that arrived with their value and have not been written to disk yet. There is at most
     /// one entry per record. The lock may be taken while a shard is locked.
     pub unwritten: Mutex<BTreeSet<RecordLocation>>,
+    /// Whether any namespace has ever had `write_behind_ack=memory`. It is set before that view is published.
+    pub has_deferred: AtomicBool,
 }
 
 impl Local {
@@ -36,6 +38,7 @@ impl Local {
             run: Epoch(run.0),
             last_row: AtomicU64::new(0),
             unwritten: Mutex::default(),
+            has_deferred: AtomicBool::new(false),
         }
     }
 

@@ -1,0 +1,51 @@
+//! Acknowledges write-behind writes from replicated memory, in namespaces with `write_behind_ack=memory`.
+
+use ringhold_engine::Outcome;
+use ringhold_model::{
+    config::WriteBehindAck,
+    wire::{Action, Fault, PointOp},
+};
+
+use super::{Serving, WritePath, local::has_row};
+
+impl Serving<'_> {
+    /// Returns whether committed write-behind writes may be acknowledged before the disks have them.
+    ///
+    /// The replicas are counted after the commit, because a write also commits when its only other replica is excluded.
+    pub(super) fn may_acknowledge(&self, ops: &[PointOp<'_>], outcomes: &[Outcome]) -> bool {
+        let base = &self.tiering.base;
+        if !self.defers_rows
+            || base.is_leaving()
+            || base.control.state().write_behind_ack(self.request.namespace) != WriteBehindAck::Memory
+        {
+            return false;
+        }
+        let written = ops.iter().zip(outcomes).filter(|(_, outcome)| has_row(outcome));
+        let locations: Vec<_> = written.map(|(op, _)| self.location(op)).collect();
+        !locations.is_empty()
+            && locations.iter().all(|location| self.engine.leads_with_replica(*location))
+            && self.tiering.unsynced(self.request.backend).lock().admit(&locations, base.clock.now().mono_ms)
+    }
+
+    /// Repeats the writes to a local backend that found no room in memory, where unwritten values cannot be evicted.
+    /// They are written through, which needs no room for the value. Returns whether there were any.
+    pub(super) async fn write_through_if_full(
+        &self,
+        ops: &[PointOp<'_>],
+        write_path: WritePath,
+        outcomes: &mut [Outcome],
+    ) -> bool {
+        let is_refused = |outcome: &Outcome| matches!(outcome, Outcome::Failed(Fault::Overloaded));
+        if write_path != WritePath::LocalBehind || !outcomes.iter().any(is_refused) || self.deadline.has_passed() {
+            return false;
+        }
+        let refused = ops.iter().zip(outcomes).filter(|(_, outcome)| is_refused(outcome));
+        let (ops, outcomes): (Vec<_>, Vec<_>) = refused.map(|(op, outcome)| (op.clone(), outcome)).unzip();
+        let repeated = match &ops[..] {
+            [op] if !matches!(op.action, Action::Set { .. }) => vec![self.change(op, WritePath::Tiers).await],
+            ops => self.write(ops, WritePath::Tiers).await,
+        };
+        outcomes.into_iter().zip(repeated).for_each(|(outcome, repeated)| *outcome = repeated);
+        true
+    }
+}

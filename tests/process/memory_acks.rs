@@ -1,0 +1,221 @@
+//! Tests `write_behind_ack=memory` with stalled disks and real crashes.
+
+use std::{
+    pin::pin,
+    time::{Duration, Instant},
+};
+
+use futures_util::future::join_all;
+use ringhold_harness::{client::Api, disk::Disk, fleet::Fleet, server::Server, wait};
+use rustix::process::Signal;
+use serde_json::{Value, json};
+use tokio::time::timeout;
+
+const ALL: [usize; 3] = [0, 1, 2];
+/// How long a request must stay unanswered to count as waiting for a disk.
+const UNANSWERED: Duration = Duration::from_millis(400);
+
+/// Three nodes whose rows or journals are on slow disks that can stall. Their Raft logs are not affected.
+struct Rig {
+    fleet: Fleet,
+    disks: Vec<Disk>,
+    api: Api,
+    /// Two keys of each node.
+    keys: Vec<Vec<String>>,
+}
+
+#[tokio::test]
+async fn sqlite_keeps_the_promises() {
+    keeps_the_promises("database", ["--database-url", "sqlite:///./slow-rows.db"], "slow-rows").await;
+}
+
+#[tokio::test]
+async fn files_keep_the_promises() {
+    keeps_the_promises("file", ["--file-cache-path", "slow-rows"], "slow-rows").await;
+}
+
+#[tokio::test]
+#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+async fn a_journal_keeps_the_promises() {
+    let server = Server::redis().await;
+    keeps_the_promises("redis", ["--redis-url", &format!("redis://{}", server.address)], "journal.db").await;
+}
+
+#[tokio::test]
+async fn the_choice_waits_for_the_upgrade() {
+    let fleet = crate::warm_restart::start(1, &[("RINGHOLD_FEATURE_LEVEL", "4")]).await;
+    let refused = fleet.api().patch("/api/cache/config", &json!({"write_behind_ack": "memory"})).await;
+    assert!(refused.status != 200 && refused.text.contains("upgrad"), "{}", refused.text);
+}
+
+async fn keeps_the_promises(store: &str, flag: [&str; 2], slow_path: &str) {
+    let mut rig = Rig::start(store, flag, slow_path).await;
+    rig.waits_for_the_disks("by default", rig.api.set("default", json!(1))).await;
+    rig.api.patch("/api/cache/config", &json!({"write_behind_ack": "memory"})).await.ok();
+    writes_wait_again_when_only_a_replica_lags(&rig).await;
+    removals_wait_for_the_disks(&rig).await;
+    a_crash_of_all_loses_at_most_a_second(&mut rig).await;
+    for key in ["deleted", "invalidated"] {
+        assert_eq!(rig.value(key).await, Value::Null, "{key}");
+    }
+    assert_eq!(rig.value("retagged").await, "new");
+    a_clean_stop_loses_nothing(&mut rig).await;
+    a_crash_of_one_loses_nothing_and_the_last_replica_waits(&mut rig).await;
+}
+
+async fn writes_wait_again_when_only_a_replica_lags(rig: &Rig) {
+    rig.disks[1..].iter().for_each(|disk| disk.set_stalled(true));
+    let writing = async {
+        for n in 0.. {
+            rig.api.set(&rig.keys[0][0], json!(n)).await;
+        }
+    };
+    let waiting = wait::until("a write to wait", async || (rig.metric("disk_waits_total").await > 0).then_some(()));
+    tokio::select! {
+        () = writing => {}
+        () = waiting => {}
+    }
+    assert!(timeout(UNANSWERED, rig.api.set(&rig.keys[0][1], json!(0))).await.is_err());
+    rig.disks[1..].iter().for_each(|disk| disk.set_stalled(false));
+}
+
+async fn removals_wait_for_the_disks(rig: &Rig) {
+    let api = &rig.api;
+    for (key, has_tag) in [("deleted", false), ("invalidated", true), ("retagged", false)] {
+        let item = |value, tag| json!({"key": key, "value": value, "metadata": {"tags": [tag]}});
+        api.post("/api/cache/set", &item("old", key)).await.ok();
+        rig.wait_synced().await;
+        rig.stall(true);
+        api.post("/api/cache/set", &item("new", if has_tag { key } else { "other" })).await.ok();
+        let removal = async {
+            match key {
+                "deleted" => api.delete("/api/cache/delete/deleted").await.ok(),
+                _ => api.post("/api/cache/invalidate", &json!({"tags": [key]})).await.ok(),
+            }
+        };
+        rig.waits_for_the_disks(key, removal).await;
+    }
+}
+
+/// Each key is overwritten faster than its rows can be written.
+async fn a_crash_of_all_loses_at_most_a_second(rig: &mut Rig) {
+    let (keys, api, began) = (rig.keys.concat(), &rig.api, Instant::now());
+    let write = async |key: &String| {
+        let mut acknowledged = Vec::new();
+        loop {
+            let sent = Instant::now();
+            api.set(key, json!(acknowledged.len())).await;
+            let durable = acknowledged.iter().rposition(|at| sent - *at > Duration::from_secs(1));
+            if let Some(value) = durable.filter(|_| began.elapsed() > Duration::from_secs(2)) {
+                return value as u64;
+            }
+            acknowledged.push(Instant::now());
+        }
+    };
+    let durable = join_all(keys.iter().map(write)).await;
+    rig.fleet.kill(&ALL);
+    rig.restart().await;
+    for (key, durable) in keys.iter().zip(durable) {
+        let value = rig.value(key).await;
+        assert!(value.as_u64() >= Some(durable), "{key} is {value}, which is older than {durable}");
+    }
+}
+
+async fn a_clean_stop_loses_nothing(rig: &mut Rig) {
+    rig.write_to_memory_alone("stopped").await;
+    ALL.iter().for_each(|node| rig.fleet.process(*node).signal(Signal::TERM));
+    for node in ALL {
+        let has_closed = async || rig.fleet.get_from_node(node, "/readyz").await.is_none().then_some(());
+        wait::until("the node to stop serving", has_closed).await;
+    }
+    rig.stall(false);
+    ALL.iter().for_each(|node| assert!(rig.fleet.wait_end(*node).success()));
+    rig.restart().await;
+    rig.assert_all("stopped").await;
+}
+
+async fn a_crash_of_one_loses_nothing_and_the_last_replica_waits(rig: &mut Rig) {
+    rig.write_to_memory_alone("killed").await;
+    rig.fleet.kill(&[0]);
+    rig.stall(false);
+    rig.assert_all("killed").await;
+    // These writes make the dead node leave their ranges, so that the checkpoints can end.
+    for key in rig.keys.concat() {
+        rig.api.set(&key, json!(0)).await;
+    }
+    rig.wait_synced().await;
+    rig.waits_for_the_disks("with one replica", rig.api.set(&rig.keys[0][0], json!(1))).await;
+}
+
+impl Rig {
+    async fn start(store: &str, [flag, value]: [&str; 2], slow_path: &str) -> Self {
+        let mut fleet = Fleet::prepare(3).with_flags(&["--cache-write-store", store, flag, value, "--ranges", "16"]);
+        let disks = Disk::several(fleet.folder(), 3);
+        for (member, disk) in fleet.members.iter_mut().zip(&disks) {
+            member.environment = disk.throttled_environment(10);
+            member.environment.push(("ONLY_PATHS_WITH".into(), slow_path.into()));
+        }
+        fleet.start_nodes(&ALL);
+        fleet.start_router_with(&[], &[("CACHE_REQUEST_TIMEOUT_MS", "20000")]).await;
+        fleet.wait_healthy().await;
+        fleet.wait_settled().await;
+        let (api, mut keys) = (fleet.api(), fleet.keys_by_owner(2).await);
+        keys.iter_mut().for_each(|keys| keys.truncate(2));
+        api.patch("/api/cache/config", &json!({"strategy": "write_behind", "cleanup_interval": 1})).await.ok();
+        for key in keys.concat() {
+            api.set(&key, json!("first")).await;
+        }
+        Self { fleet, disks, api, keys }
+    }
+
+    async fn restart(&mut self) {
+        self.fleet.start_nodes(&ALL);
+        self.fleet.wait_healthy().await;
+        self.fleet.wait_settled().await;
+    }
+
+    fn stall(&self, is_stalled: bool) {
+        self.disks.iter().for_each(|disk| disk.set_stalled(is_stalled));
+    }
+
+    async fn waits_for_the_disks(&self, case: &str, request: impl Future<Output = Value>) {
+        self.stall(true);
+        let mut request = pin!(request);
+        assert!(timeout(UNANSWERED, &mut request).await.is_err(), "it did not wait for the disks: {case}");
+        self.stall(false);
+        request.await;
+    }
+
+    /// Stalls the disks and writes all keys. The first write keeps the disks busy, because a killed process's unsynced
+    /// files would survive in the page cache.
+    async fn write_to_memory_alone(&self, value: &str) {
+        self.wait_synced().await;
+        self.stall(true);
+        for value in ["overwritten", "overwritten again", value] {
+            let items: Vec<_> = self.keys.concat().iter().map(|key| json!({"key": key, "value": value})).collect();
+            assert_eq!(self.api.post("/api/cache/set-batch", &json!(items)).await.ok()["successful_count"], 6);
+        }
+    }
+
+    async fn assert_all(&self, value: &str) {
+        for key in self.keys.concat() {
+            assert_eq!(self.value(&key).await, value, "{key}");
+        }
+    }
+
+    async fn value(&self, key: &str) -> Value {
+        self.api.strict_value(key).await.unwrap_or_default()
+    }
+
+    async fn wait_synced(&self) {
+        wait::until("the disks to catch up", async || (self.metric("unsynced_items").await == 0).then_some(())).await;
+    }
+
+    /// Returns the sum of a write-behind metric over the running nodes.
+    async fn metric(&self, name: &str) -> u64 {
+        let prefix = format!("ringhold_write_behind_{name} ");
+        let pages = join_all(ALL.map(|node| self.fleet.get_from_node(node, "/metrics"))).await;
+        let value = |text: &str| text.lines().find_map(|line| line.strip_prefix(&prefix)?.parse::<u64>().ok());
+        pages.iter().flatten().map(|page| value(&page.text).expect("the metric is exported")).sum()
+    }
+}
