@@ -142,9 +142,10 @@ class Machine(ExitStack):
         wait_until("nutcracker", lambda: call(port, "PING") == "+PONG")
         return System("Valkey behind nutcracker", [port], [proxy, *(server.pids[0] for server in primaries + replicas)])
 
-    def ringhold(self, name: str, binary: Path, has_access_log: bool = False) -> System:
+    def ringhold(self, name: str, binary: Path, has_access_log: bool = False, more: dict[str, str] | None = None) -> System:
         """Three nodes with two replicas, and one router. Like Valkey, they have no limits."""
         settings = {"CACHE_MAX_ITEMS": "0", "CACHE_MAX_MEMORY": "0", "CACHE_ACCESS_LOG_ENABLED": str(has_access_log).lower()}
+        settings |= more or {}
         addresses = [f"127.0.0.1:{self.free_port()}" for _ in range(SHARDS)]
         seeds, rest, port = ",".join(addresses), self.free_port(), self.free_port()
         pids = [self.spawn(binary, "router", "--nodes", seeds, "--port", rest, "--redis-port", port, settings=settings)]
