@@ -2,7 +2,7 @@
 //! or overwritten since. The index hides those rows, but a rebuild of the index would revive them.
 
 use parking_lot::Mutex;
-use ringhold_backends::Stamp;
+use ringhold_backends::{Stamp, row::is_tombstone};
 use tokio::sync::Notify;
 
 #[derive(Debug, Default)]
@@ -31,7 +31,8 @@ impl Setbacks {
 
     /// Compares a row with the stamp that the index `expected`. Outdated rows are no news while a sweep is running.
     pub(super) fn note_row(&self, body: &[u8], expected: Stamp) {
-        if Stamp::of(body).is_some_and(|found| found.is_older_than(expected)) {
+        // After an outage, the sweep itself replaces outdated rows with tombstones that have their stamps.
+        if !is_tombstone(body) && Stamp::of(body).is_some_and(|found| found.is_older_than(expected)) {
             let mut state = self.state.lock();
             state.is_due |= !state.is_sweeping;
             self.noticed.notify_one();
@@ -57,7 +58,10 @@ impl Setbacks {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use futures_util::FutureExt;
+    use ringhold_backends::{Row, RowKey};
     use ringhold_model::{ClusterId, Epoch, Version};
 
     use super::*;
@@ -69,6 +73,9 @@ mod tests {
         let is_due = || setbacks.due().now_or_never().is_some();
         setbacks.note_row(body.as_bytes(), stamp(1));
         assert!(!is_due(), "a newer row comes from a concurrent write");
+        let key = RowKey { namespace: "default".into(), key: "k".into() };
+        setbacks.note_row(&Row::tombstone(key, stamp(2), Duration::from_secs(6)).body, stamp(3));
+        assert!(!is_due(), "a tombstone comes from an earlier sweep");
         setbacks.note_row(body.as_bytes(), stamp(3));
         assert!(is_due());
         setbacks.begin_sweep(1);
