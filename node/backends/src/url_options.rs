@@ -84,6 +84,8 @@ impl UrlOptions {
                 );
             }
             self.requests.insert(key, protection);
+        } else if hides_protection(value) {
+            return Err("options that are separated by `&`, with special characters percent-encoded".into());
         } else if is_harmless(&key, &word) {
             self.warn(&format!("{option} is not supported and is ignored; remove it"));
         } else {
@@ -108,6 +110,9 @@ fn requested(key: &str, value: &str) -> Option<Protection> {
         "ssl" | "usessl" | "requiressl" | "sslenabled" | "enablessl" | "usetls" | "encrypt" | "secure" => {
             switch(Protection::Required)
         }
+        "requiretls" | "requiresecuretransport" => switch(Protection::Required),
+        "verifypeer" if value == "ca" => Some(Protection::VerifyCa),
+        "verifypeer" if value == "full" => Some(Protection::VerifyFull),
         // Go's MySQL driver verifies the server with `tls=true`.
         "tls" => switch(Protection::VerifyFull),
         "verifyservercertificate" | "sslverifycert" | "verifyca" if is_on => Some(Protection::VerifyCa),
@@ -132,6 +137,15 @@ fn requested(key: &str, value: &str) -> Option<Protection> {
         "channelbinding" if value == "require" => Some(Protection::VerifyFull),
         _ => None,
     }
+}
+
+/// Returns whether a value contains a TLS option after a wrong separator, as in `schema=public?sslmode=require`.
+fn hides_protection(value: &str) -> bool {
+    let mut hidden = value.split(['?', ';', ',', ' ']).skip(1).filter_map(|option| option.split_once('='));
+    hidden.any(|(name, value)| {
+        let (key, word) = (normalized(name), normalized(value));
+        requested(&key, &word).is_some() || !is_harmless(&key, &word)
+    })
 }
 
 /// Returns whether an option can be ignored without giving less protection than it asks for.

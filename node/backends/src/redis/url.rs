@@ -104,7 +104,13 @@ mod tests {
 
     #[test]
     fn an_option_that_asks_for_tls_turns_it_on_for_every_host() {
-        for rest in ["a?ssl=true", "a,b/1?tls=1", "a?ssl_cert_reqs=required#insecure", "a/?ssl_ca_certs=/ca.pem"] {
+        for rest in [
+            "a?ssl=true",
+            "a,b/1?tls=1",
+            "a?verifyPeer=FULL",
+            "a?ssl_cert_reqs=required#insecure",
+            "a/?ssl_ca_certs=/ca.pem",
+        ] {
             for server in ServersUrl::parse(&format!("redis://{rest}")).unwrap().servers {
                 assert!(matches!(server.addr(), redis::ConnectionAddr::TcpTls { insecure: false, .. }), "{rest}");
             }
