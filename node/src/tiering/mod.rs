@@ -40,8 +40,8 @@ mod setbacks;
 mod state;
 mod store;
 mod stores;
-mod write_health;
 mod unsynced;
+mod write_health;
 
 pub use self::form::Format;
 pub(crate) use self::{
