@@ -66,6 +66,12 @@ impl ServerUrl {
             }
         }
         let mode = if dialect == Dialect::MySql { mysql_mode(&mut others) } else { postgres_mode(&mut others) };
+        // Anyone can get a certificate from one of the system's CAs, and this mode accepts it for any host.
+        if matches!(mode, "verify-ca" | "verify_ca")
+            && (others.ca_file.is_none() || others.ca_file != env::var("SSL_CERT_FILE").ok())
+        {
+            others.warn("any certificate from the system's CAs is accepted; set sslmode=verify-full, or set SSL_CERT_FILE to the CA file");
+        }
         let warnings = others.warnings("DATABASE_URL");
         let files = [("ssl-ca", others.ca_file), ("ssl-cert", others.certificate_file), ("ssl-key", others.key_file)];
         kept.push(("ssl-mode", mode.to_owned()));
@@ -138,7 +144,8 @@ mod tests {
         ] {
             let url = ServerUrl::parse(&format!("{scheme}://h/d?{given}")).unwrap();
             assert_eq!(url.options.database_url.query().unwrap(), format!("ssl-mode={passed}"), "{given}");
-            assert!(url.warnings.is_empty(), "{:?}", url.warnings);
+            let skips_host = passed.starts_with("verify-ca") || passed.starts_with("verify_ca");
+            assert_eq!(url.warnings.len(), usize::from(skips_host), "{:?}", url.warnings);
         }
     }
 
