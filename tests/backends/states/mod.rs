@@ -48,7 +48,7 @@ table! {
     pgbouncer_sessions: PgBouncerSessions if has_pgbouncer => [locked, stuck] as root [];
     mariadb: MariaDb if has_mariadb => [down, slow, locked, stuck, full, read_only, emptied, set_back] as root [];
     mysql: MySql if unix => [] as root [down, slow, locked, stuck, full, read_only, emptied, set_back];
-    sqlite: Sqlite if unix => [emptied] as root [locked, full, set_back];
+    sqlite: Sqlite if unix => [emptied] as root [locked, full, read_only, set_back];
     files: Files if unix => [emptied, set_back] as root [full, read_only];
 }
 

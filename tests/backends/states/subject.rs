@@ -85,6 +85,7 @@ impl Kind {
             (State::Full, Redis | Memcached) => "memory",
             (State::Full, MariaDb | MySql | Sqlite) => "is full",
             (State::Full, _) => "No space left",
+            (State::ReadOnly, Sqlite) => "I/O error",
             (State::ReadOnly, _) => "only",
             _ => "node ",
         }
@@ -217,6 +218,8 @@ impl Subject {
             (State::ReadOnly, Redis) => self.tell(&format!("REPLICAOF 127.0.0.1 {}", free_address().port())),
             (State::ReadOnly, MariaDb | MySql) => self.tell("SET GLOBAL read_only = 1"),
             (State::ReadOnly, Files) => shell(&self.data(), r#"mount -o remount,ro "$PWD""#),
+            // A file system cannot be remounted while the database is open.
+            (State::ReadOnly, Sqlite) => shell(&self.data(), "chattr +i db db-wal"),
             (State::ReadOnly, _) => self.tell("ALTER SYSTEM SET default_transaction_read_only = on; SELECT pg_reload_conf()"),
             (State::Emptied, Redis) => self.tell("FLUSHALL"),
             (State::Emptied, Memcached) => self.tell("flush_all"),
@@ -254,6 +257,7 @@ impl Subject {
             (State::ReadOnly, Redis) => self.tell("REPLICAOF NO ONE"),
             (State::ReadOnly, MariaDb | MySql) => self.tell("SET GLOBAL read_only = 0"),
             (State::ReadOnly, Files) => shell(&self.data(), r#"mount -o remount,rw "$PWD""#),
+            (State::ReadOnly, Sqlite) => shell(&self.data(), "chattr -i db db-wal"),
             (State::ReadOnly, _) => self.tell("ALTER SYSTEM RESET ALL; SELECT pg_reload_conf()"),
             (State::Emptied, Redis | Memcached) | (State::SetBack, _) => {}
             (State::Emptied, Sqlite | Files) => {
