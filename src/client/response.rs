@@ -12,7 +12,7 @@ pub(crate) struct ApiResponse {
 
 impl ApiResponse {
     /// Checks that `text` is a JSON object. Anything else means that the server is not a router.
-    pub(super) fn new(text: String) -> Result<Self, Failure> {
+    pub(crate) fn new(text: String) -> Result<Self, Failure> {
         if serde_json::from_str::<Fields<'_>>(&text).is_err() {
             return Err(Failure::failed("the response is not a JSON object; does --url name a ringhold router?"));
         }
