@@ -183,7 +183,8 @@ async fn a_removal_goes_on_after_its_client_has_disconnected() {
         "POST /api/cache/clear?pattern=*b HTTP/1.1\r\nHost: localhost\r\nX-Cache-Namespace: {namespace}\r\n\r\n"
     );
     TcpStream::connect(api.base().trim_start_matches("http://")).unwrap().write_all(head.as_bytes()).unwrap();
-    wait::until("the removal", async || matched(&api, "*b").await.is_empty()).await;
+    let total = async || api.get("/api/cache/keys?pattern=*b").await.ok()["total_keys"].clone();
+    wait::until("the removal", async || (total().await == 0).then_some(())).await;
 }
 
 /// The first step finishes the ranges of the living nodes, and the others take until the failover.
