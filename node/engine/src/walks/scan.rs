@@ -92,8 +92,7 @@ impl Engine {
         let mut page = PartialPage { request, items: Vec::new(), bytes: 0, next_hash: None };
         let first = self.shard_number(request.from_hash);
         for (passed, number) in self.shards_of(&selected).into_iter().filter(|number| *number >= first).enumerate() {
-            // The page may have begun at the very end of its first shard.
-            if self.fill_page(number, &mut selected, &mut page, passed > 1, now).is_break() {
+            if self.fill_page(number, &mut selected, &mut page, passed, now).is_break() {
                 break;
             }
         }
@@ -116,19 +115,19 @@ impl Engine {
         number: usize,
         selected: &mut Selected<'_>,
         page: &mut PartialPage<'_>,
-        is_sparse: bool,
+        passed: usize,
         now: Now,
     ) -> ControlFlow<()> {
         let (info, from_hash) = (selected.info.clone(), page.request.from_hash);
         let records = (page.request.records_max as usize).saturating_sub(page.items.len()).max(1);
-        let source = self.source_for(number, selected, Demand::Page { records, is_sparse }, now);
+        let source = self.source_for(number, selected, Demand::Page { records, passed }, now);
         if source == Source::Buckets {
             return self.walk_shard(number, selected, from_hash, now, &mut |shard, _, found, beyond| {
                 page.add_all(found.iter().map(|at| Item::of(shard.slots.get(*at), &info, now)), beyond)
             });
         }
         // The matches come in no order, so the cursor can advance only when the whole shard has been searched.
-        let mut interest = Interest { hashes: from_hash..=u64::MAX, last_key: None, must_finish: true };
+        let mut interest = Interest { hashes: from_hash..=u64::MAX, last_key: None, must_finish: passed == 0 };
         let mut lowest = Vec::new();
         self.search_in(number, source, selected, &mut interest, now, &mut |shard, found, interest| {
             lowest.extend(found.iter().map(|at| Item::of(shard.slots.get(*at), &info, now)));

@@ -29,10 +29,10 @@ pub(crate) enum Demand {
     All,
     /// The first ones in key order.
     FirstKeys,
-    /// This many, in hash order. `is_sparse` says that a whole shard has not filled the page.
+    /// This many, in hash order. `passed` is the number of shards that have not filled the page.
     Page {
         records: usize,
-        is_sparse: bool,
+        passed: usize,
     },
 }
 
@@ -88,15 +88,17 @@ impl Engine {
         let requested = parts.map(|part| part.items(Some(space))).sum::<u64>() as usize;
         let in_slots = shard.slots.capacity() / SKIPS_PER_LOOKUP + requested / READS_PER_LOOKUP;
         let in_buckets = match demand {
-            // In hash order, the walk ends as soon as the page is full.
-            Demand::Page { records: wanted, is_sparse: false } => {
+            // In hash order, the walk ends as soon as the page is full. That is unlikely once a whole shard has not
+            // filled it. The first one does not count, because the page may have begun at its very end.
+            Demand::Page { records: wanted, passed: 0 | 1 } => {
                 requested.min(wanted.saturating_mul(records) / candidates.unwrap_or(records))
             }
             _ => requested,
         };
         match candidates {
             Some(candidates) if candidates < in_slots.min(in_buckets) => Source::Leaves,
-            _ if in_slots < in_buckets => Source::Slots,
+            // A stopped pass over the slots does not advance the cursor, so a page must not begin with one.
+            _ if in_slots < in_buckets && !matches!(demand, Demand::Page { passed: 0, .. }) => Source::Slots,
             _ => Source::Buckets,
         }
     }
