@@ -130,7 +130,7 @@ impl Dispatcher {
             refused: None,
             backend_fault: None,
         };
-        let (timeout, mut is_long) = (deadline.remaining(), false);
+        let (first_view, timeout, mut is_long) = (view, deadline.remaining(), false);
         let mut give_up_at = Deadline::after(FAILOVER_TIMEOUT).earlier(deadline);
         let mut backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(100));
         loop {
@@ -154,6 +154,13 @@ impl Dispatcher {
                     give_up_at = Deadline::after(FAILOVER_TIMEOUT).earlier(deadline);
                     continue;
                 }
+            }
+            // Ranges that have a new primary will be served in a moment, so they get the rest of the timeout.
+            let has_moved = |range: &RangeId| {
+                view.route_of(*range).primary.is_some_and(|node| Some(node) != first_view.route_of(*range).primary)
+            };
+            if run.open.iter().any(has_moved) {
+                give_up_at = deadline;
             }
             if run.open.is_empty() || give_up_at.has_passed() {
                 let coverage = run.coverage(&self.view.load_full());

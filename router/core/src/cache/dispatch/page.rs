@@ -102,6 +102,11 @@ impl Dispatcher {
                     last = u64::MAX;
                     continue;
                 }
+                // A slow failover may still end in the time that is left.
+                Ok(part) if !part.coverage.is_complete() && last < u64::MAX => {
+                    last = u64::MAX;
+                    continue;
+                }
                 // The last ranges of the scan are missing. Earlier windows have contributed, so the page is incomplete.
                 Err(failure) if failure.reason == Reason::NoAnswer && from > request.from_hash => {
                     let lost = std::iter::successors(Some(from), |hash| (hash | within_range).checked_add(1));

@@ -151,3 +151,14 @@ async fn a_slow_scan_returns_a_short_page_before_the_deadline() {
     assert_eq!((page.entries.len(), page.next_hash), (0, Some(25 << 56)));
     assert!(deadline.remaining() >= Duration::from_millis(2_400), "there is time to answer");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_new_primary_that_is_still_taking_over_gets_the_whole_timeout() {
+    let (mock, ready_at) = (four(), tokio::time::Instant::now() + Duration::from_millis(4_500));
+    mock.kill(1);
+    mock.script(3, move |asked| match tokio::time::Instant::now() < ready_at {
+        true => Answer::Fault(Fault::Busy),
+        false => counts(asked),
+    });
+    assert!(count_with_takeover(&mock).await.coverage.is_complete());
+}
