@@ -121,7 +121,7 @@ def costs(cluster: Cluster, users: Users, keys: int) -> str:
     with Machine(core=None) as machine:
         valkey = machine.valkey()
         theirs = Users(valkey.ports[0])
-        users.grow(keys // 100)
+        users.grow(max(BLOCK, keys // 100))
         few, small = users.count, scanned_key(cluster, users.count)
         users.grow(keys // 10)
         build_index(cluster)
@@ -190,12 +190,14 @@ def main() -> None:
     parser.add_argument("--parts", nargs="+", choices=PARTS, default=PARTS)
     options, began = parser.parse_args(), time.monotonic()
     binary, keys, parts = options.binary.resolve(), options.keys, set(options.parts)
-    if not 100_000 <= keys <= 60_000_000:
-        parser.error("--keys must be between 100,000 and 60,000,000")
+    if not 10_000 <= keys <= 60_000_000:
+        parser.error("--keys must be between 10,000 and 60,000,000")
     if parts & {"export", "costs", "inserts"}:
         print("| CPU time of | first | second | ratio |\n| --- | --: | --: | --: |")
     if "export" in parts:
-        row("an exported item with twelve nodes, to three", *(exported_item(binary, nodes, keys // 25) for nodes in (12, SEEDS)))
+        row(
+            "an exported item with twelve nodes, to three", *(exported_item(binary, nodes, max(BLOCK, keys // 25)) for nodes in (12, SEEDS))
+        )
     with Machine(core=None) as machine:
         cluster = Cluster(machine, binary, PATIENCE_SECONDS)
         users = Users(cluster.redis_port)

@@ -3,6 +3,7 @@
 import itertools
 import json
 import signal
+import time
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
@@ -53,7 +54,7 @@ def check(cluster: Cluster, users: Users) -> None:
     cases, numbers = list(itertools.product(CALLS, FORMS)), itertools.count()
     calls = [partial(make_call, cluster, call, form) for call, form in cases]
     theirs = [key for call, form in cases for key in keys_of(call + form)]
-    doomed = list({users.prefix(turn) + "7" for turn in range(500)})
+    doomed = list({users.prefix(turn) + "7" for turn in range(50)})
     print(f"\nThe smallest node holds {min(node.metric('records') for node in cluster.nodes):,} records.\n")
     with Redis(cluster.redis_port) as writer, Redis(cluster.redis_port, TENANT_DATABASE) as tenant, Redis(cluster.redis_port) as redis:
         plant(tenant, theirs)
@@ -65,13 +66,13 @@ def check(cluster: Cluster, users: Users) -> None:
             tenant("INCR", "counter")
             expect("the number of the other tenant's keys", len(tenant("KEYS", "*:clearsuffix")), MATCHES)
 
-        with repeating(write, use_other_namespace) as others, repeating(*calls) as calm:
+        with repeating(write, use_other_namespace) as others, repeating(*calls, pause=0.25) as calm:
             api(cluster, "keys")
         victim = cluster.follower()
-        with repeating(write, use_other_namespace) as disturbed, repeating(*calls) as failing, ThreadPoolExecutor() as pool:
+        with repeating(write, use_other_namespace) as disturbed, repeating(*calls, pause=0.25) as failing, ThreadPoolExecutor() as pool:
             removal = pool.submit(api, cluster, "clear?pattern=user:*:7", {})
             while not removal.done() and redis("EXISTS", *doomed) == len(doomed):
-                pass
+                time.sleep(0.01)
             expect("the end of the removal before the failover", removal.done() and removal.result(), False)
             cluster.stop(victim, signal.SIGKILL)
             removal.result()

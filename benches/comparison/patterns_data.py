@@ -97,12 +97,12 @@ def timed(work: Callable[[], object]) -> float:
 
 
 @contextmanager
-def repeating(*works: Callable[[], object]) -> Iterator[list[list[float]]]:
+def repeating(*works: Callable[[], object], pause: float = 0.005) -> Iterator[list[list[float]]]:
     """Repeats each piece of work in a thread of its own, at least once, and collects its durations. Its error is raised at the end."""
     is_over, durations = Event(), [list[float]() for _ in works]
 
     def repeat(work: Callable[[], object], own: list[float]) -> None:
-        while not own or not is_over.wait(0.005):
+        while not own or not is_over.wait(pause):
             own.append(timed(work))
 
     with ThreadPoolExecutor(len(works)) as pool:
