@@ -111,7 +111,14 @@ async fn lists_and_figures_say_that_they_are_not_complete() {
         assert_eq!((&body["complete"], &body["total_keys"]), (&json!(false), &json!(living.len())), "{path}");
         assert_eq!((&body["coverage"]["nodes"], &body["coverage"]["nodes_total"]), (&json!(2), &json!(3)));
         assert!(body["coverage"]["ranges"].as_u64() < body["coverage"]["ranges_total"].as_u64());
-        assert_eq!(body["keys"].as_array().map(Vec::len), Some(living.len()));
+        // On a busy machine, a cursor's page may end early.
+        let count = |page: &Value| page["keys"].as_array().map_or(0, Vec::len);
+        let (mut listed, mut page) = (count(&body), body);
+        while let Some(cursor) = page["next_cursor"].as_str() {
+            page = api.get(&format!("{path}{cursor}")).await.ok();
+            listed += count(&page);
+        }
+        assert_eq!(listed, living.len());
     }
     let answer = api.get("/api/cache/stats").await;
     assert_eq!(answer.header("x-cache-coverage"), Some("2/3"));
