@@ -121,7 +121,7 @@ async fn items_are_found_by_tag_in_pages() {
     assert_eq!((names(&page), &page["total_keys"]), (vec!["k5"], &json!(1)));
     let walked = api.get("/api/cache/keys?cursor=").await.ok();
     assert!(walked["keys"].as_array().expect("a list").iter().all(|row| row["tags"][0].is_string()), "{walked}");
-    let walked = api.get("/api/cache/keys?cursor=&tag=odd").await.ok();
+    let walked = api.get("/api/cache/keys?cursor=&tag=odd&limit=3").await.ok();
     let found: BTreeSet<_> = names(&walked).into_iter().collect();
     assert_eq!((found, &walked["total_keys"]), (BTreeSet::from(["k1", "k3", "k5"]), &json!(3)));
 }

@@ -16,6 +16,7 @@ use ringhold_model::{
     },
 };
 use ringhold_rpc::{Call, Deadline, Handled, fair::ThreadPermit};
+use serde::Deserialize;
 use tokio::time::Instant;
 
 use super::{
@@ -235,9 +236,18 @@ fn remove_from(base: &Base, body: &Bytes, ranges: &[RangeId], limits: WalkLimits
 
 /// Decodes a removal by tag or pattern, and the attribution that follows it from feature level 4 on.
 fn read_removal(body: &Bytes) -> Result<(RemoveRequest<'_>, Option<Attribution<'_>>), Fault> {
+    read_with_trailer(body)
+}
+
+/// Decodes a scan, and the tag that may follow it from feature level 5 on.
+pub(super) fn read_scan(body: &Bytes) -> Result<(ScanRequest<'_>, Option<&str>), Fault> {
+    read_with_trailer(body)
+}
+
+fn read_with_trailer<'a, R: Deserialize<'a>, T: Deserialize<'a>>(body: &'a Bytes) -> Result<(R, Option<T>), Fault> {
     let (request, rest) = decode_next(body).map_err(|_| Fault::Malformed)?;
-    let client = (!rest.is_empty()).then(|| decode(rest)).transpose().map_err(|_| Fault::Malformed)?;
-    Ok((request, client))
+    let trailer = (!rest.is_empty()).then(|| decode(rest)).transpose().map_err(|_| Fault::Malformed)?;
+    Ok((request, trailer))
 }
 
 /// The state of a call after its walk.
@@ -260,7 +270,7 @@ struct Subject {
 /// Decodes which space and operation a call addresses. Returns `None` for statistics calls.
 fn subject(method: Method, body: &Bytes) -> Result<Option<Subject>, Fault> {
     let (selection, operation) = match method {
-        Method::Scan => (read::<ScanRequest<'_>>(body)?.selection, Operation::Scan),
+        Method::Scan => (read_scan(body)?.0.selection, Operation::Scan),
         Method::FirstKeys | Method::UncountedKeys => {
             (read::<FirstKeysRequest<'_>>(body)?.selection, Operation::FirstKeys)
         }
@@ -275,6 +285,7 @@ fn subject(method: Method, body: &Bytes) -> Result<Option<Subject>, Fault> {
     let lookup = match (method, selection.pattern) {
         (Method::Remove | Method::TaggedKeys, None) => Lookup::Tags,
         (Method::TaggedKeys, _) if !read::<TaggedKeysRequest<'_>>(body)?.is_union => Lookup::Tags,
+        (Method::Scan, _) if read_scan(body)?.1.is_some() => Lookup::Tags,
         (_, pattern) => pattern.map_or(Lookup::Scan, Lookup::of),
     };
     Ok(Some(Subject { view: selection.view, key: (selection.namespace, selection.backend), operation, lookup }))
@@ -321,8 +332,8 @@ fn walk(base: &Base, method: Method, body: &Bytes, stop: Stop<'_>, limits: WalkL
     let (view, now) = (engine.applied_index(), base.clock.now());
     let mut found = match method {
         Method::Scan => {
-            let request: ScanRequest<'_> = read(body)?;
-            WalkResult::Page(engine.scan(&request, now, stop)?, request.content, Notes::new())
+            let (request, tag) = read_scan(body)?;
+            WalkResult::Page(engine.scan_tagged(&request, tag, now, stop)?, request.content, Notes::new())
         }
         Method::FirstKeys | Method::UncountedKeys => {
             WalkResult::FirstKeys(engine.first_keys_within(&read(body)?, method == Method::FirstKeys, now, limits)?)
@@ -354,6 +365,6 @@ fn encode_response(base: &Base, mut found: WalkResult, body: &Bytes, view: u64) 
     found.encode(view)
 }
 
-pub(super) fn read<'a, T: serde::Deserialize<'a>>(body: &'a Bytes) -> Result<T, Fault> {
+pub(super) fn read<'a, T: Deserialize<'a>>(body: &'a Bytes) -> Result<T, Fault> {
     decode(body).map_err(|_| Fault::Malformed)
 }

@@ -6,12 +6,12 @@ use ringhold_model::{
     config::Backend,
     wire::{
         CountReply, Fault, FirstKeysReply, LargestKeysReply, PurgeReply, RemoveReply, ScanContent, ScanEntry, ScanNote,
-        ScanReply, ScanRequest, Selection, SurveyReply, encode,
+        ScanReply, Selection, SurveyReply, encode,
     },
 };
 use serde::Serialize;
 
-use super::many::read;
+use super::many::read_scan;
 use crate::tiering::requests::{ExternalPage, Notes};
 
 /// Maximum total size of the keys in one response, in bytes. Cursor-based scans are not subject to it.
@@ -51,7 +51,7 @@ impl WalkResult {
             ScanContent::Full | ScanContent::Exported | ScanContent::Readable => Block::is_uncached,
             ScanContent::EncryptionKeys => Block::is_in_tiers,
         };
-        let Selection { namespace, backend, .. } = read::<ScanRequest<'_>>(body)?.selection;
+        let Selection { namespace, backend, .. } = read_scan(body)?.0.selection;
         let needs_backend = backend != Backend::Memory || page.items.iter().any(|item| needs_row(&item.block));
         Ok(needs_backend.then_some(ExternalPage { page, notes, content: *content, namespace, backend }))
     }
@@ -84,7 +84,7 @@ impl WalkResult {
         if !content.has_values() {
             return Ok(());
         }
-        let Selection { namespace, backend, .. } = read::<ScanRequest<'_>>(body)?.selection;
+        let Selection { namespace, backend, .. } = read_scan(body)?.0.selection;
         for item in page.items.iter_mut().filter(|item| item.block.is_apart()) {
             match engine.open((namespace, backend), item) {
                 Err(Fault::Unreadable(why)) => {

@@ -196,6 +196,8 @@ impl FeatureLevel {
     pub const WALK_STEPS: Self = Self::V5;
     /// A node can list its first keys without counting the others.
     pub const UNCOUNTED_KEYS: Self = Self::V5;
+    /// A tag may follow a scan request, and the page then has only the records that carry it.
+    pub const TAGGED_SCANS: Self = Self::V5;
 }
 
 /// The features of release 0.4.0 that concern fills.

@@ -225,3 +225,28 @@ fn the_steps_of_a_walk_add_up_to_the_whole() {
     }
     assert!(removed.len() >= 3 && removed.iter().sum::<u64>() == 18_000, "{removed:?}");
 }
+
+#[test]
+fn pages_by_tag_cost_their_own_keys() {
+    let mut rig = users(2, 0);
+    for n in 0..20_000 {
+        let tags = [("half", 2), ("some", 25), ("rare", 1_000)].into_iter().filter(|(_, each)| n % each == 0);
+        rig.set(&user(n), &New { tags: tags.map(|(tag, _)| tag).collect(), ..New::value(b"1") });
+    }
+    for (tag, each, records_max) in [("half", 2, 100), ("some", 25, 300), ("rare", 1_000, 7)] {
+        let (mut found, mut next) = (Vec::new(), Some(0));
+        let visited = visits::count(|| {
+            while let Some(from_hash) = next {
+                let (selection, content) = (rig.selection(None), ScanContent::Info);
+                let request = ScanRequest { selection, from_hash, records_max, bytes_max: u32::MAX, content };
+                let page = rig.engine.scan_tagged(&request, Some(tag), rig.now, &|| false).unwrap();
+                found.extend(page.items.iter().map(|item| item.block.key().to_owned()));
+                next = page.next_hash;
+            }
+        });
+        let mut expected: Vec<_> = (0..20_000).step_by(each).map(user).collect();
+        expected.sort_by_key(|key| rig.hash(key));
+        assert_eq!(found, expected, "{tag}");
+        assert!((visited as usize) < 30 * found.len(), "{tag}: {visited}");
+    }
+}

@@ -88,7 +88,19 @@ impl Engine {
     /// Returns a page of records, which are shared rather than copied. Locks are held only briefly, whatever the page
     /// size. If the scan is stopped, the page ends early.
     pub fn scan(&self, request: &ScanRequest<'_>, now: Now, stop: Stop<'_>) -> Result<Page, Fault> {
+        self.scan_tagged(request, None, now, stop)
+    }
+
+    /// Like [`Engine::scan`], optionally only for the records that carry a tag.
+    pub fn scan_tagged(
+        &self,
+        request: &ScanRequest<'_>,
+        tag: Option<&str>,
+        now: Now,
+        stop: Stop<'_>,
+    ) -> Result<Page, Fault> {
         let mut selected = self.select(&request.selection, stop)?;
+        selected.tag = tag;
         let mut page = PartialPage { request, items: Vec::new(), bytes: 0, next_hash: None };
         let first = self.shard_number(request.from_hash);
         for (passed, number) in self.shards_of(&selected).into_iter().filter(|number| *number >= first).enumerate() {

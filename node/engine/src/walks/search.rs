@@ -17,6 +17,8 @@ const SKIPS_PER_LOOKUP: usize = 12;
 pub(crate) enum Source {
     /// The leaves of the prefix index that may hold matches.
     Leaves,
+    /// The slots that the tag index has for the walk's tag.
+    Tag,
     /// All slots of the shard, which lie side by side in memory.
     Slots,
     /// The buckets of the hash index, in the requested ranges.
@@ -69,6 +71,12 @@ impl Engine {
     pub(crate) fn source_for(&self, number: usize, selected: &Selected<'_>, demand: Demand, now: Now) -> Source {
         let (mut shard, space) = (self.shards[number].lock(), selected.info.number);
         let records = shard.space_at(space).map_or(0, |space| space.index.len());
+        if let (Some(tag), Demand::Page { records: wanted, .. }) = (selected.tag, demand) {
+            // The tag index costs all records with the tag. If there are more than this, hash order fills the page sooner.
+            let tagged_max = wanted.saturating_mul(records).isqrt();
+            let is_rare = shard.space_at(space).is_some_and(|space| space.tags.slots(tag, 0).nth(tagged_max).is_none());
+            return if is_rare { Source::Tag } else { Source::Buckets };
+        }
         let is_plain_page = !selected.has_pattern() && matches!(demand, Demand::Page { .. });
         if records < INDEXED_RECORDS_MIN || is_plain_page {
             return Source::Buckets;
@@ -129,7 +137,7 @@ impl Engine {
             return self.walk_shard(number, selected, 0, now, &mut |shard, _, slots, _| found(shard, slots, interest));
         }
         let first_hash = (number as u64).checked_shl(64 - self.shared.shard_bits).unwrap_or(0);
-        let _pinned = (source == Source::Slots).then(|| self.shards[number].lock().pin());
+        let _pinned = (source != Source::Leaves).then(|| self.shards[number].lock().pin());
         let (mut cursor, mut next_slot) = (LeafCursor { prefix: 0, key: Vec::new() }, 0);
         let (mut slots, mut may_stop) = (Vec::new(), true);
         loop {
@@ -138,10 +146,13 @@ impl Engine {
             may_stop = !interest.must_finish;
             let (served, space) = (selected.serve(&mut shard), selected.info.number);
             slots.clear();
-            let mut next_key = None;
+            let (mut next_key, mut next_tagged) = (None, None);
             if source == Source::Slots {
                 slots.extend(next_slot..next_slot + SLOTS_PER_LOCK as u32);
                 next_slot += SLOTS_PER_LOCK as u32;
+            } else if source == Source::Tag {
+                (slots, next_tagged) = shard.some_tagged_slots(space, selected.tag.as_slice(), next_slot);
+                next_slot = next_tagged.unwrap_or(next_slot);
             } else if let Some((index, slab)) = shard.prefix_index(space).filter(|(index, _)| index.is_built()) {
                 index.tree.flush(slab);
                 next_key = cursor.read_leaf(index, &selected.prefixes, interest, &mut slots);
@@ -162,11 +173,12 @@ impl Engine {
             slots.retain(|at| {
                 let slot = shard.slots.get(*at);
                 selected.selects(&shard, slot, now)
-                    && (source == Source::Slots || cursor.is_new_key(&selected.prefixes, slot.block().key_bytes()))
+                    && (source != Source::Leaves || cursor.is_new_key(&selected.prefixes, slot.block().key_bytes()))
             });
             found(&mut shard, &slots, interest)?;
             let has_more = match source {
                 Source::Slots => shard.slots.has(next_slot),
+                Source::Tag => next_tagged.is_some(),
                 _ => cursor.move_to(next_key) < selected.prefixes.len(),
             };
             selected.end_lock(shard);

@@ -71,6 +71,8 @@ pub(crate) struct Selected<'a> {
     locks: u32,
     pub info: Arc<SpaceInfo>,
     pattern: Option<Pattern>,
+    /// A tag that the records must carry too.
+    pub tag: Option<&'a str>,
     /// Each matching key begins with one of these texts. There are none if the pattern begins with a wildcard.
     pub prefixes: Vec<String>,
     /// The requested ranges, sorted and without duplicates.
@@ -128,6 +130,7 @@ impl Engine {
             info: info.clone(),
             prefixes: pattern.as_ref().map_or_else(|| vec![String::new()], Pattern::stored_prefixes),
             pattern,
+            tag: None,
             ranges,
             lost: Vec::new(),
             replicas_min: 0,
@@ -434,6 +437,7 @@ impl Selected<'_> {
     /// records that are still in their stale window, because those could still be served.
     pub(crate) fn selects(&self, shard: &Shard, slot: &Slot, now: Now) -> bool {
         self.matches(slot)
+            && self.tag.is_none_or(|tag| slot.block().tags().any(|own| own == tag))
             && if self.replicas_min == 0 { shard.is_visible(slot, now) } else { shard.is_kept(slot, now.mono_ms) }
     }
 

@@ -26,12 +26,21 @@ impl Cache {
 
     /// Returns one page of a scan in hash order. The page lacks the records of nodes that do not respond.
     pub async fn page(&self, request: PageRequest<'_>, deadline: Deadline) -> Result<Page, Failure> {
+        self.tagged_page(request, None, deadline).await
+    }
+
+    async fn tagged_page(
+        &self,
+        request: PageRequest<'_>,
+        tag: Option<&str>,
+        deadline: Deadline,
+    ) -> Result<Page, Failure> {
         usage::pause().await;
         let mut memory = Reservation::default();
         let has_values = request.content.has_values();
         let nodes = self.dispatcher.view.load().holders();
         memory.resize_by(if has_values { nodes * PAGE_BYTES_MAX as usize } else { 0 }, deadline).await?;
-        self.dispatcher.page(request, deadline).await
+        self.dispatcher.page(request, tag, deadline).await
     }
 
     /// Returns a page with the full number of records, unless the scan ends first, by joining several pages.
@@ -40,14 +49,25 @@ impl Cache {
     /// If few keys match, this function stops after half of the remaining time and
     /// returns a short page.
     pub async fn whole_page(&self, request: PageRequest<'_>, deadline: Deadline) -> Result<Page, Failure> {
+        self.whole_tagged_page(request, None, deadline).await
+    }
+
+    /// Like [`Cache::whole_page`], optionally for the records that carry a tag. Below feature level 5, the page has other
+    /// records too.
+    pub async fn whole_tagged_page(
+        &self,
+        request: PageRequest<'_>,
+        tag: Option<&str>,
+        deadline: Deadline,
+    ) -> Result<Page, Failure> {
         let give_up_at = Deadline::after(deadline.remaining() / 2);
-        let mut whole = self.page(request, deadline).await?;
+        let mut whole = self.tagged_page(request, tag, deadline).await?;
         while let Some(from_hash) = whole.next_hash
             && whole.entries.len() < request.records_max
             && !give_up_at.has_passed()
         {
             let records_max = request.records_max - whole.entries.len();
-            let more = self.page(PageRequest { from_hash, records_max, ..request }, deadline).await;
+            let more = self.tagged_page(PageRequest { from_hash, records_max, ..request }, tag, deadline).await;
             // Return the records found so far. If the error persists, the request for the next page reports it.
             let Ok(more) = more else { break };
             // The next request has its whole timeout to wait for a failover.

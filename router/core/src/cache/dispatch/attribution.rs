@@ -12,13 +12,13 @@ use crate::{identity::Payer, usage, view::View};
 /// the command's name unless it is the current request's.
 pub(super) type Removers = smallvec::SmallVec<[(u64, u64, Option<&'static str>); 2]>;
 
-/// A request that is followed by its attribution, if it has one.
-pub(super) struct Attributed<'a, R>(pub(super) R, pub(super) Option<&'a Attribution<'a>>);
+/// A request that is followed by an optional value, such as its attribution, which older nodes cannot decode.
+pub(super) struct WithTrailer<R, T>(pub(super) R, pub(super) Option<T>);
 
-impl<R: Serialize> Serialize for Attributed<'_, R> {
+impl<R: Serialize, T: Serialize> Serialize for WithTrailer<R, T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        match self.1 {
-            Some(attribution) => (&self.0, attribution).serialize(serializer),
+        match &self.1 {
+            Some(trailer) => (&self.0, trailer).serialize(serializer),
             None => self.0.serialize(serializer),
         }
     }

@@ -7,12 +7,13 @@ use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 use ringhold_model::{
-    NodeId,
+    FeatureLevel, NodeId,
     wire::{Method, ScanContent, ScanNote, ScanReply, ScanRequest, Selection, decode, decode_next},
 };
 use ringhold_rpc::{CallError, Deadline};
 
 use super::{
+    attribution::WithTrailer,
     coverage::Coverage,
     dispatcher::Dispatcher,
     fan_out::{FanOut, Filter, NodeResult},
@@ -87,7 +88,13 @@ struct Room {
 impl Dispatcher {
     /// Returns one page of a scan in hash order. A key that exists throughout the scan is returned exactly once, even
     /// if ranges move, because the cursor is a position in the hash space and not on a node.
-    pub(crate) async fn page(&self, request: PageRequest<'_>, deadline: Deadline) -> Result<Page, Failure> {
+    pub(crate) async fn page(
+        &self,
+        request: PageRequest<'_>,
+        tag: Option<&str>,
+        deadline: Deadline,
+    ) -> Result<Page, Failure> {
+        let tag = tag.filter(|_| self.view.load().state.level >= FeatureLevel::TAGGED_SCANS);
         let within_range = u64::MAX >> self.view.load().state.range_bits;
         // Each window has time for a failover, and leaves time to ask the other nodes instead.
         let [enough_at, window_deadline] = [1, 8].map(|tenths| Deadline::after(deadline.remaining() / 10 * tenths));
@@ -96,7 +103,7 @@ impl Dispatcher {
         let (mut entries, mut from, mut last) = (Vec::new(), request.from_hash, request.from_hash | within_range);
         loop {
             let own_deadline = if last == u64::MAX { deadline } else { window_deadline };
-            let part = match self.window(request, from..=last, room, own_deadline).await {
+            let part = match self.window(request, tag, from..=last, room, own_deadline).await {
                 // The window's nodes are gone. The scan goes on with the other nodes, and reports what it lacks.
                 Err(failure) if failure.reason == Reason::NoAnswer && last < u64::MAX => {
                     last = u64::MAX;
@@ -134,6 +141,7 @@ impl Dispatcher {
     async fn window<'f>(
         &self,
         PageRequest { filter, content, .. }: PageRequest<'f>,
+        tag: Option<&str>,
         hashes: RangeInclusive<u64>,
         room: Room,
         deadline: Deadline,
@@ -144,7 +152,7 @@ impl Dispatcher {
         let ask = |selection: Selection<'f>| {
             let share = room.records.saturating_mul(2 * selection.ranges.len()) / ranges;
             let records_max = share.saturating_add(SPARE_RECORDS).min(room.records).try_into().unwrap_or(u32::MAX);
-            ScanRequest { selection, from_hash, records_max, bytes_max: room.bytes as u32, content }
+            WithTrailer(ScanRequest { selection, from_hash, records_max, bytes_max: room.bytes as u32, content }, tag)
         };
         let merge = |(more, stopped_at): PagePart| {
             entries.extend(more);

@@ -12,7 +12,7 @@ use ringhold_rpc::{CallError, Deadline};
 use serde::Serialize;
 
 use super::{
-    attribution::{Attributed, append_attribution},
+    attribution::{WithTrailer, append_attribution},
     coverage::Coverage,
     dispatcher::Dispatcher,
     fan_out::{FanOut, Filter, Gathered, NodeResult},
@@ -126,7 +126,7 @@ impl Dispatcher {
         let mut attribution = Vec::new();
         append_attribution(&self.view.load(), &[(0, 0, None)], &mut attribution);
         let attribution: Option<Attribution<'_>> = decode(&attribution).ok();
-        let ask = |selection| Attributed(RemoveRequest { selection, tags: tags.to_vec() }, attribution.as_ref());
+        let ask = |selection| WithTrailer(RemoveRequest { selection, tags: tags.to_vec() }, attribution.as_ref());
         let mut count = 0;
         let merge = |removed: u64| {
             count += removed;

@@ -103,7 +103,7 @@ async fn a_page_without_any_response_is_not_the_end_of_a_scan() {
     let mock = four();
     (1..=4).for_each(|node| mock.kill(node));
     let request = PageRequest { filter: FILTER, from_hash: 0, records_max: 10, content: ScanContent::Full };
-    let page = mock.dispatcher.page(request, soon()).await;
+    let page = mock.dispatcher.page(request, None, soon()).await;
     assert!(page.is_err(), "{page:?}");
 }
 
