@@ -160,11 +160,10 @@ impl Registry {
         }
     }
 
-    pub(crate) fn next_view(&mut self, state: &ClusterState, me: NodeId, old: &View, node: &Shared) -> View {
-        let default = state.namespace_id(DEFAULT_NAMESPACE);
+    fn view_without_spaces(&self, state: &ClusterState, me: NodeId) -> View {
         let is_held =
             |record: &&RangeRecord| record.in_sync.iter().chain(&record.pending).any(|member| member.node == me);
-        let mut view = View {
+        View {
             held_ranges: state.ranges.iter().filter(is_held).count() as u64,
             is_led: state.ranges.iter().map(|record| record.primary == Some(me)).collect(),
             index: state.applied,
@@ -172,7 +171,12 @@ impl Registry {
             level: state.level,
             hash_seed: state.hash_seed,
             ..self.empty_view()
-        };
+        }
+    }
+
+    pub(crate) fn next_view(&mut self, state: &ClusterState, me: NodeId, old: &View, node: &Shared) -> View {
+        let default = state.namespace_id(DEFAULT_NAMESPACE);
+        let mut view = self.view_without_spaces(state, me);
         let led = (state.primaries_of(me).count(), state.ranges.len());
         for (&namespace, record) in &state.namespaces {
             let known = old.space(namespace, Backend::Memory).and_then(|info| info.allowance.as_ref());
