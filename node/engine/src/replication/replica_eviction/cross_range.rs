@@ -158,6 +158,7 @@ impl Shard {
     ) -> Vec<Block> {
         let (mut to_drop, mut without) = (Vec::new(), [false; POOL_LISTS]);
         while bytes > 0
+            && self.shares_a_range_with(filter.member)
             && let Some(list) = fullest_list(pools, false, without)
         {
             without[list] = true;
@@ -198,6 +199,9 @@ impl Shard {
         pools: &[Arc<Pool>],
         list: usize,
     ) -> Option<u32> {
+        if !self.shares_a_range_with(filter.member) {
+            return None;
+        }
         let is_evictable = |at: u32| self.is_evictable_for(shared, filter, at);
         let first = |pool: &Arc<Pool>| {
             self.lists.walk(&self.slots, pool, list).take(EXAMINED_MAX).find(|(_, at)| is_evictable(*at))
@@ -205,11 +209,18 @@ impl Shard {
         pools.iter().filter_map(first).min().map(|(_, at)| at)
     }
 
+    /// Returns whether this node leads a range of the shard in which the member is in sync.
+    fn shares_a_range_with(&self, member: NodeId) -> bool {
+        self.parts.iter().any(|part| part.range.has_taken(member, 0))
+    }
+
     /// Returns whether a record may be evicted now, and whether doing so would make room at the member.
     fn is_evictable_for(&self, shared: &Shared, filter: &VictimFilter, at: u32) -> bool {
         let slot = self.slots.get(at);
         let range = &self.parts[self.part_index(shared, slot.hash)].range;
-        range.has_taken(filter.member, slot.block().version().seq)
+        // The first check spares the records of other members a CPU cache miss for their version.
+        range.has_taken(filter.member, 0)
+            && range.has_taken(filter.member, slot.block().version().seq)
             && self.may_remove(shared, slot.hash)
             && filter.only.is_none_or(|only| only == slot.space)
             && !(filter.counts_items && charge::items(slot.block()) == 0)
