@@ -1,11 +1,13 @@
 //! A pending member's side of a fill: makes room for each chunk, applies it, and compares the digests (rule C1).
 
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, atomic::Ordering::Relaxed};
 
 use ringhold_model::{fail_point::FailPoint, key::range_of};
 
 use super::scope::{OwnedResponse, RequestScope, Scratch, no_room};
 use crate::{
+    policy::Pool,
+    records::Budget,
     replica::{
         Range, Refusal,
         message::{ChunkRecord, ChunkRef, Digest, Message, MessageResponse, Preparation, Reuse},
@@ -17,6 +19,9 @@ use crate::{
 const RESERVED_MS: u64 = 1_000;
 /// The room that is reserved for a chunk, as a multiple of its size. Charges exceed sizes, and spaces vary between chunks.
 const ROOM_FACTOR: f64 = 1.5;
+/// The most room that a fill leaves free for writes.
+const SPARE_ITEMS_MAX: u64 = 1_024;
+const SPARE_BYTES_MAX: u64 = 256 << 10;
 
 impl Engine {
     /// Releases the room for chunks that have not arrived, and notes whether retained records can be freed.
@@ -35,7 +40,7 @@ impl Engine {
     }
 
     /// Reserves room for the next chunk, and lists the retained records that it may reuse. No more is reserved than the
-    /// range still lacks, so nothing is evicted in vain.
+    /// range still lacks.
     pub(super) fn prepare_for_chunk(
         &self,
         scope: &RequestScope<'_>,
@@ -73,11 +78,26 @@ impl Engine {
             lacking = (lacking.0 - items, lacking.1 - bytes);
             pools.push((info.pool.clone(), items, bytes));
         }
-        let room = ChunkRoom { pools, until_ms: scope.now.mono_ms + RESERVED_MS };
+        let largest = pools.iter().max_by_key(|(_, _, bytes)| *bytes);
+        let spare = largest.filter(|(_, _, bytes)| *bytes > 0 && preparation.may_evict);
+        let (spare, count) = (spare.map(|(pool, ..)| self.spare_room(pool)), pools.len());
+        pools.extend(spare);
+        let mut room = ChunkRoom { pools, until_ms: scope.now.mono_ms + RESERVED_MS };
         plan.reserve_for_chunk(&shard, &room).map_err(|shortage| no_room(applied, shortage))?;
+        room.pools.drain(count..).for_each(|(pool, items, bytes)| pool.release(&self.shared.total, items, bytes));
         shard.parts[part].chunk_room = room;
         let inventory = shard.inventory(&self.shared, part, preparation.from, chunk_bytes);
         Ok(OwnedResponse::Plain(MessageResponse::Prepared(Box::new(inventory))))
+    }
+
+    /// Returns the items and bytes that a fill leaves free: a thousandth of the limits at most. If it took all the room,
+    /// each replicated write would be refused first, and would wait behind more chunks for its retry.
+    fn spare_room(&self, pool: &Arc<Pool>) -> (Arc<Pool>, u64, u64) {
+        let share = |limit: fn(&Budget) -> u64| {
+            let budgets = pool.budget.iter().chain(pool.is_in_total.then_some(&self.shared.total));
+            budgets.map(limit).filter(|max| *max > 0).min().unwrap_or(0) / 1_000
+        };
+        (pool.clone(), share(Budget::max_items).min(SPARE_ITEMS_MAX), share(Budget::max_bytes).min(SPARE_BYTES_MAX))
     }
 
     /// Applies a chunk, and removes the retained records in its interval that `reuse` does not confirm.

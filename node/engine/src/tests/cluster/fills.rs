@@ -74,3 +74,18 @@ fn an_eviction_travels_without_its_hash_once_all_nodes_can_compute_it() {
         world.assert_equal(1);
     }
 }
+
+#[test]
+fn a_fill_leaves_room_for_writes() {
+    let mut world = World::with(CacheConfig { max_items: 2_000, ..unlimited() }, 2, false, 300);
+    world.down(1);
+    world.come_to_rest();
+    (0..10).for_each(|n| world.put(0, &world.key_in(0, n), "1"));
+    let keys = (0..).map(|n| format!("key{n}")).filter(|key| world.key_range(key) == 1);
+    let keys: Vec<_> = keys.take(2_000).collect();
+    drop(world.set_all(2, &keys));
+    assert_eq!(world.nodes[2].engine.held().0, 2_000);
+    world.add_pending(0, 2);
+    world.apply_state_on_all();
+    assert_eq!((world.finish_fill(0), world.nodes[2].engine.held().0), (10, 1_998));
+}
