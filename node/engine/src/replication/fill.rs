@@ -22,6 +22,10 @@ const ROOM_FACTOR: f64 = 1.5;
 /// The most room that a fill leaves free for writes.
 const SPARE_ITEMS_MAX: u64 = 1_024;
 const SPARE_BYTES_MAX: u64 = 256 << 10;
+/// Evictions for chunks slow down while more effects than this are uncommitted, because clients' writes queue behind them.
+const BACKLOG_MAX: u64 = 512;
+/// Room is then made for one chunk per interval. Fills must not stop, because the backlog may be that of other work.
+const SLOW_INTERVAL_MS: u64 = 50;
 
 impl Engine {
     /// Releases the room for chunks that have not arrived, and notes whether retained records can be freed.
@@ -88,6 +92,23 @@ impl Engine {
         shard.parts[part].chunk_room = room;
         let inventory = shard.inventory(&self.shared, part, preparation.from, chunk_bytes);
         Ok(OwnedResponse::Plain(MessageResponse::Prepared(Box::new(inventory))))
+    }
+
+    /// Returns whether this node may evict for another chunk now. Its evictions go to other nodes than the chunk's sender,
+    /// so the sender's window does not limit them.
+    pub(super) fn may_evict_for_chunk(&self, now: Now) -> bool {
+        let (next_ms, mut backlog) = (&self.shared.ranges.next_chunk_eviction_ms, 0);
+        if now.mono_ms < next_ms.load(Relaxed) {
+            for shard in &self.shards {
+                for part in shard.lock().parts.iter().filter(|part| part.range.is_primary()) {
+                    backlog += part.range.applied().saturating_sub(part.range.committed());
+                }
+            }
+        }
+        if backlog <= BACKLOG_MAX {
+            next_ms.store(now.mono_ms + SLOW_INTERVAL_MS, Relaxed);
+        }
+        backlog <= BACKLOG_MAX
     }
 
     /// Returns the items and bytes that a fill leaves free: a thousandth of the limits at most. If it took all the room,

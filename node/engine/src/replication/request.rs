@@ -9,7 +9,7 @@ use super::{
 use crate::{
     replica::{
         Refusal,
-        message::{MessageResponse, Reply, Request},
+        message::{Body, MessageResponse, Reply, Request},
     },
     table::{Engine, Now, ROUND, Shortage},
 };
@@ -65,7 +65,7 @@ impl Engine {
         at: usize,
         scratch: &mut Scratch<'_>,
     ) -> Result<OwnedResponse, Refusal> {
-        let mut has_evicted = false;
+        let (mut has_evicted, mut is_paced) = (false, matches!(scope.messages[at].body, Body::Prepare(_)));
         loop {
             let responses = self.handle_message(scope, at, scratch);
             let Err(Refusal::NoRoom { applied, space, items, bytes }) = responses else { return responses };
@@ -75,6 +75,9 @@ impl Engine {
             }
             if !scope.messages[at].body.may_evict() {
                 return responses;
+            }
+            if std::mem::take(&mut is_paced) && !self.may_evict_for_chunk(scope.now) {
+                return Err(Refusal::Busy);
             }
             let has_made_room = self.drop_cached_values_for_replicas(shortage, scope.now)
                 || (!std::mem::replace(&mut has_evicted, true)

@@ -41,6 +41,8 @@ pub(crate) struct Ranges {
     pub has_late_members: AtomicBool,
     /// Whether fills use only the free room of their receivers. It is set when a node that saves its ranges stops.
     pub fills_without_evicting: AtomicBool,
+    /// The monotonic time from which this node evicts for a chunk even if its replicas lag.
+    pub next_chunk_eviction_ms: AtomicU64,
     /// Whether a range may have retained records to free. Only the thread that applies states and runs steps writes it.
     pub has_retained: AtomicBool,
     pub feed: Feed,

@@ -89,3 +89,26 @@ fn a_fill_leaves_room_for_writes() {
     world.apply_state_on_all();
     assert_eq!((world.finish_fill(0), world.nodes[2].engine.held().0), (10, 1_998));
 }
+
+#[test]
+fn a_full_member_slows_a_fill_down_while_its_own_replica_lags() {
+    let mut world = World::calm_with(CacheConfig { max_items: 600, ..unlimited() });
+    world.hand_over(1, 2);
+    world.come_to_rest();
+    (0..40).for_each(|n| world.put(0, &world.key_in(0, n), "1"));
+    let keys = (0..).map(|n| format!("key{n}")).filter(|key| world.key_range(key) == 1);
+    let keys: Vec<_> = keys.take(600).collect();
+    drop(world.set_all(2, &keys));
+    world.add_pending(0, 2);
+    world.apply_state_on_all();
+    let filled_after_ms = [0, 0, 50].map(|ms| {
+        world.mono_ms += ms;
+        for _ in 0..50 {
+            world.nodes[0].engine.nudge();
+            world.exchange((0, 2));
+        }
+        world.nodes[0].engine.progress(world.now()).fills[0].records
+    });
+    let [first, at_once, later] = filled_after_ms;
+    assert!(first == at_once && first < later && later < 40, "{filled_after_ms:?}");
+}
