@@ -73,7 +73,8 @@ async fn waiters_on_many_keys_use_none_of_the_quota_and_are_woken() {
         waiter.send(&format!("BLPOP{} 0", (0..1_000).map(|n| format!(" inbox:{index}:{n}")).collect::<String>())).await;
     }
     let mut root = Client::admin(&cluster).await;
-    while !root.call("INFO clients").await.contains("blocked_clients:3") {}
+    let blocked = async { while !root.call("INFO clients").await.contains("blocked_clients:3") {} };
+    tokio::time::timeout(wait::TIMEOUT, blocked).await.expect("the three clients block");
     let misses =
         async || admin(&cluster).in_namespace("team").get("/api/cache/stats").await.ok()["total_misses"].clone();
     let before = (figures(&cluster, ["reserved_bytes_total"]).await, misses().await);
