@@ -79,8 +79,8 @@ async fn fails_and_recovers(kind: Kind, state: State) {
     let mut case = Case::start(kind, state).await;
     case.subject.enter(state).await;
     let (api, backend) = (&case.api, kind.backend());
-    if state == State::ReadOnly {
-        // This needs no traffic.
+    if state == State::ReadOnly && kind != Kind::Sqlite {
+        // This needs no traffic, except with SQLite, whose only write lock the check does not take.
         degraded(api, backend).await;
     }
     let (written, is_over) = (Cell::new(0), Cell::new(false));

@@ -230,6 +230,11 @@ impl Subject {
                 if kind != Redis {
                     self.tell("BEGIN;\nDELETE FROM ringhold_items;\nINSERT INTO ringhold_items SELECT * FROM saved;\nCOMMIT");
                 }
+                if matches!(kind, MariaDb | MySql) {
+                    // These servers give their start in whole seconds, so a shorter run looks like the next one.
+                    let uptime = || self.ask("SHOW GLOBAL STATUS LIKE 'Uptime'").split_whitespace().last()?.parse().ok();
+                    wait::until("three seconds of uptime", async || uptime().filter(|seconds: &u64| *seconds >= 3)).await;
+                }
                 if kind != Sqlite {
                     self.stop();
                     self.leave(State::Down).await;
