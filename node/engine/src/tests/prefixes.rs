@@ -250,3 +250,21 @@ fn pages_by_tag_cost_their_own_keys() {
         assert!((visited as usize) < 30 * found.len(), "{tag}: {visited}");
     }
 }
+
+#[test]
+fn a_key_that_is_deleted_and_stored_again_during_a_walk_counts_once() {
+    let mut rig = users(1, 5_000);
+    let (last, moves) = (Cell::new(rig.next()), Cell::new(0));
+    let n = || last.replace(last.get() + 1);
+    let set = |key: &str| rig.run(key, Action::Set { n: n(), record: New::value(b"1").record() });
+    // The walk calls this between its locks. Another key takes the old slot each time.
+    let move_a_key = || {
+        let key = user(10 * moves.replace(moves.get() + 1));
+        rig.run(&key, Action::Delete { n: n(), when: Vec::new() });
+        set(&format!("{key} was here"));
+        set(&key);
+        false
+    };
+    let total = rig.engine.count(&rig.selection(Some("*:0")), rig.now, &move_a_key).unwrap().total;
+    assert_eq!((total, moves.get() > 10), (500, true));
+}

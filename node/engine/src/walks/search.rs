@@ -2,7 +2,12 @@
 //!
 //! Whatever the source, a record that exists throughout the search is visited exactly once.
 
-use std::ops::{ControlFlow, RangeInclusive};
+use std::{
+    collections::BTreeSet,
+    ops::{ControlFlow, RangeInclusive},
+};
+
+use xxhash_rust::xxh3::xxh3_128;
 
 use super::selection::{SLOTS_PER_LOCK, Selected};
 use crate::table::{Engine, INDEXED_RECORDS_MIN, Now, PrefixIndex, Shard};
@@ -139,7 +144,7 @@ impl Engine {
         let first_hash = (number as u64).checked_shl(64 - self.shared.shard_bits).unwrap_or(0);
         let _pinned = (source != Source::Leaves).then(|| self.shards[number].lock().pin());
         let (mut cursor, mut next_slot) = (LeafCursor { prefix: 0, key: Vec::new() }, 0);
-        let (mut slots, mut may_stop) = (Vec::new(), true);
+        let (mut slots, mut may_stop, mut seen) = (Vec::new(), true, BTreeSet::new());
         loop {
             selected.begin_lock_if(may_stop, first_hash.max(*interest.hashes.start()))?;
             let mut shard = self.shards[number].lock();
@@ -175,6 +180,10 @@ impl Engine {
                 selected.selects(&shard, slot, now)
                     && (source != Source::Leaves || cursor.is_new_key(&selected.prefixes, slot.block().key_bytes()))
             });
+            if source == Source::Slots && selected.replicas_min == 0 {
+                // A key that was deleted and stored again may be in a later slot, and a read must not count it twice.
+                slots.retain(|at| seen.insert(xxh3_128(shard.slots.get(*at).block().key_bytes())));
+            }
             found(&mut shard, &slots, interest)?;
             let has_more = match source {
                 Source::Slots => shard.slots.has(next_slot),
