@@ -13,7 +13,7 @@
 # After a change of the settings or the image, `up` restarts all nodes at once, which loses the items without RINGHOLD_PERSIST=true.
 #
 # Every setting in `.env` or the environment reaches the containers, except the addresses, zones and data folder, which this file and
-# the image fix. docs/compose.md is the manual, and lists the variables that only this file reads.
+# the image fix. docs/operate/compose.md is the manual, and lists the variables that only this file reads.
 
 x-ringhold: &ringhold
   image: ${RINGHOLD_IMAGE:-ringhold:local}
@@ -23,7 +23,7 @@ x-ringhold: &ringhold
   security_opt: ["no-new-privileges:true"]
   networks: [ringhold]
 
-# An empty value means the default in docs/settings.md.
+# An empty value means the default in docs/reference/settings.md.
 x-shared-settings: &shared-settings
   CACHE_MAX_TTL: ${CACHE_MAX_TTL:-}
   CACHE_METRICS_ENABLED: ${CACHE_METRICS_ENABLED:-}
@@ -284,7 +284,7 @@ services:
     volumes: ["${RINGHOLD_CONFIG:-./deploy/ringhold.yaml}:/etc/ringhold.yaml:ro"]
     healthcheck: {disable: true}
 
-  # Scheduled backups, on a volume of their own. docs/runbook.md shows how to restore one.
+  # Scheduled backups, on a volume of their own. docs/operate/runbook.md shows how to restore one.
   backup:
     <<: *ringhold
     profiles: [backup]

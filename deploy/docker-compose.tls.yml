@@ -1,5 +1,5 @@
 # Certificate files between the nodes and routers of docker-compose.cluster.yml, for those who need separate roles. Otherwise
-# `deploy/cluster secure` is simpler. docs/compose.md explains both.
+# `deploy/cluster secure` is simpler. docs/operate/compose.md explains both.
 #
 #   ringhold certs init node-1 node-2 node-3 && sudo chown -R 10001 certs/*/      # containers run as this user
 #   echo COMPOSE_FILE=docker-compose.cluster.yml:deploy/docker-compose.tls.yml >>.env

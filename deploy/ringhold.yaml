@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=ringhold.schema.json
 #
-# An example of the configuration document; see docs/configuration.md. `ringhold config export` writes that of a running cluster.
+# An example of the configuration document; see docs/operate/configuration.md. `ringhold config export` writes that of a running cluster.
 version: 1
 cluster:
   replication_factor: 2

@@ -3,7 +3,7 @@
 //! The flags for settings are not declared here: `cli/flags.rs` generates them from the table of variables. Their
 //! values stay unparsed until all sources of settings are merged, so that all errors can be reported at once.
 //!
-//! Doc comments on the clap types become the `--help` text and `docs/cli.md`.
+//! Doc comments on the clap types become the `--help` text and `docs/reference/cli.md`.
 //!
 //! Reading order: this file → `parse` → `flags` → the arguments of each command.
 

@@ -10,7 +10,7 @@ groups:
         for: 30s
         labels: {severity: warning}
         annotations:
-          runbook: docs/runbook.md#ringholdnodedown
+          runbook: docs/operate/runbook.md#ringholdnodedown
           summary: A node is down
           description: "{{ $labels.instance }} is down, or fewer nodes are scraped than there are members. Start it again; after rehome_after_s its copies are restored elsewhere."
 
@@ -19,7 +19,7 @@ groups:
         for: 30s
         labels: {severity: warning}
         annotations:
-          runbook: docs/runbook.md#ringholdrouterdown
+          runbook: docs/operate/runbook.md#ringholdrouterdown
           summary: A router is down
           description: "{{ $labels.instance }} does not answer. The other routers serve everything."
 
@@ -28,7 +28,7 @@ groups:
         for: 10s
         labels: {severity: critical}
         annotations:
-          runbook: docs/runbook.md#ringholdnoleader
+          runbook: docs/operate/runbook.md#ringholdnoleader
           summary: The cluster has no leader
           description: The majority of the voters is gone. Nodes stop serving when their leases end.
 
@@ -37,7 +37,7 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          runbook: docs/runbook.md#ringholdrangesunderreplicated
+          runbook: docs/operate/runbook.md#ringholdrangesunderreplicated
           summary: Ranges have fewer copies than wanted
           description: "{{ $value }} ranges may lose items, or refuse writes, if another node is lost."
 
@@ -45,7 +45,7 @@ groups:
         expr: max(increase(ringhold_cluster_range_resets_total[10m])) > 0
         labels: {severity: critical}
         annotations:
-          runbook: docs/runbook.md#ringholdrangeslost
+          runbook: docs/operate/runbook.md#ringholdrangeslost
           summary: Ranges lost all their copies and restarted empty
           description: Their items are gone. Expected only after a restart of all nodes.
 
@@ -54,7 +54,7 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          runbook: docs/runbook.md#ringholdbackenddown
+          runbook: docs/operate/runbook.md#ringholdbackenddown
           summary: A backend does not answer
           description: "At least one node skips {{ $labels.backend }} for now. Items there can be neither read nor written; everything else works."
 
@@ -63,7 +63,7 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          runbook: docs/runbook.md#ringholdbackendrefuseswrites
+          runbook: docs/operate/runbook.md#ringholdbackendrefuseswrites
           summary: A backend refuses writes
           description: "{{ $labels.backend }} is full, read-only or locked. `ringhold doctor` with an admin key shows the server's reason."
 
@@ -72,7 +72,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          runbook: docs/runbook.md#ringholdwritebehindlag
+          runbook: docs/operate/runbook.md#ringholdwritebehindlag
           summary: A backend is behind
           description: "{{ $labels.backend }} has lacked an item for {{ $value | humanizeDuration }}. Nodes keep up to CACHE_WRITE_BEHIND_MAX of them; see `ringhold write-behind status`."
 
@@ -84,7 +84,7 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          runbook: docs/runbook.md#ringholdcertificateends
+          runbook: docs/operate/runbook.md#ringholdcertificateends
           summary: A certificate expires soon
           description: "{{ $labels.certificate }}, used by {{ $labels.instance }}. A new one is loaded without a restart."
 
@@ -95,7 +95,7 @@ groups:
         for: 5m
         labels: {severity: info}
         annotations:
-          runbook: docs/runbook.md#ringholdmemorynearlimit
+          runbook: docs/operate/runbook.md#ringholdmemorynearlimit
           summary: A node is full
           description: "{{ $labels.instance }} evicts items. If the hit rate falls, add nodes or raise max_memory."
 
@@ -106,7 +106,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          runbook: docs/runbook.md#ringholdrequestsfail
+          runbook: docs/operate/runbook.md#ringholdrequestsfail
           summary: More than 1 % of requests fail
           description: "{{ $value | humanizePercentage }} of requests are answered 5xx; their code says why."
 
@@ -117,6 +117,6 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          runbook: docs/runbook.md#ringholdrediscommandsfail
+          runbook: docs/operate/runbook.md#ringholdrediscommandsfail
           summary: More than 10 % of the commands of Redis clients fail
           description: "{{ $value | humanizePercentage }} are answered by an error: the cluster cannot serve them, or an application sends wrong ones."

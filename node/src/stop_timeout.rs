@@ -8,7 +8,7 @@ use ringhold_model::units;
 const EXIT: Duration = Duration::from_secs(10);
 /// The longest handover of a node that saves its ranges. All further time is for saving.
 const HANDOVER_BEFORE_SAVING_MAX: Duration = Duration::from_secs(30);
-/// The rate at which a node is assumed to save or send its items; see "Warm restart" in `docs/benchmarks.md`.
+/// The rate at which a node is assumed to save or send its items; see "Warm restart" in `docs/reference/benchmarks.md`.
 const BYTES_PER_S: u64 = 256 << 20;
 
 /// The time from the stop signal until the node's supervisor kills it.

@@ -1,4 +1,4 @@
-//! Generates `docs/cli.md` from the command definitions, and checks that the committed page is current.
+//! Generates `docs/reference/cli.md` from the command definitions, and checks that the committed page is current.
 
 use std::{env, fs};
 
@@ -23,12 +23,12 @@ fn the_reference_describes_every_command_and_option() {
     command.build();
     let mut page = INTRODUCTION.to_owned();
     describe(&command, "ringhold", &mut page);
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/cli.md");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/cli.md");
     if env::var_os("RINGHOLD_UPDATE_DOCS").is_some() {
         fs::write(path, &page).unwrap();
     }
     let is_current = fs::read_to_string(path).unwrap() == page;
-    assert!(is_current, "docs/cli.md is outdated; run RINGHOLD_UPDATE_DOCS=1 cargo test --bin ringhold reference");
+    assert!(is_current, "docs/reference/cli.md is outdated; run RINGHOLD_UPDATE_DOCS=1 cargo test --bin ringhold reference");
 }
 
 /// Appends the section of a command, and those of its subcommands. Global options are listed once, under `ringhold` itself.

@@ -416,7 +416,7 @@ fn dev_follows_the_persistence_of_nodes_unless_its_own_setting_is_given() {
 
 #[test]
 fn the_manual_has_a_row_for_every_variable_with_its_default_and_who_reads_it() {
-    let page = include_str!("../../docs/settings.md");
+    let page = include_str!("../../docs/reference/settings.md");
     for variable in VARIABLES {
         let has = |role| variable.roles.contains(&role);
         let readers = match (has(Role::Node), has(Role::Router)) {
@@ -427,6 +427,6 @@ fn the_manual_has_a_row_for_every_variable_with_its_default_and_who_reads_it() {
         };
         let default = if variable.default.is_empty() { String::new() } else { format!("`{}` ", variable.default) };
         let row = format!("| `{}` | {default}| {readers} |", variable.name);
-        assert!(page.contains(&row), "docs/settings.md lacks a row that begins with {row}");
+        assert!(page.contains(&row), "docs/reference/settings.md lacks a row that begins with {row}");
     }
 }

@@ -34,7 +34,7 @@ pub(super) fn internal_tls(reader: &mut Reader<'_>) -> Option<InternalTls> {
         Some(name) => {
             if let Some(file) = INTERNAL_FILES.into_iter().find(|file| reader.is_given(file)) {
                 let expected = format!(
-                    "either this or {file}, because a cluster uses a secret or certificate files; docs/access.md shows how to \
+                    "either this or {file}, because a cluster uses a secret or certificate files; docs/reference/access.md shows how to \
                      switch between them"
                 );
                 reader.refuse(name, &expected);

@@ -73,7 +73,7 @@ async fn looked_at(load: &Load, what: &str) {
     load.report().assert_consistent();
 }
 
-/// Drains, stops and removes the two added nodes, with the commands in `docs/compose.md`.
+/// Drains, stops and removes the two added nodes, with the commands in `docs/operate/compose.md`.
 async fn scale_in(project: &Project) {
     let api = project.api();
     let cluster = status::cluster(&api).await.expect("an answer");

@@ -1,4 +1,4 @@
-//! `deploy/cluster secure`, and the life of a secured project as `docs/compose.md` describes it.
+//! `deploy/cluster secure`, and the life of a secured project as `docs/operate/compose.md` describes it.
 
 use std::{fs, os::unix::fs::PermissionsExt, process::Command};
 

@@ -1,4 +1,4 @@
-//! The recipes of `docs/recipes.md`, each against two routers.
+//! The recipes of `docs/reference/recipes.md`, each against two routers.
 
 use futures_util::future::join_all;
 use ringhold_harness::{

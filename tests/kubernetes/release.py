@@ -66,8 +66,8 @@ class Release:
         subprocess.run(["bash", "-euo", "pipefail", "-c", script], env=environment, cwd=folder, check=True, stdout=subprocess.DEVNULL)
 
     def follow_manual(self, words: str) -> None:
-        """Runs the block of commands in docs/kubernetes.md that has these words."""
-        blocks = re.findall(r"```sh\n(.*?)```", (ROOT / "docs/kubernetes.md").read_text(), re.DOTALL)
+        """Runs the block of commands in docs/operate/kubernetes.md that has these words."""
+        blocks = re.findall(r"```sh\n(.*?)```", (ROOT / "docs/operate/kubernetes.md").read_text(), re.DOTALL)
         [block] = [block for block in blocks if words in block]
         self.shell(block)
 

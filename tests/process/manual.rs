@@ -16,7 +16,7 @@ use crate::dev::Dev;
 #[tokio::test]
 async fn the_calls_that_the_manual_shows_are_answered() {
     let dev = Dev::start(&["--nodes", "1"]).await;
-    for page in [include_str!("../../docs/api.md"), include_str!("../../docs/recipes.md")] {
+    for page in [include_str!("../../docs/reference/api.md"), include_str!("../../docs/reference/recipes.md")] {
         let blocks = page.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
         let script: String = blocks.filter(|block| block.contains("url=") || block.contains("$url")).collect();
         assert!(script.matches("curl ").count() > 5, "{script}");
@@ -120,9 +120,9 @@ func main() {
 }
 "#;
 
-/// Writes the helper functions in `docs/recipes.md` as programs, and returns the commands that run them.
+/// Writes the helper functions in `docs/reference/recipes.md` as programs, and returns the commands that run them.
 fn helpers(folder: &Path, url: &str) -> [Vec<&'static str>; 3] {
-    let page = include_str!("../../docs/recipes.md").replace("http://localhost:8000", url);
+    let page = include_str!("../../docs/reference/recipes.md").replace("http://localhost:8000", url);
     let block = |language: &str| {
         let (_, rest) = page.split_once(&format!("```{language}\n")).expect("there is such a helper");
         rest.split("```").next().unwrap_or_default().to_owned()

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::{dev::Dev, outside::Killed};
 
-const MANUAL: &str = include_str!("../../docs/deploy.md");
+const MANUAL: &str = include_str!("../../docs/operate/deploy.md");
 
 /// Keys that a proxy changes if it decodes or normalises the path.
 const KEYS: [&str; 12] = [

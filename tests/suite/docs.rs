@@ -91,8 +91,8 @@ async fn the_manual_explains_every_error_code() {
     let codes = document["components"]["schemas"]["Error"]["properties"]["code"]["enum"].as_array();
     for code in codes.expect("a list of codes").iter().filter_map(|code| code.as_str()) {
         assert!(
-            include_str!("../../docs/api.md").contains(&format!("`{code}`")),
-            "docs/api.md does not explain {code}"
+            include_str!("../../docs/reference/api.md").contains(&format!("`{code}`")),
+            "docs/reference/api.md does not explain {code}"
         );
     }
 }

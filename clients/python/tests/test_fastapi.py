@@ -7,7 +7,7 @@ from pathlib import Path
 import httpx
 from harness import URL
 
-MANUAL = Path(__file__).parents[3] / "docs" / "clients.md"
+MANUAL = Path(__file__).parents[3] / "docs" / "reference" / "clients.md"
 
 
 def test_the_example_of_the_manual_serves_cached_results(tmp_path: Path) -> None:

@@ -20,7 +20,7 @@ clusterDomain: cluster.local
 
 node:
   # The first three form the cluster and stay; more join it. Never below three. When you lower it, a hook first moves the data off the
-  # nodes that go: docs/kubernetes.md, "Scaling".
+  # nodes that go: docs/operate/kubernetes.md, "Scaling".
   replicas: 3
   scaleIn:
     # With authentication on, the hook needs a CACHE_API_KEY with the scope admin in existingSecret.
@@ -33,7 +33,7 @@ node:
   zone: ""
   storage:
     # For the Raft log. Add room for the values if they are kept on disk: backends `file` and SQLite, and write_behind.
-    # To raise it later, see docs/kubernetes.md, "Growing the storage".
+    # To raise it later, see docs/operate/kubernetes.md, "Growing the storage".
     size: 1Gi
     className: ""
   # A node starts a worker for each processor it may use, but at most one for each 64 MiB of memory.
@@ -88,7 +88,7 @@ jobs:
   extraVolumes: []
   extraVolumeMounts: []
 
-# Environment variables of nodes and routers (docs/settings.md). Those of the cache itself, such as CACHE_MAX_MEMORY, only seed a new
+# Environment variables of nodes and routers (docs/reference/settings.md). Those of the cache itself, such as CACHE_MAX_MEMORY, only seed a new
 # cluster; `config` below also changes a running one. CACHE_MAX_MEMORY is per node: at most 70 % of its memory.
 # Values are strings: quote them, or use --set-string.
 settings:
@@ -99,7 +99,7 @@ settings:
   RUST_LOG: info
   RINGHOLD_LOG_FORMAT: json
 
-# The configuration document (docs/configuration.md), which a job applies after each install, upgrade and rollback. The chart omits the
+# The configuration document (docs/operate/configuration.md), which a job applies after each install, upgrade and rollback. The chart omits the
 # settings above that it overrides. With authentication on, the job needs an admin key as CACHE_API_KEY in existingSecret.
 config: {}
 #  namespaces:
@@ -142,7 +142,7 @@ ingress:
     nginx.ingress.kubernetes.io/proxy-send-timeout: "600"
 
 # Mutual TLS between nodes and routers, from either a cluster secret or certificates. Without it, their traffic is neither authenticated
-# nor encrypted. docs/kubernetes.md, "Securing the internal traffic", also shows how to turn it on in a running cluster.
+# nor encrypted. docs/operate/kubernetes.md, "Securing the internal traffic", also shows how to turn it on in a running cluster.
 internalTls:
   # The name of an existing Secret, and its entry that holds the output of `ringhold certs secret`. The jobs do not get it.
   clusterSecret: ""
@@ -167,7 +167,7 @@ networkPolicy:
 podDisruptionBudget:
   enabled: true
 
-# Backups of the configuration and all items, on a volume of their own; `ringhold restore` loads one. docs/runbook.md, "Backup".
+# Backups of the configuration and all items, on a volume of their own; `ringhold restore` loads one. docs/operate/runbook.md, "Backup".
 # With authentication on, CACHE_API_KEY in existingSecret must have the scope admin.
 backup:
   enabled: false

@@ -69,15 +69,16 @@ fn every_page_and_heading_that_other_files_cite_is_there() {
 fn every_alert_is_explained_and_leads_to_its_entry_in_the_runbook() {
     let read = |path| fs::read_to_string(root().join(path)).expect("a file can be read");
     let [alerts, runbook, monitoring] =
-        ["deploy/prometheus/alerts.yml", "docs/runbook.md", "docs/monitoring.md"].map(read);
+        ["deploy/prometheus/alerts.yml", "docs/operate/runbook.md", "docs/reference/monitoring.md"].map(read);
     let rules: Vec<_> = alerts.split("- alert: ").skip(1).collect();
     assert!(!rules.is_empty());
     for rule in rules {
         let name = rule.lines().next().unwrap_or_default();
         let anchor = name.to_lowercase();
-        assert!(rule.contains(&format!("runbook: docs/runbook.md#{anchor}\n")), "{name} names no entry");
+        assert!(rule.contains(&format!("runbook: docs/operate/runbook.md#{anchor}\n")), "{name} names no entry");
         assert!(runbook.contains(&format!("\n| <a id=\"{anchor}\"></a>`{name}`")), "the runbook lacks {name}");
-        assert!(monitoring.contains(&format!("\n| [`{name}`](runbook.md#{anchor}) |")), "the list lacks {name}");
+        let row = format!("\n| [`{name}`](../operate/runbook.md#{anchor}) |");
+        assert!(monitoring.contains(&row), "the list lacks {name}");
     }
 }
 

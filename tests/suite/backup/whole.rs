@@ -73,7 +73,7 @@ async fn everything_comes_back_in_a_cluster_of_another_size() {
 
 #[tokio::test]
 async fn the_manual_stops_a_whole_cluster_and_keeps_its_items() {
-    let manual = include_str!("../../../docs/backup.md");
+    let manual = include_str!("../../../docs/reference/backup.md");
     let section = manual.split_once("## Stopping a cluster that does not save").expect("the section exists").1;
     let steps = section.split("```").nth(1).expect("it has commands").lines().skip(1);
     let (mut cluster, shell) = (Cluster::start_with(with_files(3)).await, Shell::new());

@@ -8,7 +8,7 @@ use serde_json::json;
 use super::{config, in_memory, one_node, revisions};
 use crate::backup::{Shell, assert_says, finish};
 
-const MANUAL: &str = include_str!("../../../docs/configuration.md");
+const MANUAL: &str = include_str!("../../../docs/operate/configuration.md");
 
 #[tokio::test]
 async fn the_commands_of_the_manual_work_in_their_order() {

@@ -18,7 +18,7 @@ use super::{
 
 /// Returns the manual's command that creates an ACL user for migration, with the password `password`.
 fn documented_user() -> &'static str {
-    let manual = include_str!("../../../docs/moving-from-redis.md");
+    let manual = include_str!("../../../docs/reference/moving-from-redis.md");
     manual.lines().find(|line| line.starts_with("ACL SETUSER reader")).expect("the manual has the user")
 }
 

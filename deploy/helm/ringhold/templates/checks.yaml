@@ -54,7 +54,7 @@ this chart, which differ in the annotation. */}}
 {{- $size := toString .spec.resources.requests.storage }}
 {{- $kibibytes := include "ringhold.kibibytes" $size }}
 {{- if and $kibibytes (ne $kibibytes (include "ringhold.kibibytes" $storage.size)) }}
-{{- fail (printf "node.storage.size is %s, but the StatefulSet %s has %s, which Kubernetes cannot change in place; set it to %s again, or expand the volume claims, run `kubectl -n %s delete statefulset %s --cascade=orphan` and repeat the upgrade (docs/kubernetes.md, \"Growing the storage\")" $storage.size $name $size $size $.Release.Namespace $name) }}
+{{- fail (printf "node.storage.size is %s, but the StatefulSet %s has %s, which Kubernetes cannot change in place; set it to %s again, or expand the volume claims, run `kubectl -n %s delete statefulset %s --cascade=orphan` and repeat the upgrade (docs/operate/kubernetes.md, \"Growing the storage\")" $storage.size $name $size $size $.Release.Namespace $name) }}
 {{- end }}
 {{- $class := .spec.storageClassName | default "" }}
 {{- if ne $class ($storage.className | default "") }}

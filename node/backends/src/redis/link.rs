@@ -37,7 +37,7 @@ pub(super) const CONNECT_TIMEOUT_MAX: Duration = Duration::from_secs(20);
 /// Minimum age at which a connection is replaced because a call on it was cancelled. It limits how often that happens,
 /// since other calls on the connection may still succeed, for example those to other servers of a cluster.
 const REPLACE_AGE_MIN: Duration = Duration::from_secs(3);
-/// The minimum Redis version, as documented in `docs/backends.md`.
+/// The minimum Redis version, as documented in `docs/reference/backends.md`.
 const MIN_VERSION: MinVersion = MinVersion { server: "Redis", version: [4, 0, 0], setting: "REDIS_URL" };
 /// Timeout of a health check on the servers of a Redis Cluster.
 const PING_TIMEOUT: Duration = Duration::from_secs(1);

@@ -50,7 +50,7 @@ pub(super) async fn run(
                     slow_log::configure(cx, &name, &pair[1]).await?;
                 } else if !cx.front.common.settable.set(&cx.session.caller, &name, &pair[1]) {
                     let text = format!(
-                        "CONFIG SET failed (possibly related to argument '{name}') - not supported; docs/settings.md lists Ringhold's settings"
+                        "CONFIG SET failed (possibly related to argument '{name}') - not supported; docs/reference/settings.md lists Ringhold's settings"
                     );
                     return Err(Error::new(text));
                 }

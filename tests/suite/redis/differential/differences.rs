@@ -12,7 +12,7 @@ use super::{
 };
 
 pub struct Difference {
-    /// A phrase from the description of this difference in `docs/redis.md`.
+    /// A phrase from the description of this difference in `docs/reference/redis.md`.
     manual: &'static str,
     /// A sequence that shows this difference.
     example: &'static str,
@@ -191,8 +191,8 @@ async fn every_listed_difference_still_exists() {
 
 #[test]
 fn the_manual_describes_every_difference() {
-    let manual = include_str!("../../../../docs/redis.md").replace('\n', " ");
+    let manual = include_str!("../../../../docs/reference/redis.md").replace('\n', " ");
     let missing: Vec<_> =
         DIFFERENCES.iter().map(|difference| difference.manual).filter(|words| !manual.contains(words)).collect();
-    assert!(missing.is_empty(), "docs/redis.md does not say: {missing:#?}");
+    assert!(missing.is_empty(), "docs/reference/redis.md does not say: {missing:#?}");
 }

@@ -83,7 +83,7 @@ fn function(args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
     match &args[0].to_ascii_lowercase()[..] {
         b"flush" => reply.ok(),
         b"list" => reply.array(0),
-        _ => return Err(Error::new("Ringhold has no functions; use EVAL, as docs/scripts.md describes")),
+        _ => return Err(Error::new("Ringhold has no functions; use EVAL, as docs/reference/scripts.md describes")),
     }
     Ok(())
 }

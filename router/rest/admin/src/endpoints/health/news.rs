@@ -21,7 +21,7 @@ pub(super) fn loss_warning(
     let when = minutes.map(|minutes| format!(", most recently {minutes} min ago")).unwrap_or_default();
     (count > 0).then(|| format!(
 "items were lost: {count} of {ranges} ranges had no replica left and were reset to empty{when}. \
-             Items in a backend are kept. See docs/troubleshooting.md, \"Items were lost\"; this warning ends after 15 minutes"))
+             Items in a backend are kept. See docs/operate/troubleshooting.md, \"Items were lost\"; this warning ends after 15 minutes"))
 }
 
 /// Returns a note if the hit ratio has dropped sharply in any namespace. It describes the one with the most recent misses.

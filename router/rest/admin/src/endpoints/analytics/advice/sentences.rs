@@ -15,7 +15,7 @@ const SAMPLED_READS_MIN: f64 = 3_000.0;
 const GAIN_MIN: f64 = 1.0;
 /// The largest loss, in points, for which half the size is said to do as well.
 const LOSS_MAX: f64 = 0.3;
-/// The error that `docs/strategies.md` reports.
+/// The error that `docs/reference/strategies.md` reports.
 pub(super) const ACCURACY: &str =
     "Predictions are usually within two points, but can be further off while the traffic changes.";
 /// The fewest misses with one cause, and their lowest percentage of all misses, for which that cause is named.
