@@ -284,7 +284,7 @@ services:
     volumes: ["${RINGHOLD_CONFIG:-./deploy/ringhold.yaml}:/etc/ringhold.yaml:ro"]
     healthcheck: {disable: true}
 
-  # Scheduled backups, on a volume of their own. docs/operate/runbook.md shows how to restore one.
+  # Scheduled backups, on a volume of their own. docs/operate/save-and-restore.md shows how to restore one.
   backup:
     <<: *ringhold
     profiles: [backup]

@@ -1,4 +1,4 @@
-//! Tests the backup service of `docker-compose.cluster.yml`, following the runbook.
+//! Tests the backup service of `docker-compose.cluster.yml`, following the manual.
 
 use ringhold_harness::{status, wait};
 use serde_json::json;

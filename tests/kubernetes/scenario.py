@@ -56,7 +56,7 @@ def scenario(plane: ControlPlane, pods: Pods) -> None:
     assert {node["zone"] for node in release.check(3)["nodes"]} == {"all"}
     assert release.upgrade("node.replicas=5,settings.RUST_LOG=info,node.zone=")
     release.check(5)
-    # The runbook's full stop.
+    # The manual's full stop.
     release.scale(0)
     release.scale(5)
     release.check(5)

@@ -167,7 +167,7 @@ networkPolicy:
 podDisruptionBudget:
   enabled: true
 
-# Backups of the configuration and all items, on a volume of their own; `ringhold restore` loads one. docs/operate/runbook.md, "Backup".
+# Backups of the configuration and all items, on a volume of their own; `ringhold restore` loads one. See docs/operate/save-and-restore.md.
 # With authentication on, CACHE_API_KEY in existingSecret must have the scope admin.
 backup:
   enabled: false

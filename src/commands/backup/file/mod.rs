@@ -1,4 +1,4 @@
-//! The backup file format, which docs/reference/backup.md specifies.
+//! The backup file format, which docs/internals/formats.md specifies.
 //!
 //! ```text
 //! file  = "ringhold backup 1\n"  header  state  items*  end
