@@ -39,7 +39,7 @@ impl Inside {
         if !listen.ip().to_canonical().is_loopback() {
             inside.note(format!(
                 "the internal port {listen} is open: whoever reaches it can read and change everything; keep it on a private \
-                 network, or set RINGHOLD_CLUSTER_SECRET with the rolling restarts in docs/reference/access.md"
+                 network, or set RINGHOLD_CLUSTER_SECRET with the rolling restarts in docs/operate/secure.md"
             ));
         }
         Ok(inside)

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::{dev::Dev, outside::Killed};
 
-const MANUAL: &str = include_str!("../../docs/operate/deploy.md");
+const MANUAL: &str = include_str!("../../docs/reference/proxies.md");
 
 /// Keys that a proxy changes if it decodes or normalises the path.
 const KEYS: [&str; 12] = [
@@ -82,9 +82,7 @@ fn encoded(key: &str) -> String {
 
 #[test]
 fn every_proxy_example_of_the_manual_has_a_test() {
-    let (_, section) = MANUAL.split_once("\n## Behind a proxy\n").expect("the manual has this section");
-    let section = section.split("\n## ").next().unwrap_or_default();
-    let languages: Vec<_> = section.lines().filter_map(|line| line.strip_prefix("```")).step_by(2).collect();
+    let languages: Vec<_> = MANUAL.lines().filter_map(|line| line.strip_prefix("```")).step_by(2).collect();
     assert_eq!(languages, ["nginx", "haproxy"]);
 }
 
