@@ -8,7 +8,7 @@ use std::cell::Cell;
 
 macro_rules! fail_points {
     ($($rule:literal $name:ident $wrong:literal)+) => {
-        /// A deliberate violation of one of the rules in `docs/reference/correctness.md`.
+        /// A deliberate violation of one of the rules in `docs/internals/safety-rules.md`.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum FailPoint {
             $(#[doc = concat!($rule, ": ", $wrong)] $name,)+

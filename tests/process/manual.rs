@@ -16,7 +16,11 @@ use crate::dev::Dev;
 #[tokio::test]
 async fn the_calls_that_the_manual_shows_are_answered() {
     let dev = Dev::start(&["--nodes", "1"]).await;
-    for page in [include_str!("../../docs/reference/api.md"), include_str!("../../docs/reference/recipes.md")] {
+    for page in [
+        include_str!("../../docs/reference/api.md"),
+        include_str!("../../docs/reference/recipes.md"),
+        include_str!("../../docs/start/rest.md"),
+    ] {
         let blocks = page.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
         let script: String = blocks.filter(|block| block.contains("url=") || block.contains("$url")).collect();
         assert!(script.matches("curl ").count() > 5, "{script}");

@@ -3,7 +3,7 @@
 //! Raft calls [`ClusterState::apply`] for each committed proposal, which either changes the state or is rejected. The
 //! code is deterministic and knows nothing of openraft, disks or connections. The state holds no cached data.
 //!
-//! The state machine enforces these rules of `docs/reference/correctness.md`:
+//! The state machine enforces these rules of `docs/internals/safety-rules.md`:
 //!
 //! - It records the last entry that concerns each node, which the node must apply before it gets a lease (L5).
 //! - The end of a lease never removes a range's last replica (L7).

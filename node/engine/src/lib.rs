@@ -17,7 +17,7 @@
 //! The engine is synchronous. It has no async runtime, IO or clock (callers pass [`Now`]), and spawns nothing.
 //! Connections and framing belong to the node, and the cluster's state machine to `ringhold_model::cluster`.
 //!
-//! Invariants, with their numbers in `docs/reference/correctness.md`:
+//! Invariants, with their numbers in `docs/internals/safety-rules.md`:
 //! - Limits are never exceeded, not even briefly, except to finish a takeover (`Plan::overdraw`). A lowered limit
 //!   is reached in the background.
 //! - A record is not returned, listed or counted if it is expired, cleared or uncommitted (S5), or if the node does not

@@ -4,7 +4,7 @@
 //! record, given room within the quota and the limits (`room`), and ordered as an effect (`finish`). Its response then
 //! waits until the effect is committed.
 //!
-//! Invariants, by their numbers in docs/reference/correctness.md:
+//! Invariants, by their numbers in docs/internals/safety-rules.md:
 //!
 //! - Only a node with a lease serves (L1), and a read checks the lease after it has read the value (L8).
 //! - A retried write is applied once and gets its original result (S4).

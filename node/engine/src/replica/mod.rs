@@ -5,7 +5,7 @@
 //! it returns. The type of an effect is a parameter, so nothing here knows about tables or connections. Decision 5
 //! explains the protocol.
 //!
-//! Invariants, by their numbers in `docs/reference/correctness.md`:
+//! Invariants, by their numbers in `docs/internals/safety-rules.md`:
 //! - S1: effects are numbered without gaps across epochs. A replica applies them in order, once, and only within one
 //!   membership.
 //! - S4: operation ids and results are replicated, so a retried write is applied once.

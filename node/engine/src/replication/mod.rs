@@ -6,7 +6,7 @@
 //!         responses ◀── response ────────┘
 //! ```
 //!
-//! Invariants, by their numbers in `docs/reference/correctness.md`:
+//! Invariants, by their numbers in `docs/internals/safety-rules.md`:
 //! - S1, S3: a replica applies each range's effects in order, and keeps their versions.
 //! - S4: an operation's result is stored together with its effect.
 //! - C1: a chunk is read and applied at the same position of the range's history.

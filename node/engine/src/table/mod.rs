@@ -1,6 +1,6 @@
 //! The sharded table: the records, the replication state of their ranges, and the state that all shards share.
 //!
-//! Invariants, by their numbers in `docs/reference/correctness.md`:
+//! Invariants, by their numbers in `docs/internals/safety-rules.md`:
 //! - S2, E1, E2: every change at a primary becomes an effect, including expiries and evictions (`order`).
 //! - S5: a response waits until the effects that it depends on are committed (`range/commit`).
 //! - S6, O3: operations wait for held keys (`holds`), and fenced items cannot be held (`fences`).

@@ -4,7 +4,7 @@
 //! requests continue meanwhile. It reports the ranges that it served in the requested epoch from start to end, and the
 //! router retries the others.
 //!
-//! Invariants, by their numbers in docs/reference/correctness.md:
+//! Invariants, by their numbers in docs/internals/safety-rules.md:
 //!
 //! - The lease is checked after the walk (L8), and the response waits for any uncommitted write that the walk may have
 //!   seen (S5).
