@@ -32,8 +32,14 @@ async fn the_calls_that_the_manual_shows_are_answered() {
     }
 }
 
-/// Runs the README's code block for the second terminal, and the commands that are inline in its prose. CI has separate
-/// steps for the blocks that build, test or start containers.
+/// Bash that ends a script's background jobs when it exits, and makes a loop with `sleep` give up after two minutes.
+const GUARD: &str = r#"
+trap 'kill -9 $(jobs -p) 2>/dev/null || true' EXIT
+sleep() { ((SECONDS < 120)) || exit 1; command sleep "$@"; }
+"#;
+
+/// Runs the README's code blocks for the second terminal, and the commands that are inline in its prose. CI has
+/// separate steps for the blocks that build, test or start containers.
 #[tokio::test]
 #[cfg_attr(not(has_redis), ignore = "Redis is not installed")]
 async fn the_commands_of_the_readme_work_and_print_what_it_shows() {
@@ -71,13 +77,23 @@ async fn the_commands_of_the_readme_work_and_print_what_it_shows() {
         assert!(!response["cache_item"][field].is_null(), "{field}");
     }
 
+    let addresses = dev.api().get("/api/cluster").await.ok()["nodes"][0]["addresses"].take();
+    let failover = blocks("```sh\n")
+        .find(|block| block.contains("--join"))
+        .expect("the block that adds a node and kills it")
+        .replace("127.0.0.1:7400", addresses["rpc"].as_str().expect("a node has an address"))
+        .replace("127.0.0.1:7410", &free_address().to_string())
+        .replace("127.0.0.1:7490", &free_address().to_string());
+    let printed = run(&format!("PATH=$PWD/target/release:$PATH; export TMPDIR=$PWD\n{GUARD}\n{failover}"));
+    assert!(printed.contains("Ann") && printed.contains("no range lost its last replica"), "{printed}");
+
     let quoted = readme.split("```").step_by(2).flat_map(|text| text.split('`').skip(1).step_by(2));
     let commands: Vec<_> = quoted.filter(|text| text.starts_with("ringhold ")).collect();
     assert!(commands.len() >= 4, "{commands:?}");
     for command in commands {
         // Commands that are slow, start a cluster or need an argument are run with `--help`, which only parses them.
         let is_run =
-            ["invalidate", "cluster config"].iter().any(|name| command.starts_with(&format!("ringhold {name} ")));
+            ["invalidate", "config"].iter().any(|name| command.starts_with(&format!("ringhold {name} ")));
         let help = if is_run || command.ends_with("--help") { "" } else { " --help" };
         run(&format!("target/release/{command}{help}"));
     }
