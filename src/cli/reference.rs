@@ -28,7 +28,10 @@ fn the_reference_describes_every_command_and_option() {
         fs::write(path, &page).unwrap();
     }
     let is_current = fs::read_to_string(path).unwrap() == page;
-    assert!(is_current, "docs/reference/cli.md is outdated; run RINGHOLD_UPDATE_DOCS=1 cargo test --bin ringhold reference");
+    assert!(
+        is_current,
+        "docs/reference/cli.md is outdated; run RINGHOLD_UPDATE_DOCS=1 cargo test --bin ringhold reference"
+    );
 }
 
 /// Appends the section of a command, and those of its subcommands. Global options are listed once, under `ringhold` itself.

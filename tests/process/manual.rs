@@ -8,7 +8,10 @@ use std::{
 };
 
 use reqwest::Method;
-use ringhold_harness::{process::binary, wait};
+use ringhold_harness::{
+    process::{binary, free_address},
+    wait,
+};
 use serde_json::json;
 
 use crate::dev::Dev;
@@ -92,8 +95,7 @@ async fn the_commands_of_the_readme_work_and_print_what_it_shows() {
     assert!(commands.len() >= 4, "{commands:?}");
     for command in commands {
         // Commands that are slow, start a cluster or need an argument are run with `--help`, which only parses them.
-        let is_run =
-            ["invalidate", "config"].iter().any(|name| command.starts_with(&format!("ringhold {name} ")));
+        let is_run = ["invalidate", "config"].iter().any(|name| command.starts_with(&format!("ringhold {name} ")));
         let help = if is_run || command.ends_with("--help") { "" } else { " --help" };
         run(&format!("target/release/{command}{help}"));
     }
