@@ -24,7 +24,8 @@
 //! - Nodes retain records (rule C9) only in the scenarios whose names contain `return`.
 //!
 //! Not modelled: time (a lease may expire at any step), liveness other than the dead ends of rule L9, expiry, backends
-//! and batches. `docs/internals/safety-rules.md` lists the rules, and `checker/README.md` shows what goes wrong without each.
+//! and batches. `docs/internals/safety-rules.md` lists the rules, and `checker/README.md` shows what goes wrong without
+//! each.
 //!
 //! Reading order: `model` → `state` (`range`, `node`, `primary`, `message`, `leader`) → `steps` → `observe` →
 //! `explore`.

@@ -1,5 +1,5 @@
-//! Measures the figures in docs/reference/benchmarks.md, "Scale": the balance of a placement, the share of replicas that a join
-//! moves, the size of the replicated state, and the time to plan, copy and decode it.
+//! Measures the figures in docs/reference/benchmarks.md, "Scale": the balance of a placement, the share of replicas
+//! that a join moves, the size of the replicated state, and the time to plan, copy and decode it.
 //!
 //! `cargo run --release -p ringhold-model --example scale -- [nodes] [range bits] [copies] [million keys]`
 

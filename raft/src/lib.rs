@@ -14,8 +14,8 @@
 //! commands and state, never openraft. This crate holds no cached data, and leaves it to the model's state machine to
 //! accept or reject each command.
 //!
-//! [`lease`] lists the lease rules of `docs/internals/safety-rules.md` and where each is enforced. [`store`] states what is
-//! durable when.
+//! [`lease`] lists the lease rules of `docs/internals/safety-rules.md` and where each is enforced. [`store`] states
+//! what is durable when.
 //!
 //! Reading order: `options` → `node` → `handle` → `identity` → `bootstrap` → `lifecycle` → `election` → `lease` →
 //! `leasing` → `leader` → `network` → `service` → `state_machine` → `store`.

@@ -1,7 +1,7 @@
 //! Grey failures: slow links, one-way links and stalled disks. No process crashes, and the cluster must keep serving.
 //!
-//! Each fault prints a row of the table in `docs/reference/correctness.md`. The bounds are asserted only after a test has printed
-//! all of its rows.
+//! Each fault prints a row of the table in `docs/reference/correctness.md`. The bounds are asserted only after a test
+//! has printed all of its rows.
 
 mod deaf;
 mod disks;

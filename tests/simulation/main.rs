@@ -7,8 +7,8 @@
 //! ```
 //!
 //! The same seed reproduces a run byte for byte. The simulation does not use turmoil, because it must be able to pause
-//! a host while time advances, and to deliver held-back data after a partition heals, as TCP does. docs/internals/testing.md
-//! explains how to run it.
+//! a host while time advances, and to deliver held-back data after a partition heals, as TCP does.
+//! docs/internals/testing.md explains how to run it.
 //!
 //! Reading order: `determinism` → `hosts` → `net` → `machines` → `authority` → `control` → `scenario` → `world` →
 //! `client`, `places`, `bank`, `movers`, `mirror` → `director` → `convergence` → `invariants` → `run`.

@@ -1,8 +1,8 @@
 //! Benchmarks the engine against other caches, and writes the table in `docs/reference/benchmarks.md`.
 //!
-//! `cargo run --release --manifest-path benches/engine/Cargo.toml -- docs/reference/benchmarks.md` replaces the table between
-//! that file's markers; without a file, the table is printed. `--only NAME` measures one cache, `--row TEXT` only the
-//! rows that begin with that text, and `--runs N` sets the number of runs (5).
+//! `cargo run --release --manifest-path benches/engine/Cargo.toml -- docs/reference/benchmarks.md` replaces the table
+//! between that file's markers; without a file, the table is printed. `--only NAME` measures one cache, `--row TEXT`
+//! only the rows that begin with that text, and `--runs N` sets the number of runs (5).
 //!
 //! Three options run other benchmarks instead:
 //! - `--background`: how much the expiry and scanning of a million items slow down reads.

@@ -23,8 +23,8 @@
 //! | L7 | A node keeps its data if it was only unreachable, so a leader that was paused counts no lease as expired. | [`LeaseBook::look`] |
 //! | L10 | A lease that the node gives up ends on both sides, and later leases are not affected. | [`Holder::give_up`], [`LeaseBook::take_word`] |
 //!
-//! The rules are listed in `docs/internals/safety-rules.md`. Reading order: `margin` → `holder` → `account` → `book` → `taking` →
-//! `followed`, `succession` → `partition_arbiter` → `standing`.
+//! The rules are listed in `docs/internals/safety-rules.md`. Reading order: `margin` → `holder` → `account` → `book` →
+//! `taking` → `followed`, `succession` → `partition_arbiter` → `standing`.
 
 mod account;
 mod book;

@@ -5,8 +5,8 @@
 //! statistics, deadline and list links. Readers clone the block's pointer under the shard's lock and read it after
 //! unlocking.
 //!
-//! The limits hold at all times (guarantee 8 in docs/reference/correctness.md), because room is reserved before a record is
-//! inserted and released only after it is removed.
+//! The limits hold at all times (guarantee 8 in docs/reference/correctness.md), because room is reserved before a
+//! record is inserted and released only after it is removed.
 //!
 //! Reading order: `block` (with `head` and `allocation`), `slab`, `index`, `charge`, `budget`, then `wheel`, `due` and
 //! `field_schedule` for expiry. `stub`, `held` and `rows` cover values that a backend stores. `tags` and `key_tree`

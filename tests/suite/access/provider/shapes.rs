@@ -1,4 +1,5 @@
-//! Tests tokens and key sets in the shapes that Keycloak, Auth0 and Entra document, with the settings of docs/reference/tokens.md.
+//! Tests tokens and key sets in the shapes that Keycloak, Auth0 and Entra document, with the settings of
+//! docs/reference/tokens.md.
 
 use ringhold_harness::{
     cluster::{Cluster, Options},

@@ -1,7 +1,7 @@
 //! Compares the misses of LFU with and without aging on generated traces.
 //!
-//! An independent heap-based implementation in Python gave the same numbers. `docs/reference/benchmarks.md` shows them as hit
-//! ratios.
+//! An independent heap-based implementation in Python gave the same numbers. `docs/reference/benchmarks.md` shows them
+//! as hit ratios.
 
 use ringhold_model::config::{CacheConfig, LfuAging, Strategy};
 
