@@ -74,3 +74,20 @@ async fn waiting_in_a_blocking_command_is_not_slow() {
     job.redis.pipeline("CONFIG SET slowlog-log-slower-than 900000\nBLPOP queue 1").await;
     assert!(!job.redis.call("SLOWLOG GET").await.contains("blpop"));
 }
+
+#[tokio::test]
+async fn waiting_for_a_lease_is_not_slow_in_either_protocol() {
+    let site = TwoRouters::start(1).await;
+    let mut job = site.application("job", json!({})).await;
+    job.api.get("/api/cache/get/report?lease=60").await.ok();
+    job.redis.pipeline("CONFIG SET slowlog-log-slower-than 1900000\nSLOWLOG RESET").await;
+    let (single, _) = tokio::join!(
+        job.api.get("/api/cache/get/report?lease=60&wait=2000"),
+        job.redis.pipeline("RINGHOLD.GET report LEASE 60 WAIT 2000\nGET other"),
+    );
+    assert_eq!(single.ok()["token"], Value::Null);
+    assert_eq!(job.api.get("/api/slowlog").await.ok()["entries"], json!([]));
+    let top = job.api.get("/api/top?by=command").await.ok();
+    let row = top["rows"].as_array().unwrap().iter().find(|row| row["command"] == "ringhold.get").unwrap();
+    assert!(row["mean_duration_us"].as_u64() < Some(1_900_000), "{top}");
+}

@@ -44,6 +44,8 @@ pub(super) struct CurrentRequest {
     selector: Option<Box<Selector>>,
     /// The sizes of the request and of its response, once it has finished.
     bytes: (u64, u64),
+    /// The time that the request has waited for other clients, as it asked to.
+    waited: Option<Duration>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -116,8 +118,9 @@ impl Stopwatch {
 
 impl CurrentRequest {
     pub(super) fn new(command: CommandName) -> Self {
-        let (namespace, forwarded, key, selector, bytes) = Default::default();
-        Self { command, namespace, is_assigned: false, forwarded, key, key_state: KeyState::Unwanted, selector, bytes }
+        let (namespace, forwarded, key, selector, bytes, waited) = Default::default();
+        let key_state = KeyState::Unwanted;
+        Self { command, namespace, is_assigned: false, forwarded, key, key_state, selector, bytes, waited }
     }
 }
 
@@ -127,6 +130,7 @@ pub fn begin_request(command: CommandName) {
     with_meter(|meter| {
         let request = &mut meter.current;
         (request.command, request.key_state, request.selector) = (command, KeyState::Wanted, None);
+        request.waited = None;
     });
 }
 
@@ -184,6 +188,12 @@ pub(crate) fn note_selector(tags: &[&str], pattern: Option<&str>) {
     let tags = tags.iter().take(TAGS_KEPT).map(|tag| shortened(tag).to_owned()).collect();
     let selector = Selector { tags, pattern: pattern.map(|pattern| shortened(pattern).to_owned()) };
     with_meter(|meter| meter.current.selector = Some(Box::new(selector)));
+}
+
+/// Notes that the current request has waited for another client. That says nothing about the cluster, so it does not count
+/// in the slow log or in the durations of `top`.
+pub(crate) fn note_wait(time: Duration) {
+    with_meter(|meter| *meter.current.waited.get_or_insert_default() += time);
 }
 
 /// Calls `read` with the origin of the current request. Returns `None` for work that has no client.
@@ -252,7 +262,10 @@ pub fn finish_http_request(finished: Finished) {
 
 impl Meter {
     #[inline]
-    fn finish(&mut self, finished: Finished, details: impl FnOnce() -> (Option<String>, Option<String>)) {
+    fn finish(&mut self, mut finished: Finished, details: impl FnOnce() -> (Option<String>, Option<String>)) {
+        if let Some(waited) = self.current.waited.take() {
+            finished.duration = finished.duration.saturating_sub(waited);
+        }
         let Finished { command, duration, received, sent, is_failed, .. } = finished;
         let duration_us = duration.as_secs() * 1_000_000 + u64::from(duration.subsec_micros());
         let load = self.tally.of(command);

@@ -11,9 +11,12 @@ use ringhold_rpc::Deadline;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::cache::{
-    Access, Cache, Call, Coverage, Failure, Item, Operations, Outcome, OwnedOutcome, Reason, Subject,
-    request::{Selected, held},
+use crate::{
+    cache::{
+        Access, Cache, Call, Coverage, Failure, Item, Operations, Outcome, OwnedOutcome, Reason, Subject,
+        request::{Selected, held},
+    },
+    usage,
 };
 
 /// The options of a read that claims missing keys.
@@ -130,7 +133,7 @@ impl Cache {
             self.run(call, &ops, &mut on_outcome).await?;
             open = places.iter().copied().filter(|at| matches!(found[*at], (OwnedOutcome::Miss, None))).collect();
             let has_own = found.iter().any(|(_, token)| token.is_some());
-            let is_over = has_own || others.is_empty() || Instant::now() >= end;
+            let is_over = has_own || others.is_empty();
             if !has_changed && (is_over || !self.wait_for(call, reads, &others, (end, loading.leaving)).await) {
                 break coverage;
             }
@@ -150,6 +153,10 @@ impl Cache {
         others: &[(usize, Version)],
         (end, leaving): (Instant, &CancellationToken),
     ) -> bool {
+        let start = Instant::now();
+        if start >= end {
+            return false;
+        }
         let view = self.dispatcher.view.load_full();
         let Some(namespace) = view.namespace(call.namespace) else { return true };
         let ends = others.iter().filter_map(|(at, token)| {
@@ -157,12 +164,14 @@ impl Cache {
             let backend = backend.unwrap_or_else(|| view.default_backend());
             Some(self.dispatcher.claim_end((namespace, backend), key, *token))
         });
-        tokio::select! {
+        let has_ended = tokio::select! {
             _ = join_all(ends) => true,
             // The credential is no longer valid, so the next read will reject the caller.
             _ = self.lapsed(call.caller) => true,
             () = tokio::time::sleep_until(end) => false,
             () = leaving.cancelled() => false,
-        }
+        };
+        usage::note_wait(start.elapsed());
+        has_ended
     }
 }

@@ -98,6 +98,7 @@ struct Entry {
     #[schema(format = DateTime)]
     at: String,
     /// The time from the start of the request to its response, in microseconds. Pipelined commands start together.
+    /// A wait for another client's lease does not count.
     duration_us: u64,
     /// The caller, as the audit log names it. Null if the request was refused before its caller was known.
     #[schema(required)]
