@@ -13,6 +13,9 @@ use rustix::time::{ClockId, clock_gettime};
 /// The longest time for which CPU time is extrapolated from the wall clock. Reading the real value takes a system call.
 const EXTRAPOLATION_MAX: Duration = Duration::from_micros(200);
 
+/// The wall time of work after which [`cpu_part_ns`] compares it with the thread's CPU time.
+const COMPARISON_INTERVAL_NS: u64 = 5_000_000;
+
 /// Returns the CPU time that the current thread has used. It may be up to 200 µs too high, so it can step back by as
 /// much.
 pub fn thread_cpu_time() -> Duration {
@@ -25,6 +28,51 @@ pub fn thread_cpu_time() -> Duration {
             LAST.set(Some((now, cpu)));
             cpu
         }
+    }
+}
+
+/// Converts the wall time of work that this thread has just done to CPU time, by deducting the time in which the thread did
+/// not run, as under a container's CPU limit. The sum of a thread's results exceeds its CPU time by at most 5 ms.
+///
+/// It reads a clock only once per 5 ms of work. So a longer stall is deducted from the work that it hit, and a shorter one
+/// from the work that follows.
+#[doc(hidden)]
+#[inline]
+pub fn cpu_part_ns(wall_ns: u64) -> u64 {
+    thread_local!(static STALLS: Stalls = const { Stalls::new() });
+    STALLS.with(|stalls| stalls.deduct(wall_ns, || thread_cpu_time().as_nanos() as u64))
+}
+
+/// Finds the time in which a thread had work but did not run.
+struct Stalls {
+    /// The thread's CPU time at the last comparison.
+    cpu_ns: Cell<u64>,
+    /// The wall time of the work since then.
+    wall_ns: Cell<u64>,
+    /// The stalled time that has been found and not deducted yet.
+    owed_ns: Cell<u64>,
+}
+
+impl Stalls {
+    const fn new() -> Self {
+        Self { cpu_ns: Cell::new(0), wall_ns: Cell::new(0), owed_ns: Cell::new(0) }
+    }
+
+    #[inline]
+    fn deduct(&self, wall_ns: u64, cpu_clock: impl FnOnce() -> u64) -> u64 {
+        self.wall_ns.set(self.wall_ns.get() + wall_ns);
+        if self.wall_ns.get() >= COMPARISON_INTERVAL_NS {
+            self.compare(cpu_clock());
+        }
+        let deducted_ns = self.owed_ns.get().min(wall_ns);
+        self.owed_ns.set(self.owed_ns.get() - deducted_ns);
+        wall_ns - deducted_ns
+    }
+
+    #[cold]
+    fn compare(&self, cpu_ns: u64) {
+        let used_ns = cpu_ns.saturating_sub(self.cpu_ns.replace(cpu_ns));
+        self.owed_ns.set(self.owed_ns.get() + self.wall_ns.take().saturating_sub(used_ns));
     }
 }
 
@@ -44,6 +92,18 @@ pub fn process_times() -> ProcessTimes {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn stalls_are_deducted_with_few_readings_of_the_clock() {
+        const MS: u64 = 1_000_000;
+        let stalls = Stalls::new();
+        assert_eq!(stalls.deduct(MS, || panic!("short work reads no clock")), MS);
+        assert_eq!(stalls.deduct(82 * MS, || 3 * MS), 2 * MS, "a long stall is deducted where it happened");
+        assert_eq!(stalls.deduct(5 * MS, || 100 * MS), 5 * MS, "other work of the thread is not added");
+        // Each piece of work now takes four times as long as its CPU time.
+        let total: u64 = (1..=4_000).map(|done| stalls.deduct(MS, || 100 * MS + done * MS / 4)).sum();
+        assert!((1_000 * MS..=1_005 * MS).contains(&total), "{total}");
+    }
 
     #[test]
     fn it_counts_work_and_not_sleep() {

@@ -48,7 +48,7 @@ mod transport;
 
 pub use backoff::Backoff;
 pub use caller::{Caller, CallerOptions};
-pub use cpu_time::{process_times, thread_cpu_time};
+pub use cpu_time::{cpu_part_ns, process_times, thread_cpu_time};
 pub use deadline::Deadline;
 pub use error::CallError;
 pub use frame::FRAME_BYTES_MAX;

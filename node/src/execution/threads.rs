@@ -69,7 +69,7 @@ pub(crate) async fn charged<T: Send + 'static>(
     blocking(executor, move || {
         let start = Instant::now();
         let result = work(&working.base);
-        working.accounts.add(share, start.elapsed());
+        working.accounts.add(&[(share, start.elapsed())]);
         result
     })
     .await

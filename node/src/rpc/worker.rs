@@ -117,7 +117,9 @@ async fn tidy(accounts: &Accounts) {
     loop {
         tokio::time::sleep(SPARES_KEPT).await;
         free_spare_blocks();
-        fair::take_usage(|share, time| accounts.add(share, time));
+        let mut times = Vec::new();
+        fair::take_usage(|share, time| times.push((share, time)));
+        accounts.add(&times);
     }
 }
 

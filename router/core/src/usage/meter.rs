@@ -8,7 +8,10 @@ use std::{
     sync::{Arc, atomic::Ordering::Relaxed},
 };
 
-use ringhold_rpc::fair::{Share, now_ns};
+use ringhold_rpc::{
+    cpu_part_ns,
+    fair::{Share, now_ns},
+};
 
 use super::{
     Reservation, Usage,
@@ -83,7 +86,8 @@ impl Meter {
         self.since_turn_ns += time_ns;
         self.share.charge_ns(time_ns);
         self.holder.account.add_time(time_ns);
-        self.tally.busy_ns += time_ns;
+        // Fair turns share the worker's wall time, while `top` reports CPU time.
+        self.tally.busy_ns += cpu_part_ns(time_ns);
     }
 
     /// Adds the finished commands to the traffic of the account and of the connection.

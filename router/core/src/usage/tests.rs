@@ -1,6 +1,6 @@
 use std::{sync::Arc, time::Duration};
 
-use ringhold_rpc::{Deadline, fair::Share};
+use ringhold_rpc::{Deadline, fair::Share, thread_cpu_time};
 
 use super::{reservation::Holder, *};
 use crate::{identity::Caller, view::ViewCell};
@@ -91,11 +91,23 @@ async fn work_on_a_blocking_thread_counts_for_the_command_that_waits_for_it() {
     const WORK: Duration = Duration::from_millis(50);
     let command = async {
         off_worker(|| {
-            let start = std::time::Instant::now();
-            while start.elapsed() < WORK {}
+            let start = thread_cpu_time();
+            while thread_cpu_time() < start + WORK + Duration::from_millis(1) {}
         })
         .await;
         meter::with_meter(|meter| meter.tally.busy_ns)
     };
     assert!(usage().meter(None, command).await >= Some(WORK.as_nanos() as u64));
+}
+
+#[tokio::test]
+async fn a_thread_that_does_not_run_uses_no_cpu_time() {
+    const STALL: Duration = Duration::from_millis(200);
+    let command = async {
+        std::thread::sleep(STALL);
+        pause().await;
+        off_worker(|| std::thread::sleep(STALL)).await;
+        meter::with_meter(|meter| meter.tally.busy_ns)
+    };
+    assert!(usage().meter(None, command).await.unwrap() < STALL.as_nanos() as u64 / 2);
 }

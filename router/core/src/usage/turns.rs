@@ -2,7 +2,10 @@
 
 use std::{mem, sync::atomic::Ordering::Relaxed};
 
-use ringhold_rpc::fair::{Share, Shed, now_ns};
+use ringhold_rpc::{
+    cpu_part_ns,
+    fair::{Share, Shed, now_ns},
+};
 
 use super::meter::with_meter;
 use crate::failure::{Failure, Reason};
@@ -81,11 +84,11 @@ pub async fn off_worker<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'st
         let result = work();
         let time_ns = now_ns() - start;
         holder.account.add_time(time_ns);
-        (result, time_ns)
+        (result, cpu_part_ns(time_ns))
     };
     match tokio::task::spawn_blocking(timed).await {
-        Ok((result, time_ns)) => {
-            with_meter(|meter| meter.tally.busy_ns += time_ns);
+        Ok((result, cpu_ns)) => {
+            with_meter(|meter| meter.tally.busy_ns += cpu_ns);
             result
         }
         Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
