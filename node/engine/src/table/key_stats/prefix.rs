@@ -1,5 +1,9 @@
 //! Counts operations by key prefix, which is the part of a key before its first `:`.
 //!
+//! Two kinds of keys would have no useful prefix by that rule. Django begins keys with a version, as in `:1:user:7`, so the
+//! prefix of such a key reaches to the next `:`, if it has one. `@cached` begins keys with a function's full name, so a prefix
+//! with a `.` may be longer than others. Long prefixes without one are usually ids, which would fill the table.
+//!
 //! A prefix is identified by a 64-bit fingerprint: its own bytes if it is short, and otherwise a hash. Two long
 //! prefixes whose fingerprints collide share a row. The number of rows is bounded, and all further prefixes are counted
 //! together.
@@ -10,13 +14,16 @@ use ringhold_model::wire::KeyUse;
 pub(crate) const PREFIXES_MAX: usize = 64;
 /// The number of prefixes on the fast path, where each is matched with a single comparison.
 const FAST_PREFIXES: usize = 4;
-/// A key has a prefix only if its first `:` is within this many bytes.
+/// A key has a prefix only if its first `:` is within this many bytes, unless they contain a `.`.
 const PREFIX_BYTES_MAX: usize = 32;
+/// The limit that applies instead to a dotted name.
+const DOTTED_BYTES_MAX: usize = 128;
+/// The most digits of the version with which a Django key begins.
+const VERSION_DIGITS_MAX: usize = 20;
 /// The initial number of rows. The size is always a power of two, and at least half of the rows are free.
 const ROWS_MIN: usize = 4;
 
 const ONES: u64 = 0x0101_0101_0101_0101;
-const COLONS: u64 = ONES * b':' as u64;
 const HIGHS: u64 = ONES * 0x80;
 const SPREAD: u64 = 0x9e37_79b9_7f4a_7c15;
 /// The fingerprint of keys without a prefix. It cannot be a short prefix, because UTF-8 never contains the byte `0xff`.
@@ -62,9 +69,11 @@ impl Default for FastPrefix {
 }
 
 impl FastPrefix {
-    /// Creates the entry for a row. Returns `None` if the row has no prefix or its prefix is too long.
+    /// Creates the entry for a row. Returns `None` if the row has no prefix, if its prefix is too long, or if a key that
+    /// begins with it can have a longer one, as `:1:user:7` begins with `:1` and with the empty prefix.
     fn of(row: &Row) -> Option<Self> {
-        let name = row.name.as_deref().filter(|name| name.len() < 8)?;
+        let is_final = |name: &str| !name.is_empty() && name.rfind(':') != Some(0);
+        let name = row.name.as_deref().filter(|name| name.len() < 8 && is_final(name))?;
         let mut word = [0; 8];
         word[..name.len()].copy_from_slice(name.as_bytes());
         word[name.len()] = b':';
@@ -230,18 +239,48 @@ pub(crate) fn prefix_of(key: &str) -> Option<&str> {
     }
 }
 
-/// Returns the fingerprint and the length of a key's prefix. It scans eight bytes at a time.
+/// Returns the fingerprint and the length of a key's prefix.
+#[inline]
 fn fingerprint(key: &[u8]) -> (u64, usize) {
-    let (mut mix, mut at) = (0u64, 0);
-    while at < key.len().min(PREFIX_BYTES_MAX) {
+    match key {
+        [b':', rest @ ..] => after_leading_colon(rest),
+        _ => up_to_colon(key),
+    }
+}
+
+/// Returns the fingerprint and the length of the prefix of a key that consists of a `:` and `rest`.
+fn after_leading_colon(rest: &[u8]) -> (u64, usize) {
+    let (mut version, mut digits) = (0u64, 0);
+    for digit in rest.iter().take(VERSION_DIGITS_MAX).take_while(|byte| byte.is_ascii_digit()) {
+        (version, digits) = (mixed(version, u64::from(*digit)), digits + 1);
+    }
+    match &rest[digits..] {
+        [b':', name @ ..] if digits > 0 => match up_to_colon(name) {
+            (NONE, _) => (version, 1 + digits),
+            (own, length) => (mixed(mixed(version, u64::from(b':')), own), 2 + digits + length),
+        },
+        _ => (0, 0),
+    }
+}
+
+/// Returns the fingerprint and the length of the part before the first `:`. It scans eight bytes at a time.
+#[inline]
+fn up_to_colon(key: &[u8]) -> (u64, usize) {
+    let (mut mix, mut at, mut dots) = (0u64, 0, 0);
+    while at < key.len() && (at < PREFIX_BYTES_MAX || (dots != 0 && at < DOTTED_BYTES_MAX)) {
         let word = word_at(key, at);
         if let Some((rest, length)) = before_colon(word) {
             return (mix ^ rest, at + length);
         }
-        mix = (mix ^ word).wrapping_mul(SPREAD).rotate_left(29);
+        (mix, dots) = (mixed(mix, word), dots | marks(word, b'.'));
         at += 8;
     }
     (NONE, 0)
+}
+
+#[inline(always)]
+const fn mixed(mix: u64, word: u64) -> u64 {
+    (mix ^ word).wrapping_mul(SPREAD).rotate_left(29)
 }
 
 /// Returns the bytes of a word before its first `:`, and their number.
@@ -257,11 +296,16 @@ fn before_colon(word: u64) -> Option<(u64, usize)> {
     Some((word & (below >> 7), found.trailing_zeros() as usize / 8))
 }
 
-/// Sets the high bit of each byte that is a `:`. The lowest set bit is exact, but higher ones may be false positives.
 #[inline(always)]
 fn colons(word: u64) -> u64 {
-    let marks = word ^ COLONS;
-    marks.wrapping_sub(ONES) & !marks & HIGHS
+    marks(word, b':')
+}
+
+/// Sets the high bit of each byte that equals `byte`. The lowest set bit is exact, but higher ones may be false positives.
+#[inline(always)]
+fn marks(word: u64, byte: u8) -> u64 {
+    let zeros = word ^ (ONES * u64::from(byte));
+    zeros.wrapping_sub(ONES) & !zeros & HIGHS
 }
 
 /// Returns whether a key of at least eight bytes contains a `:`.
@@ -301,8 +345,29 @@ mod tests {
 
     /// A simple reference implementation of `prefix_of`.
     fn plain(key: &str) -> Option<&str> {
-        let (prefix, _) = key.split_once(':')?;
-        (prefix.len() < PREFIX_BYTES_MAX).then_some(prefix)
+        let first = |text: &str| {
+            let is_dotted = text.bytes().take(PREFIX_BYTES_MAX).any(|byte| byte == b'.');
+            text.find(':').filter(|at| *at < if is_dotted { DOTTED_BYTES_MAX } else { PREFIX_BYTES_MAX })
+        };
+        let is_version = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+        let length = match key.strip_prefix(':').and_then(|rest| rest.split_once(':')) {
+            Some((version, name)) if is_version(version) => 1 + version.len() + first(name).map_or(0, |at| 1 + at),
+            _ => first(key)?,
+        };
+        Some(&key[..length])
+    }
+
+    #[test]
+    fn keys_of_django_and_of_cached_functions_have_useful_prefixes() {
+        for (key, prefix) in [
+            (":1:user:7", Some(":1:user")),
+            (":1:session", Some(":1")),
+            (":user:7", Some("")),
+            ("shop.catalog.services.load_product:0123", Some("shop.catalog.services.load_product")),
+            ("123e4567-e89b-12d3-a456-426614174000:name", None),
+        ] {
+            assert_eq!(prefix_of(key), prefix);
+        }
     }
 
     fn counted(table: &PrefixTable) -> BTreeMap<Option<String>, u64> {
@@ -312,7 +377,11 @@ mod tests {
     proptest! {
         #[test]
         fn uses_are_counted_under_the_prefix_of_the_key(
-            keys in prop::collection::vec("[a-c]{0,3}(:[a-c:]{0,9})?|[ab\u{e9}]{6,12}:?[a:]{0,12}|[ab]{28,36}:?x{0,9}", 0..300)
+            keys in prop::collection::vec(
+                "[a-c]{0,3}(:[a-c:]{0,9})?|[ab\u{e9}]{6,12}:?[a:]{0,12}|[ab]{28,36}:?x{0,9}|:[12]{0,2}:[a:]{0,3}x{0,8}|\
+                 (:1:)?a{30,33}[.](a{3}|a{93,98}):?x",
+                0..300,
+            )
         ) {
             let (mut table, mut expected) = (PrefixTable::default(), BTreeMap::<_, u64>::new());
             for key in &keys {

@@ -84,7 +84,8 @@ struct OfType {
 
 #[derive(Serialize, ToSchema)]
 struct OfPrefix {
-    /// The part of the key before its first `:`. Null stands for all keys that have no `:` in their first 32 bytes.
+    /// The part of the key before its first `:`, or for a Django key such as `:1:user:7` before its third. Null stands for all keys
+    /// that have no `:` in their first 32 bytes, or in their first 128 if a `.` is among those 32.
     #[schema(required)]
     prefix: Option<String>,
     #[serde(flatten)]
