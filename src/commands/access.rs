@@ -79,7 +79,9 @@ fn changes(changes: &[Change]) -> String {
     let change = |change: &Change| {
         let shown = |text: &Option<String>| match text.as_deref() {
             None | Some("") => "-".to_owned(),
-            Some("0") if change.field.starts_with("max_") => "no limit".to_owned(),
+            Some("0") if change.field.rsplit('.').next().is_some_and(|name| name.starts_with("max_")) => {
+                "no limit".to_owned()
+            }
             Some(text) => text.to_owned(),
         };
         format!("{} {} > {}", change.field, shown(&change.before), shown(&change.after))

@@ -5,12 +5,15 @@ use crate::{
         access::AccessCommand,
         audit::{AUDIT_TEXT_BYTES_MAX, AuditEntry, Caller, FieldChange},
         command::{Command, Outcome, Rejection},
-        configuration::{Guard, Purpose},
+        configuration::{Difference, Guard, Purpose},
         state::{ClusterState, NodeState},
     },
     config::Backend,
     ids::{FeatureLevel, KeyId, NamespaceId, NodeId},
 };
+
+/// The most settings that the entry of a document or a rollback names. The history has all of them.
+const SETTINGS_NAMED_MAX: usize = 20;
 
 /// The names and values of the fields that a command may change.
 type Fields = Vec<(&'static str, String)>;
@@ -41,12 +44,17 @@ impl ClusterState {
             Some(guard) if !guard.holds(self) => Err(Rejection::Outdated),
             _ => self.decide_and_record(index, &caller, command),
         };
+        let mut changes = changes(before, subject.fields(self));
+        if matches!(subject, Subject::Configuration) && self.level >= FeatureLevel::AUDITED_DOCUMENTS {
+            let revision = self.history.newest_first().next().filter(|revision| revision.index == index);
+            changes.extend(revision.into_iter().flat_map(|revision| setting_changes(&revision.differences)));
+        }
         let entry = AuditEntry {
             index,
             caller,
             action: action(command).to_owned(),
             subject: truncated(&name),
-            changes: changes(before, subject.fields(self)),
+            changes,
             refusal: outcome.as_ref().err().map(|rejection| truncated(&rejection.to_string())),
         };
         match command {
@@ -251,6 +259,21 @@ fn changes(before: Fields, after: Fields) -> Vec<FieldChange> {
         after: value(&after, name),
     });
     changes.filter(|change| change.before != change.after).collect()
+}
+
+/// Returns the first differences under their paths in the document, and then the number of the others.
+fn setting_changes(differences: &[Difference]) -> impl Iterator<Item = FieldChange> {
+    let change = |Difference { setting, before, after }: &Difference| {
+        let text = |value| match setting.resolved(value).map(|value| setting.field.plain(value)) {
+            None => "inherited".to_owned(),
+            Some(serde_json::Value::String(word)) => word,
+            Some(other) => other.to_string(),
+        };
+        FieldChange { field: truncated(&setting.to_string()), before: Some(text(*before)), after: Some(text(*after)) }
+    };
+    let others = differences.len().saturating_sub(SETTINGS_NAMED_MAX);
+    let rest = FieldChange { field: "other_fields".to_owned(), before: None, after: Some(others.to_string()) };
+    differences.iter().take(SETTINGS_NAMED_MAX).map(change).chain((others > 0).then_some(rest))
 }
 
 fn truncated(text: &str) -> String {

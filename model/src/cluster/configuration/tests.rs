@@ -325,3 +325,29 @@ fn older_processes_are_never_sent_write_behind_ack() {
         assert_eq!([page.revisions[0].differences.len(), page.past.unwrap().configuration.len()], [fields; 2]);
     }
 }
+
+#[test]
+fn the_audit_log_names_the_fields_of_a_document_once_all_nodes_do() {
+    let audited = |level, text: &str| {
+        let mut state = cluster();
+        state.level = level;
+        let apply = command(&state, &Document::parse(text).unwrap().desired, false);
+        run(&mut state, apply.audited(Caller::default())).unwrap();
+        let changes = state.audit.page(u64::MAX, 1)[0].changes.clone();
+        let line = |one: crate::cluster::FieldChange| {
+            format!("{} {} > {}", one.field, one.before.unwrap_or_default(), one.after.unwrap_or_default())
+        };
+        changes.into_iter().map(line).collect::<Vec<_>>()
+    };
+    let small = "namespaces: {shop: {read_from: nearest, backends: {memory: {max_items: 77}}}}";
+    assert_eq!(audited(FeatureLevel::V4, small), ["revision 0 > 1"]);
+    assert_eq!(
+        audited(FeatureLevel::V5, small)[1..],
+        ["namespaces.shop.read_from primary > nearest", "namespaces.shop.backends.memory.max_items inherited > 77"]
+    );
+    let fields = "{max_items: 7, max_memory: 1gb, default_ttl: 7, cleanup_interval: 7}";
+    let large = format!(
+        "x-a: &a {{backends: {{memory: &f {fields}, file: *f}}}}\nnamespaces: {{default: *a, shop: *a, no: *a}}"
+    );
+    assert_eq!(audited(FeatureLevel::V5, &large)[21..], ["other_fields  > 4"]);
+}

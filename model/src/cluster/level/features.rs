@@ -167,6 +167,8 @@ impl FeatureLevel {
     pub const MANY_TAGS: Self = Self::V5;
     /// A namespace can have its write-behind writes acknowledged from memory.
     pub const MEMORY_ACKS: Self = Self::V5;
+    /// The audit entry of a document or a rollback names the fields that it changed.
+    pub const AUDITED_DOCUMENTS: Self = Self::V5;
     /// The cluster state has format version 6, if version 5 cannot hold it.
     pub const STATE_FORMAT_6: Self = Self::V5;
 }
