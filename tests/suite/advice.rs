@@ -144,3 +144,12 @@ async fn an_older_router_is_never_sent_the_strategy_auto() {
     assert!(matches!(&outcome, Ok(Reply::Config(config, _)) if config.strategy == Strategy::Lru), "{outcome:?}");
     assert_eq!(cluster.state().config_of(namespace, backend).0.strategy, Strategy::Auto);
 }
+
+#[tokio::test]
+async fn only_namespaces_that_set_a_limit_are_said_to_have_their_own() {
+    let (_cluster, api) = start(1, 400, Strategy::Lru).await;
+    api.in_namespace("shop").patch("/api/cache/config", &json!({"default_ttl": 300})).await.ok();
+    api.in_namespace("blog").patch("/api/cache/config", &json!({"strategy": "lfu"})).await.ok();
+    let advice = api.get(ADVICE).await.ok()["advice"].to_string();
+    assert!(advice.contains("`blog`") && !advice.contains("shop"), "{advice}");
+}

@@ -3,6 +3,7 @@
 
 use ringhold_model::{
     NamespaceId, NodeId,
+    cluster::{Field, Owner},
     config::Backend,
     key::DEFAULT_NAMESPACE,
     stats::Room,
@@ -30,7 +31,9 @@ impl Cache {
         };
         let mut warnings = Vec::new();
         warnings.extend(first(&|stats| Some(whole(stats))).map(|(node, room)| format!("node {node} is {room}")));
-        let has_own = |id: &NamespaceId| *id != default && view.state.configs.contains_key(&(*id, Backend::Memory));
+        let has_own = |id: &NamespaceId| {
+            *id != default && view.state.own_value(Owner::Space(*id, Backend::Memory), Field::MaxItems).is_some()
+        };
         if let Some(id) = namespace.filter(has_own) {
             let own = |stats: &NodeStats| {
                 stats.spaces.iter().find(|space| (space.namespace, space.backend) == (id, Backend::Memory)).map(room_of)

@@ -8,7 +8,7 @@ use futures_util::future::join;
 use http::Method;
 use ringhold_model::{
     FeatureLevel,
-    cluster::ClusterState,
+    cluster::{ClusterState, Field, Owner},
     config::{Backend, CacheConfig, Strategy},
     key::DEFAULT_NAMESPACE,
     wire::{DiagnosisRequest, MissCounts, ReadCounts, SIMULATED_POLICIES, SIMULATED_SIZES, SimulationsReply},
@@ -117,10 +117,11 @@ fn situation<'a>(state: &'a ClusterState, nodes: &[SimulationsReply]) -> Situati
     let (config, _) = state.config_of(default, Backend::Memory);
     let mut counts = ReadCounts::default();
     nodes.iter().for_each(|node| counts.add(&node.counts));
-    let configured = state
-        .namespaces
-        .iter()
-        .filter(|(id, _)| **id != default && state.configs.contains_key(&(**id, Backend::Memory)));
+    let has_own = |id| {
+        let advised = [Field::Strategy, Field::MaxMemory, Field::MaxItems];
+        advised.into_iter().any(|field| state.own_value(Owner::Space(id, Backend::Memory), field).is_some())
+    };
+    let configured = state.namespaces.iter().filter(|(id, _)| **id != default && has_own(**id));
     Situation {
         policy: in_force(config.strategy, nodes),
         config,

@@ -58,7 +58,7 @@ pub(super) struct Situation<'a> {
     pub(super) bytes: u64,
     /// Whether `memory` is the default backend.
     pub(super) is_default_backend: bool,
-    /// The other namespaces that have their own configuration, and whether each is simulated.
+    /// The other namespaces that set their own strategy or limits, and whether each is simulated.
     pub(super) configured: Vec<(&'a str, bool)>,
 }
 
@@ -131,7 +131,7 @@ impl Situation<'_> {
             false,
             "are left out, because they have lower limits of their own or keep evicted items in a backend",
         ));
-        advice.extend(self.on_namespaces(true, "have their own strategy and limits, so change theirs as well"));
+        advice.extend(self.on_namespaces(true, "have their own strategy or limits, so change theirs as well"));
         advice
     }
 
