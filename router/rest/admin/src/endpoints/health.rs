@@ -178,8 +178,9 @@ async fn health(api: Arc<ApiState>, input: Input) -> Result<Response, ApiError> 
     let (nodes, findings) = join(api.cache.node_stats(None, deadline), api.cache.findings(request, deadline)).await;
     let detailed = backends(&nodes, true);
     let has_reasons = detailed.iter().any(|check| check.detail.contains(REFUSES_WRITES));
-    let hides_reasons = has_reasons && !is_administrator(&api, &input.head).await;
-    checks.extend(if hides_reasons { backends(&nodes, false) } else { detailed });
+    let drop_note = news::drop_note(&findings);
+    let shows_details = (has_reasons || drop_note.is_some()) && is_administrator(&api, &input.head).await;
+    checks.extend(if has_reasons && !shows_details { backends(&nodes, false) } else { detailed });
     let coverage = api.cache.contributors(&nodes);
     // A node that has lost its majority still reports its statistics, but serves no request.
     let has_no_lease = !findings.0.is_empty() && findings.0.iter().all(|(_, node)| !node.has_lease);
@@ -201,7 +202,10 @@ async fn health(api: Arc<ApiState>, input: Input) -> Result<Response, ApiError> 
         news::loss_warning(&findings, api.shared.view.load().state.recent_loss, coverage.ranges_total, wall_ms())
             .filter(|_| api.options().warns_of_losses),
     );
-    let notes = news::drop_note(&findings).into_iter().collect();
+    let notes = match shows_details {
+        true => news::named_drop_notes(&findings, &api.shared.view.load().state),
+        false => drop_note.into_iter().collect(),
+    };
     let of_nodes = findings
         .0
         .into_iter()

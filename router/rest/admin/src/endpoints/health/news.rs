@@ -1,10 +1,18 @@
 //! Turns the nodes' findings into the sentences of the health report. The report is public, so no sentence names a
-//! namespace, a key or a caller.
+//! key or a caller, and only those for administrators name a namespace.
 
-use ringhold_model::cluster::RecentLoss;
+use std::cmp::Reverse;
+
+use ringhold_model::{
+    cluster::{ClusterState, RecentLoss},
+    config::Backend,
+};
 use ringhold_router_core::cache::Findings;
 
 use crate::endpoints::stats::reads::drop_sentence;
+
+/// The most drops of the hit ratio that an administrator's report names.
+const DROPS_NAMED_MAX: usize = 5;
 
 /// Returns a warning if ranges were lost recently. `ranges` is the cluster's number of ranges. The nodes know the times
 /// of the losses since they started, and the cluster state has `recorded` the earlier ones too.
@@ -28,14 +36,38 @@ pub(super) fn loss_warning(
 pub(super) fn drop_note(findings: &Findings) -> Option<String> {
     let reads = findings.reads();
     let worst = reads.values().filter(|sums| sums.sharp_drop().is_some()).max_by_key(|sums| sums.recent.1)?;
-    Some(format!("in one namespace, {}; `ringhold stats` shows the causes of its misses", drop_sentence(worst)?))
+    Some(format!("in one namespace, {}; an administrator's `ringhold doctor` names it", drop_sentence(worst)?))
+}
+
+/// Returns the notes that an administrator gets instead of [`drop_note`]. The drop with the most recent misses comes first.
+pub(super) fn named_drop_notes(findings: &Findings, state: &ClusterState) -> Vec<String> {
+    let mut reads = Vec::from_iter(findings.reads());
+    reads.sort_by_key(|(_, sums)| Reverse(sums.recent.1));
+    let notes = reads.iter().filter_map(|((id, backend), sums)| {
+        let (sentence, name) = (drop_sentence(sums)?, &state.namespaces.get(id)?.name);
+        let is_default = *backend == state.default_backend.unwrap_or(Backend::Memory);
+        let flag = if is_default { String::new() } else { format!(" --backend {backend}") };
+        Some(format!(
+            "in the namespace {name}, {sentence}; `ringhold -n {name} stats{flag}` shows the causes of its misses"
+        ))
+    });
+    let mut notes: Vec<_> = notes.collect();
+    if let Some(more @ 1..) = notes.len().checked_sub(DROPS_NAMED_MAX) {
+        notes.truncate(DROPS_NAMED_MAX);
+        notes.push(format!(
+            "the hit ratio has dropped in {more} more places; `ringhold cluster namespaces` compares all namespaces"
+        ));
+    }
+    notes
 }
 
 #[cfg(test)]
 mod tests {
     use ringhold_model::{
         NamespaceId, NodeId, RangeId,
-        config::Backend,
+        cluster::{Command, Seed},
+        config::CacheConfig,
+        ids::ClusterId,
         wire::{Diagnosis, MissCounts, SpaceReads},
     };
 
@@ -63,9 +95,16 @@ mod tests {
             earlier,
         };
         let node = |spaces| Findings(vec![(NodeId(1), Diagnosis { spaces, ..Diagnosis::default() })]);
-        let steady = space(1, (900_000, 100_000), (9_000_000, 1_000_000));
+        let steady = space(100, (900_000, 100_000), (9_000_000, 1_000_000));
         assert_eq!(drop_note(&node(vec![steady.clone()])), None);
-        let note = drop_note(&node(vec![steady, space(2, (570, 430), (870, 130))])).unwrap();
-        assert!(note.contains("from 87 %") && note.contains("to 57 %"), "{note}");
+        let seeds = vec![Seed { id: NodeId(1), birth: 1, addresses: Default::default() }];
+        let (config, default_backend) = (CacheConfig::default(), Backend::Memory);
+        let form = Command::Form { cluster: ClusterId(1), hash_seed: 1, range_bits: 1, seeds, config, default_backend };
+        let state = ClusterState::default().preview(&[form, Command::CreateNamespace { name: "shop".into() }]).unwrap();
+        let findings = node(vec![steady, space(state.namespace_id("shop").unwrap().0, (570, 430), (870, 130))]);
+        let note = drop_note(&findings).unwrap();
+        assert!(note.contains("from 87 %") && note.contains("to 57 %") && !note.contains("shop"), "{note}");
+        let named = named_drop_notes(&findings, &state);
+        assert!(named.len() == 1 && named[0].contains("`ringhold -n shop stats`"), "{named:?}");
     }
 }
