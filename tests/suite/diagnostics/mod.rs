@@ -1,6 +1,7 @@
 //! Tests the tools for finding the cause of a problem, on a cluster with two routers and authentication.
 
 mod clients;
+mod commands;
 mod news;
 mod slow_log;
 mod why;

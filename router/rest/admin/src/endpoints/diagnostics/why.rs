@@ -43,7 +43,8 @@ pub(super) fn definition(limits: &Limits) -> Endpoint {
     let (cause, at_ms) = (MissCause::Invalidated, Some(NOW_MS));
     let reply =
         WhyReply { cause, at_ms, actor: Some(actor), remembers_since_ms: NOW_MS - 3_600_000, ..WhyReply::default() };
-    let mut example = Why { range: Some(517), primary: Some(2), copies: vec![1], ..Why::new(KEY, Backend::Memory) };
+    let mut example =
+        Why { range: Some(517), primary: Some(2), copies: vec![1], ..Why::new(KEY, "default", Backend::Memory) };
     example.set_missing(reply, |_| true);
     EndpointBuilder::new(Method::GET, "/api/cache/why/{*key}", Permission::Granted(Scope::Read, Reach::Keys), why)
         .about("why", "diagnostics", "Explain a key", about)
@@ -57,6 +58,8 @@ pub(super) fn definition(limits: &Limits) -> Endpoint {
 #[schema(as = WhyResponse)]
 struct Why {
     key: String,
+    /// The namespace in which the key was looked up.
+    namespace: String,
     #[schema(schema_with = schema::backend)]
     backend: &'static str,
     found: bool,
@@ -130,10 +133,11 @@ fn cause() -> ObjectBuilder {
 }
 
 impl Why {
-    fn new(key: &str, backend: Backend) -> Self {
+    fn new(key: &str, namespace: &str, backend: Backend) -> Self {
         let (message, range, primary, copies, item, removal, remembered_since) = Default::default();
         Self {
             key: key.into(),
+            namespace: namespace.into(),
             backend: backend.as_str(),
             found: false,
             message,
@@ -176,7 +180,10 @@ impl Why {
                 "The key's range lost all its replicas at {at}. If the key existed then, it was lost with them."
             ),
             MissCause::Unknown => {
-                format!("The key was not stored since this namespace was created, or it was removed before {since}.")
+                format!(
+                    "The key was never stored in the namespace {} on the backend {}, or it was removed before {since}.",
+                    self.namespace, self.backend
+                )
             }
         };
         (self.removal, self.remembered_since) = (Some(missing), Some(since));
@@ -206,7 +213,7 @@ async fn why(api: Arc<ApiState>, input: Input<Nothing, BackendParam>) -> Result<
     require_upgraded(&api, deadline).await?;
     let (name, backend) = (namespace_name(&input.head.headers)?, api.backend_now(input.query.backend));
     api.check_configured(backend, &["query", "backend"], deadline).await?;
-    let mut why = Why::new(&key, backend);
+    let mut why = Why::new(&key, name, backend);
     let Some(namespace) = api.namespace(&input.head.headers, deadline, CallKind::Read).await? else {
         (why.message, why.removal) =
             (format!("The namespace {name} does not exist."), Some(Missing::of(MissCause::Unknown)));
