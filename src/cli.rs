@@ -142,10 +142,10 @@ pub(crate) enum Command {
     Doctor(DoctorArgs),
     /// Describe an item, or explain why it is missing: expired, evicted, deleted and by whom, or lost
     Why(WhyArgs),
-    /// Show the slow and the large requests of all routers
+    /// Show the slow and the large requests of all routers; -n limits them to one namespace
     #[command(name = "slowlog")]
     SlowLog(SlowLogArgs),
-    /// Show requests, CPU time, bytes and errors per second, by caller, namespace and command
+    /// Show requests, CPU time, bytes and errors per second, by caller, namespace and command; -n limits them to one namespace
     Top(TopArgs),
     /// List or close client connections
     #[command(subcommand)]

@@ -57,6 +57,11 @@ impl Client {
         Ok(Self { http, base, namespace, api_key, timeout, output })
     }
 
+    /// Returns the namespace that `--namespace` names.
+    pub(crate) fn namespace(&self) -> Option<&str> {
+        self.namespace.as_deref()
+    }
+
     /// Returns a client that ignores `--namespace`.
     pub(crate) fn without_namespace(&self) -> Self {
         Self { namespace: None, ..self.clone() }

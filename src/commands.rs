@@ -46,10 +46,14 @@ use crate::{
     cli::{Command, Global},
     client::{Client, Path},
     failure::Failure,
+    terminal::print_note,
 };
 
 /// Runs a client command to completion. Commands that need no router are dispatched in `main` instead.
 pub(crate) fn run(command: Command, global: &Global) -> Result<(), Failure> {
+    if global.namespace.is_some() && covers_all_namespaces(&command) {
+        print_note("note: this command covers all namespaces, so --namespace and RINGHOLD_NAMESPACE have no effect");
+    }
     let mut builder = match command {
         // The benchmark uses all cores, to generate as much load as this machine can.
         Command::Bench(_) => tokio::runtime::Builder::new_multi_thread(),
@@ -58,6 +62,14 @@ pub(crate) fn run(command: Command, global: &Global) -> Result<(), Failure> {
     let runtime = builder.enable_all().build();
     let runtime = runtime.context("the async runtime cannot be started")?;
     runtime.block_on(dispatch(command, &Client::new(global)?, global))
+}
+
+/// Returns whether a command ignores `--namespace`, although users could expect it to be limited by it.
+const fn covers_all_namespaces(command: &Command) -> bool {
+    match command {
+        Command::SlowLog(arguments) => arguments.command.is_some(),
+        _ => matches!(command, Command::Clients(_) | Command::Audit(_) | Command::Advise),
+    }
 }
 
 async fn dispatch(command: Command, client: &Client, global: &Global) -> Result<(), Failure> {

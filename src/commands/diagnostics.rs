@@ -66,7 +66,10 @@ pub(super) async fn why(arguments: &WhyArgs, client: &Client) -> Result<(), Fail
 pub(super) async fn slow_log(arguments: &SlowLogArgs, client: &Client) -> Result<(), Failure> {
     let path = Path::new("/api/slowlog");
     let response = match &arguments.command {
-        None => client.call(Method::GET, &path.query("limit", Some(arguments.limit))).await?,
+        None => {
+            let path = path.query("limit", Some(arguments.limit)).query("namespace", client.namespace());
+            client.call(Method::GET, &path).await?
+        }
         Some(SlowLogCommand::Reset) => client.call(Method::DELETE, &path).await?,
         Some(SlowLogCommand::Set(given_settings)) => {
             let slower_than_us = given_settings.slower_than.map(|millis| millis.saturating_mul(1_000));
@@ -80,7 +83,8 @@ pub(super) async fn slow_log(arguments: &SlowLogArgs, client: &Client) -> Result
         (Some(SlowLogCommand::Reset), _) => Ok("The slow log is empty.".to_owned()),
         (Some(SlowLogCommand::Set(_)), _) => Ok(describe(&response.object("settings")?)),
         (None, none) if none.is_empty() => {
-            Ok(format!("No request has reached these limits:\n{}", describe(&response.object("settings")?)))
+            let place = client.namespace().map(|name| format!(" in the namespace {name}")).unwrap_or_default();
+            Ok(format!("No request{place} has reached these limits:\n{}", describe(&response.object("settings")?)))
         }
         (None, entries) => Ok(list_as(&entries, SLOW_COLUMNS)),
     })?;
@@ -89,7 +93,7 @@ pub(super) async fn slow_log(arguments: &SlowLogArgs, client: &Client) -> Result
 
 pub(super) async fn top(arguments: &TopArgs, client: &Client) -> Result<(), Failure> {
     let path = Path::new("/api/top").query("by", Some(word(&arguments.by))).query("sort", Some(word(&arguments.sort)));
-    let path = path.query("limit", Some(arguments.limit));
+    let path = path.query("limit", Some(arguments.limit)).query("namespace", client.namespace());
     let is_live = !arguments.once && client.output == Output::Table && stdout().is_terminal();
     for round in 0_u64.. {
         let routers = Path::new("/api/routers");

@@ -30,6 +30,7 @@ pub(super) fn definitions() -> [Endpoint; 3] {
         EndpointBuilder::new(Method::GET, path, permission, read)
             .about("slowLog", tag, "Read the slow log", about)
             .query("limit", schema::rows(SLOW_ENTRIES_MAX as u32, 128), "The maximum number of entries.")
+            .query("namespace", schema::namespace(), "Lists only the requests in this namespace.")
             .responds("The entries.", example(), &[422, 500]),
         EndpointBuilder::new(Method::DELETE, path, permission, reset)
             .about("resetSlowLog", tag, "Empty the slow log", "")
@@ -45,6 +46,7 @@ pub(super) fn definitions() -> [Endpoint; 3] {
 #[derive(Deserialize)]
 struct Page {
     limit: usize,
+    namespace: Option<String>,
 }
 
 /// The settings to change.
@@ -171,7 +173,9 @@ fn example() -> Success<Log> {
 async fn read(api: Arc<ApiState>, input: Input<Nothing, Page>) -> Result<Success<Log>, ApiError> {
     let caller = admitted_caller(&input.head.extensions)?;
     let log = api.routers().slow_log(caller, input.deadline).await;
-    let entries = log.value.into_iter().take(input.query.limit).map(Entry::from).collect();
+    let Page { limit, namespace } = &input.query;
+    let is_wanted = |(_, entry): &(String, SlowEntry)| namespace.as_ref().is_none_or(|name| *name == entry.namespace);
+    let entries = log.value.into_iter().filter(is_wanted).take(*limit).map(Entry::from).collect();
     Ok(Success(Log { settings: api.routers().slow_log_settings(caller).into(), entries, warnings: log.gaps }))
 }
 

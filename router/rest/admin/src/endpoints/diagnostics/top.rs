@@ -30,7 +30,7 @@ pub(super) fn definition() -> Endpoint {
         rows, and without their names those of others in the namespaces that it may read.";
     let load = Load { requests: 1_200.0, errors: 0.0, received: 9e6, sent: 6e3, busy_ns: 4e7, duration_us: 6e5 };
     let row = RateRow { caller: EXAMPLE_CALLER.into(), namespace: "default".into(), command: "set".into(), load };
-    let query = Query { by: Grouping::All, sort: Order::Cpu, limit: 20 };
+    let query = Query { by: Grouping::All, sort: Order::Cpu, limit: 20, namespace: None };
     let example =
         Top::new(vec![row], &query, vec![NodeLoad { namespace: "default".into(), cpu_percent: 5.5 }], Vec::new());
     let by = schema::word("", ["all", "caller", "namespace", "command"]).default(Some(json!("all")));
@@ -44,6 +44,7 @@ pub(super) fn definition() -> Endpoint {
             "The figure whose highest values come first. `duration` is the time that all requests took together.",
         )
         .query("limit", schema::rows(1_000, 20), "The maximum number of rows.")
+        .query("namespace", schema::namespace(), "Counts only the load in this namespace.")
         .responds("The rates.", Success(example), &[422, 500])
 }
 
@@ -52,6 +53,7 @@ struct Query {
     by: Grouping,
     sort: Order,
     limit: usize,
+    namespace: Option<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Deserialize)]
@@ -175,11 +177,14 @@ async fn top(api: Arc<ApiState>, input: Input<Nothing, Query>) -> Result<Success
     let caller = admitted_caller(&input.head.extensions)?;
     let findings =
         api.cache.findings(DiagnosisRequest::default(), Deadline::after(NODES_TIMEOUT).earlier(input.deadline));
-    let (rates, findings) = join(api.routers().rates(caller, input.deadline), findings).await;
+    let (mut rates, findings) = join(api.routers().rates(caller, input.deadline), findings).await;
+    let is_wanted = |name: &str| input.query.namespace.as_ref().is_none_or(|wanted| wanted == name);
+    rates.value.retain(|row| is_wanted(&row.namespace));
     let view = api.shared.view.load();
     let mut busy_us = BTreeMap::<&str, u64>::new();
     for (id, micros) in findings.0.iter().flat_map(|(_, node)| &node.busy) {
-        let name = view.state.namespaces.get(id).map(|namespace| namespace.name.as_str());
+        let name =
+            view.state.namespaces.get(id).map(|namespace| namespace.name.as_str()).filter(|name| is_wanted(name));
         if let Some(name) =
             name.filter(|name| caller.check(Permission::Granted(Scope::Read, Reach::Namespace), Some(name)).is_ok())
         {
