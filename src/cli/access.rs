@@ -13,7 +13,7 @@ pub(crate) enum AccessCommand {
     List,
     /// Give an API key a new secret and print it; the old secret stays valid for a grace period
     Rotate {
-        /// Id of the API key
+        /// Id or name of the API key
         id: String,
         /// How long the old secret stays valid, as seconds or a duration such as 10m or 1h30m [default: 1h]
         #[arg(long, value_name = "TIME", value_parser = parse::ttl)]
@@ -21,7 +21,7 @@ pub(crate) enum AccessCommand {
     },
     /// Revoke an API key on all routers
     Revoke {
-        /// Id of the API key
+        /// Id or name of the API key
         id: String,
     },
 }

@@ -16,6 +16,9 @@ use crate::{
 /// The columns of the API key table. `-o json` shows all fields.
 const COLUMNS: &[&str] = &["id", "name", "scopes", "namespaces", "key_patterns", "expires_at", "last_used"];
 
+/// The number of hexadecimal digits in the id of an API key.
+const ID_DIGITS: usize = 16;
+
 /// The fields of an audit log entry that the table shows.
 #[derive(Deserialize)]
 struct Entry {
@@ -45,13 +48,32 @@ pub(super) async fn run(command: AccessCommand, client: &Client) -> Result<(), F
             client.show(&response, || Ok(list(&response.list("keys")?, COLUMNS)))
         }
         AccessCommand::Rotate { id, overlap } => {
-            let path = path.segment(&id).segment("rotate");
+            let path = path.segment(&id_of(id, client).await?).segment("rotate");
             show_key(&client.call_with(Method::POST, &path, json!({"overlap": overlap}).to_string()).await?, client)
         }
         AccessCommand::Revoke { id } => {
+            let id = id_of(id, client).await?;
             let response = client.call(Method::DELETE, &path.segment(&id)).await?;
             let missing = || Failure::NotFound(format!("there is no API key {id}; `ringhold apikeys list` lists them"));
             client.show_or(&response, (!response.is_found()?).then(missing), || Ok(response.message()))
+        }
+    }
+}
+
+/// Returns the id of the API key with this id or name. Names need not be unique, and one that is not is refused.
+async fn id_of(given: String, client: &Client) -> Result<String, Failure> {
+    if given.len() == ID_DIGITS && given.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f')) {
+        return Ok(given);
+    }
+    let response = client.call(Method::GET, &Path::new("/api/keys")).await?;
+    let keys = response.list("keys")?;
+    let named = keys.iter().filter(|key| key.text("name").is_some_and(|name| name == given));
+    match &named.filter_map(|key| key.text("id")).collect::<Vec<_>>()[..] {
+        [id] => Ok(id.clone()),
+        // The text is not repeated, because it may be a secret that was given by mistake.
+        [] => Err(Failure::NotFound("no API key has this id or name; `ringhold apikeys list` lists them".into())),
+        ids => {
+            Err(Failure::failed(format!("several API keys have this name; give one of their ids: {}", ids.join(", "))))
         }
     }
 }

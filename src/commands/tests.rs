@@ -368,3 +368,15 @@ fn a_removal_with_progress_succeeds_only_if_its_last_lines_say_so() {
     assert!(message(run("{\"status\":503}\n{\"detail\":\"No node responded\"}\n")).contains("No node responded"));
     assert!(message(run("{\"status\":200}\n")).contains("broke off"));
 }
+
+#[test]
+fn an_api_key_is_found_by_its_name_unless_that_is_ambiguous() {
+    let keys = r#"{"keys": [{"id": "a1", "name": "shop"}, {"id": "b1", "name": "job"}, {"id": "b2", "name": "job"}]}"#;
+    for (command, request) in [("revoke", "DELETE /api/keys/a1 "), ("rotate", "POST /api/keys/a1/rotate ")] {
+        let (ended, seen) = Canned::responding(&[(200, keys), (200, HIT)]).run(&["apikeys", command, "shop"]);
+        assert!(ended.is_ok() && seen[1].starts_with(request), "{seen:?}");
+    }
+    let revoke = |name| Canned::responding(&[(200, keys)]).run(&["apikeys", "revoke", name]).0;
+    assert!(message(revoke("job")).ends_with("b1, b2"));
+    assert_eq!(revoke("blog").unwrap_err().code(), 3);
+}
