@@ -1,10 +1,11 @@
 //! The configuration document, which describes the cluster settings and the namespaces in YAML or JSON.
 //!
-//! Reading order: this file → `tree` (syntax) → `read` (meaning) → `write` → `schema`.
+//! Reading order: this file → `tree` (syntax) → `read` (meaning) → `typed` → `write` → `schema`.
 
 mod read;
 mod schema;
 mod tree;
+mod typed;
 mod write;
 
 use std::{collections::BTreeMap, fmt};
@@ -43,8 +44,14 @@ pub struct Mistake {
 impl Document {
     /// Parses and validates a document. If its syntax is valid, the error lists all its mistakes, up to a limit.
     pub fn parse(text: &str) -> Result<Self, Vec<Mistake>> {
+        Self::parse_with_warnings(text, false).map(|(document, _)| document)
+    }
+
+    /// Like [`Self::parse`], and also lists the valid lines that probably do not mean what their author intended. `prune`
+    /// says whether the document is applied with pruning.
+    pub fn parse_with_warnings(text: &str, prune: bool) -> Result<(Self, Vec<Mistake>), Vec<Mistake>> {
         let root = tree::parse(text).map_err(|mistake| vec![mistake])?;
-        read::document(&root)
+        read::document(&root, prune)
     }
 }
 

@@ -12,6 +12,8 @@ use crate::{
 
 /// The number of mistakes after which the rest of a document is not checked.
 const MISTAKES_MAX: usize = 50;
+/// The most warnings about one document.
+const WARNINGS_MAX: usize = 10;
 /// The similarity, from 0 to 1, above which an unknown name is taken for a misspelling of a known one.
 const SIMILARITY_MIN: f64 = 0.6;
 
@@ -19,13 +21,15 @@ const SIMILARITY_MIN: f64 = 0.6;
 struct Reader {
     document: Document,
     mistakes: Vec<Mistake>,
+    warnings: Vec<Mistake>,
+    prune: bool,
 }
 
-pub(super) fn document(root: &Node) -> Result<Document, Vec<Mistake>> {
+pub(super) fn document(root: &Node, prune: bool) -> Result<(Document, Vec<Mistake>), Vec<Mistake>> {
     let Node::Map(entries) = root else {
         return Err(vec![Mistake::new(1, "the document must be a mapping with the keys cluster and namespaces")]);
     };
-    let mut reader = Reader::default();
+    let mut reader = Reader { prune, ..Reader::default() };
     for entry in entries {
         match (&*entry.key, &*entry.value) {
             ("version", Node::Text(version)) if *version == VERSION.to_string() => {}
@@ -39,10 +43,10 @@ pub(super) fn document(root: &Node) -> Result<Document, Vec<Mistake>> {
             _ => reader.unknown(entry, &["version", "cluster", "namespaces"]),
         }
     }
-    let Reader { document, mut mistakes } = reader;
+    let Reader { document, mut mistakes, warnings, .. } = reader;
     mistakes.sort_by_key(|mistake| mistake.line);
     mistakes.dedup();
-    if mistakes.is_empty() { Ok(document) } else { Err(mistakes) }
+    if mistakes.is_empty() { Ok((document, warnings)) } else { Err(mistakes) }
 }
 
 impl Reader {
@@ -52,11 +56,24 @@ impl Reader {
         }
     }
 
-    /// Returns the entries of a mapping. A key without a value counts as an empty mapping.
+    fn warn(&mut self, entry: &Entry, message: String) {
+        let warning = Mistake::new(entry.line, message);
+        if self.warnings.len() < WARNINGS_MAX && !self.warnings.contains(&warning) {
+            self.warnings.push(warning);
+        }
+    }
+
+    /// Returns the entries of a mapping. A key without a value counts as an empty mapping. So does null, because tools such as
+    /// Helm write an empty section that way, and unsetting its limits would evict items.
     fn children<'e>(&mut self, entry: &'e Entry) -> &'e [Entry] {
         match &*entry.value {
             _ if self.mistakes.len() >= MISTAKES_MAX => &[],
             Node::Map(entries) => entries,
+            Node::Null if !self.prune => {
+                let key = &entry.key;
+                self.warn(entry, format!("`{key}: null` unsets nothing; give null for each field to unset, or `{key}: {{}}` to keep them all"));
+                &[]
+            }
             Node::Empty | Node::Null => &[],
             Node::Text(_) | Node::List(_) => {
                 self.report(entry, || {
@@ -112,6 +129,9 @@ impl Reader {
         let value = match &*entry.value {
             Node::Null => Ok(None),
             Node::Text(text) => {
+                if let Some(warning) = field.unit_warning(text) {
+                    self.warn(entry, warning);
+                }
                 field.parse(text).map(Some).map_err(|valid| format!("{name} cannot be {text:?}; give {valid}"))
             }
             Node::Empty => Err(format!("{name} has no value; give one, or null to unset it")),

@@ -65,6 +65,7 @@ impl Change {
     /// Prints what would change, and returns whether that is anything.
     pub(super) async fn preview(&self, api: &Retrying) -> Result<bool, Failure> {
         let (response, diff) = self.send(self.routes[0], api).await?;
+        response.print_warnings();
         api.client.show(&response, || Ok(diff.text() + &response.message()))?;
         Ok(!diff.is_empty())
     }
@@ -77,6 +78,7 @@ impl Change {
             }
         }
         let (response, diff) = self.send(self.routes[0], api).await?;
+        response.print_warnings();
         if !diff.is_empty() {
             let asks = !arguments.yes && stdin().is_terminal() && stderr().is_terminal();
             match api.client.output {

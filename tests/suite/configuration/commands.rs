@@ -114,3 +114,12 @@ async fn the_schema_in_the_repository_is_current() {
         serde_json::from_str::<serde_json::Value>(saved).unwrap()
     );
 }
+
+#[tokio::test]
+async fn null_for_a_section_is_warned_of_even_if_nothing_changes() {
+    let (cluster, shell) = (one_node().await, Shell::new());
+    fs::write(shell.path("c.yaml"), "namespaces: {default: {quota: null}}").unwrap();
+    for command in ["config diff c.yaml", "config apply c.yaml"] {
+        assert_says(&shell.run(&cluster.api(), command, 0).await, &["warning: line 1: `quota: null` unsets nothing"]);
+    }
+}

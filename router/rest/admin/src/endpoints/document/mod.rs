@@ -168,11 +168,15 @@ async fn json_schema(_: Arc<ApiState>, _: Input) -> Result<Plain<JsonSchema>, Ap
 /// Compares a document with the cluster, and applies it if the call is a write.
 async fn submit(api: Arc<ApiState>, mut input: Input<Submission>, kind: CallKind) -> Result<Success<Diff>, ApiError> {
     let text = std::mem::take(&mut input.body.document);
-    let document = proposal::in_background(move || Document::parse(&text)).await?.map_err(invalid)?;
     let Submission { prune, revision, message, .. } = &input.body;
     let (prune, message) = (prune.unwrap_or(false), message.clone().unwrap_or_default());
+    let parsed = proposal::in_background(move || Document::parse_with_warnings(&text, prune)).await?;
+    let (document, warnings) = parsed.map_err(invalid)?;
     api.catch_up(kind, input.deadline).await?;
-    Request { document, prune, pinned: *revision, purpose: Purpose::Apply, message }.run(&api, &input, kind).await
+    let request = Request { document, prune, pinned: *revision, purpose: Purpose::Apply, message };
+    let Success(mut diff) = request.run(&api, &input, kind).await?;
+    diff.warnings = warnings.iter().map(ToString::to_string).collect();
+    Ok(Success(diff))
 }
 
 async fn roll_back(api: Arc<ApiState>, input: Input<Rollback>) -> Result<Success<Diff>, ApiError> {

@@ -29,6 +29,9 @@ pub(super) struct Diff {
     evicted_items: u64,
     /// The estimated number of bytes that are sent to new replicas.
     moved_bytes: u64,
+    /// The lines of the document that probably do not mean what was intended. Omitted if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) warnings: Vec<String>,
 }
 
 /// The change of one field.
@@ -66,6 +69,7 @@ impl Diff {
             effects: effects.sentences,
             evicted_items: effects.evicted_items,
             moved_bytes: effects.moved_bytes,
+            warnings: Vec::new(),
         };
         if diff.is_empty() {
             diff.message = format!("There is nothing to change; revision {revision} is in force");
@@ -96,6 +100,7 @@ impl Diff {
             effects: Vec::new(),
             evicted_items: 0,
             moved_bytes: 0,
+            warnings: Vec::new(),
         }
     }
 }
