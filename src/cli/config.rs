@@ -63,26 +63,26 @@ pub(crate) enum ConfigCommand {
 /// The subcommands for single fields, which `cluster config` has too.
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum FieldCommand {
-    /// Show the configuration of a namespace and backend, or one field of it
+    /// Show the configuration of a namespace and backend, its quota, the cluster's settings, or one field
     Get {
-        /// Show only this field, such as max_items
+        /// A field, such as max_items or quota.max_items, or `quota` or `cluster` for all their fields
         field: Option<String>,
         #[command(flatten)]
         target: Target,
     },
-    /// Change some fields and keep the others
+    /// Change some fields of a namespace, its quota or the cluster, and keep the others
     Set {
         #[arg(required = true, help = help::fields(), value_name = "FIELD=VALUE", value_parser = parse::pair)]
         fields: Vec<(String, String)>,
         #[command(flatten)]
         target: Target,
     },
-    /// Let a namespace inherit some fields again, or return those of `default` to their built-in values
+    /// Let a namespace inherit some fields again, or return fields that are not inherited to their built-in values
     Unset {
-        /// Fields to unset, such as max_items
+        /// Fields to unset, such as max_items or quota.max_items, or `quota` for all limits and reservations
         #[arg(required_unless_present = "all", value_name = "FIELD")]
         fields: Vec<String>,
-        /// Unset all fields of the backend's configuration
+        /// Unset all fields of the backend's configuration, but not the quota or the cluster's settings
         #[arg(long, conflicts_with = "fields")]
         all: bool,
         #[command(flatten)]

@@ -1,6 +1,9 @@
 //! Help texts that list the allowed values. They are built from the model's enums, so that they cannot become outdated.
 
-use ringhold_model::config::{Backend, DataType, Strategy};
+use ringhold_model::{
+    cluster::Section,
+    config::{Backend, DataType, Strategy},
+};
 
 /// Returns the help text of `--strategy`.
 pub(super) fn strategies() -> String {
@@ -8,13 +11,21 @@ pub(super) fn strategies() -> String {
     format!("Strategy of this item: {words} [default: the configured one]")
 }
 
-/// Returns the help text of the fields of `cluster config set`.
+/// Returns the help text of the fields of `config set`.
 pub(super) fn fields() -> String {
-    let strategies = any_of(Strategy::ALL.iter().map(|word| word.as_str()));
+    let sections = [
+        (Section::Cache, "Of the namespace on one backend"),
+        (Section::Namespace, "Of the namespace"),
+        (Section::Quota, "Of its quota"),
+        (Section::Cluster, "Of the cluster"),
+    ];
+    let lines = sections.map(|(section, title)| {
+        let fields = section.fields().map(|field| format!("{}={}", field.qualified_name(), field.placeholder()));
+        format!("\n{title}: {}.", fields.collect::<Vec<_>>().join(", "))
+    });
     format!(
-        "Fields to change: strategy ({strategies}), max_memory (bytes, or a size such as 1gb), max_items, default_ttl and \
-         cleanup_interval (seconds, or a duration such as 10m), compression_enabled, encryption_enabled, lfu_aging (none or dynamic), \
-         read_from (primary or nearest), write_behind_ack (disk or memory), default_backend"
+        "Fields to change. A SIZE is bytes or has a unit, as in 1gb, and a TIME is seconds or has one, as in 10m.{}",
+        lines.concat()
     )
 }
 

@@ -132,7 +132,7 @@ impl Reader {
                 if let Some(warning) = field.unit_warning(text) {
                     self.warn(entry, warning);
                 }
-                field.parse(text).map(Some).map_err(|valid| format!("{name} cannot be {text:?}; give {valid}"))
+                field.read(text).map(Some)
             }
             Node::Empty => Err(format!("{name} has no value; give one, or null to unset it")),
             Node::List(_) | Node::Map(_) => Err(format!("{name} takes a single value")),

@@ -1,6 +1,6 @@
 //! Fields and values as people type them, in a document or on the command line.
 
-use crate::cluster::{Field, Kind};
+use crate::cluster::{Field, Kind, Section};
 
 /// The size below which a number without a unit was probably meant as mebibytes.
 const PLAUSIBLE_BYTES_MIN: u64 = 1 << 20;
@@ -8,10 +8,46 @@ const PLAUSIBLE_BYTES_MIN: u64 = 1 << 20;
 const PLAUSIBLE_VALUE_BYTES_MIN: u64 = 128;
 
 impl Field {
+    /// Returns the field's name on the command line, such as `max_items`, `quota.max_items` or `cluster.min_in_sync`.
+    pub fn qualified_name(self) -> String {
+        match self.section() {
+            Section::Cluster => format!("cluster.{}", self.name()),
+            Section::Quota => format!("quota.{}", self.name()),
+            Section::Namespace | Section::Cache => self.name().to_owned(),
+        }
+    }
+
+    /// Returns whether the field is a size in bytes.
+    pub fn is_size(self) -> bool {
+        self.kind() == Kind::Bytes
+    }
+
+    /// Returns whether the field is a duration in seconds.
+    pub fn is_duration(self) -> bool {
+        self.kind() == Kind::Seconds
+    }
+
+    /// Returns the form of the field's values for a help text, such as `SIZE` or `true|false`.
+    pub fn placeholder(self) -> String {
+        match self.kind() {
+            Kind::Bytes => "SIZE".to_owned(),
+            Kind::Count => "NUMBER".to_owned(),
+            Kind::Seconds => "TIME".to_owned(),
+            Kind::Switch => "true|false".to_owned(),
+            Kind::Word => self.words().join("|"),
+            Kind::Flags => "FLAGS".to_owned(),
+        }
+    }
+
+    /// Parses a value. The error is a sentence that describes the valid values.
+    pub fn read(self, text: &str) -> Result<u64, String> {
+        self.parse(text).map_err(|valid| format!("{} cannot be {text:?}; give {valid}", self.name()))
+    }
+
     /// Returns a warning if `text` is a size without a unit, and so small that the unit was probably forgotten.
     pub fn unit_warning(self, text: &str) -> Option<String> {
         let plausible = if self == Self::QuotaValueSize { PLAUSIBLE_VALUE_BYTES_MIN } else { PLAUSIBLE_BYTES_MIN };
-        let size = text.parse().ok().filter(|size| self.kind() == Kind::Bytes && (1..plausible).contains(size))?;
+        let size = text.parse().ok().filter(|size| self.is_size() && (1..plausible).contains(size))?;
         Some(format!(
             "{} is only {size} bytes, because a size without a unit is in bytes; for mebibytes, write {size}MiB",
             self.name()

@@ -17,13 +17,15 @@ use crate::{
     terminal::print_note,
 };
 
+const DOCUMENT_ROUTES: [&str; 2] = ["/api/config/diff", "/api/config/apply"];
+
 /// A document or an earlier revision that the cluster should have.
 pub(crate) struct Change {
     /// The routes that preview and apply it.
     routes: [&'static str; 2],
     body: Value,
-    /// The name of the change in error messages.
-    name: String,
+    /// The name of the change in error messages, or `None` if its document was made from arguments.
+    name: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -50,15 +52,16 @@ impl Change {
                 mistakes.iter().map(|mistake| format!("{name}:{}: {}", mistake.line, mistake.message)).collect();
             return Err(Failure::failed(format!("{name} is not valid, and nothing was changed\n{}", lines.join("\n"))));
         }
-        Ok(Self {
-            routes: ["/api/config/diff", "/api/config/apply"],
-            body: json!({"document": text, "prune": prune}),
-            name,
-        })
+        Ok(Self { routes: DOCUMENT_ROUTES, body: json!({"document": text, "prune": prune}), name: Some(name) })
+    }
+
+    /// Takes a document that was made from the arguments of `config set` or `unset`.
+    pub(super) fn of_fields(document: &Value) -> Self {
+        Self { routes: DOCUMENT_ROUTES, body: json!({"document": document.to_string()}), name: None }
     }
 
     pub(super) fn of_revision(to: u64) -> Self {
-        let name = format!("the rollback to revision {to}");
+        let name = Some(format!("the rollback to revision {to}"));
         Self { routes: ["/api/config/rollback"; 2], body: json!({"to": to, "dry_run": true}), name }
     }
 
@@ -104,7 +107,14 @@ impl Change {
 
     async fn send(&self, route: &str, api: &Retrying) -> Result<(ApiResponse, Diff), Failure> {
         let response = api.call(Method::POST, DEFAULT_NAMESPACE, &Path::new(route), Some(&self.body)).await;
-        let response = response.map_err(|failure| failure.about(&self.name))?;
+        let response = response.map_err(|failure| match (&self.name, failure) {
+            (Some(name), failure) => failure.about(name),
+            // The user has written no document, so its lines would mean nothing.
+            (None, Failure::Failed(error)) => {
+                Failure::failed(format!("{error:#}").replace("body.document: line 1: ", ""))
+            }
+            (None, other) => other,
+        })?;
         let diff = serde_json::from_str(response.text()).context("the router's response is not a diff")?;
         Ok((response, diff))
     }

@@ -1,51 +1,92 @@
-//! `config get`, `set` and `unset`, which work on single fields of one namespace and backend.
+//! `config get`, `set` and `unset`, which work on single fields.
+//!
+//! This file handles the fields of `/api/cache/config`. A command that names any other field is passed to `sections`.
 
+use anyhow::Context;
 use reqwest::Method;
+use ringhold_model::cluster::{Field, Section};
 use serde_json::{
     json,
     value::{RawValue, to_raw_value},
 };
 
+use super::{
+    names::{self, is_in_cache_config},
+    sections,
+};
 use crate::{
     cli::{FieldCommand, Output},
     client::{ApiResponse, Client, Path},
     failure::Failure,
+    fields::Fields,
     output::{cell, describe, print_line},
     terminal::print_note,
     units::{parse_seconds, parse_size},
 };
 
-/// The configuration fields that `set` and `unset` accept.
-const FIELDS: &[&str] = &[
-    "strategy",
-    "max_memory",
-    "max_items",
-    "default_ttl",
-    "cleanup_interval",
-    "compression_enabled",
-    "encryption_enabled",
-    "lfu_aging",
-    "read_from",
-    "write_behind_ack",
-    "default_backend",
-];
-/// The fields that are not part of any backend's configuration: they apply to the namespace or to the cluster.
-const BESIDE_CONFIG: [&str; 3] = ["read_from", "write_behind_ack", "default_backend"];
-
 pub(in crate::commands) async fn run(command: FieldCommand, client: &Client) -> Result<(), Failure> {
     match command {
-        FieldCommand::Get { field, target } => config(field.as_deref(), target.backend.as_deref(), client).await,
-        FieldCommand::Set { fields, target } => {
-            let names: Vec<_> = fields.iter().map(|(name, _)| name.as_str()).collect();
-            change(&names, patch(&fields)?, target.backend.as_deref(), client).await
-        }
-        FieldCommand::Unset { fields, all, target } => {
-            let whole = FIELDS.iter().copied().filter(|name| all && !BESIDE_CONFIG.contains(name));
-            let names: Vec<_> = fields.iter().map(String::as_str).chain(whole).collect();
-            check_names(names.iter().copied())?;
-            change(&names, json!({"unset": names}).to_string(), target.backend.as_deref(), client).await
+        FieldCommand::Get { field, target } => get(field.as_deref(), target.backend.as_deref(), client).await,
+        FieldCommand::Set { fields, target } => set(&resolved(&fields)?, target.backend.as_deref(), client).await,
+        FieldCommand::Unset { all: true, target, .. } => unset_all(target.backend.as_deref(), client).await,
+        FieldCommand::Unset { fields: given, target, .. } => {
+            let mut fields = Vec::new();
+            for name in &given {
+                match names::section(name) {
+                    Some(Section::Quota) => fields.extend(Section::Quota.fields()),
+                    _ => fields.push(names::field(name)?),
+                }
+            }
+            unset(&fields, target.backend.as_deref(), client).await
         }
     }
+}
+
+async fn get(name: Option<&str>, backend: Option<&str>, client: &Client) -> Result<(), Failure> {
+    if let Some(section) = name.and_then(names::section) {
+        let values = to_raw_value(&sections::read(section, client).await?).context("the fields cannot be shown")?;
+        return match client.output {
+            Output::Json => print_line(values.get()),
+            Output::Table => print_line(&describe(&Fields::of(&values).unwrap_or_default())),
+        };
+    }
+    match name.map(names::field) {
+        Some(Ok(field)) if !is_in_cache_config(field) => {
+            let value = &sections::read(field.section(), client).await?[field.name()];
+            print_value(&to_raw_value(value).context("the field cannot be shown")?, client)
+        }
+        Some(Ok(field)) => config(Some(field.name()), backend, client).await,
+        // The response also has parts that cannot be set, such as `version`.
+        Some(Err(_)) | None => config(name, backend, client).await,
+    }
+}
+
+async fn set(fields: &[(Field, &str)], backend: Option<&str>, client: &Client) -> Result<(), Failure> {
+    for warning in fields.iter().filter_map(|(field, text)| field.unit_warning(text)) {
+        print_note(&format!("warning: {warning}"));
+    }
+    if fields.iter().all(|(field, _)| is_in_cache_config(*field)) {
+        let changed: Vec<_> = fields.iter().map(|(field, _)| *field).collect();
+        return change(&changed, patch(fields)?, backend, client).await;
+    }
+    let values = fields.iter().map(|(field, text)| Ok((*field, Some(field.read(text).map_err(Failure::usage)?))));
+    sections::change(&values.collect::<Result<Vec<_>, Failure>>()?, backend, client).await
+}
+
+async fn unset(fields: &[Field], backend: Option<&str>, client: &Client) -> Result<(), Failure> {
+    if fields.iter().copied().all(is_in_cache_config) {
+        let names: Vec<_> = fields.iter().map(|field| field.name()).collect();
+        return change(fields, json!({"unset": names}).to_string(), backend, client).await;
+    }
+    sections::change(&fields.iter().map(|field| (*field, None)).collect::<Vec<_>>(), backend, client).await
+}
+
+/// Unsets the fields of the backend's configuration, apart from those that the router's release does not know.
+async fn unset_all(backend: Option<&str>, client: &Client) -> Result<(), Failure> {
+    let response = client.call(Method::GET, &Path::new("/api/cache/config").query("backend", backend)).await?;
+    let known = response.object("config")?;
+    let fields: Vec<_> = Section::Cache.fields().filter(|field| known.get(field.name()).is_some()).collect();
+    unset(&fields, backend, client).await
 }
 
 /// Says on standard error where the values come from, so that standard output has only the values.
@@ -71,25 +112,29 @@ async fn config(field: Option<&str>, backend: Option<&str>, client: &Client) -> 
     };
     let config = response.object("config")?;
     let value = config.get(name).or_else(|| response.fields().get(name));
-    let value =
-        value.ok_or_else(|| Failure::usage(format!("there is no {name:?}; the fields are {}", FIELDS.join(", "))))?;
+    let too_old = || Failure::usage(format!("the release of this router has no {name:?}"));
+    print_value(value.ok_or_else(|| names::field(name).err().unwrap_or_else(too_old))?, client)
+}
+
+fn print_value(value: &RawValue, client: &Client) -> Result<(), Failure> {
     match client.output {
         Output::Json => print_line(value.get()),
         Output::Table => print_line(&cell(value)),
     }
 }
 
-async fn change(names: &[&str], body: String, backend: Option<&str>, client: &Client) -> Result<(), Failure> {
+async fn change(fields: &[Field], body: String, backend: Option<&str>, client: &Client) -> Result<(), Failure> {
     let path = Path::new("/api/cache/config").query("backend", backend);
     let response = client.call_with(Method::PATCH, &path, body).await?;
     client.show(&response, || {
         let mut shown = response.object("config")?;
         // If only fields beside the backend's configuration were changed, show nothing else.
-        if names.iter().all(|name| BESIDE_CONFIG.contains(name)) {
+        if fields.iter().all(|field| field.section() != Section::Cache) {
             shown.0.clear();
         }
-        for name in BESIDE_CONFIG.into_iter().filter(|name| names.contains(name)) {
-            shown.0.push((name.into(), response.field(name)?));
+        for field in Section::Namespace.fields().chain(Section::Cluster.fields()).filter(|field| fields.contains(field))
+        {
+            shown.0.push((field.name().into(), response.field(field.name())?));
         }
         Ok(describe(&shown))
     })?;
@@ -97,38 +142,41 @@ async fn change(names: &[&str], body: String, backend: Option<&str>, client: &Cl
     Ok(())
 }
 
-fn check_names<'a>(names: impl Iterator<Item = &'a str>) -> Result<(), Failure> {
-    let unknown: Vec<_> = names.filter(|name| !FIELDS.contains(name)).collect();
-    if unknown.is_empty() {
-        return Ok(());
-    }
-    Err(Failure::usage(format!("there is no {}; the fields are {}", unknown.join(", "), FIELDS.join(", "))))
-}
-
-/// Converts `name=value` pairs into a JSON object. The router validates the values.
-fn patch(fields: &[(String, String)]) -> Result<String, Failure> {
-    check_names(fields.iter().map(|(name, _)| name.as_str()))?;
-    let mut body = std::collections::BTreeMap::new();
-    for (name, text) in fields {
-        let value = field_value(name, text)?;
-        if body.insert(name, value).is_some() {
+/// Looks up the names of `name=value` pairs.
+fn resolved(pairs: &[(String, String)]) -> Result<Vec<(Field, &str)>, Failure> {
+    let mut fields = Vec::new();
+    for (name, text) in pairs {
+        let field = names::field(name)?;
+        if fields.iter().any(|(earlier, _)| *earlier == field) {
             return Err(Failure::usage(format!("{name} is given twice")));
         }
+        fields.push((field, text.as_str()));
+    }
+    Ok(fields)
+}
+
+/// Converts fields and their values into a JSON object. The router validates the values.
+fn patch(fields: &[(Field, &str)]) -> Result<String, Failure> {
+    let mut body = std::collections::BTreeMap::new();
+    for (field, text) in fields {
+        body.insert(field.name(), field_value(*field, text)?);
     }
     serde_json::to_string(&body).map_err(|error| Failure::Failed(error.into()))
 }
 
 /// Converts one field's value to JSON. The API accepts only plain numbers and lower-case names, so units and letter
 /// case are resolved here.
-fn field_value(name: &str, text: &str) -> Result<Box<RawValue>, Failure> {
+fn field_value(field: Field, text: &str) -> Result<Box<RawValue>, Failure> {
     let lower_case = text.to_ascii_lowercase();
     if let Ok(raw) = serde_json::from_str::<&RawValue>(&lower_case) {
         return Ok(raw.to_owned());
     }
-    let invalid = |expected| Failure::usage(format!("{name} cannot be {text:?}; give {expected}"));
-    let value = match name {
-        "max_memory" => json!(parse_size(text).ok_or_else(|| invalid("bytes, or a size such as 512mb or 1GiB"))?),
-        "default_ttl" | "cleanup_interval" => {
+    let invalid = |expected| Failure::usage(format!("{} cannot be {text:?}; give {expected}", field.name()));
+    let value = match field {
+        _ if field.is_size() => {
+            json!(parse_size(text).ok_or_else(|| invalid("bytes, or a size such as 512mb or 1GiB"))?)
+        }
+        _ if field.is_duration() => {
             json!(parse_seconds(text).ok_or_else(|| invalid("seconds, or a time such as 90s, 10m or 1h30m"))?)
         }
         _ => json!(lower_case),
@@ -142,6 +190,10 @@ mod tests {
 
     fn pairs(pairs: &[(&str, &str)]) -> Vec<(String, String)> {
         pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
+    }
+
+    fn patch(pairs: &[(String, String)]) -> Result<String, Failure> {
+        super::patch(&resolved(pairs)?)
     }
 
     #[test]

@@ -3,6 +3,8 @@
 mod change;
 pub(super) mod fields;
 mod history;
+mod names;
+mod sections;
 
 use std::{fs, path};
 

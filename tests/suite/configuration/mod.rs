@@ -4,6 +4,7 @@ mod commands;
 mod conditions;
 mod documents;
 mod failures;
+mod fields;
 mod inheritance;
 
 use ringhold_harness::{
