@@ -16,7 +16,8 @@ pub(super) mod status;
 mod wait;
 
 use reqwest::Method;
-use serde_json::json;
+use ringhold_model::cluster::Section;
+use serde_json::{Value, json};
 
 use crate::{
     cli::{
@@ -25,7 +26,9 @@ use crate::{
     },
     client::{Client, Path, given},
     failure::Failure,
+    fields::Fields,
     output::{describe, list, print_line},
+    terminal::print_note,
     units::span,
 };
 
@@ -89,7 +92,30 @@ async fn maintenance(command: MaintenanceCommand, client: &Client) -> Result<(),
 
 async fn quota(arguments: &QuotaArgs, client: &Client) -> Result<(), Failure> {
     let path = Path::new("/api/namespaces").namespace(&arguments.namespace).segment("quota");
-    client.show_all(&client.call_with(Method::PUT, &path, json!(arguments).to_string()).await?)
+    // Routers before release 0.3.0 cannot report a quota, which must not keep it from being set.
+    let before = client.call(Method::GET, &path).await.ok();
+    let response = client.call_with(Method::PUT, &path, json!(arguments).to_string()).await?;
+    let old = before.as_ref().and_then(|before| before.object("quota").ok()).unwrap_or_default();
+    if let Some(note) = removal_note(arguments, &old) {
+        print_note(&note);
+    }
+    client.show_all(&response)
+}
+
+/// Names the limits of the `old` quota that were removed because they were not given.
+fn removal_note(arguments: &QuotaArgs, old: &Fields<'_>) -> Option<String> {
+    let sent = json!(arguments);
+    let removed = Section::Quota.fields().filter(|field| sent.get(field.name()).is_some_and(Value::is_null));
+    let pairs = removed
+        .filter_map(|field| Some(format!("{}={}", field.qualified_name(), field.text(old.number(field.name())?))));
+    let pairs = pairs.collect::<Vec<_>>().join(" ");
+    (!pairs.is_empty()).then(|| {
+        format!(
+            "warning: the limits that were not given are removed. To restore them, run `ringhold -n {} config set {pairs}`, \
+             which changes only what it names",
+            arguments.namespace
+        )
+    })
 }
 
 async fn namespaces(arguments: &NamespacesArgs, client: &Client) -> Result<(), Failure> {

@@ -231,7 +231,6 @@ fn every_other_command_asks_its_endpoint() {
         (&["cluster", "config", "get"], "GET /api/cache/config "),
         (&["cluster", "namespaces"], "GET /api/namespaces "),
         (&["cluster", "namespaces", "--remove", "shop"], "DELETE /api/namespaces/shop "),
-        (&["cluster", "quota", "shop", "--max-items", "5"], "PUT /api/namespaces/shop/quota "),
         (&["audit", "--limit", "5"], "GET /api/audit?limit=5 "),
     ] {
         let (ended, seen) = Canned::responding(&[(200, list)]).run(line);
@@ -379,4 +378,10 @@ fn an_api_key_is_found_by_its_name_unless_that_is_ambiguous() {
     let revoke = |name| Canned::responding(&[(200, keys)]).run(&["apikeys", "revoke", name]).0;
     assert!(message(revoke("job")).ends_with("b1, b2"));
     assert_eq!(revoke("blog").unwrap_err().code(), 3);
+}
+
+#[test]
+fn a_quota_is_set_through_a_router_that_cannot_report_it() {
+    let (ended, seen) = Canned::responding(&[(405, "{}"), (200, "{}")]).run(&["cluster", "quota", "shop"]);
+    assert!(ended.is_ok() && seen[1].starts_with("PUT /api/namespaces/shop/quota "), "{seen:?}");
 }
