@@ -1,7 +1,7 @@
 //! The settings that only configure a new cluster, and warnings for those that differ from what a running cluster uses.
 //!
 //! The replicated configuration always wins: nodes may be started with different settings, and a restart must not undo
-//! `ringhold cluster config set`. Only explicitly set values are compared, because a default says nothing about the
+//! `ringhold config set`. Only explicitly set values are compared, because a default says nothing about the
 //! user's intent. Neither is a value reported that the cluster once had: it did its job, and was replaced on purpose. So
 //! the limits that the Compose file and the packages supply need no editing after a `config set`.
 
@@ -120,7 +120,7 @@ impl InitialSettings {
         let is_default_backend = in_force.get(DEFAULT_BACKEND).is_some_and(|name| name == self.backend.as_str());
         let warning = |(setting, field): (&str, &str)| {
             let (wanted, actual) = (self.wanted.get(field)?, in_force.get(field)?);
-            let command = format!("ringhold cluster config set {field}={wanted}");
+            let command = format!("ringhold config set {field}={wanted}");
             let remedy = match field {
                 RANGES => "The number of ranges cannot change, except by moving the items to a new cluster".to_owned(),
                 _ if is_default_backend || field == DEFAULT_BACKEND => format!("To apply it, run `{command}`"),
@@ -179,7 +179,7 @@ mod tests {
             let [warning] = &warnings(&[(setting, value)])[..] else { panic!("not one warning about {setting}") };
             assert!(warning.starts_with(&format!("{setting}={value} ")), "{warning}");
             assert!(warning.contains(&format!("has {field}={default}.")), "{warning}");
-            let has_command = warning.contains(&format!("`ringhold cluster config set {field}={value}`"));
+            let has_command = warning.contains(&format!("`ringhold config set {field}={value}`"));
             assert_eq!(has_command, field != RANGES, "{warning}");
         }
     }
@@ -216,6 +216,6 @@ mod tests {
     #[test]
     fn the_command_names_the_backend_if_it_is_not_the_default() {
         let warnings = warnings(&[("CACHE_BACKEND", "file"), ("CACHE_MAX_ITEMS", "5")]);
-        assert!(warnings[1].contains("`ringhold cluster config set max_items=5 --backend file`"), "{warnings:?}");
+        assert!(warnings[1].contains("`ringhold config set max_items=5 --backend file`"), "{warnings:?}");
     }
 }

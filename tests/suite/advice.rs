@@ -59,7 +59,7 @@ async fn the_advice_accounts_for_replicas_applies_as_given_and_outlives_a_node()
     let sizes = hit_rates(&advice, "sizes");
     assert!(sizes[2] < 15.0 && (78.0..86.0).contains(&sizes[3]), "{advice}");
     assert_eq!((&advice["binding_limit"], &advice["coverage"]["nodes"]), (&json!("max_items"), &json!(3)));
-    assert!(advice.to_string().contains("\"ringhold cluster config set max_items=800\""), "{advice}");
+    assert!(advice.to_string().contains("\"ringhold config set max_items=800\""), "{advice}");
 
     api.patch("/api/cache/config", &json!({"max_items": 800})).await.ok();
     assert_eq!(api.get(ADVICE).await.ok()["reads"], 0, "the counts start again");

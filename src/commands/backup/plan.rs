@@ -299,7 +299,7 @@ impl Planner<'_> {
         if chosen != 0 && per_node > chosen + chosen / 20 && !self.allows_eviction {
             return Err(Failure::failed(format!(
                 "the backup does not fit: {space} needs {name} of about {per_node} per node, and the limit is {chosen}. Add nodes, \
-                 or raise it with `ringhold -n {} cluster config set {name}={} --backend {}`, or give --allow-eviction",
+                 or raise it with `ringhold -n {} config set {name}={} --backend {}`, or give --allow-eviction",
                 space.namespace,
                 per_node.saturating_add(per_node / 4),
                 space.backend

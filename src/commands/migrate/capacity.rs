@@ -53,7 +53,7 @@ impl Limit {
         match self.scope.as_str() {
             _ if self.fits() => text,
             "quota" => format!("{text}. Raise the quota to {enough}"),
-            _ => format!("{text}. Add nodes, or run `ringhold{flag} cluster config set {name}={enough}{backend}`"),
+            _ => format!("{text}. Add nodes, or run `ringhold{flag} config set {name}={enough}{backend}`"),
         }
     }
 }

@@ -44,15 +44,14 @@ async fn an_edited_env_file_is_reported_once_until_the_suggested_commands_are_ru
     wait_healthy(&Api::new(&url)).await;
     wait_logged(&restarted, "this one has max_items=7").await;
     let doctor = run(folder, &url, &["doctor"]);
-    let commands: Vec<_> =
-        doctor.text.split('`').filter_map(|part| part.strip_prefix("ringhold cluster config ")).collect();
+    let commands: Vec<_> = doctor.text.split('`').filter_map(|part| part.strip_prefix("ringhold config ")).collect();
     assert_eq!(
         (doctor.code, &commands[..]),
         (Some(1), &["set max_memory=67108864", "set max_items=8"][..]),
         "{doctor:?}"
     );
     for command in commands {
-        let arguments: Vec<_> = ["cluster", "config"].into_iter().chain(command.split(' ')).collect();
+        let arguments: Vec<_> = ["config"].into_iter().chain(command.split(' ')).collect();
         assert_eq!(run(folder, &url, &arguments).code, Some(0), "{command}");
     }
     let doctor = run(folder, &url, &["doctor"]);

@@ -218,10 +218,7 @@ impl Situation<'_> {
     }
 
     fn command(&self, fields: &str) -> String {
-        format!(
-            "ringhold cluster config set {fields}{}",
-            if self.is_default_backend { "" } else { " --backend memory" }
-        )
+        format!("ringhold config set {fields}{}", if self.is_default_backend { "" } else { " --backend memory" })
     }
 
     fn on_namespaces(&self, is_simulated: bool, predicate: &str) -> Option<Advice> {

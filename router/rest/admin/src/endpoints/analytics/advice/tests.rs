@@ -14,9 +14,9 @@ fn each_gain_comes_with_its_command() {
         [
             "Hit ratio 81 %. With `s3fifo`: 85 %. With twice the memory: 90 %. With half: 72 %.",
             "`s3fifo` would gain 4.0 points over `lru`. The strategy `auto` follows the best policy by itself.",
-            "ringhold cluster config set strategy=s3fifo",
+            "ringhold config set strategy=s3fifo",
             "Twice the memory would gain 9.0 points.",
-            "ringhold cluster config set max_memory=200MiB",
+            "ringhold config set max_memory=200MiB",
         ]
     );
 }
@@ -35,8 +35,8 @@ fn the_item_limit_is_named_and_memory_is_raised_only_if_it_would_bind_next() {
         advice[3],
         "The limit that binds is `max_items`, 90000 per node; the fullest node uses only 10 % of `max_memory`."
     );
-    assert_eq!(advice[4..], ["Twice the items would gain 9.0 points.", "ringhold cluster config set max_items=180000"]);
-    assert_eq!(with_memory(70 << 20)[5], "ringhold cluster config set max_items=180000 max_memory=200MiB");
+    assert_eq!(advice[4..], ["Twice the items would gain 9.0 points.", "ringhold config set max_items=180000"]);
+    assert_eq!(with_memory(70 << 20)[5], "ringhold config set max_items=180000 max_memory=200MiB");
 }
 
 #[test]
@@ -46,7 +46,7 @@ fn less_memory_is_suggested_only_for_a_full_cache() {
     assert_eq!(flat(1 << 20)[3..], [no_gain]);
     assert_eq!(
         flat(100 << 20)[3..],
-        [&format!("{no_gain} Half would do as well."), "ringhold cluster config set max_memory=50MiB"]
+        [&format!("{no_gain} Half would do as well."), "ringhold config set max_memory=50MiB"]
     );
 }
 
