@@ -22,7 +22,7 @@ pub(crate) fn for_people(path: &str, text: &str) -> Option<String> {
         _ if is_cause => grouped(number),
         "max_memory" | "max_items" | "fill_bytes_per_s" if number == 0.0 => "no limit".to_owned(),
         "default_ttl" if number == 0.0 => "no expiry".to_owned(),
-        "hit_rate" | "miss_rate" => format!("{number:.1} %"),
+        "hit_rate" | "recent_hit_rate" | "miss_rate" => format!("{number:.1} %"),
         _ if has(&["percent"]) => format!("{number:.1} %"),
         _ if has(&["bytes", "memory", "size"]) || name == "larger_than" => bytes(number as u64),
         _ if has(&["us"]) || path.contains("_us.") => microseconds(number),

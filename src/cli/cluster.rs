@@ -59,7 +59,7 @@ pub(crate) enum ClusterCommand {
     Recover(RecoverArgs),
     /// Set a namespace's quota and reservation; limits that are not given are removed
     Quota(QuotaArgs),
-    /// List the namespaces, or remove one
+    /// Compare the memory, hit ratio, load and quota of all namespaces, or remove one
     Namespaces(NamespacesArgs),
 }
 

@@ -1,8 +1,9 @@
 //! The `cluster` command: status, membership changes, settings and namespaces.
 //!
-//! This file dispatches the subcommands and implements those for settings, quotas and namespaces. Reading order:
-//! this file → `status` → `plan` → `nodes` → `wait` → `scale_in` → `recovery`.
+//! This file dispatches the subcommands and implements those for settings and maintenance. Reading order:
+//! this file → `status` → `plan` → `nodes` → `wait` → `scale_in` → `recovery` → `namespaces`.
 
+mod namespaces;
 mod nodes;
 mod plan;
 mod poll;
@@ -16,19 +17,13 @@ pub(super) mod status;
 mod wait;
 
 use reqwest::Method;
-use ringhold_model::cluster::Section;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::{
-    cli::{
-        ClusterCommand, DrainArgs, MaintenanceCommand, NamespacesArgs, Output, QuotaArgs, RemoveArgs, SettingsArgs,
-        WeightArgs,
-    },
+    cli::{ClusterCommand, DrainArgs, MaintenanceCommand, Output, RemoveArgs, SettingsArgs, WeightArgs},
     client::{Client, Path, given},
     failure::Failure,
-    fields::Fields,
-    output::{describe, list, print_line},
-    terminal::print_note,
+    output::{describe, print_line},
     units::span,
 };
 
@@ -60,8 +55,8 @@ pub(super) async fn run(command: ClusterCommand, client: &Client) -> Result<(), 
         ClusterCommand::Backup { file } => recovery::backup(&file, client).await,
         ClusterCommand::Restore(arguments) => recovery::restore(&arguments),
         ClusterCommand::Recover(arguments) => recovery::recover(&arguments).await,
-        ClusterCommand::Quota(arguments) => quota(&arguments, client).await,
-        ClusterCommand::Namespaces(arguments) => namespaces(&arguments, client).await,
+        ClusterCommand::Quota(arguments) => namespaces::quota(&arguments, client).await,
+        ClusterCommand::Namespaces(arguments) => namespaces::namespaces(&arguments, client).await,
     }
 }
 
@@ -88,64 +83,4 @@ async fn maintenance(command: MaintenanceCommand, client: &Client) -> Result<(),
     let response = client.call_with(Method::POST, &Path::new("/api/cluster/maintenance"), body.to_string()).await?;
     response.warn_if_incomplete();
     client.show(&response, || Ok(text))
-}
-
-async fn quota(arguments: &QuotaArgs, client: &Client) -> Result<(), Failure> {
-    let path = Path::new("/api/namespaces").namespace(&arguments.namespace).segment("quota");
-    // Routers before release 0.3.0 cannot report a quota, which must not keep it from being set.
-    let before = client.call(Method::GET, &path).await.ok();
-    let response = client.call_with(Method::PUT, &path, json!(arguments).to_string()).await?;
-    let old = before.as_ref().and_then(|before| before.object("quota").ok()).unwrap_or_default();
-    if let Some(note) = removal_note(arguments, &old) {
-        print_note(&note);
-    }
-    client.show_all(&response)
-}
-
-/// Names the limits of the `old` quota that were removed because they were not given.
-fn removal_note(arguments: &QuotaArgs, old: &Fields<'_>) -> Option<String> {
-    let sent = json!(arguments);
-    let removed = Section::Quota.fields().filter(|field| sent.get(field.name()).is_some_and(Value::is_null));
-    let pairs = removed
-        .filter_map(|field| Some(format!("{}={}", field.qualified_name(), field.text(old.number(field.name())?))));
-    let pairs = pairs.collect::<Vec<_>>().join(" ");
-    (!pairs.is_empty()).then(|| {
-        format!(
-            "warning: the limits that were not given are removed. To restore them, run `ringhold -n {} config set {pairs}`, \
-             which changes only what it names",
-            arguments.namespace
-        )
-    })
-}
-
-async fn namespaces(arguments: &NamespacesArgs, client: &Client) -> Result<(), Failure> {
-    let path = Path::new("/api/namespaces");
-    let Some(name) = &arguments.remove else {
-        let response = client.call(Method::GET, &path).await?;
-        return client.show(&response, || Ok(list(&response.list("namespaces")?, &[])));
-    };
-    let response = client.call(Method::DELETE, &path.namespace(name)).await?;
-    let missing =
-        || Failure::NotFound(format!("there is no namespace {name}; `ringhold cluster namespaces` lists them"));
-    client.show_or(&response, (!response.is_found()?).then(missing), || Ok(response.message()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_quota_sends_only_the_reservations_that_were_given() {
-        let arguments = QuotaArgs {
-            namespace: "shop".into(),
-            max_memory: None,
-            max_items: None,
-            max_operations_per_second: None,
-            max_value_size: None,
-            reserved_memory: None,
-            reserved_items: Some(0),
-        };
-        let body = json!(arguments);
-        assert_eq!((body.get("reserved_memory"), &body["reserved_items"]), (None, &json!(0)), "null would remove one");
-    }
 }

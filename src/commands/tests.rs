@@ -229,7 +229,7 @@ fn every_other_command_asks_its_endpoint() {
         (&["delete", "a"], "DELETE /api/cache/delete/a "),
         (&["cluster", "nodes"], "GET /api/cluster "),
         (&["cluster", "config", "get"], "GET /api/cache/config "),
-        (&["cluster", "namespaces"], "GET /api/namespaces "),
+        (&["cluster", "namespaces"], "GET /api/namespaces?include_activity=true "),
         (&["cluster", "namespaces", "--remove", "shop"], "DELETE /api/namespaces/shop "),
         (&["audit", "--limit", "5"], "GET /api/audit?limit=5 "),
     ] {

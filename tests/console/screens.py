@@ -108,7 +108,11 @@ def keys_are_made_renewed_and_revoked(page: Page, api: Api, key: str) -> None:
 def limits_say_what_they_evict_and_namespaces_go_with_their_name(page: Page, api: Api) -> None:
     shop = Api(api.url, namespace="shop")
     shop.post("cache/set-batch", [{"key": str(number), "value": number} for number in range(60)])
+    for key in ("0", "1", "2", "absent"):
+        shop.get(f"cache/get/{key}")
     api.open(page, "spaces?namespace=shop")
+    page.wait_text("shop", "#comparison")
+    assert any("shop" in row and "%" in row.split("shop")[1].split()[0] for row in page.texts("#comparison tr"))
     page.fill("#config input", "10")
     memory, ttl = (f"#config .field:nth-of-type({number}) input" for number in (3, 4))
     assert page.run(f"['{memory}', '{ttl}'].map((field) => document.querySelector(field).value)") == ["100 MiB", "1h"]

@@ -34,3 +34,27 @@ async fn the_namespace_option_limits_the_slow_log_and_top_or_is_said_to_have_no_
         assert!(limited.contains("/api/cache/set") && !limited.contains("blog"), "{limited}");
     }
 }
+
+#[tokio::test]
+async fn all_namespaces_are_compared_side_by_side() {
+    let (cluster, shell) = start().await;
+    let api = cluster.api();
+    for (name, reads) in [("shop", ["k", "k", "k", "absent"]), ("blog", ["absent"; 4])] {
+        api.in_namespace(name).set("k", json!(1)).await;
+        for key in reads {
+            api.in_namespace(name).value(key).await;
+        }
+    }
+    let listed = api.get("/api/namespaces?include_activity=true").await.ok();
+    let rates = listed["namespaces"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|row| json!([row["name"], row["activity"]["hit_rate"], row["activity"]["recent_hit_rate"]]));
+    assert_eq!(
+        json!(rates.collect::<Vec<_>>()),
+        json!([["default", null, null], ["shop", 75.0, 75.0], ["blog", 0.0, 0.0]])
+    );
+    let table = shell.run(&api, "cluster namespaces", 0).await;
+    assert_says(&table, &["QUOTA.RESERVED_ITEMS  ACTIVITY.HIT_RATE", "ACTIVITY.OPS_PER_SECOND", "75.0"]);
+}

@@ -1,12 +1,12 @@
-// The Namespaces screen: all namespaces with their quotas, and the configuration of the selected one.
+// The Namespaces screen: all namespaces with their load and quotas, and the configuration of the selected one.
 
 import { call, fitsPath, may, session } from './api.js';
 import { button, choice, foreign, h, labelled, part, show } from './dom.js';
 import { ask, attempt, say } from './parts.js';
 import { link } from './route.js';
-import { bytes, count, many } from './text.js';
+import { bytes, count, many, percent, rate } from './text.js';
 import { AS_COUNT, AS_SIZE, AS_TIME, amountField, amountIn } from './units.js';
-import { card, controls, fullness, gauge, gauges, table } from './widgets.js';
+import { card, controls, fullness, gauge, gauges, numeric, table } from './widgets.js';
 
 /** @typedef {import('./units.js').Measure} Measure */
 
@@ -56,9 +56,10 @@ const namespacePath = (name) => `namespaces/${fitsPath(name) ? '' : '~'}${encode
  * @param {AbortSignal} signal
  */
 export async function spacesScreen(main, _, signal) {
-  show(main, h('div', { id: 'spaces' }), h('div', { id: 'config' }));
+  show(main, h('div', { id: 'comparison' }), h('div', { id: 'spaces' }), h('div', { id: 'config' }));
   const look = async () => {
-    const { namespaces } = await call('GET', 'namespaces', { signal });
+    const { namespaces } = await call('GET', 'namespaces', { query: { include_activity: 'true' }, signal });
+    show(part('#comparison'), comparison(namespaces));
     show(
       part('#spaces'),
       card(
@@ -68,6 +69,31 @@ export async function spacesScreen(main, _, signal) {
     );
   };
   await Promise.all([attempt(look), attempt(() => configure(signal))]);
+}
+
+/**
+ * Compares the namespaces, the busiest first. One has no `activity` if the caller may read only some of its keys, or if the
+ * router is of an earlier release.
+ * @param {any[]} all
+ */
+function comparison(all) {
+  const ratio = (/** @type {number | null} */ value) => (value === null ? '–' : percent(value));
+  const rows = all
+    .filter(({ activity }) => activity)
+    .sort((one, other) => other.activity.ops_per_second - one.activity.ops_per_second)
+    .map(({ name, activity, total_memory_usage: size }) => [
+      h('a', { class: 'key', href: link('usage', { namespace: name }) }, foreign(name)),
+      ratio(activity.recent_hit_rate),
+      ratio(activity.hit_rate),
+      bytes(size),
+      rate(activity.ops_per_second),
+      rate(activity.evictions_per_second),
+      percent(activity.node_cpu_percent),
+    ]);
+  const title = 'Hit ratio and load';
+  const about = 'The hit ratio covers the last 3 minutes, and the overall one the time since the nodes started';
+  const figures = ['Hit ratio', 'Overall', 'Memory', 'Ops/s', 'Evictions/s', 'Node CPU'].map(numeric);
+  return rows.length > 0 && card({ title, about }, table(title, ['Namespace', ...figures], rows, { class: 'stacks' }));
 }
 
 /**

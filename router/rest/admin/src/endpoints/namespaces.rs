@@ -1,16 +1,20 @@
 //! The endpoints that list and delete namespaces and set their quotas.
 
+mod activity;
+
 use std::{collections::BTreeMap, sync::Arc};
 
+use futures_util::future::{OptionFuture, join};
 use http::Method;
 use ringhold_model::{
     FeatureLevel, NamespaceId,
     cluster::{self, ClusterState, Command},
     key::{DEFAULT_NAMESPACE, NO_NAMESPACE},
+    wire::DiagnosisRequest,
 };
 use ringhold_rest_core::{
     context::state::{ApiState, coverage_counts, require_any_node, require_complete},
-    definition::{Covered, Endpoint, EndpointBuilder, Input, Success, Tagged},
+    definition::{Covered, Endpoint, EndpointBuilder, Input, Nothing, Success, Tagged},
     error::{ApiError, CallKind, FieldFault},
     openapi::{example::COVERAGE, schema},
     parse,
@@ -20,6 +24,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::json;
 use utoipa::ToSchema;
 
+use self::activity::Activity;
 use super::conditions::Resource;
 
 pub(super) fn definitions() -> [Endpoint; 4] {
@@ -31,7 +36,12 @@ pub(super) fn definitions() -> [Endpoint; 4] {
     [
         EndpointBuilder::new(Method::GET, "/api/namespaces", seen, list)
             .about("listNamespaces", "cluster", "List namespaces", "Lists the namespaces with their usage and quotas.")
-            .responds("All namespaces.", Covered(Namespaces::example(), COVERAGE), &[500, 503, 504]),
+            .query(
+                "include_activity",
+                schema::boolean(""),
+                "If true, each namespace also has its hit ratio and its load.",
+            )
+            .responds("All namespaces.", Covered(Namespaces::example(), COVERAGE), &[422, 500, 503, 504]),
         EndpointBuilder::new(Method::DELETE, "/api/namespaces/{namespace}", ADMIN, remove)
             .about(
                 "removeNamespace",
@@ -120,6 +130,14 @@ struct Namespace {
     /// The bytes that these items count against the memory limit.
     total_memory_usage: u64,
     quota: Quota,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    activity: Option<Activity>,
+}
+
+#[derive(Deserialize)]
+struct ListQuery {
+    include_activity: Option<bool>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -211,6 +229,7 @@ impl Namespaces {
             total_items,
             total_memory_usage: total_items * 400,
             quota: Quota::EXAMPLE,
+            activity: None,
         };
         Self::new(vec![row("default", 1_200), row("team-a", 30)])
     }
@@ -229,14 +248,18 @@ impl QuotaSet {
     }
 }
 
-async fn list(api: Arc<ApiState>, input: Input) -> Result<Covered<Namespaces>, ApiError> {
+async fn list(api: Arc<ApiState>, input: Input<Nothing, ListQuery>) -> Result<Covered<Namespaces>, ApiError> {
     let deadline = input.deadline;
     // Another router may have created or removed a namespace a moment ago.
     api.catch_up(CallKind::Read, deadline).await?;
-    let nodes = api.cache.node_stats(None, deadline).await;
+    let request = DiagnosisRequest { with_spaces: true, ..DiagnosisRequest::default() };
+    let findings = (input.query.include_activity == Some(true)).then(|| api.cache.findings(request, deadline));
+    let (nodes, findings) = join(api.cache.node_stats(None, deadline), OptionFuture::from(findings)).await;
+    let responded = || nodes.iter().filter_map(|(_, stats)| stats.as_ref());
+    let mut activities = findings.map(|findings| activity::by_namespace(responded(), &findings));
     let coverage = coverage_counts(&require_any_node(api.cache.contributors(&nodes))?);
     let mut sizes: BTreeMap<NamespaceId, (u64, u64)> = BTreeMap::new();
-    for space in nodes.iter().filter_map(|(_, stats)| stats.as_ref()).flat_map(|stats| &stats.spaces) {
+    for space in responded().flat_map(|stats| &stats.spaces) {
         let (items, bytes) = sizes.entry(space.namespace).or_default();
         *items += space.items;
         *bytes += space.bytes;
@@ -245,9 +268,19 @@ async fn list(api: Arc<ApiState>, input: Input) -> Result<Covered<Namespaces>, A
     let caller = input.head.extensions.get::<Caller>();
     let is_seen = |name: &str| caller.is_none_or(|caller| caller.sees(name));
     let seen = view.state.namespaces.iter().filter(|(_, namespace)| is_seen(&namespace.name));
+    let whole = Permission::Granted(Scope::Read, Reach::Namespace);
+    let may_read = |name: &str| caller.is_none_or(|caller| caller.check(whole, Some(name)).is_ok());
     let rows = seen.map(|(id, namespace)| {
         let (total_items, total_memory_usage) = sizes.get(id).copied().unwrap_or_default();
-        Namespace { name: namespace.name.clone(), total_items, total_memory_usage, quota: Quota::of(&view.state, *id) }
+        let activity =
+            activities.as_mut().filter(|_| may_read(&namespace.name)).map(|all| all.remove(id).unwrap_or_default());
+        Namespace {
+            name: namespace.name.clone(),
+            total_items,
+            total_memory_usage,
+            quota: Quota::of(&view.state, *id),
+            activity,
+        }
     });
     Ok(Covered(Namespaces::new(rows.collect()), coverage))
 }
