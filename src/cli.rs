@@ -5,7 +5,7 @@
 //!
 //! Doc comments on the clap types become the `--help` text and `docs/reference/cli.md`.
 //!
-//! Reading order: this file → `parse` → `flags` → the arguments of each command.
+//! Reading order: this file → `parse` → `overview` → `flags` → the arguments of each command.
 
 mod access;
 mod backup;
@@ -22,6 +22,7 @@ mod flags;
 mod help;
 mod key_template;
 mod migrate;
+mod overview;
 mod parse;
 #[cfg(test)]
 mod reference;
@@ -152,10 +153,10 @@ pub(crate) enum Command {
     Clients(ClientsCommand),
     /// Measure the throughput and latency of the cluster
     Bench(BenchArgs),
-    /// Inspect, scale and configure the cluster
+    /// Inspect, scale and maintain the cluster, and compare its namespaces
     #[command(subcommand)]
     Cluster(ClusterCommand),
-    /// Show, change, export, apply or roll back the configuration
+    /// Show, change, export, apply or roll back the configuration: limits, TTLs, quotas and replication
     #[command(subcommand)]
     Config(ConfigCommand),
     /// Create, list, rotate and revoke API keys

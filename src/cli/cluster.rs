@@ -19,7 +19,8 @@ pub(crate) enum ClusterCommand {
     Routers,
     /// Preview how much data a change would move; without options, show what is left to move
     Plan(ChangeArgs),
-    /// Apply a change; without options, resume paused moves
+    /// Apply several changes at once; without options, resume paused moves. Prefer `cluster drain`, `remove`, `weight` and `resume`, and `config set cluster.replication_factor=N`
+    #[command(hide = true)]
     Apply(ApplyArgs),
     /// Pause moving replicas; lost replicas are still rebuilt
     Pause,
@@ -43,21 +44,25 @@ pub(crate) enum ClusterCommand {
     /// Turn maintenance mode on or off; while it is on, nodes may stop and return in any order
     #[command(subcommand)]
     Maintenance(MaintenanceCommand),
-    /// Show or change the replication settings
+    /// Show or change the replication settings. Prefer `config get cluster` and `config set cluster.FIELD=VALUE`
+    #[command(hide = true)]
     Settings(SettingsArgs),
-    /// Show or change single configuration fields, like `ringhold config`
-    #[command(subcommand)]
+    /// Show or change single configuration fields. Prefer `config`, which has the same subcommands
+    #[command(subcommand, hide = true)]
     Config(FieldCommand),
-    /// Save the configuration, namespaces and API keys, without items; `ringhold backup` saves both
+    /// Save the configuration, namespaces and API keys, without items. Prefer `backup`, which saves both
+    #[command(hide = true)]
     Backup {
         /// File to write
         file: PathBuf,
     },
-    /// Start a new cluster without items from the file of `cluster backup`, in an empty data folder
+    /// Start a new cluster without items from the file of `cluster backup`, in an empty data folder. Prefer `backup` and `restore`
+    #[command(hide = true)]
     Restore(RestoreArgs),
     /// Continue with one node after a majority of the voters is permanently lost
     Recover(RecoverArgs),
-    /// Set a namespace's quota and reservation; limits that are not given are removed
+    /// Set a namespace's quota and reservation; limits that are not given are removed. Prefer `config set quota.FIELD=VALUE`
+    #[command(hide = true)]
     Quota(QuotaArgs),
     /// Compare the memory, hit ratio, load and quota of all namespaces, or remove one
     Namespaces(NamespacesArgs),

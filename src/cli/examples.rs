@@ -4,7 +4,7 @@ use clap::Command;
 
 /// Blocks separated by blank lines, each with a command's full name followed by its examples.
 const EXAMPLES: &str = include_str!("examples.txt");
-const EXIT_CODES: &str = "EXIT CODES:\n  0 done   1 failed   2 wrong usage or settings   3 not found (a key, a node)";
+const EXIT_CODES: &str = "EXIT CODES:\n  0 done  1 failed  2 wrong usage or settings  3 not found  4 drift in a diff";
 
 /// Adds the examples to the help of a command and all its subcommands. `path` is the command's full name, such as
 /// `ringhold cluster`.

@@ -7,7 +7,7 @@ use ringhold_model::key::is_namespace;
 use ringhold_raft::StoreKind;
 use ringhold_router::Secret;
 
-use super::{Cli, cluster::Weight, examples::with_examples};
+use super::{Cli, cluster::Weight, examples::with_examples, overview};
 use crate::units;
 
 const SECONDS_PER_DAY: u64 = 86_400;
@@ -48,7 +48,8 @@ pub(super) fn command() -> Command {
 }
 
 fn read(arguments: &[OsString]) -> Result<Cli, clap::Error> {
-    let mut command = command();
+    let asks_for_all = arguments.iter().any(|argument| argument == "help");
+    let mut command = if asks_for_all { overview::full(command()) } else { overview::short(command()) };
     let matches = command.try_get_matches_from_mut(arguments)?;
     Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command))
 }

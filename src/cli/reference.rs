@@ -12,7 +12,8 @@ const INTRODUCTION: &str = "\
 
 `ringhold COMMAND --help` prints the same information as this page. The exit code is 0 for success, 1 for a failure, 2 for invalid usage or
 settings, 3 if a key or node was not found, and 4 for the drift that `config diff --exit-code` finds. `dev`, `node`, `router` and `settings`
-also take a flag for each of their [settings](settings.md).
+also take a flag for each of their [settings](settings.md). Commands whose description says to prefer another are not listed in the help, but
+keep working.
 
 <!-- Generated. To update it: RINGHOLD_UPDATE_DOCS=1 cargo test --bin ringhold reference -->
 ";
@@ -52,7 +53,7 @@ fn describe(command: &Command, path: &str, page: &mut String) {
     if !rows.is_empty() {
         page.push_str(&format!("\n| argument | meaning |\n| --- | --- |\n{rows}"));
     }
-    for inner in command.get_subcommands().filter(|inner| inner.get_name() != "help" && !inner.is_hide_set()) {
+    for inner in command.get_subcommands().filter(|inner| inner.get_name() != "help") {
         describe(inner, &format!("{path} {}", inner.get_name()), page);
     }
 }

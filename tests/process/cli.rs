@@ -332,12 +332,14 @@ fn help_is_there_for_every_command_with_examples_and_exit_codes() {
     let folder = TempDir::new().expect("a temporary folder");
     let cli = Cli { url: "http://127.0.0.1:1", folder: folder.path() };
     let top = cli.ok(&["--help"]);
-    let commands: Vec<&str> = commands_in(&top).collect();
+    // Each line of the list has a task, and then its commands.
+    let tasks = top.lines().skip_while(|line| *line != "Commands:").skip(1).take_while(|line| !line.is_empty());
+    let commands: Vec<&str> =
+        tasks.filter_map(|line| line.rsplit("  ").next()).flat_map(|names| names.split(", ")).collect();
     for expected in ["dev", "node", "router", "cluster", "get", "set", "delete", "keys", "stats", "export", "import"] {
         assert!(commands.contains(&expected), "{expected} is not in {commands:?}");
     }
-    let mut pages: Vec<Vec<&str>> =
-        commands.iter().filter(|command| **command != "help").map(|name| vec![*name]).collect();
+    let mut pages: Vec<Vec<&str>> = commands.iter().map(|name| vec![*name]).collect();
     let cluster = cli.ok(&["cluster", "--help"]);
     pages.extend(commands_in(&cluster).filter(|command| *command != "help").map(|name| vec!["cluster", name]));
     pages.push(vec!["cluster", "config", "get"]);
