@@ -166,7 +166,8 @@ impl ClusterState {
             .keys()
             .chain(self.notifications.keys())
             .chain(&self.nearest_reads)
-            .chain(&self.memory_acks);
+            .chain(&self.memory_acks)
+            .chain(&self.dictionary_namespaces);
         if let Some(id) = with_settings.find(|id| !self.namespaces.contains_key(id)) {
             broken.push(format!("namespace {id} has settings but does not exist"));
         }

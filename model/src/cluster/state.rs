@@ -16,7 +16,7 @@ use super::{
     value_keys::ValueKeys,
 };
 use crate::{
-    config::{Backend, CacheConfig, ReadFrom, WriteBehindAck},
+    config::{Backend, CacheConfig, CompressionMethod, ReadFrom, WriteBehindAck},
     events::NotifyFlags,
     fail_point::FailPoint,
     ids::{ClusterId, Epoch, FeatureLevel, Generation, Incarnation, KeyId, MembershipId, NamespaceId, NodeId, RangeId},
@@ -274,6 +274,8 @@ pub struct ClusterState {
     pub recent_loss: Option<RecentLoss>,
     /// The namespaces with `write_behind_ack=memory`.
     pub memory_acks: BTreeSet<NamespaceId>,
+    /// The namespaces with `compression_method=dictionary`.
+    pub dictionary_namespaces: BTreeSet<NamespaceId>,
 }
 
 /// Deserializes `range_bits` and rejects values above 16, because the input may be corrupt and the value is used as a
@@ -354,6 +356,7 @@ impl ClusterState {
             maintenance: self.maintenance.clone(),
             recent_loss: self.recent_loss,
             memory_acks: self.memory_acks.clone(),
+            dictionary_namespaces: self.dictionary_namespaces.clone(),
         }
     }
 
@@ -385,6 +388,24 @@ impl ClusterState {
     /// Returns the point at which a namespace's write-behind writes are acknowledged.
     pub fn write_behind_ack(&self, namespace: NamespaceId) -> WriteBehindAck {
         if self.memory_acks.contains(&namespace) { WriteBehindAck::Memory } else { WriteBehindAck::Disk }
+    }
+
+    /// Returns the method by which a namespace compresses its values in memory, if compression is on.
+    pub fn compression_method(&self, namespace: NamespaceId) -> CompressionMethod {
+        if self.dictionary_namespaces.contains(&namespace) {
+            CompressionMethod::Dictionary
+        } else {
+            CompressionMethod::Lz4
+        }
+    }
+
+    /// Returns whether a namespace's new values in memory are compressed with a dictionary. A dictionary holds fragments
+    /// of values in clear text, so encryption rules it out.
+    pub fn uses_dictionary(&self, namespace: NamespaceId) -> bool {
+        self.dictionary_namespaces.contains(&namespace) && {
+            let (config, _) = self.config_of(namespace, Backend::Memory);
+            config.compression_enabled && !config.encryption_enabled
+        }
     }
 
     /// Returns the feed index, by which the change feed orders events. It is the log index of the latest entry that

@@ -6,4 +6,6 @@ mod words;
 
 pub use cache::{CacheConfig, ConfigPatch};
 pub use check::{CLEANUP_INTERVAL_MAX_SECONDS, ConfigFault, DEFAULT_TTL_MAX_SECONDS, check_config, config_faults};
-pub use words::{Backend, DataType, LfuAging, Operation, ReadFrom, Strategy, UnknownWord, WriteBehindAck};
+pub use words::{
+    Backend, CompressionMethod, DataType, LfuAging, Operation, ReadFrom, Strategy, UnknownWord, WriteBehindAck,
+};

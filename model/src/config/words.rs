@@ -127,6 +127,17 @@ words!(
 );
 
 words!(
+    /// The way in which a namespace with `compression_enabled` compresses its values in memory.
+    #[non_exhaustive]
+    CompressionMethod {
+        /// LZ4, for each large value on its own.
+        Lz4 = "lz4",
+        /// Zstandard with a dictionary that is trained on the namespace's values, which also shrinks small ones.
+        Dictionary = "dictionary",
+    }
+);
+
+words!(
     /// The data type that a client declares for a value.
     DataType {
         /// A JSON string.

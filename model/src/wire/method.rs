@@ -153,6 +153,8 @@ methods! {
     /// Like `FirstKeys`, but the total is only a lower bound, so the node need not visit all matches. Needs feature
     /// level 5 (data channel).
     UncountedKeys = 64,
+    /// Reports on a namespace's dictionaries, and estimates what one would save. Needs feature level 5 (data channel).
+    Compression = 65,
 }
 
 impl Method {
@@ -241,6 +243,7 @@ impl Method {
             | Self::Fence
             | Self::PointWith
             | Self::Simulations
+            | Self::Compression
             | Self::Why
             | Self::Diagnosis
             | Self::LargestKeys

@@ -15,6 +15,7 @@ mod backup;
 mod behind;
 mod changes;
 mod codec;
+mod compression;
 mod control;
 mod diagnosis;
 mod direct;
@@ -52,6 +53,7 @@ pub use backup::{DATA_KEY_BYTES, DataKeyRequest, ForeignRowsRequest};
 pub use behind::{BehindQueue, BehindReply, BehindRequest, DeadLetter, Letters};
 pub use changes::{CHANGES_WAIT_MS, ChangeEvent, ChangesPage, ChangesRequest, ChangesStart, LogCursor};
 pub use codec::{WireError, decode, decode_next, encode, encode_onto};
+pub use compression::{CompressionReply, CompressionRequest};
 pub use control::{
     AddressBook, AnnounceReply, AnnounceRequest, AuditReply, AuditRequest, BarrierReply, BarrierRequest, ConsentReply,
     ConsentRequest, HistoryReply, HistoryRequest, KnownNode, LevelReport, NodeStatus, ProposeReply, ProposeRequest,

@@ -177,6 +177,9 @@ fn config_fields(state: &ClusterState, namespace: NamespaceId, backend: Backend)
     if state.level >= FeatureLevel::MEMORY_ACKS {
         fields.push(("write_behind_ack", state.write_behind_ack(namespace).to_string()));
     }
+    if state.level >= FeatureLevel::DICTIONARIES {
+        fields.push(("compression_method", state.compression_method(namespace).to_string()));
+    }
     fields
 }
 
@@ -202,6 +205,9 @@ fn namespace_fields(state: &ClusterState, id: NamespaceId) -> Fields {
     }
     if state.level >= FeatureLevel::MEMORY_ACKS {
         fields.push(("write_behind_ack", state.write_behind_ack(id).to_string()));
+    }
+    if state.level >= FeatureLevel::DICTIONARIES {
+        fields.push(("compression_method", state.compression_method(id).to_string()));
     }
     fields
 }

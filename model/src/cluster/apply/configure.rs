@@ -11,7 +11,7 @@ use crate::{
         configuration::{Edits, Field, Owner, Section},
         state::{ClusterState, ConfigRecord, SettingsPatch},
     },
-    config::{Backend, ReadFrom, WriteBehindAck},
+    config::{Backend, CompressionMethod, ReadFrom, WriteBehindAck},
     events::NotifyFlags,
     ids::NamespaceId,
     key::DEFAULT_NAMESPACE,
@@ -99,6 +99,12 @@ impl ClusterState {
             match WriteBehindAck::ALL[ack as usize] {
                 WriteBehindAck::Memory => self.memory_acks.insert(id),
                 WriteBehindAck::Disk => self.memory_acks.remove(&id),
+            };
+        }
+        if let Some(method) = new_value(values, Field::CompressionMethod) {
+            match CompressionMethod::ALL[method as usize] {
+                CompressionMethod::Dictionary => self.dictionary_namespaces.insert(id),
+                CompressionMethod::Lz4 => self.dictionary_namespaces.remove(&id),
             };
         }
         if let Some(bits) = new_value(values, Field::Notifications) {

@@ -38,6 +38,7 @@ impl ClusterState {
                 self.notifications.remove(&id);
                 self.nearest_reads.remove(&id);
                 self.memory_acks.remove(&id);
+                self.dictionary_namespaces.remove(&id);
                 self.own_fields.retain(|(namespace, _), _| *namespace != id);
                 self.configs.retain(|(namespace, _), _| *namespace != id);
                 Ok(Reply::Done)

@@ -5,7 +5,7 @@ use crate::{
     cluster::{
         audit::Caller,
         command::{Command, Outcome},
-        configuration::{Configuration, Field, MESSAGE_CHARS_MAX, Purpose, Revision, differences},
+        configuration::{Configuration, MESSAGE_CHARS_MAX, Purpose, Revision, differences},
         state::ClusterState,
     },
     ids::FeatureLevel,
@@ -25,10 +25,7 @@ impl ClusterState {
             return Ok(reply);
         }
         // The API returns these fields with each cache configuration, under its version and entity tag.
-        if differences
-            .iter()
-            .any(|one| matches!(one.setting.field, Field::DefaultBackend | Field::ReadFrom | Field::WriteBehindAck))
-        {
+        if differences.iter().any(|one| one.setting.field.is_beside_cache_config()) {
             self.configs.values_mut().for_each(|record| record.version = index);
         }
         let limited = |message: &str| message.chars().take(MESSAGE_CHARS_MAX).collect();

@@ -11,8 +11,8 @@ use serde_json::{Value, json};
 use crate::{
     cluster::{COPIES_MAX, Settings, WAIT_MAX_S},
     config::{
-        Backend, CLEANUP_INTERVAL_MAX_SECONDS, CacheConfig, ConfigPatch, DEFAULT_TTL_MAX_SECONDS, LfuAging, ReadFrom,
-        Strategy, WriteBehindAck,
+        Backend, CLEANUP_INTERVAL_MAX_SECONDS, CacheConfig, CompressionMethod, ConfigPatch, DEFAULT_TTL_MAX_SECONDS,
+        LfuAging, ReadFrom, Strategy, WriteBehindAck,
     },
     events::NotifyFlags,
     ids::FeatureLevel,
@@ -126,6 +126,8 @@ fields! {
     LfuAging = "lfu_aging", Cache, Word;
     /// Whether write-behind writes are acknowledged from the disks or from the memory of their replicas.
     WriteBehindAck = "write_behind_ack", Namespace, Word;
+    /// How values in memory are compressed while `compression_enabled` is on.
+    CompressionMethod = "compression_method", Namespace, Word;
 }
 
 impl Section {
@@ -142,10 +144,16 @@ impl Field {
         matches!(self, Self::MovesPaused)
     }
 
+    /// Returns whether the API shows the field next to each cache configuration, although it belongs to another section.
+    pub const fn is_beside_cache_config(self) -> bool {
+        matches!(self, Self::DefaultBackend | Self::ReadFrom | Self::WriteBehindAck | Self::CompressionMethod)
+    }
+
     /// Returns the lowest feature level whose processes can decode this field.
     pub(crate) const fn level(self) -> FeatureLevel {
         match self {
             Self::WriteBehindAck => FeatureLevel::MEMORY_ACKS,
+            Self::CompressionMethod => FeatureLevel::DICTIONARIES,
             _ => FeatureLevel::CONFIG_FIELDS,
         }
     }
@@ -167,6 +175,7 @@ impl Field {
             Self::Strategy => Strategy::ALL.iter().map(|word| word.as_str()).collect(),
             Self::LfuAging => LfuAging::ALL.iter().map(|word| word.as_str()).collect(),
             Self::WriteBehindAck => WriteBehindAck::ALL.iter().map(|word| word.as_str()).collect(),
+            Self::CompressionMethod => CompressionMethod::ALL.iter().map(|word| word.as_str()).collect(),
             _ => Vec::new(),
         }
     }

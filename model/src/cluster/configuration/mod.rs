@@ -23,7 +23,7 @@ pub use self::{
 };
 use super::{command::Command, state::ClusterState};
 use crate::{
-    config::{Backend, ReadFrom, WriteBehindAck},
+    config::{Backend, CompressionMethod, ReadFrom, WriteBehindAck},
     ids::{FeatureLevel, NamespaceId},
     key::{DEFAULT_NAMESPACE, NO_NAMESPACE},
 };
@@ -234,6 +234,9 @@ impl ClusterState {
         let quota = self.namespaces.get(&id)?.quota;
         match field {
             Field::ReadFrom => self.nearest_reads.contains(&id).then_some(ReadFrom::Nearest as u64),
+            Field::CompressionMethod => {
+                self.dictionary_namespaces.contains(&id).then_some(CompressionMethod::Dictionary as u64)
+            }
             Field::WriteBehindAck => self.memory_acks.contains(&id).then_some(WriteBehindAck::Memory as u64),
             Field::Notifications => self.notifications.get(&id).map(|flags| flags.bits().into()),
             Field::QuotaMemory => Some(quota.max_memory),

@@ -18,6 +18,7 @@ pub(super) fn fits_version_5(state: &ClusterState) -> bool {
         && state.maintenance.is_none()
         && state.recent_loss.is_none()
         && state.memory_acks.is_empty()
+        && state.dictionary_namespaces.is_empty()
 }
 
 /// Returns whether the fields that version 5 adds are empty.
@@ -27,8 +28,10 @@ pub(super) fn fits_version_4(state: &ClusterState) -> bool {
 
 /// Encodes `state` in one of these versions, with the version byte.
 pub(super) fn encode(state: &ClusterState, version: u8) -> postcard::Result<Vec<u8>> {
-    let mut newer =
-        postcard::to_extend(&(&state.starts, &state.maintenance, &state.recent_loss, &state.memory_acks), Vec::new())?;
+    let mut newer = postcard::to_extend(
+        &(&state.starts, &state.maintenance, &state.recent_loss, &state.memory_acks, &state.dictionary_namespaces),
+        Vec::new(),
+    )?;
     if version <= V4 {
         newer = postcard::to_extend(&(&state.nearest_reads, &state.own_fields, &state.history), newer)?;
     }
@@ -44,9 +47,9 @@ pub(super) fn encode(state: &ClusterState, version: u8) -> postcard::Result<Vec<
 /// fields are all collections or options, and an empty one is encoded as one zero byte.
 pub(super) fn upgrade(body: &[u8], version: u8) -> Vec<u8> {
     let empty_fields: &[u8] = match version {
-        V3 => &[0; 10],
-        V4 => &[0; 7],
-        _ => &[0; 4],
+        V3 => &[0; 11],
+        V4 => &[0; 8],
+        _ => &[0; 5],
     };
     [body, empty_fields].concat()
 }

@@ -169,6 +169,8 @@ impl FeatureLevel {
     pub const MEMORY_ACKS: Self = Self::V5;
     /// The audit entry of a document or a rollback names the fields that it changed.
     pub const AUDITED_DOCUMENTS: Self = Self::V5;
+    /// A namespace can compress its values with a dictionary, and nodes can estimate what that would save.
+    pub const DICTIONARIES: Self = Self::V5;
     /// The cluster state has format version 6, if version 5 cannot hold it.
     pub const STATE_FORMAT_6: Self = Self::V5;
 }
@@ -179,7 +181,7 @@ const HEADLINES: [&str; FeatureLevel::CURRENT.0 as usize] = [
     "hashes, sets, sorted sets",
     "transactions, lists, backups",
     "warm restarts, field TTLs, the configuration history",
-    "maintenance mode, faster listings without a total, catching up without a full fill, the full check for outdated data folders, warnings about lost items after a restart, 128 tags per item, write-behind from memory",
+    "maintenance mode, faster listings without a total, catching up without a full fill, the full check for outdated data folders, warnings about lost items after a restart, 128 tags per item, write-behind from memory, dictionary compression",
 ];
 
 impl FeatureLevel {
