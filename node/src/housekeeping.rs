@@ -33,6 +33,8 @@ const EVICT_EVERY: Duration = Duration::from_millis(5);
 const PAUSE_FACTOR: u32 = 3;
 /// The longest such pause. A step that took longer was probably preempted.
 const PAUSE_MAX: Duration = Duration::from_millis(20);
+/// The shortest pause between two steps of compression.
+const COMPRESS_PAUSE_MIN: Duration = Duration::from_millis(1);
 /// Interval at which the node drops the write results that it keeps for the retries of routers that are gone.
 const FORGET_EVERY: Duration = Duration::from_secs(60);
 /// Retry interval for the ledger (the record of which rows on disk are valid) after it could not be written.
@@ -54,6 +56,7 @@ pub(crate) async fn run_tasks(node: &Arc<Node>, cancel: &CancellationToken) {
             follow_states(node),
             sweep(node),
             switch_policies(node),
+            compress(node),
             proposals::run(&node.base, &node.tiering),
             clean(&node.tiering),
             node.tiering.keep_renewing_token(),
@@ -134,6 +137,25 @@ async fn switch_policies(node: &Arc<Node>) {
             let work = move || Ok(moving.engine().map(Engine::finish_switches));
             // This fails only on a panic, which has already been reported.
             let _ = blocking(&node.executor, work).await;
+        }
+    }
+}
+
+/// Trains dictionaries and compresses stored values with them, on a blocking thread that rests for as long as it works.
+async fn compress(node: &Arc<Node>) {
+    loop {
+        node.base.pace.next(SWEEP_EVERY).await;
+        while node.engine().is_some_and(|engine| engine.has_compression_work(node.base.clock.now())) {
+            let (working, start) = (node.clone(), tokio::time::Instant::now());
+            let work = move || Ok(working.engine().and_then(|engine| engine.compress_some(working.base.clock.now())));
+            let Ok(Some(trained)) = blocking(&node.executor, work).await else {
+                sleep(start.elapsed().max(COMPRESS_PAUSE_MIN)).await;
+                continue;
+            };
+            let state = node.base.control.state();
+            let namespace = state.namespaces.get(&trained.namespace).map(|namespace| namespace.name.as_str());
+            let (number, ratio) = (trained.number, (trained.ratio * 10.0).round() / 10.0);
+            tracing::info!(namespace, number, ratio, "trained a compression dictionary");
         }
     }
 }

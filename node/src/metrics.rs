@@ -123,6 +123,8 @@ pub(crate) fn render(node: &Node, holders: Option<&BTreeSet<NodeId>>) -> Result<
     if let Some(engine) = node.engine() {
         bytes_gauge(&mut registry, "ringhold_node_prefix_index_size", "Bytes charged to the prefix indexes")
             .set(engine.prefix_index_bytes() as i64);
+        bytes_gauge(&mut registry, "ringhold_node_dictionary_size", "Bytes charged to the compression dictionaries")
+            .set(engine.dictionary_bytes() as i64);
     }
     if let Some(stats) = node.stats(None) {
         gauge(

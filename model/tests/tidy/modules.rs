@@ -19,7 +19,7 @@ const ENGINE: Layers = &[
     &["operations"],
     &["walks"],
     &["tiers"],
-    &["adviser", "changes", "compaction", "diagnosis"],
+    &["adviser", "changes", "compaction", "compression", "diagnosis"],
     &["apply"],
     &["maintenance", "saved"],
 ];

@@ -38,6 +38,7 @@ impl Engine {
         let removed: Vec<_> = old.spaces.iter().filter(is_removed).cloned().collect();
         for info in &removed {
             info.is_removed.store(true, Relaxed);
+            info.sealing.dictionary.iter().for_each(|current| current.retire());
         }
         if self.shared.ranges.feed.begin_state(state, me, now.mono_ms) && self.shared.ranges.feed.is_recording() {
             self.report_clears(state, &old.spaces);
@@ -63,6 +64,7 @@ impl Engine {
         self.view.store(Arc::new(new));
         self.shared.ranges.feed.finish_state(state, me);
         self.applied.store(state.applied, Release);
+        self.greet_peers(state, me);
         if self.has_early_promise.swap(false, Relaxed) {
             self.nudge();
         }

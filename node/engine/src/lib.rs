@@ -27,12 +27,13 @@
 //!
 //! `ARCHITECTURE.md` describes the folders. Each depends only on those before it, which is also the reading order:
 //! `records`, `policy`, `simulation`, `table`, `eviction`, `replication`, `operations`, `walks`, `tiers`. The modules
-//! `adviser`, `apply`, `changes`, `compaction`, `diagnosis`, `maintenance` and `saved` drive them all.
+//! `adviser`, `apply`, `changes`, `compaction`, `compression`, `diagnosis`, `maintenance` and `saved` drive them all.
 
 mod adviser;
 mod apply;
 mod changes;
 mod compaction;
+mod compression;
 mod diagnosis;
 mod eviction;
 mod maintenance;
@@ -57,6 +58,7 @@ pub use self::records::kept_bytes;
 pub use self::replication::range_status;
 pub use self::{
     compaction::Compaction,
+    compression::Trained,
     operations::{
         deferred::Deferred,
         prepare::Prepared,

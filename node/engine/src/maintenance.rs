@@ -79,6 +79,7 @@ impl Engine {
         self.maintain_fills(now);
         self.shared.fences.expire(now.mono_ms);
         let is_indexing = self.maintain_prefix_indexes(now);
+        self.charge_dictionaries(now);
         self.retire_spaces();
         // The best victims are known only once all records are in the eviction lists.
         let has_excess = !is_relisting && self.trim_part(now);

@@ -4,6 +4,8 @@
 //! cluster state wipes or retains the ranges whose memberships have ended, applies later clears, and starts the
 //! takeovers.
 
+use std::sync::Arc;
+
 use ringhold_model::{
     Epoch, Generation, Incarnation, NamespaceId, NodeId, RangeId,
     cluster::{ClusterState, Member, RangeRecord},
@@ -20,6 +22,7 @@ use crate::{
         message::{ChangeRef, ChunkRecord, EffectRef, OpRecord, RepliedChange},
     },
     replication::plan::Plan,
+    seal::{Dictionary, DictionaryRef},
     table::{Effect, Engine, Now, Record, Shard},
 };
 
@@ -45,6 +48,8 @@ pub enum SavedPart<'a> {
         /// The range's number of resets, which must not have changed if the records are to be reused.
         resets: u32,
     },
+    /// A dictionary, which precedes the first record or effect that needs it. Since feature level 5.
+    Dictionary(#[serde(borrow)] DictionaryRef<'a>),
 }
 
 /// The membership and the position in the range's history at which a replica was saved.
@@ -71,6 +76,8 @@ pub struct Loader {
     /// The records and the tail of the current range, which enter the table only when the range is complete.
     records: Vec<((NamespaceId, Backend), Generation, u64, Record)>,
     tail: Vec<Entry<Effect>>,
+    /// The dictionaries so far, which later parts may need.
+    dictionaries: Vec<Arc<Dictionary>>,
     /// The charge of all records so far that count towards the node's limit.
     bytes: u64,
     bytes_max: Option<u64>,
@@ -83,6 +90,7 @@ impl Engine {
     /// # Errors
     /// Returns the first error of `write`.
     pub fn save<E>(&self, now: Now, mut write: impl FnMut(&SavedPart<'_>) -> Result<(), E>) -> Result<(), E> {
+        self.shared.dictionaries.saved.lock().clear();
         for shard in &self.shards {
             // The lock is held throughout, because a blocking thread may still be finishing a request.
             let shard = shard.lock();
@@ -143,6 +151,7 @@ impl Engine {
         self.save_records(shard, slots, now, write)?;
         let has_tail = !FailPoint::SaveWithoutTail.is_set();
         for Entry { version, effect } in range.tail().iter().filter(|_| has_tail) {
+            effect.stored().map_or(Ok(()), |block| self.save_dictionary(block, write))?;
             write(&SavedPart::Effect(effect.to_ref(*version, false, now.mono_ms)))?;
         }
         write(&SavedPart::End(SavedRange {
@@ -170,10 +179,24 @@ impl Engine {
             if let Some(stub) = self.stub_of_cached(slot, RecordLocation { namespace, backend, hash }) {
                 record.block = stub;
             }
+            self.save_dictionary(&record.block, write)?;
             let record = record.to_ref(now.mono_ms);
             write(&SavedPart::Record(ChunkRecord { namespace, backend, generation, hash, record }))?;
         }
         Ok(())
+    }
+
+    /// Writes a block's dictionary, unless it has none or the file has it already.
+    fn save_dictionary<E>(
+        &self,
+        block: &Block,
+        write: &mut impl FnMut(&SavedPart<'_>) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let is_new = |dictionary: &&Dictionary| self.shared.dictionaries.saved.lock().insert(dictionary.label.id);
+        block
+            .dictionary()
+            .filter(is_new)
+            .map_or(Ok(()), |dictionary| write(&SavedPart::Dictionary(dictionary.to_ref())))
     }
 
     /// Returns a record without its cached value, if its backend has that value.
@@ -194,7 +217,16 @@ impl Loader {
         engine.apply_view(&without_roles, me, now);
         let max_memory = engine.view.load().default_space().map_or(0, |info| info.config.max_memory);
         let bytes_max = engine.shared.memory_cap.map(|cap| cap.loadable(max_memory));
-        Self { engine, elapsed_ms, now, records: Vec::new(), tail: Vec::new(), bytes: 0, bytes_max }
+        Self {
+            engine,
+            elapsed_ms,
+            now,
+            records: Vec::new(),
+            tail: Vec::new(),
+            dictionaries: Vec::new(),
+            bytes: 0,
+            bytes_max,
+        }
     }
 
     /// Adds the next part. Returns `None` if it is inconsistent or [does not fit](Self::is_full), after which no more
@@ -203,7 +235,7 @@ impl Loader {
         match part {
             SavedPart::Record(ChunkRecord { namespace, backend, generation, hash, mut record }) => {
                 self.age(&mut record.ttl_ms);
-                let record = Record::from_ref(&record, self.now.mono_ms)?;
+                let record = Record::from_ref(&record, namespace, &self.engine.shared.dictionaries, self.now.mono_ms)?;
                 if backend == Backend::Memory && namespace != OWN_NAMESPACE {
                     self.bytes += (self.engine.shared.charge)(&record.block);
                 }
@@ -214,10 +246,14 @@ impl Loader {
             }
             SavedPart::Effect(mut effect) => {
                 self.age_change(&mut effect.change);
-                self.tail.push(Entry { version: effect.version, effect: Effect::from_ref(&effect, self.now.mono_ms)? });
+                let decoded = Effect::from_ref(&effect, &self.engine.shared.dictionaries, self.now.mono_ms)?;
+                self.tail.push(Entry { version: effect.version, effect: decoded });
             }
             SavedPart::End(range) => self.finish_range(range)?,
             SavedPart::Retained { range, resets } => self.finish_retained(range, resets)?,
+            SavedPart::Dictionary(saved) => {
+                self.dictionaries.push(self.engine.add_dictionary(Dictionary::from_ref(&saved)?))
+            }
         }
         Some(())
     }

@@ -9,7 +9,7 @@ use ringhold_rpc::{
 };
 
 use super::{
-    backup, behind, changes, claims, diagnosis, fence, key_wait, many, point,
+    backup, behind, changes, claims, compression, diagnosis, fence, key_wait, many, point,
     relay::{self, Relay},
     replicate::{self, Lanes},
 };
@@ -103,6 +103,7 @@ impl DataService {
             Method::Fence => fence::call(&self.node, call),
             Method::DataKey => backup::data_key(&self.node, call),
             Method::ForeignRows => backup::foreign_rows(&self.node, call),
+            Method::Compression => compression::call(&self.node, call),
             Method::Why => diagnosis::why(&self.node, call),
             Method::Relay => relay::call(&self.node, &self.relay, call),
             Method::ClaimEnd => claims::call(&self.node, call),

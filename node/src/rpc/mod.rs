@@ -14,6 +14,7 @@ mod behind;
 mod bounds;
 mod changes;
 mod claims;
+mod compression;
 mod connections;
 mod diagnosis;
 mod dispatch;

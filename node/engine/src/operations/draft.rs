@@ -8,7 +8,8 @@ use super::context::RequestContext;
 use crate::{
     records::Block,
     replica::{Members, OpResult},
-    table::Engine,
+    seal::DICTIONARY_VALUE_BYTES,
+    table::{CurrentDictionary, Engine, SpaceInfo},
 };
 
 /// The record that a write will store.
@@ -52,19 +53,10 @@ impl Engine {
     ) -> Result<Draft, Fault> {
         let (history, now) = (record.history, context.now);
         let created_at_ms = history.map_or(now.wall_ms, |history| history.created_at_ms);
-        let held = match record.data_type {
-            kind if kind.is_structure() => {
-                (record.form, self.seal_structure(context.info, op.key, (kind, record.value))?)
-            }
-            _ => self.sealed(context.info, op.key, (record.form, record.value))?,
+        let block = match context.info.sealing.dictionary {
+            None => self.sealed_block(context.info, op.key, record, created_at_ms)?,
+            Some(ref current) => self.compressed_block((context.info, current), op.key, record, created_at_ms)?,
         };
-        let block = match held {
-            (_, Cow::Borrowed(_)) => Block::build(op.key, record, created_at_ms),
-            (form, Cow::Owned(value)) => {
-                Block::build(op.key, &NewRecord { value: &value, form, ..record.clone() }, created_at_ms)
-            }
-        };
-        let block = block.ok_or(Fault::Malformed)?;
         Ok(Draft {
             charge: self.checked_charge(context, &block)?,
             block,
@@ -73,6 +65,56 @@ impl Engine {
             access_count: history.map_or(0, |history| history.access_count),
             derived,
         })
+    }
+
+    #[inline(always)]
+    fn sealed_block(
+        &self,
+        info: &SpaceInfo,
+        key: &str,
+        record: &NewRecord<'_>,
+        created_at_ms: u64,
+    ) -> Result<Block, Fault> {
+        let held = match record.data_type {
+            kind if kind.is_structure() => (record.form, self.seal_structure(info, key, (kind, record.value))?),
+            _ => self.sealed(info, key, (record.form, record.value))?,
+        };
+        let block = match held {
+            (_, Cow::Borrowed(_)) => Block::build(key, record, created_at_ms),
+            (form, Cow::Owned(value)) => {
+                Block::build(key, &NewRecord { value: &value, form, ..record.clone() }, created_at_ms)
+            }
+        };
+        block.ok_or(Fault::Malformed)
+    }
+
+    /// Builds a block in a space that uses dictionaries. A value that is unsuitable, or that is written while this node has
+    /// no dictionary, is sealed as in any other space.
+    #[inline(never)]
+    fn compressed_block(
+        &self,
+        (info, current): (&SpaceInfo, &CurrentDictionary),
+        key: &str,
+        record: &NewRecord<'_>,
+        created_at_ms: u64,
+    ) -> Result<Block, Fault> {
+        let is_suitable = !record.data_type.is_structure()
+            && record.form.stub.is_none()
+            && DICTIONARY_VALUE_BYTES.contains(&record.value.len());
+        let compressor = is_suitable.then(|| current.count_write()).map(|()| current.compressor.load());
+        let Some(compressor) = compressor.as_ref().and_then(|compressor| compressor.as_ref()) else {
+            return self.sealed_block(info, key, record, created_at_ms);
+        };
+        let plain = Block::build(key, record, created_at_ms).ok_or(Fault::Malformed)?;
+        let block = match plain.compressed(record.value, compressor) {
+            Some(compressed) => {
+                plain.recycle();
+                compressed
+            }
+            None => plain,
+        };
+        info.sealing.note(record.value.len(), block.value().len());
+        Ok(block)
     }
 
     /// Returns a block's memory charge, or an error if it would not fit even on an empty node.

@@ -9,7 +9,7 @@ use ringhold_model::{NamespaceId, config::Backend, value::Form, wire::Fault};
 use super::members::has_sealed_values;
 use crate::{
     records::Block,
-    seal::{AssociatedData, key_fingerprint},
+    seal::{AssociatedData, Unsealable, key_fingerprint},
     table::{Engine, Item, Sealing, SpaceInfo},
 };
 
@@ -37,8 +37,20 @@ impl Engine {
         if !block.is_sealed() {
             return Ok(block.clone());
         }
-        let associated_data = AssociatedData::Record { namespace, backend, key: block.key() };
-        Ok(block.with_value(&self.shared.sealer.open(block.value(), associated_data)?))
+        Ok(block.with_value(&self.unsealed((namespace, backend), block)?))
+    }
+
+    /// Returns the original bytes of a sealed value.
+    pub(crate) fn unsealed(
+        &self,
+        (namespace, backend): (NamespaceId, Backend),
+        block: &Block,
+    ) -> Result<Vec<u8>, Unsealable> {
+        let sealer = &self.shared.sealer;
+        match block.dictionary() {
+            Some(dictionary) => sealer.counted(dictionary.decompress(block.value())),
+            None => sealer.open(block.value(), AssociatedData::Record { namespace, backend, key: block.key() }),
+        }
     }
 
     /// Seals the in-memory part of a value for storage. The result is owned if it was sealed, and borrowed otherwise.

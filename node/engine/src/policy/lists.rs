@@ -133,6 +133,12 @@ impl Lists {
         }
     }
 
+    /// Updates the byte counts after the charge of an item in `list` has changed from `was`. The item does not move.
+    pub(crate) fn recharge(&mut self, PoolCharge { pool, bytes }: PoolCharge<'_>, was: u64, list: usize) {
+        pool.publish(self.shard, list, self.policy_mut(pool, list), |held| held + bytes - was);
+        pool.count_listed(list, Some(was), Some(bytes));
+    }
+
     /// Removes an item from its list.
     pub(crate) fn remove(&mut self, slots: &mut Slab, pool_charge: PoolCharge<'_>, at: u32) {
         let PoolCharge { pool, bytes } = pool_charge;

@@ -10,16 +10,20 @@ use std::{
     fmt,
     ptr::{self, NonNull},
     slice,
-    sync::atomic::{
-        AtomicU32,
-        Ordering::{Acquire, Relaxed, Release},
-        fence,
+    sync::{
+        Arc,
+        atomic::{
+            AtomicU32,
+            Ordering::{Acquire, Relaxed, Release},
+            fence,
+        },
     },
 };
 
 use ringhold_model::structure::size_class;
 
-use super::head::StoredHead;
+use super::head::{HAS_DICTIONARY, StoredHead};
+use crate::seal::{Dictionary, REFERENCE_BYTES};
 
 /// The size of a block's fixed overhead: everything except the key, metadata, tags and value.
 pub(crate) const BLOCK_HEAD_BYTES: usize = size_of::<Prefix>();
@@ -37,13 +41,14 @@ struct Prefix {
 /// A reference-counted allocation behind a thin pointer.
 ///
 /// Invariant: it points to a `Prefix` followed by `length` initialised bytes, allocated with `layout(length)`. They are
-/// modified only while there is a single owner.
+/// modified only while there is a single owner. If the head has `HAS_DICTIONARY`, the last bytes are the address from
+/// an `Arc::into_raw`, whose reference the allocation owns.
 pub(super) struct Allocation(NonNull<Prefix>);
 
 // SAFETY: this is equivalent to an `Arc` of a header and bytes, which may be sent between threads.
-unsafe impl Send for Allocation where StoredHead: Send + Sync {}
+unsafe impl Send for Allocation where (StoredHead, Dictionary): Send + Sync {}
 // SAFETY: shared access is read-only apart from the atomic reference count, as with an `Arc`.
-unsafe impl Sync for Allocation where StoredHead: Send + Sync {}
+unsafe impl Sync for Allocation where (StoredHead, Dictionary): Send + Sync {}
 
 /// Returns the allocation size for a block with `length` bytes after its header.
 pub(super) fn room_for(length: usize) -> usize {
@@ -120,6 +125,43 @@ impl Allocation {
         }
     }
 
+    /// Makes the allocation keep a dictionary alive, by overwriting its last bytes with a reference.
+    ///
+    /// # Panics
+    /// If the allocation is shared, is too short, belongs to a structure or has a dictionary already.
+    pub(super) fn attach(&mut self, dictionary: Arc<Dictionary>) {
+        let at = self.length().checked_sub(REFERENCE_BYTES).expect("a compressed value has room for the reference");
+        assert!(!self.head().has(HAS_DICTIONARY), "a value has one dictionary");
+        let Some(StoredHead::Value { form, .. }) = self.head_mut() else { panic!("a new value has one owner") };
+        *form |= (HAS_DICTIONARY >> 40) as u8;
+        let address = Arc::into_raw(dictionary).expose_provenance() as u64;
+        // SAFETY: the only owner is mutably borrowed, and the eight bytes from `at` on are the allocation's last.
+        unsafe { self.0.add(1).cast::<u8>().add(at).cast::<u64>().write_unaligned(address) }
+    }
+
+    /// Returns the attached dictionary.
+    #[inline]
+    pub(super) fn dictionary(&self) -> Option<&Dictionary> {
+        // SAFETY: by the type's invariant, the allocation owns a reference, which lasts as long as this borrow.
+        self.attached().map(|dictionary| unsafe { &*dictionary })
+    }
+
+    /// Returns another reference to the attached dictionary.
+    #[inline]
+    pub(super) fn shared_dictionary(&self) -> Option<Arc<Dictionary>> {
+        // SAFETY: by the type's invariant, the pointer is that of a live `Arc`, whose count is raised for the result.
+        self.attached().map(|dictionary| unsafe {
+            Arc::increment_strong_count(dictionary);
+            Arc::from_raw(dictionary)
+        })
+    }
+
+    #[inline(always)]
+    fn attached(&self) -> Option<*const Dictionary> {
+        let address = self.head().has(HAS_DICTIONARY).then(|| self.bytes().last_chunk())??;
+        Some(ptr::with_exposed_provenance(u64::from_ne_bytes(*address) as usize))
+    }
+
     #[inline]
     pub(super) fn head(&self) -> &StoredHead {
         &self.start().head
@@ -163,8 +205,10 @@ impl Allocation {
     fn free(&mut self) {
         fence(Acquire);
         let layout = layout(self.length());
-        // SAFETY: the last owner is being dropped, and the fence synchronises with the drops of all other owners.
+        // SAFETY: the last owner is being dropped, and the fence synchronises with the drops of all other owners. By the
+        // type's invariant, the allocation owns the reference to its dictionary.
         unsafe {
+            drop(self.attached().map(|dictionary| Arc::from_raw(dictionary)));
             self.0.drop_in_place();
             dealloc(self.0.cast().as_ptr(), layout);
         }

@@ -31,6 +31,7 @@ use super::{
 };
 use crate::seal;
 
+mod dictionary;
 mod fields;
 mod patch;
 mod relocation;
@@ -158,7 +159,7 @@ impl Block {
     /// Copies the block into a new allocation, so that it can be given another version.
     #[inline]
     pub(crate) fn copied(&self) -> Self {
-        Self(Allocation::new(self.0.head().clone(), [self.0.bytes()]))
+        Self(Allocation::new(self.0.head().clone(), [self.0.bytes()])).with_dictionary_of(self)
     }
 
     /// Returns whether the result of [`Block::head_words`] belongs to a structure.
@@ -167,7 +168,8 @@ impl Block {
     }
 
     /// Rebuilds a block from the results of [`Block::head_words`] and [`Block::payload`]. The input is untrusted;
-    /// returns `None` if the head does not match the bytes.
+    /// returns `None` if the head does not match the bytes. The caller must attach any [needed](Block::needed_dictionary)
+    /// dictionary.
     pub(crate) fn from_parts(head: [u64; 3], bytes: &[u8]) -> Option<Self> {
         let mut head = Head(head);
         let (shape, kind, value_at) = (head.shape(), head.kind()?, head.value_at());
@@ -219,7 +221,7 @@ impl Block {
     #[inline]
     pub(crate) fn payload(&self) -> Cow<'_, [u8]> {
         match self.tree() {
-            None => Cow::Borrowed(self.0.bytes()),
+            None => self.dictionary().map_or(Cow::Borrowed(self.0.bytes()), |one| self.payload_naming(one).into()),
             Some(structure) => [self.0.bytes(), &structure.value()].concat().into(),
         }
     }

@@ -22,6 +22,9 @@ const KIND_AT: u32 = 42;
 pub(super) const HAS_STALE_WINDOW: u64 = 1 << 44;
 /// The members of a small structure are packed in place of the value. This bit is never sent to other nodes.
 pub(super) const IS_PACKED: u64 = 1 << 45;
+/// The block's last bytes hold a counted reference to a dictionary. Only a [`StoredHead`] has this bit, and only
+/// `Allocation::attach` sets it.
+pub(super) const HAS_DICTIONARY: u64 = 1 << 46;
 /// The bits of the first word that must be zero in a header that is sent to another node.
 pub(super) const FREE: u64 = 0xe << 44;
 /// The size of the encoded stale window. Five bytes of milliseconds last for 34 years.
@@ -126,7 +129,7 @@ impl Shape {
 
 /// The header as a block stores it. The enum is no larger than [`Head`]: the `form` byte is never zero, so the compiler
 /// can use zero there as the discriminant of `Structure`.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(super) enum StoredHead {
     /// The value, or the packed members, are in the block's bytes.
     Value { epoch: u32, epoch_high: u8, form: NonZeroU8, lengths: u16, rest: [u64; 2] },
@@ -138,13 +141,26 @@ const _: () = assert!(size_of::<StoredHead>() == size_of::<Head>(), "every item 
 
 /// An otherwise unused bit that is always set in the `form` byte, to keep it non-zero.
 const FORM: NonZeroU8 = NonZeroU8::new(0x80).expect("it is not zero");
+/// The bits of the `form` byte that are exchanged with a [`Head`].
+const FORM_OF_HEAD: u8 = !(FORM.get() | (HAS_DICTIONARY >> 40) as u8);
+
+impl Clone for StoredHead {
+    /// The copy lacks [`HAS_DICTIONARY`], because it does not count as a reference.
+    #[inline]
+    fn clone(&self) -> Self {
+        match self {
+            Self::Value { .. } => self.read(|head| head).into(),
+            Self::Structure(held) => Self::Structure(held.clone()),
+        }
+    }
+}
 
 impl From<Head> for StoredHead {
     fn from(Head([first, second, third]): Head) -> Self {
         Self::Value {
             epoch: first as u32,
             epoch_high: (first >> 32) as u8,
-            form: FORM | ((first >> 40) as u8 & !FORM.get()),
+            form: FORM | ((first >> 40) as u8 & FORM_OF_HEAD),
             lengths: (first >> 48) as u16,
             rest: [second, third],
         }
@@ -158,7 +174,7 @@ impl StoredHead {
     pub(super) fn read<T>(&self, part: impl FnOnce(Head) -> T) -> T {
         match *self {
             Self::Value { epoch, epoch_high, form, lengths, rest: [second, third] } => {
-                let (epoch, form) = (u64::from(epoch) | u64::from(epoch_high) << 32, form.get() & !FORM.get());
+                let (epoch, form) = (u64::from(epoch) | u64::from(epoch_high) << 32, form.get() & FORM_OF_HEAD);
                 part(Head([epoch | u64::from(form) << 40 | u64::from(lengths) << 48, second, third]))
             }
             Self::Structure(ref held) => part(held.0),
@@ -177,7 +193,10 @@ impl StoredHead {
     #[inline]
     pub(super) fn set_version(&mut self, version: Version) {
         match self {
-            Self::Value { .. } => *self = self.read(|head| head.with_version(version)).into(),
+            Self::Value { epoch, epoch_high, rest: [second, _], .. } => {
+                (*epoch, *epoch_high) = (version.epoch.0 as u32, (version.epoch.0 >> 32) as u8);
+                *second = (*second & !LOW_48) | (version.seq & LOW_48);
+            }
             Self::Structure(held) => held.0 = held.0.with_version(version),
         }
     }

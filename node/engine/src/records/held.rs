@@ -62,7 +62,7 @@ impl Block {
     /// Returns a copy of the record whose stub names another tier.
     pub(crate) fn in_tier(&self, tier: Tier) -> Self {
         let stub = self.stub().map(|stub| Stub { tier, ..stub });
-        self.with(Form { stub, is_sealed: self.is_sealed() }, self.value())
+        self.with(Form { stub, is_sealed: self.is_sealed() }, self.value()).with_dictionary_of(self)
     }
 
     /// Returns a copy of the record without its in-memory value.

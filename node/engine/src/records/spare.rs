@@ -8,7 +8,7 @@ use std::cell::RefCell;
 
 use super::{
     allocation::{Allocation, REUSABLE_BYTES_MAX, length_of, room_for},
-    head::StoredHead,
+    head::{HAS_DICTIONARY, StoredHead},
     prefetch::prefetch_lines,
 };
 
@@ -49,9 +49,10 @@ fn take(room: usize) -> Option<Allocation> {
 }
 
 /// Keeps an allocation for reuse, unless it is still shared or is large. For a large one, reuse would save little
-/// compared with the cost of copying the value.
+/// compared with the cost of copying the value. One with a dictionary is freed too, which releases that dictionary.
 pub(super) fn keep(mut memory: Allocation) {
-    if matches!(memory.head_mut(), Some(StoredHead::Value { .. })) && memory.room() <= REUSABLE_BYTES_MAX {
+    let is_reusable = |head: &mut StoredHead| matches!(head, StoredHead::Value { .. }) && !head.has(HAS_DICTIONARY);
+    if memory.head_mut().is_some_and(is_reusable) && memory.room() <= REUSABLE_BYTES_MAX {
         SPARES.with_borrow_mut(|spares| spares.put(memory));
     }
 }

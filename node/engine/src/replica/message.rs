@@ -11,7 +11,10 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::{follow::Refusal, operations::OpResult};
-use crate::records::Reason;
+use crate::{
+    records::Reason,
+    seal::{DictionaryId, DictionaryLabel, DictionaryRef},
+};
 
 /// A batch of replication messages for one node. Each message gets one response, in the same order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -99,6 +102,11 @@ pub enum Body<'a> {
         /// Whether records may be evicted for the chunk.
         may_evict: bool,
     },
+    /// The sender's current dictionaries, of which the receiver asks for those that supersede its own. It concerns no
+    /// range. Since feature level 5.
+    DictionaryOffer(Vec<DictionaryLabel>),
+    /// A dictionary that the receiver has asked for. It concerns no range. Since feature level 5.
+    Dictionary(#[serde(borrow)] DictionaryRef<'a>),
 }
 
 impl Body<'_> {
@@ -422,6 +430,9 @@ pub enum MessageResponse<'a> {
     Evicted,
     /// The pending member has room for the next chunk. Since feature level 5.
     Prepared(Box<Inventory>),
+    /// The receiver asks for these dictionaries. If the message had records, it is refused until they have arrived (rule
+    /// D1). Since feature level 5.
+    LacksDictionaries(Vec<DictionaryId>),
 }
 
 /// An alias of [`MessageResponse`].

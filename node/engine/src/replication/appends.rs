@@ -130,7 +130,7 @@ impl Engine {
         if !(is_next && is_small && is_usual) || shard.slots.is_full() {
             return None;
         }
-        let received = Effect::from_ref(effect, now.mono_ms)?;
+        let received = Effect::from_ref(effect, &shared.dictionaries, now.mono_ms)?;
         let Change::Store(record) = &received.change else { return None };
         let existing = shard.find(info.number, hash, record.block.key_bytes());
         let current = existing.map(|at| shard.slots.get(at));

@@ -174,7 +174,9 @@ impl Engine {
             return None;
         }
         let record = |from: &ChunkRecord<'_>| {
-            is_inside(from.hash).then(|| Record::from_ref(&from.record, now.mono_ms)).flatten()
+            is_inside(from.hash)
+                .then(|| Record::from_ref(&from.record, from.namespace, &self.shared.dictionaries, now.mono_ms))
+                .flatten()
         };
         chunk.records.iter().map(record).collect()
     }

@@ -44,6 +44,8 @@ impl Engine {
             &Body::Evict { space, items, bytes } => {
                 return self.evict_for_member(scope, message, Shortage { space, items, bytes });
             }
+            Body::DictionaryOffer(labels) => return Ok(OwnedResponse::Plain(self.handle_offer(labels))),
+            Body::Dictionary(sent) => return self.handle_dictionary(sent, scope.now).map(OwnedResponse::Plain),
             _ => {}
         }
         let mut shard = self.shard_of(first).lock();
@@ -77,6 +79,8 @@ impl Engine {
             | Body::ChunkIfRoom(_)
             | Body::Difference { .. }
             | Body::Prepare(_)
+            | Body::DictionaryOffer(_)
+            | Body::Dictionary(_)
             | Body::Evict { .. } => {
                 return Err(Refusal::Damaged);
             }
@@ -114,7 +118,8 @@ impl Engine {
             return Err(Refusal::Damaged);
         }
         let mut version = effect.version;
-        let mut effect = Effect { hash, ..Effect::from_ref(effect, scope.now.mono_ms).ok_or(Refusal::Damaged)? };
+        let decoded = Effect::from_ref(effect, &self.shared.dictionaries, scope.now.mono_ms).ok_or(Refusal::Damaged)?;
+        let mut effect = Effect { hash, ..decoded };
         if FailPoint::RestampVersions.is_set() {
             version.epoch = message.epoch;
             effect.set_version(version);
@@ -236,10 +241,15 @@ pub(crate) fn append_to_history(shared: &Shared, shard: &mut Shard, part: usize,
 }
 
 /// Builds a member's promise to a new primary, with the effects after the sequence number `asked`. `left` is the number
-/// of bytes that the response can still take.
+/// of bytes that the response can still take. A response cannot be refused, so its records need no dictionary (rule D1).
 fn promise(range: &crate::replica::Range<Effect>, asked: u64, left: &Cell<usize>) -> Result<OwnedResponse, Refusal> {
     let mut room = left.get().min(PROMISE_BYTES);
-    let is_in_bounds = |entry: &&Entry<Effect>| {
+    let detached = |entry: &Entry<Effect>| {
+        let mut entry = entry.clone();
+        entry.effect.detach_dictionary();
+        entry
+    };
+    let is_in_bounds = |entry: &Entry<Effect>| {
         let (bytes, fits) = (crate::replica::Keyed::bytes(&entry.effect), room > 0);
         if fits {
             room = room.saturating_sub(bytes);
@@ -247,6 +257,6 @@ fn promise(range: &crate::replica::Range<Effect>, asked: u64, left: &Cell<usize>
         }
         fits
     };
-    let entries = range.promise(asked)?.take_while(is_in_bounds).cloned().collect();
+    let entries = range.promise(asked)?.map(detached).take_while(is_in_bounds).collect();
     Ok(OwnedResponse::Promise { applied: range.applied(), committed: range.committed(), entries })
 }

@@ -5,7 +5,7 @@ use std::{ops::ControlFlow, sync::atomic::Ordering::SeqCst};
 use ringhold_model::{NodeId, RangeId};
 
 use super::batch::{Batch, BatchBuilder, GatherLimits};
-use crate::table::{Effects, Engine, Now, PrefetchTarget, ROUND, Wake};
+use crate::table::{Backlog, Effects, Engine, Now, PrefetchTarget, ROUND, Wake};
 
 impl Engine {
     /// Sets the callback that is invoked with a peer's id when there are messages to send to it.
@@ -22,8 +22,11 @@ impl Engine {
     /// are available at the next call, without another wake-up.
     pub fn gather(&self, to: NodeId, now: Now, limits: GatherLimits) -> Option<Batch> {
         let outbox = &self.shared.ranges.outbox;
-        let mut waiting = outbox.begin_drain(to);
+        let Backlog { ranges: mut waiting, has_dictionaries } = outbox.begin_drain(to);
         let mut builder = BatchBuilder::new(limits, now, waiting);
+        if has_dictionaries {
+            self.gather_dictionaries(to, &mut builder);
+        }
         if waiting > 0 {
             builder.shorten_removals(&self.view.load());
         }

@@ -11,15 +11,17 @@
 //! - S4: an operation's result is stored together with its effect.
 //! - C1: a chunk is read and applied at the same position of the range's history.
 //! - C9: a chunk replaces all retained records in its interval, except those that the primary has confirmed.
+//! - D1: a replica accepts a compressed record only if it has the record's dictionary.
 //! - E1, E2: a replica never drops a record on its own. If it is full, it refuses the effect and the primary evicts.
 //!
 //! Reading order: `gather`, `batch` → `request`, `scope` → `appends` → `follow` → `plan`, `needs` → `responses` →
 //! `gather_fills`, `chunk`, `loads` → `fill`, `reuse`, `inventory` → `replica_eviction` → `replicas`, `range_status`,
-//! `read_notes`.
+//! `read_notes`, `dictionaries`.
 
 mod appends;
 pub(super) mod batch;
 pub(super) mod chunk;
+mod dictionaries;
 mod fill;
 pub(super) mod follow;
 pub(super) mod gather;

@@ -48,10 +48,10 @@ impl Engine {
                 responses[at] = self.handle_with_room(&scope, at, &mut scratch);
             }
         }
-        let response = |at: usize| {
-            responses[at]
-                .as_ref()
-                .map_or_else(|refusal| MessageResponse::Refused(*refusal), |responses| responses.to_wire(now))
+        let response = |at: usize| match &responses[at] {
+            Ok(response) => response.to_wire(now),
+            Err(Refusal::Damaged) => self.undecodable(&scope.messages[at].body),
+            Err(refusal) => MessageResponse::Refused(*refusal),
         };
         let answers = (0..responses.len()).map(response).collect();
         write(&Reply { view: view.index, answers })

@@ -58,6 +58,10 @@ impl Engine {
                 MessageResponse::Refused(Refusal::NoRoom { space, items, bytes, .. }) => {
                     self.make_room_for(sent, Shortage { space, items, bytes }, now);
                 }
+                MessageResponse::LacksDictionaries(ref ids) if !ids.is_empty() => {
+                    self.shared.ranges.outbox.push_dictionaries(to, ids);
+                    self.with_part(sent.range, |shard, part, outputs| shard.parts[part].range.retry_full(to, outputs));
+                }
                 MessageResponse::Evicted => self.shared.ranges.outbox.note_room_response(to, now.mono_ms),
                 _ => {}
             }
@@ -133,6 +137,7 @@ impl Engine {
             }
             MessageResponse::Retired => range.on_retired(from),
             MessageResponse::Refused(refusal) => range.on_refusal(from, refusal, outputs),
+            MessageResponse::LacksDictionaries(_) => range.on_refusal(from, Refusal::Busy, outputs),
             MessageResponse::Promise { .. } | MessageResponse::Evicted => {}
         }
     }
@@ -227,7 +232,7 @@ impl Engine {
                 continue;
             }
             let is_inside = shard.part_checked(&self.shared, effect.hash) == Some(part);
-            let new = Effect::from_ref(effect, now.mono_ms).filter(|_| is_inside);
+            let new = Effect::from_ref(effect, &self.shared.dictionaries, now.mono_ms).filter(|_| is_inside);
             let (Some(mut new), true) = (new, effect.version.seq == expected) else { break };
             plan.clear();
             if !plan.resolve_edit(shard, effect.version, &mut new) {
@@ -250,6 +255,7 @@ impl Engine {
     /// responses to them that arrive later.
     pub fn lost(&self, to: NodeId) {
         self.for_each_range(|range, outputs| range.on_lost(to, outputs));
+        self.offer_dictionaries(to);
     }
 
     /// Retries refused messages, sends outstanding commit notices and detects late members. It is cheap, and must be

@@ -4,6 +4,8 @@
 //! | marker 1 | flags 1 | plaintext length 4 | checksum 8                   | compressed text     |  compressed only
 //! | marker 1 | flags 1 | plaintext length 4 | key fingerprint 4 | nonce 12 | ciphertext | tag 16 |  encrypted
 //! ```
+//!
+//! A value that is compressed with a dictionary has the shorter header that `dictionary` describes.
 
 use super::sealer::Unsealable;
 
@@ -18,6 +20,8 @@ pub(super) const PLAIN_BYTES_MAX: usize = 65 << 20;
 
 const COMPRESSED: u8 = 1;
 const ENCRYPTED: u8 = 2;
+/// The flags of a value that is compressed with a dictionary. It is never encrypted.
+pub(super) const DICTIONARY: u8 = 4;
 
 /// The unencrypted header of a sealed value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,10 +59,11 @@ pub fn is_plain(value: &[u8]) -> bool {
 /// Returns the plaintext length of a sealed value, or `None` if it is not sealed.
 #[inline]
 pub fn plain_bytes(value: &[u8]) -> Option<u64> {
-    if value.first() != Some(&MARK) {
-        return None;
+    match *value {
+        [MARK, DICTIONARY, low, high, ..] => Some(u16::from_le_bytes([low, high]).into()),
+        [MARK, ..] => Head::read(value).ok().map(|head| head.plain_bytes.into()),
+        _ => None,
     }
-    Head::read(value).ok().map(|head| head.plain_bytes.into())
 }
 
 /// Returns the fingerprint of the key that encrypted a sealed value, or `None` if the value is not encrypted.

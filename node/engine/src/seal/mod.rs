@@ -11,9 +11,10 @@
 //!
 //! This module uses no clock or IO. It draws randomness once, when a [`Sealer`] with keys is created.
 //!
-//! Reading order: `keys`, `associated_data`, `form`, `sealer`, `member`.
+//! Reading order: `keys`, `associated_data`, `form`, `sealer`, `member`, then `dictionary` and `training`.
 
 mod associated_data;
+mod dictionary;
 mod form;
 mod keys;
 mod member;
@@ -21,10 +22,16 @@ mod reply;
 mod sealer;
 #[cfg(test)]
 mod tests;
+mod training;
 
 pub use self::{
     associated_data::AssociatedData,
+    dictionary::{DictionaryId, DictionaryLabel, DictionaryRef},
     form::{is_plain, key_fingerprint, plain_bytes},
     keys::{BadKeys, Keys},
     sealer::{Sealer, Settings, Unsealable, Wants},
+};
+pub(crate) use self::{
+    dictionary::{Compressor, DICTIONARY_VALUE_BYTES, Dictionary, REFERENCE_BYTES, dictionary_hash},
+    training::train,
 };

@@ -164,7 +164,12 @@ impl Sealer {
     /// The value is corrupt or misplaced, or its key is missing. Such failures are counted.
     #[inline]
     pub fn open(&self, value: &[u8], associated_data: AssociatedData<'_>) -> Result<Vec<u8>, Unsealable> {
-        let opened = self.opened(value, associated_data);
+        self.counted(self.opened(value, associated_data))
+    }
+
+    /// Counts a failure to open a value.
+    #[inline]
+    pub(crate) fn counted(&self, opened: Result<Vec<u8>, Unsealable>) -> Result<Vec<u8>, Unsealable> {
         if opened.is_err() {
             self.unsealable.fetch_add(1, Relaxed);
         }

@@ -1,7 +1,7 @@
 //! The [`Engine`] type, which owns the shards and the node-wide state, and its options.
 
 use std::{
-    collections::VecDeque,
+    collections::{BTreeMap, VecDeque},
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicU64, Ordering::Acquire},
@@ -11,14 +11,16 @@ use std::{
 
 use arc_swap::ArcSwap;
 use parking_lot::{Mutex, MutexGuard};
-use ringhold_model::{Incarnation, RangeId, config::Backend, key::range_start};
+use ringhold_model::{Incarnation, NamespaceId, RangeId, config::Backend, key::range_start};
 
 use super::{
+    dictionaries::Dictionaries,
     fences::Fences,
     invalidations::Invalidations,
     key_stats::times::Times,
     lease::{Always, Lease},
     memory_cap::MemoryCap,
+    quota::Allowance,
     range::state::Ranges,
     shard::{Shard, Shared},
     space::SpaceInfo,
@@ -27,6 +29,7 @@ use super::{
     view::{Registry, View},
 };
 use crate::{
+    policy::Pool,
     records::{Actors, Budget, Dirty, Dropped, Loads, Local, NextDue, RecordLocation, charge},
     seal::Sealer,
     simulation::{AutoPolicy, Sampler, Simulations},
@@ -113,6 +116,17 @@ pub struct Engine {
     pub(crate) timelines: Mutex<Times>,
     /// The simulations, if they are enabled. This lock is taken before all others.
     pub(crate) adviser: Mutex<Option<Box<Adviser>>>,
+    /// The room that each namespace's dictionaries have taken. This lock is taken before any shard's lock, never after.
+    pub(crate) dictionary_charges: Mutex<BTreeMap<NamespaceId, DictionaryCharge>>,
+}
+
+/// The room that one namespace's dictionaries have taken.
+#[derive(Debug)]
+pub(crate) struct DictionaryCharge {
+    pub pool: Arc<Pool>,
+    pub bytes: u64,
+    /// The namespace's quota, with the bytes that are counted against it.
+    pub quota: Option<(Arc<Allowance>, u64)>,
 }
 
 /// The simulations, with the applied index of the last view that they have followed.
@@ -141,6 +155,7 @@ impl Engine {
             charge: options.charge,
             lease: options.lease,
             sealer: options.sealer,
+            dictionaries: Dictionaries::default(),
             chunk_bytes: options.chunk_bytes,
             scripts: ringhold_script::Pool::default(),
             cpu_clock: options.cpu_clock,
@@ -185,6 +200,7 @@ impl Engine {
             is_indexing: AtomicBool::new(false),
             timelines: Mutex::default(),
             adviser: Mutex::default(),
+            dictionary_charges: Mutex::default(),
         }
     }
 

@@ -155,21 +155,11 @@ impl Shard {
     ///
     /// Any additional room must be reserved already. Room that is no longer needed is released.
     pub(crate) fn exchange(&mut self, shared: &Shared, at: u32, block: Block) -> Block {
-        let slot = self.slots.get(at);
-        let (hash, number, rank, old) = (slot.hash, slot.space, self.slots.rank(at), slot.block());
-        let items = charge::items(old).saturating_sub(charge::items(&block));
-        let before = Counted { hash, version: old.version(), charge: (shared.charge)(old) };
-        let new = Counted { hash, version: block.version(), charge: (shared.charge)(&block) };
-        let part_index = self.part_index(shared, hash);
-        self.count_led(part_index, number, |led| {
-            led.admit(0, new.charge);
-            led.release(0, before.charge);
-        });
-        let space = self.spaces[usize::from(number)].as_mut().expect("a used slot's space is there");
-        space.tally.bytes = space.tally.bytes + new.charge - before.charge;
+        let (slot, rank) = (self.slots.get(at), self.slots.rank(at));
+        let (number, items) = (slot.space, charge::items(slot.block()).saturating_sub(charge::items(&block)));
+        let (before, new) = self.recount(shared, at, &block);
+        let space = self.spaces[usize::from(number)].as_ref().expect("a used slot's space is there");
         let pool = space.pool_of(self.slots.get(at)).clone();
-        let part = &mut self.parts[part_index];
-        part.sums.replace(number, before, new);
         let is_listed = self.slots.get(at).is_listed();
         if is_listed {
             self.lists.remove(&mut self.slots, PoolCharge { pool: &pool, bytes: before.charge }, at);
@@ -183,6 +173,38 @@ impl Shard {
         }
         pool.release(&shared.total, items, before.charge.saturating_sub(new.charge));
         old
+    }
+
+    /// Like [`Shard::exchange`] for a block that differs only in its compression. The record keeps its exact place in the
+    /// eviction order.
+    pub(crate) fn recompress(&mut self, shared: &Shared, at: u32, block: Block) -> Block {
+        let (before, new) = self.recount(shared, at, &block);
+        let slot = self.slots.get(at);
+        let pool = self.spaces[usize::from(slot.space)].as_ref().expect("a used slot's space is there").pool_of(slot);
+        if slot.is_listed() {
+            self.lists.recharge(PoolCharge { pool, bytes: new.charge }, before.charge, slot.list());
+        }
+        pool.release(&shared.total, 0, before.charge.saturating_sub(new.charge));
+        self.slots.get_mut(at).block.replace(block).expect("a linked slot holds a block")
+    }
+
+    /// Updates the totals of a record's space, range and quota for another form of it. Returns the old and the new form.
+    fn recount(&mut self, shared: &Shared, at: u32, block: &Block) -> (Counted, Counted) {
+        let slot = self.slots.get(at);
+        let (hash, number, part) = (slot.hash, slot.space, self.part_index(shared, slot.hash));
+        let [before, new] = [slot.block(), block].map(|block| Counted {
+            hash,
+            version: block.version(),
+            charge: (shared.charge)(block),
+        });
+        self.count_led(part, number, |led| {
+            led.admit(0, new.charge);
+            led.release(0, before.charge);
+        });
+        let space = self.spaces[usize::from(number)].as_mut().expect("a used slot's space is there");
+        space.tally.bytes = space.tally.bytes + new.charge - before.charge;
+        self.parts[part].sums.replace(number, before, new);
+        (before, new)
     }
 
     /// Removes a record from the shard without releasing its room. The caller drops its block after unlocking.

@@ -20,6 +20,7 @@
 pub(super) mod accesses;
 pub(super) mod by_shard;
 pub(super) mod claims;
+pub(super) mod dictionaries;
 pub(super) mod engine;
 pub(super) mod expiry;
 pub(super) mod feed;
@@ -58,6 +59,7 @@ pub(super) mod wipe;
 pub(crate) use self::{
     by_shard::ROUND,
     claims::*,
+    dictionaries::{CurrentDictionary, Dictionaries},
     holds::{Hold, Reservation, TURN_MS},
     key_stats::{prefix::*, timeline::*, times::*},
     link::*,

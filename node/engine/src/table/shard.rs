@@ -49,6 +49,7 @@ pub(crate) struct Shared {
     pub charge: Charge,
     pub lease: Arc<dyn Lease>,
     pub sealer: Arc<Sealer>,
+    pub dictionaries: super::Dictionaries,
     pub chunk_bytes: usize,
     /// The Lua interpreters and compiled scripts.
     pub scripts: ringhold_script::Pool,

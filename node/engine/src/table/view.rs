@@ -44,6 +44,8 @@ pub(crate) struct View {
     pub external: Vec<Arc<Pool>>,
     /// The namespaces with a reservation, sorted by pool number.
     pub reserved: Vec<Reserved>,
+    /// Those of `spaces` that compress with a dictionary.
+    pub with_dictionary: Vec<Arc<SpaceInfo>>,
     /// The number of ranges of which this node is a member.
     pub held_ranges: u64,
     /// For each range, whether this node is its primary.
@@ -105,6 +107,11 @@ impl View {
         self.spaces.get(self.usual)
     }
 
+    /// Returns the part of an amount that corresponds to the ranges that this node leads.
+    pub(crate) fn led_part_of(&self, amount: u64) -> u64 {
+        amount * self.is_led.iter().filter(|is_led| **is_led).count() as u64 / self.is_led.len().max(1) as u64
+    }
+
     /// Returns a space's number and the pools that hold its records, or `None` if there is no such space.
     pub(crate) fn pools_of_space(&self, (namespace, backend): (NamespaceId, Backend)) -> Option<(u16, Vec<Arc<Pool>>)> {
         let info = self.space(namespace, backend)?;
@@ -143,6 +150,7 @@ impl Registry {
             shortlist: ArcSwap::default(),
             external,
             reserved: Vec::new(),
+            with_dictionary: Vec::new(),
             held_ranges: 0,
             is_led: Vec::new(),
             min_in_sync: 1,
@@ -224,12 +232,14 @@ impl Registry {
                     Some(known) if !Arc::ptr_eq(&known.pool, &pool) => Some(Arc::new(Former::new(&known.pool))),
                     known => known.and_then(|known| known.former.clone()),
                 };
+                let generation = record.generations.get(&backend).copied().unwrap_or_default();
+                let dictionary_for = (!is_external && state.uses_dictionary(namespace)).then_some(generation);
                 let info = SpaceInfo {
                     number: known.map_or_else(|| self.spaces.take(), |known| known.number),
                     namespace,
                     backend,
-                    generation: record.generations.get(&backend).copied().unwrap_or_default(),
-                    sealing: Sealing::new(&config, known.map(|known| &known.sealing)),
+                    generation,
+                    sealing: Sealing::new(&config, dictionary_for, known.map(|known| &known.sealing)),
                     config,
                     pool,
                     former,
@@ -242,6 +252,7 @@ impl Registry {
                 };
                 let info = Arc::new(info);
                 view.reserved.extend(reservation.map(|reservation| Reserved { info: info.clone(), reservation }));
+                view.with_dictionary.extend(dictionary_for.map(|_| info.clone()));
                 view.spaces.push(info);
             }
         }
@@ -268,7 +279,7 @@ impl Registry {
             namespace,
             backend,
             generation: Generation::default(),
-            sealing: Sealing::new(&config, known.map(|known| &known.sealing)),
+            sealing: Sealing::new(&config, None, known.map(|known| &known.sealing)),
             config,
             pool,
             former: None,

@@ -12,6 +12,7 @@ mod changes;
 mod claims;
 mod cluster;
 mod compaction;
+mod dictionaries;
 mod expiry;
 mod field_ttls;
 mod golden;

@@ -146,7 +146,8 @@ fn a_stale_record_keeps_its_end_at_a_node_that_started_after_it_expired() {
     // Send the expired record on twice, each time with 12 s of its stale window left. Each pair is the sender's and the
     // receiver's uptime.
     for (sent_ms, received_ms) in [(9_000, 500), (500, 200)] {
-        record = Record::from_ref(&record.to_ref(sent_ms), received_ms).unwrap();
+        record =
+            Record::from_ref(&record.to_ref(sent_ms), super::rig::DEFAULT, &Default::default(), received_ms).unwrap();
         assert!(record.deadline_ms <= received_ms);
         assert_eq!(record.deadline_ms + record.block.stale_ms(), received_ms + 12_000);
         assert_eq!((record.block.value(), record.block.record().tags), (&b"1"[..], vec!["tag"]));

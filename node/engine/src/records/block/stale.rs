@@ -15,6 +15,6 @@ impl Block {
         let (bytes, end) = (self.0.bytes(), self.value_at());
         let shorter = stale_ms.saturating_sub(by_ms).max(1).to_le_bytes();
         let parts = [&bytes[..end - STALE_BYTES], &shorter[..STALE_BYTES], &bytes[end..]];
-        Self(Allocation::new(self.0.head().clone(), parts))
+        Self(Allocation::new(self.0.head().clone(), parts)).with_dictionary_of(&self)
     }
 }

@@ -186,7 +186,7 @@ impl<E: Keyed> Range<E> {
         }
     }
 
-    /// Resumes sending to a full member after room has been made for it.
+    /// Resumes sending to a member after room has been made for it, or the dictionaries that it lacked have been queued.
     pub fn retry_full(&mut self, node: NodeId, outputs: &mut Vec<Output>) {
         if let Some(peer) = self.lead.as_mut().and_then(|lead| lead.peer(node)).filter(|peer| peer.is_paused) {
             peer.is_paused = false;

@@ -94,7 +94,8 @@ impl Unapplied {
             false => return None,
             true if FailPoint::KeepEditsLocal.is_set() => current.copied(),
             true if edit.kind.is_structure() => edited(current, &edit, deadlines)?,
-            true => patched(current, &edit)?,
+            // This node may have compressed a value that is still plain at the primary.
+            true => patched(current.without_dictionary().as_ref().unwrap_or(current), &edit)?,
         };
         block.set_version(version);
         let Self { deadline_ms, accessed_at_ms, access_count, .. } = *self;

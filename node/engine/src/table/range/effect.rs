@@ -14,7 +14,7 @@ use crate::{
         KeptReply, Keyed, OpResult,
         message::{ChangeRef, EffectRef, OpRecord, RepliedChange},
     },
-    table::stored_replies::StoredReplies,
+    table::{Dictionaries, stored_replies::StoredReplies},
 };
 
 /// The estimated overhead of an effect on the wire, in bytes, on top of its record or key.
@@ -134,6 +134,15 @@ impl Effect {
         }
     }
 
+    /// Decompresses the stored record if it has a dictionary, for a receiver that may lack that dictionary.
+    pub(crate) fn detach_dictionary(&mut self) {
+        if let Change::Store(record) = &mut self.change
+            && let Some(block) = record.block.without_dictionary()
+        {
+            record.block = block;
+        }
+    }
+
     /// Returns the effect's wire form at the monotonic time `now_ms`. With `is_whole`, it has the whole record instead
     /// of an edit.
     pub(crate) fn to_ref(&self, version: Version, is_whole: bool, now_ms: u64) -> EffectRef<'_> {
@@ -163,12 +172,14 @@ impl Effect {
         effect
     }
 
-    /// Copies an effect from its wire form. Returns `None` if it is inconsistent.
-    pub(crate) fn from_ref(effect: &EffectRef<'_>, now_ms: u64) -> Option<Self> {
+    /// Copies an effect from its wire form. Returns `None` if it is inconsistent, or if this node lacks its dictionary.
+    pub(crate) fn from_ref(effect: &EffectRef<'_>, dictionaries: &Dictionaries, now_ms: u64) -> Option<Self> {
         let change = match &effect.change {
-            ChangeRef::Replied { reply, change } => return Self::from_replied(effect, reply, change, now_ms),
+            ChangeRef::Replied { reply, change } => {
+                return Self::from_replied(effect, reply, change, dictionaries, now_ms);
+            }
             ChangeRef::Store(record) => {
-                let record = Record::from_ref(record, now_ms)?;
+                let record = Record::from_ref(record, effect.namespace, dictionaries, now_ms)?;
                 if record.block.version() != effect.version {
                     return None;
                 }
@@ -195,8 +206,14 @@ impl Effect {
     }
 
     #[cold]
-    fn from_replied(effect: &EffectRef<'_>, reply: &[u8], change: &RepliedChange<'_>, now_ms: u64) -> Option<Self> {
-        let plain = Self::from_ref(&EffectRef { change: change.clone().into(), ..*effect }, now_ms)?;
+    fn from_replied(
+        effect: &EffectRef<'_>,
+        reply: &[u8],
+        change: &RepliedChange<'_>,
+        dictionaries: &Dictionaries,
+        now_ms: u64,
+    ) -> Option<Self> {
+        let plain = Self::from_ref(&EffectRef { change: change.clone().into(), ..*effect }, dictionaries, now_ms)?;
         Some(Self { reply: Some(Box::new(Bytes::copy_from_slice(reply))), ..plain })
     }
 }

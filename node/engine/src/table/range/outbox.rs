@@ -5,7 +5,7 @@
 //! may be taken under a shard's lock.
 
 use std::{
-    collections::VecDeque,
+    collections::{BTreeSet, VecDeque},
     fmt,
     sync::{Arc, OnceLock},
 };
@@ -14,6 +14,7 @@ use parking_lot::{Mutex, RwLock};
 use ringhold_model::{NodeId, RangeId};
 
 use super::shortage::RoomRequest;
+use crate::seal::DictionaryId;
 
 /// The shortest interval between eviction requests to one primary. The evictions for the first request may still be in
 /// flight, and a second one would evict too much.
@@ -33,6 +34,14 @@ pub(crate) struct Outbox {
     wake: OnceLock<Wake>,
 }
 
+/// What is waiting to be sent to one peer at once.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Backlog {
+    pub ranges: usize,
+    /// Whether dictionaries or an offer of them are queued.
+    pub has_dictionaries: bool,
+}
+
 type Queue = Mutex<PeerQueues>;
 
 #[derive(Debug, Default)]
@@ -40,6 +49,10 @@ struct PeerQueues {
     ranges: VecDeque<RangeId>,
     commit_notices: VecDeque<RangeId>,
     fills: VecDeque<RangeId>,
+    /// The dictionaries that the peer has asked for.
+    dictionaries: BTreeSet<DictionaryId>,
+    /// Whether the peer is to be told this node's current dictionaries.
+    is_offer_due: bool,
     /// The unsent eviction request for this peer. Only the newest is kept, because a write that still lacks room makes
     /// a new one.
     room_request: Option<RoomRequest>,
@@ -93,12 +106,33 @@ impl Outbox {
         self.with_queue(to, |queue| queue.ranges.push_back(range));
     }
 
-    /// Returns the number of queued ranges, and re-arms the wake-up for ranges that are queued from now on.
-    pub(crate) fn begin_drain(&self, to: NodeId) -> usize {
+    /// Returns what is queued, and re-arms the wake-up for whatever is queued from now on.
+    pub(crate) fn begin_drain(&self, to: NodeId) -> Backlog {
         self.with_queue(to, |queue| {
             queue.is_woken = false;
-            queue.ranges.len()
+            Backlog {
+                ranges: queue.ranges.len(),
+                has_dictionaries: queue.is_offer_due || !queue.dictionaries.is_empty(),
+            }
         })
+    }
+
+    /// Queues dictionaries that a peer lacks.
+    pub(crate) fn push_dictionaries(&self, to: NodeId, ids: &[DictionaryId]) {
+        self.add(to, |queue| queue.dictionaries.extend(ids));
+    }
+
+    pub(crate) fn pop_dictionary(&self, to: NodeId) -> Option<DictionaryId> {
+        self.with_queue(to, |queue| queue.dictionaries.pop_first())
+    }
+
+    /// Queues an offer of this node's current dictionaries.
+    pub(crate) fn push_offer(&self, to: NodeId) {
+        self.add(to, |queue| queue.is_offer_due = true);
+    }
+
+    pub(crate) fn take_offer(&self, to: NodeId) -> bool {
+        self.with_queue(to, |queue| std::mem::take(&mut queue.is_offer_due))
     }
 
     /// Removes and returns at most `max` ranges from the queue.

@@ -1,6 +1,13 @@
 //! A record outside the table, and its conversion to and from the wire form.
 
-use crate::{records::Block, replica::message::RecordRef, table::now::Now};
+use ringhold_model::NamespaceId;
+
+use crate::{
+    records::Block,
+    replica::message::RecordRef,
+    seal::DictionaryId,
+    table::{Dictionaries, now::Now},
+};
 
 /// A record with the fields that its slot would hold, for effects, chunks and staged changes.
 #[derive(Clone, Debug)]
@@ -37,9 +44,18 @@ impl Record {
         }
     }
 
-    /// Copies a record from its wire form. Returns `None` if its header does not match its bytes.
-    pub(crate) fn from_ref(record: &RecordRef<'_>, now_ms: u64) -> Option<Self> {
+    /// Copies a record from its wire form. Returns `None` if its header does not match its bytes, or if this node
+    /// lacks its dictionary (rule D1).
+    pub(crate) fn from_ref(
+        record: &RecordRef<'_>,
+        namespace: NamespaceId,
+        dictionaries: &Dictionaries,
+        now_ms: u64,
+    ) -> Option<Self> {
         let mut block = Block::from_parts(record.head, &record.bytes)?;
+        if let Some(hash) = block.needed_dictionary() {
+            block.attach(dictionaries.get(DictionaryId { namespace, hash })?);
+        }
         let deadline_ms = record.ttl_ms.map(|ttl| (now_ms as i64).saturating_add(ttl as i64));
         if let Some(deadline_ms @ ..1) = deadline_ms {
             // The record expired before this node started, and the node's monotonic clock cannot express such a time.
@@ -72,7 +88,8 @@ mod tests {
             let block = Block::build("k", &NewRecord { ttl, ..NewRecord::new(b"1", Kind::Number) }, 0).unwrap();
             let record = Record { block, deadline_ms: 1_000, accessed_at_ms: 0, access_count: 0 };
             for (now_ms, left_ms) in [(400, 600), (1_100, left_ms)] {
-                let there = Record::from_ref(&record.to_ref(now_ms), 70_000).unwrap();
+                let there =
+                    Record::from_ref(&record.to_ref(now_ms), NamespaceId(1), &Dictionaries::default(), 70_000).unwrap();
                 assert_eq!(there.deadline_ms as i64, 70_000 + left_ms);
             }
         }

@@ -43,7 +43,7 @@ impl World {
         for node in &self.nodes {
             // The eviction lists can lag behind a change of role, so bring them up to date first.
             while node.engine.relist_one() {}
-            let (mut items, mut bytes) = (0, 0);
+            let (mut items, mut bytes) = (0, node.engine.dictionary_bytes());
             for shard in &node.engine.shards {
                 let counted = check_shard(&node.engine, &shard.lock());
                 items += counted.0;
@@ -119,7 +119,7 @@ fn contents(engine: &Engine, shard: &Shard, range: usize) -> (Digest, Contents) 
             if usize::from(part.range.id().0) != range || slot.generation() != space.ordinal {
                 continue;
             }
-            let block = slot.block();
+            let block = &slot.block().without_dictionary().unwrap_or_else(|| slot.block().clone());
             let counted = crate::table::range::sums::Counted { hash: slot.hash, version: block.version(), charge: 0 };
             sums.add(slot.space, counted);
             let held = block.structure().map_or_else(|| block.stored().to_vec(), |structure| structure.value());

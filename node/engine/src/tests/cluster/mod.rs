@@ -19,6 +19,7 @@ mod alone;
 mod calm;
 mod client;
 mod damage;
+mod dictionaries;
 mod disks;
 mod field_ttls;
 mod fills;
