@@ -11,7 +11,7 @@
 //! docs/internals/testing.md explains how to run it.
 //!
 //! Reading order: `determinism` → `hosts` → `net` → `machines` → `authority` → `control` → `scenario` → `world` →
-//! `client`, `places`, `bank`, `movers`, `mirror` → `director` → `convergence` → `invariants` → `run`.
+//! `client`, `places`, `bank`, `movers`, `documents`, `mirror` → `director` → `convergence` → `invariants` → `run`.
 #![cfg(target_os = "linux")]
 
 mod authority;
@@ -21,6 +21,7 @@ mod control;
 mod convergence;
 mod determinism;
 mod director;
+mod documents;
 mod fail_points;
 mod history;
 mod hosts;
@@ -139,6 +140,13 @@ fn reads_from_the_nearest_replica_are_never_stale() {
 #[test]
 fn saved_ranges_survive_a_full_stop_and_resurrect_nothing() {
     all_serve(runner::WARM);
+}
+
+/// Retraining races with crashes, fills, catching up, clears and warm restarts. No compressed value becomes unreadable, and all
+/// nodes end up with a dictionary.
+#[test]
+fn compressed_values_stay_readable_while_dictionaries_change() {
+    all_serve(runner::DICTIONARIES);
 }
 
 /// Restoring or wiping one data folder, exchanging addresses and stopping in any order lose and resurrect nothing.

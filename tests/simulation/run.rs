@@ -15,6 +15,7 @@ use crate::{
     convergence::convergence_problems,
     determinism::{now_ms, simulate_this_thread},
     director::Director,
+    documents,
     history::Call,
     invariants, places,
     scenario::Scenario,
@@ -89,6 +90,7 @@ impl Run {
             let allows_resets = at > 0 || !self.world.scenario.is_faultless;
             self.outcome.violations.extend(mirror.judge(&self.world.work.history.events(), allows_resets));
         }
+        self.outcome.violations.extend(self.world.documents.complaints());
         self.outcome.outage_ms = outage_ms;
         self.outcome.events = self.world.work.history.len() + self.world.work.bank.operations().len();
         self.outcome.losses = self.world.losses.count();
@@ -132,6 +134,11 @@ impl Run {
         }
         self.world.work.is_idle.store(false, Relaxed);
         self.outcome.healing_ms = now_ms() - healed_ms;
+        if self.world.scenario.has_documents && !self.step_until(HEAL_MAX_MS, documents::is_finished) {
+            self.outcome
+                .violations
+                .push("after healing, a node has no dictionary or the documents cannot be read".to_owned());
+        }
         self.world.work.is_over.store(true, Relaxed);
         let work = self.world.work.clone();
         if !self.step_until(CALL_MAX_MS, |_| work.running.load(Relaxed) == 0) {

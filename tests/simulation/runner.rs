@@ -27,6 +27,7 @@ pub(crate) const REMOVAL: &str = "removal";
 pub(crate) const ZONES: &str = "zones";
 pub(crate) const NEAREST: &str = "nearest";
 pub(crate) const WARM: &str = "warm";
+pub(crate) const DICTIONARIES: &str = "dictionaries";
 pub(crate) const OPERATIONS: &str = "operations";
 pub(crate) const TRANSACTIONS: &str = "transactions";
 pub(crate) const PLANNED: &str = "planned";
@@ -62,6 +63,7 @@ pub(crate) fn one_run() {
         Some(NEAREST) => Scenario::nearest(seed),
         Some(OPERATIONS) => Scenario::operations(seed, seed),
         Some(WARM) => Scenario::warm(seed),
+        Some(DICTIONARIES) => Scenario::dictionaries(seed),
         Some(TRANSACTIONS) => Scenario::transactions(seed),
         Some(PLANNED) => Scenario::planned(seed),
         Some(MIRRORS) => Scenario::mirrors(seed),

@@ -177,6 +177,8 @@ pub(crate) struct Scenario {
     pub(crate) moves: f64,
     /// Whether each router has a client that keeps a local cache from the change feed.
     pub(crate) has_mirrors: bool,
+    /// Whether a client stores documents that are compressed with a dictionary.
+    pub(crate) has_documents: bool,
     /// Whether ranges move only through operator actions and nothing fails or stalls. Transactions must then be
     /// serializable.
     pub(crate) is_faultless: bool,
@@ -262,6 +264,7 @@ impl Scenario {
             transactions: 0.0,
             moves: 0.0,
             has_mirrors: false,
+            has_documents: false,
             is_faultless: false,
             broken: Vec::new(),
             strike: (*choose(&mut random, &Step::ALL), *choose(&mut random, &Victim::ALL)),

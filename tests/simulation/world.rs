@@ -16,6 +16,7 @@ use crate::{
     client::{self, Workload},
     control::{COUNTERS, Control},
     determinism::{now_ms, set_now_ms},
+    documents::Documents,
     history::{Event, History, Losses},
     hosts::{HostId, Hosts, TURN_MS},
     invariants::Monitor,
@@ -41,6 +42,7 @@ pub(crate) struct World {
     pub(crate) work: Workload,
     /// The change feed clients, one per router, if the scenario has them.
     pub(crate) mirrors: Vec<Mirror>,
+    pub(crate) documents: Documents,
     pub(crate) losses: Losses,
     /// The time from which availability is checked, and the longest outage of a range that is allowed from then on.
     pub(crate) serves_since: Option<(u64, u64)>,
@@ -104,6 +106,7 @@ impl World {
             control,
             work,
             mirrors: Vec::new(),
+            documents: Documents::default(),
             losses: Losses::default(),
             serves_since: None,
             crashes_ms: Vec::new(),
@@ -226,6 +229,10 @@ impl World {
             self.work.running.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
             let seed = self.scenario.seed.wrapping_mul(31).wrapping_add(id as u64);
             self.hosts.spawn(host, client::run(Arc::clone(&machine.client), self.work.clone(), id, seed));
+        }
+        if self.scenario.has_documents && at == 0 {
+            let client = self.documents.clone().run(Arc::clone(&machine.client), self.work.clone(), self.scenario.seed);
+            self.hosts.spawn(host, client);
         }
         if self.scenario.has_mirrors {
             let mirror = Mirror::default();

@@ -27,6 +27,23 @@ impl Scenario {
         }
     }
 
+    /// Returns a scenario in which a namespace's dictionary keeps changing, while nodes crash, pause, join and restart warm.
+    pub(crate) fn dictionaries(seed: u64) -> Self {
+        let warm = Self::warm(2 * seed + 1);
+        let troubles = warm.troubles.iter().copied().chain([Trouble::Pause, Trouble::Join, Trouble::Strike]).collect();
+        let pause_ms = (500, 3_000);
+        Self {
+            has_documents: true,
+            troubles,
+            pause_ms,
+            chaos_ms: 20_000,
+            max_items: 0,
+            fill_rate: 0,
+            chunk_bytes: 4 << 10,
+            ..warm
+        }
+    }
+
     /// Returns a scenario in which an operator restores and wipes data folders, and stops nodes in any order. `number`
     /// selects one of three kinds: maintenance mode lasts throughout and outlasts the timeouts; it comes and goes; or
     /// there are also random faults. Only in the last kind may a range lose its data.
