@@ -11,7 +11,7 @@ use std::{net::SocketAddr, pin::pin, time::Duration};
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::{
-    Method, RequestBuilder, Response,
+    Method, RequestBuilder, Response, StatusCode,
     header::{CONTENT_TYPE, HeaderValue},
 };
 use ringhold_router::Secret;
@@ -123,13 +123,27 @@ impl Client {
 
     /// Like [`Self::call`], but returns `None` if the backend named in `path` is not configured.
     pub(crate) async fn call_configured(&self, method: Method, path: &Path) -> Result<Option<ApiResponse>, Failure> {
+        self.call_unless(method, path, |_, text| explain::is_unconfigured(text)).await
+    }
+
+    /// Like [`Self::call`], but returns `None` if the router is of a release that lacks the route.
+    pub(crate) async fn call_if_known(&self, method: Method, path: &Path) -> Result<Option<ApiResponse>, Failure> {
+        self.call_unless(method, path, |status, _| status == StatusCode::NOT_FOUND).await
+    }
+
+    async fn call_unless(
+        &self,
+        method: Method,
+        path: &Path,
+        is_absent: fn(StatusCode, &str) -> bool,
+    ) -> Result<Option<ApiResponse>, Failure> {
         let request = self.request(method, path).timeout(self.timeout);
         let response = request.send().await.map_err(|error| self.explain(&error))?;
         let status = response.status();
         let text = response.text().await.map_err(|error| self.explain(&error))?;
         match status.is_success() {
             true => ApiResponse::new(text).map(Some),
-            false if explain::is_unconfigured(&text) => Ok(None),
+            false if is_absent(status, &text) => Ok(None),
             false => Err(explain::http_error(status, &text)),
         }
     }

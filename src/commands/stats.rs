@@ -97,10 +97,16 @@ fn without_idle_minutes(minutes: &RawValue) -> Option<Box<RawValue>> {
 
 pub(super) async fn advise(client: &Client) -> Result<(), Failure> {
     let response = client.call(Method::GET, &Path::new("/api/cache/analytics/advice")).await?;
+    let path = Path::new("/api/cache/analytics/compression").query("estimate", Some(true));
+    let compression = client.call_if_known(Method::GET, &path).await?;
     if client.output == Output::Json {
-        return print_line(response.text());
+        return match (response.text().trim_end().strip_suffix('}'), &compression) {
+            (Some(fields), Some(more)) => print_line(&format!("{fields},\"compression\":{}}}", more.text().trim_end())),
+            _ => print_line(response.text()),
+        };
     }
-    for advice in response.list("advice")? {
+    let on_compression = compression.as_ref().map(|compression| compression.list("advice")).transpose()?;
+    for advice in response.list("advice")?.into_iter().chain(on_compression.into_iter().flatten()) {
         print_line(&escaped(&advice.text("text").unwrap_or_default()))?;
         if let Some(command) = advice.text("command") {
             print_line(&format!("    {}", escaped(&command)))?;

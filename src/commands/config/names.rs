@@ -6,8 +6,7 @@ use crate::failure::Failure;
 
 /// Returns whether `/api/cache/config` reads and changes a field. Routers of all releases have that route.
 pub(super) fn is_in_cache_config(field: Field) -> bool {
-    field.section() == Section::Cache
-        || matches!(field, Field::ReadFrom | Field::WriteBehindAck | Field::DefaultBackend)
+    field.section() == Section::Cache || field.is_beside_cache_config()
 }
 
 /// Returns the section that a name stands for as a whole.

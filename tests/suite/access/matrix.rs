@@ -36,6 +36,7 @@ const CALLS: &[(&str, &str)] = &[
     ("get /api/cache/analytics/hot-keys", "Rn"), ("get /api/cache/analytics/access-patterns", "Rn"),
     ("get /api/cache/analytics/memory", "Rn"), ("get /api/cache/analytics/ttl", "Rn"),
     ("get /api/cache/analytics/backends", "Rn"), ("get /api/cache/analytics/advice", "Rc"),
+    ("get /api/cache/analytics/compression", "Rn"),
     ("get /api/cache/analytics/largest-keys", "Rn"), ("get /api/cache/analytics/timeline", "Rn"), ("get /api/cache/why/{key}", "Rk"),
     ("get /api/slowlog", "K"), ("delete /api/slowlog", "K"), ("patch /api/slowlog", "K"), ("get /api/top", "Rl"),
     ("get /api/routers", "Rc"), ("get /api/clients", "Ac"), ("post /api/clients/close", "Ac"),

@@ -7,8 +7,9 @@ use ringhold_model::{
     FeatureLevel, NamespaceId, NodeId,
     config::Backend,
     wire::{
-        AnalyticsReply, AnalyticsRequest, BehindReply, BehindRequest, FirstSpaceStats, LeasesReply, LevelReport,
-        Method, MinuteEnd, NodeStats, ProgressReply, SimulationsReply, StatsReply, StatsRequest, Usage, decode,
+        AnalyticsReply, AnalyticsRequest, BehindReply, BehindRequest, CompressionReply, CompressionRequest,
+        FirstSpaceStats, LeasesReply, LevelReport, Method, MinuteEnd, NodeStats, ProgressReply, SimulationsReply,
+        StatsReply, StatsRequest, Usage, decode,
     },
 };
 use ringhold_rpc::{CallError, Deadline};
@@ -58,6 +59,14 @@ impl Cache {
     pub async fn simulations(&self, deadline: Deadline) -> PerNode<SimulationsReply> {
         let ask =
             |node| async move { Ok(decode(&self.dispatcher.call(node, Method::Simulations, &(), deadline).await?)?) };
+        self.dispatcher.ask_each(ask).await
+    }
+
+    /// Returns each node's report on the compression of a namespace. It needs feature level 5.
+    pub async fn compression(&self, request: CompressionRequest, deadline: Deadline) -> PerNode<CompressionReply> {
+        let ask = |node| async move {
+            Ok(decode(&self.dispatcher.call(node, Method::Compression, &request, deadline).await?)?)
+        };
         self.dispatcher.ask_each(ask).await
     }
 

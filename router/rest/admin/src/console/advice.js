@@ -11,17 +11,16 @@ import { badge, card, gauge, gauges, table } from './widgets.js';
  */
 const withCode = (text) => text.split('`').map((piece, at) => (at % 2 ? h('code', {}, piece) : piece));
 
+/** @param {{text: string, command: string | null}[]} advice */
+export function sentences(advice) {
+  const each = advice.map(({ text, command }) => [h('p', {}, withCode(text)), command && h('pre', {}, command)]);
+  return h('div', { class: 'body' }, each);
+}
+
 /** @param {any} response */
 export function adviceCards(response) {
-  const sentences = response.advice.map((/** @type {{text: string, command: string | null}} */ { text, command }) => [
-    h('p', {}, withCode(text)),
-    command && h('pre', {}, command),
-  ]);
   return [
-    card(
-      { title: 'Advice', about: 'From a simulation of the recent reads in all namespaces' },
-      h('div', { class: 'body' }, sentences),
-    ),
+    card({ title: 'Advice', about: 'From a simulation of the recent reads in all namespaces' }, sentences(response.advice)),
     response.sizes.length > 0 && h('div', { class: 'columns' }, sizeChart(response), policyBars(response)),
   ];
 }

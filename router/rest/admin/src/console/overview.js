@@ -79,7 +79,8 @@ function untilNow(known) {
 /** @param {{stats: any, isOutage: boolean, hour: any[]}} latest */
 function currentFigures({ stats, isOutage, hour }) {
   const { statistics, raw_stats: counters, capacity, recent } = stats;
-  const { total_items: items, total_memory_usage: size } = statistics;
+  const { total_items: items, total_memory_usage: size, compression_ratio: ratio } = statistics;
+  const compressed = ratio ? `, values compressed ${ratio.toFixed(1)}\u00a0times` : '';
   const p99 = Math.max(-1, ...hour.slice(-HEADLINE_MINUTES).map((minute) => minute.latency_us?.p99 ?? -1));
   // Nodes of earlier releases report only the hit rate since their start.
   const hitRate = recent ? recent.hit_rate : counters.hits + counters.misses ? statistics.hit_rate : null;
@@ -93,8 +94,8 @@ function currentFigures({ stats, isOutage, hour }) {
       name: 'Memory',
       value: bytes(size),
       about: capacity?.memory
-        ? `${percent((100 * size) / capacity.memory)} of ${bytes(capacity.memory)}, without replicas`
-        : 'without replicas',
+        ? `${percent((100 * size) / capacity.memory)} of ${bytes(capacity.memory)}, without replicas${compressed}`
+        : `without replicas${compressed}`,
     },
     isOutage
       ? { name: 'Throughput', value: '0/s', about: 'no node serves requests', tone: 'critical' }

@@ -1,7 +1,7 @@
 // The Usage screen: the advice, which keys are used most, and what takes the memory.
 // The memory reports scan all items, so they wait for a button.
 
-import { adviceCards } from './advice.js';
+import { adviceCards, sentences } from './advice.js';
 import { call, seesCluster, session } from './api.js';
 import { button, foreign, h, part, show } from './dom.js';
 import { attempt, follow } from './parts.js';
@@ -129,6 +129,7 @@ function showSurvey(reports, signal, isScanning = false) {
       newest = { memory, ttl: await call('GET', 'cache/analytics/ttl', { query, signal }) };
       const limited = { ...query, limit: USAGE_ROWS };
       newest.largest = await call('GET', 'cache/analytics/largest-keys', { query: limited, signal });
+      newest.compression = await call('GET', 'cache/analytics/compression', { query: { estimate: true }, signal });
     } finally {
       showSurvey(newest, signal);
     }
@@ -139,7 +140,10 @@ function showSurvey(reports, signal, isScanning = false) {
     : 'Shows what takes the memory, by key, prefix, type and TTL. The nodes scan all items for this, so it runs only on request.';
   const text = isScanning ? 'Scanning …' : reports ? 'Analyse again' : 'Analyse memory';
   const tools = button(text, () => isScanning || attempt(scan), { class: reports ? '' : 'main' });
-  show(part('#survey'), card({ title: 'Memory', about, tools }), reports && surveyCards(reports));
+  show(part('#survey'), card({ title: 'Memory', about, tools }), reports && surveyCards(reports),
+    reports?.compression &&
+      card({ title: 'Compression', about: 'Estimated from a sample of the values', id: 'compression' }, sentences(reports.compression.advice)),
+  );
 }
 
 /** @param {{memory: any, ttl: any, largest?: any}} reports */

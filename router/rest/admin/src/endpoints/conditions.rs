@@ -64,6 +64,5 @@ impl Resource {
 
 /// Returns whether `/api/cache/config` reads and changes this field.
 pub(super) fn is_in_config(field: Field) -> bool {
-    field.section() == Section::Cache
-        || matches!(field, Field::ReadFrom | Field::WriteBehindAck | Field::DefaultBackend)
+    field.section() == Section::Cache || field.is_beside_cache_config()
 }

@@ -23,7 +23,8 @@ use ringhold_router_core::cache::{Permission, Reach, Scope};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use self::sentences::{Advice, Situation};
+pub(super) use self::sentences::Advice;
+use self::sentences::Situation;
 use crate::endpoints::stats::{policy::in_force, reads::MissesByCause};
 
 pub(super) fn definition() -> Endpoint {

@@ -3,6 +3,7 @@
 //! Each response states how every figure was merged.
 
 mod advice;
+mod compression;
 mod contents;
 mod example;
 mod hour;
@@ -37,7 +38,7 @@ use self::{
     usage::{AccessPatternsResponse, BackendUse, BackendsResponse, HotKeysResponse},
 };
 
-pub(super) fn definitions() -> [Endpoint; 8] {
+pub(super) fn definitions() -> [Endpoint; 9] {
     let permission = Permission::Granted(Scope::Read, Reach::Namespace);
     let errors = &[422, 500, 503, 504];
     let hot = "The counts come from a sketch of bounded size: `count` is a lower bound, and `count` + `error` an upper one. Keys that \
@@ -106,6 +107,7 @@ pub(super) fn definitions() -> [Endpoint; 8] {
                 errors,
             ),
         advice::definition(),
+        compression::definition(),
         largest::definition(),
         timeline::definition(),
     ]

@@ -9,8 +9,8 @@ use ringhold_model::{
     FeatureLevel, NamespaceId,
     cluster::{ClusterState, Command, Field as Setting, Owner, Section},
     config::{
-        Backend, CLEANUP_INTERVAL_MAX_SECONDS, CacheConfig, ConfigPatch, DEFAULT_TTL_MAX_SECONDS, LfuAging, ReadFrom,
-        Strategy, WriteBehindAck,
+        Backend, CLEANUP_INTERVAL_MAX_SECONDS, CacheConfig, CompressionMethod, ConfigPatch, DEFAULT_TTL_MAX_SECONDS,
+        LfuAging, ReadFrom, Strategy, WriteBehindAck,
     },
     key::{DEFAULT_NAMESPACE, NO_NAMESPACE},
 };
@@ -104,6 +104,8 @@ struct Fields {
     read_from: Option<ReadFrom>,
     #[serde(default, deserialize_with = "word")]
     write_behind_ack: Option<WriteBehindAck>,
+    #[serde(default, deserialize_with = "word")]
+    compression_method: Option<CompressionMethod>,
     #[serde(default)]
     unset: Vec<String>,
 }
@@ -152,7 +154,7 @@ impl ToSchema for Change {
 }
 
 /// Returns the schemas of the fields that both `POST` and `PATCH` accept. None of them may be null.
-fn fields(has_defaults: bool) -> [Field; 9] {
+fn fields(has_defaults: bool) -> [Field; 10] {
     let base = CacheConfig::default();
     let default = |value: Value| has_defaults.then_some(value);
     let number = |description: &str, min: u64, max: u64, value: u64| {
@@ -165,7 +167,7 @@ fn fields(has_defaults: bool) -> [Field; 9] {
         "The TTL in seconds of items that are stored without one; 0 means no expiry.",
         "The longest time that an expired item may occupy memory, in seconds.",
     );
-    let compression = "Whether values above CACHE_COMPRESSION_THRESHOLD are compressed, if that makes them smaller.";
+    let compression = "Whether values are compressed, if that makes them smaller. See `compression_method`.";
     let encryption = "Whether values are encrypted. This is refused unless every node has the encryption keys.";
     [
         optional("backend", schema::backend_word().default(default(json!(base.backend.as_str())))),
@@ -191,6 +193,7 @@ fn fields(has_defaults: bool) -> [Field; 9] {
         optional("default_ttl", number(ttl, 0, max_ttl, base.default_ttl)),
         optional("cleanup_interval", number(cleanup, 1, CLEANUP_INTERVAL_MAX_SECONDS, base.cleanup_interval)),
         optional("compression_enabled", switch(compression)),
+        optional("compression_method", response::compression_method()),
         optional("encryption_enabled", switch(encryption)),
         optional("lfu_aging", lfu_aging().default(default(json!(base.lfu_aging.as_str())))),
     ]
@@ -217,6 +220,7 @@ impl Fields {
             Setting::DefaultBackend => self.default_backend.map(|backend| backend as u64),
             Setting::ReadFrom => self.read_from.map(|read_from| read_from as u64),
             Setting::WriteBehindAck => self.write_behind_ack.map(|ack| ack as u64),
+            Setting::CompressionMethod => self.compression_method.map(|method| method as u64),
             _ => field.in_patch(&patch),
         };
         let set = changeable().filter_map(|field| Some((field, Some(value(field)?))));
@@ -242,6 +246,7 @@ async fn read(
     let (view, backend) = (api.shared.view.load_full(), api.backend_now(input.query.backend));
     let (config, version) = view.state.config_of(namespace, backend);
     let mut response = response::config(&config, view.default_backend(), version);
+    response.compression_method = view.state.compression_method(namespace).as_str();
     response.write_behind_ack = view.state.write_behind_ack(namespace).as_str();
     (response.read_from, response.sources) =
         (view.state.read_from(namespace).as_str(), sources(&view.state, namespace, backend));
@@ -262,8 +267,15 @@ async fn replace(api: Arc<ApiState>, input: Input<Whole>) -> Changed {
     let config = given.patch().applied_to(&CacheConfig { backend, ..CacheConfig::default() });
     let namespace = current_namespace(&api, &input.head.headers, deadline).await?;
     api.check_configured(backend, &["body", "backend"], deadline).await?;
-    let command = input.audited(Command::PutConfig { namespace, config });
-    change(&api, (namespace, backend), (command, &input.head.headers), deadline).await
+    let command = match given.compression_method {
+        None => Command::PutConfig { namespace, config },
+        Some(method) => {
+            let values = Section::Cache.fields().map(|field| (field, Some(field.in_config(&config))));
+            let values: Vec<_> = values.chain([(Setting::CompressionMethod, Some(method as u64))]).collect();
+            Command::patch(namespace, backend, &values)
+        }
+    };
+    change(&api, (namespace, backend), (input.audited(command), &input.head.headers), deadline).await
 }
 
 async fn patch(api: Arc<ApiState>, input: Input<Change, BackendParam>) -> Changed {
@@ -288,7 +300,10 @@ async fn patch(api: Arc<ApiState>, input: Input<Change, BackendParam>) -> Change
         api.check_configured(backend, &["body", "default_backend"], deadline).await?;
     }
     // Until all nodes are upgraded, use the earlier command if it can express the change.
-    let needs_upgrade = !given.unset.is_empty() || given.read_from.is_some() || given.write_behind_ack.is_some();
+    let needs_upgrade = !given.unset.is_empty()
+        || given.read_from.is_some()
+        || given.write_behind_ack.is_some()
+        || given.compression_method.is_some();
     let command = if needs_upgrade
         || api.to_api_error(api.cache.supports(FeatureLevel::CONFIG_FIELDS, deadline).await, CallKind::Write)?
     {
@@ -316,6 +331,7 @@ async fn change(
     let view = api.shared.view.load();
     let (config, version) = view.state.config_of(namespace, backend);
     let mut response = response::config_changed(&config, view.default_backend(), version);
+    response.compression_method = view.state.compression_method(namespace).as_str();
     response.write_behind_ack = view.state.write_behind_ack(namespace).as_str();
     (response.read_from, response.sources) =
         (view.state.read_from(namespace).as_str(), sources(&view.state, namespace, backend));

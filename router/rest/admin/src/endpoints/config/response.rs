@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use ringhold_model::config::{Backend, CacheConfig, LfuAging, ReadFrom, WriteBehindAck};
+use ringhold_model::config::{Backend, CacheConfig, CompressionMethod, LfuAging, ReadFrom, WriteBehindAck};
 use serde::Serialize;
 use utoipa::{
     ToSchema,
@@ -58,6 +58,8 @@ pub struct ConfigResponse {
     pub(super) read_from: &'static str,
     #[schema(required = false, schema_with = write_behind_ack)]
     pub(super) write_behind_ack: &'static str,
+    #[schema(required = false, schema_with = compression_method)]
+    pub(super) compression_method: &'static str,
     /// Where each field of `config` gets its value from. Routers of earlier releases omit it.
     #[schema(required = false, value_type = BTreeMap<String, Source>)]
     pub(super) sources: Sources,
@@ -76,6 +78,8 @@ pub struct ConfigChangeResponse {
     pub(super) read_from: &'static str,
     #[schema(required = false, schema_with = write_behind_ack)]
     pub(super) write_behind_ack: &'static str,
+    #[schema(required = false, schema_with = compression_method)]
+    pub(super) compression_method: &'static str,
     /// Where each field of `config` gets its value from. Routers of earlier releases omit it.
     #[schema(required = false, value_type = BTreeMap<String, Source>)]
     pub(super) sources: Sources,
@@ -91,6 +95,7 @@ pub fn config(config: &CacheConfig, default_backend: Backend, version: u64) -> C
         default_backend,
         read_from,
         write_behind_ack: WriteBehindAck::Disk.as_str(),
+        compression_method: CompressionMethod::Lz4.as_str(),
         sources: Sources::new(),
         version,
     }
@@ -106,6 +111,7 @@ pub fn config_changed(config: &CacheConfig, default_backend: Backend, version: u
         default_backend,
         read_from,
         write_behind_ack: WriteBehindAck::Disk.as_str(),
+        compression_method: CompressionMethod::Lz4.as_str(),
         sources: Sources::new(),
         version,
     }
@@ -137,6 +143,14 @@ pub(super) fn write_behind_ack() -> ObjectBuilder {
     let about = "Whether `write_behind` writes are acknowledged from the disks or from the memory of their replicas. With `memory`, a \
         crash of all replicas can lose the last second of writes. Other namespaces do not inherit it.";
     let words = WriteBehindAck::ALL.iter().map(|word| word.as_str());
+    ObjectBuilder::new().schema_type(Type::String).description(Some(about)).enum_values(Some(words))
+}
+
+pub(crate) fn compression_method() -> ObjectBuilder {
+    let about = "How values in memory are compressed while `compression_enabled` is on. `lz4` compresses those above \
+        CACHE_COMPRESSION_THRESHOLD. `dictionary` also compresses values from 64 bytes on, with a dictionary that the cluster trains \
+        on them. Other namespaces do not inherit it, and a request that omits it leaves it as it is.";
+    let words = CompressionMethod::ALL.iter().map(|word| word.as_str());
     ObjectBuilder::new().schema_type(Type::String).description(Some(about)).enum_values(Some(words))
 }
 

@@ -25,12 +25,12 @@ const MISSES_PERCENT_MIN: u64 = 25;
 const NAMES_MAX: usize = 10;
 
 #[derive(Debug, Serialize, ToSchema)]
-pub(super) struct Advice {
+pub(in super::super) struct Advice {
     /// One or more sentences.
-    pub(super) text: String,
+    pub(in super::super) text: String,
     /// The command that applies the advice. Null if there is nothing to change.
     #[schema(required)]
-    pub(super) command: Option<String>,
+    pub(in super::super) command: Option<String>,
 }
 
 impl From<String> for Advice {
