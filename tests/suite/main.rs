@@ -21,6 +21,7 @@ mod config;
 mod configuration;
 mod degraded;
 mod diagnostics;
+mod dictionaries;
 mod docs;
 mod events;
 mod export;

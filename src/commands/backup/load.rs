@@ -6,6 +6,7 @@ use serde_json::json;
 
 use super::{
     contents::Contents,
+    dictionaries::Dictionaries,
     file::{Header, Part, Reader, Space},
     source::number,
 };
@@ -47,13 +48,14 @@ pub(super) async fn load(
     {
         return Err(Failure::failed(field_ttls::NOT_IMPORTED).about(space));
     }
-    let mut counts = Counts::default();
+    let (mut counts, mut dictionaries) = (Counts::default(), Dictionaries::of(&contents.state));
     let bar = progress::items("restore", contents.spaces.values().map(|demand| demand.items).sum());
     reader.state()?;
     while let Part::Items(space, lines) = reader.next()? {
         if contents.spaces.contains_key(&space) {
-            let body = as_export(&lines, header);
+            let (body, before) = (as_export(&lines, header), counts.restored_count);
             import(api, &space, body, conflict, &mut counts).await.map_err(|failure| failure.about(&space))?;
+            dictionaries.wait_after(api, &space, counts.restored_count - before).await?;
             bar.set_position(counts.restored_count + counts.skipped_count + counts.expired_count + counts.failed_count);
         }
     }

@@ -6,6 +6,7 @@
 
 mod contents;
 mod data_key;
+mod dictionaries;
 mod evictions;
 mod file;
 mod load;

@@ -79,6 +79,7 @@ pub(super) fn plan(backup: &Contents, target: &Target, allows_eviction: bool) ->
     }
     planner.settings(planner.state.settings.min_in_sync.min(backup.state.settings.min_in_sync))?;
     planner.api_keys()?;
+    planner.choices(Field::CompressionMethod)?;
     let before = std::mem::take(&mut planner.steps);
 
     for (name, quota, _) in namespaces(&backup.state) {
@@ -90,12 +91,8 @@ pub(super) fn plan(backup: &Contents, target: &Target, allows_eviction: bool) ->
         let Some(namespace) = backup.state.namespaces.get(id) else { continue };
         planner.push(Step::Notifications { namespace: namespace.name.clone(), flags: *flags })?;
     }
-    for namespace in backup.state.nearest_reads.iter().filter_map(|id| backup.state.namespaces.get(id)) {
-        planner.push(Step::NearestReads(namespace.name.clone()))?;
-    }
-    for namespace in backup.state.memory_acks.iter().filter_map(|id| backup.state.namespaces.get(id)) {
-        planner.push(Step::MemoryAcks(namespace.name.clone()))?;
-    }
+    planner.choices(Field::ReadFrom)?;
+    planner.choices(Field::WriteBehindAck)?;
     let (saved, nodes) = (backup.state.settings.min_in_sync, planner.nodes());
     if u64::from(saved) > nodes {
         planner.warnings.push(format!("min_in_sync is {nodes} instead of {saved}, because there are no more nodes"));
@@ -328,6 +325,17 @@ impl Planner<'_> {
         } else {
             self.push(Step::Settings(patch))
         }
+    }
+
+    /// Sets a field in each namespace of the backup that does not have the default.
+    fn choices(&mut self, field: Field) -> Result<(), Failure> {
+        let backup = &self.backup.state;
+        for (id, namespace) in &backup.namespaces {
+            if let Some(value) = backup.own_value(Owner::Namespace(*id), field) {
+                self.push(Step::Choice { namespace: namespace.name.clone(), field, value })?;
+            }
+        }
+        Ok(())
     }
 
     /// Adds the API keys that the target lacks. The target's own keys are never changed or removed, so the operator's

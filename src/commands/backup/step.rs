@@ -9,7 +9,7 @@ use ringhold_model::{
         AccessCommand, AccessKey, ClusterState, Command, Field, Proposal, Quota, Rejection, RequestId, Reservation,
         SettingsPatch,
     },
-    config::{Backend, CacheConfig, ConfigPatch, ReadFrom, WriteBehindAck},
+    config::{Backend, CacheConfig, ConfigPatch},
     events::NotifyFlags,
     key::DEFAULT_NAMESPACE,
 };
@@ -43,8 +43,12 @@ pub(super) enum Step {
         backend: Backend,
         fields: Vec<Field>,
     },
-    NearestReads(String),
-    MemoryAcks(String),
+    /// Sets a field of a namespace that takes a word.
+    Choice {
+        namespace: String,
+        field: Field,
+        value: u64,
+    },
     DefaultBackend(Backend),
     Settings(SettingsPatch),
     ApiKey {
@@ -74,14 +78,7 @@ impl Step {
             Self::Inherit { backend, fields, .. } => {
                 Command::patch(namespace, backend, &fields.into_iter().map(|field| (field, None)).collect::<Vec<_>>())
             }
-            Self::NearestReads(_) => {
-                Command::patch(namespace, Backend::Memory, &[(Field::ReadFrom, Some(ReadFrom::Nearest as u64))])
-            }
-            Self::MemoryAcks(_) => Command::patch(
-                namespace,
-                Backend::Memory,
-                &[(Field::WriteBehindAck, Some(WriteBehindAck::Memory as u64))],
-            ),
+            Self::Choice { field, value, .. } => Command::patch(namespace, Backend::Memory, &[(field, Some(value))]),
             Self::DefaultBackend(backend) => Command::PatchConfig {
                 namespace,
                 backend,
@@ -119,9 +116,8 @@ impl Step {
                 let names: Vec<_> = fields.iter().map(|field| field.name()).collect();
                 (Method::PATCH, Path::new("/api/cache/config"), json!({"backend": backend.as_str(), "unset": names}))
             }
-            Self::NearestReads(_) => (Method::PATCH, Path::new("/api/cache/config"), json!({"read_from": "nearest"})),
-            Self::MemoryAcks(_) => {
-                (Method::PATCH, Path::new("/api/cache/config"), json!({"write_behind_ack": "memory"}))
+            Self::Choice { field, value, .. } => {
+                (Method::PATCH, Path::new("/api/cache/config"), json!({field.name(): field.plain(*value)}))
             }
             Self::DefaultBackend(backend) => {
                 (Method::PATCH, Path::new("/api/cache/config"), json!({"default_backend": backend.as_str()}))
@@ -142,8 +138,7 @@ impl Step {
             Self::Namespace { name: namespace, .. }
             | Self::Config { namespace, .. }
             | Self::Inherit { namespace, .. }
-            | Self::NearestReads(namespace)
-            | Self::MemoryAcks(namespace)
+            | Self::Choice { namespace, .. }
             | Self::Notifications { namespace, .. } => namespace,
             Self::DefaultBackend(_) | Self::Settings(_) | Self::ApiKey { .. } => DEFAULT_NAMESPACE,
         }
@@ -161,8 +156,7 @@ impl std::fmt::Display for Step {
             Self::Inherit { namespace, backend, .. } => {
                 write!(f, "the inherited fields of namespace {namespace} on backend {backend}")
             }
-            Self::NearestReads(namespace) => write!(f, "read_from of namespace {namespace}"),
-            Self::MemoryAcks(namespace) => write!(f, "write_behind_ack of namespace {namespace}"),
+            Self::Choice { namespace, field, .. } => write!(f, "{} of namespace {namespace}", field.name()),
             Self::DefaultBackend(backend) => write!(f, "the default backend {backend}"),
             Self::Settings(_) => f.write_str("the cluster settings"),
             Self::ApiKey { id, key, .. } => write!(f, "the API key {} ({})", id_text(*id), key.name),
