@@ -77,7 +77,8 @@ class Machine(ExitStack):
 
     def __init__(self, core: int | None) -> None:
         super().__init__()
-        self.pinning = [] if core is None else ["taskset", "-c", str(core)]
+        # The words that precede each command.
+        self.launcher = [] if core is None else ["taskset", "-c", str(core)]
         # The log file of each process id.
         self.logs: dict[int, Path] = {}
         self.folder = Path(self.enter_context(tempfile.TemporaryDirectory()))
@@ -97,8 +98,8 @@ class Machine(ExitStack):
         folder = Path(tempfile.mkdtemp(dir=self.folder))
         environment = {"PATH": os.environ["PATH"], "RUST_LOG": "warn", **(settings or {})}
         with (folder / "log").open("wb") as log:
-            pinned = [*self.pinning, *map(str, command)]
-            process = self.enter_context(subprocess.Popen(pinned, cwd=folder, env=environment, stdout=log, stderr=log))
+            launched = [*self.launcher, *map(str, command)]
+            process = self.enter_context(subprocess.Popen(launched, cwd=folder, env=environment, stdout=log, stderr=log))
         self.callback(process.kill)
         self.logs[process.pid] = folder / "log"
         return process.pid

@@ -1,0 +1,132 @@
+"""Runs benches/instructions. Three nodes and a router run under Callgrind, and one client sends one request at a time.
+
+A count covers all four processes, without the kernel. Callgrind is slow, so timers would outweigh the requests. Therefore Raft's thread is left
+out, the cluster has few ranges, and what the other timers take is measured separately and subtracted.
+"""
+
+import argparse
+import itertools
+import json
+import re
+import subprocess
+import sys
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+
+from resp import connect, encode, store
+from rest_load import RestLoad, get, item, post
+from servers import Machine, System
+
+KEYS = [f"user:{number:05}" for number in range(1_000)]
+BATCHES = [KEYS[first : first + 100] for first in range(0, len(KEYS), 100)]
+VALUE = b'{"name":"%b"}' % (b"x" * 140)
+CALLGRIND = ["valgrind", "-q", "--tool=callgrind", "--fair-sched=yes", "--instr-atstart=no", "--separate-threads=yes"]
+SETTINGS = {"RINGHOLD_RANGES": "16", "CACHE_SLOW_LOG_MS": "60000"}
+IDLE_SECONDS = 1.0
+WARM_UP_SECONDS = 120
+
+
+@dataclass(frozen=True)
+class Row:
+    """One kind of request."""
+
+    name: str
+    requests: list[bytes]
+    # The number of lines in the reply, or 0 for a REST request.
+    lines: int
+    # The most instructions that `--check` accepts for one request on x86-64. Raise it only on purpose.
+    budget: int
+
+
+ROWS = [
+    Row("GET", [encode("GET", key) for key in KEYS], 2, 0),
+    Row("SET", [encode("SET", key, VALUE) for key in KEYS], 1, 0),
+    Row("100 GETs in a pipeline", [b"".join(encode("GET", key) for key in keys) for keys in BATCHES] * 10, 200, 0),
+    Row("100 SETs in a pipeline", [b"".join(encode("SET", key, VALUE) for key in keys) for keys in BATCHES] * 10, 100, 0),
+    Row("REST set", [post("set", item(key, VALUE)) for key in KEYS], 0, 0),
+    Row("REST get", [get(key) for key in KEYS], 0, 0),
+    Row("REST set-batch of 100", [post("set-batch", b"[%b]" % b",".join(item(key, VALUE) for key in keys)) for keys in BATCHES] * 10, 0, 0),
+    Row("REST get-batch of 100", [post("get-batch", json.dumps(keys).encode()) for keys in BATCHES] * 10, 0, 0),
+]
+
+
+class Counted:
+    """A cluster under Callgrind."""
+
+    def __init__(self, machine: Machine, binary: Path) -> None:
+        machine.launcher = [*CALLGRIND, "--callgrind-out-file=counts"]
+        self.system: System = machine.ringhold(binary.name, binary, more=SETTINGS)
+        self.folders = [machine.logs[pid].parent for pid in self.system.pids]
+        self.dumps = itertools.count(1)
+        self.command("instrumentation", "on")
+        self.warm_up(lambda: store(self.system.ports[0], [encode("SET", key, VALUE) for key in KEYS]))
+
+    def command(self, *words: str) -> None:
+        """Sends a command to Callgrind in all processes."""
+        calls = [subprocess.Popen(["vgdb", f"--pid={pid}", *words], stderr=subprocess.DEVNULL) for pid in self.system.pids]
+        if any([call.wait(timeout=60) for call in calls]):
+            raise RuntimeError(f"vgdb {' '.join(words)} has failed")
+
+    def warm_up(self, work: Callable[[], None]) -> None:
+        """Repeats work until it succeeds. Valgrind translates code when it first runs, which can outlast a lease."""
+        deadline = time.monotonic() + WARM_UP_SECONDS
+        while True:
+            try:
+                return work()
+            except RuntimeError:
+                if time.monotonic() > deadline:
+                    raise
+
+    def count(self, work: Callable[[], None]) -> tuple[int, float]:
+        """Returns the instructions of all processes during some work, and the seconds for which they were counted."""
+        self.command("zero")
+        start = time.monotonic()
+        work()
+        self.command("dump")
+        seconds, name = time.monotonic() - start, f"counts.{next(self.dumps)}-*"
+        threads = [text for folder in self.folders for path in folder.glob(name) if "openraft::" not in (text := path.read_text())]
+        return sum(int(total) for text in threads for total in re.findall(r"^totals: (\d+)", text, re.MULTILINE)), seconds
+
+    def send(self, row: Row, requests: list[bytes]) -> None:
+        if not row.lines:
+            RestLoad(requests, self.system, clients=1).send_while(lambda sent: sent < len(requests))
+            return
+        with connect(self.system.ports[0]) as connection, connection.makefile("rb") as replies:
+            for request in requests:
+                connection.sendall(request)
+                for _ in range(row.lines):
+                    if (line := replies.readline())[:1] in (b"-", b"") or line.startswith(b"$-1"):
+                        raise RuntimeError(f"{row.name}: the reply is {line!r}")
+
+    def per_request(self, row: Row) -> float:
+        self.warm_up(lambda: self.send(row, row.requests[: len(row.requests) // 10]))
+        busy, busy_seconds = self.count(lambda: self.send(row, row.requests))
+        idle, idle_seconds = self.count(lambda: time.sleep(IDLE_SECONDS))
+        return (busy - idle / idle_seconds * busy_seconds) / len(row.requests)
+
+
+def measure(binary: Path) -> list[float]:
+    with Machine(None) as machine:
+        counted = Counted(machine, binary.resolve())
+        return [counted.per_request(row) for row in ROWS]
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("binary", type=Path)
+    parser.add_argument("--baseline", type=Path, action="append", default=[], help="another build of Ringhold, to compare with")
+    parser.add_argument("--check", action="store_true", help="fail if a request exceeds its budget")
+    arguments = parser.parse_args()
+    counts, *baselines = map(measure, [arguments.binary, *arguments.baseline])
+    print("| request | instructions | budget |" + "".join(f" {path.name} | ratio |" for path in arguments.baseline))
+    print("| --- | --: | --: |" + " --: | --: |" * len(baselines))
+    for row, count, *others in zip(ROWS, counts, *baselines, strict=True):
+        print(f"| {row.name} | {count:,.0f} | {row.budget:,} |" + "".join(f" {other:,.0f} | {count / other:.3f} |" for other in others))
+    if arguments.check and (over := [row.name for row, count in zip(ROWS, counts, strict=True) if count > row.budget]):
+        sys.exit(f"these requests exceed their budgets: {', '.join(over)}")
+
+
+if __name__ == "__main__":
+    main()
