@@ -27,6 +27,11 @@ use crate::base::Base;
 
 /// The interval at which a busy node reads its resident memory.
 const CHECK_EVERY: Duration = Duration::from_millis(25);
+/// The interval while the resident memory is steady and far from the container's limit. Each wake-up and reading takes
+/// tens of microseconds from the requests.
+const CHECK_STEADY_EVERY: Duration = Duration::from_millis(100);
+/// The resident memory is steady if it has grown by less than this between two readings.
+const STEADY_BYTES: u64 = 256 << 10;
 /// The time for which a compaction, or a throttled worker, runs between two pauses.
 const RUN: Duration = Duration::from_millis(2);
 /// A pause lasts this many times as long as the run before it.
@@ -74,9 +79,9 @@ impl Compactor {
 }
 
 async fn watch_memory(memory: &ProcessMemory, base: &Base) {
-    let mut trigger = Trigger::default();
+    let (mut trigger, mut interval, mut resident) = (Trigger::default(), CHECK_EVERY, 0);
     loop {
-        base.pace.next(CHECK_EVERY).await;
+        base.pace.next(interval).await;
         let nodes: Vec<_> = memory.nodes.lock().iter().filter_map(Weak::upgrade).collect();
         let engines: Vec<_> = nodes.iter().filter_map(|node| node.engine()).collect();
         // Until a node has joined, the records that it has loaded would look like overhead.
@@ -84,6 +89,8 @@ async fn watch_memory(memory: &ProcessMemory, base: &Base) {
             continue;
         }
         let start = sample(&engines);
+        let is_steady = start.resident < std::mem::replace(&mut resident, start.resident) + STEADY_BYTES;
+        interval = if is_steady && !memory.is_critical(resident) { CHECK_STEADY_EVERY } else { CHECK_EVERY };
         let Some(cause) = trigger.check(start) else { continue };
         let moved_bytes = compact(memory, &engines, cause, start).await;
         let end = sample(&engines);
