@@ -45,7 +45,7 @@ impl Engine {
         evictions: &mut u32,
         now: Now,
     ) {
-        let bytes = self.shared.dictionaries.memory_of(info);
+        let bytes = info.dictionary_bytes(&self.shared.dictionaries);
         if charge.bytes > bytes {
             charge.pool.release(&self.shared.total, 0, std::mem::replace(&mut charge.bytes, bytes) - bytes);
         }

@@ -25,7 +25,7 @@ impl Engine {
         }
         reply.has_dictionary = info.sealing.dictionary.as_ref().is_some_and(|current| current.label().is_some());
         reply.dictionaries = self.shared.dictionaries.of(request.namespace).len() as u64;
-        reply.dictionary_bytes = self.shared.dictionaries.memory_of(info);
+        reply.dictionary_bytes = info.dictionary_bytes(&self.shared.dictionaries);
         if request.with_estimate && !info.sealing.wants.encryption {
             reply.estimated_bytes = self.estimate(info, reply.bytes);
         }

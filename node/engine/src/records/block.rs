@@ -162,6 +162,13 @@ impl Block {
         Self(Allocation::new(self.0.head().clone(), [self.0.bytes()])).with_dictionary_of(self)
     }
 
+    /// Attaches the dictionary of `original`, if it has one, to a new block with the same value.
+    #[inline]
+    pub(super) fn with_dictionary_of(mut self, original: &Self) -> Self {
+        original.0.shared_dictionary().into_iter().for_each(|dictionary| self.0.attach(dictionary));
+        self
+    }
+
     /// Returns whether the result of [`Block::head_words`] belongs to a structure.
     pub(crate) fn is_structure_head(head: [u64; 3]) -> bool {
         Head(head).kind().is_some_and(Kind::is_structure)
@@ -221,7 +228,9 @@ impl Block {
     #[inline]
     pub(crate) fn payload(&self) -> Cow<'_, [u8]> {
         match self.tree() {
-            None => self.dictionary().map_or(Cow::Borrowed(self.0.bytes()), |one| self.payload_naming(one).into()),
+            None => {
+                self.0.dictionary().map_or(Cow::Borrowed(self.0.bytes()), |one| one.named_in(self.0.bytes()).into())
+            }
             Some(structure) => [self.0.bytes(), &structure.value()].concat().into(),
         }
     }

@@ -101,6 +101,11 @@ impl Dictionary {
         (self.bytes.len() + self.decoder.sizeof()) as u64
     }
 
+    /// Returns a copy of bytes that end in a reference to this dictionary, with its hash in place of that reference.
+    pub(crate) fn named_in(&self, bytes: &[u8]) -> Vec<u8> {
+        [&bytes[..bytes.len() - REFERENCE_BYTES], &self.label.id.hash.to_le_bytes()].concat()
+    }
+
     /// Reverses [`Compressor::compress`].
     pub(crate) fn decompress(&self, value: &[u8]) -> Result<Vec<u8>, Unsealable> {
         let (&[MARK, DICTIONARY, low, high, a, b, c, d], rest) =

@@ -10,9 +10,8 @@ use std::{
 
 use arc_swap::ArcSwapOption;
 use parking_lot::{Mutex, RwLock};
-use ringhold_model::{Generation, Incarnation, NamespaceId, NodeId, config::Backend};
+use ringhold_model::{Generation, Incarnation, NamespaceId, NodeId};
 
-use super::space::SpaceInfo;
 use crate::seal::{Compressor, Dictionary, DictionaryId, DictionaryLabel};
 
 /// A received dictionary that is not adopted is kept for this long, so that the records that need it can follow.
@@ -84,17 +83,6 @@ impl Dictionaries {
     pub(crate) fn of(&self, namespace: NamespaceId) -> Vec<Arc<Dictionary>> {
         let ids = DictionaryId { namespace, hash: 0 }..=DictionaryId { namespace, hash: u64::MAX };
         self.known.read().range(ids).filter_map(|(_, dictionary)| dictionary.upgrade()).collect()
-    }
-
-    /// Returns the memory that the dictionaries of a space's generation take, in bytes.
-    pub(crate) fn memory_of(&self, info: &SpaceInfo) -> u64 {
-        if info.backend != Backend::Memory {
-            return 0;
-        }
-        let own =
-            self.of(info.namespace).into_iter().filter(|dictionary| dictionary.label.generation == info.generation);
-        let compressor = info.sealing.dictionary.as_ref().and_then(|current| current.compressor.load_full());
-        own.map(|dictionary| dictionary.memory()).sum::<u64>() + compressor.map_or(0, |compressor| compressor.memory())
     }
 
     /// Ends the pins that are due, forgets the dictionaries that are gone, and returns the namespaces of the others.

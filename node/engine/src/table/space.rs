@@ -16,6 +16,7 @@ use ringhold_model::{
 };
 
 use super::{
+    dictionaries::Dictionaries,
     key_stats::{KeyStats, timeline::Totals},
     now::Now,
     prefix_index::PrefixIndex,
@@ -68,6 +69,19 @@ impl SpaceInfo {
 
     pub(crate) fn is_removed(&self) -> bool {
         self.is_removed.load(Relaxed)
+    }
+
+    /// Returns the memory that the dictionaries of the space's generation take, in bytes.
+    pub(crate) fn dictionary_bytes(&self, dictionaries: &Dictionaries) -> u64 {
+        if self.backend != Backend::Memory {
+            return 0;
+        }
+        let own = dictionaries
+            .of(self.namespace)
+            .into_iter()
+            .filter(|dictionary| dictionary.label.generation == self.generation);
+        let compressor = self.sealing.dictionary.as_ref().and_then(|current| current.compressor.load_full());
+        own.map(|dictionary| dictionary.memory()).sum::<u64>() + compressor.map_or(0, |compressor| compressor.memory())
     }
 
     /// Resolves a requested TTL to milliseconds from `now`. Returns `None` if the record does not expire.

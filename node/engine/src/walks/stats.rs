@@ -80,7 +80,7 @@ impl Engine {
         };
         (stats.uncompressed_bytes, stats.compressed_bytes) = info.sealing.sizes();
         // Every node has the same dictionaries, so each counts its part as the original and the rest as a replica.
-        let dictionary_bytes = self.shared.dictionaries.memory_of(info);
+        let dictionary_bytes = info.dictionary_bytes(&self.shared.dictionaries);
         stats.bytes = if dictionary_bytes > 0 { self.view.load().led_part_of(dictionary_bytes) } else { 0 };
         stats.copy_bytes = dictionary_bytes - stats.bytes;
         for shard in &self.shards {

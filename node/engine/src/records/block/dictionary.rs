@@ -10,7 +10,7 @@ use ringhold_model::{structure::size_class, value::Form};
 use super::Block;
 use crate::{
     records::BLOCK_HEAD_BYTES,
-    seal::{Compressor, Dictionary, REFERENCE_BYTES, dictionary_hash},
+    seal::{Compressor, Dictionary, dictionary_hash},
 };
 
 impl Block {
@@ -31,13 +31,6 @@ impl Block {
         self.0.attach(dictionary);
     }
 
-    /// Attaches the dictionary of `original`, if it has one, to a new block with the same value.
-    #[inline]
-    pub(in crate::records) fn with_dictionary_of(mut self, original: &Self) -> Self {
-        original.0.shared_dictionary().into_iter().for_each(|dictionary| self.attach(dictionary));
-        self
-    }
-
     /// Returns a copy of the record whose value is `plain`, compressed. Returns `None` if it would take as much memory as
     /// with `plain` itself.
     pub(crate) fn compressed(&self, plain: &[u8], compressor: &Compressor) -> Option<Self> {
@@ -56,11 +49,5 @@ impl Block {
     pub(crate) fn without_dictionary(&self) -> Option<Self> {
         let plain = self.dictionary()?.decompress(self.value()).ok()?;
         Some(self.with(Form { stub: self.stub(), is_sealed: false }, &plain))
-    }
-
-    /// Returns the block's bytes with the dictionary's hash in place of the reference.
-    pub(super) fn payload_naming(&self, dictionary: &Dictionary) -> Vec<u8> {
-        let bytes = self.0.bytes();
-        [&bytes[..bytes.len() - REFERENCE_BYTES], &dictionary.label.id.hash.to_le_bytes()].concat()
     }
 }
