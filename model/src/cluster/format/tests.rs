@@ -326,7 +326,7 @@ fn the_sixth_format_reaches_neither_backups_nor_older_programs() {
     state.recent_loss = Some(crate::cluster::RecentLoss { resets: 3, index: 8 });
     assert_eq!(hex(&state.to_bytes_for(FeatureLevel::V4).unwrap()), fourth);
     assert_eq!(state.to_saved().unwrap(), backup);
-    let golden = format!("06{}0000000101020900013c0701010501030800", &fourth[2..]);
+    let golden = format!("06{}0000000101020900013c070101050103080000", &fourth[2..]);
     assert_eq!(hex(&state.to_bytes().unwrap()), golden);
     assert_eq!(ClusterState::from_bytes(&unhex(&golden)), Ok(state));
 }
