@@ -15,8 +15,9 @@ const READS_PER_STEP: usize = 64;
 /// A step ends once it has compressed this many bytes, which takes about 20 ms.
 const BYTES_PER_STEP: usize = 2 << 20;
 /// A pass is repeated after this pause until it changes nothing, because writes and fills from nodes that did not have the
-/// dictionary yet can land behind it.
+/// dictionary yet can land behind it. The pause doubles with each repetition.
 const REPEAT_AFTER_MS: u64 = 2_000;
+const DOUBLINGS_MAX: u32 = 6;
 
 /// Returns the hash that a space's pass has reached.
 pub(super) fn position(info: &SpaceInfo) -> Option<u64> {
@@ -40,6 +41,9 @@ impl Engine {
         let is_new = std::mem::replace(&mut schedule.pass_with, id) != id;
         if is_new || schedule.pass_from.is_none() {
             (schedule.pass_from, schedule.needs_repeat, schedule.next_pass_ms) = (Some(0), is_new, None);
+        }
+        if is_new {
+            schedule.repeats = 0;
         }
         let mut bytes = 0;
         for _ in 0..READS_PER_STEP {
@@ -69,7 +73,8 @@ impl Engine {
             changes.iter().for_each(|change| schedule.needs_repeat |= self.apply_change(&mut shard, info, change));
         }
         if schedule.pass_from.is_none() && (schedule.needs_repeat || self.has_cleared_dictionary(info)) {
-            schedule.next_pass_ms = Some(now.mono_ms + REPEAT_AFTER_MS);
+            schedule.next_pass_ms = Some(now.mono_ms + (REPEAT_AFTER_MS << schedule.repeats.min(DOUBLINGS_MAX)));
+            schedule.repeats = schedule.repeats.saturating_add(1);
         }
         *current.schedule.lock() = schedule;
     }

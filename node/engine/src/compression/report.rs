@@ -5,10 +5,8 @@ use ringhold_model::{
     wire::{CompressionReply, CompressionRequest},
 };
 
+use super::sample::VALUES_MIN;
 use crate::table::{Engine, SpaceInfo};
-
-/// The fewest suitable values on a node from which an estimate is made.
-const VALUES_MIN: usize = 32;
 
 impl Engine {
     /// Returns this node's report, or `None` if the namespace does not exist. An estimate takes as long as a training.

@@ -12,6 +12,8 @@ use crate::{
 const BUCKETS_PER_LOCK: usize = 64;
 /// The most buckets that are read for one sample.
 const BUCKETS_MAX: usize = 16 << 10;
+/// The fewest suitable values in a sample on which a dictionary is trained.
+pub(super) const VALUES_MIN: usize = 32;
 /// The number of suitable values after which sampling stops.
 const VALUES_MAX: usize = 2_048;
 /// The most bytes of values in a sample, which bounds the time of a training.
@@ -30,6 +32,19 @@ pub(super) struct Sample {
     pub(super) suitable: Vec<Block>,
     /// The charge of the other records.
     pub(super) other_bytes: u64,
+    /// Whether the space is too large to be read whole.
+    pub(super) is_partial: bool,
+    /// The number of records that were read, and of all the space's records on this node.
+    read: u64,
+    records: u64,
+}
+
+impl Sample {
+    /// Estimates the number of suitable values among all the space's records on this node.
+    pub(super) fn suitable_in_space(&self) -> u64 {
+        let found = self.suitable.len() as u64;
+        if self.is_partial { found * self.records / self.read.max(1) } else { found }
+    }
 }
 
 /// A new dictionary, with its results on the values that were held out.
@@ -90,15 +105,23 @@ impl Engine {
     /// Samples a space evenly from all shards. Hashes are random, so the lowest of each shard are a fair sample.
     pub(super) fn sample_values(&self, info: &SpaceInfo) -> Sample {
         let mut sample = Sample::default();
-        let mut cursors: Vec<_> = self.shards.iter().map(|shard| Some(shard.lock().first_hash(&self.shared))).collect();
+        let mut cursors = Vec::new();
+        for shard in &self.shards {
+            let shard = shard.lock();
+            sample.records += shard.space_at(info.number).map_or(0, |space| space.tally.items);
+            cursors.push(Some(shard.first_hash(&self.shared)));
+        }
         for at in (0..cursors.len()).cycle().take(BUCKETS_MAX / BUCKETS_PER_LOCK) {
             let Some(from) = cursors[at].filter(|_| sample.suitable.len() < VALUES_MAX) else { continue };
-            cursors[at] =
-                self.shards[at].lock().read_some(&self.shared, info, from, |_, block| match is_suitable(block) {
+            cursors[at] = self.shards[at].lock().read_some(&self.shared, info, from, |_, block| {
+                sample.read += 1;
+                match is_suitable(block) {
                     true => sample.suitable.push(block.clone()),
                     false => sample.other_bytes += (self.shared.charge)(block),
-                });
+                }
+            });
         }
+        sample.is_partial = cursors.iter().any(Option::is_some);
         sample
     }
 

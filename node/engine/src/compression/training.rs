@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use ringhold_model::NamespaceId;
 
-use super::sample::Trial;
+use super::sample::{Trial, VALUES_MIN};
 use crate::{
     seal::Dictionary,
     table::{Engine, Now, SpaceInfo, View},
@@ -16,8 +16,6 @@ use crate::{
 /// The number of suitable values in the cluster from which a dictionary is trained. It is well below a thousand, because
 /// the training node judges it by its own part of them.
 const CLUSTER_VALUES_MIN: u64 = 750;
-/// The fewest values on the training node.
-const VALUES_MIN: u64 = 32;
 /// A space that has too few values is sampled again at this interval while it is being written to.
 const RESAMPLE_MS: u64 = 50;
 /// Without writes, the interval is this long. A fill can still bring values.
@@ -63,15 +61,17 @@ impl Engine {
         let current = info.sealing.dictionary.as_ref()?;
         current.schedule.lock().sampled = Some((current.writes.load(Relaxed), now.mono_ms));
         let sample = self.sample_values(info);
-        let needed = (CLUSTER_VALUES_MIN * view.held_ranges / view.is_led.len() as u64).max(VALUES_MIN);
-        if (sample.suitable.len() as u64) < needed {
+        let needed = CLUSTER_VALUES_MIN * view.held_ranges / view.is_led.len() as u64;
+        let has_enough = sample.suitable.len() >= VALUES_MIN && sample.suitable_in_space() >= needed;
+        // Only a small space is cheap enough to be sampled again soon.
+        if !has_enough && !sample.is_partial {
             return None;
         }
         let labels = self.shared.dictionaries.of(info.namespace).into_iter().map(|dictionary| dictionary.label);
         let numbers: Vec<_> =
             labels.filter(|label| label.generation == info.generation).map(|label| label.number).collect();
         let number = numbers.iter().max().map_or(1, |newest| newest.saturating_add(1));
-        let may_train = numbers.len() < DICTIONARIES_MAX || current.label().is_none();
+        let may_train = has_enough && (numbers.len() < DICTIONARIES_MAX || current.label().is_none());
         let is_better =
             |trial: &Trial| trial.after.value_bytes * 100 <= trial.before.value_bytes * (100 - GAIN_PERCENT_MIN);
         let trial = may_train.then(|| self.try_dictionary(info, &sample, number)).flatten().filter(is_better);

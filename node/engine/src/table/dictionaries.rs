@@ -53,6 +53,8 @@ pub(crate) struct Schedule {
     pub pass_with: Option<DictionaryId>,
     /// The hash at which the present pass continues.
     pub pass_from: Option<u64>,
+    /// The number of passes that have been scheduled again with that dictionary.
+    pub repeats: u32,
     /// Whether the present pass must be followed by another.
     pub needs_repeat: bool,
     /// The monotonic time at which the next pass is due, if one is needed.

@@ -84,6 +84,14 @@ fn the_first_thousand_values_get_a_dictionary_and_shrink_in_place() {
 }
 
 #[test]
+fn a_few_documents_among_many_small_values_get_a_dictionary() {
+    let mut rig = Rig::with_dictionaries(compressing());
+    (0..60_000).for_each(|number| rig.put(&format!("small{number}"), b"1"));
+    rig.put_documents(0, 0..1_000);
+    assert!(rig.compress().is_some());
+}
+
+#[test]
 fn compressing_stored_values_keeps_the_eviction_order() {
     let mut rig = Rig::with_dictionaries(CacheConfig { max_items: 1_000, ..compressing() });
     rig.put_documents(0, 0..1_000);
@@ -98,13 +106,12 @@ fn values_of_any_size_and_content_come_back() {
     rig.put_documents(0, 0..1_000);
     rig.compress().unwrap();
     for length in (2..300).chain([32 << 10, (32 << 10) + 1, 1 << 16, 1 << 17]) {
-        let noise = (0..length - 2).map(|at: u32| b'a' + (xxh3_64(&at.to_le_bytes()) % 26) as u8);
-        for inside in [vec![b'x'; length as usize - 2], noise.collect()] {
+        let noise = (0..length - 2).map(|at: u32| xxh3_64(&at.to_le_bytes()) as u8);
+        for (inside, shrinks) in [(vec![b'x'; length as usize - 2], length >= 64), (noise.collect(), false)] {
             let value = [b"\"", &inside[..], b"\""].concat();
             rig.put("k", &value);
             assert_eq!(rig.opened("k"), value);
-            let is_smaller = rig.peek("k").unwrap().len() < value.len();
-            assert!(inside.contains(&b'a') || length < 3 || is_smaller == (length >= 64), "{length}");
+            assert_eq!(rig.peek("k").unwrap().len() < value.len(), shrinks, "{length}");
         }
     }
 }
