@@ -66,7 +66,7 @@ class Counted:
     def command(self, *words: str) -> None:
         """Sends a command to Callgrind in all processes."""
         calls = [subprocess.Popen(["vgdb", f"--pid={pid}", *words], stderr=subprocess.DEVNULL) for pid in self.system.pids]
-        if any([call.wait(timeout=60) for call in calls]):
+        if any(call.wait(timeout=60) for call in calls):
             raise RuntimeError(f"vgdb {' '.join(words)} has failed")
 
     def warm_up(self, work: Callable[[], None]) -> None:

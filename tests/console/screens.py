@@ -160,6 +160,7 @@ def all_items_are_looked_at_only_when_asked_for(page: Page, api: Api) -> None:
     page.click("Analyse memory")
     page.wait_text("By JSON type", "#survey")
     page.wait_text("Largest keys", "#survey")
+    page.wait_text("dictionary compression", "#compression")
     for place in "#hot", "#prefixes", "#survey .columns > .stack:first-child > .card:first-child", "#largest":
         widths = page.run(f"[...document.querySelectorAll('{place} .bar rect')].map((bar) => parseFloat(bar.getAttribute('width')))")
         assert widths[0] == 100 and widths[-1] < 100 and widths == sorted(widths, reverse=True), (place, widths)

@@ -20,7 +20,10 @@ export function sentences(advice) {
 /** @param {any} response */
 export function adviceCards(response) {
   return [
-    card({ title: 'Advice', about: 'From a simulation of the recent reads in all namespaces' }, sentences(response.advice)),
+    card(
+      { title: 'Advice', about: 'From a simulation of the recent reads in all namespaces' },
+      sentences(response.advice),
+    ),
     response.sizes.length > 0 && h('div', { class: 'columns' }, sizeChart(response), policyBars(response)),
   ];
 }

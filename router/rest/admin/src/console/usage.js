@@ -114,7 +114,7 @@ function trafficByPrefix({ prefixes }) {
 }
 
 /**
- * @param {{memory: any, ttl: any, largest?: any} | null} reports
+ * @param {{memory: any, ttl: any, largest?: any, compression?: any} | null} reports
  * @param {AbortSignal} signal
  * @param {boolean} [isScanning]
  */
@@ -140,13 +140,19 @@ function showSurvey(reports, signal, isScanning = false) {
     : 'Shows what takes the memory, by key, prefix, type and TTL. The nodes scan all items for this, so it runs only on request.';
   const text = isScanning ? 'Scanning …' : reports ? 'Analyse again' : 'Analyse memory';
   const tools = button(text, () => isScanning || attempt(scan), { class: reports ? '' : 'main' });
-  show(part('#survey'), card({ title: 'Memory', about, tools }), reports && surveyCards(reports),
+  show(
+    part('#survey'),
+    card({ title: 'Memory', about, tools }),
+    reports && surveyCards(reports),
     reports?.compression &&
-      card({ title: 'Compression', about: 'Estimated from a sample of the values', id: 'compression' }, sentences(reports.compression.advice)),
+      card(
+        { title: 'Compression', about: 'Estimated from a sample of the values', id: 'compression' },
+        sentences(reports.compression.advice),
+      ),
   );
 }
 
-/** @param {{memory: any, ttl: any, largest?: any}} reports */
+/** @param {{memory: any, ttl: any, largest?: any, compression?: any}} reports */
 function surveyCards({ memory, ttl, largest }) {
   /** @type {(title: string, name: string, groups: Array<[import('./dom.js').Child, any]>) => HTMLElement} */
   const breakdown = (title, name, groups) => {
