@@ -86,7 +86,7 @@ async fn the_advised_command_shrinks_the_values_which_then_survive_a_crash_and_a
     read_all(&api, 4_000).await;
     assert!(api.get("/api/cache/export").await.text.contains("sturdy household article"));
 
-    shell.run(&api, "clear", 0).await;
+    shell.run(&api, "clear --all", 0).await;
     let is_gone = async || api.get("/api/cache/analytics/compression").await.ok()["dictionaries"] == 0;
     wait::until("the dictionaries to be freed", async || is_gone().await.then_some(())).await;
 }
