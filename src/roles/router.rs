@@ -6,7 +6,7 @@ use ringhold_router::{Options, Router};
 use tokio_util::sync::CancellationToken;
 
 use super::{inside::Inside, port};
-use crate::{memory, settings::RouterSettings};
+use crate::settings::RouterSettings;
 
 /// Builds the router, logs its addresses, and runs it until `cancel` is triggered. The router then drains.
 pub(super) fn run(settings: &RouterSettings, cancel: &CancellationToken) -> anyhow::Result<()> {
@@ -17,8 +17,6 @@ pub(super) fn run(settings: &RouterSettings, cancel: &CancellationToken) -> anyh
         ..settings.options.clone()
     })?
     .trusting(settings.trust.clone())?;
-    // Building the OpenAPI document leaves megabytes of freed pages, which an idle router would never return.
-    memory::purge();
     tracing::info!(address = %router.address(), "the router serves the REST API");
     if let Some(address) = router.redis_address() {
         tracing::info!(%address, "clients of Redis are served");
