@@ -121,7 +121,9 @@ impl Driver for Files {
 
     fn put<'a>(&'a self, rows: &'a [Row]) -> CallFuture<'a, Vec<Put>> {
         let rows = rows.to_vec();
-        self.run(&self.0.writers, move |files| Ok(files.put_all(&rows)))
+        self.run(&self.0.writers, move |files| {
+            Ok(rows.iter().map(|row| files.put(row).unwrap_or_else(Put::Refused)).collect())
+        })
     }
 
     fn delete<'a>(&'a self, rows: &'a [(RowKey, Stamp)]) -> CallFuture<'a, Vec<Result<bool, Error>>> {
@@ -182,24 +184,6 @@ impl Inner {
         Ok(found.filter(is_there).map(|found| found.body))
     }
 
-    /// Stores rows durably. The folders are synced last, because the file system then commits all renames at once.
-    fn put_all(&self, rows: &[Row]) -> Vec<Put> {
-        let stored: Vec<_> = rows.iter().map(|row| self.put(row)).collect();
-        let mut synced = BTreeMap::new();
-        let finish = |(row, stored): (&Row, Result<Put, Error>)| match stored {
-            Ok(Put::Stored) => self.sync_folder(&row.key, &mut synced).map_or_else(Put::Refused, |()| Put::Stored),
-            other => other.unwrap_or_else(Put::Refused),
-        };
-        rows.iter().zip(stored).map(finish).collect()
-    }
-
-    /// Syncs the folder of a row, unless `synced` has the result for that folder.
-    fn sync_folder(&self, key: &RowKey, synced: &mut BTreeMap<PathBuf, Result<(), Error>>) -> Result<(), Error> {
-        let path = self.path(key);
-        let folder = path.parent().unwrap_or(&self.root);
-        synced.entry(folder.to_owned()).or_insert_with(|| sync(folder).map_err(refused)).clone()
-    }
-
     fn put(&self, row: &Row) -> Result<Put, Error> {
         let path = self.path(&row.key);
         let _order = self.lock(&path).lock();
@@ -217,7 +201,10 @@ impl Inner {
         let mut removed: Vec<_> = rows.iter().map(|(key, stamp)| self.delete(key, *stamp)).collect();
         let mut synced = BTreeMap::new();
         for ((key, _), removed) in rows.iter().zip(&mut removed).filter(|(_, removed)| **removed == Ok(true)) {
-            *removed = self.sync_folder(key, &mut synced).map(|()| true);
+            let path = self.path(key);
+            let folder = path.parent().unwrap_or(&self.root);
+            let synced = synced.entry(folder.to_owned()).or_insert_with(|| sync(folder).map_err(refused));
+            *removed = synced.clone().map(|()| true);
         }
         removed
     }
@@ -274,7 +261,6 @@ impl Inner {
         self.root.join(DAMAGED).join(format!("{what}-{}-{number}", std::process::id()))
     }
 
-    /// Replaces a file atomically. The caller must sync its folder.
     fn write(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
         let folder = path.parent().unwrap_or(&self.root);
         fs::create_dir_all(folder)?;
@@ -291,7 +277,8 @@ impl Inner {
             // The write has already failed, so the temporary file is removed on a best-effort basis.
             let _ = fs::remove_file(&temporary);
         }
-        written
+        written?;
+        sync(folder)
     }
 
     /// Reads the row in a file. A damaged file is quarantined and treated as missing.
