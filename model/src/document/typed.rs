@@ -4,7 +4,7 @@ use crate::cluster::{Field, Kind, Section};
 
 /// The size below which a number without a unit was probably meant as mebibytes.
 const PLAUSIBLE_BYTES_MIN: u64 = 1 << 20;
-/// The same for the size of a single value.
+/// The limit on one value below which a number without a unit is probably a mistake.
 const PLAUSIBLE_VALUE_BYTES_MIN: u64 = 128;
 
 impl Field {

@@ -34,7 +34,7 @@ pub(crate) struct Outbox {
     wake: OnceLock<Wake>,
 }
 
-/// What is waiting to be sent to one peer at once.
+/// The messages that are queued for one peer and may not be delayed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Backlog {
     pub ranges: usize,
