@@ -38,7 +38,7 @@ def keys_are_browsed_by_prefix(page: Page, api: Api) -> None:
     for first in range(0, len(keys), 500):
         tree.post("cache/warm", dict.fromkeys(keys[first : first + 500], 1))
     api.open(page, "keys?namespace=tree")
-    page.wait_texts("#tree :is(a, .rest)", ["All keys 1,446", "big: 1,400", "page: 43", ": 2", "other keys 1"])
+    page.wait_texts("#tree :is(a, .rest)", ["All keys 1,446", "big: 1,400", "page: 43", ":1: 2", "other keys 1"])
     page.click_on("#tree [data-key='page:'] a")
     page.wait_text("of 43 keys", "#found")
     page.wait_texts("#tree [data-key='page:'] li", ["en: 30", "d*: 12", "other keys 1"])
