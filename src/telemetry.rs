@@ -34,13 +34,15 @@ pub(crate) fn init(settings: &LogSettings, role: Role) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns the effective log filter. The default filter, `info`, is extended to silence libraries that are verbose or
-/// warn about harmless events. In `ringhold dev` the default shows little more than warnings, unless the user has set
-/// `info` explicitly. Any other filter is used unchanged.
+/// Returns the effective log filter. The levels `info`, `warn` and `error` are extended to silence libraries that are
+/// verbose or report harmless events. In `ringhold dev` the default shows little more than warnings, unless the user has
+/// set `info` explicitly. Any other filter is used unchanged.
 fn quieted(settings: &LogSettings, role: Role) -> &str {
     match settings.filter.as_str() {
         "info" if role == Role::Dev && !settings.is_given => "warn,ringhold::signals=info,openraft=off",
         "info" => "info,openraft=off,sled=warn",
+        "warn" => "warn,openraft=off",
+        "error" => "error,openraft=off",
         given => given,
     }
 }
@@ -75,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_default_is_quieted() {
+    fn a_higher_level_never_shows_more_than_the_default() {
         let filter = |filter: &str, is_given, role| {
             let settings = LogSettings { filter: filter.to_owned(), is_given, format: LogFormat::Auto };
             let quieted = quieted(&settings, role).to_owned();
@@ -85,6 +87,9 @@ mod tests {
         assert!(filter("info", false, Role::Dev).starts_with("warn,"));
         assert!(filter("info", true, Role::Dev).starts_with("info,"));
         assert!(filter("info", false, Role::Node).starts_with("info,"));
+        for level in ["info", "warn", "error"] {
+            assert!(filter(level, true, Role::Node).starts_with(&format!("{level},openraft=off")));
+        }
         assert_eq!(filter("debug", true, Role::Dev), "debug");
     }
 
