@@ -9,6 +9,7 @@ use std::{
 use clap::ValueEnum;
 use ringhold_model::{
     FeatureLevel,
+    cluster::Field,
     config::CacheConfig,
     key::{KEY_BYTES_LIMIT, is_namespace},
 };
@@ -113,6 +114,9 @@ fn founding(reader: &mut Reader<'_>, limits: Limits, warnings: &mut Vec<String>)
                 "CACHE_DEFAULT_TTL is not set, and its default is lowered to CACHE_MAX_TTL, which is {default_ttl}"
             ));
         }
+    }
+    if let Some(warning) = reader.parsed("CACHE_MAX_MEMORY", |text| Some(Field::MaxMemory.unit_warning(text))) {
+        warnings.push(format!("CACHE_MAX_MEMORY: {warning}"));
     }
     let config = CacheConfig {
         backend: reader.word("CACHE_BACKEND"),

@@ -191,6 +191,13 @@ fn nothing_given_means_the_defaults_and_no_warning() {
 }
 
 #[test]
+fn a_memory_limit_whose_unit_was_probably_forgotten_is_warned_of() {
+    let warnings = |size| built(&[("CACHE_MAX_MEMORY", size)]).warnings.concat();
+    assert!(warnings("256").ends_with("write 256MiB"), "{}", warnings("256"));
+    assert_eq!(["256mb", "268435456", "0"].map(warnings), ["", "", ""]);
+}
+
+#[test]
 fn a_router_with_seeds_and_no_nodes_is_warned() {
     let warns = |pairs: &[_], role| built(pairs).warnings_for(role).concat().contains("in RINGHOLD_NODES");
     let (seeds, nodes) = (("RINGHOLD_SEEDS", "a:1"), ("RINGHOLD_NODES", "a:1"));
