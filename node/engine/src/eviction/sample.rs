@@ -2,6 +2,7 @@
 //!
 //! Until a new primary has listed its records (`listing`), its lists may hold only what was just written. So each
 //! eviction in that time first lists the oldest record of a small sample, which then competes with the listed ones.
+//! That is skipped where most records are listed already, as when a full node takes over a few more ranges.
 
 use std::sync::{Arc, atomic::Ordering::Relaxed};
 
@@ -12,6 +13,9 @@ use crate::{
 
 /// The number of records in a sample. On average, the oldest of them is among the oldest 6 % of all.
 pub(crate) const SAMPLE: usize = 16;
+/// A shard is not sampled if it has this many listed records for each one that waits. Sampling takes longer than the
+/// eviction itself, and the lists then have victims that are nearly as old.
+const LISTED_PER_WAITING: u64 = 4;
 
 impl Engine {
     /// Lists an old record ahead of its pass, if any are waiting. `only` is the pool whose own limit is reached, or
@@ -30,6 +34,9 @@ impl Engine {
             None => pool.is_in_total && !protection.covers(pool),
         };
         let mut shard = self.shards[number].lock();
+        if shard.is_mostly_listed() {
+            return;
+        }
         let entering = (0..shard.parts.len()).filter(|part| shard.parts[*part].is_entering_lists());
         let Some(part) = draw(entering, dice >> 16) else { return };
         let sample =
@@ -43,6 +50,14 @@ impl Engine {
 }
 
 impl Shard {
+    fn is_mostly_listed(&self) -> bool {
+        let (mut listed, mut waiting) = (0, 0);
+        for part in self.parts.iter().filter(|part| part.is_listed) {
+            *(if part.is_entering_lists() { &mut waiting } else { &mut listed }) += part.range.records();
+        }
+        listed >= waiting * LISTED_PER_WAITING
+    }
+
     /// Samples records of a range in the wanted spaces, starting at a pseudo-random hash. Returns the oldest first.
     pub(crate) fn sample(&self, shared: &Shared, part: usize, is_wanted: impl Fn(u16) -> bool) -> Vec<u32> {
         let (first, last) = self.hashes_of(shared, part);
