@@ -1,7 +1,7 @@
 //! Limits the chunks in flight to one peer, because a write waits for all that were sent before it.
 //!
 //! The window grows while responses take little longer than the fastest recent one, so a distant peer is filled at full
-//! speed. When chunks queue up, it shrinks to one chunk. For a very slow peer or link, the chunks shrink too.
+//! speed. When chunks delay other requests, it shrinks to one chunk. For a busy peer or a very slow link, that shrinks too.
 
 use std::time::Duration;
 
@@ -10,6 +10,9 @@ use tokio::time::Instant;
 
 const BYTES_MIN: usize = 16 << 10;
 const BYTES_MAX: usize = 4 << 20;
+/// The window of a near, busy peer. A full node evicts for each record that it receives, so a chunk of the full size can occupy
+/// its worker for ten milliseconds, and a write waits behind one chunk for each peer and each step.
+const BUSY_BYTES: usize = 64 << 10;
 /// The delay that chunks may add to a round trip, apart from a quarter of that round trip for jitter.
 const DELAY_MAX: Duration = Duration::from_millis(5);
 /// Chunks shrink if they add more than this to a round trip, which keeps them far from the request timeout.
@@ -45,6 +48,11 @@ impl FillWindow {
         self.in_flight += bytes;
     }
 
+    /// Notes the round trip of any request. Those without chunks show how long a write takes by itself.
+    pub(super) fn note_round_trip(&mut self, round_trip: Duration) {
+        self.fastest[1] = self.fastest[1].min(round_trip);
+    }
+
     /// Adapts the window to the round trip of a request. `bytes` is its work, and `wire_bytes` its size. A short request
     /// says little about the link, so it widens the window only a little.
     pub(super) fn on_response(&mut self, (bytes, wire_bytes): (usize, usize), sent_at: Instant, now: Instant) {
@@ -53,13 +61,15 @@ impl FillWindow {
             (self.fastest, self.period_start) = ([self.fastest[1], Duration::MAX], now);
         }
         let round_trip = now - sent_at;
-        self.fastest[1] = self.fastest[1].min(round_trip);
+        self.note_round_trip(round_trip);
         let fastest = self.fastest[0].min(self.fastest[1]);
         let (delay, wider) = (round_trip - fastest, self.size + wire_bytes.max(bytes / 8) / 2);
         self.size = if delay > SLOW_DELAY || round_trip > 3 * SLOW_DELAY {
             self.size / 2
         } else if delay > DELAY_MAX + fastest / 4 {
-            wider.min(CHUNK_BYTES).max(self.size * 3 / 4)
+            // Small chunks would leave a distant link idle, and its writes take longer than a chunk anyway.
+            let one_chunk = if fastest < DELAY_MAX { BUSY_BYTES } else { CHUNK_BYTES };
+            wider.min(one_chunk).max(self.size * 3 / 4)
         } else {
             wider
         }
@@ -89,13 +99,15 @@ mod tests {
             let (bytes, sent_at, responded_at) = requests.pop_front().expect("an empty window admits a request");
             (now, sent) = (responded_at, sent + bytes);
             window.on_response((bytes, bytes), sent_at, now);
+            window.note_round_trip(latency);
         }
         (sent as f64 / 60.0 / bytes_per_s, longest)
     }
 
     #[test]
     fn a_fill_uses_its_link_and_leaves_writes_a_short_queue() {
-        for (latency_ms, bytes_per_s, queue_ms_max) in [(0, 200e6, 15), (50, 40e6, 60), (1, 2e6, 600), (1, 50e3, 1_500)]
+        for (latency_ms, bytes_per_s, queue_ms_max) in
+            [(0, 200e6, 15), (0, 20e6, 12), (50, 40e6, 60), (50, 2e6, 200), (1, 2e6, 600), (1, 50e3, 1_500)]
         {
             let (share, queue) = fill(Duration::from_millis(latency_ms), bytes_per_s);
             assert!(share > 0.5 && queue.as_millis() <= queue_ms_max, "{bytes_per_s}: {share}, {queue:?}");

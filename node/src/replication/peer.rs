@@ -218,7 +218,9 @@ impl Peer {
             let reply = Reply::read(&frame)?;
             if let (Some(batch), Some(engine)) = (&batch, self.shared.replication.base.engine()) {
                 engine.handle_responses(self.id, batch, &reply, self.shared.replication.base.clock.now());
-                self.shared.replication.round_trips.observe(sent_at.elapsed().as_secs_f64());
+                let round_trip = sent_at.elapsed();
+                self.shared.replication.round_trips.observe(round_trip.as_secs_f64());
+                self.fill_window.note_round_trip(round_trip);
             }
             Ok(())
         });

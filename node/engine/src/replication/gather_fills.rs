@@ -71,12 +71,18 @@ impl Engine {
             true => shard.parts[part].fills.take_prepared(to.member.node, from),
             false => Some(Inventory { from, until: None, fingerprints: Vec::new() }),
         };
+        // The window may have grown since the member made room, and a chunk that does not fit would be sent again.
+        let room_bytes =
+            shard.parts[part].fills.announced_bytes(to.member.node).map_or(chunk_bytes, |bytes| bytes.min(chunk_bytes));
+        if prepares {
+            shard.parts[part].fills.announce(to.member.node, chunk_bytes);
+        }
         let prepare = |from| Body::Prepare(shard.preparation(&self.shared, part, from, chunk_bytes));
         let Some(inventory) = inventory else {
             builder.fill_work += chunk_bytes.min(shard.parts[part].sums.bytes() as usize);
             return builder.add(sent, prepare(from));
         };
-        let mut read = shard.read_chunk(&self.shared, part, &inventory, chunk_bytes);
+        let mut read = shard.read_chunk(&self.shared, part, &inventory, room_bytes);
         builder.fill_bytes += read.bytes;
         builder.fill_work += read.covered_bytes;
         let (reuse, may_evict) =

@@ -39,6 +39,8 @@ struct Filling {
     began_ms: u64,
     records: u64,
     bytes: u64,
+    /// The size of the chunk that the last `Prepare` has announced.
+    announced_bytes: Option<usize>,
     /// The member's response to the last `Prepare`, until a chunk uses it.
     prepared: Option<Inventory>,
 }
@@ -55,7 +57,19 @@ impl Fills {
     /// Starts or restarts tracking the fill of the node `to`.
     pub(crate) fn begin(&mut self, to: NodeId, now_ms: u64) {
         self.0.retain(|fill| fill.to != to);
-        self.0.push(Filling { to, began_ms: now_ms, records: 0, bytes: 0, prepared: None });
+        self.0.push(Filling { to, began_ms: now_ms, records: 0, bytes: 0, announced_bytes: None, prepared: None });
+    }
+
+    /// Notes the size of the chunk for which the member is asked to make room.
+    pub(crate) fn announce(&mut self, to: NodeId, chunk_bytes: usize) {
+        if let Some(fill) = self.0.iter_mut().find(|fill| fill.to == to) {
+            fill.announced_bytes = Some(chunk_bytes);
+        }
+    }
+
+    /// Returns the size of the chunk that was announced last.
+    pub(crate) fn announced_bytes(&self, to: NodeId) -> Option<usize> {
+        self.0.iter().find(|fill| fill.to == to)?.announced_bytes
     }
 
     /// Stores a member's response to `Prepare`.

@@ -52,6 +52,24 @@ fn a_full_member_is_sent_each_record_once() {
 }
 
 #[test]
+fn a_chunk_is_no_larger_than_announced_if_the_window_has_grown_since() {
+    let mut world = World::with(unlimited(), 2, false, 10_000);
+    world.deliver_all();
+    (0..40).for_each(|n| world.put(0, &world.key_in(0, n), "1"));
+    world.add_pending(0, 2);
+    world.apply_state_on_all();
+    let filled = [300, 10_000, 10_000].map(|window| {
+        while world.send((0, 2), GatherLimits { fill_bytes_max: 0, ..WIDE }) {
+            assert!(world.deliver((0, 2), true) && world.deliver_response((0, 2)));
+        }
+        world.send_chunks((0, 2), window);
+        assert!(world.deliver((0, 2), true) && world.deliver_response((0, 2)));
+        world.nodes[0].engine.progress(world.now()).fills[0].records
+    });
+    assert_eq!(filled, [0, 3, 40]);
+}
+
+#[test]
 fn an_eviction_travels_without_its_hash_once_all_nodes_can_compute_it() {
     for level in [FeatureLevel::V4, FeatureLevel::SHORT_REMOVALS] {
         let mut world = World::calm_with(CacheConfig { max_items: 1, ..unlimited() });

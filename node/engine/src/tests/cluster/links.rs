@@ -54,6 +54,14 @@ impl World {
         true
     }
 
+    /// Sends the chunks that [`World::send`] has held back, with a fill window of this size.
+    pub(super) fn send_chunks(&mut self, pair: (usize, usize), bytes_max: usize) {
+        let (node, limits) = (&self.nodes[pair.0], GatherLimits { bytes_max, fill_bytes_max: 1, tells: false });
+        let batch = node.engine.gather_fills(super::log::id(pair.1), self.now(), limits).expect("a chunk is due");
+        let applied_index = node.applied_index();
+        self.link(pair).flights.push(Flight { applied_index, batch, reply: None });
+    }
+
     /// Delivers one request in flight, usually the oldest. Returns whether the receiver handled it.
     pub(super) fn deliver(&mut self, pair: (usize, usize), in_order: bool) -> bool {
         let any = self.rng.below(WINDOW);
