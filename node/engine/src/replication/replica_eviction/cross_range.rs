@@ -30,6 +30,9 @@ const EXAMINED_MAX: usize = 64;
 /// The most victims that are chosen one by one, in the exact order of the eviction policy, after a replica has refused
 /// an effect. If more room is needed, records are evicted in bulk, evenly from all shards.
 const EVICTIONS_MAX: usize = 64;
+/// The same if the shortage is more than twice as large, as that for a chunk. Each exact choice may search all shards, and
+/// would hardly change the result.
+const EVICTIONS_BEFORE_BULK: usize = 2;
 /// The most records of a list that bulk eviction examines per acquisition of a shard's lock.
 const BULK_EXAMINED_MAX: usize = 1_024;
 
@@ -65,7 +68,10 @@ impl Engine {
         }
         let (mut without, mut evicted) = ([false; POOL_LISTS], 0);
         let large = self.large_in_use(shortage, now);
-        while (items, bytes) != (0, 0) && evicted < EVICTIONS_MAX {
+        let average_bytes = self.shared.total.bytes() / self.shared.total.items().max(1);
+        let is_bulk = items == 0 && bytes > 2 * EVICTIONS_MAX as u64 * average_bytes;
+        let exact_max = if is_bulk { EVICTIONS_BEFORE_BULK } else { EVICTIONS_MAX };
+        while (items, bytes) != (0, 0) && evicted < exact_max {
             if self.is_relisting() {
                 let info = shortage.space.and_then(|(namespace, backend)| view.space(namespace, backend));
                 self.list_a_victim(info.map(|info| &info.pool));
@@ -84,8 +90,11 @@ impl Engine {
                 None => without[list] = true,
             }
         }
-        if evicted == EVICTIONS_MAX {
-            for (number, shard) in self.shards.iter().enumerate() {
+        if evicted == exact_max {
+            // Shares are rounded up to whole records, so the shards take turns at being first.
+            let first = self.shared.tick() as usize;
+            for number in 0..self.shards.len() {
+                let shard = &self.shards[first.wrapping_add(number) % self.shards.len()];
                 let Some((only, pools)) = self.pools_for_shortage(&view, shortage.space).filter(|_| bytes > 0) else {
                     break;
                 };
