@@ -188,7 +188,12 @@ pub(crate) fn begin_response(out: &mut Vec<u8>, id: u64, status: Status) -> usiz
 /// Writes the length of the frame that extends from offset `start` to the end of `out`. A frame that is too long is
 /// removed instead.
 pub(crate) fn finish(out: &mut Vec<u8>, start: usize) -> Result<(), FrameError> {
-    let length = out.len() - start - LENGTH_BYTES;
+    finish_spliced(out, start, 0)
+}
+
+/// Like [`finish`], for a frame that has `spliced_bytes` more than those in `out`.
+pub(crate) fn finish_spliced(out: &mut Vec<u8>, start: usize, spliced_bytes: usize) -> Result<(), FrameError> {
+    let length = out.len() - start - LENGTH_BYTES + spliced_bytes;
     match u32::try_from(length) {
         Ok(announced) if length <= FRAME_BYTES_MAX => {
             out[start..start + LENGTH_BYTES].copy_from_slice(&announced.to_be_bytes());

@@ -41,6 +41,7 @@ mod pool;
 mod serve;
 mod session;
 mod silence;
+mod splice;
 mod ticks;
 pub mod tls;
 pub mod trace;

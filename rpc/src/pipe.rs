@@ -14,6 +14,7 @@ use tokio::{io::AsyncReadExt as _, time::Instant};
 
 use crate::{
     frame::{self, FrameError},
+    splice::Splices,
     transport::Stream,
 };
 
@@ -35,6 +36,8 @@ pub(crate) struct Pipe<S> {
     /// The send buffer. Its first `written` bytes have been written to the stream.
     outbox: Vec<u8>,
     written: usize,
+    /// The unsent values that belong between the bytes of the send buffer.
+    splices: Splices,
     /// Whether the stream needs another flush. A TLS stream buffers the bytes that the socket did not accept.
     is_held_back: bool,
     /// The instant at which the last large frame was received or sent.
@@ -52,7 +55,8 @@ pub(crate) enum ReadOutcome {
 
 impl<S: Stream> Pipe<S> {
     pub(crate) fn new(stream: S) -> Self {
-        Self { stream, inbox: BytesMut::new(), outbox: Vec::new(), written: 0, is_held_back: false, large_at: None }
+        let (inbox, outbox, splices) = Default::default();
+        Self { stream, inbox, outbox, written: 0, splices, is_held_back: false, large_at: None }
     }
 
     /// Removes and returns the payload of the next complete frame in the inbox.
@@ -75,7 +79,7 @@ impl<S: Stream> Pipe<S> {
 
     /// Returns the number of bytes that have yet to be written.
     pub(crate) const fn unsent(&self) -> usize {
-        self.outbox.len() - self.written
+        self.outbox.len() - self.written + self.splices.bytes()
     }
 
     /// Takes the send buffer, so that the caller can append to it. Return it with [`Pipe::put_outbox`].
@@ -88,6 +92,11 @@ impl<S: Stream> Pipe<S> {
         self.outbox = outbox;
     }
 
+    /// Adds values that belong between the bytes that were appended to the send buffer last.
+    pub(crate) fn splice(&mut self, splices: Splices) {
+        self.splices.append(splices);
+    }
+
     /// Returns the send buffer. The caller may append to it, or swap it if it has no unsent bytes.
     pub(crate) const fn outbox(&mut self) -> &mut Vec<u8> {
         &mut self.outbox
@@ -97,11 +106,15 @@ impl<S: Stream> Pipe<S> {
     /// when the stream is writable.
     pub(crate) fn poll_write(&mut self, cx: &mut Context<'_>) -> io::Result<usize> {
         let mut moved = 0;
-        while self.written < self.outbox.len() {
-            match Pin::new(&mut self.stream).poll_write(cx, &self.outbox[self.written..])? {
+        while self.unsent() > 0 {
+            let polled = match self.splices.next_slices(&self.outbox, self.written) {
+                None => Pin::new(&mut self.stream).poll_write(cx, &self.outbox[self.written..]),
+                Some(slices) => Pin::new(&mut self.stream).poll_write_vectored(cx, &slices),
+            };
+            match polled? {
                 Poll::Ready(0) => return Err(io::ErrorKind::WriteZero.into()),
                 Poll::Ready(written) => {
-                    self.written += written;
+                    self.written += self.splices.advance(self.written, written);
                     moved += written;
                 }
                 Poll::Pending => break,
@@ -162,7 +175,7 @@ impl<S: Stream> Pipe<S> {
     }
 
     fn tidy_outbox(&mut self) {
-        if self.written == self.outbox.len() {
+        if self.unsent() == 0 {
             self.note_size(self.written);
             self.written = 0;
             self.outbox.clear();
@@ -171,6 +184,7 @@ impl<S: Stream> Pipe<S> {
             }
         } else if self.written > READ_BYTES && self.written > self.outbox.len() / 2 {
             self.outbox.drain(..self.written);
+            self.splices.shift(self.written);
             self.written = 0;
         }
     }
@@ -178,9 +192,45 @@ impl<S: Stream> Pipe<S> {
 
 #[cfg(test)]
 mod tests {
-    use std::future::poll_fn;
+    use std::{future::poll_fn, task::Waker};
+
+    use futures_util::FutureExt as _;
+    use proptest::prelude::*;
 
     use super::*;
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(64))]
+
+        #[test]
+        fn spliced_values_arrive_in_place_however_the_stream_cuts_them(
+            parts in prop::collection::vec((any::<bool>(), prop_oneof![0..3usize, 0..2 * READ_BYTES]), 1..12),
+            stream_bytes in 500..4 * READ_BYTES,
+        ) {
+            let (near, mut far) = tokio::io::duplex(stream_bytes);
+            let (mut pipe, mut expected, mut received) = (Pipe::new(near), Vec::new(), Vec::new());
+            let mut pass_some = |pipe: &mut Pipe<_>| {
+                pipe.poll_write(&mut Context::from_waker(Waker::noop())).unwrap();
+                while far.read_buf(&mut received).now_or_never().is_some() {}
+                received.len()
+            };
+            for (is_spliced, length) in parts {
+                let part: Vec<u8> = (expected.len()..).take(length).map(|at| (at % 251) as u8).collect();
+                expected.extend_from_slice(&part);
+                let mut splices = Splices::default();
+                match is_spliced {
+                    true => splices.push(pipe.outbox().len(), part.into()),
+                    false => pipe.outbox().extend_from_slice(&part),
+                }
+                pipe.splice(splices);
+                prop_assert_eq!(pass_some(&mut pipe) + pipe.unsent(), expected.len());
+            }
+            while pipe.unsent() > 0 {
+                pass_some(&mut pipe);
+            }
+            prop_assert!(received == expected);
+        }
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_large_buffer_is_kept_for_a_second() {

@@ -7,7 +7,10 @@ use ringhold_model::wire::{Fault, Method, WireError, encode_onto};
 use serde::Serialize;
 use tokio_util::sync::CancellationToken;
 
-use crate::{deadline::Deadline, hello::Hello, session::Session, tls::Role, trace::TraceContext, transport::Stream};
+use crate::{
+    deadline::Deadline, hello::Hello, session::Session, splice::Splices, tls::Role, trace::TraceContext,
+    transport::Stream,
+};
 
 /// A handler of calls.
 pub trait Service: Send + Sync + 'static {
@@ -106,6 +109,7 @@ impl Service for ForRouters {
 pub struct ReplyBuffer {
     bytes: Vec<u8>,
     body_start: usize,
+    splices: Splices,
 }
 
 impl ReplyBuffer {
@@ -124,9 +128,14 @@ impl ReplyBuffer {
         self.bytes.extend_from_slice(bytes);
     }
 
+    /// Appends bytes that are already encoded, without copying them. That pays only for about 100 kB or more.
+    pub fn append_shared(&mut self, bytes: Bytes) {
+        self.splices.push(self.bytes.len(), bytes);
+    }
+
     /// Returns the length of the body so far, in bytes.
     pub fn len(&self) -> usize {
-        self.bytes.len() - self.body_start
+        self.bytes.len() - self.body_start + self.splices.bytes()
     }
 
     /// Returns whether the body is still empty.
@@ -137,17 +146,23 @@ impl ReplyBuffer {
     /// Discards the body that was written so far.
     pub fn clear(&mut self) {
         self.bytes.truncate(self.body_start);
+        self.splices = Splices::default();
     }
 
     /// Creates a buffer whose body begins at the end of `bytes`.
-    pub(crate) const fn begin(bytes: Vec<u8>) -> Self {
+    pub(crate) fn begin(bytes: Vec<u8>) -> Self {
         let body_start = bytes.len();
-        Self { bytes, body_start }
+        Self { bytes, body_start, splices: Splices::default() }
     }
 
     /// Returns the underlying buffer: its earlier content, followed by the body.
     pub fn into_bytes(self) -> Vec<u8> {
-        self.bytes
+        self.splices.copy_into(self.bytes)
+    }
+
+    /// Returns the underlying buffer, and the shared bytes that belong into it.
+    pub(crate) fn into_parts(self) -> (Vec<u8>, Splices) {
+        (self.bytes, self.splices)
     }
 }
 

@@ -201,9 +201,11 @@ impl<S: Stream> Session<S> {
         let start = frame::begin_response(&mut outbox, id, Status::Done);
         let mut reply = ReplyBuffer::begin(outbox);
         let handled = self.service.call(Call { method, body, deadline, reply: &mut reply, hello: &self.hello, trace });
-        let mut outbox = reply.into_bytes();
+        let (mut outbox, splices) = reply.into_parts();
         let finished = match &handled {
-            Handled::Replied => frame::finish(&mut outbox, start),
+            Handled::Replied => {
+                frame::finish_spliced(&mut outbox, start, splices.bytes()).map(|()| self.pipe.splice(splices))
+            }
             Handled::Failed(_) | Handled::Later(_) | Handled::Delayed(_) => {
                 outbox.truncate(start);
                 Ok(())

@@ -5,7 +5,7 @@
 use super::{
     codec::{WireError, decode, decode_next, encode_onto},
     outcome::{ItemRef, PointResult},
-    parts::{Parts, bytes, number, optional, version},
+    parts::{Parts, append, bytes, number, optional, version},
     point::{Action, NewRecord, PointFrame, PointOp, PointRequest},
     ttl::Ttl,
 };
@@ -138,22 +138,37 @@ impl PointOp<'_> {
     }
 }
 
+impl ItemRef<'_> {
+    /// Appends the part of an encoded [`PointResult::Hit`] that precedes the value.
+    #[inline(always)]
+    pub fn write_before_value(&self, out: &mut Vec<u8>) {
+        out.push(0);
+        number(out, self.value.len() as u64);
+    }
+
+    /// Appends the part of an encoded [`PointResult::Hit`] that follows the value.
+    #[inline(always)]
+    pub fn write_after_value(&self, out: &mut Vec<u8>) {
+        number(out, self.size);
+        out.push(u8::from(self.metadata.is_some()));
+        self.metadata.into_iter().for_each(|metadata| bytes(out, metadata));
+        out.extend_from_slice(&[self.data_type as u8, self.strategy as u8]);
+        optional(out, self.ttl_ms);
+        number(out, self.created_at_ms);
+        number(out, self.accessed_at_ms);
+        number(out, self.access_count);
+        version(out, self.version);
+    }
+}
+
 impl PointResult<'_> {
     /// Appends the encoded result to `out`. After an error, `out` may end in a partial result.
     pub fn write(&self, out: &mut Vec<u8>) -> Result<(), WireError> {
         match self {
             Self::Hit(item) => {
-                out.push(0);
-                bytes(out, item.value);
-                number(out, item.size);
-                out.push(u8::from(item.metadata.is_some()));
-                item.metadata.into_iter().for_each(|metadata| bytes(out, metadata));
-                out.extend_from_slice(&[item.data_type as u8, item.strategy as u8]);
-                optional(out, item.ttl_ms);
-                number(out, item.created_at_ms);
-                number(out, item.accessed_at_ms);
-                number(out, item.access_count);
-                version(out, item.version);
+                item.write_before_value(out);
+                append(out, item.value);
+                item.write_after_value(out);
             }
             Self::Stored { version: stored, ttl_ms, strategy, copies } => {
                 out.push(2);

@@ -2,10 +2,11 @@
 
 use std::{borrow::Cow, sync::Arc};
 
-use ringhold_engine::{Engine, Item, Outcome};
+use bytes::Bytes;
+use ringhold_engine::{Block, Engine, Item, Outcome};
 use ringhold_model::{
     FeatureLevel,
-    wire::{Fault, PointAnswer, PointOptions, PointResult, REPLY_BYTES_MAX},
+    wire::{Fault, ItemRef, PointAnswer, PointOptions, PointResult, REPLY_BYTES_MAX},
 };
 use ringhold_rpc::ReplyBuffer;
 
@@ -17,6 +18,8 @@ use crate::{
 /// The highest [encoding cost](Item::encoding_cost) of a response that a worker encodes, which takes about a
 /// millisecond.
 const WORKER_COST_MAX: u64 = 4 << 20;
+/// The size in bytes from which a value is not copied into the response.
+const SHARED_BYTES_MIN: usize = 128 << 10;
 
 /// Drops the members that the client does not want. Returns whether the response is too expensive for a worker.
 #[inline]
@@ -73,10 +76,33 @@ pub(super) fn put(
         downgrade(outcomes, job.level);
     }
     let head = PointAnswer { view: engine.applied_index(), results: outcomes.len() };
-    let written = reply.write(&head).and_then(|()| bounded(outcomes).try_for_each(|result| result.write(reply.end())));
-    written.map_err(|_| Fault::Malformed)?;
+    reply.write(&head).map_err(|_| Fault::Malformed)?;
+    for (outcome, result) in outcomes.iter().zip(bounded(outcomes)) {
+        match (outcome, &result) {
+            (Outcome::Hit(item), PointResult::Hit(hit)) if hit.value.len() >= SHARED_BYTES_MIN => {
+                put_shared(item, hit, reply);
+            }
+            _ => result.write(reply.end()).map_err(|_| Fault::Malformed)?,
+        }
+    }
     node.diagnostics.times.note(engine, job, outcomes);
     Ok(())
+}
+
+/// Appends a hit whose value is sent straight from its record.
+#[cold]
+fn put_shared(item: &Item, hit: &ItemRef<'_>, reply: &mut ReplyBuffer) {
+    struct Value(Block);
+
+    impl AsRef<[u8]> for Value {
+        fn as_ref(&self) -> &[u8] {
+            self.0.value()
+        }
+    }
+
+    hit.write_before_value(reply.end());
+    reply.append_shared(Bytes::from_owner(Value(item.block.clone())));
+    hit.write_after_value(reply.end());
 }
 
 /// Replaces faults and strategies with equivalents that a router at feature level `level` can decode.

@@ -24,14 +24,14 @@ async fn replies_keep_the_order_of_commands() {
 #[tokio::test]
 async fn values_that_no_node_can_answer_in_one_reply_come_all_the_same() {
     let mut redis = connection(3).await;
-    let value = "x".repeat(1_000_000);
+    let value = |n: usize| format!("{n:02}").repeat(500_000 - n);
     for n in 0..40 {
-        cmd("SET").arg(format!("large:{n}")).arg(&value).exec_async(&mut redis).await.unwrap();
+        cmd("SET").arg(format!("large:{n}")).arg(value(n)).exec_async(&mut redis).await.unwrap();
     }
     let mut pipe = pipe();
     (0..80).for_each(|n| _ = pipe.cmd("GET").arg(format!("large:{}", n % 40)));
     let values: Vec<String> = pipe.query_async(&mut redis).await.unwrap();
-    assert!(values.len() == 80 && values.iter().all(|found| *found == value));
+    assert!(values.len() == 80 && values.iter().enumerate().all(|(n, found)| *found == value(n % 40)));
     for n in 0..40 {
         cmd("DEL").arg(format!("large:{n}")).exec_async(&mut redis).await.unwrap();
     }
