@@ -49,6 +49,43 @@ async fn rows_outlive_the_process_and_nothing_leaves_the_folder() {
     assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
 }
 
+/// Scans a namespace. Returns the numbers of its rows and of the pages.
+async fn scan(files: &Files, namespace: &str) -> (usize, usize) {
+    let (mut rows, mut pages, mut after) = (0, 0, None);
+    loop {
+        let page = files.scan(namespace, after.as_deref(), 100).await.unwrap();
+        (rows, pages, after) = (rows + page.rows.len(), pages + 1, page.next);
+        if after.is_none() {
+            return (rows, pages);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_sweep_reads_no_subfolder_again_for_a_namespace_that_has_no_rows_there() {
+    let folder = tempfile::tempdir().unwrap();
+    let files = Files::new(folder.path()).unwrap();
+    let put = async |namespace| files.put(&[row(&key(namespace, "k"), stamp(1, 1), "value", None)]).await.unwrap();
+    put("early").await;
+    let path = file_of_the_row(folder.path());
+    files.begin_sweep();
+    assert_eq!(scan(&files, "default").await, (0, 256));
+    put("late").await;
+    assert_eq!(
+        [scan(&files, "idle").await, scan(&files, "early").await, scan(&files, "late").await],
+        [(0, 1), (1, 2), (1, 2)]
+    );
+
+    // The next sweep finds a row that the driver has not written itself.
+    let bytes = fs::read(&path).unwrap();
+    fs::remove_file(&path).unwrap();
+    files.begin_sweep();
+    assert_eq!(scan(&files, "early").await.0, 0);
+    fs::write(path, bytes).unwrap();
+    files.begin_sweep();
+    assert_eq!(scan(&files, "early").await.0, 1);
+}
+
 /// The environment variable that passes the backend's folder to the child process.
 const CHILD: &str = "RINGHOLD_TEST_REMOVES_IN";
 

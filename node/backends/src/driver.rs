@@ -86,6 +86,10 @@ pub trait Driver: fmt::Debug + Send + Sync {
     /// [`Error::Unlistable`] if the server cannot list its keys.
     fn scan<'a>(&'a self, namespace: &'a str, after: Option<&'a str>, rows_max: usize) -> CallFuture<'a, ScanPage>;
 
+    /// Announces a scan of every namespace. Until the next call, the driver may assume that only it adds rows to a backend
+    /// that is not shared.
+    fn begin_sweep(&self) {}
+
     /// Checks that the backend works.
     fn check(&self) -> CallFuture<'_, ()>;
 

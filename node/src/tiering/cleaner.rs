@@ -184,6 +184,7 @@ async fn sweep_store(tiering: &Tiering, store: &Store, cause: Cause, removed: &m
     let lost = |rows| Some((rows, tiering.engine()?.lost_rows(rows)?));
     let lost: Vec<(Rows, u64)> = tiering.stores.rows_in(store).filter_map(lost).collect();
     let mut is_complete = true;
+    store.driver().begin_sweep();
     for (&namespace, record) in &tiering.base.control.state().namespaces {
         for (backend, name) in tiering.stores.folders(store, &record.name) {
             let folder = Folder { namespace, backend, name: &name };

@@ -12,6 +12,8 @@
 //! Deletes also sync the folder. A file that fails its checksum or cannot be read from the disk is quarantined and
 //! never served.
 
+mod contents;
+
 use std::{
     collections::BTreeMap,
     fs::{self, File, TryLockError},
@@ -29,6 +31,7 @@ use parking_lot::Mutex;
 use ringhold_rpc::Lock;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
+use self::contents::Contents;
 use super::{
     disk_threads::{DiskThreads, FILE_THREADS_MAX},
     driver::{CallFuture, Driver, Put, ScanPage},
@@ -66,6 +69,7 @@ struct Inner {
     /// For each subfolder, whether its entry in the root is known to be durable. Relaxed ordering is enough, because a
     /// stale value only causes another sync.
     folders: [AtomicBool; FOLDERS as usize],
+    contents: [Mutex<Contents>; FOLDERS as usize],
     /// Calls that sync or take a row's lock have their own threads, so that reads go on while syncs hang.
     writers: DiskThreads,
     readers: DiskThreads,
@@ -94,9 +98,21 @@ impl Files {
         }
         let (locks, folders) =
             (std::array::from_fn(|_| Mutex::default()), std::array::from_fn(|_| AtomicBool::default()));
+        let contents = std::array::from_fn(|_| Mutex::default());
         let (next, damaged, losses) = Default::default();
         let (folder_lock, [writers, readers]) = (Mutex::new(lock.ok()), [FILE_THREADS_MAX; 2].map(DiskThreads::new));
-        Ok(Self(Arc::new(Inner { root, folder_lock, locks, next, damaged, losses, folders, writers, readers })))
+        Ok(Self(Arc::new(Inner {
+            root,
+            folder_lock,
+            locks,
+            next,
+            damaged,
+            losses,
+            folders,
+            contents,
+            writers,
+            readers,
+        })))
     }
 
     fn run<'a, T: Send + 'static>(
@@ -134,6 +150,10 @@ impl Driver for Files {
     fn scan<'a>(&'a self, namespace: &'a str, after: Option<&'a str>, _: usize) -> CallFuture<'a, ScanPage> {
         let (namespace, folder) = (namespace.to_owned(), after.and_then(|after| after.parse().ok()).unwrap_or(0));
         self.run(&self.0.writers, move |files| files.page(&namespace, folder))
+    }
+
+    fn begin_sweep(&self) {
+        self.0.contents.iter().for_each(|contents| contents.lock().forget());
     }
 
     fn check(&self) -> CallFuture<'_, ()> {
@@ -192,8 +212,12 @@ impl Inner {
         {
             return Ok(Put::Outdated);
         }
-        self.write(&path, &encode(row)).map_err(refused)?;
-        Ok(Put::Stored)
+        // A write that fails may still have left the row.
+        let written = self.write(&path, &encode(row));
+        if let Some(contents) = folder_number(&path).and_then(|number| self.contents.get(number)) {
+            contents.lock().note(&row.key.namespace);
+        }
+        written.map(|()| Put::Stored).map_err(refused)
     }
 
     /// Deletes rows durably, syncing each affected folder once.
@@ -218,18 +242,26 @@ impl Inner {
         }
     }
 
-    /// Returns the namespace's rows in one subfolder, and deletes any expired rows that it finds there.
-    fn page(&self, namespace: &str, folder: u32) -> Result<ScanPage, Error> {
+    /// Returns the namespace's rows in the first subfolder from `from` on that may have any. It deletes the expired rows of
+    /// all namespaces there.
+    fn page(&self, namespace: &str, from: u32) -> Result<ScanPage, Error> {
+        let contents = |folder: u32| self.contents[folder as usize].lock();
+        let Some(folder) = (from..FOLDERS).find(|folder| contents(*folder).may_have(namespace)) else {
+            return Ok(ScanPage { rows: Vec::new(), next: None });
+        };
+        let mut seen = contents(folder).begin_reading();
         let mut page = ScanPage { rows: Vec::new(), next: (folder + 1 < FOLDERS).then(|| (folder + 1).to_string()) };
         for path in self.files(folder)? {
             let _order = self.lock(&path).lock();
             let Some(found) = self.read(&path)? else { continue };
+            seen.note(&found.namespace);
             if found.expires_at_ms != 0 && found.expires_at_ms <= wall_ms() {
                 remove(&path)?;
             } else if let Some(stamp) = Stamp::of(&found.body).filter(|_| *found.namespace == *namespace) {
                 page.rows.push((found.key.into(), stamp));
             }
         }
+        contents(folder).end_reading(seen);
         Ok(page)
     }
 
@@ -264,8 +296,7 @@ impl Inner {
     fn write(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
         let folder = path.parent().unwrap_or(&self.root);
         fs::create_dir_all(folder)?;
-        let number = folder.file_name().and_then(|name| usize::from_str_radix(name.to_str()?, 16).ok());
-        let is_there = number.and_then(|number| self.folders.get(number));
+        let is_there = folder_number(path).and_then(|number| self.folders.get(number));
         if is_there.is_none_or(|is_there| !is_there.load(Relaxed)) {
             sync(&self.root)?;
             is_there.inspect(|is_there| is_there.store(true, Relaxed));
@@ -304,6 +335,11 @@ impl Inner {
             Err(error) => Err(refused(error)),
         }
     }
+}
+
+/// Returns the number of the subfolder that a row's file is in.
+fn folder_number(path: &Path) -> Option<usize> {
+    usize::from_str_radix(path.parent()?.file_name()?.to_str()?, 16).ok()
 }
 
 fn encode(row: &Row) -> Vec<u8> {
