@@ -1,7 +1,7 @@
 """Runs benches/instructions. Three nodes and a router run under Callgrind, and one client sends one request at a time.
 
-A count covers all four processes, without the kernel. Callgrind is slow, so timers would outweigh the requests. Therefore Raft's thread is left
-out, the cluster has few ranges, and what the other timers take is measured separately and subtracted.
+A count covers the workers of all four processes, without the kernel. Callgrind is slow, so timers would outweigh the requests. Therefore the
+background threads are left out, the cluster has few ranges, and what the workers' timers take is measured separately and subtracted.
 """
 
 import argparse
@@ -57,6 +57,11 @@ ROWS = [
 ]
 
 
+def is_worker(counts: str) -> bool:
+    """Recognises a worker by its functions, because Callgrind does not record the names of threads."""
+    return "tokio::runtime::io" in counts and "ringhold_rpc::fair" in counts and not re.search("openraft::|housekeeping::", counts)
+
+
 class Counted:
     """A cluster under Callgrind."""
 
@@ -91,7 +96,9 @@ class Counted:
         work()
         self.command("dump")
         seconds, name = time.monotonic() - start, f"counts.{next(self.dumps)}-*"
-        threads = [text for folder in self.folders for path in folder.glob(name) if "openraft::" not in (text := path.read_text())]
+        threads = [text for folder in self.folders for path in folder.glob(name) if is_worker(text := path.read_text())]
+        if len(threads) < len(self.folders):
+            raise RuntimeError(f"only {len(threads)} workers were recognised")
         return sum(int(total) for text in threads for total in re.findall(r"^totals: (\d+)", text, re.MULTILINE)), seconds
 
     def send(self, row: Row, requests: list[bytes]) -> None:
