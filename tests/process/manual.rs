@@ -4,7 +4,6 @@ use std::{
     fs,
     path::Path,
     process::{Command, Output, Stdio},
-    time::{Duration, Instant},
 };
 
 use reqwest::Method;
@@ -177,20 +176,25 @@ async fn the_helpers_of_the_manual_cause_one_load() {
         serde_json::from_slice::<serde_json::Value>(&output.stdout).expect("it prints the value")
     };
 
+    let assert_released = async |program: &[&str]| {
+        let next = dev.api().get("/api/cache/get/page: 1%2Fä?lease=30").await.ok();
+        assert!(next["token"].is_string(), "{program:?} kept its lease");
+        let own = dev.api().request(Method::DELETE, "/api/cache/delete/page: 1%2Fä");
+        dev.api().send(own.header("If-Match", next["token"].to_string())).await.ok();
+    };
+
     // A loader that fails releases its claim immediately.
-    let begin = Instant::now();
-    assert!(programs.iter().all(|program| !fail(program).status.success()));
-    assert!(begin.elapsed() < Duration::from_secs(20));
+    for program in &programs {
+        assert!(!fail(program).status.success());
+        assert_released(program).await;
+    }
     assert_eq!(loads(), "python\njavascript\ngo\n");
 
     // A loader whose value the cache rejects still returns the value, and releases its claim.
     for program in &programs {
         let output = start(&[program, &["large"][..]].concat()).wait_with_output().expect("it ends");
         assert_eq!(value(&output)["by"].as_str().map(str::len), Some(1_100_000));
-        let next = dev.api().get("/api/cache/get/page: 1%2Fä?lease=30").await.ok();
-        assert!(next["token"].is_string(), "{program:?} kept its lease");
-        let own = dev.api().request(Method::DELETE, "/api/cache/delete/page: 1%2Fä");
-        dev.api().send(own.header("If-Match", next["token"].to_string())).await.ok();
+        assert_released(program).await;
     }
 
     // Of many concurrent callers, only one runs its loader.
