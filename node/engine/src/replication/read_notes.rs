@@ -4,7 +4,7 @@ use ringhold_model::wire::{NotedRead, ReadNote};
 
 use crate::{
     simulation::EventKind,
-    table::{Access, Effects, Engine, Now, PrefetchTarget, ROUND, Shard, View},
+    table::{Engine, Now, Shard, View},
 };
 
 impl Engine {
@@ -18,15 +18,9 @@ impl Engine {
     /// Applies another replica's notes. A note about an item that this node does not have is ignored.
     pub fn apply_read_notes(&self, notes: &[ReadNote], now: Now) {
         let view = self.view.load();
-        for notes in notes.chunks(ROUND) {
-            let target = |at: usize| match view.space(notes[at].namespace, notes[at].backend) {
-                Some(info) => PrefetchTarget::key(Access::Note, info.number, notes[at].hash),
-                None => PrefetchTarget::effects(notes[at].hash, Effects::None),
-            };
-            for (shard, indexes) in self.prefetch_round(notes.len(), target).each() {
-                let mut shard = self.shards[shard].lock();
-                indexes.for_each(|at| self.apply_read_note(&view, &mut shard, &notes[at], now));
-            }
+        for notes in notes.chunk_by(|one, other| self.shard_number(one.hash) == self.shard_number(other.hash)) {
+            let mut shard = self.shard_of(notes[0].hash).lock();
+            notes.iter().for_each(|note| self.apply_read_note(&view, &mut shard, note, now));
         }
     }
 

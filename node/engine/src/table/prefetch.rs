@@ -50,8 +50,6 @@ pub(crate) enum Access {
     Write,
     /// A replicated write at a replica.
     Replicate,
-    /// A note about a read, which changes only the record's slot.
-    Note,
 }
 
 /// The effects in a range's tail that should be prefetched.
@@ -133,7 +131,7 @@ impl Engine {
 #[inline(always)]
 fn prefetch_bucket(shard: &Shard, part: &RangeState, PrefetchTarget { hash, key, .. }: PrefetchTarget) {
     match key {
-        Some((Access::Read | Access::Note, _)) => prefetch_lines(std::ptr::from_ref(part).cast(), 2),
+        Some((Access::Read, _)) => prefetch_lines(std::ptr::from_ref(part).cast(), 2),
         _ => prefetch_lines(std::ptr::from_ref(part).cast(), size_of::<RangeState>() / 64),
     }
     if let Some(space) = key.and_then(|(_, space)| shard.space_at(space)) {
@@ -148,10 +146,10 @@ fn prefetch_slot(shard: &Shard, part: &RangeState, PrefetchTarget { hash, key, e
     let Some((access, Some(space))) = key.map(|(access, space)| (access, shard.space_at(space))) else {
         return Probe::Over;
     };
-    if matches!(access, Access::Write | Access::Replicate) {
+    if access != Access::Read {
         part.prefetch_queue_ends();
     }
-    if matches!(access, Access::Read | Access::Write) {
+    if access != Access::Replicate {
         space.key_stats.prefetch(hash);
     }
     space.index.probe(&shard.slots, hash)
@@ -163,9 +161,6 @@ fn prefetch_slot(shard: &Shard, part: &RangeState, PrefetchTarget { hash, key, e
 fn prefetch_record(shard: &Shard, PrefetchTarget { hash, key, .. }: PrefetchTarget, probe: Probe) -> Probe {
     let Some((access, _)) = key else { return Probe::Over };
     let Some((at, slot)) = probe.found(&shard.slots, hash) else { return probe.next(&shard.slots) };
-    if access == Access::Note {
-        return Probe::Over;
-    }
     // A write reads only the header and key of the record that it replaces.
     prefetch_lines(slot.block().address(), if access == Access::Read { READ_LINES } else { HEAD_LINES });
     if access != Access::Replicate {
