@@ -1,9 +1,10 @@
 //! The table of all commands: the data commands of the `commands` crate, and those that the router implements itself.
 
-use std::{collections::HashMap, sync::LazyLock};
+use std::sync::LazyLock;
 
 use ringhold_commands::{CommandSpec, Keys};
 use ringhold_router_core::cache::{Permission, Reach, Scope};
+use rustc_hash::FxHashMap;
 
 use super::{client, connection, describe, keyspace, loads, pubsub, scripts, server, transactions};
 
@@ -88,8 +89,9 @@ pub(super) static ALL_COMMANDS: LazyLock<Vec<Known>> = LazyLock::new(|| {
     all.into_iter().enumerate().map(|(number, (name, arity, handler))| Known { name, arity, number, handler }).collect()
 });
 
-static BY_NAME: LazyLock<HashMap<&str, &Known>> =
-    LazyLock::new(|| ALL_COMMANDS.iter().map(|known| (known.name, known)).collect());
+/// The names are fixed, so the hash function need not resist collisions that a client chooses.
+static BY_NAME: LazyLock<FxHashMap<&[u8], &Known>> =
+    LazyLock::new(|| ALL_COMMANDS.iter().map(|known| (known.name.as_bytes(), known)).collect());
 
 /// Looks a command up by its name, in any letter case.
 pub(crate) fn find(name: &[u8]) -> Option<&'static Known> {
@@ -99,7 +101,7 @@ pub(crate) fn find(name: &[u8]) -> Option<&'static Known> {
     let lower = lower.get_mut(..name.len())?;
     lower.copy_from_slice(name);
     lower.make_ascii_lowercase();
-    BY_NAME.get(std::str::from_utf8(lower).ok()?).copied()
+    BY_NAME.get(&*lower).copied()
 }
 
 impl Known {
