@@ -5,7 +5,10 @@ use super::{Given, VARIABLES, build};
 fn meaning(name: &'static str, value: &str) -> Result<String, String> {
     let mut given = Given::default();
     given.add_flags(&[(name, value.to_owned())].into());
-    build(&given).map(|settings| format!("{settings:?}")).map_err(|errors| errors.to_string())
+    let mut settings = build(&given).map_err(|errors| errors.to_string())?;
+    // A small size without a unit means the same, but is warned of.
+    settings.warnings.clear();
+    Ok(format!("{settings:?}"))
 }
 
 #[test]
