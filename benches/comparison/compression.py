@@ -82,6 +82,13 @@ def cpu_ratio(requests: list[bytes], system: System, reference: System) -> float
     return statistics.median(own / other for own, other in rounds[1:])
 
 
+def rest_item(key: str, value: bytes) -> bytes:
+    """Encodes a JSON record, or else random bytes."""
+    if value.startswith(b"\xff"):
+        return json.dumps({"key": key, "value": base64.b64encode(value).decode(), "data_type": "binary"}).encode()
+    return item(key, value)
+
+
 def compare(machine: Machine, binary: Path, records: list[bytes], megabytes: int) -> list[float]:
     """Returns the figures of one row."""
     mean = statistics.fmean(map(len, records))
@@ -95,7 +102,7 @@ def compare(machine: Machine, binary: Path, records: list[bytes], megabytes: int
     plain, best, valkey = memory["none"].settled, memory["dictionary"], load_valkey(machine, commands)
     requested = random.Random(1).sample(items, min(REQUESTED_KEYS, len(items)))
     pair = systems["dictionary"], systems["none"]
-    sets = [post("set", item(key, value)) for key, value in requested]
+    sets = [post("set", rest_item(key, value)) for key, value in requested]
     # Values that the Redis port has stored are texts, so the reads follow REST writes of the same keys.
     for system in pair:
         RestLoad(sets, system).send_while(lambda sent: sent < len(sets))
@@ -121,8 +128,8 @@ def main() -> None:
     if len(sets) > 1:
         mixed = list(itertools.chain(*sets.values()))
         sets["mixed"] = chance.sample(mixed, len(mixed))
-    # JSON cannot hold random bytes. Base85 comes closest, with 6.4 bits in each character.
-    sets["random text"] = [b'"%b"' % base64.b85encode(chance.randbytes(400)) for _ in range(20_000)]
+    # The first byte keeps each value from being text.
+    sets["random bytes"] = [b"\xff" + chance.randbytes(499) for _ in range(arguments.megabytes * 2_000)]
     cores = sorted(os.sched_getaffinity(0))
     os.sched_setaffinity(0, {cores[-1]})
     print("| records | mean bytes | `lz4` | `dictionary`, as the load ends | `dictionary` | resident, to Valkey | CPU: get | CPU: set |")
