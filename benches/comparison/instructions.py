@@ -41,19 +41,19 @@ class Row:
 
 
 ROWS = [
-    Row("GET", [encode("GET", key) for key in KEYS], 2, 44_000),
-    Row("SET", [encode("SET", key, VALUE) for key in KEYS], 1, 97_000),
-    Row("100 GETs in a pipeline", [b"".join(encode("GET", key) for key in keys) for keys in BATCHES] * 10, 200, 1_080_000),
-    Row("100 SETs in a pipeline", [b"".join(encode("SET", key, VALUE) for key in keys) for keys in BATCHES] * 10, 100, 2_620_000),
-    Row("REST set", [post("set", item(key, VALUE)) for key in KEYS], 0, 113_000),
-    Row("REST get", [get(key) for key in KEYS], 0, 45_000),
+    Row("GET", [encode("GET", key) for key in KEYS], 2, 38_000),
+    Row("SET", [encode("SET", key, VALUE) for key in KEYS], 1, 89_500),
+    Row("100 GETs in a pipeline", [b"".join(encode("GET", key) for key in keys) for keys in BATCHES] * 10, 200, 960_000),
+    Row("100 SETs in a pipeline", [b"".join(encode("SET", key, VALUE) for key in keys) for keys in BATCHES] * 10, 100, 2_450_000),
+    Row("REST set", [post("set", item(key, VALUE)) for key in KEYS], 0, 93_000),
+    Row("REST get", [get(key) for key in KEYS], 0, 40_500),
     Row(
         "REST set-batch of 100",
         [post("set-batch", b"[%b]" % b",".join(item(key, VALUE) for key in keys)) for keys in BATCHES] * 10,
         0,
-        2_310_000,
+        2_110_000,
     ),
-    Row("REST get-batch of 100", [post("get-batch", json.dumps(keys).encode()) for keys in BATCHES] * 10, 0, 930_000),
+    Row("REST get-batch of 100", [post("get-batch", json.dumps(keys).encode()) for keys in BATCHES] * 10, 0, 885_000),
 ]
 
 
