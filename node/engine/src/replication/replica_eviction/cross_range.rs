@@ -30,8 +30,8 @@ const EXAMINED_MAX: usize = 64;
 /// The most victims that are chosen one by one, in the exact order of the eviction policy, after a replica has refused
 /// an effect. If more room is needed, records are evicted in bulk, evenly from all shards.
 const EVICTIONS_MAX: usize = 64;
-/// The same if the shortage is more than twice as large, as that for a chunk. Each exact choice may search all shards, and
-/// would hardly change the result.
+/// The most victims that are chosen one by one if the shortage exceeds twice `EVICTIONS_MAX` average records, as that for a
+/// chunk does. Each exact choice may search all shards, and would hardly change the result.
 const EVICTIONS_BEFORE_BULK: usize = 2;
 /// The most records of a list that bulk eviction examines per acquisition of a shard's lock.
 const BULK_EXAMINED_MAX: usize = 1_024;
