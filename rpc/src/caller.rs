@@ -12,6 +12,7 @@ use crate::{
     error::CallError,
     hello::{Hello, Welcome},
     link::{Link, PendingCall},
+    splice::Splices,
     transport::Connector,
 };
 
@@ -109,6 +110,17 @@ impl Caller {
         method: Method,
         (deadline, slow_at): (Deadline, Option<Instant>),
         write: impl FnOnce(&mut Vec<u8>) -> Result<(), WireError>,
+    ) -> Result<PendingCall, CallError> {
+        self.start_spliced(method, (deadline, slow_at), |out, _| write(out))
+    }
+
+    /// Like [`Caller::start`], but `write` may leave large values out of the buffer and add them to the [`Splices`], each
+    /// with its offset in the buffer. They are then sent without being copied.
+    pub fn start_spliced(
+        &self,
+        method: Method,
+        (deadline, slow_at): (Deadline, Option<Instant>),
+        write: impl FnOnce(&mut Vec<u8>, &mut Splices) -> Result<(), WireError>,
     ) -> Result<PendingCall, CallError> {
         Link::start(&self.0.link, method, (deadline, slow_at), write)
     }

@@ -158,7 +158,7 @@ impl<'a, S: Stream> Connection<'a, S> {
 
     fn step(&mut self, cx: &mut Context<'_>) -> io::Result<Step> {
         let may_take = !self.is_draining && self.pipe.unsent() < UNSENT_BYTES_MAX;
-        let status = self.link.poll_status(cx, may_take.then_some(self.pipe.outbox()));
+        let status = self.link.poll_status(cx, may_take.then_some(self.pipe.outbox_and_splices()));
         if status.is_closed {
             return Err(io::Error::other("the caller was closed"));
         }

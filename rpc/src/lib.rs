@@ -63,5 +63,6 @@ pub use pool::{Callers, CallersOptions};
 pub use serve::{
     Call, Handled, LaterReply, ReplyBuffer, ServeLimits, Service, for_role, not_for_routers, serve_connection,
 };
+pub use splice::Splices;
 pub use ticks::Ticks;
 pub use transport::{BoxedStream, Connector, Stream, TcpConnector};

@@ -29,6 +29,7 @@ use crate::{
     frame::{self, FrameError, Status},
     hello::Welcome,
     pipe::Pipe,
+    splice::Splices,
     transport::{Connector, Stream},
 };
 
@@ -93,7 +94,7 @@ impl Link {
     /// Returns the number and the total size of the requests that the connection's task has not picked up yet.
     pub(crate) fn queued(&self) -> (usize, usize) {
         let state = self.state.lock();
-        (state.queued.len(), state.queue.len())
+        (state.queued.len(), state.queued_bytes())
     }
 
     /// Queues a call whose body `write` appends. It wakes the connection's task, or spawns one if there is none.
@@ -101,7 +102,7 @@ impl Link {
         link: &Arc<Self>,
         method: Method,
         (deadline, slow_at): (Deadline, Option<Instant>),
-        write: impl FnOnce(&mut Vec<u8>) -> Result<(), WireError>,
+        write: impl FnOnce(&mut Vec<u8>, &mut Splices) -> Result<(), WireError>,
     ) -> Result<PendingCall, CallError> {
         let (id, must_connect, waker) = {
             let mut state = link.state.lock();
@@ -122,7 +123,7 @@ impl Link {
 
     /// Registers the waker of the connection's task, and returns the link's state. If `outbox` is given, the queued
     /// requests are moved into it.
-    pub(crate) fn poll_status(&self, cx: &Context<'_>, outbox: Option<&mut Vec<u8>>) -> LinkStatus {
+    pub(crate) fn poll_status(&self, cx: &Context<'_>, outbox: Option<(&mut Vec<u8>, &mut Splices)>) -> LinkStatus {
         let mut state = self.state.lock();
         match &mut state.task {
             Some(task) => task.clone_from(cx.waker()),

@@ -102,6 +102,11 @@ impl<S: Stream> Pipe<S> {
         &mut self.outbox
     }
 
+    /// Returns the [send buffer](Pipe::outbox) and the values that belong between its bytes.
+    pub(crate) const fn outbox_and_splices(&mut self) -> (&mut Vec<u8>, &mut Splices) {
+        (&mut self.outbox, &mut self.splices)
+    }
+
     /// Writes as much as the stream accepts, and returns the number of bytes written. If some remain, `cx` is woken
     /// when the stream is writable.
     pub(crate) fn poll_write(&mut self, cx: &mut Context<'_>) -> io::Result<usize> {

@@ -6,7 +6,7 @@ use bytes::{Buf as _, Bytes};
 
 /// The values that belong between the bytes of a buffer, in order. Each has the offset in the buffer at which it is sent.
 #[derive(Debug, Default)]
-pub(crate) struct Splices {
+pub struct Splices {
     values: VecDeque<(usize, Bytes)>,
     bytes: usize,
 }
@@ -18,7 +18,7 @@ impl Splices {
     }
 
     /// Adds a value at an offset that is not before that of any other.
-    pub(crate) fn push(&mut self, offset: usize, value: Bytes) {
+    pub fn push(&mut self, offset: usize, value: Bytes) {
         if !value.is_empty() {
             self.bytes += value.len();
             self.values.push_back((offset, value));
@@ -31,6 +31,15 @@ impl Splices {
         if later.bytes > 0 {
             self.bytes += later.bytes;
             self.values.append(&mut later.values);
+        }
+    }
+
+    /// Takes the values of `later`, whose buffer has been appended to this one's at `offset`.
+    #[inline]
+    pub(crate) fn take_from(&mut self, later: &mut Self, offset: usize) {
+        if later.bytes > 0 {
+            self.bytes += std::mem::take(&mut later.bytes);
+            self.values.extend(later.values.drain(..).map(|(at, value)| (offset + at, value)));
         }
     }
 
@@ -54,6 +63,13 @@ impl Splices {
             self.values.pop_front();
         }
         sent - of_value
+    }
+
+    /// Removes the values whose offset is beyond `length`.
+    pub(crate) fn truncate(&mut self, length: usize) {
+        while let Some((_, value)) = self.values.pop_back_if(|(offset, _)| *offset > length) {
+            self.bytes -= value.len();
+        }
     }
 
     /// Notes that this many bytes were removed from the start of the buffer.

@@ -9,6 +9,9 @@ use super::{
     point::{Action, NewRecord, PointFrame, PointOp, PointRequest},
     ttl::Ttl,
 };
+
+/// The size in bytes from which a value is sent from where it is stored, instead of being copied into its frame.
+pub const SHARED_BYTES_MIN: usize = 128 << 10;
 use crate::{
     config::{Backend, Strategy},
     ids::{Epoch, NamespaceId, RouterId},
@@ -94,6 +97,12 @@ impl<'a> PointOp<'a> {
 impl PointOp<'_> {
     /// Appends the encoded operation to `out`. After an error, `out` may end in a partial operation.
     pub fn write(&self, out: &mut Vec<u8>) -> Result<(), WireError> {
+        self.write_with(out, append)
+    }
+
+    /// Like [`PointOp::write`], but calls `put_value` in place of appending the value of an unconditional write.
+    #[inline]
+    pub fn write_with(&self, out: &mut Vec<u8>, put_value: impl FnOnce(&mut Vec<u8>, &[u8])) -> Result<(), WireError> {
         number(out, self.hash);
         number(out, self.epoch.0);
         bytes(out, self.key.as_bytes());
@@ -102,7 +111,8 @@ impl PointOp<'_> {
             Action::Set { n, record } if record.history.is_none() && record.when.is_empty() => {
                 out.push(2);
                 number(out, *n);
-                bytes(out, record.value);
+                number(out, record.value.len() as u64);
+                put_value(out, record.value);
                 out.push(u8::from(record.metadata.is_some()));
                 record.metadata.into_iter().for_each(|metadata| bytes(out, metadata));
                 number(out, record.tags.len() as u64);

@@ -63,7 +63,7 @@ pub use diagnosis::{
     ClusterEvent, Diagnosis, DiagnosisRequest, LargeKey, LargestKeysReply, LargestKeysRequest, ProcessTimes,
     RECENT_MINUTES, SpaceReads,
 };
-pub use direct::Glimpse;
+pub use direct::{Glimpse, SHARED_BYTES_MIN};
 pub use election::{PreVoteReply, StepDownRequest};
 pub use fault::{Allotted, Fault};
 pub use fence::FenceRequest;

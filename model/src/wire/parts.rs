@@ -83,7 +83,7 @@ pub fn bytes(out: &mut Vec<u8>, bytes: &[u8]) {
 /// Appends raw bytes. If the buffer must grow, this reserves a little extra capacity. Otherwise the few bytes that
 /// follow a large value would double the buffer and copy the value again.
 #[inline(always)]
-pub(super) fn append(out: &mut Vec<u8>, bytes: &[u8]) {
+pub fn append(out: &mut Vec<u8>, bytes: &[u8]) {
     if out.capacity() - out.len() < bytes.len() {
         out.reserve(bytes.len() + bytes.len() / 64);
     }

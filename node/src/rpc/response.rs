@@ -6,7 +6,7 @@ use bytes::Bytes;
 use ringhold_engine::{Block, Engine, Item, Outcome};
 use ringhold_model::{
     FeatureLevel,
-    wire::{Fault, ItemRef, PointAnswer, PointOptions, PointResult, REPLY_BYTES_MAX},
+    wire::{Fault, ItemRef, PointAnswer, PointOptions, PointResult, REPLY_BYTES_MAX, SHARED_BYTES_MIN},
 };
 use ringhold_rpc::ReplyBuffer;
 
@@ -18,8 +18,6 @@ use crate::{
 /// The highest [encoding cost](Item::encoding_cost) of a response that a worker encodes, which takes about a
 /// millisecond.
 const WORKER_COST_MAX: u64 = 4 << 20;
-/// The size in bytes from which a value is not copied into the response.
-const SHARED_BYTES_MIN: usize = 128 << 10;
 
 /// Drops the members that the client does not want. Returns whether the response is too expensive for a worker.
 #[inline]

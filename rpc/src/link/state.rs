@@ -14,6 +14,7 @@ use crate::{
     error::CallError,
     frame::{self, RequestHead},
     hello::Welcome,
+    splice::Splices,
     trace,
 };
 
@@ -23,8 +24,10 @@ pub(super) struct State {
     pub(super) calls: Calls,
     /// The encoded requests that the connection's task has not picked up yet. `queued` has the call id and the offset
     /// of each.
-    pub(super) queue: Vec<u8>,
+    queue: Vec<u8>,
     pub(super) queued: Vec<(u64, usize)>,
+    /// The large values that belong between the bytes of `queue`.
+    splices: Splices,
     /// The waker of the connection's task. The first new call takes it, so that a burst of calls wakes the task only
     /// once.
     pub(super) task: Option<Waker>,
@@ -59,12 +62,18 @@ impl State {
             calls: Calls::default(),
             queue: Vec::new(),
             queued: Vec::new(),
+            splices: Splices::default(),
             task: None,
             earliest: None,
             response_rate: ResponseRate::default(),
             backoff: Backoff::new(options.backoff_min, options.backoff_max),
             welcome: None,
         }
+    }
+
+    /// Returns the total size of the queued requests.
+    pub(super) const fn queued_bytes(&self) -> usize {
+        self.queue.len() + self.splices.bytes()
     }
 
     /// Checks that a new call may be queued. Returns whether a connection must be opened for it.
@@ -79,7 +88,7 @@ impl State {
             Phase::Draining => return Err(CallError::Fault(Fault::ShuttingDown)),
             Phase::Closed => return Err(closed()),
         };
-        if self.calls.ahead() >= options.queue_calls_max || self.queue.len() >= options.queue_bytes_max {
+        if self.calls.ahead() >= options.queue_calls_max || self.queued_bytes() >= options.queue_bytes_max {
             return Err(CallError::Overloaded);
         }
         if self.calls.ahead() >= options.shed_calls_min {
@@ -95,14 +104,17 @@ impl State {
         &mut self,
         method: Method,
         (deadline, slow_at): (Deadline, Option<Instant>),
-        write: impl FnOnce(&mut Vec<u8>) -> Result<(), WireError>,
+        write: impl FnOnce(&mut Vec<u8>, &mut Splices) -> Result<(), WireError>,
     ) -> Result<u64, CallError> {
         let id = self.calls.open(deadline, slow_at);
         let head = RequestHead { id, method: method as u8, timeout_ms: 0, trace: trace::current() };
         let start = frame::begin_request(&mut self.queue, head);
-        let written = write(&mut self.queue).map_err(CallError::Malformed);
-        if let Err(error) = written.and_then(|()| finish(&mut self.queue, start)) {
+        let spliced_before = self.splices.bytes();
+        let written = write(&mut self.queue, &mut self.splices).map_err(CallError::Malformed);
+        if let Err(error) = written.and_then(|()| finish(&mut self.queue, start, self.splices.bytes() - spliced_before))
+        {
             self.queue.truncate(start);
+            self.splices.truncate(start);
             self.calls.abandon(id);
             return Err(error);
         }
@@ -114,7 +126,7 @@ impl State {
 
     /// Moves the queued requests to `outbox`, and sets each one's remaining timeout. A cancelled request gets timeout
     /// 0, so the peer does not execute it. Returns the current instant, or `None` if the queue was empty.
-    pub(super) fn take_queued(&mut self, outbox: &mut Vec<u8>) -> Option<Instant> {
+    pub(super) fn take_queued(&mut self, (outbox, splices): (&mut Vec<u8>, &mut Splices)) -> Option<Instant> {
         if self.queue.is_empty() {
             // Only the outbox frees an oversized buffer. If the queue has one, swap it into the outbox to get it freed.
             if outbox.is_empty() && self.queue.capacity() > outbox.capacity().max(crate::pipe::KEEP_BYTES_MAX) {
@@ -127,6 +139,7 @@ impl State {
             let timeout_ms = self.calls.mark_sent(id).map_or(0, |deadline| deadline.timeout_ms_at(now));
             frame::set_timeout(&mut self.queue, start, timeout_ms);
         }
+        splices.take_from(&mut self.splices, outbox.len());
         if outbox.is_empty() {
             mem::swap(outbox, &mut self.queue);
         } else {
@@ -167,7 +180,7 @@ impl State {
     }
 
     fn clear_queue(&mut self) {
-        self.queue = Vec::new();
+        (self.queue, self.splices) = Default::default();
         self.queued.clear();
     }
 }
@@ -176,6 +189,6 @@ pub(super) fn closed() -> CallError {
     CallError::Unreachable("the caller was closed".to_owned())
 }
 
-fn finish(queue: &mut Vec<u8>, start: usize) -> Result<(), CallError> {
-    frame::finish(queue, start).map_err(|error| CallError::Fault(error.as_fault()))
+fn finish(queue: &mut Vec<u8>, start: usize, spliced_bytes: usize) -> Result<(), CallError> {
+    frame::finish_spliced(queue, start, spliced_bytes).map_err(|error| CallError::Fault(error.as_fault()))
 }

@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use bytes::Bytes;
 use futures_util::{StreamExt as _, future::join_all, stream::FuturesUnordered};
 use ringhold_model::{
     NodeId,
@@ -22,6 +23,7 @@ crate::on_every_transport!(
     many_calls_in_flight_are_answered_in_any_order,
     calls_from_many_tasks_get_their_own_answers,
     large_frames_pass_both_ways,
+    spliced_values_arrive_in_their_own_requests,
     a_fault_reaches_the_caller_without_the_reply_begun_before_it,
     a_reply_above_the_limit_is_a_fault,
     a_request_above_the_limit_is_not_sent,
@@ -75,6 +77,35 @@ async fn large_frames_pass_both_ways(net: Net) {
         let body: Vec<u8> = (0..bytes).map(|at| u8::try_from(at % 251).unwrap()).collect();
         let reply = caller.call(ECHO, &body, soon()).await.unwrap();
         assert!(reply == body, "{bytes} bytes came back changed");
+    }
+}
+
+async fn spliced_values_arrive_in_their_own_requests(net: Net) {
+    let service = TestService::new();
+    let server = net.serve(&service).await;
+    let caller = net.caller(&server.address);
+    let start = |value: &Bytes| {
+        caller.start_spliced(ECHO, (soon(), None), |out, splices| {
+            out.push(b'<');
+            splices.push(out.len(), value.clone());
+            out.push(b'|');
+            splices.push(out.len(), value.clone());
+            Ok(())
+        })
+    };
+    let too_large = Bytes::from(vec![0; FRAME_BYTES_MAX / 2]);
+    let mut calls = Vec::new();
+    for bytes in [3 << 20, 1, 200_000, 0, 1 << 20, 70_000usize] {
+        let value: Bytes = (bytes..2 * bytes).map(|at| u8::try_from(at % 251).unwrap()).collect();
+        calls.push((start(&value).unwrap(), value));
+        assert!(matches!(start(&too_large), Err(CallError::Fault(Fault::TooLarge { .. }))));
+        // Some requests are queued together, and some while an earlier one is half sent.
+        if bytes % 3 == 0 {
+            tokio::task::yield_now().await;
+        }
+    }
+    for (call, value) in calls {
+        assert!(call.await.unwrap() == [b"<", &value[..], b"|", &value[..]].concat(), "{} bytes", value.len());
     }
 }
 
