@@ -10,7 +10,7 @@ use ringhold_engine::{
 };
 use ringhold_model::{
     Incarnation, NodeId, RangeId,
-    wire::{Channel, Method, encode},
+    wire::{Channel, Method, SHARED_BYTES_MIN, encode},
 };
 use ringhold_rpc::{Backoff, CallError, Caller, Deadline};
 use tokio::{
@@ -149,12 +149,16 @@ impl Peer {
                 fill_bytes_max: 0,
                 tells: now - self.commit_notice_at >= COMMIT_NOTICE_INTERVAL,
             };
-            let Some(mut batch) = engine.gather(self.id, replication.base.clock.now(), limits) else { break };
+            let Some(mut batch) =
+                engine.gather_sharing(self.id, replication.base.clock.now(), limits, SHARED_BYTES_MIN)
+            else {
+                break;
+            };
             if batch.tells {
                 self.commit_notice_at = now;
             }
             let body = mem::take(&mut batch.body);
-            self.send_request(Some(batch), &body, None);
+            self.send_request(Some(batch), (&body, body.shared()), None);
         }
         if engine.has_fills(self.id) {
             self.send_chunks(engine, now);
@@ -175,7 +179,7 @@ impl Peer {
             self.shared.note_filled(batch.fill_bytes);
             let body = mem::take(&mut batch.body);
             let work = batch.fill_work.max(body.len());
-            self.send_request(Some(batch), &body, Some(work));
+            self.send_request(Some(batch), (&body, &[]), Some(work));
         }
     }
 
@@ -191,21 +195,30 @@ impl Peer {
             }
         }
         if let Ok(probe) = encode(&Request { view: engine.applied_index(), messages: Vec::new() }) {
-            self.send_request(None, &probe, None);
+            self.send_request(None, (&probe, &[]), None);
         }
     }
 
-    fn send_request(&mut self, batch: Option<Batch>, body: &[u8], fill_work: Option<usize>) {
-        let sent = Sent { batch, bytes: body.len(), fill_work, sent_at: Instant::now() };
+    /// Sends `body`, with the `shared` records at their offsets in it.
+    fn send_request(
+        &mut self,
+        batch: Option<Batch>,
+        (body, shared): (&[u8], &[(usize, Bytes)]),
+        fill_work: Option<usize>,
+    ) {
+        let bytes = body.len() + shared.iter().map(|(_, record)| record.len()).sum::<usize>();
+        let sent = Sent { batch, bytes, fill_work, sent_at: Instant::now() };
         match fill_work {
             Some(work) => self.fill_window.on_sent(work),
             None => self.in_flight += weight_of(sent.bytes),
         }
         self.shared.replication.base.pace.note_activity();
-        let call = self.caller.start(Method::Replicate, (Deadline::after(REQUEST_TIMEOUT), None), |out| {
-            out.extend_from_slice(body);
-            Ok(())
-        });
+        let call =
+            self.caller.start_spliced(Method::Replicate, (Deadline::after(REQUEST_TIMEOUT), None), |out, splices| {
+                shared.iter().for_each(|(at, record)| splices.push(out.len() + at, record.clone()));
+                out.extend_from_slice(body);
+                Ok(())
+            });
         self.requests.push(sent, async move { call?.await });
     }
 

@@ -14,6 +14,7 @@
 
 use std::borrow::Cow;
 
+use bytes::Bytes;
 use ringhold_model::{
     Version,
     config::Strategy,
@@ -233,6 +234,20 @@ impl Block {
             }
             Some(structure) => [self.0.bytes(), &structure.value()].concat().into(),
         }
+    }
+
+    /// Returns the [payload](Block::payload) without copying it, or `None` if it has to be assembled.
+    #[cold]
+    pub(crate) fn shared_payload(&self) -> Option<Bytes> {
+        struct Payload(Block);
+
+        impl AsRef<[u8]> for Payload {
+            fn as_ref(&self) -> &[u8] {
+                self.0.0.bytes()
+            }
+        }
+
+        (self.tree().is_none() && self.0.dictionary().is_none()).then(|| Bytes::from_owner(Payload(self.clone())))
     }
 
     /// Sets the version of a block that is not shared yet.

@@ -10,7 +10,7 @@ use ringhold_model::{
     config::{Backend, Strategy},
     wire::{
         WireError, decode, decode_next, encode_onto,
-        parts::{Parts, bytes, number, optional, version},
+        parts::{Parts, number, optional, version},
     },
 };
 
@@ -87,7 +87,13 @@ impl<'a> Request<'a> {
 
 impl Message<'_> {
     /// Appends the encoded message to `out`. After an error, `out` may end with a partial message.
-    pub(crate) fn write(&self, out: &mut Vec<u8>) -> Result<(), WireError> {
+    ///
+    /// If a write has stored a record, `put_record` is called in place of appending that record's bytes.
+    pub(crate) fn write(
+        &self,
+        out: &mut Vec<u8>,
+        put_record: impl FnOnce(&mut Vec<u8>, &[u8]),
+    ) -> Result<(), WireError> {
         let (effect, committed) = match &self.body {
             Body::Append { effect, committed } => (effect, committed),
             Body::Committed { seq } => {
@@ -110,7 +116,8 @@ impl Message<'_> {
             number(out, word);
         }
         record.head.iter().for_each(|word| number(out, *word));
-        bytes(out, &record.bytes);
+        number(out, record.bytes.len() as u64);
+        put_record(out, &record.bytes);
         optional(out, record.ttl_ms);
         number(out, record.accessed_at_ms);
         number(out, record.access_count.into());
@@ -253,7 +260,7 @@ mod tests {
             let message = |body| Message { range: RangeId(range), epoch: Epoch(two), membership: MembershipId(one), body };
             let request = Request { view: one, messages: bodies.map(message).into() };
             let mut whole = encode(&(one, request.messages.len())).unwrap();
-            request.messages.iter().try_for_each(|message| message.write(&mut whole)).unwrap();
+            request.messages.iter().try_for_each(|message| message.write(&mut whole, ringhold_model::wire::parts::append)).unwrap();
             prop_assert_eq!(&whole, &encode(&request).unwrap());
             prop_assert_eq!(Request::read(&whole), Ok(request.clone()));
             // The fast decoder must also agree with serde on corrupted and truncated input.

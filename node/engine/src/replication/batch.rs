@@ -6,14 +6,20 @@ use std::{
     ops::{ControlFlow, Deref},
 };
 
-use ringhold_model::{FeatureLevel, NodeId, RangeId, cluster::Member, wire::encode};
+use bytes::Bytes;
+use ringhold_model::{
+    FeatureLevel, NodeId, RangeId,
+    cluster::Member,
+    wire::{encode, parts::append},
+};
 
 use crate::{
+    records::Block,
     replica::{
         Addressee, Entry, Next,
         message::{Body, Message},
     },
-    table::{Now, RangeState, RoomRequest, Shortage, View},
+    table::{Change, Now, RangeState, RoomRequest, Shortage, View},
 };
 
 /// The largest size of a request's header in bytes: two varints, for the applied index and the number of messages.
@@ -65,6 +71,15 @@ impl Batch {
 pub struct EncodedBatch {
     bytes: Vec<u8>,
     start: usize,
+    shared: Vec<(usize, Bytes)>,
+}
+
+impl EncodedBatch {
+    /// Returns the records that [`Engine::gather_sharing`](crate::Engine::gather_sharing) has left out, in order. Each has the
+    /// offset at which it belongs between the encoded bytes.
+    pub fn shared(&self) -> &[(usize, Bytes)] {
+        &self.shared
+    }
 }
 
 thread_local! {
@@ -109,6 +124,11 @@ pub(super) struct BatchBuilder {
     hash_seed: Option<u64>,
     /// The space reserved for the header, followed by the encoded messages.
     bytes: Vec<u8>,
+    /// The size from which a written record is shared instead of copied into `bytes`.
+    pub(super) shared_bytes_min: usize,
+    /// The shared records with their offsets in `bytes`, and their total size.
+    shared: Vec<(usize, Bytes)>,
+    shared_bytes: usize,
     pub(super) fill_bytes: usize,
     pub(super) fill_work: usize,
     pub(super) tells: bool,
@@ -122,7 +142,19 @@ impl BatchBuilder {
         bytes.reserve(HEAD_BYTES + (ranges * MESSAGE_BYTES).min(limits.bytes_max));
         bytes.resize(HEAD_BYTES, 0);
         let sent = Vec::with_capacity(ranges);
-        Self { limits, now, hash_seed: None, bytes, fill_bytes: 0, fill_work: 0, tells: false, sent }
+        Self {
+            limits,
+            now,
+            hash_seed: None,
+            bytes,
+            shared_bytes_min: usize::MAX,
+            shared: Vec::new(),
+            shared_bytes: 0,
+            fill_bytes: 0,
+            fill_work: 0,
+            tells: false,
+            sent,
+        }
     }
 
     /// Leaves out the hashes of removals, if the feature level allows it.
@@ -131,7 +163,7 @@ impl BatchBuilder {
     }
 
     pub(super) fn is_full(&self) -> bool {
-        self.bytes.len() - HEAD_BYTES >= self.limits.bytes_max
+        self.bytes.len() - HEAD_BYTES + self.shared_bytes >= self.limits.bytes_max
     }
 
     /// Adds a range's pending messages to the batch, except chunks. Returns `Break` if the batch is full first.
@@ -151,6 +183,7 @@ impl BatchBuilder {
         let now_ms = self.now.mono_ms;
         let sent =
             Sent { range: part.range.id(), to, chunk: None, is_commit_notice: matches!(next, Next::Committed { .. }) };
+        let mut stored = None;
         let body = match next {
             Next::Take { applied } => Body::Take { applied },
             Next::Begin { start } => {
@@ -162,16 +195,19 @@ impl BatchBuilder {
                     debug_assert!(false, "effect {seq} is to be sent and not kept");
                     return;
                 };
-                let mut effect = effect.to_ref(*version, is_whole, now_ms);
-                effect.omit_hash(self.hash_seed);
-                Body::Append { effect, committed }
+                let mut wire = effect.to_ref(*version, is_whole, now_ms);
+                wire.omit_hash(self.hash_seed);
+                if let Change::Store(record) = &effect.change {
+                    stored = Some(&record.block);
+                }
+                Body::Append { effect: wire, committed }
             }
             Next::Committed { seq } => Body::Committed { seq },
             Next::Chunk { .. } => return debug_assert!(false, "no chunk was asked for"),
             Next::Compare { at } => Body::Compare { at, digest: part.sums.digest() },
             Next::Retire => Body::Retire,
         };
-        self.add(sent, body);
+        self.add_sharing(sent, body, stored);
     }
 
     /// Adds an eviction request for the primary of a range. Unlike other messages, it names this node's membership, not
@@ -187,9 +223,24 @@ impl BatchBuilder {
     }
 
     pub(super) fn add(&mut self, sent: Sent, body: Body<'_>) {
+        self.add_sharing(sent, body, None);
+    }
+
+    /// Adds a message. `stored` is the record that it stores, if any.
+    fn add_sharing(&mut self, sent: Sent, body: Body<'_>, stored: Option<&Block>) {
         let Sent { range, to, .. } = sent;
         let message = Message { range, epoch: to.epoch, membership: to.member.membership, body };
-        message.write(&mut self.bytes).expect("a message has nothing that cannot be written");
+        let put_record = |out: &mut Vec<u8>, bytes: &[u8]| match stored
+            .filter(|_| bytes.len() >= self.shared_bytes_min)
+            .and_then(Block::shared_payload)
+        {
+            Some(shared) => {
+                self.shared_bytes += shared.len();
+                self.shared.push((out.len(), shared));
+            }
+            None => append(out, bytes),
+        };
+        message.write(&mut self.bytes, put_record).expect("a message has nothing that cannot be written");
         self.sent.push(sent);
     }
 
@@ -202,7 +253,8 @@ impl BatchBuilder {
         let head = encode(&(view, self.sent.len())).expect("numbers can be written");
         let start = HEAD_BYTES - head.len();
         self.bytes[start..HEAD_BYTES].copy_from_slice(&head);
-        let body = EncodedBatch { bytes: self.bytes, start };
+        self.shared.iter_mut().for_each(|(at, _)| *at -= start);
+        let body = EncodedBatch { bytes: self.bytes, start, shared: self.shared };
         Some(Batch {
             body,
             fill_bytes: self.fill_bytes as u64,
@@ -222,7 +274,7 @@ mod tests {
 
     #[test]
     fn the_buffer_of_a_sent_batch_serves_the_next_one() {
-        let mut in_batch = EncodedBatch { bytes: vec![0; 100_000], start: 0 };
+        let mut in_batch = EncodedBatch { bytes: vec![0; 100_000], start: 0, shared: Vec::new() };
         drop(mem::take(&mut in_batch));
         drop(in_batch);
         let limits = GatherLimits { bytes_max: 100, fill_bytes_max: 0, tells: false };
