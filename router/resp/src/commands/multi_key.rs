@@ -1,7 +1,7 @@
 //! `MGET`, `MSET`, `DEL`, `UNLINK`, `EXISTS` and `TOUCH` outside a transaction. Their keys are sent to all primaries at
 //! once and take no holds, so the commands are fast, but atomic only per key.
 
-use std::mem;
+use std::{borrow::Cow, collections::BTreeMap, mem};
 
 use bytes::Bytes;
 use ringhold_commands::{Error, Reply, Value};
@@ -60,24 +60,32 @@ async fn count<'k>(
 }
 
 async fn mget(cx: &Context<'_>, args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
-    let (mut found, mut room) = (vec![None; args.len()], reply.bytes_max.saturating_sub(reply.out.len()));
-    let mut on_outcome = |at: usize, outcome: Outcome<'_>| match outcome {
-        Outcome::Hit(item) if !item.data_type.is_structure() => {
-            room = room.checked_sub(item.value.len()).ok_or(REPLY_TOO_LARGE)?;
-            found[at] = Some(Value { kind: item.data_type, stored: item.value }.bytes().into_owned());
-            Ok(())
+    let mut room = reply.bytes_max.saturating_sub(reply.out.len());
+    // Values are appended as they arrive. Those that arrive before an earlier key's retry wait in `early`.
+    let (mut next, mut early) = (0, BTreeMap::<usize, Option<Vec<u8>>>::new());
+    reply.array(args.len());
+    let mut on_outcome = |at: usize, outcome: Outcome<'_>| {
+        let value = match outcome {
+            Outcome::Hit(item) if !item.data_type.is_structure() => {
+                room = room.checked_sub(item.value.len()).ok_or(REPLY_TOO_LARGE)?;
+                Some(Value { kind: item.data_type, stored: item.value }.bytes())
+            }
+            Outcome::Hit(_) | Outcome::Miss => None,
+            outcome => return Err(unexpected(&outcome)),
+        };
+        if at != next {
+            early.insert(at, value.map(Cow::into_owned));
+            return Ok(());
         }
-        Outcome::Hit(_) | Outcome::Miss => Ok(()),
-        outcome => Err(unexpected(&outcome)),
+        reply.bulk_or_null(value.as_deref());
+        next += 1;
+        while let Some(value) = early.remove(&next) {
+            reply.bulk_or_null(value.as_deref());
+            next += 1;
+        }
+        Ok(())
     };
     each(cx, keys(args, 1), Reads::Fresh, &|_| Action::Get, &mut on_outcome).await?;
-    reply.array(found.len());
-    for value in found {
-        match value {
-            Some(value) => reply.bulk(&value),
-            None => reply.null(),
-        }
-    }
     if reply.is_full() { Err(REPLY_TOO_LARGE) } else { Ok(()) }
 }
 
