@@ -8,12 +8,12 @@
 //! The primary also declines the later commands on the script's declared key, which keeps them in order. So only
 //! commands on that key may follow a script in a batch.
 
-use std::{borrow::Cow, collections::HashMap, time::Duration};
+use std::{borrow::Cow, collections::HashMap, ptr, sync::OnceLock, time::Duration};
 
 use bytes::Bytes;
 use futures_util::future::{join, join_all};
 use ringhold_commands::{CommandSpec, Error, Reply};
-use ringhold_model::wire::Action;
+use ringhold_model::{value::Kind, wire::Action};
 use ringhold_router_core::{
     cache::{Access, CommandProgram, Failure, Independent, Operation, Outcome, Reads, Reason, Subject},
     usage::{self, CommandName},
@@ -44,6 +44,8 @@ pub(super) struct BatchCommand<'r> {
     pub(super) known: &'static Known,
     pub(super) request: &'r Request,
     route: Route<'r>,
+    /// The node's response, if it is large and the command is alone in its batch.
+    response: OnceLock<Bytes>,
 }
 
 enum Route<'r> {
@@ -97,6 +99,15 @@ impl Operation for BatchCommand<'_> {
     fn command(&self) -> Option<&'static str> {
         Some(self.known.name)
     }
+
+    fn shared_value(&self) -> Option<Bytes> {
+        let Route::Direct(_, Action::Set { record, .. }, _) = &self.route else { return None };
+        self.request.args.iter().find(|arg| ptr::eq(&arg[..], record.value)).cloned()
+    }
+
+    fn share_response(&self, response: &Bytes) {
+        self.response.get_or_init(|| response.clone());
+    }
 }
 
 /// How a command uses its keys.
@@ -135,7 +146,18 @@ impl<'r> BatchCommand<'r> {
         if cx.session.watched.has_missing() && route.hides_watched_key(cx, args, known) {
             return None;
         }
-        Some(Self { known, request, route })
+        Some(Self { known, request, route, response: OnceLock::new() })
+    }
+
+    /// Returns the string that a `GET` has found, if it can be sent straight from the node's response.
+    fn large_value(&self, outcome: &Outcome<'_>) -> Option<Bytes> {
+        let (response, "get", Route::Direct(..), Outcome::Hit(item)) =
+            (self.response.get()?, self.known.name, &self.route, outcome)
+        else {
+            return None;
+        };
+        let is_plain = matches!(item.data_type, Kind::Text | Kind::Bytes);
+        (is_plain && response.as_ptr_range().contains(&item.value.as_ptr())).then(|| response.slice_ref(item.value))
     }
 
     fn key_use(&self) -> Use {
@@ -248,6 +270,12 @@ pub(super) async fn run(
             }
             _ => None,
         };
+        if let Some(value) = part.large_value(&outcome) {
+            cx.observe(&part.request.args[1], &outcome);
+            let reply_bytes = bulk_header(value.len()).len() + value.len() + 2;
+            cx.record_outcome(Some(part.known), part.request, (reply_bytes, None), stopwatch.read());
+            return backlog.push(Some(Backlog::LargeValue(value)));
+        }
         if at == replied && again.is_none() {
             replied += 1;
             return write_reply(cx, part, outcome, reply, stopwatch.read());
@@ -278,6 +306,11 @@ pub(super) async fn run(
         compounds.into_iter().for_each(|(at, state)| backlog[at] = Some(state));
     }
     backlog.into_iter().flatten().collect()
+}
+
+/// Returns the line that precedes a bulk string of this length.
+pub(super) fn bulk_header(length: usize) -> String {
+    format!("${length}\r\n")
 }
 
 fn write_reply(

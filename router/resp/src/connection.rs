@@ -25,7 +25,7 @@ use super::{
     pipeline,
     pubsub::Closed,
     request::{Bounds, Parser, Request},
-    session::Session,
+    session::{Backlog, Session},
 };
 
 /// The size in bytes at which buffered replies are flushed, even if more requests are waiting.
@@ -177,7 +177,12 @@ impl<S: Stream> Connection<'_, S> {
                     Box::pin(blocked.finish(&mut cx, &mut self.io, &mut self.reply)).await;
                     clients::update_flags(&mut self.session);
                 }
-                if self.reply.out.len() >= OUT_BYTES {
+                if let Some(Backlog::LargeValue(value)) =
+                    self.session.backlog.pop_front_if(|next| matches!(next, Backlog::LargeValue(_)))
+                {
+                    rest = &rest[1..];
+                    Box::pin(self.send_with_value(value)).await?;
+                } else if self.reply.out.len() >= OUT_BYTES {
                     self.send().await?;
                 }
             }

@@ -81,24 +81,29 @@ impl Context<'_> {
     }
 
     /// Records a finished command in the metrics, the accounts, the slow log and the access log.
-    pub(super) fn record(
-        &self,
-        known: Option<&Known>,
-        request: &Request,
-        reply: &[u8],
-        (start, duration): (Instant, Duration),
-    ) {
-        let shared = &self.front.shared;
+    pub(super) fn record(&self, known: Option<&Known>, request: &Request, reply: &[u8], timing: (Instant, Duration)) {
         let code = reply.strip_prefix(b"-").map(|error| {
             let code = error.split(|byte| matches!(byte, b' ' | b'\r')).next().unwrap_or_default();
             std::str::from_utf8(code).unwrap_or("ERR")
         });
+        self.record_outcome(known, request, (reply.len(), code), timing);
+    }
+
+    /// Like [`Context::record`], given the length of the reply and its error code.
+    pub(super) fn record_outcome(
+        &self,
+        known: Option<&Known>,
+        request: &Request,
+        (reply_bytes, code): (usize, Option<&str>),
+        (start, duration): (Instant, Duration),
+    ) {
+        let shared = &self.front.shared;
         shared.metrics.record_command(known.map(|known| known.number), code.is_none());
         code.into_iter().for_each(usage::count_error);
         let command = known.map_or(CommandName::OTHER, |known| CommandName::redis(known.name));
         let received = request.bytes as u64;
         let finished =
-            Finished { command, start, duration, received, sent: reply.len() as u64, is_failed: code.is_some() };
+            Finished { command, start, duration, received, sent: reply_bytes as u64, is_failed: code.is_some() };
         usage::finish_command(finished, || slow_log_details(known, request, code.is_some()));
         if let Some(access) = shared.access.as_ref().filter(|access| access.includes(code.is_some(), duration)) {
             let key = known.and_then(|known| known.keys().of(&request.args[1..]).next());

@@ -18,8 +18,9 @@ use crate::{
     session::{Backlog, Session},
 };
 
-/// Runs requests and appends their replies, until a request ends the connection or blocks, or the replies exceed
-/// `out_max` bytes. Returns the remaining requests, which must be the first ones of the next call.
+/// Runs requests and appends their replies, until a request ends the connection or blocks, its reply is a
+/// [large value](Backlog::LargeValue), or the replies exceed `out_max` bytes. Returns the remaining requests, which must
+/// be the first ones of the next call.
 pub(super) async fn run<'r>(
     cx: &mut Context<'_>,
     requests: &'r [Request],
@@ -36,6 +37,7 @@ pub(super) async fn run<'r>(
                 rest = &rest[1..];
                 continue;
             }
+            Some(Backlog::LargeValue(_)) => break,
             Some(_) => backlog.iter().take_while(|state| matches!(state, Backlog::RetryInBatch)).count(),
             None if cx.session.queue.is_some() => 0,
             None => rest.len(),

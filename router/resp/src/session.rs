@@ -85,6 +85,8 @@ pub(super) struct Session {
 pub(super) enum Backlog {
     /// The command has finished with this reply, which waits for the replies of earlier commands.
     Finished(Vec<u8>),
+    /// The command's reply is this bulk string, which is a part of a node's response and must be sent or copied at once.
+    LargeValue(Bytes),
     /// The command was not executed, and can be retried in the next batch.
     RetryInBatch,
     /// The command was not executed, and must be retried outside a batch.

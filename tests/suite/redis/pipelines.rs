@@ -32,6 +32,16 @@ async fn values_that_no_node_can_answer_in_one_reply_come_all_the_same() {
     (0..80).for_each(|n| _ = pipe.cmd("GET").arg(format!("large:{}", n % 40)));
     let values: Vec<String> = pipe.query_async(&mut redis).await.unwrap();
     assert!(values.len() == 80 && values.iter().enumerate().all(|(n, found)| *found == value(n % 40)));
+    // Between other commands, each read is a batch of its own. Together they exceed what the socket accepts at once.
+    pipe.clear();
+    (0..40).for_each(|n| _ = pipe.cmd("GET").arg(format!("large:{n}")).cmd("PING"));
+    let replies: Vec<String> = pipe.query_async(&mut redis).await.unwrap();
+    assert!(replies.into_iter().eq((0..40).flat_map(|n| [value(n), "PONG".to_owned()])));
+    // The last reads of the first key need a second round trip, so the values after them arrive early.
+    let numbers: Vec<usize> = [0; 35].into_iter().chain([40]).chain(1..9).collect();
+    let keys: Vec<_> = numbers.iter().map(|n| format!("large:{n}")).collect();
+    let values: Vec<Option<String>> = cmd("MGET").arg(keys).query_async(&mut redis).await.unwrap();
+    assert!(values.into_iter().eq(numbers.into_iter().map(|n| (n < 40).then(|| value(n)))));
     for n in 0..40 {
         cmd("DEL").arg(format!("large:{n}")).exec_async(&mut redis).await.unwrap();
     }

@@ -52,6 +52,20 @@ async fn when_the_leader_is_gone_every_key_is_read_and_written_and_copies_are_re
     survive(cluster, victim).await;
 }
 
+#[tokio::test]
+async fn large_values_that_were_replicated_between_small_ones_survive() {
+    let mut cluster = Cluster::start_with(rehome_soon()).await;
+    let api = cluster.api();
+    let value = |n: usize| json!(format!("{n:02}").repeat(if n.is_multiple_of(3) { 70_000 + n } else { n }));
+    let items: Vec<Value> = (0..36).map(|n| json!({"key": key(n), "value": value(n)})).collect();
+    assert_eq!(api.post("/api/cache/set-batch", &json!(items)).await.ok()["failed_count"], 0);
+    let victim = cluster.follower().await;
+    cluster.nodes[victim].kill();
+    let read_every_key = async || Some(read(&api, 36).await).filter(|(_, failed)| *failed == 0);
+    let (values, _) = wait::until("every key to be read", read_every_key).await;
+    assert!(values.into_iter().eq((0..36).map(|n| Some(value(n)))));
+}
+
 fn needing(min_in_sync: u8) -> SettingsPatch {
     // An unreachable node stays a member of idle ranges for `reset_after_s`, so keep that short.
     SettingsPatch { min_in_sync: Some(min_in_sync), reset_after_s: Some(1), ..SettingsPatch::default() }

@@ -6,12 +6,13 @@
 
 use std::{
     future::poll_fn,
-    io,
+    io::{self, IoSlice},
     pin::Pin,
     task::{Poll, ready},
     time::Duration,
 };
 
+use bytes::Bytes;
 use ringhold_commands::Error;
 use ringhold_router_core::{
     connections::Stream,
@@ -23,6 +24,7 @@ use tokio::{
 };
 
 use super::{Connection, OUT_BYTES, REQUESTS_MAX};
+use crate::batch::bulk_header;
 
 /// The maximum number of request bytes that are buffered while the client is not reading its replies.
 const INBOX_BYTES_MAX: usize = 256 * 1024 * 1024;
@@ -43,6 +45,24 @@ impl<S: Stream> Connection<'_, S> {
         if self.reply.out.is_empty() {
             return Ok(false);
         }
+        self.send_and_flush().await
+    }
+
+    /// Sends all buffered replies, and then a bulk string. Only what the socket does not accept at once is copied.
+    pub(super) async fn send_with_value(&mut self, value: Bytes) -> io::Result<bool> {
+        self.reply.out.extend_from_slice(bulk_header(value.len()).as_bytes());
+        let mut slices = [&self.reply.out[..], &value, b"\r\n"].map(IoSlice::new);
+        let polled = poll_fn(|context| Poll::Ready(Pin::new(&mut self.io).poll_write_vectored(context, &slices))).await;
+        let mut unsent = &mut slices[..];
+        if let Poll::Ready(written) = polled {
+            IoSlice::advance_slices(&mut unsent, written?);
+        }
+        self.reply.out = unsent.iter().map(|slice| &slice[..]).collect::<Vec<_>>().concat();
+        drop(value);
+        self.send_and_flush().await
+    }
+
+    async fn send_and_flush(&mut self) -> io::Result<bool> {
         let (before, mut sent) = (self.io.inbox.len(), 0);
         while !self.write_from(&mut sent, true).await? {
             Box::pin(self.handle_full_inbox(&mut sent)).await?;

@@ -3,7 +3,7 @@
 use ringhold_model::{
     FeatureLevel,
     config::Backend,
-    wire::{Action, Method, PointFrame, PointOp, PointOptions},
+    wire::{Action, Method, PointFrame, PointOp, PointOptions, SHARED_BYTES_MIN, parts::append},
 };
 use ringhold_rpc::{CallError, PendingCall};
 use tokio::time::Instant;
@@ -73,7 +73,7 @@ impl Batch<'_> {
             false if options != 0 && view.state.level >= FeatureLevel::POINT_OPTIONS => Method::PointWith,
             false => Method::Point,
         };
-        connection.data.start(method, (self.scope.deadline, Some(slow_at)), |out| {
+        connection.data.start_spliced(method, (self.scope.deadline, Some(slow_at)), |out, splices| {
             if method == Method::PointWith {
                 out.push(options);
             }
@@ -96,7 +96,12 @@ impl Batch<'_> {
                         _ => {}
                     }
                 }
-                op.write(out)
+                op.write_with(out, |out, value| {
+                    match (value.len() >= SHARED_BYTES_MIN).then(|| self.ops.shared_value(at)) {
+                        Some(Some(shared)) => splices.push(out.len(), shared),
+                        _ => append(out, value),
+                    }
+                })
             })?;
             if !removers.is_empty() {
                 append_attribution(view, &removers, out);

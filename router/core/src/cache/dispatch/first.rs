@@ -10,7 +10,7 @@ use std::{
     task::{Context, Poll},
 };
 
-use ringhold_model::{NodeId, config::Backend};
+use ringhold_model::{NodeId, config::Backend, wire::SHARED_BYTES_MIN};
 use ringhold_rpc::{CallError, PendingCall, Progress};
 use smallvec::SmallVec;
 use tokio::time::Instant;
@@ -190,6 +190,9 @@ impl FirstAttempt {
             };
             match outcome.and_then(|frame| Response::open(frame, sub_batch.operations)) {
                 Ok(response) => {
+                    if response.frame().len() >= SHARED_BYTES_MIN && self.routes.len() == 1 {
+                        batch.ops.share_response(response.frame());
+                    }
                     batch.dispatcher.note_response(
                         &sent.connection,
                         sub_batch.operations,

@@ -23,6 +23,10 @@ impl Response {
         if results == operations { Ok(Self { frame, at }) } else { Err(CallError::Lost) }
     }
 
+    pub(super) const fn frame(&self) -> &Bytes {
+        &self.frame
+    }
+
     /// Passes the next result to `on_outcome`. Returns `false` without advancing if the operation failed or its result
     /// cannot be decoded.
     pub(super) fn deliver(&mut self, on_outcome: impl FnOnce(Outcome<'_>)) -> bool {

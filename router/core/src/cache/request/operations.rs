@@ -106,6 +106,15 @@ pub trait Operations: Sync {
     fn command(&self, _at: usize) -> Option<&'static str> {
         None
     }
+
+    /// Returns the value that the action at index `at` stores, if it can be shared. A large value is then not copied.
+    fn shared_value(&self, _at: usize) -> Option<Bytes> {
+        None
+    }
+
+    /// Receives a large response to a single operation, before the outcome that borrows from it. A front end can then send
+    /// the value without copying it. It must not keep the response for long, because that is a part of a connection's buffer.
+    fn share_response(&self, _response: &Bytes) {}
 }
 
 /// The reaction of an operation when a transaction holds its key.
@@ -146,6 +155,14 @@ impl Operations for Independent<'_> {
     fn command(&self, at: usize) -> Option<&'static str> {
         self.0.command(at)
     }
+
+    fn shared_value(&self, at: usize) -> Option<Bytes> {
+        self.0.shared_value(at)
+    }
+
+    fn share_response(&self, response: &Bytes) {
+        self.0.share_response(response);
+    }
 }
 
 /// Marks operations whose reads want only strings, so that a structure is returned without its members.
@@ -181,6 +198,14 @@ pub trait Operation: Sync {
     fn command(&self) -> Option<&'static str> {
         None
     }
+
+    /// See [`Operations::shared_value`].
+    fn shared_value(&self) -> Option<Bytes> {
+        None
+    }
+
+    /// See [`Operations::share_response`].
+    fn share_response(&self, _response: &Bytes) {}
 }
 
 /// A batch entry that could not be parsed keeps its index and is skipped.
@@ -209,6 +234,14 @@ impl<O: Operation> Operations for &[O] {
 
     fn command(&self, at: usize) -> Option<&'static str> {
         self[at].command()
+    }
+
+    fn shared_value(&self, at: usize) -> Option<Bytes> {
+        self[at].shared_value()
+    }
+
+    fn share_response(&self, response: &Bytes) {
+        self.iter().for_each(|op| op.share_response(response));
     }
 }
 
