@@ -76,6 +76,7 @@ pub struct Router {
     tls: Option<Arc<Tls>>,
     shed_after: Duration,
     trusted: Trusted,
+    purge: fn(),
 }
 
 impl Router {
@@ -110,6 +111,7 @@ impl Router {
             tls,
             shed_after: fair::SHED_AFTER,
             trusted: Trusted::default(),
+            purge: || {},
         })
     }
 
@@ -117,6 +119,13 @@ impl Router {
     #[must_use]
     pub const fn shedding_after(mut self, overload: Duration) -> Self {
         self.shed_after = overload;
+        self
+    }
+
+    /// Sets the function that returns the calling thread's freed memory to the system. It is called once the routes are built.
+    #[must_use]
+    pub const fn purging_with(mut self, purge: fn()) -> Self {
+        self.purge = purge;
         self
     }
 
@@ -137,7 +146,7 @@ impl Router {
 
     /// Serves until `cancel` is triggered and the shutdown delay has passed, then drains. Blocks the calling thread.
     pub fn run(self, cancel: CancellationToken) -> Result<(), BuildError> {
-        let Self { options, listeners, view, tls, shed_after, trusted, .. } = self;
+        let Self { options, listeners, view, tls, shed_after, trusted, purge, .. } = self;
         let (access, writer) = options.access_log.then(AccessLog::start).transpose()?.unzip();
         let access = access.map(|access| access.only_failed_or_slower_than(options.access_log_slow_after));
         let commands = if options.redis.is_some() { ringhold_resp::command_names() } else { Vec::new() };
@@ -161,6 +170,7 @@ impl Router {
             shared: shared.clone(),
             shed_after,
         };
+        purge();
         let control = runtime::Builder::new_current_thread().enable_all().build()?;
         let poll_cancel = CancellationToken::new();
         let ran = thread::scope(|scope| {

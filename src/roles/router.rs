@@ -6,7 +6,7 @@ use ringhold_router::{Options, Router};
 use tokio_util::sync::CancellationToken;
 
 use super::{inside::Inside, port};
-use crate::settings::RouterSettings;
+use crate::{memory, settings::RouterSettings};
 
 /// Builds the router, logs its addresses, and runs it until `cancel` is triggered. The router then drains.
 pub(super) fn run(settings: &RouterSettings, cancel: &CancellationToken) -> anyhow::Result<()> {
@@ -16,6 +16,7 @@ pub(super) fn run(settings: &RouterSettings, cancel: &CancellationToken) -> anyh
         inside: Inside::of_router(settings.internal_tls.as_ref())?.tls,
         ..settings.options.clone()
     })?
+    .purging_with(memory::purge)
     .trusting(settings.trust.clone())?;
     tracing::info!(address = %router.address(), "the router serves the REST API");
     if let Some(address) = router.redis_address() {

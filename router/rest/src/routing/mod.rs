@@ -63,6 +63,7 @@ impl Common {
         let document = openapi(limits, shared.admission.is_on).to_json().unwrap_or_default();
         let definitions = table::definitions(limits, document.into());
         let routes = definitions.into_iter().fold(axum::Router::new(), |routes, endpoint| endpoint.route(routes));
+        table::prepare();
         Self { routes }
     }
 }

@@ -50,6 +50,11 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
     definitions(&Limits::default(), Bytes::new()).into_iter().map(entry).collect()
 });
 
+/// Builds the table of routes now. Otherwise the first request would, and its worker would keep the megabytes that this takes.
+pub(super) fn prepare() {
+    LazyLock::force(&ROUTES);
+}
+
 /// Returns the endpoint and its required permission, if the request is for one of the busiest item endpoints.
 pub(crate) fn hot_endpoint(method: &Method, path: &str) -> Option<(ItemEndpoint, Permission)> {
     // The busiest endpoints are at the start of the list, so the search stops after them.
