@@ -50,7 +50,11 @@ pub(crate) fn root_cause(error: &reqwest::Error) -> String {
     while let Some(source) = deepest.source() {
         deepest = source;
     }
-    deepest.to_string()
+    match deepest.to_string() {
+        // The response to plain HTTP on a TLS port is a TLS alert. hyper has no method to tell this error from others.
+        cause if cause == "invalid HTTP version parsed" => "it may use TLS; try https:// instead of http://".to_owned(),
+        cause => cause,
+    }
 }
 
 /// Explains a response with an HTTP error status.

@@ -126,14 +126,15 @@ async fn every_command_says_why_tls_failed() {
     for flags in [&with_ca[..], &mutual, &[]] {
         fleet.add_router(flags, &[]).await;
     }
-    for (router, host, trusted, advice) in [
-        (0, "localhost", "ca.pem", "CA:FALSE"),
-        (1, "localhost", "ca.pem", "with --ca-file"),
-        (1, "127.0.0.1", "leaf.pem", "subjectAltName"),
-        (1, "localhost", "leaf.pem", "--client-cert-file"),
-        (2, "localhost", "leaf.pem", "try http://"),
+    for (router, origin, trusted, advice) in [
+        (0, "https://localhost", "ca.pem", "CA:FALSE"),
+        (1, "https://localhost", "ca.pem", "with --ca-file"),
+        (1, "https://127.0.0.1", "leaf.pem", "subjectAltName"),
+        (1, "https://localhost", "leaf.pem", "--client-cert-file"),
+        (2, "https://localhost", "leaf.pem", "try http://"),
+        (1, "http://localhost", "leaf.pem", "try https://"),
     ] {
-        let url = format!("https://{host}:{}", fleet.routers()[router].address().port());
+        let url = format!("{origin}:{}", fleet.routers()[router].address().port());
         for arguments in [&["get", "a"][..], &["doctor"], &["health", &url]] {
             let ran = run(fleet.folder(), &url, &[arguments, &["--ca-file", trusted]].concat());
             assert!(ran.code == Some(1) && ran.text.contains(advice), "{arguments:?} should say {advice}: {ran:?}");
