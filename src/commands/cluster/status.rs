@@ -128,6 +128,12 @@ pub(in crate::commands) fn notes(status: &Status) -> Vec<String> {
         lines.push(format!("mode    maintenance for another {}: nodes that are down keep their ranges; `ringhold cluster maintenance off` ends it",
 span(status.maintenance.seconds_left.into())));
     }
+    if status.leader.is_none() && status.nodes.iter().all(|node| node.state == "down") {
+        lines.push(
+            "router  reaches no node of its cluster; if the nodes have formed a new one, restart every router"
+                .to_owned(),
+        );
+    }
     // A node that was rolled back exits before it talks to any other, so it looks like any node that is down.
     if status.feature_level >= FeatureLevel::START_TOKENS.0 && status.nodes.iter().any(|node| node.state == "down") {
         lines.push(format!(

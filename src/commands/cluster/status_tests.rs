@@ -79,6 +79,16 @@ fn without_a_leader_nothing_is_advised_that_needs_one() {
     });
     assert!(text.contains("cluster recover") && !text.contains("cluster remove"), "{text}");
     assert!(text.contains("1 d 0 h  ?"), "who votes is not known: {text}");
+    assert!(!text.contains("restart every router"), "{text}");
+}
+
+#[test]
+fn a_router_that_reaches_no_node_may_have_outlived_its_cluster() {
+    let text = shown(|status| {
+        status["leader"] = serde_json::Value::Null;
+        status["nodes"].as_array_mut().unwrap().iter_mut().for_each(|node| node["state"] = "down".into());
+    });
+    assert!(text.contains("restart every router"), "{text}");
 }
 
 #[test]
