@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use rand::{Rng as _, seq::IndexedRandom as _};
 use ringhold_model::{
     FeatureLevel, NodeId,
-    cluster::{Command, Outcome, Proposal, Rejection, Reply, RequestId},
+    cluster::{Command, NodeState, Outcome, Proposal, Rejection, Reply, RequestId},
     wire::{Channel, Fault, Method, ProposeReply, ProposeRequest},
 };
 use ringhold_rpc::Deadline;
@@ -171,7 +171,9 @@ pub(crate) async fn propose_through(
 /// Makes one attempt to append or forward a proposal. Returns `None` if the caller should retry.
 async fn attempt(shared: &Shared, proposal: &Proposal, deadline: Deadline, hops: u8) -> Option<ProposalResult> {
     let me = shared.me();
-    let leader = shared.leader();
+    // No leader contacts a removed node, so the one that it remembers may be long gone.
+    let is_outdated = |leader: &NodeId| Some(*leader) != me.node && is_removed(shared) && !shared.hears_leader();
+    let leader = shared.leader().filter(|leader| !is_outdated(leader));
     match (&me.raft, leader) {
         (Some(raft), Some(leader)) if Some(leader) == me.node => write(shared, raft, proposal, deadline).await,
         (_, Some(leader)) if hops < HOPS_MAX => forward(shared, leader, proposal, deadline, hops + 1).await,
@@ -184,6 +186,12 @@ async fn attempt(shared: &Shared, proposal: &Proposal, deadline: Deadline, hops:
         }
         _ => None,
     }
+}
+
+/// Returns whether the newest known state lists this node as removed, or not at all.
+fn is_removed(shared: &Shared) -> bool {
+    let state = shared.view.state();
+    shared.me().node.and_then(|node| state.nodes.get(&node)).is_none_or(|node| node.state == NodeState::Gone)
 }
 
 async fn write(shared: &Shared, raft: &Raft, proposal: &Proposal, deadline: Deadline) -> Option<ProposalResult> {

@@ -128,3 +128,18 @@ async fn a_removed_node_joins_afresh_only_if_it_is_told_to() {
     let set_aside = format!("removed-{}-{removed}/identity", fleet.cluster().await["cluster"].as_str().unwrap());
     assert!(fleet.members[number].data.join(set_aside).is_file());
 }
+
+#[tokio::test]
+async fn a_removed_node_learns_of_its_removal_after_its_last_leader_has_gone() {
+    let mut fleet = Fleet::start().await;
+    let number = fleet.join(&[0, 1, 2]);
+    fleet.wait_ready(number).await;
+    fleet.wait_settled().await;
+    let (removed, leader) = (fleet.id(number).await, fleet.leader().await);
+    fleet.terminate(number);
+    fleet.api().post(&format!("/api/cluster/nodes/{removed}/remove"), &json!({"force": true})).await.ok();
+    fleet.kill(&[leader]);
+    fleet.start_nodes(&[number]);
+    assert!(!fleet.wait_end(number).success());
+    assert!(fleet.log(number).contains("was removed for good"), "{}", fleet.log(number));
+}
