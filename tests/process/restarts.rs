@@ -138,7 +138,12 @@ async fn a_removed_node_learns_of_its_removal_after_its_last_leader_has_gone() {
     let (removed, leader) = (fleet.id(number).await, fleet.leader().await);
     fleet.terminate(number);
     fleet.api().post(&format!("/api/cluster/nodes/{removed}/remove"), &json!({"force": true})).await.ok();
+    // Until then, the next leader would still contact the node.
+    let has_left = async || fleet.log(leader).contains("leave the membership").then_some(());
+    wait::until("the node to leave Raft's membership", has_left).await;
+    let former = fleet.id(leader).await;
     fleet.kill(&[leader]);
+    wait::until("the next leader", async || fleet.cluster().await["leader"].as_u64().filter(|id| *id != former)).await;
     fleet.start_nodes(&[number]);
     assert!(!fleet.wait_end(number).success());
     assert!(fleet.log(number).contains("was removed for good"), "{}", fleet.log(number));
