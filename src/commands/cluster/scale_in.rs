@@ -1,6 +1,8 @@
 //! The `cluster scale-in` command, which removes the highest-numbered nodes of a Kubernetes StatefulSet without losing
 //! items. It can be run again after an interruption.
 
+use std::time::{Duration, Instant};
+
 use reqwest::Method;
 use ringhold_model::{cluster::Sample, config::CacheConfig};
 use serde::Deserialize;
@@ -17,6 +19,10 @@ use crate::{
     failure::Failure,
     output::print_line,
 };
+
+/// The time for which nodes may lack a lease after a removal. If the removed node was the leader, its successor knows no leases
+/// at first.
+const SUCCESSION_MAX: Duration = Duration::from_secs(10);
 
 /// The limits of each node, where 0 means unlimited.
 #[derive(Clone, Copy, Debug, Deserialize)]
@@ -43,7 +49,7 @@ pub(super) async fn scale_in(arguments: &ScaleInArgs, client: &Client) -> Result
         }
         // This also covers a node that an interrupted run has removed.
         if let Some(removed) = status.gone.iter().find(|id| status.voters.contains(id)) {
-            wait::until_without_vote(*removed, client).await?;
+            settle(*removed, client).await?;
             continue;
         }
         let Some(node) = next_surplus(arguments, &status)? else {
@@ -63,8 +69,21 @@ pub(super) async fn scale_in(arguments: &ScaleInArgs, client: &Client) -> Result
             wait::until_empty(node.id, client).await?;
         }
         nodes::change(Method::POST, node.id, "/remove", json!({"force": !node.is_alive}), client).await?;
-        wait::until_without_vote(node.id, client).await?;
+        settle(node.id, client).await?;
     }
+}
+
+/// Waits until a removed node has lost its vote, and until the others have recovered from a change of the leader.
+async fn settle(removed: u64, client: &Client) -> Result<(), Failure> {
+    wait::until_without_vote(removed, client).await?;
+    let end = Instant::now() + SUCCESSION_MAX;
+    wait::until_true("the leader changes", client, |status| has_settled(status) || Instant::now() >= end).await
+}
+
+/// Returns whether a remaining node is the leader, and has granted a lease to every node that is alive.
+fn has_settled(status: &Status) -> bool {
+    status.nodes.iter().any(|node| Some(node.id) == status.leader)
+        && status.nodes.iter().all(|node| !node.is_alive || node.has_lease == Some(true))
 }
 
 /// Reads the configuration of the namespace `default`, which limits a whole node.
@@ -151,6 +170,18 @@ mod tests {
             [next("cache-node", 3), next("cache-node", 11), next("cache", 3)],
             [Some(Some(10)), Some(None), None]
         );
+    }
+
+    #[test]
+    fn a_removal_has_settled_once_a_remaining_leader_has_granted_all_leases() {
+        let mut status = cluster(&[0, 1, 2]);
+        status.leader = Some(17);
+        assert!(!has_settled(&status), "the removed node still leads");
+        status.leader = Some(20);
+        status.nodes[1].has_lease = Some(false);
+        assert!(!has_settled(&status));
+        status.nodes[1].is_alive = false;
+        assert!(has_settled(&status), "waiting would not help a node that is down");
     }
 
     #[test]

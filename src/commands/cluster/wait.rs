@@ -35,11 +35,18 @@ pub(super) async fn until_empty(node: u64, client: &Client) -> Result<(), Failur
 }
 
 pub(super) async fn until_without_vote(node: u64, client: &Client) -> Result<(), Failure> {
-    until(client, |status| {
-        let is_done = status.leader.is_some() && !status.voters.is_empty() && !status.voters.contains(&node);
-        Ok(if is_done { Step::Done } else { Step::InProgress(format!("node {node} still has a vote")) })
-    })
-    .await
+    let is_done =
+        |status: &Status| status.leader.is_some() && !status.voters.is_empty() && !status.voters.contains(&node);
+    until_true(&format!("node {node} still has a vote"), client, is_done).await
+}
+
+/// Waits until `is_done` holds, and shows `meanwhile`.
+pub(super) async fn until_true(
+    meanwhile: &str,
+    client: &Client,
+    is_done: impl Fn(&Status) -> bool,
+) -> Result<(), Failure> {
+    until(client, |status| Ok(if is_done(status) { Step::Done } else { Step::InProgress(meanwhile.to_owned()) })).await
 }
 
 #[derive(Debug, PartialEq, Eq)]
