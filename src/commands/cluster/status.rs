@@ -180,7 +180,8 @@ pub(in crate::commands) fn ranges(ranges: &Ranges) -> String {
     let mut parts = vec![format!("{} in all, {} fully replicated", ranges.total, ranges.full)];
     let notes = [
         (ranges.under_replicated, "lack a replica"),
-        (ranges.single_copy, "have one replica"),
+        // The API's count includes the ranges whose last replica is down.
+        (ranges.single_copy.saturating_sub(ranges.without_living_member), "have one replica"),
         (ranges.pending, "being filled"),
         (ranges.taking_over as usize, "being taken over"),
         (ranges.unassigned, "unassigned"),

@@ -72,6 +72,19 @@ fn what_is_out_of_the_ordinary_is_said() {
 }
 
 #[test]
+fn a_range_whose_last_replica_is_down_is_not_said_to_have_one() {
+    let with_dead = |count: usize| {
+        shown(|status| {
+            status["ranges"]["single_copy"] = 5.into();
+            status["ranges"]["without_living_member"] = count.into();
+        })
+    };
+    let (some, all) = (with_dead(2), with_dead(5));
+    assert!(some.contains("; 3 have one replica;") && some.contains("; 2 WITHOUT A SERVING REPLICA"), "{some}");
+    assert!(!all.contains("have one replica") && all.contains("; 5 WITHOUT A SERVING REPLICA"), "{all}");
+}
+
+#[test]
 fn without_a_leader_nothing_is_advised_that_needs_one() {
     let text = shown(|status| {
         status["leader"] = serde_json::Value::Null;
