@@ -1,6 +1,6 @@
-//! Benchmarks the engine against other caches, and writes the table in `docs/reference/benchmarks.md`.
+//! Benchmarks the engine against other caches, and writes the table in `docs/internals/benchmarks.md`.
 //!
-//! `cargo run --release --manifest-path benches/engine/Cargo.toml -- docs/reference/benchmarks.md` replaces the table
+//! `cargo run --release --manifest-path benches/engine/Cargo.toml -- docs/internals/benchmarks.md` replaces the table
 //! between that file's markers; without a file, the table is printed. `--only NAME` measures one cache, `--row TEXT`
 //! only the rows that begin with that text, and `--runs N` sets the number of runs (5).
 //!

@@ -10,7 +10,7 @@ use super::{
 };
 
 /// The most slots that are examined per acquisition of a shard's lock. The goal is to hold it for at most 200
-/// microseconds; `docs/reference/benchmarks.md` has measurements.
+/// microseconds; `docs/internals/benchmarks.md` has measurements.
 const SLOTS_PER_LOCK: u32 = 160;
 /// The most slots that one call of [`Engine::step`] examines.
 const SLOTS_PER_STEP: u32 = 4_096;
