@@ -95,7 +95,10 @@ pub(in crate::commands) fn problems(status: &Status) -> Vec<String> {
              newer release", escaped(&node.address), node.feature_level, status.feature_level)));
     let is_refused = |node: &Node| status.refused_nodes.iter().any(|refused| refused.address == node.addresses.rpc);
     let down = status.nodes.iter().filter(|node| node.state == "down" && !is_refused(node));
-    lines.extend(down.map(|Node { id, .. }| match status.leader {
+    lines.extend(down.map(|Node { id, membership, .. }| match status.leader {
+        Some(_) if membership == "joining" => format!(
+            "down    node {id} is joining and does not respond yet; if that lasts, start it again, or `ringhold cluster remove {id}`"
+        ),
         Some(_) => {
             format!("down    node {id}; start it again, or `ringhold cluster remove {id}` if it will never return")
         }
@@ -137,7 +140,7 @@ span(status.maintenance.seconds_left.into())));
     // A node that was rolled back exits before it talks to any other, so it looks like any node that is down.
     if status.feature_level >= FeatureLevel::START_TOKENS.0 && status.nodes.iter().any(|node| node.state == "down") {
         lines.push(format!(
-            "level   {} locks older releases out; if a node is down after a rollback, keep its folder and start the newer release",
+            "level   {} locks older releases out; this matters only if you rolled a node back: keep its folder and start the newer release",
             status.feature_level
         ));
     }

@@ -16,7 +16,7 @@ fn a_moving_cluster_is_shown_with_what_is_left() {
             "cluster 5d1f0c3a9b7e4286  leader 1  term 3  version 42  feature level 5",
             "factor  2 replicas of each range; a write needs 1 in sync",
             "ranges  8 in all, 7 fully replicated; 1 lack a replica; 1 being filled; 2 reset so far after losing all replicas",
-            "level   5 locks older releases out; if a node is down after a rollback, keep its folder and start the newer release",
+            "level   5 locks older releases out; this matters only if you rolled a node back: keep its folder and start the newer release",
             "down    node 2; start it again, or `ringhold cluster remove 2` if it will never return",
             "",
             " NODE  STATE          LEASE  UP       VOTER  ZONE  WEIGHT  PRIMARIES  COPIES  FILLING  PLANNED  SINGLE WRITES  ADDRESS",
@@ -82,6 +82,12 @@ fn a_range_whose_last_replica_is_down_is_not_said_to_have_one() {
     let (some, all) = (with_dead(2), with_dead(5));
     assert!(some.contains("; 3 have one replica;") && some.contains("; 2 WITHOUT A SERVING REPLICA"), "{some}");
     assert!(!all.contains("have one replica") && all.contains("; 5 WITHOUT A SERVING REPLICA"), "{all}");
+}
+
+#[test]
+fn a_joining_node_may_only_need_time() {
+    let text = shown(|status| status["nodes"][1]["membership"] = "joining".into());
+    assert!(text.contains("node 2 is joining and does not respond yet; if that lasts, start it again"), "{text}");
 }
 
 #[test]
