@@ -10,6 +10,9 @@ use crate::{failure::Failure, fields::Fields, output::cell};
 /// The maximum number of characters shown of an error body that does not come from a router.
 const FOREIGN_CHARS_MAX: usize = 200;
 
+/// The cause that is shown when a request in plain HTTP has reached a TLS port.
+const MAY_USE_TLS: &str = "it may use TLS; try https:// instead of http://";
+
 /// Explains a transport error: a TLS failure, an unreachable router, a timeout or a broken connection.
 pub(super) fn transport(error: &reqwest::Error, base: &str) -> Failure {
     let (cause, base) = (root_cause(error), without_password(base));
@@ -21,6 +24,8 @@ pub(super) fn transport(error: &reqwest::Error, base: &str) -> Failure {
         )
     } else if error.is_timeout() {
         return timed_out(&base);
+    } else if cause == MAY_USE_TLS {
+        anyhow!("{base} did not respond with HTTP; {cause}")
     } else {
         anyhow!("the connection to {base} broke ({cause}); a write may or may not have been applied; try again")
     })
@@ -52,7 +57,7 @@ pub(crate) fn root_cause(error: &reqwest::Error) -> String {
     }
     match deepest.to_string() {
         // The response to plain HTTP on a TLS port is a TLS alert. hyper has no method to tell this error from others.
-        cause if cause == "invalid HTTP version parsed" => "it may use TLS; try https:// instead of http://".to_owned(),
+        cause if cause == "invalid HTTP version parsed" => MAY_USE_TLS.to_owned(),
         cause => cause,
     }
 }

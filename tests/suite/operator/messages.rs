@@ -138,6 +138,7 @@ async fn every_command_says_why_tls_failed() {
         for arguments in [&["get", "a"][..], &["doctor"], &["health", &url]] {
             let ran = run(fleet.folder(), &url, &[arguments, &["--ca-file", trusted]].concat());
             assert!(ran.code == Some(1) && ran.text.contains(advice), "{arguments:?} should say {advice}: {ran:?}");
+            assert!(!ran.text.contains("try again"), "a retry cannot help {arguments:?}: {ran:?}");
         }
     }
 }
