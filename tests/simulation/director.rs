@@ -7,6 +7,7 @@ mod operator;
 mod overlap;
 mod removal;
 mod slow;
+mod stranded;
 mod zones;
 
 use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
@@ -233,6 +234,7 @@ impl Director {
             Trouble::Stall => self.slow_disk(world),
             Trouble::Deaf => self.deafen(world, one),
             Trouble::Isolate => self.isolate(world),
+            Trouble::Strand => self.strand(world),
             Trouble::Crash => {
                 let at = self.random.random_range(0..world.nodes.len());
                 self.crash(world, at);

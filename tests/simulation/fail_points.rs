@@ -8,7 +8,7 @@ use crate::{
         Scenario,
         Trouble::{
             self, Break, Crash, Cut, CutOneWay, Deaf, Drain, FullStop, Isolate, Join, LeaderChange, Leave, Pause, Slow,
-            Split, Standstill, Starve, Strike, Weights,
+            Standstill, Starve, Strand, Strike, Weights,
         },
     },
     strike::{Step, Victim},
@@ -204,13 +204,15 @@ fn of_data(point: FailPoint, scenario: &mut Scenario) -> &'static [Trouble] {
     match point {
         AcceptOtherEpochs => {
             // The bug shows only if a deposed primary's last effects reach a replica before the new primary's next
-            // effect. That needs few writes per range, and partitions that heal just after the takeover's promises.
-            (scenario.nodes, scenario.replication_factor, scenario.range_bits) = (4, 3, 6);
-            (scenario.routers, scenario.clients, scenario.keys) = (2, 4, 80);
-            (scenario.lease_ms, scenario.latency_ms, scenario.commit_ms) = (500, (3, 40), (1, 5));
-            (scenario.pause_ms, scenario.lasts_ms) = ((1_000, 2_000), Some((600, 1_200)));
+            // effect. That needs a third replica, and a partition that outlasts the lease and `reset_after_s`. After a
+            // shorter one, the old primary is still a member, and the takeover rightly adopts its effects.
+            (scenario.nodes, scenario.replication_factor, scenario.range_bits) = (3, 3, 3);
+            (scenario.routers, scenario.clients, scenario.keys) = (2, 4, 16);
+            (scenario.lease_ms, scenario.late_ms, scenario.commit_ms) = (500, 50, (1, 5));
+            (scenario.is_one_by_one, scenario.pause_ms) = (true, (1_000, 2_000));
+            (scenario.lasts_ms, scenario.chaos_ms) = (Some((3_000, 3_500)), 20_000);
             (scenario.tags, scenario.clears) = (0, 0);
-            &[Split]
+            &[Strand]
         }
         IgnoreMembershipIds => {
             // Provoke an outdated promotion: a newly filled replica restarts while its primary cannot reach the leader.

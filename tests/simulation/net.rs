@@ -26,7 +26,7 @@ use crate::{determinism::now_ms, hosts::HostId, trace::Trace};
 /// The highest one-way latency that the cluster must tolerate without declaring a node dead.
 pub(crate) const TOLERATED_MS: u64 = 300;
 /// The maximum delay after a cut heals before held-back data arrives. It models TCP retransmission.
-const RETRANSMIT_MS: u64 = 200;
+pub(crate) const RETRANSMIT_MS: u64 = 200;
 
 /// A shared handle to the simulated network.
 #[derive(Clone)]

@@ -61,6 +61,9 @@ pub(crate) enum Trouble {
     /// The leader is paused for longer than `reset_after_s`. Only in scenarios that select it explicitly, because all
     /// requests fail meanwhile.
     Standstill,
+    /// One node and all routers are cut off from the other nodes, and that node's links heal first. Only in scenarios
+    /// that select it explicitly.
+    Strand,
     /// One node is paused, and another one crashes as the first returns. Only in [`Scenario::idle`].
     Overlap,
     /// Some nodes are killed when they next reach the scenario's crash point. Only in [`Scenario::crash_points`].
