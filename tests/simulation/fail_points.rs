@@ -122,6 +122,10 @@ fn of(seed: u64, point: FailPoint) -> Scenario {
         }
         "S7" => {
             scenario = Scenario { transactions: 0.9, clients: 4, ..Scenario::transactions(seed) };
+            // The bug shows only if a fault hits between a hold and its commit. Slow links widen that gap, and faults
+            // that do not overlap let the transactions resume in between.
+            (scenario.latency_ms, scenario.lasts_ms, scenario.chaos_ms) = ((3, 40), Some((200, 1_000)), 30_000);
+            (scenario.is_one_by_one, scenario.pause_ms) = (true, (500, 1_000));
             &[Crash, Pause]
         }
         "O3" => {
@@ -181,7 +185,12 @@ fn of_leases(point: FailPoint, scenario: &mut Scenario) -> &'static [Trouble] {
     (scenario.is_one_by_one, scenario.pause_ms, scenario.lasts_ms) = (true, (50, 400), Some((1_200, 2_400)));
     scenario.latency_ms = (1, 20);
     match point {
-        GrantUnconfirmed | LeadBeforeCaughtUp | ForgetFormerLeases => return &[Isolate, LeaderChange],
+        GrantUnconfirmed | ForgetFormerLeases => return &[Isolate, LeaderChange],
+        LeadBeforeCaughtUp => {
+            // Few leader changes happen just as the isolated node asks for a lease, so the run needs many.
+            scenario.chaos_ms = 30_000;
+            return &[Isolate, LeaderChange];
+        }
         IgnoreStandstill => return &[Standstill],
         RenewWhileTaking => scenario.commit_ms = (200, 600),
         // The leader confirms its leadership slowly, so that responses to lease renewals can arrive out of order.

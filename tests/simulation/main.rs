@@ -47,7 +47,8 @@ use scenario::Scenario;
 const SEEDS: u64 = 200;
 /// The number of seeds for each special scenario, unless `RINGHOLD_SCENARIO_SEEDS` is set.
 const KIND_SEEDS: u64 = 24;
-/// The number of seeds within which each fail point must be detected. Most need only the first few.
+/// The number of seeds within which each fail point must be detected. Any change to the product reshuffles the runs, so
+/// a fail point's scenario should detect it in about a fifth of the seeds or more.
 const FOUND_WITHIN: u64 = 40;
 
 /// A run without faults has no violations.
