@@ -2,7 +2,6 @@
 
 A count covers the workers of all four processes, without the kernel. Callgrind is slow, so timers would outweigh the requests. Therefore the
 background threads are left out, the cluster has few ranges, and what the workers' timers take is measured separately and subtracted.
-What remains still grows with the duration of a round, by about 5 % of a GET per second, so the lowest of several rounds counts.
 """
 
 import argparse
@@ -26,7 +25,6 @@ VALUE = b'{"name":"%b"}' % (b"x" * 140)
 CALLGRIND = ["valgrind", "-q", "--tool=callgrind", "--fair-sched=yes", "--instr-atstart=no", "--separate-threads=yes"]
 SETTINGS = {"RINGHOLD_RANGES": "16", "CACHE_SLOW_LOG_MS": "60000"}
 IDLE_SECONDS = 1.0
-ROUNDS = 3
 WARM_UP_SECONDS = 120
 
 
@@ -116,9 +114,9 @@ class Counted:
 
     def per_request(self, row: Row) -> float:
         self.warm_up(lambda: self.send(row, row.requests[: len(row.requests) // 10]))
-        rounds = [self.count(lambda: self.send(row, row.requests)) for _ in range(ROUNDS)]
+        busy, busy_seconds = self.count(lambda: self.send(row, row.requests))
         idle, idle_seconds = self.count(lambda: time.sleep(IDLE_SECONDS))
-        return min(busy - idle / idle_seconds * seconds for busy, seconds in rounds) / len(row.requests)
+        return (busy - idle / idle_seconds * busy_seconds) / len(row.requests)
 
 
 def measure(binary: Path) -> list[float]:
