@@ -6,6 +6,7 @@
 
 mod ground;
 
+mod backlogs;
 mod calm;
 mod catches_linear;
 mod catches_oracle;

@@ -33,8 +33,8 @@ pub enum Fault {
         /// This node's applied index.
         view: u64,
     },
-    /// The range's primary is changing, or the node is behind the request's view. The caller should retry until its
-    /// deadline.
+    /// The range's primary is changing, the range has a backlog, or the node is behind the request's view. The caller
+    /// should retry until its deadline.
     #[error("the range is changing hands; try again")]
     Busy,
     /// It is unknown whether the operation was applied, because the node no longer has its result. Either the operation

@@ -33,6 +33,9 @@ impl Engine {
     /// Checks the lease, namespace, role, epoch and operation id, and for a standalone write also the replica count, the
     /// replication backlog and the holds.
     ///
+    /// A backlog of effects or results is reported as `Busy`, which routers retry until the deadline. Both grow while a
+    /// node fails over, and routers would give up on `Overloaded` before that has ended.
+    ///
     /// If this is a retry of an applied write, it returns the earlier outcome (rule S4). That write may not be
     /// committed yet, so the response waits for it.
     #[inline(always)]
@@ -50,6 +53,7 @@ impl Engine {
             Admission::New if context.retry && now_ms < part.unsure_until_ms => return Err(Fault::Unknown),
             Admission::New => {}
             Admission::Refused(Fault::Overloaded) if source == WriteSource::Commit => {}
+            Admission::Refused(Fault::Overloaded) => return Err(Fault::Busy),
             Admission::Refused(fault) => return Err(fault),
             Admission::Known(result) => {
                 let outcome = self.outcome(id, result, part.range.copies());
@@ -63,7 +67,7 @@ impl Engine {
         context.check_replicas(&part.range)?;
         if !part.range.has_room() {
             part.range.want();
-            return Err(Fault::Overloaded);
+            return Err(Fault::Busy);
         }
         if shard.holds.blocks(&self.shared.total, context.info.number, op.hash, now_ms) && !context.is_restored {
             return Err(Fault::Held);

@@ -13,7 +13,7 @@ use smallvec::SmallVec;
 
 use super::message::OpRecord;
 
-/// The most results that one range keeps.
+/// The number of results at which a range's table is full.
 ///
 /// A result is kept until its router has responses to that write and to all its earlier writes, in any range. So while
 /// another range fails over, a busy range accumulates several seconds of results. At this limit, new writes are
@@ -224,7 +224,18 @@ impl Operations {
         if let Some(known) = known.filter(|_| !FailPoint::RepeatOperations.is_set()) {
             return Admission::Known(known);
         }
-        if self.results >= RESULTS_MAX { Admission::Refused(Fault::Overloaded) } else { Admission::New }
+        if self.results < RESULTS_MAX || self.may_exceed_limit(op) {
+            Admission::New
+        } else {
+            Admission::Refused(Fault::Overloaded)
+        }
+    }
+
+    /// Returns whether a write is admitted to a full table, which may then grow to twice its limit. That holds if later
+    /// writes of its router have overtaken it: their results stay until it is done, so it would wait for room in vain.
+    #[cold]
+    fn may_exceed_limit(&mut self, op: OpId) -> bool {
+        self.results < 2 * RESULTS_MAX && self.router(op.router).results.back().is_some_and(|(last, _)| *last > op.n)
     }
 
     /// Returns whether the result of this operation is stored.
@@ -358,5 +369,15 @@ mod tests {
         assert_eq!(table.admit(op(next), 2, 0), Admission::New, "an answer made room");
         table.forget_silent(next);
         assert!(table.is_empty());
+    }
+
+    #[test]
+    fn a_full_table_admits_the_overtaken_writes_that_keep_it_full() {
+        let (mut table, max) = (Operations::default(), RESULTS_MAX as u64);
+        for n in (2 * max..3 * max).chain(1..=max) {
+            assert_eq!(table.admit(op(n), 1, 0), Admission::New, "{n}");
+            table.remember(op(n), FOUND);
+        }
+        assert_eq!(table.admit(op(max + 1), 1, 0), Admission::Refused(Fault::Overloaded), "it is still bounded");
     }
 }

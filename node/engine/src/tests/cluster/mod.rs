@@ -16,6 +16,7 @@
 
 mod account;
 mod alone;
+mod backlogs;
 mod calm;
 mod client;
 mod damage;
