@@ -14,6 +14,9 @@ use crate::{
 
 /// The timeout for establishing a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long an idle connection is kept. reqwest also pools spare connections that it has never used, and a router closes
+/// those after 10 seconds, which breaks a request that is sent at that moment.
+const POOL_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Builds an HTTP client from the global options. `is_tls` says whether it will be used for https URLs.
 pub(crate) fn http_client(global: &Global, is_tls: bool) -> Result<reqwest::Client, Failure> {
@@ -44,7 +47,8 @@ fn builder(global: &Global, is_tls: bool) -> Result<reqwest::ClientBuilder, Fail
     // This fails harmlessly if the provider is already installed.
     let _ = ringhold_rpc::tls::crypto_provider().install_default();
     // Ignore proxy variables: a cache is not reached through a proxy, and one would break requests to localhost.
-    let mut builder = reqwest::Client::builder().no_proxy().connect_timeout(CONNECT_TIMEOUT);
+    let mut builder =
+        reqwest::Client::builder().no_proxy().connect_timeout(CONNECT_TIMEOUT).pool_idle_timeout(POOL_IDLE_TIMEOUT);
     match &global.ca_file {
         Some(path) => {
             let found = PemFile { setting: "--ca-file", path }.certificates().map_err(failed)?;
@@ -110,4 +114,32 @@ fn tls_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a rustls::Error> 
 
 fn failed(error: impl Into<anyhow::Error>) -> Failure {
     Failure::Failed(error.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::SocketAddr;
+
+    use axum::{Router, extract::ConnectInfo};
+    use clap::Parser as _;
+    use tokio::net::TcpListener;
+
+    use super::*;
+    use crate::cli::Cli;
+
+    #[tokio::test]
+    async fn an_idle_connection_is_dropped_before_a_router_may_close_it() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let echo = Router::new().fallback(async |ConnectInfo(peer): ConnectInfo<SocketAddr>| peer.to_string());
+        tokio::spawn(axum::serve(listener, echo.into_make_service_with_connect_info::<SocketAddr>()).into_future());
+        let client = http_client(&Cli::parse_from(["ringhold"]).global, false).unwrap();
+        let own_address = async || client.get(&url).send().await.unwrap().text().await.unwrap();
+
+        let first = own_address().await;
+        tokio::time::pause();
+        tokio::time::sleep(Duration::from_secs(9)).await;
+        tokio::time::resume();
+        assert_ne!(own_address().await, first);
+    }
 }

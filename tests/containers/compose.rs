@@ -7,7 +7,7 @@ use std::{
     process::Command,
 };
 
-use reqwest::{Certificate, Client};
+use reqwest::Certificate;
 use ringhold_harness::{
     client::{self, Api},
     direct::Direct,
@@ -118,10 +118,8 @@ impl Project {
 
     /// Returns a REST client that trusts the CA of `deploy/cluster secure`, and has no API key.
     pub(crate) fn tls_api(&self) -> Api {
-        // Building any client first installs the cryptography provider.
-        drop(client::builder());
         let ca = Certificate::from_pem(self.read("secrets/ca.crt").as_bytes()).expect("a certificate");
-        let http = Client::builder().no_proxy().tls_certs_only([ca]).build().expect("a client");
+        let http = client::builder().tls_certs_only([ca]).build().expect("a client");
         Api::through(format!("https://{}", self.address()), http)
     }
 

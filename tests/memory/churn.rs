@@ -1,10 +1,8 @@
 //! A workload that keeps a node at its memory limit while the sizes of the values change.
 
-use std::time::Duration;
-
 use futures_util::future::join_all;
 use ringhold_harness::{
-    client::{self, Api},
+    client::Api,
     fleet::Fleet,
     process::{Process, binary},
 };
@@ -18,9 +16,6 @@ pub(crate) const CORES: &str = "RINGHOLD_TEST_CORES";
 /// A batch request is sent once its values add up to this many bytes.
 const REQUEST_BYTES: usize = 256 * 1024;
 const ITEMS_MAX: usize = 100;
-/// How long a writer keeps an idle connection. reqwest also pools spare connections that it has never used, and the
-/// router closes those after 10 seconds, which breaks a request that is sent at that moment.
-const POOL_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The minimum and maximum value size in each phase, in bytes: mixed, small, large and mixed again.
 const PHASES: [(u64, u64); 4] = [(64, 16_384), (64, 512), (4_096, 16_384), (64, 16_384)];
@@ -62,7 +57,7 @@ impl Churn {
         fleet.binary = binary().into();
         fleet.start_router().await;
         fleet.wait_healthy().await;
-        let writers = vec![Writer::new(fleet.api().base(), 1)];
+        let writers = vec![Writer::new(fleet.api(), 1)];
         Self { fleet, max_memory, writers }
     }
 
@@ -74,7 +69,7 @@ impl Churn {
         self.fleet.wait_healthy().await;
         // The OS assigns connections to workers at random, so use three per worker to reach nearly all of them.
         let base = self.fleet.api().base().to_owned();
-        self.writers = (1..=3 * workers as u64).map(|name| Writer::new(&base, name)).collect();
+        self.writers = (1..=3 * workers as u64).map(|name| Writer::new(Api::new(&base), name)).collect();
     }
 
     /// Fills the node with values of mixed sizes, and then writes `times` times its limit over all [`PHASES`].
@@ -113,9 +108,8 @@ impl Churn {
 }
 
 impl Writer {
-    fn new(base: &str, name: u64) -> Self {
-        let http = client::builder().pool_idle_timeout(POOL_IDLE_TIMEOUT).build().expect("a client");
-        Self { api: Api::through(base, http), name, dice: name, written: 0 }
+    fn new(api: Api, name: u64) -> Self {
+        Self { api, name, dice: name, written: 0 }
     }
 
     async fn write(&mut self, (from, to): (u64, u64), bytes: u64) {

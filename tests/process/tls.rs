@@ -5,7 +5,7 @@ use std::{fs, path::Path};
 use rcgen::{CertifiedKey, generate_simple_self_signed};
 use reqwest::{Certificate, Client, Identity};
 use ringhold_harness::{
-    client::Api,
+    client::{self, Api},
     process::{Process, command},
     wait,
 };
@@ -35,9 +35,8 @@ impl Identified {
 
     /// Returns a client that trusts only this certificate, and presents `shows` as its own if it is given.
     fn client(&self, shows: Option<&Identified>) -> Client {
-        let _ = ringhold_rpc::tls::crypto_provider().install_default();
         let trusted = Certificate::from_pem(self.certificate.as_bytes()).expect("a certificate");
-        let builder = Client::builder().no_proxy().tls_certs_only([trusted]);
+        let builder = client::builder().tls_certs_only([trusted]);
         let builder = match shows {
             Some(shown) => {
                 let pem = format!("{}{}", shown.certificate, shown.key);

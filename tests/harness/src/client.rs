@@ -8,7 +8,7 @@ use reqwest::{Client, ClientBuilder, Method, RequestBuilder, header::HeaderMap};
 use ringhold_model::key::key_text;
 use serde_json::{Map, Value, json};
 
-use super::wait;
+use super::{http::IDLE_MAX, wait};
 
 /// A REST client for one router.
 #[derive(Clone, Debug)]
@@ -23,7 +23,7 @@ pub struct Api {
 pub fn builder() -> ClientBuilder {
     // Installing the provider fails harmlessly if this process has already installed one.
     let _ = ringhold_rpc::tls::crypto_provider().install_default();
-    Client::builder().no_proxy().tls_certs_only([])
+    Client::builder().no_proxy().pool_idle_timeout(IDLE_MAX).tls_certs_only([])
 }
 
 /// An HTTP response whose body has been read completely.

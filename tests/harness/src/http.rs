@@ -17,7 +17,8 @@ use tokio::{
 /// The maximum size of a response's status line and headers.
 const HEAD_BYTES_MAX: usize = 16 * 1024;
 /// A connection that has been idle for this long is not reused, because the router eventually closes idle connections.
-const IDLE_MAX: Duration = Duration::from_secs(5);
+/// It closes a spare one that a pool has never used after only 10 seconds.
+pub(crate) const IDLE_MAX: Duration = Duration::from_secs(5);
 
 /// A keep-alive connection to a router.
 #[derive(Debug)]
