@@ -122,7 +122,7 @@ mod tests {
 
     use axum::{Router, extract::ConnectInfo};
     use clap::Parser as _;
-    use tokio::net::TcpListener;
+    use tokio::{net::TcpListener, task::JoinSet};
 
     use super::*;
     use crate::cli::Cli;
@@ -132,7 +132,8 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let echo = Router::new().fallback(async |ConnectInfo(peer): ConnectInfo<SocketAddr>| peer.to_string());
-        tokio::spawn(axum::serve(listener, echo.into_make_service_with_connect_info::<SocketAddr>()).into_future());
+        let mut server = JoinSet::new();
+        server.spawn(axum::serve(listener, echo.into_make_service_with_connect_info::<SocketAddr>()).into_future());
         let client = http_client(&Cli::parse_from(["ringhold"]).global, false).unwrap();
         let own_address = async || client.get(&url).send().await.unwrap().text().await.unwrap();
 
