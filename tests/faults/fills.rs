@@ -215,9 +215,7 @@ async fn full_copies_keep_their_limits_and_return_nothing_stale() {
 /// because it sums the shards one by one while items change.
 async fn check_limits(ground: &Ground, items_max: u64) {
     for number in ground.running() {
-        let metrics = ground.fleet.get_from_node(number, "/metrics").await.expect("a running node answers").text;
-        let records = metrics.lines().find_map(|line| line.strip_prefix("ringhold_node_records "));
-        let records: u64 = records.expect("every node tells it").parse().expect("a number");
+        let records = ground.fleet.records(number).await;
         assert!((1..=items_max).contains(&records), "node {number}: {records}");
     }
 }

@@ -34,6 +34,25 @@ async fn nodes_that_stop_in_turn_survive_the_loss_of_the_last_disk() {
 }
 
 #[tokio::test]
+async fn a_node_that_is_exactly_at_its_limit_gets_all_items_back_after_the_loss_of_its_disk() {
+    let mut fleet = start(3, &[]).await;
+    store(&fleet.api(), "memory", 5_000).await;
+    let held = [fleet.records(0).await, fleet.records(1).await, fleet.records(2).await];
+    let mut order = [0, 1, 2];
+    order.sort_by_key(|number| held[*number]);
+    let fullest = order[2];
+    cli(&fleet, &format!("config set max_items={}", held[fullest]));
+    assert_eq!(fleet.api().get("/api/cache/config").await.ok()["config"]["max_items"], held[fullest]);
+    assert!(cli(&fleet, "cluster maintenance on").contains("maintenance mode is on"));
+
+    order.into_iter().for_each(|number| fleet.terminate_together(&[number]));
+    fleet.wipe(fullest);
+    resume(&mut fleet, &order).await;
+
+    assert_eq!((stored(&fleet.api(), "memory").await, fleet.records(fullest).await), (5_000, held[fullest]));
+}
+
+#[tokio::test]
 async fn the_timers_start_anew_when_the_mode_ends_and_a_loss_is_reported_after_a_restart() {
     let mut fleet = start(3, &[]).await;
     let api = fleet.api();

@@ -372,6 +372,13 @@ impl Fleet {
         api.try_send(api.request(reqwest::Method::GET, path)).await.ok()
     }
 
+    /// Returns the number of records on a running node, including replicas.
+    pub async fn records(&self, number: usize) -> u64 {
+        let metrics = self.get_from_node(number, "/metrics").await.expect("a running node responds").text;
+        let records = metrics.lines().find_map(|line| line.strip_prefix("ringhold_node_records "));
+        records.expect("every node has the gauge").parse().expect("a number")
+    }
+
     /// Waits until a node's `/readyz` returns 200.
     pub async fn wait_ready(&self, number: usize) {
         wait::until("the node to be ready", async || {

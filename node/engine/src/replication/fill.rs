@@ -22,6 +22,9 @@ const ROOM_FACTOR: f64 = 1.5;
 /// The most room that a fill leaves free for writes.
 const SPARE_ITEMS_MAX: u64 = 1_024;
 const SPARE_BYTES_MAX: u64 = 256 << 10;
+/// Fills leave that room for this long after a message did not fit. Otherwise they use it, so that replicas that just fit
+/// cost no eviction.
+const SPARE_MS: u64 = 5_000;
 /// Evictions for chunks slow down while more effects than this are uncommitted, because clients' writes queue behind them.
 const BACKLOG_MAX: u64 = 512;
 /// Room is then made for one chunk per interval. Fills must not stop, because the backlog may be that of other work.
@@ -83,7 +86,8 @@ impl Engine {
             pools.push((info.pool.clone(), items, bytes));
         }
         let largest = pools.iter().max_by_key(|(_, _, bytes)| *bytes);
-        let spare = largest.filter(|(_, _, bytes)| *bytes > 0 && preparation.may_evict);
+        let was_short = scope.now.mono_ms < self.shared.ranges.spare_room_until_ms.load(Relaxed);
+        let spare = largest.filter(|(_, _, bytes)| *bytes > 0 && preparation.may_evict && was_short);
         let (spare, count) = (spare.map(|(pool, ..)| self.spare_room(pool)), pools.len());
         pools.extend(spare);
         let mut room = ChunkRoom { pools, until_ms: scope.now.mono_ms + RESERVED_MS };
@@ -109,6 +113,11 @@ impl Engine {
             next_ms.store(now.mono_ms + SLOW_INTERVAL_MS, Relaxed);
         }
         backlog <= BACKLOG_MAX
+    }
+
+    /// Makes fills leave room for writes, because a message did not fit. Returns whether they left none until now.
+    pub(super) fn start_sparing_room(&self, now: Now) -> bool {
+        self.shared.ranges.spare_room_until_ms.fetch_max(now.mono_ms + SPARE_MS, Relaxed) <= now.mono_ms
     }
 
     /// Returns the items and bytes that a fill leaves free: a thousandth of the limits at most. If it took all the room,

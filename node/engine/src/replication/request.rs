@@ -76,6 +76,10 @@ impl Engine {
             if !scope.messages[at].body.may_evict() {
                 return responses;
             }
+            if self.start_sparing_room(scope.now) {
+                // The shortage of a chunk is computed again, to include the spare room.
+                continue;
+            }
             if std::mem::take(&mut is_paced) && !self.may_evict_for_chunk(scope.now) {
                 return Err(Refusal::Busy);
             }

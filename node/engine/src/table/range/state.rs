@@ -43,6 +43,8 @@ pub(crate) struct Ranges {
     pub fills_without_evicting: AtomicBool,
     /// The monotonic time from which this node evicts for a chunk even if its replicas lag.
     pub next_chunk_eviction_ms: AtomicU64,
+    /// The monotonic time until which fills leave room free for writes, because a replicated message did not fit.
+    pub spare_room_until_ms: AtomicU64,
     /// Whether a range may have retained records to free. Only the thread that applies states and runs steps writes it.
     pub has_retained: AtomicBool,
     pub feed: Feed,

@@ -93,19 +93,30 @@ fn an_eviction_travels_without_its_hash_once_all_nodes_can_compute_it() {
     }
 }
 
-#[test]
-fn a_fill_leaves_room_for_writes() {
+/// Fills ten records into a node with a limit of 2,000 items that holds `held`. Returns the records that were filled, and
+/// those that the node then holds.
+fn fill_ten_records_beside(held: usize) -> (u64, u64) {
     let mut world = World::with(CacheConfig { max_items: 2_000, ..unlimited() }, 2, false, 300);
     world.down(1);
     world.come_to_rest();
     (0..10).for_each(|n| world.put(0, &world.key_in(0, n), "1"));
     let keys = (0..).map(|n| format!("key{n}")).filter(|key| world.key_range(key) == 1);
-    let keys: Vec<_> = keys.take(2_000).collect();
+    let keys: Vec<_> = keys.take(held).collect();
     drop(world.set_all(2, &keys));
-    assert_eq!(world.nodes[2].engine.held().0, 2_000);
+    assert_eq!(world.nodes[2].engine.held().0, held as u64);
     world.add_pending(0, 2);
     world.apply_state_on_all();
-    assert_eq!((world.finish_fill(0), world.nodes[2].engine.held().0), (10, 1_998));
+    (world.finish_fill(0), world.nodes[2].engine.held().0)
+}
+
+#[test]
+fn a_fill_leaves_room_for_writes() {
+    assert_eq!([2_000, 1_991].map(fill_ten_records_beside), [(10, 1_998); 2]);
+}
+
+#[test]
+fn a_fill_that_just_fits_evicts_nothing() {
+    assert_eq!([1_989, 1_990].map(fill_ten_records_beside), [(10, 1_999), (10, 2_000)]);
 }
 
 #[test]
