@@ -12,6 +12,7 @@ use crate::ground::{Ground, Plan, options};
 const STALLED: Duration = Duration::from_secs(10);
 /// The time within which all nodes must apply a cluster change, which may require an election first.
 const APPLIED_MAX: Duration = Duration::from_secs(3);
+const SLOW_DISKS_PLAN: Plan = Plan { nodes: 3, routers: 1, replicas: 2, proxies: false };
 
 #[tokio::test]
 async fn a_disk_that_stalls_keeps_no_node_from_a_new_state() {
@@ -34,20 +35,41 @@ async fn a_disk_that_stalls_keeps_no_node_from_a_new_state() {
     grey.finish().await;
 }
 
-#[tokio::test]
-async fn a_cluster_on_equally_slow_disks_forms_and_keeps_its_leader_through_a_drain() {
-    let plan = Plan { nodes: 3, routers: 1, replicas: 2, proxies: false };
-    let ground = Ground::start_prepared(plan, &["--cache-max-items", "0"], |fleet| {
-        let disks = Disk::several(fleet.folder(), plan.nodes);
+/// Starts a cluster in which every fsync of every node takes `sync_ms`.
+async fn start_on_slow_disks(sync_ms: u64) -> Ground {
+    let ground = Ground::start_prepared(SLOW_DISKS_PLAN, &["--cache-max-items", "0"], |fleet| {
+        let disks = Disk::several(fleet.folder(), SLOW_DISKS_PLAN.nodes);
         for (member, disk) in fleet.members.iter_mut().zip(&disks) {
-            member.environment = disk.throttled_environment(500);
+            member.environment = disk.throttled_environment(sync_ms);
         }
     });
-    let ground = ground.await;
+    ground.await
+}
+
+/// The election outlasts all leases, while the ranges that the leader has given up have one replica.
+#[tokio::test]
+async fn requests_wait_for_the_successor_of_a_leader_that_restarts_on_slow_disks() {
+    let mut ground = start_on_slow_disks(400).await;
+    let mut load = ground.load(options()).await;
+    load.start();
+    let leader = ground.leader().await;
+    assert_eq!(ground.fleet.terminate(leader).code(), Some(0));
+    ground.restart(leader).await;
+    load.stop().await;
+    load.read_back().await;
+    let report = load.report();
+    println!("restart of the leader, with 400 ms per fsync on every node:\n{report}");
+    report.assert_consistent();
+    report.assert_unless_starved(report.unanswered() == 0, "requests failed");
+}
+
+#[tokio::test]
+async fn a_cluster_on_equally_slow_disks_forms_and_keeps_its_leader_through_a_drain() {
+    let ground = start_on_slow_disks(500).await;
     let mut load = ground.load(options()).await;
     load.start();
     let term = async || ground.cluster().await.expect("an answer")["term"].as_u64().expect("a term");
-    let (before, follower) = (term().await, (ground.leader().await + 1) % plan.nodes);
+    let (before, follower) = (term().await, (ground.leader().await + 1) % SLOW_DISKS_PLAN.nodes);
     let drain = format!("/api/cluster/nodes/{}/drain", ground.id_in(&ground.state().await, follower).0);
     for cancel in [false, true] {
         ground.fleet.api().post(&drain, &json!({"cancel": cancel})).await.ok();
@@ -57,7 +79,7 @@ async fn a_cluster_on_equally_slow_disks_forms_and_keeps_its_leader_through_a_dr
     load.read_back().await;
     println!("500 ms per fsync on every node:\n{}", load.report());
     assert_eq!(term().await, before, "the leader was replaced");
-    for node in 0..plan.nodes {
+    for node in 0..SLOW_DISKS_PLAN.nodes {
         assert!(
             !ground.fleet.process(node).logged().contains("was not reached"),
             "a node's ranges waited for its disk"

@@ -231,6 +231,9 @@ impl RetryLoop<'_> {
         }
         let route = self.view.route(self.ops[at].hash);
         let has_no_fallback = match next {
+            // A stopping leader leaves ranges with one replica, and on slow disks all leases end before its successor is
+            // elected. Their primaries respond and will serve again, so they get as long as any other.
+            Next::NotServing if self.view.state.settings.replication_factor > 1 => false,
             Next::Unreachable | Next::NotServing => route.copies().is_empty(),
             Next::TooFewReplicas => route.copies().is_empty() && !route.is_filling,
             Next::Overloaded => true,

@@ -192,6 +192,21 @@ async fn a_write_to_the_only_member_is_given_up_early_when_that_cannot_be_reache
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_only_member_gets_until_the_deadline_to_renew_its_lease_unless_the_factor_is_one() {
+    for (replication_factor, is_waited_for) in [(2, true), (1, false)] {
+        let mut state = alike(9, 3, &[1]);
+        state.settings.replication_factor = replication_factor;
+        let mock = MockCluster::start(state);
+        mock.refuse(1, &Fault::NoLease);
+        let (outcome, ()) = tokio::join!(mock.delete(0), async {
+            sleep(3_000 * MILLI).await;
+            mock.script(1, succeed);
+        });
+        assert_eq!(is_done(&outcome), is_waited_for, "with a factor of {replication_factor}: {outcome:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_new_primary_without_replicas_gets_its_time_however_long_the_takeover_took() {
     let mock = two();
     mock.kill(1);
