@@ -256,10 +256,15 @@ fn operations(cli: &Cli<'_>) {
     assert_eq!(cli.json(&["cluster", "settings"])["replication_factor"], 2);
     assert_eq!(cli.json(&["cluster", "settings", "--rehome-after-s", "90"])["rehome_after_s"], 90);
     cli.ok(&["cluster", "apply", "--wait"]);
-    let before = cli.json(&["cluster", "status"]);
+    // The cluster's version is not compared, because nodes that have written rows renew their start tokens at any time.
+    let placement = || {
+        let status = cli.json(&["cluster", "status"]);
+        (status["plan"]["version"].as_u64().expect("a plan"), status["nodes"][2]["membership"].clone())
+    };
+    let (before, _) = placement();
     let plan = cli.json(&["cluster", "plan", "--drain", "3"]);
     assert!(plan["plan"]["ranges"].as_u64() > Some(0), "{plan}");
-    assert_eq!(cli.json(&["cluster", "status"])["version"], before["version"], "a plan changes nothing");
+    assert_eq!(placement(), (before, json!("active")), "a plan changes nothing");
 
     assert!(cli.ok(&["cluster", "drain", "3", "--wait"]).ends_with("node 3 holds nothing any more\n"));
     let status = cli.json(&["cluster", "status"]);
