@@ -161,6 +161,9 @@ impl Dispatcher {
             };
             if run.open.iter().any(has_moved) {
                 give_up_at = deadline;
+            } else if self.view.status().leader.is_none() {
+                // Failovers and new leases need a leader, so the time of an election does not count.
+                give_up_at = Deadline::after(FAILOVER_TIMEOUT).earlier(deadline);
             }
             if run.open.is_empty() || give_up_at.has_passed() {
                 let coverage = run.coverage(&self.view.load_full());

@@ -4,8 +4,9 @@ use std::{collections::BTreeSet, time::Duration};
 
 use ringhold_model::{
     NodeId,
-    wire::{CountReply, Fault, Method, ScanContent, ScanReply, ScanRequest, Selection, decode, encode},
+    wire::{CountReply, Fault, Method, NodeStatus, ScanContent, ScanReply, ScanRequest, Selection, decode, encode},
 };
+use ringhold_rpc::Deadline;
 use tokio::time::sleep;
 
 use crate::cache::{
@@ -161,4 +162,20 @@ async fn a_new_primary_that_is_still_taking_over_gets_the_whole_timeout() {
         false => counts(asked),
     });
     assert!(count_with_takeover(&mock).await.coverage.is_complete());
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_election_does_not_use_up_the_wait_for_a_failover() {
+    let (mock, deadline) = (four(), Deadline::after(Duration::from_secs(10)));
+    let led = NodeStatus::clone(&mock.view.status());
+    mock.view.set_status(NodeStatus::default());
+    (1..=4).for_each(|node| mock.script(node, |_| Answer::Fault(Fault::NoLease)));
+    let election = async {
+        sleep(Duration::from_secs(4)).await;
+        mock.view.set_status(led);
+        sleep(Duration::from_secs(1)).await;
+        (1..=4).for_each(|node| mock.script(node, counts));
+    };
+    let total = tokio::join!(mock.dispatcher.count(FILTER, deadline), election).0.unwrap();
+    assert!(total.coverage.is_complete() && total.count == 40, "{total:?}");
 }
