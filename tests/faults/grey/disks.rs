@@ -1,9 +1,11 @@
 //! Stalled, slow and full disks must not hold up requests for data in memory.
 
-use std::time::Duration;
+use std::{net::SocketAddr, time::Duration};
 
-use ringhold_harness::disk::Disk;
+use ringhold_harness::{disk::Disk, redis_library::connect_async};
 use serde_json::json;
+use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
 
 use super::{Grey, INTERRUPTED, PLAN, POLL_INTERVAL, bound};
 use crate::ground::{Ground, Plan, options};
@@ -46,21 +48,44 @@ async fn start_on_slow_disks(sync_ms: u64) -> Ground {
     ground.await
 }
 
+/// Sends a command to a database at intervals until `stop`, and returns the errors. It does not wait for earlier replies,
+/// so that a request begins in every phase of an election.
+async fn errors_of(router: SocketAddr, (database, line): (u8, &'static str), stop: CancellationToken) -> Vec<String> {
+    let (mut requests, mut ticks) = (JoinSet::new(), tokio::time::interval(Duration::from_millis(200)));
+    while stop.run_until_cancelled(ticks.tick()).await.is_some() {
+        requests.spawn(async move {
+            let mut command = redis::Cmd::new();
+            command.arg(line.split(' ').collect::<Vec<_>>());
+            let result = command.exec_async(&mut connect_async(router, database).await).await;
+            result.err().map(|error| format!("{line}: {error}"))
+        });
+    }
+    requests.join_all().await.into_iter().flatten().collect()
+}
+
 /// The election outlasts all leases, while the ranges that the leader has given up have one replica.
-#[tokio::test]
+// A multi-threaded runtime keeps the clients running while the test blocks on the leader's exit.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn requests_wait_for_the_successor_of_a_leader_that_restarts_on_slow_disks() {
     let mut ground = start_on_slow_disks(400).await;
     let mut load = ground.load(options()).await;
     load.start();
+    // Each of these commands waits for the cluster in another way. Database 5 has no namespace.
+    let commands = [(0, "PUBLISH news hello"), (0, "KEYS absent:*"), (5, "GET absent"), (0, "PING")];
+    let (router, stop) = (ground.fleet.routers()[0].redis(), CancellationToken::new());
+    let clients = JoinSet::from_iter(commands.map(|command| errors_of(router, command, stop.clone())));
     let leader = ground.leader().await;
     assert_eq!(ground.fleet.terminate(leader).code(), Some(0));
     ground.restart(leader).await;
+    stop.cancel();
+    let errors = clients.join_all().await.concat();
     load.stop().await;
     load.read_back().await;
     let report = load.report();
     println!("restart of the leader, with 400 ms per fsync on every node:\n{report}");
     report.assert_consistent();
     report.assert_unless_starved(report.unanswered() == 0, "requests failed");
+    report.assert_unless_starved(errors.is_empty(), &format!("commands failed: {errors:?}"));
 }
 
 #[tokio::test]

@@ -14,7 +14,7 @@ use ringhold_model::{
 };
 use ringhold_rpc::{Backoff, CallError, Deadline};
 
-use super::{Cache, Failure, Reason};
+use super::{Cache, Failure, Reason, dispatch::pause_for_election};
 
 /// The timeout of one attempt at one node.
 const ATTEMPT_WAIT: Duration = Duration::from_millis(500);
@@ -50,7 +50,13 @@ impl Cache {
             let nodes: Vec<NodeId> =
                 self.dispatcher.view.load().active_nodes().filter(|node| !asked.contains(node)).collect();
             if nodes.is_empty() {
-                break;
+                if has_lease {
+                    return Ok(receivers);
+                }
+                // Nodes without a lease have dropped the message, so all of them are asked again.
+                pause_for_election(Reason::NoLease, deadline).await?;
+                asked.clear();
+                continue;
             }
             let publish_at = |node| async move {
                 let attempt = Deadline::after(ATTEMPT_WAIT).earlier(deadline);
@@ -81,7 +87,6 @@ impl Cache {
                 }
             }
         }
-        if has_lease { Ok(receivers) } else { Err(Failure::not_applied(Reason::NoLease)) }
     }
 
     /// Opens a mailbox without subscriptions at a random serving node.
@@ -203,4 +208,37 @@ impl Cache {
 
 fn mailbox_closed() -> Failure {
     Failure::unknown(Reason::Unavailable)
+}
+
+#[cfg(test)]
+mod tests {
+    use ringhold_model::wire::encode;
+
+    use super::*;
+    use crate::cache::{
+        Applied,
+        mock_cluster::{Answer, MockCluster, NODES, alike, soon},
+    };
+
+    /// Publishes a message while no node has a lease. After `wait`, node 2 gets one, and has three subscribers.
+    async fn publish_with_lease_after(wait: Duration) -> Result<u64, Failure> {
+        let mut state = alike(9, 3, &[1, 2]);
+        state.level = FeatureLevel::PUBSUB;
+        let (mock, leased_at) = (MockCluster::start(state), tokio::time::Instant::now() + wait);
+        for node in 1..=NODES {
+            mock.script(node, move |_| {
+                let receivers = (node == 2 && tokio::time::Instant::now() >= leased_at).then_some(3);
+                Answer::Now(encode(&PublishReply { view: 9, receivers }).unwrap())
+            });
+        }
+        let message = Message { namespace: "default".into(), channel: b"news"[..].into(), payload: b"hi"[..].into() };
+        mock.cache().publish(message, soon()).await
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_publish_waits_for_a_lease_until_the_deadline() {
+        assert_eq!(publish_with_lease_after(Duration::from_millis(4_500)).await.unwrap(), 3);
+        let failure = publish_with_lease_after(Duration::from_secs(6)).await.unwrap_err();
+        assert_eq!((failure.reason, failure.applied), (Reason::NoLease, Applied::No));
+    }
 }

@@ -1,6 +1,6 @@
 //! Brings the router's view up to date with the views of the nodes.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::collections::BTreeSet;
 
 use ringhold_model::{
     NodeId,
@@ -8,14 +8,8 @@ use ringhold_model::{
 };
 use ringhold_rpc::Deadline;
 
-use super::dispatcher::Dispatcher;
+use super::{dispatcher::Dispatcher, lease_holders::pause_for_election};
 use crate::cache::{Failure, Reason};
-
-/// The longest wait for any node to hold a lease. The leader of a new or restarted cluster grants the first leases only
-/// after a delay (rule L6).
-const LEASE_TIMEOUT: Duration = Duration::from_secs(3);
-/// The poll interval while no node holds a lease or no leader is known.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Dispatcher {
     /// Waits until the router's view is at least as new as that of every node that may have acknowledged a write.
@@ -32,7 +26,6 @@ impl Dispatcher {
     /// Fails if no responding node obtains a lease in time, if a node that may hold a lease does not respond, or if the
     /// newer view does not arrive before the deadline.
     pub(crate) async fn catch_up(&self, deadline: Deadline) -> Result<(), Failure> {
-        let give_up_at = Deadline::after(LEASE_TIMEOUT).earlier(deadline);
         let mut asked: BTreeSet<NodeId> = BTreeSet::new();
         loop {
             let view = self.view.load_full();
@@ -47,10 +40,7 @@ impl Dispatcher {
                 return Err(Failure::not_applied(Reason::Unavailable));
             }
             if asked.is_empty() && !polled.responses.iter().any(|progress| progress.has_lease) {
-                if give_up_at.remaining() < POLL_INTERVAL {
-                    return Err(Failure::not_applied(Reason::NoLease));
-                }
-                tokio::time::sleep(POLL_INTERVAL).await;
+                pause_for_election(Reason::NoLease, deadline).await?;
                 continue;
             }
             let mut newest = polled.responses.iter().map(|progress| progress.view).max().unwrap_or_default();
@@ -59,10 +49,7 @@ impl Dispatcher {
                 // view than the other nodes have. Ask the leader, whose view is at least as new as any node's.
                 let Some(applied) = self.leader_applied(view.index(), deadline).await else {
                     // The missing node may have been the leader, in which case a new leader is elected soon.
-                    if deadline.remaining() < POLL_INTERVAL {
-                        return Err(Failure::not_applied(Reason::NoLeader));
-                    }
-                    tokio::time::sleep(POLL_INTERVAL).await;
+                    pause_for_election(Reason::NoLeader, deadline).await?;
                     continue;
                 };
                 newest = newest.max(applied);

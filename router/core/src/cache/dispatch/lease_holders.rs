@@ -12,6 +12,7 @@ use ringhold_rpc::Deadline;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::dispatcher::Dispatcher;
+use crate::cache::{Failure, Reason};
 
 /// How long the nodes have to respond before the leader is asked which of them hold a lease.
 const LEADER_AFTER: Duration = Duration::from_millis(100);
@@ -82,6 +83,19 @@ impl Dispatcher {
         }
         LeaseResponses { responses, missing }
     }
+}
+
+/// Pauses before the nodes are asked again, because none holds a lease or no leader is known. Both happen in a new
+/// cluster, and during an election on slow disks.
+///
+/// # Errors
+/// Fails with `reason` if too little time is left for another attempt, whose timeout would hide the cause.
+pub(crate) async fn pause_for_election(reason: Reason, deadline: Deadline) -> Result<(), Failure> {
+    if deadline.remaining() < RETRY_PAUSE * 2 {
+        return Err(Failure::not_applied(reason));
+    }
+    sleep(RETRY_PAUSE).await;
+    Ok(())
 }
 
 /// The timeout of a request for the leases. The next request goes to whichever node is the leader by then.

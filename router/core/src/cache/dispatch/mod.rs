@@ -68,6 +68,7 @@ pub(crate) use dispatcher::Dispatcher;
 pub(crate) use dispatcher::Scope;
 pub use fan_out::Filter;
 pub(crate) use fan_out::NodeResult;
+pub(crate) use lease_holders::pause_for_election;
 pub(crate) use nodes::Nodes;
 pub use own_writes::OwnWrites;
 pub(crate) use page::PAGE_BYTES_MAX;

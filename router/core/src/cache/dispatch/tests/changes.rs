@@ -225,13 +225,13 @@ async fn catching_up_fails_without_a_reachable_lease_holder() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_first_lease_of_a_cluster_is_waited_for() {
+async fn catching_up_waits_for_a_lease_until_the_deadline() {
     let mock = MockCluster::start(without_replicas(9));
     accept_everything(&mock, &[], without_replicas);
     let no_lease = |_: &Asked| now(&ProgressReply { view: 9, has_lease: false, ..ProgressReply::default() });
     (1..=NODES).for_each(|node| mock.script(node, no_lease));
     let given = async {
-        sleep(Duration::from_secs(1)).await;
+        sleep(Duration::from_millis(4_500)).await;
         accept_everything(&mock, &[], without_replicas);
     };
     tokio::join!(mock.dispatcher.catch_up(soon()), given).0.unwrap();
