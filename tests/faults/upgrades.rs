@@ -162,8 +162,10 @@ async fn new_nodes(ground: &Ground, old_level: FeatureLevel) -> usize {
     let (coverage, now) =
         (patterns.header("x-cache-coverage").map(str::to_owned), patterns.ok()["minutes"][59].clone());
     let nodes = api.get("/api/cluster").await.ok()["nodes"].clone();
-    let told =
-        nodes.as_array().expect("a list").iter().filter(|node| node["release"] == env!("CARGO_PKG_VERSION")).count();
+    // A release build adds `+COMMIT` to its version.
+    let versions =
+        nodes.as_array().expect("a list").iter().filter_map(|node| node["release"].as_str()?.split('+').next());
+    let told = versions.filter(|version| *version == env!("CARGO_PKG_VERSION")).count();
     let has_history = told > 0 || old_level >= FeatureLevel::V2;
     assert_eq!((coverage.as_deref(), now["total_items"].is_u64()), (Some("3/3"), has_history), "{now}");
     told
