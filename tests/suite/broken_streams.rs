@@ -11,7 +11,11 @@ use crate::raw::Raw;
 /// Starts a cluster with 60 MB of items, which is more than socket buffers and export pages hold.
 async fn large() -> Cluster {
     let config = CacheConfig { max_items: 0, max_memory: 0, ..CacheConfig::default() };
-    let router: fn(&mut ringhold_router::Options) = |router| router.grace = Duration::from_millis(100);
+    let router: fn(&mut ringhold_router::Options) = |router| {
+        router.grace = Duration::from_millis(100);
+        // Without a majority, up to two pages wait this long before the export ends.
+        router.request_timeout = Duration::from_secs(8);
+    };
     let cluster = Cluster::start_with(Options { config, router, ..Options::for_faults() }).await;
     let text = "x".repeat(300_000);
     for batch in 0..10 {
