@@ -17,12 +17,12 @@ use ringhold_model::{
     cluster::{ClusterState, Command, Reply},
 };
 use ringhold_rpc::Deadline;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use self::{
     burden::{Burden, last_replicas},
-    peers::{Peers, Status},
+    peers::{Peers, Status, Vote},
 };
 use crate::{node::Node, proposals, tiering::behind::drain};
 
@@ -218,11 +218,20 @@ impl Handover<'_> {
     /// Delays this node's exit while other stopping nodes need its Raft vote to commit their own handovers.
     async fn keep_majority(&mut self) {
         // This node has handed everything over, so it has nothing that it must save.
-        let wait_max = self.node.settings.stop_timeout.handover(false);
-        while self.began.elapsed() < wait_max && self.peers.need_vote(&self.node.base.control.state()) {
-            sleep(POLL_INTERVAL).await;
-            self.peers.refresh().await;
-        }
+        let deadline = self.began + self.node.settings.stop_timeout.handover(false);
+        let waiting = async {
+            let mut needed_at = Instant::now();
+            loop {
+                match self.peers.need_vote().await {
+                    Vote::Needed => needed_at = Instant::now(),
+                    // The other nodes wait equally long for a leader before they give up.
+                    Vote::MaybeNeeded if needed_at.elapsed() < STALL_MAX => {}
+                    Vote::MaybeNeeded | Vote::NotNeeded => return,
+                }
+                sleep(POLL_INTERVAL).await;
+            }
+        };
+        drop(timeout_at(deadline, waiting).await);
     }
 
     /// Delays this node's exit until the leader has moved its vote to a node that stays, if the leader is going to.

@@ -36,6 +36,16 @@ pub(super) enum Status {
     Down,
 }
 
+/// Whether other stopping nodes need this node's Raft vote to commit their handovers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Vote {
+    Needed,
+    /// The vote is needed unless those nodes have exited, and no leader confirms that they still run. That is also so
+    /// after a single slow heartbeat, during an election, and while one of them is paused.
+    MaybeNeeded,
+    NotNeeded,
+}
+
 /// The status of the other nodes, according to the leader's leases and this node's own connections.
 pub(super) struct Peers<'a> {
     base: &'a Base,
@@ -45,6 +55,8 @@ pub(super) struct Peers<'a> {
     /// The nodes' leases as the leader last reported them. They are not cleared when the leader stops responding,
     /// because the leader may simply have been one of the stopping nodes.
     leases: BTreeMap<NodeId, NodeLease>,
+    /// The nodes that any leader has reported as stopping. A new leader learns that only from their next renewals.
+    seen_stopping: BTreeSet<NodeId>,
     has_leader: bool,
 }
 
@@ -52,7 +64,7 @@ impl<'a> Peers<'a> {
     pub(super) fn new(base: &'a Base, reach: &'a Reach, me: NodeId) -> Self {
         let options = CallersOptions { cluster: base.control.cluster_id(), from: Some(me) };
         let callers = base.connector.get().map(|connector| Callers::new(options, connector.clone()));
-        Self { base, reach, me, callers, leases: BTreeMap::new(), has_leader: false }
+        Self { base, reach, me, callers, leases: BTreeMap::new(), seen_stopping: BTreeSet::new(), has_leader: false }
     }
 
     /// Asks the leader which nodes have a lease and which are stopping.
@@ -60,6 +72,7 @@ impl<'a> Peers<'a> {
         let reply = self.ask_leader().await;
         self.has_leader = reply.is_some();
         if let Some(reply) = reply {
+            self.seen_stopping.extend(reply.nodes.iter().filter(|lease| lease.is_stopping).map(|lease| lease.node));
             self.leases = reply.nodes.into_iter().map(|lease| (lease.node, lease)).collect();
         }
     }
@@ -89,15 +102,23 @@ impl<'a> Peers<'a> {
 
     /// Returns whether this node must stay up to keep a Raft majority. That is so if another stopping node still has
     /// replicas to hand over, and the voters that are not stopping are too few for a majority.
-    pub(super) fn need_vote(&self, state: &ClusterState) -> bool {
-        let voters = self.base.control.status().voters;
-        let staying = voters.iter().filter(|id| self.status(**id) == Status::Staying).count();
-        let is_handing_over = |id: &NodeId| self.status(*id) == Status::Stopping && holds_replicas(state, *id);
-        self.has_leader
-            && voters.contains(&self.me)
-            && staying <= voters.len() / 2
-            && self.has_taker(state)
-            && state.nodes.keys().any(is_handing_over)
+    pub(super) async fn need_vote(&mut self) -> Vote {
+        self.refresh().await;
+        let (state, voters) = (self.base.control.state(), self.base.control.status().voters);
+        let handing_over: Vec<NodeId> =
+            self.seen_stopping.iter().copied().filter(|id| holds_replicas(&state, *id)).collect();
+        if handing_over.is_empty() || !voters.contains(&self.me) || !self.has_taker(&state) {
+            return Vote::NotNeeded;
+        }
+        let others = voters.iter().filter(|id| !self.seen_stopping.contains(id));
+        let responses = join_all(others.map(|id| self.stays(&state, *id))).await;
+        if responses.iter().filter(|stays| **stays).count() > voters.len() / 2 {
+            Vote::NotNeeded
+        } else if self.has_leader && handing_over.iter().any(|id| self.status(*id) == Status::Stopping) {
+            Vote::Needed
+        } else {
+            Vote::MaybeNeeded
+        }
     }
 
     /// Returns whether other nodes may be about to take this node's vote: another voter is stopping or down, three nodes
@@ -116,9 +137,7 @@ impl<'a> Peers<'a> {
             return false;
         }
         self.refresh().await;
-        // A node that has just ended still has a lease, so each one is also called.
-        let stays = async |id: NodeId| self.status(id) == Status::Staying && self.barrier(&state, id).await.is_some();
-        let responses = join_all(others.iter().map(|id| stays(*id))).await;
+        let responses = join_all(others.iter().map(|id| self.stays(&state, *id))).await;
         let is_voter_missing = others.iter().zip(&responses).any(|(id, stays)| !stays && status.voters.contains(id));
         // Of two voters that stop together, at least one must see the other. So each waits for the leader to list it.
         let is_listed = self.leases.get(&self.me).is_some_and(|lease| lease.is_stopping);
@@ -144,6 +163,12 @@ impl<'a> Peers<'a> {
         if let Some(callers) = self.callers {
             callers.close().await;
         }
+    }
+
+    /// Returns whether a node runs and is not stopping. The node is called, because it still has a lease just after it
+    /// has ended, and because a new leader presumes that every node has one.
+    async fn stays(&self, state: &ClusterState, id: NodeId) -> bool {
+        self.status(id) == Status::Staying && self.barrier(state, id).await.is_some()
     }
 
     async fn ask_leader(&self) -> Option<LeasesReply> {
