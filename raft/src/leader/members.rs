@@ -13,7 +13,10 @@ use openraft::{ChangeMembers, RaftMetrics, ServerState};
 use ringhold_model::{
     ClusterId, NodeId,
     cluster::{Addresses, ClusterState, Command, Rejection, Seed},
+    wire::{BarrierReply, BarrierRequest, Method},
 };
+use ringhold_rpc::Deadline;
+use tokio::task::JoinSet;
 
 use super::{
     facts::absence_timeout_ms,
@@ -23,6 +26,7 @@ use crate::{
     handle::ProposeError,
     lease::Leases,
     propose::propose_own,
+    runtime::CALL_MAX,
     shared::Shared,
     types::{Peer, Raft},
 };
@@ -101,6 +105,10 @@ async fn apply_step(shared: &Shared, raft: &Raft, state: &ClusterState, metrics:
             bounded("add a learner", raft.add_learner(id.0, peer, false)).await;
         }
         Step::Voters(voters) => {
+            if !reaches_majority(shared, NodeId(metrics.id), &voters).await {
+                tracing::debug!(?voters, "the voters do not change, because most of the new ones do not respond");
+                return;
+            }
             tracing::info!(?voters, "the voters change");
             let voters: BTreeSet<u64> = voters.iter().map(|id| id.0).collect();
             bounded("change the voters", raft.change_membership(voters, true)).await;
@@ -111,6 +119,25 @@ async fn apply_step(shared: &Shared, raft: &Raft, state: &ClusterState, metrics:
             bounded("remove nodes", raft.change_membership(gone, false)).await;
         }
     }
+}
+
+/// Calls `voters`, and returns whether a majority responds.
+///
+/// Once a change of voters is in the log, nothing commits without a majority of the new ones, so the change cannot be
+/// undone either. Their leases do not prove that they run, because a lease outlasts a crash.
+async fn reaches_majority(shared: &Shared, me: NodeId, voters: &BTreeSet<NodeId>) -> bool {
+    let deadline = Deadline::after(CALL_MAX);
+    let mut calls = JoinSet::new();
+    for caller in voters.iter().filter(|id| **id != me).filter_map(|id| shared.control_channel(*id)) {
+        let request = BarrierRequest { index: 0, timeout_ms: deadline.timeout_ms() };
+        calls.spawn(async move { caller.call_typed::<_, BarrierReply>(Method::Barrier, &request, deadline).await });
+    }
+    let mut reached = usize::from(voters.contains(&me));
+    while reached <= voters.len() / 2 {
+        let Some(response) = calls.join_next().await else { return false };
+        reached += usize::from(matches!(response, Ok(Ok(_))));
+    }
+    true
 }
 
 /// Proposes `Form`, which initialises the cluster state. Any leader can do that, because the founding membership lists
