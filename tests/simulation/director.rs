@@ -1,5 +1,6 @@
 //! The director injects the scenario's faults and operator actions at random times, and ends them again.
 
+mod bare_majority;
 mod crash_points;
 mod folders;
 mod isolated;
@@ -57,7 +58,7 @@ enum Ending {
     Start(usize),
     /// Crashes the node at this index, as the second fault of [`Trouble::Overlap`].
     Crash(usize),
-    /// Shuts the node at this index down gracefully, as part of [`Trouble::FullStop`].
+    /// Shuts the node at this index down gracefully.
     Stop(usize),
     Resume(HostId),
     ChangeLeader,
@@ -92,6 +93,7 @@ pub(crate) struct Director {
     /// Whether [`Trouble::RemoveLeader`] has happened.
     has_removed: bool,
     zones: zones::ZoneLosses,
+    bare_majority: bare_majority::Progress,
     /// The nodes that are shutting down gracefully, each with a channel that signals the end of its handover.
     leaving: Vec<(usize, oneshot::Receiver<()>)>,
 }
@@ -113,6 +115,7 @@ impl Director {
             replacement: None,
             has_removed: false,
             zones: zones::ZoneLosses::default(),
+            bare_majority: bare_majority::Progress::NotBegun,
             leaving: Vec::new(),
         }
     }
@@ -121,6 +124,7 @@ impl Director {
     pub(crate) fn act(&mut self, world: &mut World) {
         self.crash_frozen_nodes(world);
         self.kill_removed_node(world);
+        self.pause_bare_majority(world);
         self.end(world, false);
         self.repeat_commands(world, false);
         self.finish_leaving(world);
@@ -250,6 +254,7 @@ impl Director {
             Trouble::Depose => self.depose(world),
             Trouble::RemoveLeader => self.remove_leader(world),
             Trouble::LoseZone => self.lose_zone(world),
+            Trouble::BareMajority => self.stop_in_bare_majority(world),
             Trouble::Strike => self.is_armed = true,
             Trouble::Starve => {
                 let pair = Step::Filling.find(world);

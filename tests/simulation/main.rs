@@ -131,6 +131,13 @@ fn any_one_of_three_zones_can_fail() {
     all_serve(runner::ZONES);
 }
 
+/// Two nodes that stop together lose nothing, even if a pause interrupts the majority that needs their votes. If
+/// they stop just after two others have crashed, their votes must not move to the crashed nodes.
+#[test]
+fn stops_in_a_bare_majority_lose_nothing() {
+    all_serve(runner::BARE_MAJORITY);
+}
+
 /// Under any faults, reads from the replica in a router's own zone never go back in time.
 #[test]
 fn reads_from_the_nearest_replica_are_never_stale() {

@@ -25,6 +25,7 @@ pub(crate) const THROTTLED: &str = "throttled";
 pub(crate) const CRASH_POINTS: &str = "crash-points";
 pub(crate) const REMOVAL: &str = "removal";
 pub(crate) const ZONES: &str = "zones";
+pub(crate) const BARE_MAJORITY: &str = "bare-majority";
 pub(crate) const NEAREST: &str = "nearest";
 pub(crate) const WARM: &str = "warm";
 pub(crate) const DICTIONARIES: &str = "dictionaries";
@@ -60,6 +61,7 @@ pub(crate) fn one_run() {
         Some(CRASH_POINTS) => Scenario::crash_points(seed, seed),
         Some(REMOVAL) => Scenario::removal(seed),
         Some(ZONES) => Scenario::zones(seed),
+        Some(BARE_MAJORITY) => Scenario::bare_majority(seed),
         Some(NEAREST) => Scenario::nearest(seed),
         Some(OPERATIONS) => Scenario::operations(seed, seed),
         Some(WARM) => Scenario::warm(seed),

@@ -75,6 +75,8 @@ pub(crate) enum Trouble {
     RemoveLeader,
     /// Nodes join, and then all nodes of one zone crash or are cut off. Only in [`Scenario::zones`].
     LoseZone,
+    /// Two of the three running nodes stop cleanly, and a node is paused meanwhile. Only in [`Scenario::bare_majority`].
+    BareMajority,
     /// All nodes stop cleanly and start again. Only in [`Scenario::warm`].
     FullStop,
     /// A node crashes and starts on an earlier copy of its data folder. This and the following actions happen only in

@@ -132,7 +132,10 @@ impl Director {
                     if world.scenario.troubles.contains(&Trouble::Restore) && self.random.random_bool(0.7) {
                         world.nodes[at].copy_folder();
                     }
-                    self.later(LONG_MS, Ending::Start(at));
+                    // A restart would bring back the vote of a node that has exited too early, and so hide the fault.
+                    if !world.scenario.troubles.contains(&Trouble::BareMajority) {
+                        self.later(LONG_MS, Ending::Start(at));
+                    }
                 }
                 Err(oneshot::error::TryRecvError::Empty) => self.leaving.push((at, waiting)),
                 Err(oneshot::error::TryRecvError::Closed) => {}

@@ -69,6 +69,27 @@ impl Scenario {
         }
     }
 
+    /// Returns a scenario in which two of five nodes crash, and two more stop and slowly copy their last replicas to the
+    /// fifth. There are few ranges, so that one of the two often finishes long before the other.
+    pub(crate) fn bare_majority(seed: u64) -> Self {
+        Self {
+            nodes: 5,
+            nodes_max: 5,
+            replication_factor: 3,
+            is_lossless: true,
+            troubles: BTreeSet::from([Trouble::BareMajority]),
+            outage_max_ms: None,
+            keys: 40,
+            range_bits: 2,
+            fill_rate: 700,
+            chunk_bytes: 128,
+            tags: 0,
+            reset_after_s: 30,
+            rehome_after_s: 60,
+            ..Self::grey(seed)
+        }
+    }
+
     /// Returns a scenario with random faults in which two routers read from the replicas in their different zones.
     pub(crate) fn nearest(seed: u64) -> Self {
         let drawn = Self::drawn(seed, seed % 2 == 1);
