@@ -23,6 +23,10 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 /// The number of nodes that must stay for the leader to move votes away from stopping nodes.
 const STAYING_VOTERS_MIN: usize = 3;
 
+/// The number of responses in which a leader must list only this node as stopping, before that is believed. The first
+/// ones may come from a new leader that has not heard from the other nodes yet.
+const LISTINGS_MIN: usize = 3;
+
 /// The status of another node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Status {
@@ -40,8 +44,8 @@ pub(super) enum Status {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Vote {
     Needed,
-    /// The vote is needed unless those nodes have exited, and no leader confirms that they still run. That is also so
-    /// after a single slow heartbeat, during an election, and while one of them is paused.
+    /// The majority depends on the vote, and no leader can say whether another node is still handing over. That happens
+    /// after a single slow heartbeat, during an election, and while that node is paused.
     MaybeNeeded,
     NotNeeded,
 }
@@ -57,6 +61,8 @@ pub(super) struct Peers<'a> {
     leases: BTreeMap<NodeId, NodeLease>,
     /// The nodes that any leader has reported as stopping. A new leader learns that only from their next renewals.
     seen_stopping: BTreeSet<NodeId>,
+    /// The number of responses in which a leader has listed this node as stopping.
+    listings: usize,
     has_leader: bool,
 }
 
@@ -64,7 +70,16 @@ impl<'a> Peers<'a> {
     pub(super) fn new(base: &'a Base, reach: &'a Reach, me: NodeId) -> Self {
         let options = CallersOptions { cluster: base.control.cluster_id(), from: Some(me) };
         let callers = base.connector.get().map(|connector| Callers::new(options, connector.clone()));
-        Self { base, reach, me, callers, leases: BTreeMap::new(), seen_stopping: BTreeSet::new(), has_leader: false }
+        Self {
+            base,
+            reach,
+            me,
+            callers,
+            leases: BTreeMap::new(),
+            seen_stopping: BTreeSet::new(),
+            listings: 0,
+            has_leader: false,
+        }
     }
 
     /// Asks the leader which nodes have a lease and which are stopping.
@@ -74,6 +89,7 @@ impl<'a> Peers<'a> {
         if let Some(reply) = reply {
             self.seen_stopping.extend(reply.nodes.iter().filter(|lease| lease.is_stopping).map(|lease| lease.node));
             self.leases = reply.nodes.into_iter().map(|lease| (lease.node, lease)).collect();
+            self.listings += usize::from(self.is_listed());
         }
     }
 
@@ -107,7 +123,8 @@ impl<'a> Peers<'a> {
         let (state, voters) = (self.base.control.state(), self.base.control.status().voters);
         let handing_over: Vec<NodeId> =
             self.seen_stopping.iter().copied().filter(|id| holds_replicas(&state, *id)).collect();
-        if handing_over.is_empty() || !voters.contains(&self.me) || !self.has_taker(&state) {
+        let knows_who_stops = self.listings >= LISTINGS_MIN || self.seen_stopping.iter().any(|id| *id != self.me);
+        if (knows_who_stops && handing_over.is_empty()) || !voters.contains(&self.me) || !self.has_taker(&state) {
             return Vote::NotNeeded;
         }
         let others = voters.iter().filter(|id| !self.seen_stopping.contains(id));
@@ -140,8 +157,8 @@ impl<'a> Peers<'a> {
         let responses = join_all(others.iter().map(|id| self.stays(&state, *id))).await;
         let is_voter_missing = others.iter().zip(&responses).any(|(id, stays)| !stays && status.voters.contains(id));
         // Of two voters that stop together, at least one must see the other. So each waits for the leader to list it.
-        let is_listed = self.leases.get(&self.me).is_some_and(|lease| lease.is_stopping);
-        (is_voter_missing || !is_listed) && responses.iter().filter(|stays| **stays).count() >= STAYING_VOTERS_MIN
+        (is_voter_missing || !self.is_listed())
+            && responses.iter().filter(|stays| **stays).count() >= STAYING_VOTERS_MIN
     }
 
     /// Calls the selected primaries of the ranges that this node holds. Returns true if all of them respond, and no other
@@ -163,6 +180,11 @@ impl<'a> Peers<'a> {
         if let Some(callers) = self.callers {
             callers.close().await;
         }
+    }
+
+    /// Returns whether the leader's latest response lists this node as stopping.
+    fn is_listed(&self) -> bool {
+        self.leases.get(&self.me).is_some_and(|lease| lease.is_stopping)
     }
 
     /// Returns whether a node runs and is not stopping. The node is called, because it still has a lease just after it
