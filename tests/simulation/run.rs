@@ -125,6 +125,9 @@ impl Run {
         if self.director.has_spared_a_zone(&self.world) {
             self.outcome.violations.push("the cluster converged too slowly to lose each zone".to_owned());
         }
+        if self.director.has_spared_bare_majority(&self.world) {
+            self.outcome.violations.push("the run ended before the bare majority was paused".to_owned());
+        }
         self.director.heal(&mut self.world);
         self.is_healed = true;
         let healed_ms = now_ms();

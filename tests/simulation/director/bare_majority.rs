@@ -4,7 +4,7 @@
 use rand::{Rng as _, seq::SliceRandom as _};
 
 use super::{Director, Ending};
-use crate::{determinism::now_ms, world::World};
+use crate::{determinism::now_ms, scenario::Trouble, world::World};
 
 /// The time by which the clients have written most keys, so that copying a range takes a while.
 const WRITTEN_MS: u64 = 5_000;
@@ -13,7 +13,7 @@ const CRASHED_MS: (u64, u64) = (0, 3_000);
 /// The duration of the pause. A short one fails a heartbeat round, and a long one causes an election or ends a lease.
 const PAUSE_MS: (u64, u64) = (150, 1_700);
 
-/// The progress of [`Trouble::BareMajority`](crate::scenario::Trouble::BareMajority), which happens once per run.
+/// The progress of [`Trouble::BareMajority`], which happens once per run.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Progress {
     NotBegun,
@@ -38,6 +38,11 @@ impl Director {
         let stop_ms = self.until(CRASHED_MS);
         self.endings.extend(places[..2].iter().map(|at| (stop_ms, Ending::Stop(*at))));
         self.bare_majority = Progress::Stopping([places[0], places[1], places[2]]);
+    }
+
+    /// Returns whether the scenario asks for these crashes, stops and the pause, and not all of them have happened.
+    pub(crate) fn has_spared_bare_majority(&self, world: &World) -> bool {
+        world.scenario.troubles.contains(&Trouble::BareMajority) && self.bare_majority != Progress::Paused
     }
 
     /// Pauses one of the three nodes as soon as a stopping node has no replica left.
