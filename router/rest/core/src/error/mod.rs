@@ -7,7 +7,7 @@ use http::StatusCode;
 use ringhold_model::{
     Version,
     cluster::{AccessRejection, Rejection},
-    wire::{Conflict, Fault},
+    wire::{Allotted, Conflict, Fault},
 };
 use ringhold_router_core::cache::RateLimitStatus;
 
@@ -219,10 +219,7 @@ impl ApiError {
             | Fault::ValueTooLarge { .. }
             | Fault::TransactionTooLarge { .. }
             | Fault::StructureTooLarge { .. } => Self::TooLarge(fault.to_string()),
-            Fault::OverQuota(_) => Self::OverQuota(format!(
-                "{}; remove items, let them expire, or have the quota raised (PUT /api/namespaces/{{namespace}}/quota)",
-                capital(&fault.to_string())
-            )),
+            Fault::OverQuota(what) => Self::OverQuota(over_quota(*what)),
             Fault::Unsupported(text) => Self::invalid(FieldFault::new("not_available", &["body"], text.clone())),
             Fault::Rejected(rejection) => Self::from_rejection(rejection, call),
             Fault::Unreadable(_) => Self::Unreadable(fault.to_string()),
@@ -356,13 +353,42 @@ impl ApiError {
     }
 }
 
+fn over_quota(what: Allotted) -> String {
+    let field = match what {
+        Allotted::Items => "max_items=N",
+        Allotted::Memory => "max_memory=SIZE",
+    };
+    format!(
+        "{}; remove items, let them expire, or have the quota raised with `ringhold -n NAMESPACE config set quota.{field}`",
+        capital(&Fault::OverQuota(what).to_string())
+    )
+}
+
 fn not_enough_copies(have: u8, need: u8) -> String {
     format!(
         "{have} replicas of the key's range are in sync, but min_in_sync requires {need}; wait until replicas are rebuilt, \
-         start the nodes that are down, or lower min_in_sync with PATCH /api/cluster/settings"
+         start the nodes that are down, or lower min_in_sync with `ringhold config set cluster.min_in_sync=N`"
     )
 }
 
 fn outcome(call: CallKind, outcome: Outcome) -> Option<Outcome> {
     (call == CallKind::Write).then_some(outcome)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The quota's own route would be a harmful remedy, because it removes the limits that a request omits.
+    #[test]
+    fn a_configured_limit_names_the_command_that_changes_it() {
+        for (fault, command) in [
+            (Fault::OverQuota(Allotted::Items), "`ringhold -n NAMESPACE config set quota.max_items=N`"),
+            (Fault::OverQuota(Allotted::Memory), "`ringhold -n NAMESPACE config set quota.max_memory=SIZE`"),
+            (Fault::NotEnoughCopies { have: 1, need: 2 }, "`ringhold config set cluster.min_in_sync=N`"),
+        ] {
+            let error = format!("{:?}", ApiError::from_fault(&fault, CallKind::Write));
+            assert!(error.contains(command), "{error}");
+        }
+    }
 }
