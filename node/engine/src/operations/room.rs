@@ -35,9 +35,16 @@ pub(crate) struct Growth {
     /// False if the space has moved to another pool but the record being replaced is still charged to the former one.
     /// The growth is then charged to the former pool too.
     has_changed_pool: bool,
+    /// Whether a full quota refuses the write.
+    needs_quota: bool,
 }
 
 impl Growth {
+    /// Exempts this growth from the quota, because it only brings a stored value into memory, as a read does.
+    pub(crate) fn outside_quota(self) -> Self {
+        Self { needs_quota: false, ..self }
+    }
+
     /// Returns the pool that this growth is charged to.
     #[inline(always)]
     pub(crate) fn pool<'a>(&'a self, space: &'a Space) -> &'a Arc<Pool> {
@@ -77,6 +84,7 @@ impl Engine {
             bytes: bytes.saturating_sub(old_bytes),
             reserved_in: None,
             has_changed_pool: old.is_none_or(Slot::has_changed_pool),
+            needs_quota: true,
         }
     }
 
@@ -98,7 +106,7 @@ impl Engine {
         // Take the limits from the shard, not from the request's view, because the namespace's config may have changed
         // since.
         let space = shard.space(&self.shared, context.info);
-        if let Some(allowance) = &space.allowance {
+        if let Some(allowance) = space.allowance.as_ref().filter(|_| growth.needs_quota) {
             allowance.check_room(keys, bytes)?;
         }
         let pool = growth.pool(space);

@@ -10,8 +10,10 @@ use ringhold_model::{
 use super::{
     check::check_conditions,
     context::{RequestContext, Waits},
+    room::Shortfall,
 };
 use crate::{
+    records::Margin,
     replica::OpResult,
     table::{Engine, Incoming, Outcome},
 };
@@ -29,14 +31,28 @@ impl Engine {
         waits: &mut Waits<'_>,
     ) -> Result<Outcome, Fault> {
         check_conditions(when)?;
+        self.with_room(context, op, |margin| self.attempt_touch(context, op, (n, ttl, when), margin, waits))
+    }
+
+    /// Makes one attempt under the shard's lock. The inner error names the limit that has no room.
+    fn attempt_touch(
+        &self,
+        context: &RequestContext<'_>,
+        op: &PointOp<'_>,
+        (n, ttl, when): (u64, Ttl, &[Condition]),
+        margin: Margin,
+        waits: &mut Waits<'_>,
+    ) -> Result<Result<Outcome, Shortfall>, Fault> {
         let shared = &self.shared;
         let mut shard = self.shard_of(op.hash).lock();
         let id = OpId { router: context.router, n };
         let found = match self.begin_write(context, &mut shard, op, (id, when), waits)? {
-            Break(outcome) => return Ok(outcome),
+            Break(outcome) => return Ok(Ok(outcome)),
             Continue(found) => found,
         };
-        let Some(at) = found else { return self.finish_without_effect(&mut shard, op, (id, OpResult::Missed), waits) };
+        let Some(at) = found else {
+            return self.finish_without_effect(&mut shard, op, (id, OpResult::Missed), waits).map(Ok);
+        };
         let slot = shard.slots.get(at);
         if context.stub_write.is_none() && (shard.lacks_value(shared, slot) || slot.block().is_in_tiers()) {
             // `Busy` hands this write to the tiering code. Either the value is not in memory and must be loaded so that
@@ -50,6 +66,18 @@ impl Engine {
             _ => slot.block().copied(),
         };
         let (accessed_at_ms, access_count) = (slot.accessed_at_ms(), u64::from(slot.access_count));
+        // The tiering code supplies the value, which may not have been in memory, or may be sealed differently now.
+        if context.stub_write.is_some() {
+            let charge = (shared.charge)(&block);
+            let growth = self.growth(Some(slot), Some((&block, charge))).outside_quota();
+            if growth.items + growth.bytes > 0 {
+                // A limit may have been lowered below the value's size. Nothing is evicted in vain then.
+                self.check_fits(&context.info.pool, charge).map_err(|_| Fault::Overloaded)?;
+                if let Err(shortfall) = self.reserve_room(context, &mut shard, op.hash, &growth, margin)? {
+                    return Ok(Err(shortfall));
+                }
+            }
+        }
         let version = shard.parts[shard.part_index(shared, op.hash)].range.next_version();
         block.set_version(version);
         let ttl_ms = context.info.ttl_ms(ttl, context.now);
@@ -73,6 +101,6 @@ impl Engine {
         let replaced = self.apply_put(context, &mut shard, (incoming, edit.as_ref()), Some(at), (id, result), waits);
         drop(shard);
         drop(replaced);
-        Ok(self.outcome(id, result, 1))
+        Ok(Ok(self.outcome(id, result, 1)))
     }
 }

@@ -9,7 +9,7 @@ use ringhold_model::{
 
 use super::rig::{DEFAULT, New, OTHER, Rig, unlimited};
 use crate::{
-    Item, Options, Outcome, RecordLocation, Rows,
+    Item, Options, Outcome, RecordLocation, Rows, StubWrite,
     records::{reason::Reason, stub::to_bytes},
 };
 
@@ -64,6 +64,29 @@ fn the_least_recently_used_values_are_dropped_and_cached_again_on_a_read() {
     rig.put(&keys[1], b"1");
     rig.engine.cache_value(location, &whole, rig.now);
     assert_eq!(rig.get(&keys[1]).as_deref(), Some(&b"1"[..]));
+    for key in &keys {
+        assert!(rig.delete(key));
+    }
+    assert_eq!((rig.engine.shared.total.items(), rig.engine.shared.total.bytes()), (0, 0));
+}
+
+#[test]
+fn a_new_ttl_reserves_room_for_the_value_that_it_loads_even_at_a_full_quota() {
+    let mut rig = Rig::new(CacheConfig { max_items: 3, ..unlimited() });
+    let keys: Vec<String> = (0..8).map(|n| format!("k{n}")).collect();
+    for key in &keys {
+        rig.put(key, written(1).as_bytes());
+    }
+    rig.state.namespaces.get_mut(&DEFAULT).unwrap().quota.max_memory = 1;
+    rig.apply();
+    for key in &keys[..2] {
+        let (former, n) = (item(&rig, key).unwrap(), rig.next());
+        let form = former.block.stub().unwrap().into();
+        let touch = rig.op(key, Action::Touch { n, ttl: Ttl::Never, when: Vec::new() });
+        let outcome = rig.write_stub(touch, &StubWrite { former: Some(&former), form, value: TEXT.as_bytes() });
+        assert!(matches!(outcome, Outcome::Touched { .. }), "{outcome:?}");
+    }
+    assert_eq!(cached(&rig, &keys), [0, 1, 7]);
     for key in &keys {
         assert!(rig.delete(key));
     }
