@@ -16,8 +16,8 @@
 //!   old definition to the older format's file.
 //! - **A request to a node** may use new variants and encodings only if the level in the sender's view allows them. A
 //!   **response** uses the encoding that the request asked for; otherwise `call.hello.level` gives the caller's level.
-//!   A message whose fields change gets a new [`Method`](crate::wire::Method), and the old method stays for one
-//!   release.
+//!   A message whose fields change gets a new [`Method`](crate::wire::Method), and the old method stays, because
+//!   a cluster can be upgraded from any earlier release.
 //! - **A `Fault`** is converted to the closest variant that the caller knows
 //!   ([`Fault::for_level`](crate::wire::Fault::for_level)).
 //! - `PROTOCOL_VERSION` covers only the framing and the handshake, and peers with different versions cannot connect.

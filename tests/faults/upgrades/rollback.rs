@@ -1,4 +1,4 @@
-//! Rollbacks to the previous release, before and after the feature level has risen.
+//! Rollbacks to an earlier release, before and after the feature level has risen.
 
 use std::path::Path;
 
@@ -25,8 +25,18 @@ async fn roll(ground: &mut Ground, binary: &Path, level: &str) {
 
 #[tokio::test]
 #[ignore = "builds that release first, which takes minutes: cargo test-slow --test faults -- --ignored upgrade"]
+async fn an_upgrade_from_f587c04_can_be_rolled_back_only_while_the_level_is_held() {
+    roll_back("f587c04", FeatureLevel::V5).await;
+}
+
+#[tokio::test]
+#[ignore = "builds that release first, which takes minutes: cargo test-slow --test faults -- --ignored upgrade"]
 async fn an_upgrade_from_431bbbc_can_be_rolled_back_only_while_the_level_is_held() {
-    let (old, new) = (release("431bbbc"), Path::new(binary()));
+    roll_back("431bbbc", FeatureLevel::V4).await;
+}
+
+async fn roll_back(commit: &str, level: FeatureLevel) {
+    let (old, new, held) = (release(commit), Path::new(binary()), level.to_string());
     let mut ground = Ground::start_prepared(PLAN, &[], |fleet| fleet.binary = old.clone()).await;
     ground.fleet.binary = new.into();
     ground.fleet.replace_router(0, &[]).await;
@@ -34,9 +44,9 @@ async fn an_upgrade_from_431bbbc_can_be_rolled_back_only_while_the_level_is_held
     for n in 0..50 {
         api.set(&format!("k{n}"), json!(n)).await;
     }
-    roll(&mut ground, new, "4").await;
-    roll(&mut ground, &old, "4").await;
-    assert_eq!((ground.state().await.level, ground.fleet.errors()), (FeatureLevel::V4, Vec::new()));
+    roll(&mut ground, new, &held).await;
+    roll(&mut ground, &old, &held).await;
+    assert_eq!((ground.state().await.level, ground.fleet.errors()), (level, Vec::new()));
     roll(&mut ground, new, "").await;
     wait::until("the level to rise", async || (ground.state().await.level == FeatureLevel::CURRENT).then_some(()))
         .await;
@@ -60,7 +70,7 @@ async fn an_upgrade_from_431bbbc_can_be_rolled_back_only_while_the_level_is_held
         ground.fleet.log(joined).contains("start it with the newer release").then_some(())
     })
     .await;
-    wait_for_explanation(&ground, "supports only feature level 4").await;
+    wait_for_explanation(&ground, &format!("supports only feature level {level}")).await;
     assert!(ground.fleet.get_from_node(joined, "/readyz").await.is_some_and(|response| response.status == 503));
     for n in 0..50 {
         assert_eq!(api.value(&format!("k{n}")).await, Some(json!(n)));

@@ -182,6 +182,7 @@ const HEADLINES: [&str; FeatureLevel::CURRENT.0 as usize] = [
     "transactions, lists, backups",
     "warm restarts, field TTLs, the configuration history",
     "maintenance mode, faster listings without a total, catching up without a full fill, the full check for outdated data folders, warnings about lost items after a restart, 128 tags per item, write-behind from memory, dictionary compression",
+    "the check for outdated data folders of nodes that are down during a change of configuration",
 ];
 
 impl FeatureLevel {

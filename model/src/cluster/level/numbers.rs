@@ -15,9 +15,11 @@ impl FeatureLevel {
     pub const V4: Self = Self(4);
     /// Level 5, the level of release 0.4.0.
     pub const V5: Self = Self(5);
+    /// Level 6, the level of release 0.5.0.
+    pub const V6: Self = Self(6);
     /// The level that this build supports and announces to its peers. It changes with each release, so a feature gate
     /// must compare with the level that introduced the feature, never with this constant.
-    pub const CURRENT: Self = Self::V5;
+    pub const CURRENT: Self = Self::V6;
 
     /// The former name of [`Self::V0`].
     #[deprecated(since = "0.2.0", note = "use `FeatureLevel::V0`")]
