@@ -130,7 +130,7 @@ impl Node {
         tasks.spawn(leader::do_urgent(Arc::clone(&shared)));
         tasks.spawn(leasing::server::run(Arc::clone(&shared), self.leases));
         tasks.spawn(leasing::client::run(Arc::clone(&shared)));
-        tasks.spawn(token_renewal::record_first_token(Arc::clone(&shared)));
+        tasks.spawn(token_renewal::record_missing_token(Arc::clone(&shared)));
         let mut started = JoinSet::new();
         started.spawn(start::announce_start(Arc::clone(&shared)));
         let mut serving = JoinSet::new();

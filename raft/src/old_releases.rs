@@ -3,7 +3,7 @@
 //! Older releases do not check the level, so the others refuse such a node's start, lease requests and candidacy. They
 //! also send it no heartbeats. It then reports no leader, and routers do not rely on its state, which may be stuck.
 //!
-//! Such a node runs only on a folder without [tokens](crate::token_renewal::record_first_token), such as an empty one.
+//! Such a node runs only on a folder without [tokens](crate::token_renewal::record_missing_token), such as an empty one.
 
 use std::collections::BTreeMap;
 

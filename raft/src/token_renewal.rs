@@ -19,7 +19,7 @@ use tokio::{
 
 use crate::{folder::Folder, handle::ProposeError, identity::Identity, shared::Shared};
 
-/// The timeout of one attempt to record the first token. It allows for slow disks.
+/// The timeout of one attempt to record a missing token. It allows for slow disks.
 const ATTEMPT_MAX: Duration = Duration::from_secs(10);
 /// The pause between those attempts.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -65,20 +65,28 @@ pub(crate) async fn renew(shared: &Shared, deadline: Deadline) -> bool {
 }
 
 /// Records the token of a first start, or of a start below the feature level of tokens, as soon as the level allows it.
+/// Records it again whenever a change of configuration erases it, as happens below [`FeatureLevel::LASTING_START_TOKENS`].
 ///
 /// Releases before 0.4.0 do not check the cluster's level. But they cannot decode this entry, nor a snapshot with a
 /// token, so they exit instead of electing each other after a rollback.
-pub(crate) async fn record_first_token(shared: Arc<Shared>) {
+pub(crate) async fn record_missing_token(shared: Arc<Shared>) {
     let mut states = shared.view.subscribe();
     let recording = async {
         while !can_renew(&shared) {
             // The wait cannot fail, because `shared` holds the sender.
             drop(states.changed().await);
         }
-        let me = shared.me();
-        let recorded = me.node.and_then(|node| Some(shared.view.subscribe_own().borrow().starts.get(&node)?.boot));
-        while recorded != Some(me.boot) && !renew(&shared, Deadline::after(ATTEMPT_MAX)).await {
-            sleep(PAUSE).await;
+        let (node, boot, mut own) = (shared.me().node, shared.me().boot, shared.view.subscribe_own());
+        loop {
+            let (recorded, barrier_at) = {
+                let state = own.borrow();
+                (node.and_then(|node| Some(state.starts.get(&node)?.boot)), state.barrier_at)
+            };
+            while recorded != Some(boot) && !renew(&shared, Deadline::after(ATTEMPT_MAX)).await {
+                sleep(PAUSE).await;
+            }
+            // Every change of configuration is a barrier.
+            drop(own.wait_for(|state| state.barrier_at > barrier_at).await);
         }
     };
     shared.cancel.run_until_cancelled(recording).await;

@@ -304,11 +304,11 @@ impl ClusterState {
         self.cluster != ClusterId(0)
     }
 
-    /// Returns a copy of this state for routers, without the audit log, the history and the remembered outcomes of recent
-    /// proposals.
+    /// Returns a copy of this state for routers, without the audit log, the history, the remembered outcomes of recent
+    /// proposals and the start tokens.
     ///
-    /// Each of these can be larger than the rest of the state. Only the state machine needs the outcomes, and routers read
-    /// the other two with separate RPC methods.
+    /// Each of the first three can be larger than the rest of the state. Only the state machine needs the outcomes and the
+    /// tokens, and routers read the other two with separate RPC methods.
     pub fn without_memory(&self) -> Self {
         // Name every field here and in the result, so that a new field of the state does not compile until someone has
         // decided whether routers get it.

@@ -13,7 +13,7 @@ use crate::{
     },
     config::{Backend, CompressionMethod, ReadFrom, WriteBehindAck},
     events::NotifyFlags,
-    ids::NamespaceId,
+    ids::{FeatureLevel, NamespaceId},
     key::DEFAULT_NAMESPACE,
 };
 
@@ -27,7 +27,7 @@ impl ClusterState {
         if expected.is_some_and(|expected| expected != self.fingerprint_of(settings)) {
             return Err(Rejection::Outdated);
         }
-        let mut next = self.without_memory();
+        let mut next = self.clone();
         for (owner, values) in edits {
             match *owner {
                 Owner::Cluster => next.edit_cluster(index, values)?,
@@ -42,8 +42,11 @@ impl ClusterState {
             self.check_encryption(id, &next.config_of(id, backend).0)?;
         }
         next.check_not_worse(&self.overbookings())?;
-        std::mem::swap(self, &mut next);
-        (self.audit, self.answered, self.history) = (next.audit, next.answered, next.history);
+        if self.level < FeatureLevel::LASTING_START_TOKENS {
+            // Release 0.4.0 erases the tokens here, and all nodes must reach the same state. Running nodes record theirs again.
+            next.starts.clear();
+        }
+        *self = next;
         Ok(Reply::Done)
     }
 

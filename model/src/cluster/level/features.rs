@@ -214,3 +214,9 @@ impl FeatureLevel {
     /// A replicated removal may leave out its key's hash.
     pub const SHORT_REMOVALS: Self = Self::V5;
 }
+
+/// The features of release 0.5.0.
+impl FeatureLevel {
+    /// A change of configuration keeps the start tokens.
+    pub const LASTING_START_TOKENS: Self = Self::V6;
+}

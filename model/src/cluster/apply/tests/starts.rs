@@ -1,8 +1,12 @@
 //! Tests of the tokens that tell a data folder from an outdated copy.
 
 use crate::{
-    cluster::{Command, Outcome, Rejection, Reply, Starts, world::World},
-    ids::NodeId,
+    cluster::{
+        Command, Outcome, Rejection, Reply, Starts,
+        configuration::{Field, Owner, Purpose},
+        world::World,
+    },
+    ids::{FeatureLevel, NodeId},
 };
 
 const NODE: NodeId = NodeId(1);
@@ -29,6 +33,21 @@ fn a_copy_from_before_the_last_start_is_rejected_at_every_boot_count() {
         assert_eq!(note(&mut world, &copy), Err(Rejection::OldStart(NODE)), "{boot}");
     }
     assert_eq!(note(&mut world, &folder), Ok(Reply::Done), "a retry of the real start is accepted");
+}
+
+#[test]
+fn a_change_of_configuration_keeps_the_tokens_once_all_nodes_would() {
+    for (level, outcome) in [(FeatureLevel::V6, Err(Rejection::OldStart(NODE))), (FeatureLevel::V5, Ok(Reply::Done))] {
+        let ((mut world, _), mut copy) = (restarted(), Starts::default());
+        world.state.level = level;
+        let edits = vec![(Owner::Cluster, vec![(Field::MovesPaused, Some(1))])];
+        world
+            .apply(Command::Configure { edits, expected: None, purpose: Purpose::Apply, message: String::new() })
+            .unwrap();
+        copy.push(2, 72);
+        copy.push(3, 73);
+        assert_eq!(note(&mut world, &copy), outcome, "{level}");
+    }
 }
 
 #[test]
