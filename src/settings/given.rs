@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, fmt, fs, path::Path};
 
 use ringhold_model::text;
-use strsim::{damerau_levenshtein, levenshtein};
+use strsim::damerau_levenshtein;
 
 use super::{
     env_file::{Entry, entries},
@@ -13,6 +13,10 @@ use super::{
 
 /// The settings file that is read unless `--env-file` names another.
 pub(crate) const ENV_FILE: &str = ".env";
+
+/// The most edits by which a misspelt name differs from a setting. Three would include applications' names, such as
+/// `CACHE_MAX_AGE`.
+const TYPO_EDITS_MAX: usize = 2;
 
 /// The unparsed value and the source of every variable that the user has set.
 #[derive(Clone, Debug, Default)]
@@ -79,7 +83,7 @@ impl Given {
         Ok(given)
     }
 
-    /// Adds the variables of an `.env` file. A malformed setting or an unknown `CACHE_` variable is an error. Lines
+    /// Adds the variables of an `.env` file. A malformed setting or a misspelt `CACHE_` variable is an error. Lines
     /// meant for other programs cause at most a warning.
     pub(crate) fn add_file(&mut self, path: &Path) -> Result<(), SettingErrors> {
         let shown = path.display().to_string();
@@ -112,7 +116,14 @@ impl Given {
                 None
             }
             (Some(_), Err(expected)) => Some(SettingError::of_line(&name, expected, &origin)),
-            (None, _) if is_ours(&name) => Some(SettingError::of_line(&name, &no_such(&name), &origin)),
+            (None, _) if is_ours(&name) => {
+                if let Some(other) = nearest(&name, TYPO_EDITS_MAX) {
+                    let expected = format!("the name of a setting; did you mean {other}?");
+                    return Some(SettingError::of_line(&name, &expected, &origin));
+                }
+                self.warnings.push(format!("{name} ({}) is {}", origin.place(), no_such(&name)));
+                None
+            }
             // Do not show the name, because it may be part of a secret that was split across lines.
             (None, Err(expected)) => {
                 self.warnings.push(format!("line {line} of {path} is ignored; expected {expected}"));
@@ -142,8 +153,9 @@ impl Given {
     /// Warns about a `RINGHOLD_` variable whose name is nearly that of a setting. Other names with that prefix belong to the client
     /// commands, to Compose or to Kubernetes.
     fn warn_if_misspelt(&mut self, name: &str, origin: &Origin) {
-        let is_close = |other: &&str| name.starts_with("RINGHOLD_") && damerau_levenshtein(name, other) == 1;
-        if let Some(other) = VARIABLES.iter().map(|variable| variable.name).find(is_close) {
+        if name.starts_with("RINGHOLD_")
+            && let Some(other) = nearest(name, 1)
+        {
             self.warnings.push(format!("{name} ({}) is no setting of ringhold; did you mean {other}?", origin.place()));
         }
     }
@@ -176,16 +188,16 @@ fn is_ours(name: &str) -> bool {
 }
 
 fn no_such(name: &str) -> String {
-    match nearest(name) {
+    match nearest(name, TYPO_EDITS_MAX + 1) {
         Some(other) => format!("no setting of ringhold; did you mean {other}?"),
         None => "no setting of ringhold; `ringhold settings` lists them".to_owned(),
     }
 }
 
-/// Returns the variable with the most similar name, if it differs by at most three characters.
-fn nearest(name: &str) -> Option<&'static str> {
-    let distances = VARIABLES.iter().map(|variable| (levenshtein(name, variable.name), variable.name));
-    distances.min().filter(|(distance, _)| *distance <= 3).map(|(_, name)| name)
+/// Returns the variable with the most similar name, if it differs by at most `edits_max` characters.
+fn nearest(name: &str, edits_max: usize) -> Option<&'static str> {
+    let distances = VARIABLES.iter().map(|variable| (damerau_levenshtein(name, variable.name), variable.name));
+    distances.min().filter(|(distance, _)| *distance <= edits_max).map(|(_, name)| name)
 }
 
 #[cfg(test)]
@@ -228,10 +240,10 @@ mod tests {
     fn a_misspelt_variable_is_refused_in_a_file_and_warned_about_in_the_environment() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("my.env");
-        std::fs::write(&file, "CACHE_MAX_ITEM=1\nCACHE_NOT_A_THING_AT_ALL=1\n").unwrap();
+        std::fs::write(&file, "CACHE_MAX_ITEM=1\nCACHE_AUHT_ENABLE=1\n").unwrap();
         let errors = Given::default().add_file(&file).unwrap_err().to_string();
         assert!(errors.contains("did you mean CACHE_MAX_ITEMS?"), "{errors}");
-        assert!(errors.contains("CACHE_NOT_A_THING_AT_ALL"), "{errors}");
+        assert!(errors.contains("expected the name of a setting; did you mean CACHE_AUTH_ENABLED?"), "{errors}");
 
         let mut given = Given::default();
         given.add_environment([("CACHE_MAX_ITEM".to_owned(), "1".to_owned())].into_iter());
@@ -280,6 +292,14 @@ mod tests {
         let given = read(b"APP_NAME=My Shop\nMOTTO=\"open\nMIIEsecret/x\nPORT=9000\nGREETING=\\q\n").unwrap();
         assert_eq!(given.get(variable("PORT")).0, "9000");
         assert!(given.warnings.len() == 3 && !given.warnings.concat().contains("secret"), "{:?}", given.warnings);
+    }
+
+    #[test]
+    fn the_cache_settings_of_an_application_cause_only_warnings() {
+        for word in ["STORE", "DRIVER", "PREFIX", "URL", "TYPE", "TTL", "MAX_AGE", "MAX_SIZE", "DEFAULT_TIMEOUT"] {
+            let given = read(format!("CACHE_{word}=1\n").as_bytes()).unwrap();
+            assert!(matches!(&given.warnings[..], [only] if only.contains("line 1) is no setting")), "{given:?}");
+        }
     }
 
     #[test]
