@@ -93,8 +93,11 @@ impl AccessLog {
         is_failed || duration >= self.slow_after
     }
 
-    /// Logs an HTTP request.
+    /// Logs an HTTP request. A successful health check is logged only for being slow.
     pub fn note(&self, method: &str, path: &str, status: u16, duration: Duration, request_id: &str) {
+        if matches!(path, "/health" | "/livez" | "/readyz") && status < 400 && self.slow_after.is_zero() {
+            return;
+        }
         self.append(status >= 400, duration, |line| {
             line.raw(r#","log":"access","method":"#).text(truncated(method));
             line.raw(r#","path":"#).text(truncated(path));
@@ -250,6 +253,23 @@ mod tests {
             assert!(line.as_object_mut().unwrap().remove("timestamp_ms").unwrap().is_u64());
         }
         lines
+    }
+
+    #[test]
+    fn only_failed_or_slow_health_checks_are_logged() {
+        let lines = logged(|log, _| {
+            for (path, status) in [("/health", 200), ("/livez", 200), ("/readyz", 200), ("/readyz", 503)] {
+                log.note("GET", path, status, Duration::from_secs(1), "r");
+            }
+            log.only_failed_or_slower_than(Duration::from_secs(1)).note(
+                "GET",
+                "/livez",
+                200,
+                Duration::from_secs(1),
+                "r",
+            );
+        });
+        assert_eq!(lines.iter().map(|line| &line["status"]).collect::<Vec<_>>(), [503, 200]);
     }
 
     const GET: Noted<'_> = Noted { command: "get", namespace: "db1", key: None, result: "OK", connection: 7 };
