@@ -19,15 +19,16 @@ pub(super) fn transport(error: &reqwest::Error, base: &str) -> Failure {
     Failure::Failed(if let Some(cause) = handshake_failure(error) {
         anyhow!("the TLS connection to {base} failed: {cause}")
     } else if error.is_connect() && !error.is_timeout() {
-        anyhow!(
-            "cannot reach {base} ({cause}); is a router running? start one with `ringhold`, or name another with --url"
-        )
+        anyhow!("cannot reach {base} ({cause}); is a router running? --url or RINGHOLD_URL names another address")
     } else if error.is_timeout() {
         return timed_out(&base);
     } else if cause == MAY_USE_TLS {
         anyhow!("{base} did not respond with HTTP; {cause}")
     } else {
-        anyhow!("the connection to {base} broke ({cause}); a write may or may not have been applied; try again")
+        // A load balancer that expects TLS closes the connection without a response.
+        let is_plain = error.is_request() && base.starts_with("http:");
+        let advice = if is_plain { ", and if that port uses TLS, with an https:// URL in --url" } else { "" };
+        anyhow!("the connection to {base} broke ({cause}), so the request's outcome is unknown; try again{advice}")
     })
 }
 

@@ -136,7 +136,17 @@ fn a_refusal_ends_with_1_and_says_what_is_wrong() {
 fn an_unreachable_router_is_reported() {
     let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
     let text = message(run_at(&format!("http://127.0.0.1:{port}"), &["stats"]));
-    assert!(text.contains("is a router running? start one with `ringhold`"), "{text}");
+    assert!(text.contains("is a router running? --url or RINGHOLD_URL"), "{text}");
+}
+
+#[test]
+fn a_connection_that_closes_without_a_response_suggests_tls() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let server = thread::spawn(move || read_request(&listener.accept().unwrap().0));
+    let text = message(run_at(&url, &["stats"]));
+    server.join().unwrap();
+    assert!(text.contains("https://") && !text.contains("write"), "{text}");
 }
 
 #[test]
