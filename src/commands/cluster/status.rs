@@ -137,13 +137,6 @@ span(status.maintenance.seconds_left.into())));
                 .to_owned(),
         );
     }
-    // A node that was rolled back exits before it talks to any other, so it looks like any node that is down.
-    if status.feature_level >= FeatureLevel::START_TOKENS.0 && status.nodes.iter().any(|node| node.state == "down") {
-        lines.push(format!(
-            "level   {} locks older releases out; this matters only if you rolled a node back: keep its folder and start the newer release",
-            status.feature_level
-        ));
-    }
     if !status.feature_level_held_by.is_empty() {
         let nodes: Vec<_> = status.feature_level_held_by.iter().map(ToString::to_string).collect();
         lines.push(format!(

@@ -16,7 +16,6 @@ fn a_moving_cluster_is_shown_with_what_is_left() {
             "cluster 5d1f0c3a9b7e4286  leader 1  term 3  version 42  feature level 6",
             "factor  2 replicas of each range; a write needs 1 in sync",
             "ranges  8 in all, 7 fully replicated; 1 lack a replica; 1 being filled; 2 reset so far after losing all replicas",
-            "level   6 locks older releases out; this matters only if you rolled a node back: keep its folder and start the newer release",
             "down    node 2; start it again, or `ringhold cluster remove 2` if it will never return",
             "",
             " NODE  STATE          LEASE  UP       VOTER  ZONE  WEIGHT  PRIMARIES  COPIES  FILLING  PLANNED  SINGLE WRITES  ADDRESS",

@@ -57,7 +57,8 @@ async fn roll_back(commit: &str, level: FeatureLevel) {
         ground.fleet.binary = old.clone();
         ground.fleet.start_nodes(&[number]);
         assert_eq!(ground.fleet.wait_end(number).code(), Some(1));
-        wait_for_explanation(&ground, "locks older releases out").await;
+        let log = ground.fleet.log(number);
+        assert!(level < FeatureLevel::V5 || log.contains("newer release"), "{log}");
         ground.fleet.binary = new.into();
         ground.restart(number).await;
         ground.wait_settled().await;
