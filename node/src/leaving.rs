@@ -266,7 +266,11 @@ impl Handover<'_> {
                  except those that a backend holds"
             );
         } else if obstacle != Obstacle::NoNode {
-            tracing::warn!("this node stops without finishing its handover, because {obstacle}; no item is lost");
+            // The other replicas count as live unless something says otherwise, and without a leader nothing does.
+            tracing::warn!(
+                "this node stops without finishing its handover, because {obstacle}; its items in memory survive only if the \
+                 nodes with their other replicas keep running"
+            );
         }
         let stays = |id: &NodeId| self.peers.status(*id) == Status::Staying;
         if self.peers.has_leader() && state.nodes.keys().any(stays) {
