@@ -184,7 +184,7 @@ fn warn_of_unstarted_nodes(data: &Path, started: usize) {
 /// Binds a node's port. An explicitly requested port must be free. Otherwise the default port is preferred, so that
 /// addresses stay the same between runs, with any free port as the fallback.
 fn bind(first: Option<u16>, offset: u16) -> anyhow::Result<TcpListener> {
-    let at = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port));
+    let at = |port| port::bind((Ipv4Addr::LOCALHOST, port));
     match first {
         Some(0) => at(0).context("no port can be bound on 127.0.0.1"),
         Some(first) => at(first + offset).with_context(|| {

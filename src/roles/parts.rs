@@ -5,14 +5,14 @@ use std::{net::TcpListener, path::PathBuf, sync::Arc};
 use anyhow::Context;
 use ringhold_node::{Formation, Listen, Options, ProcessMemory};
 
+use super::port;
 use crate::{
     build_info, memory,
     settings::{Machine, NodeSettings},
 };
 
 pub(super) fn bind(address: &str, what: &str) -> anyhow::Result<TcpListener> {
-    TcpListener::bind(address)
-        .with_context(|| format!("the {what} {address} cannot be listened on; is another node running?"))
+    port::bind(address).with_context(|| format!("the {what} {address} cannot be listened on; is another node running?"))
 }
 
 /// The folder, sockets and seeds of one node. Its other options come from the settings.

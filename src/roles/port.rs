@@ -1,14 +1,33 @@
 //! Finds a free port, or reports early and clearly that the requested one is in use.
 
 use std::{
-    io::ErrorKind,
-    net::{SocketAddr, TcpListener},
+    io::{self, ErrorKind},
+    net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, ToSocketAddrs},
+    time::Duration,
 };
 
 use anyhow::{Context, anyhow};
 
 /// The number of following ports to try if the default port is in use.
 const TRIES: u16 = 100;
+/// The timeout of a connection to this machine, which is accepted or refused at once.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(200);
+
+/// Binds a listener, unless another one already receives the connections to that address.
+pub(super) fn bind(address: impl ToSocketAddrs) -> io::Result<TcpListener> {
+    // macOS lets a specific and a wildcard address share a port, and the specific one takes the other's clients.
+    if cfg!(not(target_os = "linux")) && address.to_socket_addrs()?.any(has_listener) {
+        return Err(ErrorKind::AddrInUse.into());
+    }
+    TcpListener::bind(address)
+}
+
+fn has_listener(mut addr: SocketAddr) -> bool {
+    if addr.ip().is_unspecified() {
+        addr.set_ip(Ipv4Addr::LOCALHOST.into());
+    }
+    addr.port() != 0 && TcpStream::connect_timeout(&addr, PROBE_TIMEOUT).is_ok()
+}
 
 /// Returns `addr` if it is free. Otherwise returns the next free port, unless the user chose the port explicitly.
 pub(super) fn free(addr: SocketAddr, is_port_given: bool, command: &str) -> anyhow::Result<SocketAddr> {
@@ -18,14 +37,14 @@ pub(super) fn free(addr: SocketAddr, is_port_given: bool, command: &str) -> anyh
 }
 
 fn is_free(addr: SocketAddr) -> Option<SocketAddr> {
-    TcpListener::bind(addr).ok().map(|_| addr)
+    bind(addr).ok().map(|_| addr)
 }
 
 /// Fails if `addr` is already in use. This must be checked before binding, because `SO_REUSEPORT` listeners of the same
 /// user would silently share the port. `command` and `flag` are used to suggest a fix in the error message.
 pub(super) fn check_free(addr: SocketAddr, command: &str, flag: &str) -> anyhow::Result<SocketAddr> {
     let port = addr.port();
-    match TcpListener::bind(addr) {
+    match bind(addr) {
         Ok(_) => Ok(addr),
         Err(error) if error.kind() == ErrorKind::AddrInUse => {
             // Suggest the next port without checking it, because it is usually free.
@@ -61,6 +80,18 @@ mod tests {
         let addr = taken.local_addr().unwrap();
         assert!(free(addr, true, "ringhold dev").is_err());
         assert!(free(addr, false, "ringhold dev").unwrap().port() > addr.port());
+    }
+
+    #[test]
+    fn a_wildcard_and_a_specific_address_never_share_a_port() {
+        for (first, second) in
+            [(Ipv4Addr::UNSPECIFIED, Ipv4Addr::LOCALHOST), (Ipv4Addr::LOCALHOST, Ipv4Addr::UNSPECIFIED)]
+        {
+            let taken = TcpListener::bind((first, 0)).unwrap();
+            let addr = SocketAddr::from((second, taken.local_addr().unwrap().port()));
+            assert!(has_listener(addr));
+            assert_eq!(bind(addr).unwrap_err().kind(), ErrorKind::AddrInUse);
+        }
     }
 
     #[test]
