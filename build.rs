@@ -1,6 +1,6 @@
-//! Adds the commit to the version of a release build, and detects which external programs are installed. Tests that
-//! need a missing program are shown as ignored, with the reason. With `RINGHOLD_REQUIRE_TOOLS=1` none is ignored, and a
-//! missing program fails its tests.
+//! Adds the commit to the version of a release build, marks an unoptimised build, and detects which external programs are
+//! installed. Tests that need a missing program are shown as ignored, with the reason. With `RINGHOLD_REQUIRE_TOOLS=1`
+//! none is ignored, and a missing program fails its tests.
 //!
 //! Cargo recompiles the package whenever this script runs, and it runs the script at every build if a
 //! `rerun-if-changed` path does not exist. So only existing paths are registered. `PATH` is not registered either,
@@ -35,6 +35,10 @@ const PACKAGE_DATABASE: &str = "/var/lib/dpkg/status";
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
     println!("cargo::rerun-if-env-changed=RINGHOLD_VERSION");
+    println!("cargo::rustc-check-cfg=cfg(unoptimised)");
+    if env::var("OPT_LEVEL").as_deref() == Ok("0") {
+        println!("cargo::rustc-cfg=unoptimised");
+    }
     let is_release = env::var("PROFILE").as_deref() == Ok("release");
     // Only release builds include the commit, because a development build would otherwise be recompiled after each
     // commit.

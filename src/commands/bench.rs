@@ -18,11 +18,13 @@ use tokio::task::JoinSet;
 
 use super::progress;
 use crate::{
+    build_info,
     cli::{BenchArgs, Output},
     client::{Client, Path, reason},
     failure::Failure,
     fields::Fields,
     output::{print_line, table},
+    terminal::print_note,
 };
 
 /// The requests to measure, named by the last segment of their path.
@@ -48,6 +50,7 @@ struct Results {
 
 /// Stores the test items, measures each kind of request, and removes the items again, even after Ctrl-C.
 pub(super) async fn bench(arguments: &BenchArgs, client: &Client) -> Result<(), Failure> {
+    build_info::UNOPTIMISED.into_iter().for_each(print_note);
     let run: u64 = rand::random();
     let work = Arc::new(Work {
         client: client.clone(),

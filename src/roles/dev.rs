@@ -21,6 +21,7 @@ use super::{
     snapshot::Snapshot,
 };
 use crate::{
+    build_info,
     cli::{DocumentArgs, RevisionArgs},
     client::Retrying,
     commands::config::Change,
@@ -218,15 +219,16 @@ fn banner((api, redis): (&str, &str), nodes: usize, data: &Path, persists: bool)
     let plural = if nodes == 1 { "" } else { "s" };
     // The command-line client uses this URL by default, so it needs no `RINGHOLD_URL`.
     let url = if api == "http://localhost:8000" { String::new() } else { format!("export RINGHOLD_URL={api}; ") };
+    let speed = build_info::UNOPTIMISED.map(|line| format!("{line}\n")).unwrap_or_default();
     format!(
-        "Ringhold {} runs {nodes} node{plural} and a router, with their configuration in {}.\n\n  \
+        "Ringhold {} runs {nodes} node{plural} and a router, with their configuration in {}.\n{speed}\n  \
            API   {api}\n  \
            Docs  {api}/docs\n  \
            Redis {redis}\n  \
            Look  {api}/console\n  \
            Try   {url}ringhold set greeting hello && ringhold get greeting && ringhold cluster status\n\n\
          Ctrl-C stops it. {items}\n",
-        crate::build_info::VERSION,
+        build_info::VERSION,
         data.display()
     )
 }

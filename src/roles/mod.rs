@@ -29,6 +29,10 @@ pub(crate) fn start(role: Role, given: &Given) -> Result<(), Failure> {
     for warning in settings.warnings_for(role) {
         tracing::warn!("{warning}");
     }
+    // The banner of `dev` has this line.
+    if let Some(line) = build_info::UNOPTIMISED.filter(|_| role != Role::Dev) {
+        tracing::info!("{line}");
+    }
     descriptors::raise_limit();
     let traces = traces::start(&settings.traces, role)?;
     let stop_timeout = (role == Role::Node).then_some(settings.node.stop_timeout);
