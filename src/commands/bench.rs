@@ -1,7 +1,7 @@
 //! The `bench` command, which measures throughput and latency from this machine, for one kind of request at a time.
 //!
 //! The results include the client's own overhead. If it saturates its machine, several instances are needed to saturate
-//! the cluster.
+//! the cluster. A caller whose request is shed backs off, and that request counts for neither throughput nor latency.
 
 use std::{
     sync::Arc,
@@ -14,7 +14,7 @@ use indicatif::ProgressBar;
 use rand::distr::{Alphanumeric, SampleString};
 use reqwest::Method;
 use serde_json::{Value, json};
-use tokio::task::JoinSet;
+use tokio::{task::JoinSet, time::sleep};
 
 use super::progress;
 use crate::{
@@ -31,6 +31,11 @@ use crate::{
 const MEASURED: [&str; 4] = ["set", "get", "set-batch", "get-batch"];
 /// The seconds by which the items' TTL outlasts the run, so that they expire if the cleanup fails.
 const EXTRA_TTL_SECONDS: u64 = 60;
+/// The longest pause after a first shed request. It doubles with each further one in a row, up to [`BACKOFF_MAX`].
+const BACKOFF_FIRST: Duration = Duration::from_millis(100);
+const BACKOFF_MAX: Duration = Duration::from_secs(1);
+/// The words with which a node and a router shed a request. Its status and code are those of any outage.
+const SHED_DETAILS: [&str; 2] = ["is overloaded", "more requests than the router can serve"];
 
 /// The state that all concurrent callers share.
 struct Work {
@@ -44,8 +49,10 @@ struct Work {
 struct Results {
     request: &'static str,
     items_per_second: f64,
-    /// The latency of each request, in microseconds.
+    /// The latency of each successful request, in microseconds.
     times: Histogram<u64>,
+    /// The number of requests that were shed, wholly or in part.
+    shed: u64,
 }
 
 /// Stores the test items, measures each kind of request, and removes the items again, even after Ctrl-C.
@@ -65,6 +72,12 @@ pub(super) async fn bench(arguments: &BenchArgs, client: &Client) -> Result<(), 
     let removed = work.for_all_keys("delete-batch").await;
     let measured = measured?;
     removed?;
+    for Results { request, shed, times, .. } in measured.iter().filter(|results| results.shed > 0) {
+        let all = shed + times.len();
+        print_note(&format!(
+            "{request}: the cluster was overloaded and shed {shed} of {all} requests; try fewer --callers"
+        ));
+    }
     print_line(&match client.output {
         Output::Json => json!({"results": measured.iter().map(Results::json).collect::<Vec<_>>()}).to_string(),
         Output::Table => {
@@ -95,34 +108,50 @@ impl Work {
         for _ in 0..self.arguments.callers {
             let (work, bar) = (self.clone(), bar.clone());
             callers.spawn(async move {
-                let mut times = histogram();
+                let (mut times, mut shed) = (histogram(), 0);
                 while begin.elapsed() < length {
                     let first = rand::random_range(0..=work.keys.len() - items);
-                    let sent_at = Instant::now();
-                    work.call(request, &work.keys[first..first + items]).await?;
-                    times.record(sent_at.elapsed().as_micros() as u64).context("the time cannot be counted")?;
+                    let latency = work.call_with_backoff(request, &work.keys[first..first + items], &mut shed).await?;
+                    times.record(latency.as_micros() as u64).context("the time cannot be counted")?;
                     bar.set_position(before + begin.elapsed().min(length).as_millis() as u64);
                 }
-                Ok::<_, Failure>(times)
+                Ok::<_, Failure>((times, shed))
             });
         }
-        let mut times = histogram();
+        let (mut times, mut shed) = (histogram(), 0);
         while let Some(ended) = callers.join_next().await {
-            times.add(ended.context("a caller failed")??).context("times cannot be added")?;
+            let (own_times, own_shed) = ended.context("a caller failed")??;
+            times.add(own_times).context("times cannot be added")?;
+            shed += own_shed;
         }
         let items_per_second = (times.len() * items as u64) as f64 / begin.elapsed().as_secs_f64();
-        Ok(Results { request, items_per_second, times })
+        Ok(Results { request, items_per_second, times, shed })
     }
 
     async fn for_all_keys(&self, request: &str) -> Result<(), Failure> {
         for keys in self.keys.chunks(self.batch()) {
-            self.call(request, keys).await?;
+            self.call_with_backoff(request, keys, &mut 0).await?;
         }
         Ok(())
     }
 
     fn batch(&self) -> usize {
         self.keys.len().min(self.arguments.batch as usize)
+    }
+
+    /// Retries a request while it is shed, for at most the client's timeout, and counts those attempts in `shed`. Returns the
+    /// latency of the attempt that succeeded.
+    async fn call_with_backoff(&self, request: &str, keys: &[String], shed: &mut u64) -> Result<Duration, Failure> {
+        let (begin, mut backoff) = (Instant::now(), BACKOFF_FIRST);
+        loop {
+            let sent_at = Instant::now();
+            match self.call(request, keys).await {
+                Err(failure) if is_shed(&failure) && begin.elapsed() < self.client.timeout => *shed += 1,
+                ended => return ended.map(|()| sent_at.elapsed()),
+            }
+            sleep(rand::random_range(backoff / 2..=backoff)).await;
+            backoff = (backoff * 2).min(BACKOFF_MAX);
+        }
     }
 
     /// Sends one request. A rejected item is an error. A miss is not, because a full cache evicts items.
@@ -167,8 +196,14 @@ impl Results {
     fn json(&self) -> Value {
         let [p50_us, p99_us, max_us] = self.times_us();
         let (request, requests) = (self.request, self.times.len());
-        json!({"request": request, "requests": requests, "items_per_second": self.items_per_second.round(), "p50_us": p50_us, "p99_us": p99_us, "max_us": max_us})
+        json!({"request": request, "requests": requests, "items_per_second": self.items_per_second.round(), "p50_us": p50_us, "p99_us": p99_us, "max_us": max_us,
+            "shed_requests": self.shed})
     }
+}
+
+fn is_shed(failure: &Failure) -> bool {
+    let text = failure.text();
+    SHED_DETAILS.iter().any(|detail| text.contains(detail))
 }
 
 /// Creates an auto-resizing histogram with three significant digits.

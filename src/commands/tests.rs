@@ -395,3 +395,14 @@ fn a_quota_is_set_through_a_router_that_cannot_report_it() {
     let (ended, seen) = Canned::responding(&[(405, "{}"), (200, "{}")]).run(&["cluster", "quota", "shop"]);
     assert!(ended.is_ok() && seen[1].starts_with("PUT /api/namespaces/shop/quota "), "{seen:?}");
 }
+
+#[test]
+fn bench_retries_shed_requests_but_no_other_failure() {
+    let at_router = r#"{"detail": "This namespace sends more requests than the router can serve; try again shortly"}"#;
+    let at_node =
+        r#"{"failed_count": 1, "results": [{"error": {"detail": "The node that owns the key is overloaded"}}]}"#;
+    let server =
+        Canned::responding(&[(503, at_router), (200, at_node), (503, r#"{"detail": "no leader"}"#), (200, "{}")]);
+    let text = message(run_at(&server.url, &["-n", "shop", "bench", "--keys", "1"]));
+    assert!(text.contains("no leader"), "{text}");
+}
