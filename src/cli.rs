@@ -151,7 +151,12 @@ pub(crate) enum Command {
     /// List or close client connections
     #[command(subcommand)]
     Clients(ClientsCommand),
-    /// Measure the throughput and latency of the cluster
+    /// Measure the throughput and latency of the cluster.
+    ///
+    /// It works in a temporary namespace, which inherits the configuration of `default` and shares its limits. With
+    /// --namespace it measures that namespace, and counts in its statistics. A key without the admin scope uses
+    /// `ringhold-bench`, and one that is restricted to namespaces uses `default`. Requests that an overloaded cluster
+    /// sheds are retried with a backoff, and reported.
     Bench(BenchArgs),
     /// Inspect, scale and maintain the cluster, and compare its namespaces
     #[command(subcommand)]

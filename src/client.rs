@@ -62,6 +62,11 @@ impl Client {
         self.namespace.as_deref()
     }
 
+    /// Returns a client for `namespace`, whatever `--namespace` names.
+    pub(crate) fn in_namespace(&self, namespace: &str) -> Self {
+        Self { namespace: Some(namespace.to_owned()), ..self.clone() }
+    }
+
     /// Returns a client that ignores `--namespace`.
     pub(crate) fn without_namespace(&self) -> Self {
         Self { namespace: None, ..self.clone() }

@@ -74,7 +74,7 @@ impl Retrying {
 
     /// Builds a request for `namespace`, overriding the one from the command line.
     pub(crate) fn request(&self, method: Method, namespace: &str, path: &Path) -> RequestBuilder {
-        Client { namespace: Some(namespace.to_owned()), ..self.client.clone() }.request(method, path)
+        self.client.in_namespace(namespace).request(method, path)
     }
 
     /// Makes a call with an optional JSON body, with retries.

@@ -3,6 +3,8 @@
 //! The results include the client's own overhead. If it saturates its machine, several instances are needed to saturate
 //! the cluster. A caller whose request is shed backs off, and that request counts for neither throughput nor latency.
 
+mod namespace;
+
 use std::{
     sync::Arc,
     time::{Duration, Instant},
@@ -16,6 +18,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::{task::JoinSet, time::sleep};
 
+use self::namespace::Namespace;
 use super::progress;
 use crate::{
     build_info,
@@ -59,8 +62,9 @@ struct Results {
 pub(super) async fn bench(arguments: &BenchArgs, client: &Client) -> Result<(), Failure> {
     build_info::UNOPTIMISED.into_iter().for_each(print_note);
     let run: u64 = rand::random();
+    let namespace = Namespace::choose(client, run).await?;
     let work = Arc::new(Work {
-        client: client.clone(),
+        client: namespace.client.clone(),
         arguments: arguments.clone(),
         keys: (0..arguments.keys).map(|number| format!("bench:{run:016x}:{number}")).collect(),
         value: Alphanumeric.sample_string(&mut rand::rng(), arguments.value_size as usize),
@@ -69,7 +73,7 @@ pub(super) async fn bench(arguments: &BenchArgs, client: &Client) -> Result<(), 
         measured = work.measure_all() => measured,
         _ = tokio::signal::ctrl_c() => Err(Failure::Negative("interrupted".to_owned())),
     };
-    let removed = work.for_all_keys("delete-batch").await;
+    let removed = work.for_all_keys("delete-batch").await.and(namespace.delete_if_temporary().await);
     let measured = measured?;
     removed?;
     for Results { request, shed, times, .. } in measured.iter().filter(|results| results.shed > 0) {

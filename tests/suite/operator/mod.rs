@@ -1,6 +1,7 @@
 //! Tests what a new operator meets first: warnings about ignored settings, reported versions and capacity, and error
 //! messages that name their cause.
 
+mod bench;
 mod figures;
 mod messages;
 mod settings;
