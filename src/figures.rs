@@ -30,7 +30,7 @@ pub(crate) fn for_people(path: &str, text: &str) -> Option<String> {
             span(number as u64)
         }
         _ if number.fract() != 0.0 && number < 100.0 => format!("{number:.2}"),
-        _ if has(COUNTS) => grouped(number),
+        _ if has(COUNTS) || number.fract() != 0.0 => grouped(number),
         _ => return None,
     })
 }
@@ -90,6 +90,7 @@ mod tests {
             ("evictions.max_memory", "1234567", Some("1,234,567")),
             ("latency_us.p99", "12400", Some("12.4 ms")),
             ("ops_per_second", "15000.4", Some("15,000")),
+            ("operations_per_second.1m", "1234.5678901", Some("1,235")),
             ("total_items", "999", Some("999")),
             ("default_ttl", "3600", Some("1 h 0 min")),
             ("id", "482113907", None),

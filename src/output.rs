@@ -1,8 +1,9 @@
 //! Writes to standard output, and formats JSON responses as human-readable tables.
 
+mod layout;
+
 use std::io::{self, Write};
 
-use comfy_table::{ContentArrangement, Table, presets};
 use serde_json::value::RawValue;
 
 use crate::{
@@ -115,28 +116,13 @@ fn row(object: &Fields<'_>) -> Vec<(String, String)> {
 }
 
 pub(crate) fn table<H: ToString>(header: &[H], rows: Vec<Vec<String>>) -> String {
-    let mut table = plain_table();
-    table.set_header(header.iter().map(|name| name.to_string().to_uppercase()));
-    table.add_rows(rows);
-    trimmed(&table)
+    let header = header.iter().map(|name| name.to_string().to_uppercase()).collect();
+    layout::render(&[header].into_iter().chain(rows).collect::<Vec<_>>(), layout::terminal_width())
 }
 
+/// Formats names and values. They are never wrapped, because a value may be a user's text.
 fn pairs(rows: Vec<(String, String)>) -> String {
-    let mut table = plain_table();
-    table.add_rows(rows.into_iter().map(|(name, value)| [name, value]));
-    trimmed(&table)
-}
-
-fn plain_table() -> Table {
-    let mut table = Table::new();
-    table.load_preset(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
-    table
-}
-
-/// Renders a table without the spaces that pad its last column.
-fn trimmed(table: &Table) -> String {
-    let lines: Vec<_> = table.lines().map(|line| line.trim_end().to_owned()).collect();
-    lines.join("\n")
+    layout::render(&rows.into_iter().map(|(name, value)| vec![name, value]).collect::<Vec<_>>(), None)
 }
 
 /// Formats a value for a table cell: strings without quotes, null as a dash, and anything else as JSON. Control

@@ -6,10 +6,11 @@ use std::time::Duration;
 use anyhow::anyhow;
 
 use crate::{
-    cli::{Global, HealthArgs},
+    cli::{Global, HealthArgs, Output},
     client::{handshake_failure, health_client, local_settings, root_cause, without_password},
     failure::Failure,
-    output::print_line,
+    figures::is_for_people,
+    output::{describe, print_line},
     settings::{cluster_secret, is_health_tls},
     terminal::print_note,
 };
@@ -48,6 +49,8 @@ pub(super) async fn health(arguments: &HealthArgs, global: &Global) -> Result<()
         }
         let is_good = response.status().is_success();
         let text = response.text().await.unwrap_or_default();
+        let fields = serde_json::from_str(&text).ok().filter(|_| global.output == Output::Table && is_for_people());
+        let text = fields.as_ref().map(describe).unwrap_or_else(|| text.clone());
         return if is_good { print_line(text.trim_end()) } else { Err(Failure::Negative(text.trim_end().to_owned())) };
     }
     let places: Vec<_> = places.iter().map(|place| without_password(place)).collect();

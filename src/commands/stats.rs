@@ -80,10 +80,33 @@ pub(super) async fn analytics(arguments: &AnalyticsArgs, client: &Client) -> Res
     for (_, minutes) in fields.0.iter_mut().filter(|(name, _)| name == "minutes") {
         *minutes = active.as_deref().unwrap_or(minutes);
     }
-    print_line(&describe(&fields))?;
+    print_line(&match response.list("backends") {
+        Ok(backends) if is_for_people() => backends_text(fields, backends),
+        _ => describe(&fields),
+    })?;
     response.print_warnings();
     response.warn_if_incomplete();
     Ok(())
+}
+
+/// Formats the backends for a terminal, with a row for each operation instead of seven columns.
+fn backends_text(mut report: Fields<'_>, mut backends: Vec<Fields<'_>>) -> String {
+    report.0.retain(|(name, _)| name != "backends");
+    let mut sections = Vec::new();
+    for backend in &mut backends {
+        let operations = backend.get("operations").and_then(Fields::of).unwrap_or_default();
+        backend.0.retain(|(name, _)| name != "operations");
+        let names: Vec<_> = operations.0.iter().filter_map(|(name, _)| to_raw_value(name).ok()).collect();
+        let rows = names.iter().zip(&operations.0).filter_map(|(name, (_, figures))| {
+            Some(Fields([vec![("operation".into(), &**name)], Fields::of(figures)?.0].concat()))
+        });
+        if !names.is_empty() {
+            let name = escaped(&backend.text("backend").unwrap_or_default());
+            sections.push(format!("{name}:\n{}", list(&rows.collect::<Vec<_>>(), &[])));
+        }
+    }
+    let overview = [describe(&report), format!("backends:\n{}", list(&backends, &[]))];
+    overview.into_iter().chain(sections).filter(|text| !text.is_empty()).collect::<Vec<_>>().join("\n\n")
 }
 
 /// Returns a list of minutes without those that had no operations, evictions or expiries.

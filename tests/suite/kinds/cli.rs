@@ -11,6 +11,7 @@ use rustix::{
     fs::{Mode, OFlags, open},
     io::Errno,
     pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt},
+    termios::{Winsize, tcsetwinsize},
 };
 use serde_json::{Value, json};
 
@@ -34,9 +35,11 @@ fn on_terminal(api: &Api, arguments: &[&str]) -> String {
     grantpt(&controller).and_then(|()| unlockpt(&controller)).expect("the terminal can be unlocked");
     let name = ptsname(&controller, []).expect("the terminal has a name");
     let terminal = || open(&name, OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC, Mode::empty()).expect("it opens");
+    let input = terminal();
+    tcsetwinsize(&input, Winsize { ws_row: 24, ws_col: 80, ws_xpixel: 0, ws_ypixel: 0 }).expect("it has a size");
     let mut child = command(&std::env::temp_dir(), arguments)
         .env("RINGHOLD_URL", api.base())
-        .stdin(terminal())
+        .stdin(input)
         .stdout(terminal())
         .stderr(terminal())
         .spawn()
@@ -117,6 +120,27 @@ async fn stored_text_never_steers_a_terminal() {
             assert!(seen.contains("steered") && passed == [false; 7], "{arguments:?} as {output}: {seen:?}");
         }
     }
+}
+
+#[tokio::test]
+async fn tables_fit_a_terminal_and_keep_their_lines_in_a_pipe() {
+    let stock = Stock::start(1).await;
+    let api = &stock.clients.api;
+    printed(
+        api,
+        &["config", "set", "quota.max_memory=1gb", "quota.max_items=100000", "quota.max_operations_per_second=100000"],
+    );
+    let health = format!("health {}", api.base());
+    for line in
+        ["analytics backends", "analytics timeline", "cluster namespaces", "cluster nodes", "top --once", &health]
+    {
+        let shown = on_terminal(api, &line.split(' ').collect::<Vec<_>>());
+        assert!(shown.starts_with(' ') || shown.contains(":\n "), "{line} shows no table:\n{shown}");
+        assert!(shown.lines().all(|line| line.chars().count() <= 80), "{line}:\n{shown}");
+    }
+    assert_eq!(printed(api, &["cluster", "nodes"]).lines().count(), 2);
+    assert!(printed(api, &["analytics", "backends"]).contains("OPERATIONS.SET.P99_US"));
+    assert!(printed(api, &["health", api.base()]).starts_with('{'));
 }
 
 #[tokio::test]
