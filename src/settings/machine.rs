@@ -145,8 +145,11 @@ fn installed_memory() -> u64 {
 }
 
 #[cfg(not(target_os = "linux"))]
-const fn installed_memory() -> u64 {
-    u64::MAX
+#[expect(unsafe_code, reason = "rustix does not report the number of pages")]
+fn installed_memory() -> u64 {
+    // SAFETY: `sysconf` takes no pointer and changes nothing.
+    let pages = unsafe { libc::sysconf(libc::_SC_PHYS_PAGES) };
+    u64::try_from(pages).map_or(u64::MAX, |pages| pages.saturating_mul(rustix::param::page_size() as u64))
 }
 
 #[cfg(test)]
