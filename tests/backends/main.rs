@@ -1,6 +1,9 @@
 //! Tests the external backends against real servers that the tests start: each driver alone, and through whole
 //! clusters.
-
+//!
+//! This suite needs Linux, because it pauses servers through /proc, and uses the proxies and disk faults of the fault
+//! tests.
+#![cfg(target_os = "linux")]
 #![expect(unreachable_pub, reason = "a test binary exports nothing, so `pub` only shares helpers between its modules")]
 #![expect(clippy::unwrap_used, reason = "it is a test that ends where a driver fails")]
 

@@ -4,6 +4,9 @@
 //!
 //! The tests need a container engine, and building the base images needs root on Debian, so they are ignored by
 //! default. They run one at a time.
+//!
+//! This suite needs Linux, because it runs the binary of this build in containers.
+#![cfg(target_os = "linux")]
 
 mod cluster;
 mod compose;

@@ -3,6 +3,9 @@
 //!
 //! Tests that judge availability run one at a time ([`ground`]), so that their timings are meaningful. `RINGHOLD_LONG=1`
 //! selects the long version, with larger loads and longer faults.
+//!
+//! This suite needs Linux, because its proxies find a socket's process through netlink and /proc.
+#![cfg(target_os = "linux")]
 
 mod ground;
 

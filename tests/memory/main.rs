@@ -3,6 +3,9 @@
 //!
 //! The tests are small by default. `RINGHOLD_LONG=1` fills 1 GiB and takes the median of five runs; use it with
 //! `RINGHOLD_RELEASE_BINARY`.
+//!
+//! This suite needs Linux, because it reads /proc and uses cgroups.
+#![cfg(target_os = "linux")]
 
 mod cgroup;
 mod churn;

@@ -65,6 +65,7 @@ async fn without_settings_the_defaults_are_in_force() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "only Linux has loopback addresses besides 127.0.0.1")]
 async fn every_setting_in_the_environment_has_its_effect() {
     let flips = flips();
     let environment: Vec<_> = flips.iter().map(|flip| (flip.name, flip.value)).collect();
@@ -74,6 +75,7 @@ async fn every_setting_in_the_environment_has_its_effect() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "only Linux has loopback addresses besides 127.0.0.1")]
 async fn every_setting_as_a_flag_has_its_effect() {
     let flips = flips();
     let flags: Vec<String> = flips.iter().map(|flip| flag(flip.name, flip.value)).collect();

@@ -54,6 +54,7 @@ fn ticks(process: &Process) -> u64 {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "reads /proc")]
 async fn a_list_of_a_caller_that_has_gone_costs_no_processor_time() {
     let fleet = filled(1, 250_000).await;
     let (api, node) = (fleet.api(), fleet.process(0));

@@ -16,8 +16,12 @@ mod lists;
 mod maintenance;
 mod manual;
 mod members;
+// These tests inject disk faults with `LD_PRELOAD`.
+#[cfg(target_os = "linux")]
 mod memory_acks;
 mod migration;
+// These tests read /proc.
+#[cfg(target_os = "linux")]
 mod neighbours;
 mod outdated_folders;
 mod outside;

@@ -143,6 +143,7 @@ async fn a_process_with_a_wrong_secret_or_none_can_neither_join_nor_read_and_is_
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "only Linux has loopback addresses besides 127.0.0.1")]
 async fn a_node_joins_with_a_secret_file_through_any_address_and_serves_its_health_over_tls() {
     let folder = TempDir::new().expect("a temporary folder");
     let secret = new_secret(folder.path());

@@ -24,12 +24,20 @@ use tokio::sync::mpsc;
 /// The timeout of every wait. It is generous for debug builds on a loaded machine; most waits take a hundredth of it.
 pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Returns a loopback address for one node alone. On 127.0.0.1, any other socket could take the node's port while it is
-/// stopped.
-fn own_loopback_address() -> std::net::Ipv4Addr {
+/// Binds an address that no other socket gets by chance while its node is stopped. On Linux, each node has a loopback address
+/// of its own. Other systems have only 127.0.0.1, so there it has a port below the ephemeral ones.
+fn bind_own_address() -> TcpListener {
     static NODES: std::sync::atomic::AtomicU16 = std::sync::atomic::AtomicU16::new(1);
-    let [high, low] = NODES.fetch_add(1, std::sync::atomic::Ordering::Relaxed).to_be_bytes();
-    [127, 1 + (std::process::id() % 250) as u8, high, low].into()
+    let bind_next = |_| {
+        let number = NODES.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+        let [high, low] = number.to_be_bytes();
+        let address = match cfg!(target_os = "linux") {
+            true => ([127, 1 + (std::process::id() % 250) as u8, high, low], 0),
+            false => ([127, 0, 0, 1], 33_000 + number),
+        };
+        TcpListener::bind(std::net::SocketAddr::from(address)).ok()
+    };
+    (0..100).find_map(bind_next).expect("a free address")
 }
 
 /// The nodes of a test cluster, and their data folders.
@@ -88,7 +96,7 @@ impl Cluster {
     }
 
     pub(crate) fn add_slot(&mut self, formation: Formation) -> usize {
-        let reserved = TcpListener::bind((own_loopback_address(), 0)).unwrap();
+        let reserved = bind_own_address();
         self.slots.push(NodeSlot {
             address: reserved.local_addr().unwrap().to_string(),
             folder: self.dir.path().join(format!("node-{}", self.slots.len())),
@@ -151,7 +159,7 @@ impl Cluster {
 
     /// Gives the node a new address for its next start. It keeps its data folder.
     pub(crate) fn move_away(&mut self, at: usize) {
-        let reserved = TcpListener::bind((own_loopback_address(), 0)).unwrap();
+        let reserved = bind_own_address();
         self.slots[at].address = reserved.local_addr().unwrap().to_string();
         self.slots[at].reserved = Some(reserved);
     }

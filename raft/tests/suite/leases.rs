@@ -24,7 +24,10 @@ use crate::cluster::{Cluster, WAIT_TIMEOUT, assert_keeps_holding, block_on, must
 
 /// Returns the current time on the lease clock, in milliseconds.
 fn now_ms() -> u64 {
+    #[cfg(target_os = "linux")]
     let now = clock_gettime(ClockId::Boottime);
+    #[cfg(not(target_os = "linux"))]
+    let now = clock_gettime(ClockId::Monotonic);
     now.tv_sec as u64 * 1_000 + now.tv_nsec as u64 / 1_000_000
 }
 

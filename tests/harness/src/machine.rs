@@ -11,9 +11,11 @@ const FREE_BYTES_MIN: u64 = 1 << 30;
 /// Raises the soft limit on open files to the hard limit, as the binary does. Many shells start with 1,024, and a test
 /// process holds both ends of every connection.
 pub(crate) fn raise_open_files_limit() {
-    let maximum = getrlimit(Resource::Nofile).maximum;
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    // macOS has no hard limit, but may refuse a soft limit above `OPEN_MAX`.
+    let current = maximum.or(current.map(|current| current.max(10_240)));
     // Where this is refused, most tests still fit into the soft limit.
-    let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
+    let _ = setrlimit(Resource::Nofile, Rlimit { current, maximum });
 }
 
 /// Creates a temporary folder, in memory if there is room, so that its `fsync` calls do not wait for a busy disk.

@@ -127,6 +127,7 @@ async fn a_snapshot_with_items_of_a_missing_backend_is_set_aside() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /dev/full and GNU env")]
 async fn the_items_are_saved_when_the_terminal_closes() {
     let (shell, address) = (Shell { api_key: KEY.into(), ..Shell::new() }, free_address());
     let line = format!("--persist {}", DEV.replace("--port 0", &format!("--port {}", address.port())));

@@ -43,6 +43,8 @@ async fn info_counts_the_commands_errors_and_bytes_of_all_routers() {
         [2, 1, 1]
     );
     assert!(number("total_net_input_bytes:") > 100_000 && number("total_net_output_bytes:") > 200_000);
+    // The CPU time comes from /proc.
+    #[cfg(target_os = "linux")]
     assert!(!field("used_cpu_user:").starts_with("0.000000"));
     let foreign = other.redis.call("INFO commandstats errorstats").await;
     assert!(

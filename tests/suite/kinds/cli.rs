@@ -9,7 +9,7 @@ use std::{
 use ringhold_harness::{client::Api, process::command};
 use rustix::{
     fs::{Mode, OFlags, open},
-    io::Errno,
+    io::{Errno, FdFlags, fcntl_setfd},
     pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt},
     termios::{Winsize, tcsetwinsize},
 };
@@ -31,7 +31,8 @@ fn printed(api: &Api, arguments: &[&str]) -> String {
 
 /// Returns everything that a command writes to a pseudo-terminal, without the carriage returns that the terminal adds.
 fn on_terminal(api: &Api, arguments: &[&str]) -> String {
-    let controller = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC).expect("a pseudo-terminal");
+    let controller = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY).expect("a pseudo-terminal");
+    fcntl_setfd(&controller, FdFlags::CLOEXEC).expect("the flag can be set");
     grantpt(&controller).and_then(|()| unlockpt(&controller)).expect("the terminal can be unlocked");
     let name = ptsname(&controller, []).expect("the terminal has a name");
     let terminal = || open(&name, OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC, Mode::empty()).expect("it opens");

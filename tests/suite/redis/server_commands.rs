@@ -33,6 +33,8 @@ async fn info_has_the_figures_that_monitors_read() {
     assert_eq!(limit, ["100", "200", "max_items"]);
     let number = |name: &str| full[name].parse::<f64>().expect("a number");
     assert_eq!(full["used_memory_human"], format!("{:.2}K", number("used_memory") / 1024.0));
+    // These figures come from /proc.
+    #[cfg(target_os = "linux")]
     assert!(number("mem_fragmentation_ratio") > 1.0 && number("total_system_memory") > number("used_memory_rss"));
     assert!(["maxmemory_human", "total_system_memory_human"].iter().all(|name| full.contains_key(*name)));
     client.call("DEL k1 k2 k3").await;

@@ -12,6 +12,7 @@ fn entries(log: &Value) -> &[Value] {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "only Linux has loopback addresses besides 127.0.0.1")]
 async fn changes_are_told_with_who_what_before_and_after() {
     let name = shared::namespace();
     let api = from_address(shared::calm().api().base(), 9).in_namespace(&name);

@@ -54,6 +54,7 @@ fn member(response: &Response, header: &str, name: &str) -> u64 {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "only Linux has loopback addresses besides 127.0.0.1")]
 async fn two_routers_let_through_what_one_would_however_the_load_is_spread() {
     let (_cluster, routers) = limited().await;
     for (caller, counts) in [(2, [700, 700]), (3, [1_260, 140]), (4, [0, 1_400])] {
@@ -84,7 +85,7 @@ async fn two_routers_let_through_what_one_would_however_the_load_is_spread() {
 #[tokio::test]
 async fn what_the_cluster_counts_for_itself_is_shown_to_nobody() {
     let (_cluster, [base, _]) = limited().await;
-    let api = from_address(&base, 6).in_namespace("nobody-wrote-to-it");
+    let api = Api::new(base).in_namespace("nobody-wrote-to-it");
     for _ in 0..10 {
         api.get("/api/cache/get/k").await.ok();
     }
@@ -98,7 +99,7 @@ async fn what_the_cluster_counts_for_itself_is_shown_to_nobody() {
 async fn without_the_nodes_requests_are_answered_and_not_held() {
     let (mut cluster, [first, _]) = limited().await;
     cluster.nodes[0].kill();
-    let api = from_address(&first, 6);
+    let api = Api::new(first);
     let statuses = stream::iter(0..20).map(async |_| api.get("/api/nowhere").await.status).buffer_unordered(20);
     assert!(statuses.all(async |status| status == 404).await, "who counts is away, and the rest is as ever");
 }

@@ -1,4 +1,4 @@
-//! Finds the process that owns a TCP socket. This is the only Linux-specific part of the harness.
+//! Finds the process that owns a TCP socket. This needs Linux, and so does every test with a proxy.
 //!
 //! The kernel's `sock_diag` interface returns the inode of the socket with two given endpoints, and `/proc/<pid>/fd`
 //! shows which process holds that inode. `/proc/net/tcp` has the inode too, but reading it walks all of the kernel's
