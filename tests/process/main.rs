@@ -4,6 +4,7 @@
 
 mod access;
 mod addresses;
+mod arm;
 mod behind;
 mod certs;
 mod cli;

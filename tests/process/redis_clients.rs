@@ -8,7 +8,7 @@ use std::{
     process::{Child, Command, Stdio},
 };
 
-use ringhold_harness::{fleet::Fleet, process::free_address, wait};
+use ringhold_harness::{fleet::Fleet, process::free_address};
 
 use crate::outside::Killed;
 
@@ -38,20 +38,6 @@ fn python(program: &str, arguments: &[String], output: Stdio) -> Child {
     command.spawn().expect("Python is installed")
 }
 
-/// Waits until a restarted node has its replicas again. The cluster reports healthy earlier, while another crash would
-/// still lose data.
-async fn wait_refilled(fleet: &Fleet, number: usize) {
-    fleet.wait_ready(number).await;
-    let started = fleet.get_from_node(number, "/health").await.expect("the node runs").json()["applied"].as_u64();
-    wait::until("all replicas of all ranges", async || {
-        let response = fleet.api().get("/api/cluster").await;
-        let cluster = (response.status == 200).then(|| response.json())?;
-        (cluster["version"].as_u64() >= started && cluster["ranges"]["full"] == cluster["ranges"]["total"])
-            .then_some(())
-    })
-    .await;
-}
-
 #[tokio::test]
 #[ignore = "needs Python packages: see .ci/run"]
 async fn redis_frameworks_work_as_with_redis() {
@@ -76,7 +62,7 @@ async fn redis_clients_lose_nothing_when_nodes_die() {
         let leader = fleet.leader().await;
         fleet.kill(&[leader]);
         fleet.start_nodes(&[leader]);
-        wait_refilled(&fleet, leader).await;
+        fleet.wait_refilled(leader).await;
     }
     told.for_each(|line| println!("{line}"));
     let status = clients.0.wait().expect("the clients end");

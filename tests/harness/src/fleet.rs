@@ -387,6 +387,20 @@ impl Fleet {
         .await;
     }
 
+    /// Waits until a restarted node has its replicas again. The cluster reports healthy earlier, while another crash would
+    /// still lose data.
+    pub async fn wait_refilled(&self, number: usize) {
+        self.wait_ready(number).await;
+        let started = self.get_from_node(number, "/health").await.expect("the node runs").json()["applied"].as_u64();
+        wait::until("all replicas of all ranges", async || {
+            let response = self.api().get("/api/cluster").await;
+            let cluster = (response.status == 200).then(|| response.json())?;
+            (cluster["version"].as_u64() >= started && cluster["ranges"]["full"] == cluster["ranges"]["total"])
+                .then_some(())
+        })
+        .await;
+    }
+
     /// Returns every line that a node or router has logged at error level, across restarts.
     pub fn errors(&self) -> Vec<String> {
         let names = self.members.iter().map(|member| member.name.clone());
