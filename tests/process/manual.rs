@@ -1,5 +1,7 @@
 //! Runs the examples in the manual unchanged.
 
+mod first_steps;
+
 use std::{
     fs,
     path::Path,
@@ -7,96 +9,28 @@ use std::{
 };
 
 use reqwest::Method;
-use ringhold_harness::{
-    process::{binary, free_address},
-    wait,
-};
+use ringhold_harness::wait;
 use serde_json::json;
 
 use crate::dev::Dev;
 
+/// Returns the code blocks of a page in one language.
+fn blocks<'a>(page: &'a str, language: &'a str) -> impl Iterator<Item = &'a str> {
+    page.split("```").skip(1).step_by(2).filter_map(move |block| block.strip_prefix(language)?.strip_prefix('\n'))
+}
+
 #[tokio::test]
 async fn the_calls_that_the_manual_shows_are_answered() {
     let dev = Dev::start(&["--nodes", "1"]).await;
-    for page in [
-        include_str!("../../docs/reference/api.md"),
-        include_str!("../../docs/reference/recipes.md"),
-        include_str!("../../docs/start/rest.md"),
-    ] {
-        let blocks = page.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
-        let script: String = blocks.filter(|block| block.contains("url=") || block.contains("$url")).collect();
+    for page in [include_str!("../../docs/reference/api.md"), include_str!("../../docs/reference/recipes.md")] {
+        let script: String =
+            blocks(page, "sh").filter(|block| block.contains("url=") || block.contains("$url")).collect();
         assert!(script.matches("curl ").count() > 5, "{script}");
         let script = script.replace("http://localhost:8000", &dev.url);
         let output = Command::new("bash").args(["-euo", "pipefail", "-c", &script]).output().expect("bash is there");
         let printed = String::from_utf8_lossy(&output.stdout);
         // Every error response contains a `code` field.
         assert!(output.status.success() && !printed.contains(r#""code":"#), "{script}\n{printed}");
-    }
-}
-
-/// Bash that ends a script's background jobs when it exits, and makes a loop with `sleep` give up after two minutes.
-const GUARD: &str = r#"
-trap 'kill -9 $(jobs -p) 2>/dev/null || true' EXIT
-sleep() { ((SECONDS < 120)) || exit 1; command sleep "$@"; }
-"#;
-
-/// Runs the README's code blocks for the second terminal, and the commands that are inline in its prose. CI has
-/// separate steps for the blocks that build, test or start containers.
-#[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "Redis is not installed")]
-async fn the_commands_of_the_readme_work_and_print_what_it_shows() {
-    let readme = include_str!("../../README.md");
-    let dev = Dev::start(&["--redis-port", "0"]).await;
-    let banner = dev.process.printed();
-    let (_, redis) = banner.split_once("redis://").expect("the banner names the Redis port");
-    let redis = redis.split_whitespace().next().unwrap_or_default().replace("localhost", "127.0.0.1");
-    let release = dev.folder.path().join("target/release");
-    fs::create_dir_all(&release).expect("the folder can be created");
-    std::os::unix::fs::symlink(binary(), release.join("ringhold")).expect("the link can be created");
-    let run = |script: &str| {
-        let script =
-            script.replace("localhost:8000", &dev.url).replace("redis-cli", &format!("redis-cli -u redis://{redis}"));
-        let mut bash = Command::new("bash");
-        bash.args(["-euo", "pipefail", "-c", &script]).current_dir(dev.folder.path()).env("RINGHOLD_URL", &dev.url);
-        let output = bash.output().expect("bash is there");
-        assert!(output.status.success(), "{script}\n{}", String::from_utf8_lossy(&output.stderr));
-        String::from_utf8_lossy(&output.stdout).into_owned()
-    };
-    let blocks = |language: &'static str| readme.split(language).skip(1).filter_map(|rest| rest.split("```").next());
-
-    let session =
-        blocks("```sh\n").find(|block| block.contains("export PATH")).expect("the block for the second terminal");
-    let printed = run(session);
-    assert_eq!(printed.matches("Ann").count(), 3, "the command line, Redis and REST each return the item: {printed}");
-    let response: serde_json::Value =
-        serde_json::from_str(printed.lines().last().unwrap_or_default()).expect("a response");
-    let shown = blocks("```json\n").next().expect("a response is shown").replace(", …", "");
-    let shown: serde_json::Value = serde_json::from_str(&shown).expect("it is JSON");
-    for field in ["/success", "/found", "/cache_item/key", "/cache_item/value"] {
-        assert_eq!(response.pointer(field), Some(shown.pointer(field).expect("it is shown")), "{field}");
-    }
-    for field in shown["cache_item"].as_object().expect("an object").keys() {
-        assert!(!response["cache_item"][field].is_null(), "{field}");
-    }
-
-    let addresses = dev.api().get("/api/cluster").await.ok()["nodes"][0]["addresses"].take();
-    let failover = blocks("```sh\n")
-        .find(|block| block.contains("--join"))
-        .expect("the block that adds a node and kills it")
-        .replace("127.0.0.1:7400", addresses["rpc"].as_str().expect("a node has an address"))
-        .replace("127.0.0.1:7410", &free_address().to_string())
-        .replace("127.0.0.1:7490", &free_address().to_string());
-    let printed = run(&format!("PATH=$PWD/target/release:$PATH; export TMPDIR=$PWD\n{GUARD}\n{failover}"));
-    assert!(printed.contains("Ann") && printed.contains("no range lost its last replica"), "{printed}");
-
-    let quoted = readme.split("```").step_by(2).flat_map(|text| text.split('`').skip(1).step_by(2));
-    let commands: Vec<_> = quoted.filter(|text| text.starts_with("ringhold ")).collect();
-    assert!(commands.len() >= 4, "{commands:?}");
-    for command in commands {
-        // Commands that are slow, start a cluster or need an argument are run with `--help`, which only parses them.
-        let is_run = ["invalidate", "config"].iter().any(|name| command.starts_with(&format!("ringhold {name} ")));
-        let help = if is_run || command.ends_with("--help") { "" } else { " --help" };
-        run(&format!("target/release/{command}{help}"));
     }
 }
 
@@ -144,10 +78,7 @@ func main() {
 /// Writes the helper functions in `docs/reference/recipes.md` as programs, and returns the commands that run them.
 fn helpers(folder: &Path, url: &str) -> [Vec<&'static str>; 3] {
     let page = include_str!("../../docs/reference/recipes.md").replace("http://localhost:8000", url);
-    let block = |language: &str| {
-        let (_, rest) = page.split_once(&format!("```{language}\n")).expect("there is such a helper");
-        rest.split("```").next().unwrap_or_default().to_owned()
-    };
+    let block = |language| blocks(&page, language).next().expect("there is such a helper").to_owned();
     let write = |name: &str, text: String| fs::write(folder.join(name), text).expect("the file can be written");
     write("load.py", block("python") + PYTHON);
     write("load.mjs", block("javascript") + JAVASCRIPT);
