@@ -2,15 +2,16 @@
 
 use std::{
     fs::{self, File},
+    ffi::CStr,
     io::Read,
+    os::fd::{AsRawFd, OwnedFd},
     process::Output,
 };
 
 use ringhold_harness::{client::Api, process::command};
 use rustix::{
     fs::{Mode, OFlags, open},
-    io::{Errno, FdFlags, fcntl_setfd},
-    pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt},
+    io::Errno,
     termios::{Winsize, tcsetwinsize},
 };
 use serde_json::{Value, json};
@@ -29,20 +30,34 @@ fn printed(api: &Api, arguments: &[&str]) -> String {
     String::from_utf8(output.stdout).expect("UTF-8")
 }
 
+/// Opens a pseudo-terminal, and returns its controlling end and the end for a command.
+#[expect(unsafe_code, reason = "with rustix's feature `pty`, the tests would compile rustix and clap a second time")]
+fn open_terminal() -> (OwnedFd, OwnedFd) {
+    static NAME_BUFFER: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
+    let open = |name: &CStr| open(name, OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC, Mode::empty()).expect("it opens");
+    let (controller, _guard) = (open(c"/dev/ptmx"), NAME_BUFFER.lock());
+    let number = controller.as_raw_fd();
+    // SAFETY: The descriptor is open. `ptsname` returns null or its static buffer, which the lock protects.
+    let name = unsafe {
+        assert_eq!([libc::grantpt(number), libc::unlockpt(number)], [0, 0], "the terminal can be unlocked");
+        let name = libc::ptsname(number);
+        assert!(!name.is_null(), "the terminal has a name");
+        CStr::from_ptr(name)
+    };
+    (controller, open(name))
+}
+
 /// Returns everything that a command writes to a pseudo-terminal, without the carriage returns that the terminal adds.
 fn on_terminal(api: &Api, arguments: &[&str]) -> String {
-    let controller = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY).expect("a pseudo-terminal");
-    fcntl_setfd(&controller, FdFlags::CLOEXEC).expect("the flag can be set");
-    grantpt(&controller).and_then(|()| unlockpt(&controller)).expect("the terminal can be unlocked");
-    let name = ptsname(&controller, []).expect("the terminal has a name");
-    let terminal = || open(&name, OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC, Mode::empty()).expect("it opens");
-    let input = terminal();
+    let (controller, input) = open_terminal();
+    let terminal = || input.try_clone().expect("it can be shared");
+    let (output, errors) = (terminal(), terminal());
     tcsetwinsize(&input, Winsize { ws_row: 24, ws_col: 80, ws_xpixel: 0, ws_ypixel: 0 }).expect("it has a size");
     let mut child = command(&std::env::temp_dir(), arguments)
         .env("RINGHOLD_URL", api.base())
         .stdin(input)
-        .stdout(terminal())
-        .stderr(terminal())
+        .stdout(output)
+        .stderr(errors)
         .spawn()
         .expect("the binary starts");
     let mut output = Vec::new();

@@ -10,7 +10,6 @@
 //! The proxy identifies the connecting process by the owner of the peer socket (`owner`), so it needs no knowledge of
 //! the protocol. `pipe` forwards the bytes.
 
-#[cfg(target_os = "linux")]
 mod owner;
 mod pipe;
 pub mod rule;
@@ -141,15 +140,6 @@ async fn serve(shared: &Arc<Shared>, to: Party, listener: TcpListener) {
         };
         while connections.try_join_next().is_some() {}
         connections.spawn(pass(Arc::clone(shared), to, near, peer));
-    }
-}
-
-#[cfg(not(target_os = "linux"))]
-mod owner {
-    use super::{HashMap, Party, SocketAddr};
-
-    pub(super) fn of(_: SocketAddr, _: SocketAddr, _: &HashMap<u32, Party>) -> Option<Party> {
-        panic!("a test with a proxy needs Linux, and must be left out on other systems")
     }
 }
 

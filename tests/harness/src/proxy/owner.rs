@@ -6,15 +6,11 @@
 
 use std::{
     collections::HashMap,
-    fs, io,
+    fs, io::{self, Read},
     net::{Ipv4Addr, SocketAddr, SocketAddrV4},
 };
 
-use rustix::net::{
-    AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType,
-    netlink::{SOCK_DIAG, SocketAddrNetlink},
-    recv, sendto, socket_with,
-};
+use socket2::{Socket, Type};
 
 use super::rule::Party;
 
@@ -31,6 +27,10 @@ pub(super) fn of(peer: SocketAddr, local: SocketAddr, processes: &HashMap<u32, P
     Some(processes.iter().find(|(process, _)| holds(process)).map_or(Party::Other, |(_, party)| *party))
 }
 
+/// `AF_INET`, `AF_NETLINK` and `NETLINK_SOCK_DIAG`, as Linux numbers them.
+const INET: u8 = 2;
+const NETLINK: i32 = 16;
+const SOCK_DIAG: i32 = 4;
 /// `SOCK_DIAG_BY_FAMILY` of `linux/sock_diag.h`.
 const BY_FAMILY: u16 = 20;
 /// `NLM_F_REQUEST` of `linux/netlink.h`.
@@ -43,10 +43,10 @@ const INODE_AT: usize = 68;
 
 /// Returns the inode of the socket that is bound to `from` and connected to `to`.
 fn inode_of(from: SocketAddrV4, to: SocketAddrV4) -> io::Result<u32> {
-    let kernel = socket_with(AddressFamily::NETLINK, SocketType::RAW, SocketFlags::CLOEXEC, Some(SOCK_DIAG))?;
-    sendto(&kernel, &request(from, to), SendFlags::empty(), &SocketAddrNetlink::new(0, 0))?;
+    let mut kernel = Socket::new(NETLINK.into(), Type::DGRAM, Some(SOCK_DIAG.into()))?;
+    kernel.send(&request(from, to))?;
     let mut response = [0_u8; 1024];
-    let (bytes, _) = recv(&kernel, &mut response, RecvFlags::empty())?;
+    let bytes = kernel.read(&mut response)?;
     let (header, body) = response[..bytes].split_at_checked(HEADER_BYTES).ok_or(io::ErrorKind::UnexpectedEof)?;
     let is_socket = header[4..6] == BY_FAMILY.to_ne_bytes();
     match body.get(INODE_AT..INODE_AT + 4).filter(|_| is_socket) {
@@ -63,7 +63,7 @@ fn request(from: SocketAddrV4, to: SocketAddrV4) -> Vec<u8> {
     // The netlink header's sequence number and port id are unused.
     request.extend([0; 8]);
     // The request's fields: address family, protocol (TCP), no extensions, padding, and a mask of all socket states.
-    request.extend([AddressFamily::INET.as_raw() as u8, 6, 0, 0]);
+    request.extend([INET, 6, 0, 0]);
     request.extend(u32::MAX.to_ne_bytes());
     request.extend(from.port().to_be_bytes());
     request.extend(to.port().to_be_bytes());
