@@ -14,6 +14,7 @@ from typing import Any
 import browsing
 import history
 import monitoring
+import reference
 import screens
 from api import Api, quoted
 from balancer import FRONT, Balancer
@@ -234,6 +235,7 @@ def main(url: str, guarded_url: str, key: str, other: str, pid: str, second_pid:
         (bound_keys_open_and_change_their_items, (guarded,)),
         (the_keyboard_is_enough, (api,)),
         (routers_without_a_console_leave_no_blank_page, (api, other)),
+        (reference.a_response_is_shown_without_a_duration, (api,)),
         (screens.everybody_sees_the_screens_that_are_theirs, (guarded,)),
         (screens.keys_are_made_renewed_and_revoked, (guarded, key)),
         (screens.limits_say_what_they_evict_and_namespaces_go_with_their_name, (api,)),

@@ -2,7 +2,8 @@ window.ui = SwaggerUIBundle({
   url: "openapi.json",
   dom_id: "#swagger-ui",
   deepLinking: true,
-  displayRequestDuration: true,
+  // Swagger UI's duration includes its own rendering, which can take seconds.
+  displayRequestDuration: false,
   validatorUrl: null,
   showExtensions: true,
   // Pages of other sites cannot send it unasked, so the router knows its own page behind a proxy that changes `Host`.
