@@ -16,6 +16,7 @@ import history
 import monitoring
 import reference
 import screens
+import searching
 from api import Api, quoted
 from balancer import FRONT, Balancer
 from browser import Page
@@ -227,6 +228,7 @@ def main(url: str, guarded_url: str, key: str, other: str, pid: str, second_pid:
         (an_edit_changes_only_what_was_changed, (api,)),
         (nobody_writes_over_what_they_have_not_seen, (api,)),
         (items_are_found_and_only_those_are_deleted, (api,)),
+        (searching.the_search_takes_patterns_and_deletes_what_it_shows, (api,)),
         (browsing.keys_are_browsed_by_prefix, (api,)),
         (browsing.structures_are_edited_in_tables, (api,)),
         (browsing.a_table_overwrites_nothing_unseen, (api,)),

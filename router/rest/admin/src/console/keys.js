@@ -9,6 +9,7 @@ import { ask, attempt, say } from './parts.js';
 import { forgetPrefixes, showPrefixes } from './prefixes.js';
 import { removeFound } from './remove.js';
 import { go, link } from './route.js';
+import { hasWildcards, searchKind, wanted } from './search.js';
 import { ago, bytes, count, duration, many } from './text.js';
 import { card, controls, emptyState, iconButton, numeric, table, typeBadge } from './widgets.js';
 
@@ -42,22 +43,6 @@ const list = {
   /** @type {Set<string>} */
   ticked: new Set(),
 };
-
-/**
- * A text as a pattern that means only itself.
- * @param {string} text
- */
-const literally = (text) => text.replace(/[[*?]/g, '[$&]');
-
-/**
- * What the API is asked for.
- * @param {Record<string, string>} parameters
- */
-export function wanted({ by, text = '' }) {
-  if (!text) return {};
-  if (by === 'tag') return { tag: text };
-  return { pattern: by === 'pattern' ? text : `${literally(text)}*` };
-}
 
 /**
  * @param {HTMLElement} main
@@ -113,9 +98,15 @@ function forgetKeys() {
 }
 
 /** @param {Record<string, string>} search */
-function searchForm({ by = seesSpace() ? 'prefix' : 'key', text = '', view = '' }) {
-  const ways = Object.entries({ prefix: 'Prefix', pattern: 'Pattern', tag: 'Tag', key: 'Exact key' });
-  const how = choice(seesSpace() ? ways : ways.slice(3), by, { 'aria-label': 'Search by' });
+function searchForm({ text = '', by = hasWildcards(text) ? 'prefix' : 'auto', view = '' }) {
+  const ways = Object.entries({
+    auto: 'Automatic',
+    prefix: 'Prefix',
+    pattern: 'Pattern',
+    tag: 'Tag',
+    key: 'Exact key',
+  });
+  const how = choice(seesSpace() ? ways : ways.slice(-1), seesSpace() ? by : 'key', { 'aria-label': 'Search by' });
   const field = h('input', {
     id: 'search',
     type: 'search',
@@ -123,7 +114,7 @@ function searchForm({ by = seesSpace() ? 'prefix' : 'key', text = '', view = '' 
     autocomplete: 'off',
     spellcheck: 'false',
     'aria-label': 'Search text',
-    placeholder: 'Search keys',
+    placeholder: seesSpace() ? 'Search keys, such as user: or user:*' : 'Search keys',
   });
   const onsubmit = (/** @type {Event} */ event) => {
     event.preventDefault();
@@ -173,7 +164,7 @@ async function load(place, parameters, signal) {
       const cursor = search.cursor === FIRST ? null : search.cursor;
       const query = { ...wanted(search), backend: session.backend, limit: PAGE, offset: search.offset, cursor };
       // A page of a prefix costs little however many keys match, so it is shown before they are counted.
-      const isCountedLater = Boolean(search.text) && (search.by || 'prefix') === 'prefix' && !search.cursor;
+      const isCountedLater = Boolean(search.text) && searchKind(search) === 'prefix' && !search.cursor;
       const page = await call('GET', 'cache/keys', { query: { ...query, include_total: !isCountedLater }, signal });
       // A router of the last release steps over what it does not know.
       if (search.by === 'tag' && page.keys.some((/** @type {Row} */ row) => !row.tags)) {
@@ -256,6 +247,7 @@ function showPage(place, parameters) {
           class: 'danger',
         }),
     ),
+    otherReading(search),
     keys.length > 0
       ? table('Keys', columns, rows, { class: 'keys' })
       : total === 0 &&
@@ -263,6 +255,20 @@ function showPage(place, parameters) {
           emptyState('This namespace is empty', 'Items that REST or Redis clients store appear here.'),
     pager(search),
   );
+}
+
+/**
+ * Says how a text with wildcards was read and links to the other reading, because keys may contain these characters.
+ * @param {Record<string, string>} search
+ */
+function otherReading(search) {
+  const { by, text = '' } = search;
+  if (by === 'tag' || by === 'pattern' || !hasWildcards(text)) return null;
+  const [note, other, offer] =
+    searchKind(search) === 'pattern'
+      ? ['The text was read as a pattern.', 'prefix', 'Search for it as a literal prefix']
+      : ['The text was read as a literal prefix.', 'auto', 'Search for it as a pattern'];
+  return h('p', { class: 'actions faint' }, note, h('a', { href: link('keys', { by: other, text }) }, offer));
 }
 
 /**

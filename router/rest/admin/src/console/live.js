@@ -2,9 +2,9 @@
 
 import { Refusal, readEvents, session, told } from './api.js';
 import { button, foreign, h, show } from './dom.js';
-import { wanted } from './keys.js';
 import { sleep } from './parts.js';
 import { link } from './route.js';
+import { wanted } from './search.js';
 import { count, many } from './text.js';
 import { badge, emptyState, statusDot, table } from './widgets.js';
 

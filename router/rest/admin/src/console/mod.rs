@@ -20,7 +20,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::assets::Asset;
 
 /// The JavaScript modules. They are concatenated into one script, so their top-level names must be unique.
-const MODULES: [&str; 32] = [
+const MODULES: [&str; 33] = [
     include_str!("text.js"),
     include_str!("dom.js"),
     include_str!("icons.js"),
@@ -30,6 +30,7 @@ const MODULES: [&str; 32] = [
     include_str!("api.js"),
     include_str!("route.js"),
     include_str!("parts.js"),
+    include_str!("search.js"),
     include_str!("members.js"),
     include_str!("value.js"),
     include_str!("item.js"),

@@ -5,8 +5,8 @@
 
 import { call, session, told } from './api.js';
 import { foreign, h, show } from './dom.js';
-import { wanted } from './keys.js';
 import { link } from './route.js';
+import { searchKind, wanted } from './search.js';
 import { compact, count, matchedAs } from './text.js';
 
 /** @typedef {{groups: Array<{prefix: string, keys: number}>, total: number, isEstimate: boolean}} PrefixLevel */
@@ -65,7 +65,7 @@ async function childLevel(parent, signal) {
 function prefixBranch(parent, search) {
   const level = prefixLevels.get(parent);
   if (!level?.groups.length) return null;
-  const selected = (search.by || 'prefix') === 'prefix' ? search.text || '' : '';
+  const selected = searchKind(search) === 'prefix' ? search.text || '' : '';
   const groups = [...level.groups]
     .sort((one, other) => other.keys - one.keys || one.prefix.localeCompare(other.prefix))
     .slice(0, parent ? CHILD_PREFIXES_MAX : TOP_PREFIXES_MAX);
@@ -109,7 +109,7 @@ export async function showPrefixes(place, search, signal) {
       note && h('p', { class: 'faint' }, note),
     );
   };
-  const selected = (search.by || 'prefix') === 'prefix' ? search.text || '' : '';
+  const selected = searchKind(search) === 'prefix' ? search.text || '' : '';
   try {
     let parent = /** @type {string | undefined} */ ('');
     for (let depth = 0; parent !== undefined && depth < PREFIX_DEPTH_MAX; depth += 1) {

@@ -2,8 +2,8 @@
 
 import { call, session } from './api.js';
 import { foreign, h } from './dom.js';
-import { wanted } from './keys.js';
 import { ask, say } from './parts.js';
+import { wanted } from './search.js';
 import { count, many } from './text.js';
 
 /**

@@ -6,7 +6,8 @@ import { home, session } from './api.js';
 
 /** @returns {Place} */
 export function place() {
-  const [screen, search] = location.hash.replace(/^#\/?/, '').split('?');
+  // Only the first question mark separates. Others may belong to a pattern.
+  const [screen, search] = location.hash.replace(/^#\/?/, '').split(/\?(.*)/);
   const parameters = Object.fromEntries(new URLSearchParams(search || ''));
   return { screen: screen || 'keys', parameters };
 }

@@ -91,11 +91,7 @@ function largestKeys({ largest_keys: keys, is_sample: isSample }) {
 const prefixLink = (prefix) =>
   prefix === null
     ? h('span', { class: 'faint' }, 'no prefix')
-    : h(
-        'a',
-        { class: 'key', href: link('keys', { by: 'prefix', text: `${matchedAs(prefix)}:` }) },
-        foreign(`${prefix}:`),
-      );
+    : h('a', { class: 'key', href: link('keys', { text: `${matchedAs(prefix)}:` }) }, foreign(`${prefix}:`));
 
 /** @param {any} answer */
 function trafficByPrefix({ prefixes }) {
