@@ -229,6 +229,7 @@ def main(url: str, guarded_url: str, key: str, other: str, pid: str, second_pid:
         (nobody_writes_over_what_they_have_not_seen, (api,)),
         (items_are_found_and_only_those_are_deleted, (api,)),
         (searching.the_search_takes_patterns_and_deletes_what_it_shows, (api,)),
+        (searching.the_filter_of_a_structure_takes_patterns, (api,)),
         (browsing.keys_are_browsed_by_prefix, (api,)),
         (browsing.structures_are_edited_in_tables, (api,)),
         (browsing.a_table_overwrites_nothing_unseen, (api,)),

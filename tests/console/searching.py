@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from api import Api
 from browser import Page
+from browsing import ROWS, store
 
 KEYS = "table.keys a.key"
 
@@ -51,3 +52,17 @@ def the_search_takes_patterns_and_deletes_what_it_shows(page: Page, api: Api) ->
     for key in "users", "user:3":
         own.post("cache/set", {"key": key, "value": 2})
     page.wait_texts("table.changes a.key", ["user:3"])
+
+
+def the_filter_of_a_structure_takes_patterns(page: Page, api: Api) -> None:
+    store(api, "filtered", "sorted_set", {"user:a": 1, "User:bb": 2, "row[x]": 3, "z" * 200: 4})
+    api.open(page, "keys?key=filtered")
+    for text, rows in [
+        ("user:*", ["user:a 1", "User:bb 2"]),
+        ("user:?", ["user:a 1"]),
+        ("*:[!a][a-c]", ["User:bb 2"]),
+        ("w[x]", ["row[x] 3"]),
+        ("*z" * 30 + "y", []),
+    ]:
+        page.fill("#item [type=search]", text)
+        page.wait_texts(ROWS, rows)

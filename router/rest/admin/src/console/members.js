@@ -8,6 +8,7 @@ import { button, choice, foreign, h, marked, show } from './dom.js';
 import { readItem } from './item.js';
 import { members } from './json.js';
 import { ask, say } from './parts.js';
+import { hasWildcards, patternTest } from './search.js';
 import { count, duration, many } from './text.js';
 import { controls, emptyState, iconButton, numeric, table } from './widgets.js';
 
@@ -239,6 +240,19 @@ const removeRow = (item, structure, row, isLast) =>
   });
 
 /**
+ * Returns the rows that contain a text, or that have a cell which matches it as a pattern. Case is ignored.
+ * @param {MemberRow[]} rows
+ * @param {string} filter
+ */
+function filteredRows(rows, filter) {
+  if (!filter) return rows;
+  const text = filter.toLowerCase();
+  const matches = hasWildcards(text) ? patternTest(text) : () => false;
+  const isFound = (/** @type {string} */ cell) => cell.includes(text) || matches(cell);
+  return rows.filter(({ name, value }) => isFound(name.toLowerCase()) || isFound(value.toLowerCase()));
+}
+
+/**
  * Makes the table of a structure, with its filter and pages.
  * @param {Item} item
  * @param {() => Promise<unknown>} onchange Reads the item again.
@@ -282,8 +296,7 @@ export function membersTable(item, onchange) {
     });
   /** @param {MemberRow | null} [edited] Null stands for a new row. */
   const draw = (edited) => {
-    const text = memberView.filter.toLowerCase();
-    const found = text ? all.filter(({ name, value }) => `${name}\n${value}`.toLowerCase().includes(text)) : all;
+    const found = filteredRows(all, memberView.filter);
     if (memberView.offset >= found.length) memberView.offset = 0;
     const { offset } = memberView;
     const page = found.slice(offset, offset + MEMBERS_PER_PAGE);
