@@ -14,6 +14,7 @@ from typing import Any
 import browsing
 import history
 import monitoring
+import recording
 import reference
 import screens
 import searching
@@ -249,6 +250,9 @@ def main(url: str, guarded_url: str, key: str, other: str, pid: str, second_pid:
         (screens.it_can_be_read_and_hit_in_the_dark_and_on_a_telephone, (api,)),
         (monitoring.charts_have_axes_and_show_values, (api,)),
         (monitoring.charts_have_a_range_and_marks, (api,)),
+        (recording.the_overview_opens_with_a_point_per_second, (api,)),
+        (recording.jumps_of_counters_are_not_charted_as_load, (api,)),
+        (recording.the_live_range_spares_a_rate_limit, (guarded,)),
         (monitoring.activity_names_who_sent_a_large_value_and_who_deleted_it, (guarded, key)),
         (monitoring.the_ring_shows_who_holds_what_and_what_moves, (api,)),
         (monitoring.the_loss_of_a_node_is_seen, (api, int(pid))),

@@ -7,6 +7,7 @@ import signal
 import socket
 from urllib.parse import urlsplit
 
+import recording
 import screens
 from api import Api
 from browser import Page
@@ -15,7 +16,7 @@ from browser import Page
 def charts_have_axes_and_show_values(page: Page, api: Api) -> None:
     Api(api.url, namespace="charts").post("cache/warm", {str(number): number for number in range(70)})
     page.look(1280, 800)
-    api.open(page, "overview?namespace=charts")
+    api.open(page, "overview?namespace=charts&range=60")
     page.wait_texts(".chart h3", ["Throughput", "Latency", "Hit rate", "Error rate", "Items", "Memory", "Evictions"])
     # These sections load separately, and push the charts down.
     page.wait("document.querySelector('.alerts') && document.querySelector('#now .headline')")
@@ -37,12 +38,14 @@ def charts_have_a_range_and_marks(page: Page, api: Api) -> None:
     own.text("PATCH", "cache/config", '{"default_ttl": 77}')
     own.post("cache/set", {"key": "k", "value": 1})
     own.post("cache/get-batch", ["k", "k", "k", "missing"])
-    api.open(page, "overview?namespace=marks")
+    api.open(page, "overview?namespace=marks&range=60")
     page.wait_text("The configuration changed", "#events")
     page.wait_text("75%\nlast 3 minutes", "#now")
     assert page.texts(".plot[aria-label='Error rate'] .event.configuration")
     page.fill("[name=range]", "5")
     page.wait_texts("#hour > header h2", ["Last 5 minutes"])
+    page.fill("#title select", "default")
+    page.wait("location.hash === '#/overview?range=5'")
 
 
 def activity_names_who_sent_a_large_value_and_who_deleted_it(page: Page, api: Api, key: str) -> None:
@@ -131,7 +134,8 @@ def the_loss_of_a_node_is_seen(page: Page, api: Api, pid: int) -> None:
     screens.visit(page, "Keys")
     page.click("Live changes")
     page.wait_texts("#found .status", ["Live"])
-    os.kill(pid, signal.SIGKILL)
+    with recording.expecting_a_failover(api):
+        os.kill(pid, signal.SIGKILL)
     page.wait_text("Changes may be missing here", "#found")
     page.wait_texts("#found .status", ["Live"])
     screens.visit(page, "Cluster")

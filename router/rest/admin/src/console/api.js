@@ -53,6 +53,8 @@ export const session = {
   namespace: 'default',
   /** Empty: the default one. */
   backend: '',
+  /** The caller's rate limit in requests per minute, or 0 if no router has reported one. */
+  rateLimit: 0,
   /** @type {Who | null} */
   who: null,
   /** @type {Map<string, string>} Calls whose last answer was not whole, and who contributed. */
@@ -131,6 +133,8 @@ async function send(method, path, ask = {}) {
   try {
     const headers = { Accept: `*/*, ${PROGRESS}`, ...ask.headers };
     answer = await fetchApi(method, path, { ...ask, headers, signal: stop.signal });
+    const limit = /;q=(\d+)/.exec(answer.headers.get('RateLimit-Policy') || '');
+    if (limit) session.rateLimit = Number(limit[1]);
     answer = await afterProgress(answer, () => {
       clearTimeout(timer);
       timer = setTimeout(abort, PATIENCE_MS);
@@ -262,6 +266,7 @@ export function home() {
 /** Learns who calls; nobody: they have to sign in. */
 export async function identify() {
   session.who = null;
+  session.rateLimit = 0;
   session.who = await call('GET', 'whoami').catch((fault) => {
     if (!(fault instanceof Refusal) || fault.status !== 401) throw fault;
     session.refusal = fault.message;

@@ -15,6 +15,7 @@ const HANDLERS = /** @type {const} */ ([
   'onpointerenter',
   'onpointermove',
   'onpointerleave',
+  'ontoggle',
 ]);
 
 /**
@@ -95,6 +96,8 @@ function renew(there, wanted) {
   }
   if (!(there instanceof Element && wanted instanceof Element)) return false;
   if (there.getAttribute('data-key') !== wanted.getAttribute('data-key')) return false;
+  // An event handler draws such an element.
+  if (there.hasAttribute('data-kept') && wanted.hasAttribute('data-kept')) return true;
   for (const { name } of [...there.attributes]) {
     // People open and close details.
     if (!wanted.hasAttribute(name) && name !== 'open') there.removeAttribute(name);

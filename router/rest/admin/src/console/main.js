@@ -122,7 +122,7 @@ function showTitleBar({ name, isScoped, polls }) {
 function scopeChoice(label, field, values) {
   const onchange = (/** @type {Event} */ event) => {
     session[field] = /** @type {HTMLSelectElement} */ (event.target).value;
-    go(currentScreen().id);
+    go(currentScreen().id, { range: place().parameters.range });
   };
   const select = choice(
     values.map((value) => [value, value || 'default']),

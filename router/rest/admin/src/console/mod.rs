@@ -20,7 +20,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::assets::Asset;
 
 /// The JavaScript modules. They are concatenated into one script, so their top-level names must be unique.
-const MODULES: [&str; 33] = [
+const MODULES: [&str; 36] = [
     include_str!("text.js"),
     include_str!("dom.js"),
     include_str!("icons.js"),
@@ -41,6 +41,9 @@ const MODULES: [&str; 33] = [
     include_str!("remove.js"),
     include_str!("chart.js"),
     include_str!("alerts.js"),
+    include_str!("hour.js"),
+    include_str!("samples.js"),
+    include_str!("recent.js"),
     include_str!("overview.js"),
     include_str!("ring.js"),
     include_str!("changes.js"),

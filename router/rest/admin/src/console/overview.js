@@ -1,24 +1,43 @@
-// The Overview screen: alerts, current statistics and charts of the last hour.
+// The Overview screen: alerts, current statistics, and charts that are live or cover up to an hour.
 
 import { alertList, findAlerts } from './alerts.js';
 import { call, seesCluster, session } from './api.js';
-import { lineChart } from './chart.js';
+import { showCharts } from './chart.js';
 import { choice, h, part, show } from './dom.js';
+import { historyCharts, untilNow } from './hour.js';
 import { follow } from './parts.js';
+import { currentRecording, liveCharts } from './recent.js';
 import { go } from './route.js';
 import { bytes, compact, count, millis, moment, percent, rate } from './text.js';
 import { card, headline, table } from './widgets.js';
 
+/**
+ * @typedef {object} Latest The newest responses.
+ * @property {any} health
+ * @property {any} cluster
+ * @property {any} stats
+ * @property {any[]} hour
+ * @property {{minutes: any[], events: any[]}} timeline
+ * @property {number} skew By how many milliseconds the browser's clock is ahead of the cluster's.
+ */
+
 const FIGURES_SECONDS = 5;
 const HISTORY_SECONDS = 30;
-/** The charts leave out the time before the nodes started, but show at least this many minutes. */
-const MINUTES_MIN = 10;
-/** @type {Array<[string, string]>} The time ranges of the charts, in minutes. */
+/** The seconds between the polls of the live range. */
+const LIVE_POLLS = { stats: 1, cluster: 2, top: 2, timeline: 4 };
+/** The live range slows down to use only this share of a rate limit, because an application may have the same API key. */
+const RATE_LIMIT_SHARE = 0.1;
+/** At this slowdown, the live range makes fewer requests than the other ranges. */
+const SLOWDOWN_MAX = 8;
+/** A smaller difference between the clocks may be only the delay of a response. */
+const SKEW_MS_MIN = 2000;
+/** @type {Array<[string, string]>} The time ranges of the charts. Numbers are minutes, and the first is the default. */
 const TIME_RANGES = [
-  ['60', '1 hour'],
-  ['30', '30 minutes'],
-  ['15', '15 minutes'],
+  ['live', 'Live'],
   ['5', '5 minutes'],
+  ['15', '15 minutes'],
+  ['30', '30 minutes'],
+  ['60', '1 hour'],
 ];
 /** The headline latency covers this many minutes, like the hit rate. */
 const HEADLINE_MINUTES = 3;
@@ -29,55 +48,127 @@ const HEADLINE_MINUTES = 3;
  * @param {AbortSignal} signal
  */
 export async function overviewScreen(main, parameters, signal) {
-  show(main, h('section', { id: 'alerts' }), h('div', { id: 'now' }), h('section', { id: 'hour' }));
-  const query = { backend: session.backend };
-  const [range] = TIME_RANGES.find(([minutes]) => minutes === parameters.range) || TIME_RANGES[0];
-  /** @type {{stats: any, isOutage: boolean, hour: any[]}} */
-  const latest = { stats: null, isOutage: false, hour: [] };
-  const showFigures = () => show(part('#now'), latest.stats && currentFigures(latest));
-  follow(FIGURES_SECONDS, signal, async () => {
-    const answers = await Promise.allSettled([
-      call('GET', '/health', { signal }),
-      seesCluster() ? call('GET', 'cluster', { signal }) : null,
-      call('GET', 'cache/stats', { query, signal }),
-    ]);
-    if (signal.aborted) return;
-    // Alerts matter most when the other calls fail.
-    const [health, cluster, stats] = answers.map((answer) => (answer.status === 'fulfilled' ? answer.value : null));
+  const [range] = TIME_RANGES.find(([name]) => name === parameters.range) || TIME_RANGES[0];
+  const [isLive, slowdown, recording] = [range === 'live', liveSlowdown(), currentRecording()];
+  show(main, h('section', { id: 'alerts' }), h('div', { id: 'now' }), chartSection(range, slowdown));
+  /** @type {Latest} */
+  const latest = { health: null, cluster: null, stats: null, hour: [], timeline: { minutes: [], events: [] }, skew: 0 };
+  const draw = () => {
+    const { health, cluster, stats, hour, timeline, skew } = latest;
     if (health) show(part('#alerts'), h('h2', {}, 'Alerts'), alertList(findAlerts(health, cluster, stats)));
-    Object.assign(latest, { stats: stats || latest.stats, isOutage: health?.status === 'unhealthy' });
-    showFigures();
-    for (const answer of answers) if (answer.status === 'rejected') throw answer.reason;
+    show(part('#now'), stats && currentFigures(latest));
+    if (isLive) showRange(liveCharts(recording, Date.now()), timeline.events, skew);
+    else if (hour.length > 0) showRange(historyCharts(hour, timeline, range), timeline.events, 0);
+  };
+  const poll = poller(signal, draw);
+  const query = { backend: session.backend };
+  const pace = (/** @type {keyof LIVE_POLLS} */ name, otherwise = FIGURES_SECONDS) =>
+    isLive ? LIVE_POLLS[name] * slowdown : otherwise;
+  // Health checks do not count against a rate limit.
+  poll(FIGURES_SECONDS, '/health', {}, (health) => {
+    if (!health) return;
+    const skew = Date.now() - Date.parse(health.timestamp);
+    Object.assign(latest, { health, skew: Math.abs(skew) < SKEW_MS_MIN ? 0 : skew });
   });
-  follow(HISTORY_SECONDS, signal, async () => {
-    const [patterns, timeline] = await Promise.allSettled([
-      call('GET', 'cache/analytics/access-patterns', { query, signal }),
-      call('GET', 'cache/analytics/timeline', { signal }),
-    ]);
-    if (signal.aborted) return;
+  poll(pace('stats'), 'cache/stats', query, (stats, sent, due) => {
+    latest.stats = stats || latest.stats;
+    recording.stats.add(stats, sent, due);
+  });
+  if (seesCluster()) {
+    poll(pace('cluster'), 'cluster', {}, (cluster, sent, due) => {
+      latest.cluster = cluster;
+      recording.cluster.add(cluster, sent, due);
+    });
+  }
+  if (isLive) poll(pace('top'), 'top', { by: 'command', limit: 1000 }, (...sample) => recording.top.add(...sample));
+  poll(pace('timeline', HISTORY_SECONDS), 'cache/analytics/timeline', {}, (timeline) => {
+    latest.timeline = timeline || latest.timeline;
+  });
+  poll(HISTORY_SECONDS, 'cache/analytics/access-patterns', query, (patterns) => {
     // The routers count the errors, so that chart goes on while no node responds.
-    latest.hour = patterns.status === 'fulfilled' ? patterns.value.minutes : untilNow(latest.hour);
-    const routed = timeline.status === 'fulfilled' ? timeline.value : { minutes: [], events: [] };
-    show(part('#hour'), historyCharts(latest.hour, routed, range));
-    showFigures();
-    for (const answer of [patterns, timeline]) if (answer.status === 'rejected') throw answer.reason;
+    latest.hour = patterns?.minutes || untilNow(latest.hour);
+    // This call is rare, so its warning would contradict the live charts long after a node is back.
+    if (isLive) session.partial.delete('cache/analytics/access-patterns');
   });
+}
+
+/** Returns the factor by which the caller's rate limit stretches the polls of the live range. */
+function liveSlowdown() {
+  if (!session.rateLimit) return 1;
+  const perMinute = Object.values(LIVE_POLLS).reduce((sum, seconds) => sum + 60 / seconds, 0);
+  return Math.min(SLOWDOWN_MAX, Math.ceil(perMinute / (RATE_LIMIT_SHARE * session.rateLimit)));
 }
 
 /**
- * Returns the minutes of the last hour. Those that `known` lacks have only their start.
- * @param {any[]} known
+ * Returns a function that polls an API call. Each call has its own loop, so a slow or failing one does not hold up the others.
+ * @param {AbortSignal} signal
+ * @param {() => void} draw Runs after each response or failure.
  */
-function untilNow(known) {
-  const now = Math.floor(Date.now() / 60000);
-  return Array.from({ length: 60 }, (_, at) => {
-    const start = (now - 59 + at) * 60000;
-    return known.find((minute) => Date.parse(minute.start) === start) || { start: new Date(start).toISOString() };
-  });
+function poller(signal, draw) {
+  /**
+   * @param {number} seconds
+   * @param {string} path
+   * @param {import('./api.js').Ask['query']} query
+   * @param {import('./samples.js').Samples['add']} take
+   */
+  return (seconds, path, query, take) =>
+    follow(seconds, signal, async () => {
+      const sent = Date.now();
+      const [answer] = await Promise.allSettled([call('GET', path, { query, signal })]);
+      if (signal.aborted) return;
+      take(answer.status === 'fulfilled' ? answer.value : null, sent, Date.now() + seconds * 1000);
+      draw();
+      if (answer.status === 'rejected') throw answer.reason;
+    });
 }
 
-/** @param {{stats: any, isOutage: boolean, hour: any[]}} latest */
-function currentFigures({ stats, isOutage, hour }) {
+/**
+ * Makes the frame of the charts. It is not redrawn, because that would disturb someone who is choosing a range.
+ * @param {string} range
+ * @param {number} slowdown
+ */
+function chartSection(range, slowdown) {
+  const onchange = (/** @type {Event} */ event) =>
+    go('overview', { range: /** @type {HTMLSelectElement} */ (event.target).value });
+  const pace =
+    slowdown > 1 ? `every ${slowdown} seconds because of your rate limit` : 'every second while this screen is visible';
+  return h(
+    'section',
+    { id: 'hour' },
+    h(
+      'header',
+      {},
+      h('h2'),
+      range === 'live' && h('small', {}, `Sampled ${pace}. Red bands mark when some keys were unavailable.`),
+      h('label', { class: 'scope' }, h('span', {}, 'Range'), choice(TIME_RANGES, range, { name: 'range', onchange })),
+    ),
+    h('div', { class: 'charts' }),
+    h('div', { id: 'marks' }),
+  );
+}
+
+/**
+ * @param {{title: string, times: number[], charts: import('./chart.js').Chart[]}} range
+ * @param {any[]} reported The events of the last hour.
+ * @param {number} skew The milliseconds to add to their times.
+ */
+function showRange({ title, times, charts }, reported, skew) {
+  const events = reported
+    .map((event) => ({ ...event, at: Date.parse(event.at) + skew }))
+    .filter(({ at }) => at >= times[0]);
+  const rows = events.map((event) => [h('time', {}, moment(event.at)), event.text]).reverse();
+  const head = { title: 'Events', about: 'The dashed lines in the charts', id: 'events' };
+  show(part('#hour h2'), title);
+  showCharts(
+    part('#hour .charts'),
+    charts.map((chart) => ({ ...chart, times, events })),
+  );
+  show(part('#marks'), rows.length > 0 && card(head, table('Events', ['Time', 'Event'], rows)));
+}
+
+/** @param {Latest} latest */
+function currentFigures({ stats, health, hour }) {
+  const isOutage = health?.status === 'unhealthy';
   const { statistics, raw_stats: counters, capacity, recent } = stats;
   const { total_items: items, total_memory_usage: size, compression_ratio: ratio } = statistics;
   const compressed = ratio ? `, values compressed ${ratio.toFixed(1)}\u00a0times` : '';
@@ -112,109 +203,4 @@ function currentFigures({ stats, isOutage, hour }) {
       about: `${count(statistics.eviction_count)} in total`,
     },
   ]);
-}
-
-/**
- * @param {any[]} hour The minutes of the last hour, ending with the current one.
- * @param {{minutes: any[], events: any[]}} timeline
- * @param {string} range The number of minutes to show.
- */
-function historyCharts(hour, timeline, range) {
-  const routed = (/** @type {any} */ { start }) =>
-    timeline.minutes.find((one) => Date.parse(one.start) === Date.parse(start));
-  const isKnown = (/** @type {any} */ minute) =>
-    typeof minute.total_items === 'number' || minute.operations > 0 || routed(minute);
-  const started = hour.some(isKnown) ? hour.findIndex(isKnown) : hour.length;
-  const first = Math.max(hour.length - Number(range), Math.min(started, hour.length - MINUTES_MIN));
-  const minutes = hour.slice(first);
-  const times = minutes.map((minute) => minute.start);
-  /** @type {(name: string, value: (minute: any) => number | null | undefined) => import('./chart.js').Chart['series'][0]} */
-  const line = (name, value) => ({
-    name,
-    values: minutes.map((minute, at) => (first + at < started ? null : (value(minute) ?? null))),
-  });
-  // The current minute is unfinished, so its counts would look like a drop.
-  const perSecond = (/** @type {string} */ name, /** @type {(minute: any) => number} */ total) =>
-    line(name, (minute) => (minute === hour[hour.length - 1] || !('operations' in minute) ? null : total(minute) / 60));
-  const rates = { format: (/** @type {number} */ value) => `${rate(value)}/s`, formatTick: compact };
-  const limit = hour[hour.length - 1].fullest_node?.max_memory;
-  /** @type {Array<Omit<import('./chart.js').Chart, 'times'>>} */
-  const charts = [
-    {
-      title: 'Throughput',
-      unit: 'operations/s',
-      series: [
-        perSecond('Reads', (minute) => minute.hits + minute.misses),
-        perSecond('Writes', (minute) => minute.sets + minute.deletes),
-      ],
-      ...rates,
-    },
-    {
-      title: 'Latency',
-      unit: 'milliseconds',
-      series: [line('p99', (minute) => minute.latency_us?.p99), line('p50', (minute) => minute.latency_us?.p50)],
-      format: millis,
-      formatTick: (value) => compact(value / 1000),
-      top: 100,
-    },
-    {
-      title: 'Hit rate',
-      unit: 'percent of reads',
-      series: [line('Hit rate', (minute) => (minute.hits + minute.misses ? minute.hit_rate : null))],
-      format: percent,
-      top: 100,
-    },
-    {
-      title: 'Error rate',
-      unit: 'percent of requests',
-      series: [line('Errors', (minute) => routed(minute) && (100 * routed(minute).errors) / routed(minute).requests)],
-      format: percent,
-      top: 4,
-    },
-    {
-      title: 'Items',
-      unit: 'without replicas',
-      series: [line('Items', (minute) => minute.total_items)],
-      format: count,
-      formatTick: compact,
-      top: 4,
-    },
-    {
-      title: 'Memory',
-      unit: `fullest node${limit ? `, limit ${bytes(limit)}` : ''}`,
-      series: [line('Memory', (minute) => minute.fullest_node?.memory_usage)],
-      format: bytes,
-      top: 1024,
-      limit,
-      isBytes: true,
-    },
-    {
-      title: 'Evictions',
-      unit: 'items/s',
-      series: [perSecond('Evicted', (minute) => minute.evictions), perSecond('Expired', (minute) => minute.expired)],
-      ...rates,
-    },
-  ];
-  const events = timeline.events.filter((event) => Date.parse(event.at) >= Date.parse(times[0]));
-  const onchange = (/** @type {Event} */ event) =>
-    go('overview', { range: /** @type {HTMLSelectElement} */ (event.target).value });
-  const eventRows = events.map((event) => [h('time', {}, moment(event.at)), event.text]).reverse();
-  return [
-    h(
-      'header',
-      {},
-      h('h2', {}, minutes.length < hour.length ? `Last ${minutes.length} minutes` : 'Last hour'),
-      h('label', { class: 'scope' }, h('span', {}, 'Range'), choice(TIME_RANGES, range, { name: 'range', onchange })),
-    ),
-    h(
-      'div',
-      { class: 'charts' },
-      charts.map((chart) => lineChart({ ...chart, times, events })),
-    ),
-    events.length > 0 &&
-      card(
-        { title: 'Events', about: 'The dashed lines in the charts', id: 'events' },
-        table('Events', ['Time', 'Event'], eventRows),
-      ),
-  ];
 }

@@ -106,7 +106,7 @@ export function ago(time) {
   return seconds < 1 ? 'now' : `${duration(seconds)} ago`;
 }
 
-/** @param {string} time */
+/** @param {string | number} time */
 export const moment = (time) =>
   new Date(time).toLocaleString([], { dateStyle: 'medium', timeStyle: 'medium', hourCycle: 'h23' });
 
