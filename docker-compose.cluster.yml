@@ -181,6 +181,8 @@ services:
       target: ${RINGHOLD_TARGET:-image}
       args:
         BASE: ${RINGHOLD_BASE:-debian:12-slim}
+        BUILDER: ${RINGHOLD_BUILDER:-rust:1-slim-bookworm}
+        PROFILE: ${RINGHOLD_PROFILE:-dist}
     hostname: node-1
     environment: {<<: *seeds, RINGHOLD_ZONE: zone-1}
     volumes: ["node-1:/var/lib/ringhold"]
