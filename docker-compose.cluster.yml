@@ -15,9 +15,17 @@
 # Every setting in `.env` or the environment reaches the containers, except the addresses, zones and data folder, which this file and
 # the image fix. docs/operate/compose.md is the manual, and lists the variables that only this file reads.
 
+# By default, Docker keeps all output of a container, on the disk that also holds the nodes' volumes.
+x-logging: &logging
+  driver: json-file
+  options:
+    max-size: ${RINGHOLD_LOG_FILE_SIZE:-20m}
+    max-file: "5"
+
 x-ringhold: &ringhold
   image: ${RINGHOLD_IMAGE:-ringhold:local}
   restart: unless-stopped
+  logging: *logging
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
@@ -262,6 +270,7 @@ services:
       service: balancer
     image: ${HAPROXY_IMAGE:-haproxy:2.8}
     restart: unless-stopped
+    logging: *logging
     networks: [ringhold]
     ports: ["${RINGHOLD_PORT:-8000}:8000"]
     # HAPROXY_CERTS names a folder with tls.crt and tls.key, and turns on TLS. The default only fills the place of that folder.
@@ -301,6 +310,7 @@ services:
     image: ${PROMETHEUS_IMAGE:-prom/prometheus:v2.53.0}
     profiles: [watch]
     restart: unless-stopped
+    logging: *logging
     networks: [ringhold]
     ports: ["127.0.0.1:${PROMETHEUS_PORT:-9090}:9090"]
     command: [--config.file=/etc/prometheus/prometheus.yml, --storage.tsdb.path=/prometheus]
@@ -313,6 +323,7 @@ services:
     image: ${GRAFANA_IMAGE:-grafana/grafana:11.1.0}
     profiles: [watch]
     restart: unless-stopped
+    logging: *logging
     networks: [ringhold]
     ports: ["127.0.0.1:${GRAFANA_PORT:-3000}:3000"]
     environment:
