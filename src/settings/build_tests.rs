@@ -404,6 +404,8 @@ fn the_reference_file_names_every_variable_with_its_default() {
 
 #[test]
 fn the_reference_file_starts_without_a_warning() {
+    let uncommented: Vec<_> = VARIABLES.iter().map(|variable| (variable.name, variable.default)).collect();
+    assert!(built(&uncommented).warnings.is_empty());
     let mut given = Given::default();
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/ringhold.env");
     given.add_file(file.as_ref()).unwrap_or_else(|errors| panic!("{errors}"));
