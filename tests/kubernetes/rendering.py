@@ -10,7 +10,7 @@ from typing import Any
 
 import kubernetes_validate  # type: ignore[import-untyped]
 import yaml  # type: ignore[import-untyped]
-from charts import CHART, RELEASED, is_in_history, released_chart
+from charts import CHART, RELEASED, ROOT, is_in_history, released_chart
 from control_plane import Object
 
 Objects = dict[tuple[str, str], Object]
@@ -197,6 +197,12 @@ class Chart(unittest.TestCase):
         (chart / "templates/notes.yaml").write_text(notes)
         warned = ["has no effect" in render(values, chart, version)["Notes", "notes"]["text"] for version in ("1.33.4-eks-1", "1.34.0")]
         self.assertEqual(warned, [True, False])
+
+    def test_the_load_balancer_of_the_manual_is_internal_with_both_controllers_of_aws(self) -> None:
+        example = next(part for part in (ROOT / "docs/operate/kubernetes.md").read_text().split("```") if "type: LoadBalancer" in part)
+        annotations = render(yaml.safe_load(example.removeprefix("yaml")))["Service", "shop"]["metadata"]["annotations"]
+        for name, value in (("internal", "true"), ("scheme", "internal")):
+            self.assertEqual(annotations.get(f"service.beta.kubernetes.io/aws-load-balancer-{name}"), value)
 
     def test_the_released_charts_upgrade_in_place(self) -> None:
         if not is_in_history(*RELEASED):
