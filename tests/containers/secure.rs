@@ -57,11 +57,19 @@ async fn a_secured_project_serves_its_own_clients_and_tells_other_processes_why_
     let redis_port = free_port().to_string();
     let settings = [("RINGHOLD_REDIS_PORT", &*redis_port), ("RINGHOLD_REDIS_BIND", "127.0.0.1")];
     let project = Project::prepare(&settings).await;
-    project.script(&["secure"]);
+    let printed = project.script(&["secure"]);
     project.compose(&["up", "-d", "--no-build"]);
     let api = project.admin_api();
     seen::wait_formed(&api, 3).await;
     api.set("greeting", json!("hello")).await;
+
+    let calls: Vec<_> = printed.lines().filter(|line| line.ends_with("stats")).collect();
+    assert_eq!(calls.len(), 3, "{printed}");
+    for call in calls {
+        // The command line on the host is the binary under test.
+        let call = call.replace("ringhold --url", "\"$0\" --url").replace("curl ", "curl --fail --noproxy '*' ");
+        engine::run(engine::program("bash").arg("-c").arg(call).arg(process::binary()).current_dir(project.path("")));
+    }
 
     let redis = |options: &[&str]| {
         let mut command = Command::new("redis-cli");
