@@ -30,7 +30,7 @@ jobs:
           path: ~/ci-cache
           key: ci-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.ci/requirements.txt', '.github/workflows/ci.yml') }}
 
-      # .ci/run installs Helm with micromamba, and otherwise skips the checks of the chart.
+      # .ci/run installs Helm, actionlint and a current Compose with micromamba, and otherwise skips their checks.
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: ${{ runner.temp }}/bin/micromamba
