@@ -48,3 +48,21 @@ jobs:
             rustup component add clippy rustfmt &&
             .ci/run'
           sudo chown -R "$USER" ~/ci-cache
+
+  # The README's tests on Apple silicon and on Linux for Arm.
+  test:
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [macos-15, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+
+      - name: Install Rust
+        run: rustup toolchain install 1.94 --profile minimal --no-self-update && rustup default 1.94
+
+      - run: cargo test --workspace --locked --no-fail-fast
