@@ -9,7 +9,7 @@ use ringhold_rest::Api;
 use ringhold_router_core::{
     Options, Shared,
     cache::{self, Cache, ViewCell},
-    connections::{AccessLog, ConnectionLimiter, ServeOptions, Tls, TlsFault, listen, listen_beside, serve},
+    connections::{AccessLog, ConnectionLimiter, ServeOptions, Tls, TlsFault, listen, listen_beside},
     metrics::Metrics,
     routers::Routers,
 };
@@ -249,11 +249,18 @@ fn run_worker(
         let redis_front = Arc::new(Redis::new(shared.clone(), cache.clone(), common.redis));
         let routers = Routers { shared: &shared, cache: &cache };
         let api = Arc::new(Api::new(shared.clone(), cache.clone(), common.rest, router));
-        let serve_rest = |listener| serve(listener, api.clone(), tls.clone(), serving, limiter.clone(), stop.clone());
+        let serve_rest =
+            |listener| api.clone().serve_listener(listener, tls.clone(), serving, limiter.clone(), stop.clone());
         // Redis has no idle timeout by default, and connection pools and subscribers rely on that.
         let without_idle_timeout = ServeOptions { idle_timeout: FOREVER, ..serving };
         let serve_redis = |listener| {
-            serve(listener, redis_front.clone(), tls.clone(), without_idle_timeout, limiter.clone(), stop.clone())
+            redis_front.clone().serve_listener(
+                listener,
+                tls.clone(),
+                without_idle_timeout,
+                limiter.clone(),
+                stop.clone(),
+            )
         };
         let (rest, redis) = (rest?.into_iter().map(serve_rest), redis?.into_iter().map(serve_redis));
         let serving = async {

@@ -6,17 +6,18 @@
 
 mod send;
 
-use std::{future::poll_fn, io, net::SocketAddr, pin::pin, time::Duration};
+use std::{future::poll_fn, io, net::SocketAddr, pin::pin, sync::Arc, time::Duration};
 
-use futures_util::future::OptionFuture;
+use futures_util::future::{BoxFuture, OptionFuture};
 use ringhold_commands::{Error, Protocol, Reply};
 use ringhold_router_core::{
     cache::Permission,
-    connections::{BUFFER_BYTES, Front, Phase, Stream, TimedIo},
+    connections::{self, BUFFER_BYTES, ConnectionLimiter, Front, Phase, ServeOptions, Stream, TimedIo, Tls},
     usage::{self, ClientProtocol, OutOfMemory, Reservation},
 };
 use ringhold_rpc::Deadline;
-use tokio::{io::AsyncWriteExt, time::Instant};
+use tokio::{io::AsyncWriteExt, net::TcpListener, time::Instant};
+use tokio_util::sync::CancellationToken;
 
 use super::{
     clients,
@@ -56,6 +57,19 @@ impl Front for Redis {
 }
 
 impl Redis {
+    /// Calls [`connections::serve`] for this front end. The future is boxed, so that it is compiled only in this crate.
+    #[doc(hidden)]
+    pub fn serve_listener(
+        self: Arc<Self>,
+        listener: TcpListener,
+        tls: Option<Arc<Tls>>,
+        options: ServeOptions,
+        limiter: ConnectionLimiter,
+        cancel: CancellationToken,
+    ) -> BoxFuture<'static, ()> {
+        Box::pin(connections::serve(listener, self, tls, options, limiter, cancel))
+    }
+
     async fn serve_metered<S: Stream>(&self, io: TimedIo<S>, peer: SocketAddr, id: u64) {
         self.await_level().await;
         let session = Session::begin(id, peer, &self.cache).await;

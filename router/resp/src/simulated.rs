@@ -2,10 +2,11 @@
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
+use futures_util::future::BoxFuture;
 use ringhold_router_core::{
     Options, Shared,
     cache::{Cache, ViewCell},
-    connections::{Activity, Front, ServeOptions, TimedIo},
+    connections::{Activity, Front, ServeOptions, Stream, TimedIo},
     metrics::Metrics,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
@@ -26,13 +27,13 @@ pub async fn exchange(front: &Redis, requests: &str) -> String {
 }
 
 /// Like [`exchange`], but half-closes the connection only if `half_closes` is set. A blocking command needs it to stay
-/// open.
-pub(crate) async fn converse(front: &Redis, requests: &str, half_closes: bool) -> String {
+/// open. The future is boxed, so that other crates do not compile the front end again.
+pub(crate) fn converse<'a>(front: &'a Redis, requests: &'a str, half_closes: bool) -> BoxFuture<'a, String> {
     const MINUTE: Duration = Duration::from_secs(60);
     let (mut client, server) = duplex(1 << 20);
     let serving = ServeOptions { head_timeout: MINUTE, idle_timeout: MINUTE, write_stall: MINUTE, grace: MINUTE };
-    let io = TimedIo::new(server, Activity::begin(CancellationToken::new()), serving);
-    let replies = async {
+    let io = TimedIo::<Box<dyn Stream>>::new(Box::new(server), Activity::begin(CancellationToken::new()), serving);
+    let replies = async move {
         client.write_all(requests.as_bytes()).await?;
         if half_closes {
             client.shutdown().await?;
@@ -40,6 +41,8 @@ pub(crate) async fn converse(front: &Redis, requests: &str, half_closes: bool) -
         let mut replies = String::new();
         client.read_to_string(&mut replies).await.map(|_| replies)
     };
-    let ((), replies) = tokio::join!(front.serve(io, SocketAddr::from(([127, 0, 0, 1], 1))), replies);
-    replies.expect("both ends are in this process")
+    Box::pin(async move {
+        let ((), replies) = tokio::join!(front.serve(io, SocketAddr::from(([127, 0, 0, 1], 1))), replies);
+        replies.expect("both ends are in this process")
+    })
 }

@@ -1,8 +1,8 @@
 //! The command line reads, exports, imports and deletes every kind of item, and prints none of them raw on a terminal.
 
 use std::{
-    fs::{self, File},
     ffi::CStr,
+    fs::{self, File},
     io::Read,
     os::fd::{AsRawFd, OwnedFd},
     process::Output,
@@ -34,7 +34,8 @@ fn printed(api: &Api, arguments: &[&str]) -> String {
 #[expect(unsafe_code, reason = "with rustix's feature `pty`, the tests would compile rustix and clap a second time")]
 fn open_terminal() -> (OwnedFd, OwnedFd) {
     static NAME_BUFFER: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
-    let open = |name: &CStr| open(name, OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC, Mode::empty()).expect("it opens");
+    let open =
+        |name: &CStr| open(name, OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC, Mode::empty()).expect("it opens");
     let (controller, _guard) = (open(c"/dev/ptmx"), NAME_BUFFER.lock());
     let number = controller.as_raw_fd();
     // SAFETY: The descriptor is open. `ptsname` returns null or its static buffer, which the lock protects.

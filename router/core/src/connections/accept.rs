@@ -134,39 +134,35 @@ async fn serve_connection<F: Front>(
 ) {
     let _ = stream.set_nodelay(true);
     let _ = SockRef::from(&stream).set_tcp_keepalive(&KEEPALIVE);
-    match tls {
-        None => serve_stream((stream, peer), front, options, activity).await,
-        // The TLS future is boxed, so that its state does not enlarge the tasks of plain connections.
-        Some(tls) => Box::pin(serve_encrypted((stream, peer), front, tls, options, activity)).await,
-    }
-}
-
-/// Performs the TLS handshake, limited by the same timeout as a request's head, and then serves the connection.
-async fn serve_encrypted<F: Front>(
-    (stream, peer): (TcpStream, SocketAddr),
-    front: &F,
-    tls: Arc<Tls>,
-    options: ServeOptions,
-    activity: &Arc<Activity>,
-) {
-    let handshake = tokio::select! {
-        () = activity.last_call() => return,
-        handshake = tokio::time::timeout(options.head_timeout, tls.accept(stream)) => handshake,
+    // One type for both kinds of stream, so that each front end is compiled once.
+    let stream: Box<dyn Stream> = match tls {
+        None => Box::new(stream),
+        // The handshake is boxed, so that its state does not enlarge the tasks of plain connections.
+        Some(tls) => match Box::pin(handshake(stream, tls, options.head_timeout, activity)).await {
+            Some(stream) => stream,
+            None => return,
+        },
     };
-    match handshake {
-        Ok(Ok(stream)) => serve_stream((stream, peer), front, options, activity).await,
-        Ok(Err(error)) => tracing::debug!(%error, "the TLS handshake with a client failed"),
-        Err(_) => tracing::debug!("the TLS handshake with a client timed out"),
-    }
-}
-
-async fn serve_stream<F: Front, S: Stream>(
-    (stream, peer): (S, SocketAddr),
-    front: &F,
-    options: ServeOptions,
-    activity: &Arc<Activity>,
-) {
     activity.enter(Phase::New(Instant::now()));
     activity.wakes_with(poll_fn(|context| Poll::Ready(context.waker().clone())).await);
     front.serve(TimedIo::new(stream, activity.clone(), options), peer).await;
+}
+
+/// Performs the TLS handshake. Returns `None` if it fails or times out, or if the router stops.
+async fn handshake(
+    stream: TcpStream,
+    tls: Arc<Tls>,
+    timeout: Duration,
+    activity: &Activity,
+) -> Option<Box<dyn Stream>> {
+    let handshake = tokio::select! {
+        () = activity.last_call() => return None,
+        handshake = tokio::time::timeout(timeout, tls.accept(stream)) => handshake,
+    };
+    match handshake {
+        Ok(Ok(stream)) => return Some(Box::new(stream)),
+        Ok(Err(error)) => tracing::debug!(%error, "the TLS handshake with a client failed"),
+        Err(_) => tracing::debug!("the TLS handshake with a client timed out"),
+    }
+    None
 }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 use ringhold_model::{
     FeatureLevel, NodeId,
     wire::{RELAY_POLL_MS, RelayRequest, RouterIdentity, decode, encode},
@@ -56,32 +56,37 @@ impl Routers<'_> {
         Merged { value, gaps }
     }
 
-    async fn query_encoded(self, query: &Query, deadline: Deadline) -> Merged<Responses<Vec<u8>>> {
-        let own = self.shared.identity();
-        let mut routers =
-            BTreeMap::from([((own.name.clone(), own.id), (own.clone(), query.respond(self.shared).ok()))]);
-        let mut gaps = Vec::new();
-        if self.shared.view.load().state.level < FeatureLevel::ROUTER_RELAY {
-            gaps.push(
-                "other routers are included once this one has reached a cluster whose nodes are all upgraded".into(),
-            );
-            return Merged { value: routers.into_values().collect(), gaps };
-        }
-        let request = RelayRequest::Query { router: own.id, query: encode(query).unwrap_or_default() };
-        let (dispatcher, deadline) = (&self.cache.dispatcher, Deadline::after(QUERY_TIMEOUT).earlier(deadline));
-        for (node, responses) in
-            dispatcher.ask_each(|node| dispatcher.relay::<Responses<Vec<u8>>>(node, &request, deadline)).await
-        {
-            if responses.is_none() {
-                gaps.push(format!("node {node} did not respond, so a router that is connected to it may be missing"));
+    fn query_encoded<'s>(&'s self, query: &'s Query, deadline: Deadline) -> BoxFuture<'s, Merged<Responses<Vec<u8>>>> {
+        Box::pin(async move {
+            let own = self.shared.identity();
+            let mut routers =
+                BTreeMap::from([((own.name.clone(), own.id), (own.clone(), query.respond(self.shared).ok()))]);
+            let mut gaps = Vec::new();
+            if self.shared.view.load().state.level < FeatureLevel::ROUTER_RELAY {
+                gaps.push(
+                    "other routers are included once this one has reached a cluster whose nodes are all upgraded"
+                        .into(),
+                );
+                return Merged { value: routers.into_values().collect(), gaps };
             }
-            // A router that has just moved to another node is registered with both, and responds through one.
-            for (router, response) in responses.into_iter().flatten() {
-                let (_, known) = routers.entry((router.name.clone(), router.id)).or_insert((router, None));
-                *known = known.take().or(response);
+            let request = RelayRequest::Query { router: own.id, query: encode(query).unwrap_or_default() };
+            let (dispatcher, deadline) = (&self.cache.dispatcher, Deadline::after(QUERY_TIMEOUT).earlier(deadline));
+            for (node, responses) in
+                dispatcher.ask_each(|node| dispatcher.relay::<Responses<Vec<u8>>>(node, &request, deadline)).await
+            {
+                if responses.is_none() {
+                    gaps.push(format!(
+                        "node {node} did not respond, so a router that is connected to it may be missing"
+                    ));
+                }
+                // A router that has just moved to another node is registered with both, and responds through one.
+                for (router, response) in responses.into_iter().flatten() {
+                    let (_, known) = routers.entry((router.name.clone(), router.id)).or_insert((router, None));
+                    *known = known.take().or(response);
+                }
             }
-        }
-        Merged { value: routers.into_values().collect(), gaps }
+            Merged { value: routers.into_values().collect(), gaps }
+        })
     }
 
     /// Responds to the queries of other routers. It polls one node, and moves to the next if that one fails. Runs until it

@@ -1,12 +1,14 @@
 //! Serves one connection, switching between the fast path and hyper as its requests require.
 
-use std::{net::SocketAddr, pin::pin};
+use std::{net::SocketAddr, pin::pin, sync::Arc};
 
+use futures_util::future::BoxFuture;
 use ringhold_router_core::{
-    connections::{Front, Peer, Stream, TimedIo},
+    connections::{self, ConnectionLimiter, Front, Peer, ServeOptions, Stream, TimedIo, Tls},
     usage,
 };
-use tokio::io::AsyncWriteExt;
+use tokio::{io::AsyncWriteExt, net::TcpListener};
+use tokio_util::sync::CancellationToken;
 
 use super::{
     fast_path::{Exit, FastPath},
@@ -22,6 +24,19 @@ impl Front for Api {
 }
 
 impl Api {
+    /// Calls [`connections::serve`] for this front end. The future is boxed, so that it is compiled only in this crate.
+    #[doc(hidden)]
+    pub fn serve_listener(
+        self: Arc<Self>,
+        listener: TcpListener,
+        tls: Option<Arc<Tls>>,
+        options: ServeOptions,
+        limiter: ConnectionLimiter,
+        cancel: CancellationToken,
+    ) -> BoxFuture<'static, ()> {
+        Box::pin(connections::serve(listener, self, tls, options, limiter, cancel))
+    }
+
     /// Serves requests on the fast path, and hands the connection to hyper for each request that the fast path
     /// declines.
     async fn serve_metered<S: Stream>(&self, mut io: TimedIo<S>, peer: SocketAddr) {

@@ -6,7 +6,8 @@
 
 use std::{
     collections::HashMap,
-    fs, io::{self, Read},
+    fs,
+    io::{self, Read},
     net::{Ipv4Addr, SocketAddr, SocketAddrV4},
 };
 

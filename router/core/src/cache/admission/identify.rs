@@ -2,6 +2,7 @@
 
 use std::{net::IpAddr, time::Duration};
 
+use futures_util::future::BoxFuture;
 use ringhold_model::cluster::{AccessCommand, Command};
 use ringhold_rpc::Deadline;
 
@@ -31,7 +32,7 @@ impl Cache {
         let mut identity = recognise();
         if matches!(identity, Identity::Unknown) {
             identity = if id_in(text).is_some() {
-                Box::pin(self.refresh_keys()).await;
+                self.refresh_keys().await;
                 recognise()
             } else {
                 Box::pin(self.admission.tokens.find_at_provider(text, address)).await
@@ -73,13 +74,15 @@ impl Cache {
 
     /// Updates the view, which lacks all API keys right after startup, and may lack a key that another router has just
     /// created. Only a few updates run at a time, so that a flood of invalid keys cannot overload the nodes.
-    async fn refresh_keys(&self) {
-        let deadline = Deadline::after(REFRESH_TIMEOUT);
-        if self.dispatcher.view.load().index() == 0 {
-            let _ = self.await_view(deadline).await;
-        } else if let Ok(_slot) = self.admission.view_updates.try_acquire() {
-            let _ = self.dispatcher.catch_up(deadline).await;
-        }
+    fn refresh_keys(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let deadline = Deadline::after(REFRESH_TIMEOUT);
+            if self.dispatcher.view.load().index() == 0 {
+                let _ = self.await_view(deadline).await;
+            } else if let Ok(_slot) = self.admission.view_updates.try_acquire() {
+                let _ = self.dispatcher.catch_up(deadline).await;
+            }
+        })
     }
 
     /// Periodically reports to the cluster which API keys this router has seen in use. Never returns.

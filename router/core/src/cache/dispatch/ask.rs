@@ -1,7 +1,7 @@
 //! Calls that address nodes instead of ranges: one node, all active nodes, or the leader.
 
 use bytes::Bytes;
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 use ringhold_model::{
     NodeId,
     wire::{LeasesReply, LevelReport, Method, ProgressReply, RelayRequest, decode},
@@ -22,16 +22,18 @@ impl Dispatcher {
 
     /// Returns the leader's list of leases, or `None` if no leader responds in time. Asks the last known leader first
     /// and then all other nodes, because the leader may have changed.
-    pub(crate) async fn leases(&self, deadline: Deadline) -> Option<LeasesReply> {
-        let known = self.view.status().leader;
-        if let Some(leader) = known
-            && let Ok(leases) = self.leases_of(leader, deadline).await
-        {
-            return Some(leases);
-        }
-        let others: Vec<NodeId> = self.view.load().active_nodes().filter(|node| Some(*node) != known).collect();
-        let responses = join_all(others.into_iter().map(|node| self.leases_of(node, deadline))).await;
-        responses.into_iter().find_map(Result::ok)
+    pub(crate) fn leases(&self, deadline: Deadline) -> BoxFuture<'_, Option<LeasesReply>> {
+        Box::pin(async move {
+            let known = self.view.status().leader;
+            if let Some(leader) = known
+                && let Ok(leases) = self.leases_of(leader, deadline).await
+            {
+                return Some(leases);
+            }
+            let others: Vec<NodeId> = self.view.load().active_nodes().filter(|node| Some(*node) != known).collect();
+            let responses = join_all(others.into_iter().map(|node| self.leases_of(node, deadline))).await;
+            responses.into_iter().find_map(Result::ok)
+        })
     }
 
     pub(crate) async fn level_report(&self, node: NodeId, deadline: Deadline) -> Result<LevelReport, CallError> {

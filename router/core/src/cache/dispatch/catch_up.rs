@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use futures_util::future::BoxFuture;
 use ringhold_model::{
     NodeId,
     wire::{Method, WatchReply, WatchRequest},
@@ -25,40 +26,42 @@ impl Dispatcher {
     /// # Errors
     /// Fails if no responding node obtains a lease in time, if a node that may hold a lease does not respond, or if the
     /// newer view does not arrive before the deadline.
-    pub(crate) async fn catch_up(&self, deadline: Deadline) -> Result<(), Failure> {
-        let mut asked: BTreeSet<NodeId> = BTreeSet::new();
-        loop {
-            let view = self.view.load_full();
-            let nodes: Vec<NodeId> = view.active_nodes().filter(|node| !asked.contains(node)).collect();
-            if nodes.is_empty() && !asked.is_empty() {
-                return Ok(());
-            }
-            let polled = self
-                .ask_lease_holders(nodes.iter().copied(), |node| self.node_progress(node, deadline), deadline)
-                .await;
-            if !polled.missing.is_empty() {
-                return Err(Failure::not_applied(Reason::Unavailable));
-            }
-            if asked.is_empty() && !polled.responses.iter().any(|progress| progress.has_lease) {
-                pause_for_election(Reason::NoLease, deadline).await?;
-                continue;
-            }
-            let mut newest = polled.responses.iter().map(|progress| progress.view).max().unwrap_or_default();
-            if polled.responses.len() < nodes.len() {
-                // Some node did not respond and has no lease now. It may still have acknowledged writes with a newer
-                // view than the other nodes have. Ask the leader, whose view is at least as new as any node's.
-                let Some(applied) = self.leader_applied(view.index(), deadline).await else {
-                    // The missing node may have been the leader, in which case a new leader is elected soon.
-                    pause_for_election(Reason::NoLeader, deadline).await?;
+    pub(crate) fn catch_up(&self, deadline: Deadline) -> BoxFuture<'_, Result<(), Failure>> {
+        Box::pin(async move {
+            let mut asked: BTreeSet<NodeId> = BTreeSet::new();
+            loop {
+                let view = self.view.load_full();
+                let nodes: Vec<NodeId> = view.active_nodes().filter(|node| !asked.contains(node)).collect();
+                if nodes.is_empty() && !asked.is_empty() {
+                    return Ok(());
+                }
+                let polled = self
+                    .ask_lease_holders(nodes.iter().copied(), |node| self.node_progress(node, deadline), deadline)
+                    .await;
+                if !polled.missing.is_empty() {
+                    return Err(Failure::not_applied(Reason::Unavailable));
+                }
+                if asked.is_empty() && !polled.responses.iter().any(|progress| progress.has_lease) {
+                    pause_for_election(Reason::NoLease, deadline).await?;
                     continue;
-                };
-                newest = newest.max(applied);
+                }
+                let mut newest = polled.responses.iter().map(|progress| progress.view).max().unwrap_or_default();
+                if polled.responses.len() < nodes.len() {
+                    // Some node did not respond and has no lease now. It may still have acknowledged writes with a newer
+                    // view than the other nodes have. Ask the leader, whose view is at least as new as any node's.
+                    let Some(applied) = self.leader_applied(view.index(), deadline).await else {
+                        // The missing node may have been the leader, in which case a new leader is elected soon.
+                        pause_for_election(Reason::NoLeader, deadline).await?;
+                        continue;
+                    };
+                    newest = newest.max(applied);
+                }
+                asked.extend(nodes);
+                if self.view.load().index() < newest && !self.view.at_least(newest, deadline).await {
+                    return Err(Failure::not_applied(Reason::DeadlinePassed));
+                }
             }
-            asked.extend(nodes);
-            if self.view.load().index() < newest && !self.view.at_least(newest, deadline).await {
-                return Err(Failure::not_applied(Reason::DeadlinePassed));
-            }
-        }
+        })
     }
 
     /// Returns the leader's applied index, or `known` if that is higher. Returns `None` if no leader responds.

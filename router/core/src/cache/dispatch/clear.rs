@@ -7,7 +7,7 @@
 use std::{collections::HashMap, time::Duration};
 
 use bytes::Bytes;
-use futures_util::future::join;
+use futures_util::future::{BoxFuture, join};
 use ringhold_model::{
     Generation, NodeId,
     cluster::{Caller, Command, Reply},
@@ -57,46 +57,48 @@ impl Dispatcher {
     /// Clears a space. A new generation hides all older records at once. Then every serving node confirms that it has
     /// applied the clear and reports how many records it removed. Safe to retry. If `caller` is given, the clear is
     /// recorded in the audit log.
-    pub(crate) async fn remove_all(
-        &self,
-        filter: Filter<'_>,
+    pub(crate) fn remove_all<'s>(
+        &'s self,
+        filter: Filter<'s>,
         caller: Option<Caller>,
         afterwards: Afterwards,
         deadline: Deadline,
-    ) -> Result<Cleared, Failure> {
-        let Filter { namespace, backend, .. } = filter;
-        let silence = self.silence(filter, deadline).await?;
-        let clear = Command::Clear { namespace, backend };
-        let clear = match caller {
-            Some(caller) => clear.audited(caller),
-            None => clear,
-        };
-        let decided = match self.propose(clear, deadline).await {
-            Ok((index, Reply::Cleared(generation))) => Ok((index, generation)),
-            Ok(_) => Err(Failure::unknown(Reason::Refused(Fault::Malformed))),
-            Err(failure) => Err(failure),
-        };
-        let (index, generation) = match decided {
-            Ok(decided) => decided,
-            // The clear may still be committed, so reads from replicas must stay disabled. The leader re-enables them
-            // later.
-            Err(failure) if failure.applied == Applied::Unknown => return Err(failure),
-            Err(failure) => {
-                self.end_silence(filter, silence).await;
-                return Err(failure);
-            }
-        };
-        let applied = async {
-            let reached = self.barrier(index, deadline).await;
-            // Reads from replicas must stay disabled while any node may still serve the old generation. In that case
-            // the leader re-enables them later.
-            if reached.missing.is_empty() && afterwards == Afterwards::Speak {
-                self.end_silence(filter, silence).await;
-            }
-            reached
-        };
-        let (reached, total) = join(applied, self.purge(filter, generation, deadline)).await;
-        Ok(Cleared { total: total?, reached })
+    ) -> BoxFuture<'s, Result<Cleared, Failure>> {
+        Box::pin(async move {
+            let Filter { namespace, backend, .. } = filter;
+            let silence = self.silence(filter, deadline).await?;
+            let clear = Command::Clear { namespace, backend };
+            let clear = match caller {
+                Some(caller) => clear.audited(caller),
+                None => clear,
+            };
+            let decided = match self.propose(clear, deadline).await {
+                Ok((index, Reply::Cleared(generation))) => Ok((index, generation)),
+                Ok(_) => Err(Failure::unknown(Reason::Refused(Fault::Malformed))),
+                Err(failure) => Err(failure),
+            };
+            let (index, generation) = match decided {
+                Ok(decided) => decided,
+                // The clear may still be committed, so reads from replicas must stay disabled. The leader re-enables them
+                // later.
+                Err(failure) if failure.applied == Applied::Unknown => return Err(failure),
+                Err(failure) => {
+                    self.end_silence(filter, silence).await;
+                    return Err(failure);
+                }
+            };
+            let applied = async {
+                let reached = self.barrier(index, deadline).await;
+                // Reads from replicas must stay disabled while any node may still serve the old generation. In that case
+                // the leader re-enables them later.
+                if reached.missing.is_empty() && afterwards == Afterwards::Speak {
+                    self.end_silence(filter, silence).await;
+                }
+                reached
+            };
+            let (reached, total) = join(applied, self.purge(filter, generation, deadline)).await;
+            Ok(Cleared { total: total?, reached })
+        })
     }
 
     /// Stops replicas from serving reads of the space, and returns the log index from which they are stopped. This is

@@ -10,7 +10,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 use ringhold_model::{
     NamespaceId, NodeId, RangeId,
     config::Backend,
@@ -234,17 +234,19 @@ impl Dispatcher {
 
     /// Completes when one of `ranges` has a new primary and `node` no longer responds to a ping. The fan-out then stops
     /// waiting for that node.
-    async fn until_replaced(&self, view: &View, node: NodeId, ranges: &[RangeRef]) {
-        let mut known = view.index();
-        loop {
-            self.view.newer_than(known).await;
-            let newer = self.view.load_full();
-            known = newer.index();
-            let has_moved = ranges.iter().any(|range| newer.route_of(range.range).epoch != range.epoch);
-            if has_moved && !self.responds_to_ping(&newer, node).await {
-                return;
+    fn until_replaced<'s>(&'s self, view: &'s View, node: NodeId, ranges: &'s [RangeRef]) -> BoxFuture<'s, ()> {
+        Box::pin(async move {
+            let mut known = view.index();
+            loop {
+                self.view.newer_than(known).await;
+                let newer = self.view.load_full();
+                known = newer.index();
+                let has_moved = ranges.iter().any(|range| newer.route_of(range.range).epoch != range.epoch);
+                if has_moved && !self.responds_to_ping(&newer, node).await {
+                    return;
+                }
             }
-        }
+        })
     }
 
     /// Pings a node with an empty batch, which is the cheapest call. Returns whether the node responded.

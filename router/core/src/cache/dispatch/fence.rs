@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
 use ringhold_model::{
     FeatureLevel, Incarnation, NamespaceId, NodeId,
@@ -133,27 +133,29 @@ impl Dispatcher {
 
 impl Fence<'_> {
     /// Waits until every primary has the fence, and no transaction holds an item that the fence covers.
-    async fn raise(&self, deadline: Deadline) -> Continuity {
-        let mut pause = POLL_PAUSE;
-        loop {
-            let must_wait = |response: &Result<bool, CallError>| {
-                matches!(response, Ok(false) | Err(CallError::Overloaded | CallError::Fault(Fault::Overloaded)))
-            };
-            let until = Instant::now() + CONFIRMED_FOR;
-            let responses = self.ask(Deadline::after(RESPONSE_WAIT).earlier(deadline)).await;
-            if !responses.iter().any(|(_, response)| must_wait(response)) || deadline.has_passed() {
-                let mut continuity = Continuity::default();
-                for (run, response) in responses {
-                    match response {
-                        Ok(true) => _ = continuity.confirmed_until.insert(run, until),
-                        _ => _ = continuity.lapsed.insert(run.0),
+    fn raise(&self, deadline: Deadline) -> BoxFuture<'_, Continuity> {
+        Box::pin(async move {
+            let mut pause = POLL_PAUSE;
+            loop {
+                let must_wait = |response: &Result<bool, CallError>| {
+                    matches!(response, Ok(false) | Err(CallError::Overloaded | CallError::Fault(Fault::Overloaded)))
+                };
+                let until = Instant::now() + CONFIRMED_FOR;
+                let responses = self.ask(Deadline::after(RESPONSE_WAIT).earlier(deadline)).await;
+                if !responses.iter().any(|(_, response)| must_wait(response)) || deadline.has_passed() {
+                    let mut continuity = Continuity::default();
+                    for (run, response) in responses {
+                        match response {
+                            Ok(true) => _ = continuity.confirmed_until.insert(run, until),
+                            _ => _ = continuity.lapsed.insert(run.0),
+                        }
                     }
+                    return continuity;
                 }
-                return continuity;
+                sleep(pause.min(deadline.remaining())).await;
+                pause = (pause * 2).min(RENEWAL_PAUSE / 10);
             }
-            sleep(pause.min(deadline.remaining())).await;
-            pause = (pause * 2).min(RENEWAL_PAUSE / 10);
-        }
+        })
     }
 
     async fn keep_up(&self, continuity: &mut Continuity) -> Infallible {
@@ -171,11 +173,13 @@ impl Fence<'_> {
     }
 
     /// Sends the request, and returns for each primary whether no covered item is held there.
-    async fn ask(&self, deadline: Deadline) -> Vec<(Run, Result<bool, CallError>)> {
-        async fn is_free(call: Result<PendingCall, CallError>) -> Result<bool, CallError> {
-            Ok(decode(&call?.await?)?)
-        }
-        join_all(self.send(deadline).into_iter().map(|(run, call)| async move { (run, is_free(call).await) })).await
+    fn ask(&self, deadline: Deadline) -> BoxFuture<'_, Vec<(Run, Result<bool, CallError>)>> {
+        Box::pin(async move {
+            async fn is_free(call: Result<PendingCall, CallError>) -> Result<bool, CallError> {
+                Ok(decode(&call?.await?)?)
+            }
+            join_all(self.send(deadline).into_iter().map(|(run, call)| async move { (run, is_free(call).await) })).await
+        })
     }
 
     /// Sends the request to every node, since any of them may become a primary meanwhile. Returns the calls to the

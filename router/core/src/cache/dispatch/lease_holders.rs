@@ -76,7 +76,7 @@ impl Dispatcher {
                     missing.retain(|node| leases.as_ref().is_none_or(|leases| may_serve(leases, *node)));
                 }
                 () = sleep_until(leader_at), if leader.is_none() => {
-                    leader = Some(Box::pin(self.leases(Deadline::after(LEADER_WAIT).earlier(deadline))));
+                    leader = Some(self.leases(Deadline::after(LEADER_WAIT).earlier(deadline)));
                 }
                 () = sleep_until(deadline.instant()) => break,
             }

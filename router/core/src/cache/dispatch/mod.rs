@@ -4,6 +4,9 @@
 //! retried by their callers: `transaction`, for example, restarts a whole transaction after a conflict. Front ends
 //! reach the dispatcher only through the `Cache`.
 //!
+//! The body of an `async fn` is compiled in each crate that awaits it. Calls that are off the path of single keys therefore
+//! return a `BoxFuture`, which is compiled once.
+//!
 //! Invariants:
 //! - A request never waits beyond its deadline. Only the waits in `claims` and `key_wait` are limited by their callers
 //!   instead, and a walk gets a new deadline with each step that advances.

@@ -6,6 +6,7 @@
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use ringhold_model::{
     FeatureLevel, NodeId,
     wire::{Method, ScanContent, ScanNote, ScanReply, ScanRequest, Selection, decode, decode_next},
@@ -88,53 +89,59 @@ struct Room {
 impl Dispatcher {
     /// Returns one page of a scan in hash order. A key that exists throughout the scan is returned exactly once, even
     /// if ranges move, because the cursor is a position in the hash space and not on a node.
-    pub(crate) async fn page(
-        &self,
-        request: PageRequest<'_>,
-        tag: Option<&str>,
+    pub(crate) fn page<'s>(
+        &'s self,
+        request: PageRequest<'s>,
+        tag: Option<&'s str>,
         deadline: Deadline,
-    ) -> Result<Page, Failure> {
-        let tag = tag.filter(|_| self.view.load().state.level >= FeatureLevel::TAGGED_SCANS);
-        let within_range = u64::MAX >> self.view.load().state.range_bits;
-        // Each window has time for a failover, and leaves time to ask the other nodes instead.
-        let [enough_at, window_deadline] = [1, 8].map(|tenths| Deadline::after(deadline.remaining() / 10 * tenths));
-        // One more record tells whether this is the last page.
-        let mut room = Room { records: request.records_max.saturating_add(1), bytes: PAGE_BYTES_MAX as usize };
-        let (mut entries, mut from, mut last) = (Vec::new(), request.from_hash, request.from_hash | within_range);
-        loop {
-            let own_deadline = if last == u64::MAX { deadline } else { window_deadline };
-            let part = match self.window(request, tag, from..=last, room, own_deadline).await {
-                // The window's nodes are gone. The scan goes on with the other nodes, and reports what it lacks.
-                Err(failure) if failure.reason == Reason::NoAnswer && last < u64::MAX => {
-                    last = u64::MAX;
-                    continue;
-                }
-                // A slow failover may still end in the time that is left.
-                Ok(part) if !part.coverage.is_complete() && last < u64::MAX => {
-                    last = u64::MAX;
-                    continue;
-                }
-                // The last ranges of the scan are missing. Earlier windows have contributed, so the page is incomplete.
-                Err(failure) if failure.reason == Reason::NoAnswer && from > request.from_hash => {
-                    let lost = std::iter::successors(Some(from), |hash| (hash | within_range).checked_add(1));
-                    Page { entries: Vec::new(), next_hash: None, coverage: Coverage::without(&self.view.load(), lost) }
-                }
-                part => part?,
-            };
-            room.records = room.records.saturating_sub(part.entries.len());
-            room.bytes = room.bytes.saturating_sub(part.entries.iter().map(Entry::bytes).sum());
-            entries.extend(part.entries);
-            let wants_more =
-                room.records > 0 && room.bytes > 0 && part.coverage.is_complete() && !enough_at.has_passed();
-            // A node that has stopped within the window has reached its limit of records, bytes or time.
-            let Some(next) = part.next_hash.filter(|next| wants_more && *next > last) else {
-                let next_hash = cut(&mut entries, request.records_max, part.next_hash);
-                return Ok(Page { entries, next_hash, coverage: part.coverage });
-            };
-            let width = room.hashes_to_fill(entries.len(), next - request.from_hash);
-            // Round down to whole ranges, because records beyond the page would be read again for the next one.
-            (from, last) = (next, next.saturating_add(width.saturating_sub(within_range)) | within_range);
-        }
+    ) -> BoxFuture<'s, Result<Page, Failure>> {
+        Box::pin(async move {
+            let tag = tag.filter(|_| self.view.load().state.level >= FeatureLevel::TAGGED_SCANS);
+            let within_range = u64::MAX >> self.view.load().state.range_bits;
+            // Each window has time for a failover, and leaves time to ask the other nodes instead.
+            let [enough_at, window_deadline] = [1, 8].map(|tenths| Deadline::after(deadline.remaining() / 10 * tenths));
+            // One more record tells whether this is the last page.
+            let mut room = Room { records: request.records_max.saturating_add(1), bytes: PAGE_BYTES_MAX as usize };
+            let (mut entries, mut from, mut last) = (Vec::new(), request.from_hash, request.from_hash | within_range);
+            loop {
+                let own_deadline = if last == u64::MAX { deadline } else { window_deadline };
+                let part = match self.window(request, tag, from..=last, room, own_deadline).await {
+                    // The window's nodes are gone. The scan goes on with the other nodes, and reports what it lacks.
+                    Err(failure) if failure.reason == Reason::NoAnswer && last < u64::MAX => {
+                        last = u64::MAX;
+                        continue;
+                    }
+                    // A slow failover may still end in the time that is left.
+                    Ok(part) if !part.coverage.is_complete() && last < u64::MAX => {
+                        last = u64::MAX;
+                        continue;
+                    }
+                    // The last ranges of the scan are missing. Earlier windows have contributed, so the page is incomplete.
+                    Err(failure) if failure.reason == Reason::NoAnswer && from > request.from_hash => {
+                        let lost = std::iter::successors(Some(from), |hash| (hash | within_range).checked_add(1));
+                        Page {
+                            entries: Vec::new(),
+                            next_hash: None,
+                            coverage: Coverage::without(&self.view.load(), lost),
+                        }
+                    }
+                    part => part?,
+                };
+                room.records = room.records.saturating_sub(part.entries.len());
+                room.bytes = room.bytes.saturating_sub(part.entries.iter().map(Entry::bytes).sum());
+                entries.extend(part.entries);
+                let wants_more =
+                    room.records > 0 && room.bytes > 0 && part.coverage.is_complete() && !enough_at.has_passed();
+                // A node that has stopped within the window has reached its limit of records, bytes or time.
+                let Some(next) = part.next_hash.filter(|next| wants_more && *next > last) else {
+                    let next_hash = cut(&mut entries, request.records_max, part.next_hash);
+                    return Ok(Page { entries, next_hash, coverage: part.coverage });
+                };
+                let width = room.hashes_to_fill(entries.len(), next - request.from_hash);
+                // Round down to whole ranges, because records beyond the page would be read again for the next one.
+                (from, last) = (next, next.saturating_add(width.saturating_sub(within_range)) | within_range);
+            }
+        })
     }
 
     /// Returns the first records with these hashes, of which the last must be the end of a range.

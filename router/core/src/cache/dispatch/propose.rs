@@ -5,6 +5,7 @@ use std::{
     time::Duration,
 };
 
+use futures_util::future::BoxFuture;
 use ringhold_model::{
     FeatureLevel, NodeId, RouterId,
     cluster::{Command, Proposal, Rejection, Reply, RequestId},
@@ -45,62 +46,64 @@ impl Dispatcher {
     /// Proposes a command, trying one node after another until the deadline. The attempts share one proposal id, so the
     /// command is applied at most once. Returns the log index and the state machine's response, after waiting for the
     /// router's view to reach that index.
-    pub(crate) async fn propose(&self, command: Command, deadline: Deadline) -> Result<(u64, Reply), Failure> {
-        let mut proposal = Proposal { request: self.proposals.name(), command };
-        let mut backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(250));
-        let (mut asked, give_up_at) = (false, Deadline::after(LEVEL_TIMEOUT).earlier(deadline));
-        loop {
-            let view = self.view.load_full();
-            let mut candidates: Vec<NodeId> = view.active_nodes().collect();
-            if let Some(leader) = self.view.status().leader {
-                candidates.sort_by_key(|node| *node != leader);
-            }
-            // Nodes below feature level 1 have no audit log and cannot decode an audited command. A new cluster is also
-            // briefly below that level, so wait before dropping the audit information.
-            let is_mixed = !candidates.is_empty() && view.state.level < FeatureLevel::AUDIT_LOG;
-            if is_mixed
-                && give_up_at.has_passed()
-                && let Command::Audited { command, .. } = proposal.command
-            {
-                proposal.command = command.into_inner();
-            }
-            // Check the level here, because a leader that cannot decode the command could not report that it needs an
-            // upgrade.
-            let level = proposal.command.level();
-            let is_undecodable = is_mixed || (!candidates.is_empty() && level >= FeatureLevel::ROUTER_LEVEL_CHECK);
-            if is_undecodable && level > view.state.level {
-                if give_up_at.has_passed() {
-                    return Err(Failure::not_applied(Reason::Refused(Fault::Rejected(Rejection::NeedsUpgrade))));
+    pub(crate) fn propose(&self, command: Command, deadline: Deadline) -> BoxFuture<'_, Result<(u64, Reply), Failure>> {
+        Box::pin(async move {
+            let mut proposal = Proposal { request: self.proposals.name(), command };
+            let mut backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(250));
+            let (mut asked, give_up_at) = (false, Deadline::after(LEVEL_TIMEOUT).earlier(deadline));
+            loop {
+                let view = self.view.load_full();
+                let mut candidates: Vec<NodeId> = view.active_nodes().collect();
+                if let Some(leader) = self.view.status().leader {
+                    candidates.sort_by_key(|node| *node != leader);
                 }
-                tokio::time::sleep(backoff.pause()).await;
-                continue;
-            }
-            for node in candidates {
-                let attempt = Deadline::after(ATTEMPT_WAIT).earlier(deadline);
-                match self.propose_at(node, &proposal, attempt).await {
-                    Ok(ProposeReply { index, outcome: Ok(reply) }) => {
-                        self.view.at_least(index, deadline).await;
-                        return Ok((index, reply));
+                // Nodes below feature level 1 have no audit log and cannot decode an audited command. A new cluster is also
+                // briefly below that level, so wait before dropping the audit information.
+                let is_mixed = !candidates.is_empty() && view.state.level < FeatureLevel::AUDIT_LOG;
+                if is_mixed
+                    && give_up_at.has_passed()
+                    && let Command::Audited { command, .. } = proposal.command
+                {
+                    proposal.command = command.into_inner();
+                }
+                // Check the level here, because a leader that cannot decode the command could not report that it needs an
+                // upgrade.
+                let level = proposal.command.level();
+                let is_undecodable = is_mixed || (!candidates.is_empty() && level >= FeatureLevel::ROUTER_LEVEL_CHECK);
+                if is_undecodable && level > view.state.level {
+                    if give_up_at.has_passed() {
+                        return Err(Failure::not_applied(Reason::Refused(Fault::Rejected(Rejection::NeedsUpgrade))));
                     }
-                    Ok(ProposeReply { index, outcome: Err(Fault::Rejected(rejection)) }) => {
-                        // A rejected proposal is a log entry too. Wait for the view to include it, so that the caller
-                        // finds the rejection when it next reads the audit log.
-                        self.view.at_least(index, deadline).await;
-                        return Err(Failure::not_applied(Reason::Refused(Fault::Rejected(rejection))));
+                    tokio::time::sleep(backoff.pause()).await;
+                    continue;
+                }
+                for node in candidates {
+                    let attempt = Deadline::after(ATTEMPT_WAIT).earlier(deadline);
+                    match self.propose_at(node, &proposal, attempt).await {
+                        Ok(ProposeReply { index, outcome: Ok(reply) }) => {
+                            self.view.at_least(index, deadline).await;
+                            return Ok((index, reply));
+                        }
+                        Ok(ProposeReply { index, outcome: Err(Fault::Rejected(rejection)) }) => {
+                            // A rejected proposal is a log entry too. Wait for the view to include it, so that the caller
+                            // finds the rejection when it next reads the audit log.
+                            self.view.at_least(index, deadline).await;
+                            return Err(Failure::not_applied(Reason::Refused(Fault::Rejected(rejection))));
+                        }
+                        Ok(_) => asked = true,
+                        Err(error) => asked |= !error.is_surely_not_executed(),
                     }
-                    Ok(_) => asked = true,
-                    Err(error) => asked |= !error.is_surely_not_executed(),
+                    if deadline.has_passed() {
+                        break;
+                    }
                 }
                 if deadline.has_passed() {
-                    break;
+                    let reason = if view.index() == 0 { Reason::NoView } else { Reason::NoLeader };
+                    return Err(if asked { Failure::unknown(reason) } else { Failure::not_applied(reason) });
                 }
+                tokio::time::sleep(backoff.pause().min(deadline.remaining())).await;
             }
-            if deadline.has_passed() {
-                let reason = if view.index() == 0 { Reason::NoView } else { Reason::NoLeader };
-                return Err(if asked { Failure::unknown(reason) } else { Failure::not_applied(reason) });
-            }
-            tokio::time::sleep(backoff.pause().min(deadline.remaining())).await;
-        }
+        })
     }
 
     async fn propose_at(
@@ -116,14 +119,16 @@ impl Dispatcher {
     /// Waits until every serving node has applied the log entry at `index`. Nodes without a lease are not awaited,
     /// because they must apply the entry before they get a new lease. The returned coverage lists a node as missing if
     /// it may hold a lease and did not confirm in time.
-    pub(crate) async fn barrier(&self, index: u64, deadline: Deadline) -> Coverage {
-        let view = self.view.load_full();
-        let applied = |node| self.await_applied(node, index, deadline);
-        let nodes = view.active_nodes().filter(|_| !FailPoint::SkipBarrier.is_set());
-        let missing = self.ask_lease_holders(nodes, applied, deadline).await.missing;
-        let is_done = |primary: Option<NodeId>| primary.is_some_and(|primary| !missing.contains(&primary));
-        let ranges_done = view.state.ranges.iter().filter(|record| is_done(record.primary)).count();
-        Coverage { nodes_total: view.active_nodes().count(), ranges_total: view.ranges(), ranges_done, missing }
+    pub(crate) fn barrier(&self, index: u64, deadline: Deadline) -> BoxFuture<'_, Coverage> {
+        Box::pin(async move {
+            let view = self.view.load_full();
+            let applied = |node| self.await_applied(node, index, deadline);
+            let nodes = view.active_nodes().filter(|_| !FailPoint::SkipBarrier.is_set());
+            let missing = self.ask_lease_holders(nodes, applied, deadline).await.missing;
+            let is_done = |primary: Option<NodeId>| primary.is_some_and(|primary| !missing.contains(&primary));
+            let ranges_done = view.state.ranges.iter().filter(|record| is_done(record.primary)).count();
+            Coverage { nodes_total: view.active_nodes().count(), ranges_total: view.ranges(), ranges_done, missing }
+        })
     }
 
     /// Makes one attempt to wait until a node has applied the log entry at `index`. Returns `None` if the node did not

@@ -1,6 +1,7 @@
 //! Requests over many keys: key listings in key order, counts and removals.
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use ringhold_model::{
     FeatureLevel, NodeId,
     wire::{
@@ -50,39 +51,46 @@ pub struct Total {
 
 impl Dispatcher {
     /// Returns the first `keys_max` matching keys in key order.
-    pub(crate) async fn first_keys(
-        &self,
-        filter: Filter<'_>,
+    pub(crate) fn first_keys<'s>(
+        &'s self,
+        filter: Filter<'s>,
         keys_max: usize,
         deadline: Deadline,
-    ) -> Result<FirstKeys, Failure> {
-        let ask = |selection| FirstKeysRequest { selection, keys_max: keys_max as u32 };
-        self.lowest_keys(Method::FirstKeys, filter, ask, keys_max, deadline).await
+    ) -> BoxFuture<'s, Result<FirstKeys, Failure>> {
+        Box::pin(async move {
+            let ask = |selection| FirstKeysRequest { selection, keys_max: keys_max as u32 };
+            self.lowest_keys(Method::FirstKeys, filter, ask, keys_max, deadline).await
+        })
     }
 
     /// Like [`Dispatcher::first_keys`], but the total is only a lower bound.
-    pub(crate) async fn uncounted_keys(
-        &self,
-        filter: Filter<'_>,
+    pub(crate) fn uncounted_keys<'s>(
+        &'s self,
+        filter: Filter<'s>,
         keys_max: usize,
         deadline: Deadline,
-    ) -> Result<FirstKeys, Failure> {
-        let is_supported = self.view.load().state.level >= FeatureLevel::UNCOUNTED_KEYS;
-        let method = if is_supported { Method::UncountedKeys } else { Method::FirstKeys };
-        let ask = |selection| FirstKeysRequest { selection, keys_max: keys_max as u32 };
-        self.lowest_keys(method, filter, ask, keys_max, deadline).await
+    ) -> BoxFuture<'s, Result<FirstKeys, Failure>> {
+        Box::pin(async move {
+            let is_supported = self.view.load().state.level >= FeatureLevel::UNCOUNTED_KEYS;
+            let method = if is_supported { Method::UncountedKeys } else { Method::FirstKeys };
+            let ask = |selection| FirstKeysRequest { selection, keys_max: keys_max as u32 };
+            self.lowest_keys(method, filter, ask, keys_max, deadline).await
+        })
     }
 
     /// Returns the first `keys_max` keys that match the tags and the filter, in key order.
-    pub(crate) async fn tagged_keys(
-        &self,
-        filter: Filter<'_>,
-        Tagged { tags, is_union }: Tagged<'_>,
+    pub(crate) fn tagged_keys<'s>(
+        &'s self,
+        filter: Filter<'s>,
+        Tagged { tags, is_union }: Tagged<'s>,
         keys_max: usize,
         deadline: Deadline,
-    ) -> Result<FirstKeys, Failure> {
-        let ask = |selection| TaggedKeysRequest { selection, tags: tags.to_vec(), is_union, keys_max: keys_max as u32 };
-        self.lowest_keys(Method::TaggedKeys, filter, ask, keys_max, deadline).await
+    ) -> BoxFuture<'s, Result<FirstKeys, Failure>> {
+        Box::pin(async move {
+            let ask =
+                |selection| TaggedKeysRequest { selection, tags: tags.to_vec(), is_union, keys_max: keys_max as u32 };
+            self.lowest_keys(Method::TaggedKeys, filter, ask, keys_max, deadline).await
+        })
     }
 
     /// Merges the keys of each step at once, so that the memory does not grow with the number of steps.
@@ -109,32 +117,41 @@ impl Dispatcher {
     }
 
     /// Counts the matching records.
-    pub(crate) async fn count(&self, filter: Filter<'_>, deadline: Deadline) -> Result<Total, Failure> {
-        let read = |_, frame: &Bytes| {
-            let CountReply { view, total, done } = decode(frame)?;
-            Ok(NodeResult { value: total, done, view })
-        };
-        self.gather((Method::Count, 0), filter, |selection| selection, read, deadline).await.map(Total::of)
+    pub(crate) fn count<'s>(&'s self, filter: Filter<'s>, deadline: Deadline) -> BoxFuture<'s, Result<Total, Failure>> {
+        Box::pin(async move {
+            let read = |_, frame: &Bytes| {
+                let CountReply { view, total, done } = decode(frame)?;
+                Ok(NodeResult { value: total, done, view })
+            };
+            self.gather((Method::Count, 0), filter, |selection| selection, read, deadline).await.map(Total::of)
+        })
     }
 
     /// Removes the records that match the filter's pattern or carry one of `tags`. Safe to retry.
-    pub(crate) async fn remove(&self, filter: Filter<'_>, tags: &[&str], deadline: Deadline) -> Result<Total, Failure> {
-        let read = |_, frame: &Bytes| {
-            let RemoveReply { view, removed, done } = decode(frame)?;
-            Ok(NodeResult { value: removed, done, view })
-        };
-        let mut attribution = Vec::new();
-        append_attribution(&self.view.load(), &[(0, 0, None)], &mut attribution);
-        let attribution: Option<Attribution<'_>> = decode(&attribution).ok();
-        let ask = |selection| WithTrailer(RemoveRequest { selection, tags: tags.to_vec() }, attribution.as_ref());
-        let mut count = 0;
-        let merge = |removed: u64| {
-            count += removed;
-            removed
-        };
-        let fan_out = FanOut { method: Method::Remove, filter, hashes: 0..=u64::MAX };
-        let coverage = self.gather_into(fan_out, ask, read, merge, deadline).await?;
-        Ok(Total { count, coverage })
+    pub(crate) fn remove<'s>(
+        &'s self,
+        filter: Filter<'s>,
+        tags: &'s [&'s str],
+        deadline: Deadline,
+    ) -> BoxFuture<'s, Result<Total, Failure>> {
+        Box::pin(async move {
+            let read = |_, frame: &Bytes| {
+                let RemoveReply { view, removed, done } = decode(frame)?;
+                Ok(NodeResult { value: removed, done, view })
+            };
+            let mut attribution = Vec::new();
+            append_attribution(&self.view.load(), &[(0, 0, None)], &mut attribution);
+            let attribution: Option<Attribution<'_>> = decode(&attribution).ok();
+            let ask = |selection| WithTrailer(RemoveRequest { selection, tags: tags.to_vec() }, attribution.as_ref());
+            let mut count = 0;
+            let merge = |removed: u64| {
+                count += removed;
+                removed
+            };
+            let fan_out = FanOut { method: Method::Remove, filter, hashes: 0..=u64::MAX };
+            let coverage = self.gather_into(fan_out, ask, read, merge, deadline).await?;
+            Ok(Total { count, coverage })
+        })
     }
 }
 

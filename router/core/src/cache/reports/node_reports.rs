@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use futures_util::future::BoxFuture;
 use ringhold_model::{
     FeatureLevel, NamespaceId, NodeId,
     config::Backend,
@@ -22,18 +23,24 @@ use crate::{
 impl Cache {
     /// Returns each node's statistics for one namespace, or for all namespaces.
     pub async fn node_stats(&self, namespace: Option<NamespaceId>, deadline: Deadline) -> PerNode<NodeStats> {
-        // Nodes at feature level 0 support only the original statistics format.
-        let is_first = self.dispatcher.view.load().state.level < FeatureLevel::STORAGE_STATS;
-        let ask = |node| async move {
-            let request = StatsRequest { namespace };
-            if is_first {
-                let frame = self.dispatcher.call(node, Method::FirstStats, &request, deadline).await?;
-                return Ok(decode::<StatsReply<FirstSpaceStats>>(&frame)?.into_form().stats);
-            }
-            let frame = self.dispatcher.call(node, Method::Stats, &request, deadline).await?;
-            Ok::<_, CallError>(decode::<StatsReply>(&frame)?.stats)
-        };
-        self.dispatcher.ask_each(ask).await
+        self.ask_for_stats(namespace, deadline).await
+    }
+
+    fn ask_for_stats(&self, namespace: Option<NamespaceId>, deadline: Deadline) -> BoxFuture<'_, PerNode<NodeStats>> {
+        Box::pin(async move {
+            // Nodes at feature level 0 support only the original statistics format.
+            let is_first = self.dispatcher.view.load().state.level < FeatureLevel::STORAGE_STATS;
+            let ask = |node| async move {
+                let request = StatsRequest { namespace };
+                if is_first {
+                    let frame = self.dispatcher.call(node, Method::FirstStats, &request, deadline).await?;
+                    return Ok(decode::<StatsReply<FirstSpaceStats>>(&frame)?.into_form().stats);
+                }
+                let frame = self.dispatcher.call(node, Method::Stats, &request, deadline).await?;
+                Ok::<_, CallError>(decode::<StatsReply>(&frame)?.stats)
+            };
+            self.dispatcher.ask_each(ask).await
+        })
     }
 
     /// Returns each node's key usage analytics.

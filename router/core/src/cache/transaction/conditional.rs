@@ -10,6 +10,7 @@ use std::{
     sync::{Arc, Weak},
 };
 
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use ringhold_model::{
     Version,
@@ -125,37 +126,40 @@ impl Transaction<'_> {
     /// Sends the buffered writes in commit waves (groups of writes that are sent together), so that the destination of
     /// a `RENAME` or similar command is written before its source. Within each wave, the watched keys are written
     /// first.
-    pub(super) async fn commit_conditionally(&mut self) -> Result<(), Abort> {
-        self.check_watched().await?;
-        // A watched key may have changed between `check_watched` and the moment at which a command read it.
-        let has_changed = |(key, seen): &(KeyIndex, _)| self.buffer.base(*key).is_some_and(|base| base != *seen);
-        if !self.conditional.has_written() && self.watched.iter().any(has_changed) {
-            return Err(Abort::WatchLost);
-        }
-        let level = self.cache.dispatcher.view.load().state.level;
-        let mut writes: BTreeMap<KeyIndex, Write> = self.buffer.writes(level).into_iter().collect();
-        for (key, _) in self.conditional.written.iter().filter(|(key, _)| self.buffer.base(**key) == Some(None)) {
-            // An earlier attempt created this key, but the current attempt does not write it, so remove it again.
-            writes.entry(*key).or_insert(Write::Remove);
-        }
-        if self.conditional.written.keys().any(|key| !writes.contains_key(key)) {
-            return Err(Abort::Failed(contention()));
-        }
-        let watched: HashMap<KeyIndex, Option<Version>> = self.watched.iter().copied().collect();
-        let mut waves = BTreeMap::<(u8, bool), Vec<(KeyIndex, Write)>>::new();
-        for (key, write) in writes {
-            match self.conditional.written.get(&key) {
-                Some((earlier, _)) if *earlier == write => {}
-                _ => {
-                    waves.entry((self.keys.get(key).wave, !watched.contains_key(&key))).or_default().push((key, write))
+    pub(super) fn commit_conditionally(&mut self) -> BoxFuture<'_, Result<(), Abort>> {
+        Box::pin(async move {
+            self.check_watched().await?;
+            // A watched key may have changed between `check_watched` and the moment at which a command read it.
+            let has_changed = |(key, seen): &(KeyIndex, _)| self.buffer.base(*key).is_some_and(|base| base != *seen);
+            if !self.conditional.has_written() && self.watched.iter().any(has_changed) {
+                return Err(Abort::WatchLost);
+            }
+            let level = self.cache.dispatcher.view.load().state.level;
+            let mut writes: BTreeMap<KeyIndex, Write> = self.buffer.writes(level).into_iter().collect();
+            for (key, _) in self.conditional.written.iter().filter(|(key, _)| self.buffer.base(**key) == Some(None)) {
+                // An earlier attempt created this key, but the current attempt does not write it, so remove it again.
+                writes.entry(*key).or_insert(Write::Remove);
+            }
+            if self.conditional.written.keys().any(|key| !writes.contains_key(key)) {
+                return Err(Abort::Failed(contention()));
+            }
+            let watched: HashMap<KeyIndex, Option<Version>> = self.watched.iter().copied().collect();
+            let mut waves = BTreeMap::<(u8, bool), Vec<(KeyIndex, Write)>>::new();
+            for (key, write) in writes {
+                match self.conditional.written.get(&key) {
+                    Some((earlier, _)) if *earlier == write => {}
+                    _ => waves
+                        .entry((self.keys.get(key).wave, !watched.contains_key(&key)))
+                        .or_default()
+                        .push((key, write)),
                 }
             }
-        }
-        for wave in waves.into_values() {
-            self.create_namespaces(&wave).await?;
-            self.write_wave(wave, &watched).await?;
-        }
-        Ok(())
+            for wave in waves.into_values() {
+                self.create_namespaces(&wave).await?;
+                self.write_wave(wave, &watched).await?;
+            }
+            Ok(())
+        })
     }
 
     async fn create_namespaces(&mut self, writes: &[(KeyIndex, Write)]) -> Result<(), Abort> {
