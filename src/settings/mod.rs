@@ -16,6 +16,9 @@ mod build;
 #[cfg(test)]
 #[path = "tests/compose.rs"]
 mod compose;
+#[cfg(test)]
+#[path = "tests/documented.rs"]
+mod documented;
 mod env_file;
 mod error;
 mod given;
