@@ -1,6 +1,6 @@
 //! CPU cache prefetching. Prefetches are only hints and never affect results.
 
-#![expect(unsafe_code, reason = "there is no safe word for a prefetch")]
+#![cfg_attr(target_arch = "x86_64", expect(unsafe_code, reason = "there is no safe word for a prefetch"))]
 
 use std::collections::VecDeque;
 
