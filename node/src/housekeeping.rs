@@ -18,6 +18,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use crate::{
+    diagnostics::accounting::accounting_warning,
     execution::threads::{END_MAX, blocking},
     filled,
     node::Node,
@@ -37,6 +38,9 @@ const PAUSE_MAX: Duration = Duration::from_millis(20);
 const COMPRESS_PAUSE_MIN: Duration = Duration::from_millis(1);
 /// Interval at which the node drops the write results that it keeps for the retries of routers that are gone.
 const FORGET_EVERY: Duration = Duration::from_secs(60);
+/// Interval at which the accounting of memory is checked for underflows.
+const ACCOUNTING_EVERY: Duration = Duration::from_secs(5);
+
 /// Retry interval for the ledger (the record of which rows on disk are valid) after it could not be written.
 const WRITE_EVERY: Duration = Duration::from_secs(1);
 
@@ -57,6 +61,7 @@ pub(crate) async fn run_tasks(node: &Arc<Node>, cancel: &CancellationToken) {
             sweep(node),
             switch_policies(node),
             compress(node),
+            watch_accounting(node),
             proposals::run(&node.base, &node.tiering),
             clean(&node.tiering),
             node.tiering.keep_renewing_token(),
@@ -156,6 +161,16 @@ async fn compress(node: &Arc<Node>) {
             let namespace = state.namespaces.get(&trained.namespace).map(|namespace| namespace.name.as_str());
             let (number, ratio) = (trained.number, (trained.ratio * 10.0).round() / 10.0);
             tracing::info!(namespace, number, ratio, "trained a compression dictionary");
+        }
+    }
+}
+
+/// Logs the first mismatch in the accounting of memory.
+async fn watch_accounting(node: &Node) {
+    loop {
+        sleep(ACCOUNTING_EVERY).await;
+        if let Some(warning) = node.engine().and_then(accounting_warning) {
+            return tracing::error!("{warning}");
         }
     }
 }

@@ -19,7 +19,7 @@ const ENGINE: Layers = &[
     &["operations"],
     &["walks"],
     &["tiers"],
-    &["adviser", "changes", "compaction", "compression", "diagnosis"],
+    &["accounting", "adviser", "changes", "compaction", "compression", "diagnosis"],
     &["apply"],
     &["maintenance", "saved"],
 ];

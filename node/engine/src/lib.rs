@@ -29,6 +29,7 @@
 //! `records`, `policy`, `simulation`, `table`, `eviction`, `replication`, `operations`, `walks`, `tiers`. The modules
 //! `adviser`, `apply`, `changes`, `compaction`, `compression`, `diagnosis`, `maintenance` and `saved` drive them all.
 
+mod accounting;
 mod adviser;
 mod apply;
 mod changes;

@@ -2,6 +2,7 @@
 //!
 //! Reading order: `histogram` → `times`, `latency` → `history` → `events` → `resident` → `warnings`.
 
+pub(crate) mod accounting;
 mod events;
 mod histogram;
 mod history;

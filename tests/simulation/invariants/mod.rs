@@ -3,6 +3,7 @@
 //!
 //! Start with `writes`, which arranges the history by key for most of the history checks.
 
+mod accounting;
 mod acknowledged;
 mod claims;
 mod counters;
@@ -87,6 +88,7 @@ impl Monitor {
         found.extend(leases::check(world, &running));
         found.extend(self.holds.check(world, &running));
         found.extend(parts::check(world, &running));
+        found.extend(accounting::check(&running));
         found.extend(self.limits.check(world));
         found.extend(self.resets.check(world));
         found.extend(self.state_machine.check(world));

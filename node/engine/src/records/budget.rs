@@ -25,6 +25,8 @@ struct Counter {
     max: AtomicU64,
     /// The bound on `used` while that is above `max`.
     ceiling: AtomicU64,
+    /// The number of releases of more than was in use.
+    underflows: AtomicU64,
 }
 
 /// The part of the limits that a write leaves free for replicated records, since a replica cannot evict on its own.
@@ -79,7 +81,7 @@ impl Budget {
             return false;
         }
         if !self.bytes.reserve(bytes, margin) {
-            self.items.used.fetch_sub(items, Relaxed);
+            self.items.release(items);
             return false;
         }
         true
@@ -111,8 +113,13 @@ impl Budget {
 
     /// Releases reserved room.
     pub(crate) fn release(&self, items: u64, bytes: u64) {
-        self.bytes.used.fetch_sub(bytes, Relaxed);
-        self.items.used.fetch_sub(items, Relaxed);
+        self.bytes.release(bytes);
+        self.items.release(items);
+    }
+
+    /// Returns how often more room was released than was in use. Each time is a bug.
+    pub(crate) fn underflows(&self) -> u64 {
+        self.items.underflows.load(Relaxed) + self.bytes.underflows.load(Relaxed)
     }
 
     /// Counts records that already exist, without checking the limits.
@@ -155,6 +162,14 @@ impl Counter {
             used.checked_add(amount).filter(fits)
         };
         self.used.fetch_update(Relaxed, Relaxed, room).is_ok()
+    }
+
+    /// Stops at zero. A counter that wrapped around would make the node evict everything and refuse all writes.
+    fn release(&self, amount: u64) {
+        let lower = |used: u64| Some(used.saturating_sub(amount));
+        if amount > 0 && self.used.fetch_update(Relaxed, Relaxed, lower).is_ok_and(|used| used < amount) {
+            self.underflows.fetch_add(1, Relaxed);
+        }
     }
 
     fn admit(&self, amount: u64) {

@@ -226,7 +226,6 @@ impl Index {
     }
 
     /// Iterates over all slots, in no particular order.
-    #[cfg(test)]
     pub(crate) fn all<'a>(&'a self, slots: &'a Slab) -> impl Iterator<Item = u32> + 'a {
         let tables = self.fine.0.iter().chain(&self.coarse.0);
         tables.flat_map(|chunk| chunk.iter()).flat_map(move |head| chain(slots, slot_of(*head)))

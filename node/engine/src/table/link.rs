@@ -126,7 +126,7 @@ impl Shard {
         });
         let space = self.spaces[usize::from(info.number)].as_mut().expect("a used slot's space is there");
         space.tags.replace(at, old, &block);
-        space.tally.bytes = space.tally.bytes + new.charge - before.charge;
+        space.tally.bytes = (space.tally.bytes + new.charge).saturating_sub(before.charge);
         let part = &mut self.parts[part];
         part.sums.replace(info.number, before, new);
         let slot = self.slots.get_mut(at);
@@ -202,7 +202,7 @@ impl Shard {
             led.release(0, before.charge);
         });
         let space = self.spaces[usize::from(number)].as_mut().expect("a used slot's space is there");
-        space.tally.bytes = space.tally.bytes + new.charge - before.charge;
+        space.tally.bytes = (space.tally.bytes + new.charge).saturating_sub(before.charge);
         self.parts[part].sums.replace(number, before, new);
         (before, new)
     }
@@ -225,7 +225,7 @@ impl Shard {
         let is_cleared = generation != space.ordinal;
         if !is_cleared {
             space.tally.items -= 1;
-            space.tally.bytes -= counted.charge;
+            space.tally.bytes = space.tally.bytes.saturating_sub(counted.charge);
             part.sums.subtract(number, counted);
         }
         if is_listed {

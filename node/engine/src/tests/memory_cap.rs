@@ -13,7 +13,8 @@ fn capped() -> Engine {
 
 #[test]
 fn the_cap_replaces_only_a_higher_limit() {
-    let mut rig = Rig { engine: capped(), ..Rig::new(unlimited()) };
+    let mut rig = Rig::new(unlimited());
+    rig.engine = capped();
     for (max_memory, limit) in [(CAP / 2, CAP / 2), (2 * CAP, CAP), (0, CAP), (CAP * 3 / 2, CAP * 3 / 2)] {
         rig.configure(DEFAULT, CacheConfig { max_memory, ..unlimited() });
         (0..2_000).for_each(|n| rig.put(&n.to_string(), b"1"));
@@ -24,7 +25,8 @@ fn the_cap_replaces_only_a_higher_limit() {
 #[test]
 fn loading_ends_at_the_cap_and_keeps_all_that_was_saved_under_it() {
     for (engine, fits) in [(capped(), true), (Engine::new(Options::new(5)), false)] {
-        let mut rig = Rig { engine, ..Rig::new(unlimited()) };
+        let mut rig = Rig::new(unlimited());
+        rig.engine = engine;
         rig.apply();
         (0..2_000).for_each(|n| rig.put(&n.to_string(), b"1"));
         let mut loader = Loader::new(capped(), &rig.state, ME, 0, rig.now);

@@ -126,6 +126,15 @@ pub(super) fn state(range_bits: u8, config: CacheConfig) -> ClusterState {
     state
 }
 
+/// Every test of an engine also checks its accounting.
+impl Drop for Rig {
+    fn drop(&mut self) {
+        if !std::thread::panicking() {
+            assert_eq!(self.engine.accounting_mismatches(), [""; 0]);
+        }
+    }
+}
+
 impl Rig {
     pub(super) fn new(config: CacheConfig) -> Self {
         Self::with(Options { shards: 8, ..Options::new(5) }, config)

@@ -8,12 +8,7 @@ use std::{
 use ringhold_model::Version;
 
 use super::{log::id, world::World};
-use crate::{
-    Engine, policy,
-    records::{charge, slab::NIL},
-    replica::message::Digest,
-    table::shard::Shard,
-};
+use crate::{Engine, policy, records::slab::NIL, replica::message::Digest, table::shard::Shard};
 
 /// The version and value of each record of a range, by space number and key.
 pub(super) type Contents = BTreeMap<(u16, String), (Version, Vec<u8>)>;
@@ -43,20 +38,13 @@ impl World {
         for node in &self.nodes {
             // The eviction lists can lag behind a change of role, so bring them up to date first.
             while node.engine.relist_one() {}
-            let (mut items, mut bytes) = (0, node.engine.dictionary_bytes());
-            for shard in &node.engine.shards {
-                let counted = check_shard(&node.engine, &shard.lock());
-                items += counted.0;
-                bytes += counted.1;
-            }
-            let total = &node.engine.shared.total;
-            assert_eq!((total.items(), total.bytes()), (items, bytes), "the node's total");
+            node.engine.shards.iter().for_each(|shard| check_shard(&node.engine, &shard.lock()));
+            assert_eq!(node.engine.accounting_mismatches(), [""; 0]);
         }
     }
 }
 
-fn check_shard(engine: &Engine, shard: &Shard) -> (u64, u64) {
-    let (mut items, mut bytes) = (0, 0);
+fn check_shard(engine: &Engine, shard: &Shard) {
     let mut listed = BTreeSet::new();
     for (list, policy) in shard.lists.all() {
         for queue in 0..policy::queues_of(list).len() {
@@ -77,8 +65,6 @@ fn check_shard(engine: &Engine, shard: &Shard) -> (u64, u64) {
             let slot = shard.slots.get(at);
             let part = shard.part_index(&engine.shared, slot.hash);
             records[part] += 1;
-            items += charge::items(slot.block());
-            bytes += (engine.shared.charge)(slot.block());
             let is_listed = shard.parts[part].is_listed;
             assert_eq!(slot.is_listed(), is_listed);
             assert_eq!(listed.remove(&at), is_listed, "{:?} is {is_listed} listed", shard.parts[part].range.role());
@@ -86,17 +72,12 @@ fn check_shard(engine: &Engine, shard: &Shard) -> (u64, u64) {
         }
     }
     assert!(listed.is_empty(), "slots in lists that are in no index");
-    for (_, reserved_items, reserved_bytes) in shard.parts.iter().flat_map(|part| &part.chunk_room.pools) {
-        items += reserved_items;
-        bytes += reserved_bytes;
-    }
     for (part, records) in shard.parts.iter().zip(records) {
         assert_eq!(part.range.records(), records, "records of {:?}", part.range.id());
         assert!(part.range.is_wiping() || part.is_listed == part.range.may_order());
         let (digest, _) = contents(engine, shard, usize::from(part.range.id().0));
         assert_eq!(part.sums.digest(), digest, "the digest of {:?}", part.range.id());
     }
-    (items, bytes)
 }
 
 /// Returns the digest and the records that a node holds for a range.
