@@ -181,7 +181,7 @@ impl Engine {
         let (shared, id) = (&self.shared, write.id);
         let Draft { mut block, ttl_ms, accessed_at_ms, access_count, derived, .. } = draft;
         let part = shard.part_index(shared, op.hash);
-        let strategy = context.info.strategy(block.strategy());
+        let strategy = context.info.strategy_of(&block);
         let version = shard.parts[part].range.next_version();
         block.set_version(version);
         let result = match (write.kind, derived) {

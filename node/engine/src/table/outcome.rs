@@ -55,7 +55,7 @@ impl Item {
         let block = slot.block().clone();
         Self {
             hash: slot.hash,
-            strategy: info.strategy(block.strategy()),
+            strategy: info.strategy_of(&block),
             ttl_ms: slot.ttl_ms(now.mono_ms),
             accessed_at_ms: slot.accessed_at_ms(),
             access_count: u64::from(slot.access_count),
@@ -69,7 +69,7 @@ impl Item {
         let block = record.block.clone();
         Self {
             hash,
-            strategy: info.strategy(block.strategy()),
+            strategy: info.strategy_of(&block),
             ttl_ms: (record.deadline_ms != 0).then(|| record.deadline_ms.saturating_sub(now.mono_ms)),
             accessed_at_ms: record.accessed_at_ms,
             access_count: u64::from(record.access_count),

@@ -110,6 +110,14 @@ impl SpaceInfo {
     pub(crate) fn strategy(&self, own: Option<Strategy>) -> Strategy {
         own.unwrap_or(self.config.strategy)
     }
+
+    /// Returns the strategy that a stored record really has. One that was written before its space changed to write-through or
+    /// write-behind has no row, and is evicted by LRU.
+    #[inline]
+    pub(crate) fn strategy_of(&self, block: &Block) -> Strategy {
+        let strategy = self.strategy(block.strategy());
+        if strategy.is_in_tiers() && !block.is_in_tiers() { Strategy::Lru } else { strategy }
+    }
 }
 
 /// The pool that a space used before it got its own. All later views of the space share this value.
