@@ -25,7 +25,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// Sends the engine's membership changes to Raft, and reports replicas that block a range, until the future is dropped.
 pub(crate) async fn run(base: &Base, tiering: &Tiering) {
-    tokio::join!(propose_changes(base, tiering), report_exclusions(base));
+    tokio::join!(propose_changes(base, tiering), report_exclusions(base, tiering));
 }
 
 /// Proposes promotions of filled replicas and removals of retired ones, one batch at a time.
@@ -56,12 +56,14 @@ async fn propose_changes(base: &Base, tiering: &Tiering) {
 
 /// Tells the leader which unresponsive replicas are blocking a range, so that the leader can remove them from it (rule
 /// L9).
-async fn report_exclusions(base: &Base) {
+async fn report_exclusions(base: &Base, tiering: &Tiering) {
     let mut silences = Silences::new();
     loop {
         base.pace.next(POLL_INTERVAL).await;
+        let awaited_disks = tiering.exclusions();
         if let Some(engine) = base.engine().filter(|_| base.control.state().keeps_members()) {
             let mut members = engine.exclusions(&mut silences);
+            members.extend(awaited_disks);
             members.truncate(CHANGES_MAX);
             base.control.set_waits_for(members);
         }

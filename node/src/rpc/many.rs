@@ -4,7 +4,7 @@
 use std::{borrow::Cow, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use ringhold_engine::{Commit, Engine, Removal, Rows, Stop, WalkLimits};
+use ringhold_engine::{Commit, Removal, Stop, WalkLimits};
 use ringhold_model::{
     FeatureLevel, NamespaceId, RangeId,
     config::Backend,
@@ -31,7 +31,7 @@ use crate::{
         threads::{blocking, charged},
     },
     node::Node,
-    tiering::{index_rebuild, local, removals, requests::Notes},
+    tiering::{index_rebuild, removals, requests::Notes},
 };
 
 /// A walk over a space with at most this many records takes about a millisecond, so it bypasses the limit on concurrent
@@ -150,20 +150,7 @@ async fn respond(
             }
             if let WalkResult::Removal(removal) = &mut found {
                 resume_removal(node, removal, &request, bounds, deadline).await?;
-                node.tiering.sync_space(namespace, backend, deadline).await?;
-                rows_gone(node, backend, deadline).await?;
-                let has_journal = node.engine().is_some_and(Engine::has_behind);
-                let has_rows = backend != Backend::Memory || node.engine().is_some_and(Engine::has_tiers);
-                // A removal waits until the replicas have deleted the rows from their local disks. Skip that if this
-                // node's disk has never held a row: theirs then have none either, and a replica that is down would
-                // delay the response for nothing.
-                let is_local = match node.tiering.stores.get(backend) {
-                    Some(store) if !store.is_shared() => store.ledger.has_rows().await,
-                    _ => false,
-                };
-                if has_journal || (has_rows && is_local) {
-                    local::settled(&node.tiering, backend, &[], true, deadline).await?;
-                }
+                node.tiering.settle_removal((namespace, backend), removal.done.iter().copied(), deadline).await?;
             }
             charged(&node.executor, namespace.into(), move |base| encode_response(base, found, &body, view)).await
         }
@@ -197,7 +184,7 @@ async fn resume_removal(
         if is_step && removal.removed > 0 {
             break;
         }
-        rows_gone(node, backend, deadline).await?;
+        removals::settled_in(&node.tiering, namespace, backend, deadline).await?;
         let Ok(turn) = node.executor.walks.take(Method::Remove, lookup, namespace, bounds.until).await else { break };
         let (ranges, body) = (std::mem::take(&mut removal.unfinished), body.clone());
         let mut more = run_walk(node, namespace, bounds, move |base, stop| {
@@ -216,15 +203,6 @@ async fn resume_removal(
         removal.add(more);
     }
     Ok(())
-}
-
-/// Waits until the rows of the removed records have been deleted.
-async fn rows_gone(node: &Node, backend: Backend, deadline: Deadline) -> Result<(), Fault> {
-    removals::settled(&node.tiering, backend, deadline).await?;
-    match node.engine().is_some_and(Engine::has_behind) {
-        true => removals::settled(&node.tiering, Rows::Journal, deadline).await,
-        false => Ok(()),
-    }
 }
 
 fn remove_from(base: &Base, body: &Bytes, ranges: &[RangeId], limits: WalkLimits<'_>) -> Result<Removal, Fault> {

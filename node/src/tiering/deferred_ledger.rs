@@ -19,11 +19,6 @@ struct State {
 }
 
 impl DeferredLedger {
-    /// Returns whether the store had rows when the node started, or has received any since.
-    pub(crate) async fn has_rows(&self) -> bool {
-        self.0.lock().await.has_rows
-    }
-
     /// Keeps `ledger` (the record of which rows on the disk are valid) in memory until the disk gets its first row,
     /// replacing any ledger kept earlier. Returns false if the disk already holds rows, in which case the caller must
     /// write the ledger now.

@@ -52,6 +52,11 @@ pub(crate) fn journal_folder(namespace: &str, backend: Backend) -> Arc<str> {
     separate_folder(namespace, backend).into()
 }
 
+/// Returns whether a folder's name comes from [`separate_folder`].
+pub(super) fn is_separate(folder: &str) -> bool {
+    folder.contains('@')
+}
+
 /// Returns a folder name that cannot collide with a namespace name and stays within the same length limit.
 pub(super) fn separate_folder(namespace: &str, backend: Backend) -> String {
     let name = format!("{namespace}@{backend}");

@@ -3,14 +3,14 @@
 //! An explicit delete is acknowledged only after its rows are gone. Otherwise the item would come back after a restart
 //! of all nodes, when the index is rebuilt from the rows.
 
-use std::time::Duration;
+use std::{ops::RangeInclusive, time::Duration};
 
 use ringhold_backends::{
     error::Error,
     row::{RowKey, Stamp},
 };
-use ringhold_engine::{DroppedRow, Engine, Rows};
-use ringhold_model::{config::Backend, wire::Fault};
+use ringhold_engine::{DroppedRow, Engine, RecordLocation, Rows};
+use ringhold_model::{NamespaceId, config::Backend, wire::Fault};
 use ringhold_rpc::Deadline;
 
 use super::{Tiering, budget::Budget, folder::journal_folder, local, store::Store, stores::fault_of};
@@ -20,6 +20,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Pause before a failed removal is retried.
 const PAUSE: Duration = Duration::from_millis(250);
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
+/// The time that a slow disk gets to write the successors of the rows that are about to be deleted.
+const SUCCESSOR_TIMEOUT: Duration = Duration::from_secs(30);
+
 const ROWS_MAX: usize = 256;
 
 pub(super) async fn run(tiering: &Tiering, (rows, store): (Rows, &Store)) {
@@ -40,6 +43,12 @@ async fn remove(tiering: &Tiering, engine: &Engine, (of, store): (Rows, &Store),
         let dropped = engine.take_dropped(of, ROWS_MAX);
         if dropped.is_empty() {
             return;
+        }
+        if !store.is_shared() {
+            // A successor's row is written first, so that a crash leaves one of the two. If the disk rejects it, the old row goes
+            // all the same, because an outdated value is worse than a miss.
+            let locations: Vec<_> = dropped.iter().map(|row| row.location).collect();
+            local::write(tiering, engine, &locations, Deadline::after(SUCCESSOR_TIMEOUT)).await;
         }
         // On a local disk, check that no record refers to a write-through or write-behind row before deleting it. This
         // node may have dropped its replica and been filled again since the row was queued. The new record then has the
@@ -72,6 +81,9 @@ async fn remove(tiering: &Tiering, engine: &Engine, (of, store): (Rows, &Store),
         }
         engine.rows_gone(of, &dropped);
         store.removed.notify_waiters();
+        if let Some(journal) = tiering.stores.journal.as_ref().filter(|_| store.is_shared() && engine.has_behind()) {
+            journal.removals(backend_of(Rows::Journal)).notify_one();
+        }
     }
 }
 
@@ -100,6 +112,63 @@ fn row_key_of(tiering: &Tiering, of: Rows, row: &DroppedRow) -> Option<(RowKey, 
 /// The backend did not delete them before the deadline. The background task keeps retrying.
 pub(crate) async fn settled(tiering: &Tiering, rows: impl Into<Rows>, deadline: Deadline) -> Result<(), Fault> {
     let rows = rows.into();
+    wait(tiering, rows, deadline, |engine, before| engine.are_rows_gone(rows, before)).await
+}
+
+/// Like [`settled`], for the rows of one space, in its backend and in the journal.
+pub(crate) async fn settled_in(
+    tiering: &Tiering,
+    namespace: NamespaceId,
+    backend: Backend,
+    deadline: Deadline,
+) -> Result<(), Fault> {
+    if !tiering.engine().is_some_and(|engine| engine.has_had_rows(namespace, backend)) {
+        return Ok(());
+    }
+    let location = |hash| RecordLocation { namespace, backend, hash };
+    settled_between(tiering, backend, &[location(0)..=location(u64::MAX)], true, deadline).await
+}
+
+/// Like [`settled_in`], for the rows at some locations. `is_removal` says that their records were just removed, so that
+/// the rows may be among those that did not fit into the queue.
+pub(super) async fn settled_at(
+    tiering: &Tiering,
+    backend: Backend,
+    locations: &[RecordLocation],
+    is_removal: bool,
+    deadline: Deadline,
+) -> Result<(), Fault> {
+    // The journal's row of a dirty record hides all older rows, so a write-behind write need not wait for its backend.
+    let exposed =
+        locations.iter().filter(|location| tiering.engine().is_some_and(|engine| !engine.is_dirty(**location)));
+    let exposed: Vec<_> = exposed.map(|location| *location..=*location).collect();
+    settled_between(tiering, backend, &exposed, is_removal, deadline).await
+}
+
+async fn settled_between(
+    tiering: &Tiering,
+    backend: Backend,
+    spans: &[RangeInclusive<RecordLocation>],
+    with_lost: bool,
+    deadline: Deadline,
+) -> Result<(), Fault> {
+    for rows in [backend.into(), Rows::Journal] {
+        let are_gone = |engine: &Engine, before| {
+            (!with_lost || engine.lost_rows(rows).is_none())
+                && spans.iter().all(|span| engine.are_rows_gone_at(rows, span, before))
+        };
+        wait(tiering, rows, deadline, are_gone).await?;
+    }
+    Ok(())
+}
+
+/// Drives the deletions until `are_gone` holds for the rows that are numbered below its second argument.
+async fn wait(
+    tiering: &Tiering,
+    rows: Rows,
+    deadline: Deadline,
+    are_gone: impl Fn(&Engine, u64) -> bool,
+) -> Result<(), Fault> {
     let (Some(engine), Some(store)) = (tiering.engine(), tiering.stores.store_of(rows)) else { return Ok(()) };
     if !store.outlives_nodes() {
         return Ok(());
@@ -110,7 +179,7 @@ pub(crate) async fn settled(tiering: &Tiering, rows: impl Into<Rows>, deadline: 
             let removed = store.removed.notified();
             tokio::pin!(removed);
             removed.as_mut().enable();
-            if engine.are_rows_gone(rows, before) {
+            if are_gone(engine, before) {
                 return;
             }
             if engine.lost_rows(rows).is_some() {

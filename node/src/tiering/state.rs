@@ -12,7 +12,7 @@ use ringhold_model::config::Backend;
 use super::{
     Stores,
     keys::KeyLocks,
-    local::{LeftoverRows, SettleCallers},
+    local::{LeftoverRows, SettleCalls},
     unsynced::Unsynced,
 };
 use crate::{base::Base, execution::Executor};
@@ -23,8 +23,8 @@ pub(crate) struct Tiering {
     pub(super) executor: Arc<Executor>,
     /// The external backends.
     pub(crate) stores: Stores,
-    /// The connections for asking replicas to sync their disks.
-    pub(super) settle_callers: SettleCallers,
+    /// The calls that ask replicas to sync their disks.
+    pub(super) settle_calls: SettleCalls,
     /// The rows that the previous incarnation left on this node's disks, until the housekeeping thread takes them.
     pub(crate) leftovers: Mutex<Vec<LeftoverRows>>,
     /// The number of changes to the disks' rows before the last recorded renewal of the start token.
@@ -43,8 +43,8 @@ impl fmt::Debug for Tiering {
 
 impl Tiering {
     pub(crate) fn new(base: Arc<Base>, executor: Arc<Executor>, stores: Stores) -> Self {
-        let (settle_callers, leftovers, renewed_changes, request_locks, unsynced) = Default::default();
-        Self { base, executor, stores, settle_callers, leftovers, renewed_changes, request_locks, unsynced }
+        let (settle_calls, leftovers, renewed_changes, request_locks, unsynced) = Default::default();
+        Self { base, executor, stores, settle_calls, leftovers, renewed_changes, request_locks, unsynced }
     }
 
     /// Returns a backend's writes that may have been acknowledged before the disks had them.

@@ -44,6 +44,8 @@ struct Planned<'a> {
     key: EffectKey,
     existing: Option<Existing>,
     record: Option<Record>,
+    /// Whether an invalidation has removed the key's record.
+    is_invalidated: bool,
     /// The record's charge after the changes so far, or `None` if the key has no record.
     charge: Option<Need>,
     /// The position of the key's last change among all changes of the plan, counting from 1. It is 0 if the key is
@@ -72,9 +74,18 @@ impl<'a> Plan<'a> {
     pub(crate) fn add(&mut self, shard: &Shard, effect: &Effect) -> bool {
         let Some(info) = self.space(shard, (effect.namespace, effect.backend), effect.generation) else { return false };
         match &effect.change {
-            Change::Store(record) => self.store(shard, info, effect.hash, record.clone()),
+            Change::Store(record) => {
+                if record.block.is_uncached() && self.shared.local.has_tiers(info.backend) {
+                    let location =
+                        RecordLocation { namespace: info.namespace, backend: info.backend, hash: effect.hash };
+                    self.shared.local.valueless.lock().insert(location);
+                }
+                self.store(shard, info, effect.hash, record.clone())
+            }
             Change::Edit(_) => false,
-            Change::Remove { key, version, .. } => self.remove(shard, info, (effect.hash, key), *version),
+            Change::Remove { key, version, reason } => {
+                self.remove(shard, info, (effect.hash, key), (*version, *reason))
+            }
             Change::DropCachedValue { key, version } => {
                 self.drop_cached_value(shard, info, (effect.hash, key), *version)
             }
@@ -124,7 +135,8 @@ impl<'a> Plan<'a> {
     pub(crate) fn remove_record(&mut self, shard: &Shard, slot: &Slot) {
         let Some(space) = shard.space_at(slot.space) else { return };
         if let Some(info) = self.space(shard, (space.namespace, space.backend), space.generation) {
-            self.remove(shard, info, (slot.hash, &EffectKey::Record(slot.block().clone())), slot.block().version());
+            let key = EffectKey::Record(slot.block().clone());
+            self.remove(shard, info, (slot.hash, &key), (slot.block().version(), Reason::Wiped));
         }
     }
 
@@ -157,7 +169,13 @@ impl<'a> Plan<'a> {
         self.charge(shard, at, Some(charge))
     }
 
-    fn remove(&mut self, shard: &Shard, info: &'a SpaceInfo, (hash, key): (u64, &EffectKey), version: Version) -> bool {
+    fn remove(
+        &mut self,
+        shard: &Shard,
+        info: &'a SpaceInfo,
+        (hash, key): (u64, &EffectKey),
+        (version, reason): (Version, Reason),
+    ) -> bool {
         let at = self.key(shard, info, hash, key.clone());
         let planned = &mut self.keys[at];
         let exists = planned.charge.is_some();
@@ -169,6 +187,7 @@ impl<'a> Plan<'a> {
             return false;
         }
         planned.record = None;
+        planned.is_invalidated |= reason == Reason::Invalidated;
         self.charge(shard, at, None)
     }
 
@@ -283,7 +302,17 @@ impl<'a> Plan<'a> {
         });
         let charge = existing.map(|(_, slot)| self.need_of(slot.block()));
         let existing = existing.map(|(existing, _)| existing);
-        self.keys.push(Planned { info, hash, key, existing, record: None, charge, last: 0, before });
+        self.keys.push(Planned {
+            info,
+            hash,
+            key,
+            existing,
+            record: None,
+            is_invalidated: false,
+            charge,
+            last: 0,
+            before,
+        });
         self.index();
         self.keys.len() - 1
     }
@@ -351,7 +380,13 @@ impl Planned<'_> {
             && (is_cleared || self.record.is_none())
         {
             let unlinked = shard.unlink(shared, at);
-            shard.drop_row(shared, (unlinked.space, self.hash), &unlinked.record.block, (Reason::Deleted, 0));
+            let reason = if self.is_invalidated { Reason::Invalidated } else { Reason::Deleted };
+            shard.drop_row(
+                shared,
+                (unlinked.space, self.hash),
+                &unlinked.record.block,
+                ((!is_cleared).then_some(reason), 0),
+            );
             if is_cleared && let Some(space) = shard.spaces[usize::from(unlinked.space)].as_mut() {
                 space.purged(unlinked.generation, unlinked.record.deadline_ms, unlinked.part);
             }

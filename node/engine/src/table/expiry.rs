@@ -2,6 +2,9 @@
 //!
 //! An expiry is an effect that the primary orders (rule E1). Cleared records need no effect, because every node learns
 //! of a clear through Raft (rule O1).
+//!
+//! A dirty record stays in the table after it has expired, hidden from reads, until the flush has deleted the key's
+//! previous row. It is thus replicated and journaled like any other pending write.
 
 use ringhold_model::Generation;
 
@@ -13,6 +16,9 @@ use crate::records::{ORDINAL_MAX, Reason};
 
 /// The delay before retrying an expiry that cannot be ordered yet, for example because the tail is full.
 pub(super) const DEFER_MS: u64 = 100;
+
+/// The delay before an expired dirty record is checked again.
+const DEFER_DIRTY_MS: u64 = 500;
 
 impl Shard {
     /// Returns the slot of a key's live record, at the range's primary. An expired or cleared record is removed
@@ -38,7 +44,9 @@ impl Shard {
         }
         // Remove a cleared or expired record. An expired one is kept, hidden from reads, while it is in its stale
         // window or while this node cannot replicate its removal.
-        if self.is_cleared(slot) || (slot.end_ms() <= now_ms && self.may_remove(shared, hash)) {
+        if self.is_cleared(slot)
+            || (slot.end_ms() <= now_ms && !slot.block().is_dirty() && self.may_remove(shared, hash))
+        {
             self.remove(shared, at, Reason::Expired, now_ms);
         }
         None
@@ -70,6 +78,8 @@ impl Shard {
                     self.report_change(shared, (space, hash), block.key(), ChangeDescription::removal(Reason::Expired));
                 }
                 self.keep_expired(at, end_ms);
+            } else if slot.block().is_dirty() && !self.is_cleared(slot) {
+                self.keep_expired(at, now_ms + DEFER_DIRTY_MS);
             } else if self.may_remove(shared, hash) {
                 self.remove(shared, at, Reason::Expired, now_ms);
                 freed += 1;

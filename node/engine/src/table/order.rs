@@ -130,9 +130,7 @@ impl Shard {
             space.purged(unlinked.generation, record.deadline_ms, unlinked.part);
         }
         if unlinked.is_cleared || !is_ordered {
-            // Queue the deletion of a cleared record's backend row as if the record had expired. The deletion is not
-            // urgent: the row carries its old generation, so it cannot bring the item back in the meantime.
-            let reason = if unlinked.is_cleared { Reason::Expired } else { reason };
+            let reason = (!unlinked.is_cleared).then_some(reason);
             self.drop_row(shared, (unlinked.space, unlinked.hash), &record.block, (reason, 0));
             return Removed { block: record.block, waits_for: None };
         }
@@ -146,7 +144,7 @@ impl Shard {
             Reason::Deleted | Reason::Expired | Reason::Wiped => true,
         };
         if !is_replicated {
-            self.drop_row(shared, (unlinked.space, unlinked.hash), &record.block, (reason, 0));
+            self.drop_row(shared, (unlinked.space, unlinked.hash), &record.block, (Some(reason), 0));
             return Removed { block: record.block, waits_for: None };
         }
         let submitted = part.submit(&shared.ranges, |_| {
@@ -178,7 +176,7 @@ impl Shard {
             };
             self.report_change(shared, (unlinked.space, unlinked.hash), record.block.key(), change);
         }
-        self.drop_row(shared, (unlinked.space, unlinked.hash), &record.block, (reason, waits_for.unwrap_or(0)));
+        self.drop_row(shared, (unlinked.space, unlinked.hash), &record.block, (Some(reason), waits_for.unwrap_or(0)));
         Removed { block: record.block, waits_for }
     }
 }

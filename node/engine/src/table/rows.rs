@@ -31,9 +31,17 @@ impl Shared {
             self.dirty.add(location);
         }
         let lacks_row = !in_tiers || is_dirty || (block.is_cached() && (!has_row || info.defers_rows));
-        if lacks_row && self.local.has_row_of(info.backend, block) {
+        if self.note_row(info, block) && lacks_row {
             self.local.add_unwritten(location);
         }
+    }
+
+    /// Records that a space has had the row of this record. Returns whether the row is on this node's disk.
+    pub(crate) fn note_row(&self, info: &SpaceInfo, block: &Block) -> bool {
+        let is_local = self.local.has_row_of(info.backend, block);
+        info.seen_rows.any.store(true, Relaxed);
+        info.seen_rows.local.fetch_or(is_local, Relaxed);
+        is_local
     }
 
     /// Queues an orphaned row for deletion. `after` is the sequence number that must be committed first; see
@@ -52,8 +60,8 @@ impl Shared {
 }
 
 impl Shard {
-    /// Queues the row of a removed record for deletion. The primary deletes rows in shared backends, and each node
-    /// deletes those on its own disk.
+    /// Queues the rows of a removed record for deletion. Each node deletes those on its own disk, and the primary those in
+    /// shared backends. The replicas do that too if the primary's death must not leave the row behind.
     pub(crate) fn drop_row(
         &self,
         shared: &Shared,
@@ -70,22 +78,25 @@ impl Shard {
         let location = RecordLocation { namespace, backend, hash };
         // A row normally expires with its record. But if this record's row was never written, the key's previous row
         // is still there, and a later delete or invalidation must wait until it is gone.
-        let leaves_previous_row = reason == Reason::Expired
-            && shared.local.has_deferred.load(Relaxed)
-            && (block.is_dirty() || shared.local.is_unwritten(location));
+        let leaves_previous_row =
+            reason == Reason::Expired && (block.is_dirty() || shared.local.is_unwritten(location));
         let reason = if leaves_previous_row { Reason::Deleted } else { reason };
+        let is_local = if block.is_in_tiers() { shared.local.has_tiers(backend) } else { shared.local.has(backend) };
+        let is_for_replicas = block.is_dirty() || reason == Reason::Invalidated;
+        let is_mine = || {
+            reason != Reason::Wiped && (is_for_replicas || self.parts[self.part_index(shared, hash)].range.is_primary())
+        };
+        let stamp = match block.stub() {
+            Some(stub) => (is_local || is_mine()).then_some(stub.stamp),
+            None => is_local.then(|| shared.local.last_row()),
+        };
+        if let Some(stamp) = stamp {
+            shared.queue_orphan(backend.into(), location, (block, stamp), (reason, after));
+        }
+        // The journal's row is queued last, because it stays for as long as the backend's row is queued.
         if block.is_dirty() {
             self.drop_journal_row(shared, (number, hash), block);
         }
-        let in_tiers = block.is_in_tiers();
-        let is_local = if in_tiers { shared.local.has_tiers(backend) } else { shared.local.has(backend) };
-        let is_mine = || reason != Reason::Wiped && self.parts[self.part_index(shared, hash)].range.is_primary();
-        let stamp = match block.stub() {
-            Some(stub) if is_local || is_mine() => stub.stamp,
-            None if is_local => shared.local.last_row(),
-            _ => return,
-        };
-        shared.queue_orphan(backend.into(), location, (block, stamp), (reason, after));
     }
 
     /// Queues an overwritten record's row for deletion if the new record will not overwrite that row. This happens when
@@ -113,7 +124,9 @@ impl Shard {
             shared.dirty.locations.lock().remove(&location);
             shared.local.needs_no_row(location);
         }
-        shared.queue_orphan(Rows::Journal, location, (block, stub.stamp), (Reason::Deleted, 0));
+        // While a backend is down, a row that waits for it must not hold up those who wait for the whole journal.
+        let reason = if shared.dropped.has(own.backend, location) { Reason::Evicted } else { Reason::Deleted };
+        shared.queue_orphan(Rows::Journal, location, (block, stub.stamp), (reason, 0));
     }
 
     /// Returns the slots of a space that have this hash.

@@ -33,8 +33,8 @@ use super::{
 use crate::{
     policy::Lists,
     records::{
-        Actors, Budget, Charge, Dirty, Dropped, FieldSchedule, Loads, Local, NextDue, RecordLocation, Removals, Slab,
-        Slot, Wheel,
+        Actors, Budget, Charge, Dirty, Dropped, FieldSchedule, Loads, Local, NextDue, RecordLocation, Removals, Rows,
+        Slab, Slot, Wheel,
     },
     replica::Range,
     seal::Sealer,
@@ -112,11 +112,14 @@ impl Shared {
         self.ticks.fetch_add(count, Relaxed)
     }
 
-    /// Returns whether a backend still has the row of a removed record. That row must be deleted before the key is
-    /// written to memory alone.
+    /// Returns whether a backend or the journal may still have a row of a key that has no live record. That row must be
+    /// deleted before the key is written to memory alone.
     pub(crate) fn has_row_to_remove(&self, info: &SpaceInfo, hash: u64) -> bool {
         let location = RecordLocation { namespace: info.namespace, backend: info.backend, hash };
-        self.has_tiers.load(Relaxed) && self.dropped.has(info.backend, location)
+        self.has_tiers.load(Relaxed)
+            && (self.dirty.has(location)
+                || self.dropped.has(info.backend, location)
+                || self.dropped.has(Rows::Journal, location))
     }
 }
 

@@ -25,7 +25,7 @@ use super::{
 };
 use crate::{
     policy::{Pool, list_for},
-    records::{Block, Index, ORDINAL_MAX, Slot, Tags},
+    records::{Block, Index, ORDINAL_MAX, SeenRows, Slot, Tags},
 };
 
 /// The number of recent clears for which a shard keeps the count of removed records.
@@ -56,6 +56,8 @@ pub(crate) struct SpaceInfo {
     pub reads_nearest: bool,
     /// Whether the namespace has had `write_behind_ack=memory` in this or any earlier view.
     pub defers_rows: bool,
+    /// The kinds of rows that the space has had on this node. All views of the space share it.
+    pub seen_rows: Arc<SeenRows>,
     /// Whether the namespace has been removed. It is set before the shards are cleared and read under their locks, so a
     /// write that uses an old view cannot slip in afterwards. All views of the space share it.
     pub is_removed: Arc<AtomicBool>,

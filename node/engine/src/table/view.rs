@@ -248,6 +248,7 @@ impl Registry {
                     is_sampled: !is_external && state.shares_memory(namespace),
                     reads_nearest: state.nearest_reads.contains(&namespace),
                     defers_rows: state.memory_acks.contains(&namespace) || known.is_some_and(|known| known.defers_rows),
+                    seen_rows: known.map_or_else(Arc::default, |known| known.seen_rows.clone()),
                     is_removed: known.map_or_else(Arc::default, |known| known.is_removed.clone()),
                 };
                 let info = Arc::new(info);
@@ -288,6 +289,7 @@ impl Registry {
             is_sampled: false,
             reads_nearest: false,
             defers_rows: false,
+            seen_rows: Arc::default(),
             is_removed: Arc::default(),
         }
     }

@@ -88,6 +88,7 @@ impl Engine {
 
     /// Returns the unsealed dirty records at a location for flushing, if this node serves its range as the primary.
     /// Uncommitted records are skipped, because their writes have not been acknowledged.
+    /// A record that has [expired](Unwritten::has_expired) is not unsealed, because its flush deletes the key's row.
     pub fn dirty(&self, location: RecordLocation, now: Now) -> Vec<Unwritten> {
         let view = self.view.load();
         let Some(info) = view.space(location.namespace, location.backend) else { return Vec::new() };
@@ -95,12 +96,13 @@ impl Engine {
         let part = &shard.parts[shard.part_index(&self.shared, location.hash)];
         let generation = shard.generation(info);
         let slots = shard.at_hash(info.number, location.hash).map(|at| shard.slots.get(at));
-        let slots = slots.filter(|slot| slot.block().is_dirty() && shard.is_live(slot, now.mono_ms));
+        let slots = slots.filter(|slot| slot.block().is_dirty() && !shard.is_cleared(slot));
         let slots =
             slots.filter(|slot| part.uncommitted(info.key(), location.hash, slot.block().key_bytes()).is_none());
         let record = |slot: &crate::records::slab::Slot| {
             let row = slot.block().stub()?.stamp;
-            let block = self.opened(info.key(), slot.block()).ok()?;
+            let is_due = slot.is_due(now.mono_ms);
+            let block = if is_due { slot.block().clone() } else { self.opened(info.key(), slot.block()).ok()? };
             let ttl_ms = slot.ttl_ms(now.mono_ms);
             Some(Unwritten {
                 location,

@@ -1,5 +1,7 @@
 //! The queue of orphaned rows, which no record refers to any more and which the node must delete from their backends.
 
+use std::ops::RangeInclusive;
+
 use crate::{
     records::{DroppedRow, RecordLocation, Rows},
     table::Engine,
@@ -7,7 +9,8 @@ use crate::{
 
 impl Engine {
     /// Removes and returns at most `max` orphaned rows. Rows whose removal is still uncommitted stay queued, because
-    /// readers can still see them.
+    /// readers can still see them. A journal's row stays until the backend's row is gone, because it hides that row after a
+    /// restart.
     ///
     /// The caller deletes the rows from the backend and then calls [`Engine::rows_gone`].
     pub fn take_dropped(&self, of: impl Into<Rows>, max: usize) -> Vec<DroppedRow> {
@@ -23,7 +26,8 @@ impl Engine {
                 let range = &shard.parts[shard.part_index(&self.shared, row.location.hash)].range;
                 !range.is_primary() || range.committed() >= row.after
             };
-            row.after == 0 || is_committed()
+            let hides_row = of == Rows::Journal && self.has_dropped(row.location.backend, row.location);
+            !hides_row && (row.after == 0 || is_committed())
         });
         self.shared.dropped.of(of).rows.extend(still_visible);
         deletable
@@ -49,6 +53,18 @@ impl Engine {
     pub fn are_rows_gone(&self, of: impl Into<Rows>, before: u64) -> bool {
         let queue = self.shared.dropped.of(of);
         queue.lost == queue.swept && queue.open.first().is_none_or(|first| *first >= before)
+    }
+
+    /// Like [`Engine::are_rows_gone`], for the rows at some locations that a restart would restore. It does not consider
+    /// [lost rows](Engine::lost_rows).
+    pub fn are_rows_gone_at(&self, of: Rows, locations: &RangeInclusive<RecordLocation>, before: u64) -> bool {
+        !self.shared.dropped.has_in(of, locations, before)
+    }
+
+    /// Returns whether the backend's row at a location, if it has one, is about to be replaced or deleted.
+    pub fn has_outdated_row(&self, location: RecordLocation) -> bool {
+        // A removal queues the row before its location stops being dirty, so this order misses none.
+        self.is_dirty(location) || self.has_dropped(location.backend, location)
     }
 
     /// Returns how many rows of items that clients have removed were not queued because the queue was full. Only a

@@ -44,6 +44,13 @@ pub struct Unwritten {
     pub is_dirty: bool,
 }
 
+impl Unwritten {
+    /// Returns whether the record's TTL has ended.
+    pub fn has_expired(&self) -> bool {
+        self.ttl_ms == Some(0)
+    }
+}
+
 impl Engine {
     /// Returns at most `max` locations whose records may lack their local row, in ascending order from `after`,
     /// exclusive.
@@ -117,9 +124,8 @@ impl Engine {
             let block = slot.block();
             let named = block.stub();
             let has_row = local.has_row_of(location.backend, block);
-            // An expired record may have been acknowledged without its row, which must still replace the previous one.
-            let is_wanted = shard.is_live(slot, now.mono_ms) || (info.defers_rows && !shard.is_cleared(slot));
-            if !has_row || block.absent().is_some() || !is_wanted {
+            // Even an expired record gets its row, which must replace the key's previous one.
+            if !has_row || block.absent().is_some() || shard.is_cleared(slot) {
                 continue;
             }
             let shows_row = |effect: &Effect| {
@@ -150,6 +156,38 @@ impl Engine {
             local.needs_no_row(location);
         }
         found
+    }
+
+    /// Returns the write-through records at a location that arrived without their value. The caller must get each value from
+    /// another node, write its row, and then call [`Engine::settle_valueless`].
+    pub fn valueless(&self, location: RecordLocation, now: Now) -> Vec<Unwritten> {
+        if !self.shared.local.valueless.lock().contains(&location) {
+            return Vec::new();
+        }
+        let (view, home) = (self.view.load(), self.home(location));
+        let shard = self.shard_of(location.hash).lock();
+        let record = |at| {
+            let (slot, (generation, since)) = (shard.slots.get(at), home?);
+            let (block, ttl_ms) = (slot.block().clone(), slot.ttl_ms(now.mono_ms));
+            let row = block.absent().filter(|_| block.is_in_tiers() && !shard.is_cleared(slot))?.stamp;
+            Some(Unwritten { location, block, ttl_ms, row, generation, since, in_tiers: true, is_dirty: false })
+        };
+        let space = view.space(location.namespace, location.backend).into_iter();
+        let found: Vec<_> =
+            space.flat_map(|info| shard.at_hash(info.number, location.hash)).filter_map(record).collect();
+        if found.is_empty() {
+            self.shared.local.valueless.lock().remove(&location);
+        }
+        found
+    }
+
+    /// Records that the row of a record from [`Engine::valueless`] has been written.
+    pub fn settle_valueless(&self, written: &Unwritten) {
+        if let Some((shard, at)) = self.find(written.location, written.block.key_bytes())
+            && shard.slots.get(at).block().version() == written.block.version()
+        {
+            self.shared.local.valueless.lock().remove(&written.location);
+        }
     }
 
     /// Marks a location as unwritten again, after its row could not be written.
@@ -242,5 +280,25 @@ impl Engine {
                 None => self.shared.local.has(location.backend),
             }
         })
+    }
+
+    /// Like [`Engine::names_row`], for a row in the folder of the write-through and write-behind items (`in_tiers`) or in that of
+    /// the other items. A record refers only to rows in its own folder.
+    pub fn names_row_in_folder(&self, location: RecordLocation, key: &str, row: Version, in_tiers: bool) -> bool {
+        self.find(location, key.as_bytes()).is_some_and(|(shard, at)| {
+            let block = shard.slots.get(at).block();
+            // A newer row is from a write that was interrupted. It has overwritten the record's own row, so the item needs it.
+            block.is_in_tiers() == in_tiers && block.stub().is_none_or(|stub| stub.stamp <= row)
+        })
+    }
+
+    /// Returns whether any record of a space has had a row since this node started.
+    pub fn has_had_rows(&self, namespace: NamespaceId, backend: Backend) -> bool {
+        self.view.load().space(namespace, backend).is_some_and(|info| info.seen_rows.any.load(Relaxed))
+    }
+
+    /// Like [`Engine::has_had_rows`], for rows on the nodes' own disks, including their journals.
+    pub fn has_had_local_rows(&self, namespace: NamespaceId, backend: Backend) -> bool {
+        self.view.load().space(namespace, backend).is_some_and(|info| info.seen_rows.local.load(Relaxed))
     }
 }

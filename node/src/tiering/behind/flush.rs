@@ -11,7 +11,11 @@ use ringhold_model::{
 };
 use ringhold_rpc::{Backoff, Deadline};
 
-use crate::tiering::{Store, Tiering, budget::Budget, local::row_of};
+use crate::tiering::{
+    Store, Tiering,
+    budget::Budget,
+    local::{LocalKey, row_of},
+};
 
 /// Poll interval for dirty records.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -112,20 +116,50 @@ async fn flush(
         for record in engine
             .dirty(*location, tiering.base.clock.now())
             .into_iter()
-            .filter(|record| behind.dead_letters.is_due(record))
+            .filter(|record| record.has_expired() || behind.dead_letters.is_due(record))
         {
             bytes += record.block.value().len();
             records.push(record);
         }
         done += 1;
     }
+    let (expired, records): (Vec<_>, Vec<_>) = records.into_iter().partition(Unwritten::has_expired);
     let row = |record: Unwritten| row_of(tiering, &record, false).map(|row| (record, row));
     let (records, rows): (Vec<Unwritten>, Vec<Row>) = records.into_iter().filter_map(row).unzip();
-    if rows.is_empty() {
-        return (done, None);
+    let mut result = Ok(());
+    if !expired.is_empty() {
+        result = budget.run(done, |deadline| remove_expired(tiering, engine, store, &expired, deadline)).await;
     }
-    let written = budget.run(done, |deadline| write(tiering, engine, (backend, store), &records, &rows, deadline));
-    (done, written.await.err())
+    if !rows.is_empty() {
+        result = budget
+            .run(done, |deadline| write(tiering, engine, (backend, store), &records, &rows, deadline))
+            .await
+            .and(result);
+    }
+    (done, result.err())
+}
+
+/// Flushes records that have expired, by deleting the rows of their keys' previous values.
+async fn remove_expired(
+    tiering: &Tiering,
+    engine: &Engine,
+    store: &Store,
+    records: &[Unwritten],
+    deadline: Deadline,
+) -> Result<(), Error> {
+    let row = |record: &Unwritten| {
+        let key = LocalKey { tiering, engine, location: record.location, key: record.block.key() };
+        Some((key.row_key(&record.block).ok()?, key.stamp(record.row)))
+    };
+    let (records, rows): (Vec<_>, Vec<_>) = records.iter().filter_map(|record| Some((record, row(record)?))).unzip();
+    let mut result = Ok(());
+    for (record, removed) in records.into_iter().zip(store.remove_each(&rows, deadline).await) {
+        match removed {
+            Err(error) if store.outlives_nodes() => result = Err(error),
+            _ => _ = engine.clean(record.location, &record.block),
+        }
+    }
+    result
 }
 
 /// Writes the `rows` of these `records`, and marks each record as flushed or rejected.

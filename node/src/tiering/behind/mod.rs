@@ -17,11 +17,11 @@ mod dead_letters;
 mod flush;
 
 use std::{
-    collections::BTreeSet,
+    collections::BTreeMap,
     sync::atomic::{AtomicU64, Ordering::Relaxed},
 };
 
-use ringhold_engine::{Engine, Rows};
+use ringhold_engine::Engine;
 use ringhold_model::{
     NamespaceId,
     config::Backend,
@@ -79,20 +79,19 @@ pub(crate) async fn drop_dead_letters(
     (namespace, key): (NamespaceId, Option<&str>),
     deadline: Deadline,
 ) -> Result<u64, Fault> {
-    let (mut count, mut backends) = (0, BTreeSet::new());
+    let (mut count, mut backends) = (0, BTreeMap::<_, Vec<_>>::new());
     for (location, key) in tiering.stores.behind.dead_letters.names(engine, namespace, key) {
         let records = engine.dirty(location, tiering.base.clock.now());
         let Some(record) = records.iter().find(|record| record.block.key() == &*key) else { continue };
         let key = LocalKey { tiering, engine, location, key: &key };
         if key.delete_if_version(record.block.version()).await? {
-            backends.insert(location.backend);
+            backends.entry(location.backend).or_default().push(location);
             count += 1;
         }
     }
-    for backend in backends {
-        removals::settled(tiering, backend, deadline).await?;
-        removals::settled(tiering, Rows::Journal, deadline).await?;
-        local::settled(tiering, backend, &[], true, deadline).await?;
+    for (backend, locations) in backends {
+        removals::settled_at(tiering, backend, &locations, true, deadline).await?;
+        local::settled(tiering, backend, &locations, true, deadline).await?;
     }
     Ok(count)
 }

@@ -1,9 +1,9 @@
-//! Makes the writes durable that were acknowledged from memory: periodically, for an invalidation, and at a stop.
+//! Makes the writes durable that were acknowledged from memory: periodically, and at a stop.
 
 use std::time::Duration;
 
 use ringhold_engine::{Engine, RecordLocation, Rows};
-use ringhold_model::{NamespaceId, config::Backend, wire::Fault};
+use ringhold_model::{config::Backend, wire::Fault};
 use ringhold_rpc::Deadline;
 
 use super::{replicas, write};
@@ -53,30 +53,6 @@ async fn sync(
 }
 
 impl Tiering {
-    /// Waits until the disks of all replicas have the writes to a space that were acknowledged from memory.
-    ///
-    /// An invalidation needs this even if it matches no record, because a key's previous row may have other tags.
-    ///
-    /// # Errors
-    /// A disk did not confirm them before the deadline.
-    pub(crate) async fn sync_space(
-        &self,
-        namespace: NamespaceId,
-        backend: Backend,
-        deadline: Deadline,
-    ) -> Result<(), Fault> {
-        let may_have_writes = |engine: &&Engine| {
-            engine.defers_rows(namespace) && engine.has_tiers() && self.stores.get(backend).is_some()
-        };
-        let Some(engine) = self.engine().filter(may_have_writes) else { return Ok(()) };
-        let locations = engine.unwritten_in(namespace, backend);
-        let (here, there) = tokio::join!(
-            sync(self, engine, backend, &locations, deadline),
-            replicas::space_settled(self, namespace, backend, deadline)
-        );
-        here.and(there)
-    }
-
     /// Writes the last rows of a stopping node, which must no longer receive writes.
     pub(crate) async fn sync_before_stop(&self) {
         let Some(engine) = self.engine().filter(|engine| engine.has_deferred_rows()) else { return };

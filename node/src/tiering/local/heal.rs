@@ -3,15 +3,16 @@
 
 use std::time::Duration;
 
-use ringhold_engine::RecordLocation;
+use ringhold_backends::Put;
+use ringhold_engine::{Engine, RecordLocation, Unwritten};
 use ringhold_model::{
     Version,
     wire::{Action, Channel, Fault, Method, PointOp, PointReply, PointRequest, PointResult, decode, encode},
 };
-use ringhold_rpc::{Caller, Callers, CallersOptions, Deadline};
+use ringhold_rpc::{Caller, Deadline};
 
-use super::LocalKey;
-use crate::tiering::form::is_corrupt;
+use super::{LocalKey, row_of};
+use crate::tiering::{Tiering, form::is_corrupt};
 
 /// Maximum number of requests to a replica that cannot serve the version yet.
 const ATTEMPTS: u32 = 10;
@@ -31,18 +32,20 @@ pub(crate) async fn fetch_from_replicas(
     let (control, hash) = (&key.tiering.base.control, key.location.hash);
     let (state, me) = (control.state(), control.node_id());
     let record = state.range(state.range_of(hash)).ok_or(Fault::NotFormed)?;
-    let connector = key.tiering.base.connector.get().ok_or(Fault::Busy)?.clone();
-    // Open connections just for this fetch. A disk loses a value too rarely to justify keeping them open.
-    let callers = Callers::new(CallersOptions { cluster: state.cluster, from: me }, connector);
+    let callers = key.tiering.disk_callers().ok_or(Fault::Busy)?;
     let mut unreachable = false;
     let mut found = None;
-    for member in record.in_sync.iter().filter(|member| Some(member.node) != me) {
+    let mut others: Vec<_> = record.in_sync.iter().filter(|member| Some(member.node) != me).collect();
+    others.sort_by_key(|member| Some(member.node) != record.primary);
+    for member in others {
         let Some(node) = state.nodes.get(&member.node) else { continue };
         let caller = callers.to(&node.addresses.rpc, Channel::Data, Some(member.node));
         match ask(key, &caller, version, deadline).await {
             Ok(None) => {}
             Ok(value) => {
-                tracing::warn!(backend = %key.location.backend, node.id = member.node.0, "a value that this disk lost was there");
+                if record.primary == me {
+                    tracing::warn!(backend = %key.location.backend, node.id = member.node.0, "a value that this disk lost was there");
+                }
                 found = value;
                 break;
             }
@@ -56,12 +59,35 @@ pub(crate) async fn fetch_from_replicas(
             }
         }
     }
-    callers.close().await;
     if found.is_none() && unreachable {
         let reason = "this node's disk lost the item, and another node that may have it does not answer".into();
         return Err(Fault::BackendDown { backend: key.location.backend, reason });
     }
     Ok(found)
+}
+
+/// Writes the row of a record whose primary had no room for its value, and so sent none.
+pub(super) async fn write_valueless(
+    tiering: &Tiering,
+    engine: &Engine,
+    record: &Unwritten,
+    deadline: Deadline,
+) -> Result<(), Fault> {
+    let location = record.location;
+    let key = LocalKey { tiering, engine, location, key: record.block.key() };
+    let value = fetch_from_replicas(&key, record.block.version(), deadline).await?.ok_or(Fault::Busy)?;
+    let _locks = tiering.stores.lock([location.hash].into_iter()).await;
+    // A row that is written after its record's removal would stay.
+    if engine.settled(location, key.key).is_none_or(|current| current.version() != record.block.version()) {
+        return Err(Fault::Busy);
+    }
+    let whole = Unwritten { block: record.block.with_value(&value), ..record.clone() };
+    let row = row_of(tiering, &whole, true).ok_or(Fault::UnknownNamespace)?;
+    match tiering.stores.require(location.backend)?.put(&[row], deadline).await.as_deref() {
+        Ok([Put::Stored]) => engine.settle_valueless(record),
+        _ => return Err(Fault::Busy),
+    }
+    Ok(())
 }
 
 async fn ask(

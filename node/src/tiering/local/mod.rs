@@ -31,7 +31,7 @@ pub(crate) use self::{
     key::LocalKey,
     ledger::{Disks, note_tiers},
     leftover_rows::LeftoverRows,
-    replicas::{SettleCallers, ready, serve, settled},
+    replicas::{SettleCalls, ready, serve, settled},
     write::{row_of, write},
 };
 use super::Tiering;

@@ -3,14 +3,21 @@
 //! Replication itself is acknowledged from memory, so a slow disk delays only the writes that need a disk. If a disk
 //! rejects a row, its node keeps the value in memory and removes the previous row. The disk then lacks the item, but
 //! never holds an outdated value.
+//!
+//! A replica that does not confirm is excluded from the ranges in question once its lease has ended (rule L9).
 
-use std::{collections::BTreeSet, sync::OnceLock, time::Duration};
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, OnceLock, Weak},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use futures_util::future::{join_all, try_join_all};
+use parking_lot::Mutex;
 use ringhold_engine::{Engine, RecordLocation, Rows};
 use ringhold_model::{
-    NamespaceId, NodeId,
+    NamespaceId, NodeId, RangeId,
     cluster::{Change, ClusterState},
     config::Backend,
     wire::{Channel, Fault, Method, decode, encode},
@@ -18,20 +25,29 @@ use ringhold_model::{
 use ringhold_rpc::{CallError, Callers, CallersOptions, Deadline};
 use serde::{Deserialize, Serialize};
 
-use super::write;
-use crate::tiering::{Store, Tiering, removals};
+use super::{heal::write_valueless, write};
+use crate::tiering::{Tiering, removals};
 
 /// Pause before a failed `Settle` call is retried.
 const PAUSE: Duration = Duration::from_millis(20);
+/// A replica that has not confirmed within this time is reported to the leader.
+const LATE_AFTER: Duration = Duration::from_millis(150);
+
 /// Timeout for a pending member to confirm that all its records are on disk, which it must do before it is promoted.
 /// After a timeout, it keeps writing and is asked again later.
 const READY_MAX: Duration = Duration::from_secs(1);
 const LOCATIONS_MAX: usize = 1_024;
+/// The number of values that are fetched and written at once, so that the disk can combine their syncs.
+const FETCHES_MAX: usize = 32;
 
-/// The connections for `Settle` calls, which ask replicas to write their records to disk. They are created on first
-/// use.
+/// The state of this node's `Settle` calls, which ask replicas to write their records to disk.
 #[derive(Debug, Default)]
-pub(crate) struct SettleCallers(OnceLock<Callers>);
+pub(crate) struct SettleCalls {
+    /// The connections, which are created on first use.
+    callers: OnceLock<Callers>,
+    /// The late replicas, each with the ranges in which it is awaited. An entry dies with the request that waits.
+    late: Mutex<Vec<(NodeId, Weak<BTreeSet<RangeId>>)>>,
+}
 
 /// The body of a `Settle` request: the changes that must be on the replica's disk.
 #[derive(Debug, Serialize, Deserialize)]
@@ -44,8 +60,8 @@ struct SettleRequest {
     removals: bool,
 }
 
-/// Waits until the other replicas of the ranges that this node leads have written these records to disk. With
-/// `removals`, also waits until they have deleted the rows of removed records.
+/// Waits until the other replicas have written these records to disk, and have deleted the rows that they leave behind.
+/// Older releases do the latter only with `removals`.
 ///
 /// # Errors
 /// `Unknown` if a replica that is still a member does not confirm before the deadline.
@@ -56,49 +72,109 @@ pub(crate) async fn settled(
     removals: bool,
     deadline: Deadline,
 ) -> Result<(), Fault> {
+    let state = tiering.base.control.state();
+    let ranges = locations.iter().map(|location| state.range_of(location.hash)).collect();
     let locations = locations.iter().map(|location| (location.namespace, location.hash)).collect();
-    ask_replicas(tiering, SettleRequest { backend, locations, all: false, removals }, deadline).await
+    ask_replicas(tiering, &SettleRequest { backend, locations, all: false, removals }, ranges, deadline).await
 }
 
-/// Like [`settled`], for all records and removals of a space.
-pub(super) async fn space_settled(
+impl Tiering {
+    /// Returns the connections for calls that concern the disks of other nodes.
+    pub(super) fn disk_callers(&self) -> Option<&Callers> {
+        let (connector, control) = (self.base.connector.get()?, &self.base.control);
+        let options = CallersOptions { cluster: control.cluster_id(), from: control.node_id() };
+        Some(self.settle_calls.callers.get_or_init(|| Callers::new(options, connector.clone())))
+    }
+
+    /// Waits until a removal by tag or pattern in these ranges would survive a restart of all nodes. That includes the space's
+    /// unwritten records, because a key's previous row may have other tags.
+    ///
+    /// # Errors
+    /// A backend or a replica's disk did not confirm before the deadline.
+    pub(crate) async fn settle_removal(
+        &self,
+        (namespace, backend): (NamespaceId, Backend),
+        ranges: impl Iterator<Item = RangeId>,
+        deadline: Deadline,
+    ) -> Result<(), Fault> {
+        if !self.engine().is_some_and(|engine| engine.has_had_local_rows(namespace, backend)) {
+            return removals::settled_in(self, namespace, backend, deadline).await;
+        }
+        let request = SettleRequest { backend, locations: vec![(namespace, 0)], all: true, removals: true };
+        let (here, there) =
+            tokio::join!(settle(self, &request, deadline), ask_replicas(self, &request, ranges.collect(), deadline));
+        here.and(there)
+    }
+
+    /// Returns the members whose disks a request is waiting for, in the ranges that this node leads and that can spare them.
+    pub(crate) fn exclusions(&self) -> Vec<Change> {
+        let mut awaited = BTreeSet::new();
+        self.settle_calls.late.lock().retain(|(node, ranges)| {
+            ranges.upgrade().inspect(|ranges| awaited.extend(ranges.iter().map(|range| (*range, *node)))).is_some()
+        });
+        let (state, me) = (self.base.control.state(), self.base.control.node_id());
+        let change = |&(range, node): &(RangeId, NodeId)| {
+            let record = state.range(range).filter(|record| record.primary == me)?;
+            let member = *record.in_sync.iter().find(|member| member.node == node)?;
+            let remaining = record.in_sync.iter().filter(|member| !awaited.contains(&(range, member.node))).count();
+            (remaining >= state.settings.min_in_sync.into()).then_some(Change { range, epoch: record.epoch, member })
+        };
+        awaited.iter().filter_map(change).collect()
+    }
+}
+
+async fn ask_replicas(
     tiering: &Tiering,
-    namespace: NamespaceId,
-    backend: Backend,
+    request: &SettleRequest,
+    ranges: BTreeSet<RangeId>,
     deadline: Deadline,
 ) -> Result<(), Fault> {
-    let request = SettleRequest { backend, locations: vec![(namespace, 0)], all: true, removals: true };
-    ask_replicas(tiering, request, deadline).await
-}
-
-async fn ask_replicas(tiering: &Tiering, request: SettleRequest, deadline: Deadline) -> Result<(), Fault> {
-    let state = tiering.base.control.state();
-    let ranges: BTreeSet<usize> = match request.all || (request.removals && request.locations.is_empty()) {
-        true => (0..state.ranges.len()).collect(),
-        false => request.locations.iter().map(|(_, hash)| usize::from(state.range_of(*hash).0)).collect(),
-    };
-    let replicas = replicas_of(&state, tiering.base.control.node_id(), &ranges);
+    let control = &tiering.base.control;
+    let before = control.state();
+    let replicas: BTreeSet<_> = members_of(&before, &ranges).filter(|node| Some(*node) != control.node_id()).collect();
     if replicas.is_empty() {
         return Ok(());
     }
-    let request = encode(&request).map_err(|_| Fault::Malformed)?;
-    let ask = |replica| {
-        let (request, ranges) = (&request, &ranges);
-        async move {
-            while replicas_of(&tiering.base.control.state(), tiering.base.control.node_id(), ranges).contains(&replica)
-            {
-                if request_settle(tiering, replica, request, deadline).await {
-                    return Ok(());
-                }
-                if deadline.has_passed() {
-                    return Err(Fault::Unknown);
-                }
-                tokio::time::sleep(PAUSE).await;
+    let request = encode(request).map_err(|_| Fault::Malformed)?;
+    try_join_all(replicas.into_iter().map(|replica| ask_replica(tiering, replica, &request, &ranges, deadline)))
+        .await?;
+    // If a range was reset meanwhile, its replicas have confirmed without the records. The lease proves that this node would know.
+    let (has_lease, after) = (control.lease().holds_now(), control.state());
+    let resets = |state: &ClusterState, range| state.range(range).map(|record| record.resets);
+    let is_intact = has_lease && ranges.iter().all(|range| resets(&before, *range) == resets(&after, *range));
+    if is_intact { Ok(()) } else { Err(Fault::Unknown) }
+}
+
+/// Waits until a replica has confirmed the request, or has left all of `ranges`.
+async fn ask_replica(
+    tiering: &Tiering,
+    replica: NodeId,
+    request: &[u8],
+    ranges: &BTreeSet<RangeId>,
+    deadline: Deadline,
+) -> Result<(), Fault> {
+    let confirmed = async {
+        while !request_settle(tiering, replica, request, deadline).await {
+            if deadline.has_passed() {
+                return Err(Fault::Unknown);
             }
-            Ok(())
+            tokio::time::sleep(PAUSE).await;
         }
+        Ok(())
     };
-    try_join_all(replicas.into_iter().map(ask)).await.map(drop)
+    let excluded = async {
+        tokio::time::sleep(LATE_AFTER).await;
+        let ranges = Arc::new(ranges.clone());
+        tiering.settle_calls.late.lock().push((replica, Arc::downgrade(&ranges)));
+        let mut states = tiering.base.control.watch();
+        let left = states.wait_for(|state| members_of(state, &ranges).all(|node| node != replica));
+        left.await.map(drop).map_err(|_| Fault::Unknown)
+    };
+    tokio::select! {
+    biased;
+    result = confirmed => result,
+    result = excluded => result,
+    }
 }
 
 /// Keeps only the promotions whose pending members have all their records on disk. The others are checked again later.
@@ -119,21 +195,19 @@ pub(crate) async fn ready(tiering: &Tiering, changes: Vec<Change>) -> Vec<Change
     changes.into_iter().filter(|change| !late.contains(&change.member.node)).collect()
 }
 
-/// Returns the other in-sync and pending members of those of `ranges` that this node leads.
-fn replicas_of(state: &ClusterState, me: Option<NodeId>, ranges: &BTreeSet<usize>) -> BTreeSet<NodeId> {
-    let led = ranges.iter().filter_map(|range| state.ranges.get(*range)).filter(|record| record.primary == me);
-    let members = led.flat_map(|record| record.in_sync.iter().chain(&record.pending)).map(|member| member.node);
-    members.filter(|member| Some(*member) != me).collect()
+/// Returns the in-sync and pending members of `ranges`. A node occurs once for each of its ranges.
+fn members_of(state: &ClusterState, ranges: &BTreeSet<RangeId>) -> impl Iterator<Item = NodeId> {
+    let records = ranges.iter().filter_map(|range| state.range(*range));
+    records.flat_map(|record| record.in_sync.iter().chain(&record.pending)).map(|member| member.node)
 }
 
 /// Sends a `Settle` request to a replica and returns whether the replica confirmed it.
 async fn request_settle(tiering: &Tiering, replica: NodeId, request: &[u8], deadline: Deadline) -> bool {
     let state = tiering.base.control.state();
-    let (Some(connector), Some(record)) = (tiering.base.connector.get(), state.nodes.get(&replica)) else {
+    let (Some(callers), Some(record)) = (tiering.disk_callers(), state.nodes.get(&replica)) else {
         return false;
     };
-    let options = CallersOptions { cluster: state.cluster, from: tiering.base.control.node_id() };
-    let callers = tiering.settle_callers.0.get_or_init(|| Callers::new(options, connector.clone()));
+
     let caller = callers.to(&record.addresses.rpc, Channel::Data, Some(replica));
     match caller.call(Method::Settle, request, deadline).await {
         // A node of the previous release does not support `Settle` and could never confirm, so treat its `Unsupported`
@@ -144,44 +218,76 @@ async fn request_settle(tiering: &Tiering, replica: NodeId, request: &[u8], dead
 }
 
 pub(crate) async fn serve(tiering: &Tiering, body: &Bytes, deadline: Deadline) -> Result<Vec<u8>, Fault> {
-    let request: SettleRequest = decode(body).map_err(|_| Fault::Malformed)?;
+    settle(tiering, &decode(body).map_err(|_| Fault::Malformed)?, deadline).await?;
+    if deadline.has_passed() { Err(Fault::DeadlinePassed) } else { encode(&()).map_err(|_| Fault::Malformed) }
+}
+
+/// Brings this node's disks up to date, as far as the request asks.
+async fn settle(tiering: &Tiering, request: &SettleRequest, deadline: Deadline) -> Result<(), Fault> {
     let (engine, backend) = (tiering.engine().ok_or(Fault::NotFormed)?, request.backend);
-    let location = |(namespace, hash)| RecordLocation { namespace, backend, hash };
-    let is_whole_node = request.all && request.locations.is_empty();
-    let locations = match request.locations.first() {
-        Some((namespace, _)) if request.all => engine.unwritten_in(*namespace, backend),
-        _ => request.locations.into_iter().map(location).collect(),
-    };
-    // A failed disk write fails the request only if a write-behind value is missing from the journal, or if it may have
-    // been acknowledged from memory. Any other value may stay in memory until the disk accepts it.
-    let is_owed = |location: &RecordLocation| engine.lacks_journal(*location) || engine.needs_previous_row(*location);
-    if !write(tiering, engine, &locations, deadline).await && locations.iter().any(is_owed) {
-        return Err(Fault::Busy);
-    }
-    let (mut after, mut is_over) = (None, !is_whole_node);
-    while !is_over && !deadline.has_passed() {
-        let locations = engine.unwritten_locations(after, LOCATIONS_MAX);
-        after = locations.last().copied();
-        is_over = locations.is_empty();
-        if !write(tiering, engine, &locations, deadline).await {
-            if locations.iter().any(is_owed) {
-                return Err(Fault::Busy);
+    match request.locations.first() {
+        Some(&(namespace, _)) if request.all => {
+            write_owed(tiering, engine, &engine.unwritten_in(namespace, backend), deadline).await?;
+            removals::settled_in(tiering, namespace, backend, deadline).await
+        }
+        Some(_) => {
+            let locations: Vec<_> = request
+                .locations
+                .iter()
+                .map(|&(namespace, hash)| RecordLocation { namespace, backend, hash })
+                .collect();
+            write_owed(tiering, engine, &locations, deadline).await?;
+            let valueless: Vec<_> =
+                locations.iter().flat_map(|location| engine.valueless(*location, tiering.base.clock.now())).collect();
+            for records in valueless.chunks(FETCHES_MAX) {
+                let writes: Vec<_> =
+                    records.iter().map(|record| write_valueless(tiering, engine, record, deadline)).collect();
+                try_join_all(writes).await?;
             }
-            is_over = true;
+            removals::settled_at(tiering, backend, &locations, request.removals, deadline).await
+        }
+        None => {
+            if request.all {
+                write_all(tiering, engine, deadline).await?;
+            }
+            for (served, store) in tiering.stores.served() {
+                // Without `all`, this is the invalidation of an older release.
+                let is_asked_for = if request.all { !store.is_shared() } else { served == backend };
+                if is_asked_for {
+                    removals::settled(tiering, served, deadline).await?;
+                }
+            }
+            removals::settled(tiering, Rows::Journal, deadline).await
         }
     }
-    if is_whole_node {
-        // Other tasks may still be writing rows, each under its key's lock. Acquiring all key locks waits for them to
-        // finish.
-        drop(tiering.stores.lock_all().await);
+}
+
+async fn write_all(tiering: &Tiering, engine: &Engine, deadline: Deadline) -> Result<(), Fault> {
+    let mut after = None;
+    while !deadline.has_passed() {
+        let locations = engine.unwritten_locations(after, LOCATIONS_MAX);
+        after = locations.last().copied();
+        if locations.is_empty() || !write_owed(tiering, engine, &locations, deadline).await? {
+            break;
+        }
     }
-    let is_asked_for =
-        |(served, store): &(Backend, &Store)| !store.is_shared() && (is_whole_node || *served == backend);
-    for (served, _) in tiering.stores.served().filter(is_asked_for).filter(|_| request.removals) {
-        removals::settled(tiering, served, deadline).await?;
-    }
-    if request.removals {
-        removals::settled(tiering, Rows::Journal, deadline).await?;
-    }
-    if deadline.has_passed() { Err(Fault::DeadlinePassed) } else { encode(&()).map_err(|_| Fault::Malformed) }
+    // Other tasks may still be writing rows, each under its key's lock. Acquiring all key locks waits for them to finish.
+    drop(tiering.stores.lock_all().await);
+    Ok(())
+}
+
+/// Writes the rows at `locations`, and returns whether the disk took all of them.
+///
+/// # Errors
+/// `Busy` if a write-behind value is missing from the journal, or may have been acknowledged from memory. Any other value may
+/// stay in memory until the disk accepts it.
+async fn write_owed(
+    tiering: &Tiering,
+    engine: &Engine,
+    locations: &[RecordLocation],
+    deadline: Deadline,
+) -> Result<bool, Fault> {
+    let is_written = write(tiering, engine, locations, deadline).await;
+    let is_owed = |location: &RecordLocation| engine.lacks_journal(*location) || engine.needs_previous_row(*location);
+    if !is_written && locations.iter().any(is_owed) { Err(Fault::Busy) } else { Ok(is_written) }
 }

@@ -24,7 +24,11 @@ pub(in crate::tiering) async fn sweep_rows(
         (location, (RowKey { namespace: name.clone(), key: key.clone() }, *stamp))
     };
     let rows: Vec<_> = rows.iter().map(named).collect();
-    delete_orphans(tiering, (of, store), &rows, Engine::needs_previous_row, deadline).await
+    // A row stays until its successor is written, and a journal's row until the backend's older row is gone.
+    let is_spared = |engine: &Engine, location: RecordLocation| {
+        engine.is_unwritten(location) || engine.has_dropped(location.backend, location)
+    };
+    delete_orphans(tiering, (of, store), &rows, is_spared, deadline).await
 }
 
 /// Deletes the orphans among rows whose record locations are already known. Returns their number, or `None` on an
@@ -51,7 +55,12 @@ async fn delete_orphans(
     let _locks = tiering.stores.lock(rows.iter().map(|(location, _)| location.hash)).await;
     let is_orphan = |(location, (key, stamp)): &&(RecordLocation, (RowKey, Stamp))| {
         let is_named = match of {
-            Rows::Of(_) => engine.names_row(*location, &key.key, stamp.number),
+            Rows::Of(_) => engine.names_row_in_folder(
+                *location,
+                &key.key,
+                stamp.number,
+                crate::tiering::folder::is_separate(&key.namespace),
+            ),
             Rows::Journal => engine.names_journal_row(*location, &key.key, stamp.number),
         };
         stamp.cluster != cluster || !(is_named || is_spared(engine, *location))

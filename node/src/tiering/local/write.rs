@@ -116,9 +116,8 @@ async fn write_batch(
     for ((record, row), put) in std::mem::take(&mut in_flight.records).into_iter().zip(&rows).zip(puts) {
         let error = match put {
             Put::Stored => {
-                let is_needed =
-                    engine.settle(&record) || (record.in_tiers && engine.needs_previous_row(record.location));
-                if !is_needed {
+                // The row of a record that was overwritten meanwhile is the item's only one until the successor's is written.
+                if !engine.settle(&record) && !engine.is_unwritten(record.location) {
                     orphaned_rows.push((row.key.clone(), row.stamp));
                 }
                 continue;

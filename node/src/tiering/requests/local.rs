@@ -1,10 +1,10 @@
 //! Serves requests on a local backend. The engine executes them as it does in memory, and the rows are written
 //! afterwards.
 
-use ringhold_engine::{Executed, Outcome, RecordLocation, Rows};
+use ringhold_engine::{Executed, Outcome, RecordLocation};
 use ringhold_model::wire::{Action, Fault, PointOp};
 
-use super::{Serving, write_path::StaleRows};
+use super::Serving;
 use crate::tiering::{
     fault_of,
     local::{self, LocalKey},
@@ -35,16 +35,16 @@ impl Serving<'_> {
         } else {
             writing.await;
         }
-        self.wait_until_durable(ops, &mut outcomes, StaleRows::default()).await;
         outcomes
     }
 
     /// Waits until the writes would survive a restart of all nodes, that is, until their rows or journal entries are on
     /// the disks of all replicas. On failure, their outcomes become `Unknown`.
-    pub(super) async fn wait_until_durable(&self, ops: &[PointOp<'_>], outcomes: &mut [Outcome], stale: StaleRows) {
-        let (mut locations, mut is_removal) = (Vec::new(), stale.rows);
+    pub(super) async fn wait_until_durable(&self, ops: &[PointOp<'_>], outcomes: &mut [Outcome], leaves_row: bool) {
+        let (mut locations, mut is_removal) = (Vec::new(), leaves_row);
         let is_changed = |outcome: &Outcome| match outcome {
-            Outcome::Deleted { found } => *found || self.defers_rows,
+            Outcome::Deleted { found } => *found || leaves_row,
+            Outcome::Edited { .. } => leaves_row,
             outcome => has_row(outcome),
         };
         for (op, outcome) in ops.iter().zip(&*outcomes).filter(|(_, outcome)| is_changed(outcome)) {
@@ -60,17 +60,9 @@ impl Serving<'_> {
             if !is_written && locations.iter().any(|location| self.engine.is_unwritten(*location)) {
                 return Err(Fault::Unknown);
             }
-            if is_removal {
-                removals::settled(tiering, backend, self.deadline).await?;
-            }
-            if stale.journal { removals::settled(tiering, Rows::Journal, self.deadline).await } else { Ok(()) }
+            removals::settled_at(tiering, backend, &locations, is_removal, self.deadline).await
         };
-        let replicas = async {
-            if self.store.is_shared() && !self.engine.has_behind() {
-                return Ok(());
-            }
-            local::settled(tiering, backend, &locations, is_removal || stale.journal, self.deadline).await
-        };
+        let replicas = local::settled(tiering, backend, &locations, is_removal, self.deadline);
         if let (Err(_), _) | (_, Err(_)) = tokio::join!(here, replicas) {
             let changed = outcomes.iter_mut().filter(|outcome| is_changed(outcome));
             changed.for_each(|outcome| *outcome = Outcome::Failed(Fault::Unknown));

@@ -40,7 +40,7 @@ mod write;
 mod write_path;
 
 pub(crate) use self::page::{ExternalPage, Notes};
-use self::write_path::{StaleRows, WritePath};
+use self::write_path::WritePath;
 use super::Tiering;
 use crate::{
     execution::{Terms, slices},
@@ -158,7 +158,7 @@ impl Serving<'_> {
         let mut blocked = HashMap::new();
         // The indexes of writes that must be durable before the response. They are synced together at the end of the
         // request.
-        let (mut late, mut all_stale) = (Vec::new(), StaleRows::default());
+        let (mut late, mut any_leaves_row) = (Vec::new(), false);
         let mut rest = &self.request.ops[..];
         let mut superseded = self.engine.superseded(self.request);
         while let Some(first) = rest.first() {
@@ -171,11 +171,8 @@ impl Serving<'_> {
             let is_alone = blocked.contains_key(&first.hash) || !superseded.is_empty();
             let count = if is_alone { 1 } else { self.batch_len(rest, write_path, &blocked) };
             let (part, after) = rest.split_at(count);
-            let stale = if matches!(Class::of(&first.action), Class::Read | Class::Program) {
-                StaleRows::default()
-            } else {
-                self.stale(part, write_path)
-            };
+            let is_write = matches!(Class::of(&first.action), Class::Write | Class::Change);
+            let mut leaves_row = is_write && part.iter().any(|op| self.leaves_local_row(op, write_path));
             let mut done = match (Class::of(&first.action), write_path) {
                 _ if blocked.contains_key(&first.hash) => vec![Outcome::Failed(Fault::clone(&blocked[&first.hash]))],
                 (Class::Program, _) => self.execute_in_turn(part).await,
@@ -190,12 +187,15 @@ impl Serving<'_> {
             let is_early = write_path.is_behind()
                 && !self.write_through_if_full(part, write_path, &mut done).await
                 && self.may_acknowledge(part, &done);
-            if stale.is_any()
+            // Another request may have stored the key between the check above and this write.
+            leaves_row |= is_write && !write_path.is_behind() && part.iter().any(|op| self.has_dropped_local_row(op));
+            if leaves_row
+                || (write_path == WritePath::Disk && is_write)
                 || (write_path.is_behind() && !is_early)
                 || (write_path == WritePath::Tiers && !self.store.is_shared())
             {
                 late.extend(outcomes.len()..outcomes.len() + part.len());
-                all_stale = all_stale.and(stale);
+                any_leaves_row |= leaves_row;
             }
             blocked.extend(part.iter().zip(&done).filter_map(|(op, outcome)| match outcome {
                 Outcome::Failed(Fault::Unknown) => Some((op.hash, Fault::Busy)),
@@ -215,7 +215,7 @@ impl Serving<'_> {
             let ops: Vec<PointOp<'_>> = late.iter().map(|at| self.request.ops[*at].clone()).collect();
             let mut done: Vec<Outcome> =
                 late.iter().map(|at| std::mem::replace(&mut outcomes[*at], Outcome::Miss)).collect();
-            self.wait_until_durable(&ops, &mut done, all_stale).await;
+            self.wait_until_durable(&ops, &mut done, any_leaves_row).await;
             late.into_iter().zip(done).for_each(|(at, outcome)| outcomes[at] = outcome);
         }
         outcomes

@@ -3,7 +3,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use ringhold_engine::RecordLocation;
+use ringhold_engine::{RecordLocation, Rows};
 use ringhold_model::{
     FeatureLevel, Version,
     cluster::ClusterState,
@@ -32,27 +32,6 @@ pub(super) enum WritePath {
     Behind,
     /// Write-behind to a local backend: the value is cached in memory first, and each node then writes its row.
     LocalBehind,
-}
-
-/// The kinds of outdated rows that a write leaves behind. They must be removed separately, because the write does not
-/// overwrite them.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct StaleRows {
-    /// Whether an old row remains on this node's disk because the item's strategy changed, and with it the folder of
-    /// its row. This never applies to a shared backend, where the old row is removed before the write.
-    pub(super) rows: bool,
-    /// Whether an old row remains in the write-behind journals.
-    pub(super) journal: bool,
-}
-
-impl StaleRows {
-    pub(super) fn and(self, other: Self) -> Self {
-        Self { rows: self.rows || other.rows, journal: self.journal || other.journal }
-    }
-
-    pub(super) fn is_any(self) -> bool {
-        self.rows || self.journal
-    }
 }
 
 impl WritePath {
@@ -146,24 +125,35 @@ impl Serving<'_> {
     pub(super) fn leaves_row(&self, op: &PointOp<'_>) -> bool {
         self.engine.has_tiers()
             && self.store.can_rebuild_index()
-            && (self.is_in_tiers(op) == Some(true) || self.engine.has_dropped(self.request.backend, self.location(op)))
+            && (self.is_in_tiers(op) == Some(true) || self.engine.has_outdated_row(self.location(op)))
     }
 
-    /// Returns which kinds of outdated rows these writes leave behind for the caller to remove.
-    pub(super) fn stale(&self, ops: &[PointOp<'_>], write_path: WritePath) -> StaleRows {
-        if !self.engine.has_tiers() {
-            return StaleRows::default();
+    /// Returns whether the disks of the replicas may have a row of this key that the write does not overwrite. The write must
+    /// then wait until that row is gone.
+    pub(super) fn leaves_local_row(&self, op: &PointOp<'_>, write_path: WritePath) -> bool {
+        let (location, is_shared) = (self.location(op), self.store.is_shared());
+        if write_path == WritePath::Behind || !self.engine.has_had_local_rows(location.namespace, location.backend) {
+            return false;
         }
-        // Even a key without a record may still have the row of its previous value.
-        if self.defers_rows && ops.iter().any(|op| matches!(op.action, Action::Delete { .. })) {
-            return StaleRows { rows: true, journal: true };
-        }
-        let has_journal = self.engine.has_behind() && !write_path.is_behind();
-        let there = || ops.iter().filter_map(|op| self.is_in_tiers(op));
-        StaleRows {
-            rows: !self.store.is_shared() && there().any(|in_tiers| in_tiers != write_path.is_in_tiers()),
-            journal: has_journal && there().any(|in_tiers| in_tiers),
-        }
+        let is_left = match self.is_in_tiers(op) {
+            // Any write-behind item may still have its row in a journal.
+            Some(in_tiers) if is_shared => in_tiers,
+            Some(in_tiers) => in_tiers != write_path.is_in_tiers(),
+            // An earlier removal may have timed out before all disks had confirmed it.
+            None => {
+                matches!(op.action, Action::Delete { .. })
+                    || self.engine.is_dirty(location)
+                    || self.engine.is_unwritten(location)
+            }
+        };
+        // A retry finds the record that its first attempt has stored, and not the one that it has replaced.
+        is_left || self.request.retry || self.has_dropped_local_row(op)
+    }
+
+    /// Returns whether this node's disk has a row of this key that is waiting to be deleted.
+    pub(super) fn has_dropped_local_row(&self, op: &PointOp<'_>) -> bool {
+        let rows = if self.store.is_shared() { Rows::Journal } else { self.request.backend.into() };
+        self.engine.has_dropped(rows, self.location(op))
     }
 
     pub(super) fn location(&self, op: &PointOp<'_>) -> RecordLocation {

@@ -1,6 +1,9 @@
 //! Queues orphaned rows, which no record refers to any more, for deletion from their backends.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::{
+    collections::{BTreeSet, VecDeque},
+    ops::RangeInclusive,
+};
 
 use parking_lot::{Mutex, MutexGuard};
 use ringhold_model::{Version, config::Backend};
@@ -81,7 +84,13 @@ pub(crate) struct Queue {
 impl Dropped {
     /// Whether a row at this location is still waiting to be deleted.
     pub(crate) fn has(&self, of: impl Into<Rows>, location: RecordLocation) -> bool {
-        self.of(of).locations.range((location, 0)..).next().is_some_and(|(there, _)| *there == location)
+        self.has_in(of, &(location..=location), u64::MAX)
+    }
+
+    /// Whether a row at these locations, with a sequence number below `before`, is still waiting to be deleted.
+    pub(crate) fn has_in(&self, of: impl Into<Rows>, locations: &RangeInclusive<RecordLocation>, before: u64) -> bool {
+        let rows = (*locations.start(), 0)..=(*locations.end(), u64::MAX);
+        self.of(of).locations.range(rows).any(|(_, number)| *number < before)
     }
 
     pub(crate) fn of(&self, rows: impl Into<Rows>) -> MutexGuard<'_, Queue> {

@@ -25,6 +25,9 @@ pub(crate) struct Local {
     /// The locations of records that arrived with their value and have not been written to disk yet. There is at most
     /// one entry per record. The lock may be taken while a shard is locked.
     pub unwritten: Mutex<BTreeSet<RecordLocation>>,
+    /// The locations of write-through records that arrived without their value, because their primary had no room for it.
+    /// The lock may be taken while a shard is locked.
+    pub valueless: Mutex<BTreeSet<RecordLocation>>,
     /// Whether any namespace has ever had `write_behind_ack=memory`. It is set before that view is published.
     pub has_deferred: AtomicBool,
 }
@@ -38,6 +41,7 @@ impl Local {
             run: Epoch(run.0),
             last_row: AtomicU64::new(0),
             unwritten: Mutex::default(),
+            valueless: Mutex::default(),
             has_deferred: AtomicBool::new(false),
         }
     }

@@ -6,6 +6,8 @@
 //! - `dropped`: rows to delete.
 //! - `loads`: values to read from this node's disk in order to fill a replica.
 
+use std::sync::atomic::AtomicBool;
+
 use ringhold_model::{NamespaceId, config::Backend};
 
 pub(crate) mod dirty;
@@ -25,4 +27,13 @@ pub struct RecordLocation {
     pub backend: Backend,
     /// The hash of the namespace and key.
     pub hash: u64,
+}
+
+/// The kinds of rows that the records of a space have had since the node started. A flag is set under the lock of the
+/// record's shard, so whoever has seen the record sees the flag.
+#[derive(Debug, Default)]
+pub(crate) struct SeenRows {
+    pub any: AtomicBool,
+    /// Rows on the nodes' own disks, in a local backend or a journal.
+    pub local: AtomicBool,
 }
