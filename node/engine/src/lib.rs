@@ -68,7 +68,10 @@ pub use self::{
         turns::Queued,
         work::Place,
     },
-    records::{Block, DroppedRow, Reason, RecordLocation, Rows, STUB_BYTES, WantedRow, charge, free_spare_blocks},
+    records::{
+        Block, DroppedRow, PLACEHOLDER_TAG, Reason, RecordLocation, Rows, STUB_BYTES, WantedRow, charge,
+        free_spare_blocks,
+    },
     replication::batch::{Batch, EncodedBatch, GatherLimits},
     saved::{Loader, SavedPart, SavedRange},
     table::{

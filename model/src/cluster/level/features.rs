@@ -182,7 +182,7 @@ const HEADLINES: [&str; FeatureLevel::CURRENT.0 as usize] = [
     "transactions, lists, backups",
     "warm restarts, field TTLs, the configuration history",
     "maintenance mode, faster listings without a total, catching up without a full fill, the full check for outdated data folders, warnings about lost items after a restart, 128 tags per item, write-behind from memory, dictionary compression",
-    "the check for outdated data folders of nodes that are down during a change of configuration",
+    "the check for outdated data folders of nodes that are down during a change of configuration, keeping stored items when a node is late after a power cut, keeping track of rows whose encryption key is missing",
 ];
 
 impl FeatureLevel {
@@ -219,4 +219,8 @@ impl FeatureLevel {
 impl FeatureLevel {
     /// A change of configuration keeps the start tokens.
     pub const LASTING_START_TOKENS: Self = Self::V6;
+    /// The rebuild of an index gives a placeholder to each row whose encryption key is missing.
+    pub const PLACEHOLDERS: Self = Self::V6;
+    /// A restarted node with rows waits for the absent members of its ranges (rule C10).
+    pub const LATE_MEMBERS: Self = Self::V6;
 }

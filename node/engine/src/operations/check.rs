@@ -40,7 +40,8 @@ pub(crate) fn check_new_record(context: &RequestContext<'_>, key: &str, record: 
         }
         return members(record.value).flatten().try_for_each(|member| check_member(context.info, &member));
     }
-    context.info.allowance.as_ref().map_or(Ok(()), |allowance| allowance.check_value(record.size()))
+    let allowance = context.info.allowance.as_ref().filter(|_| !context.ignores_quota);
+    allowance.map_or(Ok(()), |allowance| allowance.check_value(record.size()))
 }
 
 /// Validates a change to a structure's members.

@@ -27,6 +27,8 @@ pub(crate) struct RequestContext<'a> {
     pub(crate) stub_write: Option<&'a StubWrite<'a>>,
     /// Whether the request comes from `Engine::restore`, which needs no lease and no replicas.
     pub(crate) is_restored: bool,
+    /// Whether the items have been stored before, so that no quota may refuse them.
+    pub(crate) ignores_quota: bool,
     pub(crate) retry: bool,
     pub(crate) any_replica: bool,
     /// The minimum number of in-sync replicas that a write needs.
@@ -83,6 +85,7 @@ impl<'a> RequestContext<'a> {
             now,
             stub_write: None,
             is_restored: false,
+            ignores_quota: false,
             retry: request.retry,
             any_replica: request.any_copy,
             replicas_min: view.min_in_sync,

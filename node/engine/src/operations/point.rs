@@ -11,6 +11,7 @@ use crate::table::{Engine, Executed, Now, Outcome, Turn};
 struct Mode<'a> {
     stub_write: Option<&'a StubWrite<'a>>,
     is_restored: bool,
+    ignores_quota: bool,
     turn: Option<Turn>,
 }
 
@@ -40,17 +41,28 @@ impl Engine {
     /// replica count, because no client can see them yet. The caller must ensure that their ranges have no other
     /// member, so that the writes need no replication.
     pub fn restore(&self, request: &PointRequest<'_>, now: Now) -> Vec<Outcome> {
-        self.run(request, Mode { is_restored: true, ..Mode::default() }, now).outcomes
+        self.run(request, Mode { is_restored: true, ignores_quota: true, ..Mode::default() }, now).outcomes
+    }
+
+    /// Like [`Engine::execute`], for writes of items that are stored already. They obey the node's limits, but no quota.
+    pub fn execute_without_quota(&self, request: &PointRequest<'_>, now: Now) -> Executed {
+        self.run(request, Mode { ignores_quota: true, ..Mode::default() }, now)
     }
 
     fn run(&self, request: &PointRequest<'_>, mode: Mode<'_>, now: Now) -> Executed {
-        let Mode { stub_write, is_restored, turn } = mode;
+        let Mode { stub_write, is_restored, ignores_quota, turn } = mode;
         let view = self.view.load();
         let Some(info) = view.space(request.namespace, request.backend) else {
             let outcomes = request.ops.iter().map(|_| Outcome::Failed(Fault::UnknownNamespace)).collect();
             return Executed { outcomes, commit: None };
         };
-        let context = RequestContext { stub_write, is_restored, turn, ..RequestContext::of(request, &view, info, now) };
+        let context = RequestContext {
+            stub_write,
+            is_restored,
+            ignores_quota,
+            turn,
+            ..RequestContext::of(request, &view, info, now)
+        };
         let mut execution = Execution::default();
         let commit = self.continue_request(&context, request, &mut execution, &|| false).commit;
         Executed { outcomes: execution.outcomes, commit }

@@ -106,7 +106,7 @@ impl Engine {
         // Take the limits from the shard, not from the request's view, because the namespace's config may have changed
         // since.
         let space = shard.space(&self.shared, context.info);
-        if let Some(allowance) = space.allowance.as_ref().filter(|_| growth.needs_quota) {
+        if let Some(allowance) = space.allowance.as_ref().filter(|_| growth.needs_quota && !context.ignores_quota) {
             allowance.check_room(keys, bytes)?;
         }
         let pool = growth.pool(space);

@@ -25,6 +25,9 @@ impl Shared {
         if in_tiers {
             self.has_tiers.store(true, Relaxed);
         }
+        if block.is_placeholder() {
+            self.has_placeholders.store(true, Relaxed);
+        }
         let location = RecordLocation { namespace: info.namespace, backend: info.backend, hash };
         let is_dirty = block.is_dirty();
         if is_dirty {
@@ -62,12 +65,14 @@ impl Shared {
 impl Shard {
     /// Queues the rows of a removed record for deletion. Each node deletes those on its own disk, and the primary those in
     /// shared backends. The replicas do that too if the primary's death must not leave the row behind.
+    ///
+    /// A cleared record has no `reason`. Nobody waits for its rows, because they carry their old generation.
     pub(crate) fn drop_row(
         &self,
         shared: &Shared,
         (number, hash): (u16, u64),
         block: &Block,
-        (reason, after): (Reason, u64),
+        (reason, after): (Option<Reason>, u64),
     ) {
         let Some(space) = &self.spaces[usize::from(number)] else { return };
         let (namespace, backend) = (space.namespace, space.backend);
@@ -78,11 +83,12 @@ impl Shard {
         let location = RecordLocation { namespace, backend, hash };
         // A row normally expires with its record. But if this record's row was never written, the key's previous row
         // is still there, and a later delete or invalidation must wait until it is gone.
-        let leaves_previous_row =
-            reason == Reason::Expired && (block.is_dirty() || shared.local.is_unwritten(location));
-        let reason = if leaves_previous_row { Reason::Deleted } else { reason };
+        let reason = match reason {
+            Some(Reason::Expired) if block.is_dirty() || shared.local.is_unwritten(location) => Reason::Deleted,
+            reason => reason.unwrap_or(Reason::Expired),
+        };
         let is_local = if block.is_in_tiers() { shared.local.has_tiers(backend) } else { shared.local.has(backend) };
-        let is_for_replicas = block.is_dirty() || reason == Reason::Invalidated;
+        let is_for_replicas = (block.is_dirty() && reason.needs_row_deleted()) || reason == Reason::Invalidated;
         let is_mine = || {
             reason != Reason::Wiped && (is_for_replicas || self.parts[self.part_index(shared, hash)].range.is_primary())
         };
@@ -106,7 +112,7 @@ impl Shard {
         if shared.has_tiers.load(Relaxed) && old.is_in_tiers() != new.is_in_tiers() {
             let backend = self.spaces[usize::from(location.0)].as_ref().map(|space| space.backend);
             if backend.is_some_and(|backend| backend == Backend::Memory || shared.local.has(backend)) {
-                self.drop_row(shared, location, old, (Reason::Deleted, new.version().seq));
+                self.drop_row(shared, location, old, (Some(Reason::Deleted), new.version().seq));
             }
         }
     }

@@ -1,9 +1,14 @@
 //! The queue of orphaned rows, which no record refers to any more and which the node must delete from their backends.
 
-use std::ops::RangeInclusive;
+use std::{ops::RangeInclusive, sync::atomic::Ordering::Relaxed};
+
+use ringhold_model::{
+    value::{Kind, Stub},
+    wire::NewRecord,
+};
 
 use crate::{
-    records::{DroppedRow, RecordLocation, Rows},
+    records::{Block, DroppedRow, Reason, RecordLocation, Rows},
     table::Engine,
 };
 
@@ -31,6 +36,20 @@ impl Engine {
         });
         self.shared.dropped.of(of).rows.extend(still_visible);
         deletable
+    }
+
+    /// Queues a row on this node's disk that gets no record after a restart, so that later removals wait for it. A row of the
+    /// journal takes the backend's older row with it.
+    pub fn discard_row(&self, location: RecordLocation, key: &str, stub: Stub) {
+        let (shared, view) = (&self.shared, self.view.load());
+        let block = Block::build(key, &NewRecord { form: stub.into(), ..NewRecord::new(b"0", Kind::Json) }, 0);
+        let Some((info, block)) = view.space(location.namespace, location.backend).zip(block) else { return };
+        shared.note_row(info, &block);
+        shared.has_tiers.fetch_or(block.is_in_tiers(), Relaxed);
+        shared.queue_orphan(location.backend.into(), location, (&block, stub.stamp), (Reason::Deleted, 0));
+        if block.is_dirty() {
+            shared.queue_orphan(Rows::Journal, location, (&block, stub.stamp), (Reason::Evicted, 0));
+        }
     }
 
     /// Records that these rows have been deleted from the backend.

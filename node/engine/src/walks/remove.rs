@@ -1,6 +1,6 @@
 //! Removes many records at once: by tag, by pattern, or after a clear.
 
-use std::{collections::BTreeSet, ops::ControlFlow};
+use std::{collections::BTreeSet, ops::ControlFlow, sync::atomic::Ordering::Relaxed};
 
 use parking_lot::MutexGuard;
 use ringhold_model::{
@@ -11,7 +11,7 @@ use ringhold_model::{
 
 use super::selection::{SLOTS_PER_LOCK, Selected, Stop, WalkLimits};
 use crate::{
-    records::{Reason, Rows},
+    records::{PLACEHOLDER_TAG, Reason, Rows},
     table::{Commit, CommitOutcome, Engine, Now, PinnedSlots, Shard, Shared},
 };
 
@@ -115,6 +115,12 @@ impl Engine {
         self.shared.invalidations.record(selected.info.number, &request.tags);
         let mut sweep = Sweep { origin: client.map(|client| (client, request)), ..Sweep::default() };
         sweep.is_step = selected.is_step();
+        // A placeholder's item may have any tag.
+        let widened = (!request.tags.is_empty() && self.shared.has_placeholders.load(Relaxed)).then(|| RemoveRequest {
+            selection: request.selection.clone(),
+            tags: request.tags.iter().copied().chain([PLACEHOLDER_TAG]).collect(),
+        });
+        let request = widened.as_ref().unwrap_or(request);
         self.each_shard(&mut selected, |number, selected| {
             if selected.check_stop().is_break() || self.remove_in(number, request, selected, &mut sweep, now).is_break()
             {

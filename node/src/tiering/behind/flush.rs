@@ -216,7 +216,7 @@ fn rewrite_with_new_stamp(tiering: &Tiering, engine: &Engine, record: &Unwritten
     let request = tiering.stores.operations.request(state.applied, space, operation.lowest_open, ops);
     // The result is ignored. If the record does not get its new stamp, its next flush is rejected again and repeats
     // this call.
-    drop(engine.execute(&request, now));
+    drop(engine.execute_without_quota(&request, now));
 }
 
 /// Waits, before the node stops, until the write-behind items of the ranges that it leads are flushed. Gives up if the

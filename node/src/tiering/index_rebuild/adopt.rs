@@ -5,24 +5,40 @@ use ringhold_backends::{
     error::Error,
     row::{Envelope, Home, RowKey, Stamp, is_tombstone},
 };
-use ringhold_engine::{Executed, Now, Outcome, RecordLocation};
+use ringhold_engine::{Executed, Now, Outcome, PLACEHOLDER_TAG, RecordLocation};
 use ringhold_model::{
-    MembershipId, NamespaceId,
-    config::Backend,
-    value::{Form, Stub, Tier},
+    FeatureLevel, MembershipId, NamespaceId, Version,
+    config::{Backend, Strategy},
+    value::{Form, Kind, Stub, Tier},
     wire::{Action, Condition, Fault, History, NewRecord, PointOp, Ttl},
 };
 use ringhold_rpc::Deadline;
 
 use super::{IncompleteRanges, Index};
-use crate::tiering::stores::fault_of;
+use crate::tiering::{form::is_corrupt, stores::fault_of};
 
 /// A key with its hash.
 pub(crate) type Key<'a> = (u64, &'a str);
 
+/// A key that has no real stub.
+struct Lacking<'a> {
+    op: PointOp<'a>,
+    row: RowKey,
+    /// The version of the key's placeholder, if it has one.
+    placeholder: Option<Version>,
+}
+
+/// What the backend holds for a key.
+enum Found<'a> {
+    Item(Box<Envelope<'a>>, Stub),
+    /// A row whose encryption key is missing.
+    Sealed(Stub),
+    Nothing,
+}
+
 impl Index<'_> {
     /// Creates the missing stubs of `keys` from their rows in the backend. Only keys in the `incomplete` ranges, whose
-    /// stubs are still being rebuilt, are looked up. Returns the number of new stubs.
+    /// stubs are still being rebuilt, are looked up. Placeholders count as missing. Returns the number of new stubs.
     ///
     /// The keys must be distinct, and the caller must hold their locks.
     ///
@@ -35,75 +51,127 @@ impl Index<'_> {
         incomplete: &IncompleteRanges,
         deadline: Deadline,
     ) -> Result<u64, Fault> {
-        let space = (namespace, self.backend);
+        let lacking = self.lacking(namespace, keys, incomplete)?;
+        if lacking.is_empty() {
+            return Ok(0);
+        }
+        let names: Vec<RowKey> = lacking.iter().map(|lacking| lacking.row.clone()).collect();
+        let stored =
+            self.store.get_encoded(&names, deadline).await.map_err(|error| fault_of(self.backend, error, false))?;
+        let decode =
+            |(name, body): (&RowKey, &Option<Bytes>)| Some(self.tiering.stores.codec.decode(name, body.clone()?));
+        let decoded: Vec<_> = names.iter().zip(&stored).map(decode).collect();
+        let mut changes = Vec::new();
+        for ((lacking, stored), decoded) in lacking.into_iter().zip(&stored).zip(&decoded) {
+            let row = stored.as_ref().zip(decoded.as_ref());
+            match (
+                row.and_then(|row| self.examine(namespace, lacking.op.hash, row)).unwrap_or(Found::Nothing),
+                lacking.placeholder,
+            ) {
+                (Found::Sealed(_), Some(_)) | (Found::Nothing, None) => {}
+                (found, _) => changes.push((lacking, found)),
+            }
+        }
+        self.apply(namespace, &changes, deadline).await
+    }
+
+    /// Returns those of `keys` whose rows must be looked up.
+    fn lacking<'k>(
+        &self,
+        namespace: NamespaceId,
+        keys: &[Key<'k>],
+        incomplete: &IncompleteRanges,
+    ) -> Result<Vec<Lacking<'k>>, Fault> {
+        let folder = self.folder(&self.tiering.stores.name_of(namespace, &self.state).ok_or(Fault::UnknownNamespace)?);
         let peek = |&(hash, key)| {
             let epoch = incomplete.get(&self.state.range_of(hash)).copied()?;
             Some(PointOp { hash, epoch, key, action: Action::Peek })
         };
-        let keys: Vec<PointOp<'_>> = keys.iter().filter_map(peek).collect();
-        let mut lacking = Vec::new();
-        for (op, outcome) in keys.iter().zip(self.execute(space, 0, keys.clone()).outcomes) {
-            match outcome {
-                Outcome::Miss => lacking.push(op),
+        let (ops, mut lacking): (Vec<_>, _) = (keys.iter().filter_map(peek).collect(), Vec::new());
+        let outcomes = self.execute((namespace, self.backend), 0, ops.clone()).outcomes;
+        for (op, outcome) in ops.into_iter().zip(outcomes) {
+            let location = RecordLocation { namespace, backend: self.backend, hash: op.hash };
+            let placeholder = match outcome {
+                Outcome::Miss if !self.engine.has_outdated_row(location) => None,
+                Outcome::Hit(item) if item.block.is_placeholder() => Some(item.block.version()),
                 Outcome::Failed(fault) => return Err(fault),
-                _ => {}
-            }
+                _ => continue,
+            };
+            lacking.push(Lacking { row: RowKey { namespace: folder.clone(), key: op.key.into() }, op, placeholder });
         }
-        let name = self.tiering.stores.name_of(namespace, &self.state).ok_or(Fault::UnknownNamespace)?;
-        let name = self.folder(&name);
-        let names: Vec<RowKey> =
-            lacking.iter().map(|op| RowKey { namespace: name.clone(), key: op.key.into() }).collect();
-        if names.is_empty() {
-            return Ok(0);
-        }
-        let mut found: Vec<(&PointOp<'_>, Bytes)> = Vec::new();
-        for (op, body) in lacking.into_iter().zip(self.store.get_each(&names, deadline).await) {
-            match body {
-                Ok(body) => found.extend(body.map(|body| (op, body))),
-                Err(Error::Unreadable(why)) => {
-                    tracing::error!(backend = %space.1, why, "an item that cannot be read is left out after a restart of all nodes");
-                }
-                Err(error) => return Err(fault_of(space.1, error, false)),
-            }
-        }
-        self.insert_stubs(space.0, &found).await
+        Ok(lacking)
     }
 
-    async fn insert_stubs(&self, namespace: NamespaceId, found: &[(&PointOp<'_>, Bytes)]) -> Result<u64, Fault> {
-        let now = self.tiering.base.clock.now();
-        let stub = |row: &Envelope<'_>, stamp: Stamp| {
-            // A write-through or write-behind item also starts as a stub. Its value is loaded into memory on its first
-            // read.
-            let in_tiers =
-                self.backend == Backend::Memory || row.strategy.is_some_and(|strategy| strategy.is_in_tiers());
-            let tier = if in_tiers { Tier::Both } else { Tier::Backend };
-            Some(Stub { stamp: stamp.number, size: row.plain()?.len() as u64, tier })
+    /// Classifies a row, given as it is stored and as it was decoded. Returns `None` if it belongs to no item.
+    fn examine<'b>(
+        &self,
+        namespace: NamespaceId,
+        hash: u64,
+        (stored, decoded): (&Bytes, &'b Result<Bytes, Error>),
+    ) -> Option<Found<'b>> {
+        // A write-through or write-behind item also starts as a stub. Its value is loaded into memory on its first read.
+        let stub = |stamp: Stamp, size: usize, strategy: Option<Strategy>| {
+            let in_tiers = self.backend == Backend::Memory || strategy.is_some_and(|strategy| strategy.is_in_tiers());
+            Stub { stamp: stamp.number, size: size as u64, tier: if in_tiers { Tier::Both } else { Tier::Backend } }
         };
-        let rows = found.iter().filter_map(|(op, body)| Some((*op, self.current(namespace, op.hash, body, now)?)));
-        let rows: Vec<_> = rows.filter_map(|(op, (row, stamp))| Some((op, stub(&row, stamp)?, row))).collect();
-        let operations: Vec<_> = rows.iter().map(|_| self.tiering.stores.operations.begin()).collect();
+        match decoded {
+            Ok(body) => {
+                let (row, stamp) = self.current(namespace, hash, body, self.tiering.base.clock.now())?;
+                let stub = stub(stamp, row.plain()?.len(), row.strategy);
+                Some(Found::Item(Box::new(row), stub))
+            }
+            Err(Error::Unreadable(why)) if !is_corrupt(why) && self.state.level >= FeatureLevel::PLACEHOLDERS => {
+                let stamp = Stamp::of(stored).filter(|stamp| stamp.cluster == self.state.cluster)?;
+                // A write-through stub takes the least room, because only cached values count towards the limits.
+                Some(Found::Sealed(stub(stamp, stored.len(), Some(Strategy::WriteThrough))))
+            }
+            Err(why) => {
+                tracing::error!(backend = %self.backend, %why, "an item that cannot be read is left out after a restart of all nodes");
+                None
+            }
+        }
+    }
+
+    /// Stores stubs and placeholders, and removes the placeholders that stand for no item. Returns the number of stored records.
+    async fn apply(
+        &self,
+        namespace: NamespaceId,
+        changes: &[(Lacking<'_>, Found<'_>)],
+        deadline: Deadline,
+    ) -> Result<u64, Fault> {
+        let now = self.tiering.base.clock.now();
+        let operations: Vec<_> = changes.iter().map(|_| self.tiering.stores.operations.begin()).collect();
         let Some(first) = operations.first() else { return Ok(0) };
-        let ops = rows
-            .iter()
-            .zip(&operations)
-            .map(|((op, stub, row), operation)| {
-                let record = record_of(row, ((*stub).into(), &[]), vec![Condition::Absent], now);
-                PointOp { action: Action::Set { n: operation.n, record }, ..(*op).clone() }
-            })
-            .collect();
+        let mut ops = Vec::new();
+        for ((lacking, found), n) in changes.iter().zip(operations.iter().map(|operation| operation.n)) {
+            let when = vec![lacking.placeholder.map_or(Condition::Absent, |version| Condition::OneOf(vec![version]))];
+            let action = match found {
+                Found::Item(row, stub) => Action::Set { n, record: record_of(row, ((*stub).into(), &[]), when, now) },
+                Found::Sealed(stub) => Action::Set { n, record: placeholder(*stub, when) },
+                Found::Nothing => Action::Delete { n, when },
+            };
+            ops.push(PointOp { action, ..lacking.op.clone() });
+        }
         let Executed { mut outcomes, commit } = self.execute((namespace, self.backend), first.lowest_open, ops);
         if let Some(commit) = commit {
             commit.await.settle(&mut outcomes);
         }
-        let mut count = 0;
-        for outcome in outcomes {
-            match outcome {
-                Outcome::Failed(fault) if fault.is_retryable() || matches!(fault, Fault::Unknown) => return Err(fault),
-                Outcome::Stored { .. } => count += 1,
-                // No stub was stored, for example because there is no room for it. That is not an error: the item
-                // counts as evicted.
+        let (mut count, mut refused) = (0, Vec::new());
+        for (outcome, (lacking, found)) in outcomes.into_iter().zip(changes) {
+            match (outcome, found) {
+                (Outcome::Failed(fault), _) if fault.is_retryable() || matches!(fault, Fault::Unknown) => {
+                    return Err(fault);
+                }
+                (Outcome::Stored { .. }, _) => count += 1,
+                // The item does not fit, and counts as evicted. Its row must go, because no removal would find it.
+                (Outcome::Failed(Fault::TooLarge { .. }), Found::Item(_, stub) | Found::Sealed(stub)) => {
+                    refused.push((lacking.row.clone(), Stamp { cluster: self.state.cluster, number: stub.stamp }));
+                }
                 _ => {}
             }
+        }
+        if self.store.remove(&refused, deadline).await.map_err(|error| fault_of(self.backend, error, false))? > 0 {
+            tracing::error!(backend = %self.backend, items = refused.len(), "removed stored items that exceed this node's limits");
         }
         Ok(count)
     }
@@ -126,6 +194,17 @@ impl Index<'_> {
     }
 }
 
+fn placeholder(stub: Stub, when: Vec<Condition>) -> NewRecord<'static> {
+    NewRecord {
+        tags: vec![PLACEHOLDER_TAG],
+        form: stub.into(),
+        strategy: Some(Strategy::WriteThrough),
+        ttl: Ttl::Never,
+        when,
+        ..NewRecord::new(&[], Kind::Json)
+    }
+}
+
 /// Builds the record for a row. `value` is the part of the value that is kept in memory, which is empty for a plain
 /// stub.
 pub(crate) fn record_of<'a>(
@@ -139,7 +218,7 @@ pub(crate) fn record_of<'a>(
         tags: row.tags.iter().map(AsRef::as_ref).collect(),
         form,
         strategy: row.strategy,
-        ttl: row.expires_at_ms.map_or(Ttl::Never, |at| Ttl::Millis(at.saturating_sub(now.wall_ms).max(1))),
+        ttl: row.expires_at_ms.map_or(Ttl::Never, |at| Ttl::Millis(at.saturating_sub(now.wall_ms))),
         history: Some(History { created_at_ms: row.created_at_ms, accessed_at_ms: now.wall_ms, access_count: 0 }),
         when,
         ..NewRecord::new(value, row.data_type)

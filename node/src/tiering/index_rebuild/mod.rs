@@ -11,9 +11,10 @@
 //! records its space's generation. A backend that cannot list its keys is not rebuilt at all, because an invalidation
 //! by tag or pattern would miss the items that are not yet indexed.
 //!
-//! Reading order: this file → `adopt` → `scan`.
+//! Reading order: this file → `adopt` → `scan` → `placeholders`.
 
 mod adopt;
+mod placeholders;
 mod scan;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -31,7 +32,7 @@ use ringhold_rpc::Deadline;
 
 pub(crate) use self::adopt::record_of;
 pub(crate) use self::scan::record_tiers;
-pub(super) use self::scan::run;
+
 use super::{Tiering, store::Store};
 
 /// Maximum time that a request waits for the rebuild. It then fails and can be retried.
@@ -182,8 +183,13 @@ impl<'a> Index<'a> {
     /// Executes internal operations of this node in the engine.
     fn execute(&self, space: (NamespaceId, Backend), lowest_open: u64, ops: Vec<PointOp<'_>>) -> Executed {
         let request = self.tiering.stores.operations.request(self.state.applied, space, lowest_open, ops);
-        self.engine.execute(&request, self.tiering.base.clock.now())
+        self.engine.execute_without_quota(&request, self.tiering.base.clock.now())
     }
+}
+
+/// Keeps a backend's index complete until the future is dropped.
+pub(super) async fn run(tiering: &Tiering, served: (Backend, &Store)) {
+    tokio::join!(scan::run(tiering, served), placeholders::run(tiering, served.0));
 }
 
 /// Waits until a backend's index is complete in all ranges that this node leads.

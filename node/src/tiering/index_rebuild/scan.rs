@@ -26,7 +26,7 @@ const ROWS_MAX: usize = 32;
 /// Maximum number of concurrent reads.
 const READS: usize = 4;
 
-pub(in crate::tiering) async fn run(tiering: &Tiering, (backend, store): (Backend, &Store)) {
+pub(super) async fn run(tiering: &Tiering, (backend, store): (Backend, &Store)) {
     let mut last_complete: Option<(u64, Instant)> = None;
     loop {
         tiering.base.pace.next(POLL_INTERVAL).await;
@@ -149,7 +149,7 @@ impl Index<'_> {
         }
     }
 
-    async fn adopt_with_retries(
+    pub(super) async fn adopt_with_retries(
         &self,
         namespace: NamespaceId,
         mut keys: &[Key<'_>],

@@ -127,6 +127,8 @@ impl Disks {
             let mut alone = state.clone();
             inherited.keys().for_each(|range| alone.ranges[usize::from(range.0)].pending = None);
             engine.apply_view(&alone, me, tiering.base.clock.now());
+            // Some restored rows are written again at once, and must stay encrypted.
+            tiering.stores.codec.apply_state(state, engine);
             let leftovers = leftovers.into_iter().flatten();
             let items: u64 = leftovers.map(|leftovers| leftovers.restore((tiering, engine), &alone, &inherited)).sum();
             tracing::info!(

@@ -20,7 +20,11 @@ use ringhold_rpc::Deadline;
 use serde_json::value::RawValue;
 
 use super::ledger::{Ledger, had_tiers};
-use crate::tiering::{Store, Stores, Tiering, index_rebuild::record_of};
+use crate::tiering::{
+    Store, Stores, Tiering,
+    form::{is_corrupt, row_fingerprint},
+    index_rebuild::record_of,
+};
 
 /// Number of rows that are read or restored in one batch.
 const ROWS_MAX: usize = 64;
@@ -34,6 +38,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 pub(crate) struct LeftoverRows {
     pub(super) ledger: Ledger,
     rows: Vec<LeftoverRow>,
+    pub(super) sealed: Vec<SealedRow>,
 }
 
 /// A row found on disk. Its value is omitted if the engine will keep only a stub for it.
@@ -44,8 +49,28 @@ struct LeftoverRow {
     /// Where the value was stored: on disk only, in memory and on disk, or in the write-behind journal.
     tier: Tier,
     stamp: Stamp,
+    created_at_ms: u64,
     size: usize,
     body: Bytes,
+}
+
+/// A row that was encrypted with a key that this node lacks.
+#[derive(Clone, Debug)]
+pub(super) struct SealedRow {
+    pub(super) space: (Arc<str>, Backend),
+    key: Box<str>,
+    tier: Tier,
+    stamp: Stamp,
+    /// The fingerprint of the encryption key.
+    pub(super) fingerprint: u32,
+}
+
+impl SealedRow {
+    /// Returns the location of the row's item, unless the row belongs to another cluster or its namespace is gone.
+    pub(super) fn location(&self, state: &ClusterState) -> Option<RecordLocation> {
+        let namespace = state.namespace_id(&self.space.0).filter(|_| self.stamp.cluster == state.cluster)?;
+        Some(RecordLocation { namespace, backend: self.space.1, hash: key_hash(state.hash_seed, namespace, &self.key) })
+    }
 }
 
 impl LeftoverRows {
@@ -87,7 +112,7 @@ impl LeftoverRows {
 
     async fn read_one(stores: &Stores, store: &Store) -> Result<Option<Self>, Error> {
         let Some(ledger) = Ledger::read(store, Deadline::after(CALL_TIMEOUT)).await? else { return Ok(None) };
-        let mut rows = Vec::new();
+        let mut found = Self { ledger: ledger.clone(), rows: Vec::new(), sealed: Vec::new() };
         for name in &ledger.namespaces {
             let namespace = Arc::<str>::from(name.as_str());
             for (backend, folder) in stores.folders(store, name) {
@@ -96,94 +121,132 @@ impl LeftoverRows {
                     true => Tier::Both,
                     false => Tier::Backend,
                 };
-                let space = (namespace.clone(), backend);
-                let bodies = read_folder(store, &folder).await?;
-                rows.extend(bodies.into_iter().filter_map(|body| LeftoverRow::of(&space, tier, body)));
+                found.read_folder(store, &folder, &(namespace.clone(), backend), tier).await?;
             }
         }
-        if !rows.is_empty() {
+        // A key has two rows if the node died while the item changed its strategy. The one that is restored last wins.
+        for rows in found.rows.chunk_by_mut(|one, other| one.space == other.space) {
+            rows.sort_by_key(|row| row.created_at_ms);
+        }
+        if !found.is_empty() {
             store.begin_use(Deadline::after(CALL_TIMEOUT)).await?;
         }
-        Ok(Some(Self { ledger, rows }))
+        Ok(Some(found))
     }
 
-    /// Restores the valid rows of `ranges`, in which this node is the only member. Returns the number of restored
-    /// items.
+    async fn read_folder(
+        &mut self,
+        store: &Store,
+        folder: &Arc<str>,
+        space: &(Arc<str>, Backend),
+        tier: Tier,
+    ) -> Result<(), Error> {
+        let mut after = None::<String>;
+        loop {
+            let page = store.scan(folder, after.as_deref(), ROWS_MAX, Deadline::after(CALL_TIMEOUT)).await?;
+            let keys: Vec<_> =
+                page.rows.into_iter().map(|(key, _)| RowKey { namespace: folder.clone(), key }).collect();
+            for keys in keys.chunks(ROWS_MAX) {
+                let mut sealed = Vec::new();
+                for (key, body) in keys.iter().zip(store.get_each(keys, Deadline::after(CALL_TIMEOUT)).await) {
+                    match body {
+                        Ok(body) => self.rows.extend(body.and_then(|body| LeftoverRow::of(space, tier, body))),
+                        Err(Error::Unreadable(why)) if !is_corrupt(&why) => sealed.push(key.clone()),
+                        Err(Error::Unreadable(why)) => {
+                            tracing::error!(backend = %store.backend(), why, "an item that cannot be read is left out");
+                        }
+                        Err(error) => return Err(error),
+                    }
+                }
+                if !sealed.is_empty() {
+                    let bodies = store.get_encoded(&sealed, Deadline::after(CALL_TIMEOUT)).await?;
+                    self.sealed.extend(sealed.into_iter().zip(bodies).filter_map(|(RowKey { key, .. }, body)| {
+                        let (stamp, fingerprint) = (Stamp::of(body.as_ref()?)?, row_fingerprint(&body?)?);
+                        Some(SealedRow { space: space.clone(), key, tier, stamp, fingerprint })
+                    }));
+                }
+            }
+            match page.next {
+                Some(next) => after = Some(next),
+                None => return Ok(()),
+            }
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.rows.is_empty() && self.sealed.is_empty()
+    }
+
+    /// Restores the valid rows of `ranges`, in which this node is the only member, and discards those that it cannot
+    /// decrypt. Returns the number of restored items.
     pub(super) fn restore(
         self,
         (tiering, engine): (&Tiering, &Engine),
         state: &ClusterState,
         ranges: &BTreeMap<RangeId, Epoch>,
     ) -> u64 {
-        let mut count = 0;
-        for rows in self.rows.chunk_by(|one, other| one.space == other.space) {
-            let Some((name, backend)) = rows.first().map(|row| &row.space) else { continue };
-            let (Some(namespace), backend) = (state.namespace_id(name), *backend) else { continue };
-            for rows in rows.chunks(ROWS_MAX) {
-                let current = |row: &'_ LeftoverRow| {
-                    let envelope: Envelope<'_> = serde_json::from_slice(&row.body).ok()?;
-                    let hash = key_hash(state.hash_seed, namespace, &envelope.key);
-                    let (range, home) = (state.range_of(hash), envelope.home?);
-                    let generation = engine.generation(RecordLocation { namespace, backend, hash })?;
-                    let is_current = row.stamp.cluster == state.cluster
-                        && home == Home { namespace, generation, since: home.since }
-                        && home.since.0 >= self.ledger.floor(range)
-                        && envelope.expires_at_ms.is_none_or(|at| at > tiering.base.clock.now().wall_ms);
-                    let epoch = ranges.get(&range).filter(|_| is_current)?;
-                    Some((hash, *epoch))
-                };
-                let locations: Vec<_> = rows.iter().filter_map(|row| Some((row, current(row)?))).collect();
-                let envelopes: Vec<Envelope<'_>> =
-                    locations.iter().filter_map(|(row, _)| serde_json::from_slice(&row.body).ok()).collect();
-                let values: Vec<(Form, Cow<'_, [u8]>)> =
-                    locations.iter().zip(&envelopes).map(|((row, _), it)| row.value(it)).collect();
-                let operations: Vec<_> = locations.iter().map(|_| tiering.stores.operations.begin()).collect();
-                let Some(first) = operations.first() else { continue };
-                let now = tiering.base.clock.now();
-                let op = |at: usize| {
-                    let (_, (hash, epoch)) = locations[at];
-                    let (form, value) = &values[at];
-                    let record = record_of(&envelopes[at], (*form, value), Vec::new(), now);
-                    let action = Action::Set { n: operations[at].n, record };
-                    PointOp { hash, epoch, key: &envelopes[at].key, action }
-                };
-                let ops = (0..locations.len()).map(op).collect();
-                let own = &tiering.stores.operations;
-                let request = own.request(state.applied, (namespace, backend), first.lowest_open, ops);
-                let outcomes = engine.restore(&request, now);
-                let stored = outcomes.iter().filter(|outcome| matches!(outcome, Outcome::Stored { .. })).count();
-                count += stored as u64;
-                if stored < outcomes.len() {
-                    let items = outcomes.len() - stored;
-                    tracing::error!(items, %backend, "there is no room for what a former run left on this node's disk");
-                }
+        let mut discarded = 0;
+        for row in &self.sealed {
+            if let Some(location) =
+                row.location(state).filter(|location| ranges.contains_key(&state.range_of(location.hash)))
+            {
+                engine.discard_row(location, &row.key, Stub { stamp: row.stamp.number, size: 1, tier: row.tier });
+                discarded += 1;
             }
         }
-        count
+        if discarded > 0 {
+            tracing::error!(items = discarded, "discarded stored items whose encryption key is missing");
+        }
+        let batches = self.rows.chunk_by(|one, other| one.space == other.space).flat_map(|rows| rows.chunks(ROWS_MAX));
+        batches.filter_map(|rows| self.restore_batch((tiering, engine), state, ranges, rows)).sum()
     }
-}
 
-async fn read_folder(store: &Store, folder: &Arc<str>) -> Result<Vec<Bytes>, Error> {
-    let (mut found, mut after) = (Vec::new(), None::<String>);
-    loop {
-        let page = store.scan(folder, after.as_deref(), ROWS_MAX, Deadline::after(CALL_TIMEOUT)).await?;
-        let key = |(key, _): (Box<str>, Stamp)| RowKey { namespace: folder.clone(), key };
-        let keys: Vec<RowKey> = page.rows.into_iter().map(key).collect();
-        for keys in keys.chunks(ROWS_MAX) {
-            for body in store.get_each(keys, Deadline::after(CALL_TIMEOUT)).await {
-                match body {
-                    Ok(body) => found.extend(body),
-                    Err(Error::Unreadable(why)) => {
-                        tracing::error!(backend = %store.backend(), why, "an item that cannot be read is left out");
-                    }
-                    Err(error) => return Err(error),
-                }
+    /// Restores some rows of one space. Returns the number of restored items, or `None` if no row is valid.
+    fn restore_batch<'a>(
+        &self,
+        (tiering, engine): (&Tiering, &Engine),
+        state: &ClusterState,
+        ranges: &BTreeMap<RangeId, Epoch>,
+        rows: &'a [LeftoverRow],
+    ) -> Option<u64> {
+        let (name, backend) = &rows.first()?.space;
+        let (namespace, backend, now) = (state.namespace_id(name)?, *backend, tiering.base.clock.now());
+        let valid = |row: &'a LeftoverRow| {
+            let envelope: Envelope<'a> = serde_json::from_slice(&row.body).ok()?;
+            let location =
+                RecordLocation { namespace, backend, hash: key_hash(state.hash_seed, namespace, &envelope.key) };
+            let (range, home) = (state.range_of(location.hash), envelope.home?);
+            let is_valid = row.stamp.cluster == state.cluster
+&& home == Home { namespace, generation: engine.generation(location)?, since: home.since }
+&& home.since.0 >= self.ledger.floor(range)
+// An expired row of the journal stands for the deletion of the backend's older row.
+&& (row.tier == Tier::Dirty || envelope.expires_at_ms.is_none_or(|at| at > now.wall_ms));
+            let epoch = *ranges.get(&range).filter(|_| is_valid)?;
+            Some((row, location, epoch, row.value(&envelope), envelope))
+        };
+        let rows: Vec<_> = rows.iter().filter_map(valid).collect();
+        let operations: Vec<_> = rows.iter().map(|_| tiering.stores.operations.begin()).collect();
+        let ops = rows.iter().zip(&operations).map(|((_, location, epoch, (form, value), envelope), operation)| {
+            let action = Action::Set { n: operation.n, record: record_of(envelope, (*form, value), Vec::new(), now) };
+            PointOp { hash: location.hash, epoch: *epoch, key: &envelope.key, action }
+        });
+        let request = tiering.stores.operations.request(
+            state.applied,
+            (namespace, backend),
+            operations.first()?.lowest_open,
+            ops.collect(),
+        );
+        let mut refused = 0;
+        for (outcome, (row, location, .., envelope)) in engine.restore(&request, now).iter().zip(&rows) {
+            if !matches!(outcome, Outcome::Stored { .. }) {
+                engine.discard_row(*location, &envelope.key, row.stub());
+                refused += 1;
             }
         }
-        match page.next {
-            Some(next) => after = Some(next),
-            None => return Ok(found),
+        if refused > 0 {
+            tracing::error!(items = refused, %backend, "removed stored items that exceed this node's limits");
         }
+        Some(rows.len() as u64 - refused)
     }
 }
 
@@ -194,7 +257,8 @@ impl LeftoverRow {
         let row: Envelope<'_> = serde_json::from_slice(&body).ok()?;
         let size = row.plain()?.len();
         let null = RawValue::from_string("null".into()).ok()?;
-        let mut read = Self { space: space.clone(), tier, stamp, size, body: body.clone() };
+        let mut read =
+            Self { space: space.clone(), tier, stamp, created_at_ms: row.created_at_ms, size, body: body.clone() };
         if read.is_stub() {
             read.body = Envelope { value: &null, ..row }.to_body().ok()?;
         }
@@ -207,9 +271,13 @@ impl LeftoverRow {
         self.tier == Tier::Both || (self.tier == Tier::Backend && self.size > STUB_BYTES)
     }
 
+    fn stub(&self) -> Stub {
+        Stub { stamp: self.stamp.number, size: self.size as u64, tier: self.tier }
+    }
+
     /// Returns the record's form (plain or stub) and the bytes of the value that the engine keeps in memory.
     fn value<'a>(&self, row: &Envelope<'a>) -> (Form, Cow<'a, [u8]>) {
-        let stub = Stub { stamp: self.stamp.number, size: self.size as u64, tier: self.tier };
+        let stub = self.stub();
         if self.is_stub() {
             return (stub.into(), Cow::default());
         }

@@ -51,6 +51,10 @@ impl ExternalPage<'_> {
             };
             let stamp = Stamp { cluster, number: stub.stamp };
             let body = bodies.next().ok_or(Fault::Malformed)?;
+            if item.block.is_placeholder() && matches!(body, Ok(Some(_))) {
+                // The row can be read now, so its placeholder is about to be replaced.
+                return Err(Fault::Busy);
+            }
             let loaded = match body.map(|body| filled(store, &item, &body?, stamp)) {
                 Ok(None) if !store.is_shared() => self.read_again(tiering, store, &item, deadline).await,
                 loaded => loaded.map_err(|error| fault_of(store.backend(), error, false)),

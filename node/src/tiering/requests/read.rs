@@ -13,7 +13,11 @@ use super::{
     Serving, WritePath,
     rows::{filled, stubs_of},
 };
-use crate::tiering::{fault_of, index_rebuild::record_of, local::fetch_from_replicas};
+use crate::tiering::{
+    fault_of,
+    index_rebuild::{Index, record_of},
+    local::fetch_from_replicas,
+};
 
 impl Serving<'_> {
     pub(super) async fn read(&self, ops: &[PointOp<'_>]) -> Vec<Outcome> {
@@ -57,6 +61,14 @@ impl Serving<'_> {
         let bodies = self.store.get(&[self.key(op.key, item.block.is_in_tiers())], self.deadline).await;
         let mut bodies = bodies.map_err(|error| fault_of(self.store.backend(), error, false))?;
         let body = bodies.pop().flatten();
+        if item.block.is_placeholder()
+            && let Some(index) = Index::of(self.tiering, self.engine, self.request.backend)
+        {
+            // The row can be read now. The router's retry finds the real stub.
+            let range = [(index.range_of(op.hash), op.epoch)].into();
+            index.adopt(self.request.namespace, &[(op.hash, op.key)], &range, self.deadline).await?;
+            return Err(Fault::Busy);
+        }
         if let Some(item) = body.as_ref().and_then(|body| filled(self.store, item, body, self.stamp(stub.stamp))) {
             return Ok(Outcome::Hit(item));
         }
@@ -146,7 +158,7 @@ impl Serving<'_> {
     async fn execute_internal(&self, op: PointOp<'_>, lowest_open: u64) -> Result<(), Fault> {
         let router: RouterId = self.tiering.stores.operations.run();
         let request = PointRequest { router, lowest_open, retry: false, ..self.request_with(vec![op]) };
-        match self.execute(&request).await.pop() {
+        match self.settled(self.engine.execute_without_quota(&request, self.tiering.base.clock.now())).await.pop() {
             Some(Outcome::Failed(fault)) => Err(fault),
             _ => Ok(()),
         }

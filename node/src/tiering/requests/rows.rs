@@ -15,6 +15,10 @@ use crate::tiering::Store;
 /// Returns the item with the row's value, or `None` if the row does not have the expected stamp. An older row tells the
 /// `store` that it was set back.
 pub(super) fn filled(store: &Store, item: &Item, body: &Bytes, stamp: Stamp) -> Option<Item> {
+    // A placeholder lacks the item's type, tags and TTL.
+    if item.block.is_placeholder() {
+        return None;
+    }
     let Some(value) = value_in(body, stamp) else {
         store.setbacks.note_row(body, stamp);
         return None;

@@ -5,6 +5,7 @@
 //! - `dirty`: write-behind records that their backend does not have yet.
 //! - `dropped`: rows to delete.
 //! - `loads`: values to read from this node's disk in order to fill a replica.
+//! - `placeholder`: stubs of rows that cannot be decrypted.
 
 use std::sync::atomic::AtomicBool;
 
@@ -14,9 +15,10 @@ pub(crate) mod dirty;
 pub(crate) mod dropped;
 pub(crate) mod loads;
 pub(crate) mod local;
+mod placeholder;
 
 pub(crate) use self::{dirty::*, local::*};
-pub use self::{dropped::*, loads::*};
+pub use self::{dropped::*, loads::*, placeholder::*};
 
 /// Identifies a record by its space and hash. Two keys can share a location if their hashes collide.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
