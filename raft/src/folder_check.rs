@@ -4,20 +4,27 @@
 //! later copy may lack log entries that the node has acknowledged, and the leader reports that. A copy from the time
 //! when the node was the only voter needs no other leader, and is recognised when it meets one.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use parking_lot::Mutex;
 use ringhold_model::{
     FeatureLevel, NodeId,
     cluster::{ClusterState, Command, NodeState, Rejection},
     fail_point::FailPoint,
+    wire::Method,
 };
+use ringhold_rpc::{CallError, Deadline};
+use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
     announce::{announce_to, peers},
     handle::ProposeError,
     propose::propose_own,
+    runtime::CALL_MAX,
     shared::Shared,
     types::{LogId, Vote},
 };
@@ -29,10 +36,16 @@ pub(crate) const OUTDATED: &str = "this data folder is an outdated copy, because
 /// The time that a restarted sole voter waits for a message from a later leader. It covers that leader's backoff.
 const LISTEN_FOR: Duration = Duration::from_millis(1_500);
 
+/// The longest time for which a restarted node refuses log entries because it cannot ask their leader about its tokens.
+const SCREENING_MAX: Duration = Duration::from_secs(3);
+
 /// The progress of the check.
 #[derive(Default)]
 pub(crate) struct FolderCheck {
     phase: Mutex<Phase>,
+    /// Set when a leader has looked at this folder's tokens, or could not do so by `screening_ends`.
+    screened: OnceCell<()>,
+    screening_ends: OnceLock<Deadline>,
     /// Cancelled when the folder is found to be outdated. The lifecycle task then marks it and ends the node.
     pub(crate) outdated: CancellationToken,
 }
@@ -102,6 +115,29 @@ pub(crate) async fn run(shared: &Arc<Shared>, node: NodeId, timeout: Duration) -
         commit(shared, node, Command::NoteStart { node, birth: me.birth, starts: me.starts.clone() }, timeout).await?;
     }
     check.pass(shared.view.state().nodes.get(&node).map_or(0, |known| known.boot))
+}
+
+/// Returns whether this node may store the entries of the leader with this `vote`. A restarted node first shows that leader
+/// its tokens. If an outdated copy acknowledged entries, the current folder would lack them, and be refused too.
+pub(crate) async fn may_store_entries(shared: &Shared, vote: &Vote) -> bool {
+    let (check, me) = (&shared.folder_check, shared.me());
+    if me.boot == 1 || check.has_passed() || FailPoint::TrustOutdatedFolder.is_set() {
+        return true;
+    }
+    let screen = || async {
+        if check.screening_ends.get_or_init(|| Deadline::after(SCREENING_MAX)).has_passed() {
+            return Ok(());
+        }
+        let leader = shared.control_channel(NodeId(vote.leader_id().node_id)).ok_or(())?;
+        match leader.call_typed(Method::CheckTokens, &me.starts, Deadline::after(CALL_MAX)).await {
+            Ok(true) => check.outdated.cancel(),
+            // A leader of an older release cannot tell.
+            Ok(false) | Err(CallError::Fault(_)) => {}
+            Err(_) => return Err(()),
+        }
+        Ok(())
+    };
+    check.screened.get_or_try_init(screen).await.is_ok() && !check.outdated.is_cancelled()
 }
 
 /// Gives a later leader time to reach this node, and then asks the configured peers for their leader.

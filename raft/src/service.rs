@@ -64,7 +64,9 @@ impl Service for Control {
             }
             Method::RaftSnapshot => self.raft(call.hello, &body, async move |raft: Raft, request| {
                 let request: InstallSnapshotRequest<TypeConfig> = request;
-                if folder_check::is_disproved_by(&shared, &request.vote) {
+                if folder_check::is_disproved_by(&shared, &request.vote)
+                    || !folder_check::may_store_entries(&shared, &request.vote).await
+                {
                     return Err(Fatal::Stopped.into());
                 }
                 shared.record_leader_message(&raft, &request.vote);
@@ -83,10 +85,7 @@ impl Service for Control {
             Method::PrepareHandover if is_addressed_to(call.hello, &self.shared.me()) => {
                 later(&body, async move |request| prepare_handover(&shared, request).await)
             }
-            Method::LogRewound if is_addressed_to(call.hello, &self.shared.me()) => later(&body, async move |entry| {
-                folder_check::on_log_rewound(&shared, entry).await;
-                Ok(())
-            }),
+            Method::LogRewound | Method::CheckTokens => self.about_start(call.method, call.hello, &body),
             Method::LevelReport => Handled::later(async move { encode(&shared.level_report()) }),
             Method::Announce => match wire::decode::<AnnounceRequest>(&body) {
                 Ok(request) => match call.reply.write(&announce::respond(&shared, request, call.hello.level)) {
@@ -176,6 +175,24 @@ impl Control {
         })
     }
 
+    /// Handles the calls between a starting node and the other members.
+    fn about_start(&self, method: Method, hello: &Hello, body: &[u8]) -> Handled {
+        let shared = Arc::clone(&self.shared);
+        let Some(caller) = hello.from.filter(|_| is_addressed_to(hello, &shared.me())) else {
+            return Handled::Failed(Fault::WrongPeer);
+        };
+        match method {
+            Method::LogRewound => later(body, async move |entry| {
+                folder_check::on_log_rewound(&shared, entry).await;
+                Ok(())
+            }),
+            Method::CheckTokens => later(body, async move |starts| {
+                Ok(shared.view.subscribe_own().borrow().is_outdated_folder(caller, &starts))
+            }),
+            _ => Handled::Failed(Fault::Malformed),
+        }
+    }
+
     /// Handles a lease request. A node may request a lease only for itself.
     fn renew<Req: DeserializeOwned + Into<LeaseRequest>>(&self, hello: &Hello, body: &[u8]) -> Handled {
         let Ok(request) = wire::decode::<Req>(body).map(Into::into) else { return Handled::Failed(Fault::Malformed) };
@@ -243,6 +260,9 @@ async fn append(
         shared.pace.note_activity();
     }
     if shared.refuses_leader(raft, &request.vote, level) || folder_check::is_disproved_by(shared, &request.vote) {
+        return Err(Fatal::Stopped.into());
+    }
+    if !request.entries.is_empty() && !folder_check::may_store_entries(shared, &request.vote).await {
         return Err(Fatal::Stopped.into());
     }
     shared.leasing.record_leader_contact(request.vote.leader_id().term);

@@ -155,6 +155,8 @@ methods! {
     UncountedKeys = 64,
     /// Reports on a namespace's dictionaries, and estimates what one would save. Needs feature level 5 (data channel).
     Compression = 65,
+    /// Asks the leader whether a data folder's start tokens are outdated (control channel). Older nodes reject it.
+    CheckTokens = 21,
 }
 
 impl Method {
@@ -205,6 +207,7 @@ impl Method {
             | Self::PreVote
             | Self::StepDown
             | Self::LogRewound
+            | Self::CheckTokens
             | Self::RenewLease
             | Self::PrepareHandover
             | Self::Replicate

@@ -74,12 +74,19 @@ impl ClusterState {
             }
             return Ok(Reply::Done);
         }
-        let is_retry = known == Some(token);
-        if !is_retry && (token.boot <= node.boot || known.is_some_and(|known| starts.has_missed(known))) {
+        if self.is_outdated_folder(id, starts) {
             return Err(Rejection::OldStart(id));
         }
         self.starts.insert(id, token);
         Ok(Reply::Done)
+    }
+
+    /// Returns whether a starting node's tokens prove that its data folder is an outdated copy (rule C8).
+    pub fn is_outdated_folder(&self, id: NodeId, starts: &Starts) -> bool {
+        let (Some(node), Some(token)) = (self.nodes.get(&id), starts.latest()) else { return false };
+        let known = self.starts.get(&id).copied();
+        let is_retry = known == Some(token);
+        !is_retry && (token.boot <= node.boot || known.is_some_and(|known| starts.has_missed(known)))
     }
 
     /// Returns the node that has this id and data folder, unless it was removed.
