@@ -87,6 +87,7 @@ fail_points! {
     "C7" ReuseSavedRanges "A start does not void the node's file, so an old copy of it can be loaded."
     "C7" SaveWithoutTail "A node saves its records without the tail, so all of them count as committed."
     "C8" TrustOutdatedFolder "A node starts on an outdated copy of its data folder."
+    "C10" LeaveToAbsentMembers "A restarted node with rows leaves its ranges to members that are down."
 }
 
 thread_local! {

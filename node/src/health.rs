@@ -139,7 +139,9 @@ fn checks(base: &Base) -> Vec<Check> {
     let member = match (base.control.join_obstacle(), status.node, base.control.incarnation()) {
         (Some(obstacle), ..) => format!("not a member yet: {obstacle}"),
         (None, Some(id), Some(_)) => format!("node {id} has started"),
-        (None, Some(id), None) => format!("node {id} waits for its start to be committed"),
+        (None, Some(id), None) => {
+            base.control.start_obstacle().unwrap_or_else(|| format!("node {id} waits for its start to be committed"))
+        }
         (None, None, _) => "not a member yet; waiting for the seeds".into(),
     };
     vec![

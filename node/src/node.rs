@@ -49,6 +49,8 @@ pub(crate) struct Settings {
     pub(crate) apply_gate: Arc<tokio::sync::Mutex<()>>,
     /// Whether the node saves its ranges when it stops cleanly.
     pub(crate) persists: bool,
+    /// Whether the node deletes the rows that it would have to restore but cannot decrypt.
+    pub(crate) discards_unreadable: bool,
     /// Whether the engine simulates other policies and sizes.
     pub(crate) has_adviser: bool,
     /// Whether blocking work runs inline, so that simulations control the order of all events.
@@ -68,6 +70,7 @@ impl Default for Settings {
             release: env!("CARGO_PKG_VERSION"),
             apply_gate: Arc::default(),
             persists: false,
+            discards_unreadable: false,
             has_adviser: true,
             is_single_threaded: false,
             chunk_bytes: CHUNK_BYTES,

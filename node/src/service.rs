@@ -26,7 +26,7 @@ use crate::{
     replication::ReplicationTasks,
     rpc::{DataService, spawn_workers},
     stop_timeout::StopTimeout,
-    tiering::{RowCodec, Stores, local::LeftoverRows},
+    tiering::{RowCodec, Stores},
 };
 
 /// Maximum number of accepted data connections that wait for a worker.
@@ -146,6 +146,13 @@ impl Node {
     #[must_use]
     pub fn persisting(mut self, persists: bool) -> Self {
         self.warnings.saved = persists.then(|| self.saved.clone());
+        self
+    }
+
+    /// Makes the node delete the rows whose encryption key it lacks when it has to restore them, instead of refusing to start.
+    #[must_use]
+    pub const fn discarding_unreadable(mut self, discards: bool) -> Self {
+        self.settings.discards_unreadable = discards;
         self
     }
 
@@ -291,6 +298,7 @@ impl Node {
         let stopped = control.stop();
         // A save that fills the disk can make Raft fail too, and only the save's error says what is lost.
         saved.map_err(Error::Disk)?;
+        self.handle.restore_failure().map_or(Ok(()), |reason| Err(Error::Disk(reason)))?;
         stopped?;
         drained?;
         replication_stopped?;
@@ -306,7 +314,7 @@ async fn read_disks(
     stops: [&CancellationToken; 2],
 ) -> Option<Result<(), String>> {
     let reading = async {
-        *node.tiering.leftovers.lock() = LeftoverRows::read(&node.tiering.stores).await?;
+        node.tiering.read_disks(node.settings.discards_unreadable).await?;
         let (node, saved, stops) = (node.clone(), saved.clone(), stops.map(CancellationToken::clone));
         let is_stopped = move || stops.iter().any(CancellationToken::is_cancelled);
         let load = move || saved.load(&node.persistence, |range_bits| node.new_engine(range_bits), is_stopped);

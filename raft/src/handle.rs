@@ -153,6 +153,25 @@ impl Handle {
         self.shared.saved.get_or_init(|| saved);
     }
 
+    /// Reports that this node has rows on its disks, so that its start waits for absent members (rule C10). `check` gets the
+    /// ranges that the node may have to restore, and its error ends the node. Call this once, before the node runs.
+    pub fn protect_rows(
+        &self,
+        check: impl Fn(&ClusterState, &BTreeSet<RangeId>) -> Result<(), String> + Send + Sync + 'static,
+    ) {
+        self.shared.restore_check.get_or_init(|| Box::new(check));
+    }
+
+    /// Returns the error of the check from [`Self::protect_rows`], if it has ended the node.
+    pub fn restore_failure(&self) -> Option<String> {
+        self.shared.restore_failure.get().cloned()
+    }
+
+    /// Returns the reason why this node delays its start, if it does.
+    pub fn start_obstacle(&self) -> Option<String> {
+        self.shared.start_obstacle.lock().clone().filter(|_| self.incarnation().is_none())
+    }
+
     /// Adds the nodes of a saved state to the peers that [`Node::announce`](crate::Node::announce) calls.
     pub fn learn_addresses(&self, state: &ClusterState) {
         self.shared.learn_from(state);

@@ -31,6 +31,7 @@ use crate::{
     leasing::is_leader_only,
     propose::propose,
     shared::{Me, Shared, check_size},
+    stored_rows,
     types::{Raft, TypeConfig},
 };
 
@@ -85,7 +86,9 @@ impl Service for Control {
             Method::PrepareHandover if is_addressed_to(call.hello, &self.shared.me()) => {
                 later(&body, async move |request| prepare_handover(&shared, request).await)
             }
-            Method::LogRewound | Method::CheckTokens => self.about_start(call.method, call.hello, &body),
+            Method::LogRewound | Method::CheckTokens | Method::Presence => {
+                self.about_start(call.method, call.hello, &body)
+            }
             Method::LevelReport => Handled::later(async move { encode(&shared.level_report()) }),
             Method::Announce => match wire::decode::<AnnounceRequest>(&body) {
                 Ok(request) => match call.reply.write(&announce::respond(&shared, request, call.hello.level)) {
@@ -186,6 +189,7 @@ impl Control {
                 folder_check::on_log_rewound(&shared, entry).await;
                 Ok(())
             }),
+            Method::Presence => later(body, async move |request| stored_rows::presence(&shared, caller, request)),
             Method::CheckTokens => later(body, async move |starts| {
                 Ok(shared.view.subscribe_own().borrow().is_outdated_folder(caller, &starts))
             }),

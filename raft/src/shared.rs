@@ -1,6 +1,7 @@
 //! The state that a node's control tasks and its handles share.
 
 use std::{
+    collections::BTreeSet,
     sync::{
         Arc, OnceLock,
         atomic::{AtomicBool, AtomicU64, Ordering},
@@ -9,8 +10,9 @@ use std::{
 };
 
 use arc_swap::ArcSwap;
+use parking_lot::Mutex;
 use ringhold_model::{
-    ClusterId, Incarnation, NodeId,
+    ClusterId, Incarnation, NodeId, RangeId,
     cluster::{Addresses, ClusterState, Command, Proposal, Reply, RequestId, SavedRanges, Starts, ValueKey},
     fail_point::FailPoint,
     wire::{self, Channel, KnownNode, NodeStatus},
@@ -28,9 +30,10 @@ use crate::{
     folder_check::FolderCheck,
     handle::ProposeError,
     idle,
-    leasing::Leasing,
+    leasing::{Leasing, now_ms},
     old_releases::OldReleases,
     options::{Compaction, Formation, Founding, Timings},
+    presence::Returns,
     propose::Appended,
     store::{Durability, ENTRY_BYTES_MAX},
     token_renewal::TokenRenewals,
@@ -107,6 +110,9 @@ pub(crate) struct ProposeCall {
     pub(crate) done: oneshot::Sender<Result<(u64, Reply), ProposeError>>,
 }
 
+/// Checks that the data plane can restore these ranges from its rows.
+pub(crate) type RestoreCheck = Box<dyn Fn(&ClusterState, &BTreeSet<RangeId>) -> Result<(), String> + Send + Sync>;
+
 pub(crate) struct Shared {
     pub(crate) settings: Settings,
     pub(crate) addresses: Addresses,
@@ -132,6 +138,15 @@ pub(crate) struct Shared {
     pub(crate) is_removal_confirmed: AtomicBool,
     /// The memberships that the data plane has loaded from its file, if any.
     pub(crate) saved: OnceLock<SavedRanges>,
+    /// Set if the data plane has found rows on its disks.
+    pub(crate) restore_check: OnceLock<RestoreCheck>,
+    /// The error of `restore_check` with which the node has ended.
+    pub(crate) restore_failure: OnceLock<String>,
+    /// The reason why this member delays its start. Only the start task writes it.
+    pub(crate) start_obstacle: Mutex<Option<String>>,
+    pub(crate) returns: Returns,
+    /// The time at which the process began, on the lease clock.
+    pub(crate) began_ms: u64,
     me: ArcSwap<Me>,
     published: ArcSwap<PublishedStatus>,
     data_plane_index: watch::Sender<u64>,
@@ -174,6 +189,11 @@ impl Shared {
             old_releases: OldReleases::default(),
             is_removal_confirmed: AtomicBool::new(false),
             saved: OnceLock::new(),
+            restore_check: OnceLock::new(),
+            restore_failure: OnceLock::new(),
+            start_obstacle: Mutex::default(),
+            returns: Returns::default(),
+            began_ms: now_ms(),
             me: ArcSwap::default(),
             published: ArcSwap::default(),
             data_plane_index: watch::Sender::new(0),

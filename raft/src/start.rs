@@ -15,6 +15,7 @@ use crate::{
     handle::ProposeError,
     propose::propose_own,
     shared::{Me, Shared},
+    stored_rows::RowsGate,
 };
 
 /// The timeout of one proposal.
@@ -25,7 +26,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// Proposes `NodeStart` or `NodeResume` until it is applied locally, and reports the node's encryption keys. Returns the node's id if
 /// the cluster has removed the node or does not know it, and `None` otherwise.
 pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
-    let mut last_logged = None;
+    let (mut last_logged, mut rows) = (None, RowsGate::default());
     while shared.incarnation().is_none() {
         tokio::select! {
             () = shared.cancel.cancelled() => return None,
@@ -33,7 +34,8 @@ pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
         }
         let me = shared.me();
         let (Some(node), true) = (me.node, shared.is_member()) else { continue };
-        match propose_start(&shared, node).await {
+        rows.is_rejected = last_logged.is_some();
+        match propose_start(&shared, node, &mut rows).await {
             Ok(()) | Err(ProposeError::Rejected(Rejection::NotFormed)) => {}
             Err(ProposeError::Rejected(Rejection::OldStart(_))) => {
                 shared.folder_check.outdated.cancel();
@@ -76,7 +78,7 @@ pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
 }
 
 /// Makes one attempt to get this process's start into the log.
-async fn propose_start(shared: &Arc<Shared>, node: NodeId) -> Result<(), ProposeError> {
+async fn propose_start(shared: &Arc<Shared>, node: NodeId, rows: &mut RowsGate) -> Result<(), ProposeError> {
     folder_check::run(shared, node, ATTEMPT_MAX).await?;
     // Releases below feature level 1 cannot read the report of keys, so the report is postponed until all nodes are
     // upgraded. Nothing is encrypted until then.
@@ -84,6 +86,9 @@ async fn propose_start(shared: &Arc<Shared>, node: NodeId) -> Result<(), Propose
     let is_mixed =
         state.level < FeatureLevel::SEALED_VALUES && state.nodes.values().any(|node| node.incarnation.is_some());
     if !is_mixed && !report_keys(shared, node).await {
+        return Ok(());
+    }
+    if !rows.is_open(shared, node).await {
         return Ok(());
     }
     let Me { birth, boot, .. } = *shared.me();

@@ -163,7 +163,8 @@ fn build_nodes(settings: &Settings) -> anyhow::Result<Vec<(SocketAddr, Node)>> {
         if number > 0 {
             options.ignored_settings = Arc::new(|_, _| Vec::new());
         }
-        Ok((address, Node::build(options)?.with_adviser(settings.node.has_adviser).with_memory(memory.clone())))
+        let node = Node::build(options)?.discarding_unreadable(settings.node.discards_unreadable);
+        Ok((address, node.with_adviser(settings.node.has_adviser).with_memory(memory.clone())))
     };
     warn_of_unstarted_nodes(&settings.dev.data, settings.dev.nodes);
     locations.into_iter().enumerate().map(build).collect()

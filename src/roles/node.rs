@@ -56,6 +56,7 @@ fn build(settings: &NodeSettings) -> anyhow::Result<Node> {
     options.encrypts_health = settings.health_tls;
     let node = Node::build(options)?
         .persisting(settings.persists)
+        .discarding_unreadable(settings.discards_unreadable)
         .with_adviser(settings.has_adviser)
         .with_memory(memory)
         .with_notes(inside.notes)

@@ -177,6 +177,7 @@ fn node(
         row_format: reader.word("CACHE_SERIALIZATION_FORMAT"),
         sealing,
         metrics_enabled: reader.boolean("CACHE_METRICS_ENABLED"),
+        discards_unreadable: reader.boolean("CACHE_DISCARD_UNREADABLE"),
         has_adviser: reader.boolean("CACHE_ADVISER_ENABLED"),
         performance_tracking: reader.boolean("CACHE_PERFORMANCE_TRACKING"),
         internal_tls: internal_tls(reader),

@@ -49,6 +49,7 @@ const EFFECTS: &[(&str, &str, Effect)] = &[
     ("CACHE_ENCRYPTION_ENABLED", "1", Unlocks("CACHE_ENCRYPTION_KEY", KEY, |s| s.node.founding.config.encryption_enabled)),
     ("CACHE_COMPRESSION_THRESHOLD", "1", Sets(|s| s.node.sealing.threshold == 1)),
     ("CACHE_ENCRYPTION_KEY", KEY, Sets(|s| !s.node.sealing.keys.is_empty())),
+    ("CACHE_DISCARD_UNREADABLE", "true", Sets(|s| s.node.discards_unreadable)),
     ("CACHE_SERIALIZATION_FORMAT", "msgpack", Sets(|s| s.node.row_format == Format::Msgpack)),
     ("CACHE_MAX_KEY_LENGTH", "10", Sets(|s| s.router.options.limits.key_bytes == 10)),
     ("CACHE_MAX_VALUE_SIZE", "10", Sets(|s| s.router.options.limits.value_bytes == 10)),
@@ -224,6 +225,7 @@ fn dev_leaves_the_port_of_redis_to_the_one_that_a_url_names() {
 const WRONG: &[(&str, &str)] = &[
     ("CACHE_BACKEND", "disk"), ("CACHE_STRATEGY", "newest"), ("CACHE_MAX_MEMORY", "100 megs"), ("CACHE_MAX_ITEMS", "-1"),
     ("CACHE_DEFAULT_TTL", "1.5"), ("CACHE_CLEANUP_INTERVAL", "0"), ("CACHE_COMPRESSION_ENABLED", "maybe"),
+    ("CACHE_DISCARD_UNREADABLE", "2"),
     ("CACHE_ENCRYPTION_ENABLED", "2"), ("CACHE_COMPRESSION_THRESHOLD", "x"), ("CACHE_ENCRYPTION_KEY", "a\tb"),
     ("CACHE_SERIALIZATION_FORMAT", "xml"), ("CACHE_MAX_KEY_LENGTH", "4097"), ("CACHE_MAX_VALUE_SIZE", "0"),
     ("CACHE_MAX_BATCH_SIZE", "0"), ("CACHE_MAX_BODY_SIZE", "10"), ("CACHE_MAX_TTL", "315360001"),

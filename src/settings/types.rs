@@ -118,6 +118,8 @@ pub(crate) struct NodeSettings {
     pub(crate) row_format: Format,
     /// The compression threshold and the encryption keys.
     pub(crate) sealing: Sealing,
+    /// Whether a start deletes the rows whose encryption key is missing.
+    pub(crate) discards_unreadable: bool,
     /// Whether `/metrics` is served.
     pub(crate) metrics_enabled: bool,
     /// Whether latency histograms are kept.

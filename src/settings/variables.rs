@@ -144,6 +144,7 @@ pub(crate) const VARIABLES: &[Variable] = &[
     open(["CACHE_ENCRYPTION_ENABLED", "cache-encryption-enabled", "false"], NODE_ROLES, "Encrypt values; needs CACHE_ENCRYPTION_KEY", BOOLEAN),
     open(["CACHE_COMPRESSION_THRESHOLD", "cache-compression-threshold", "1024"], NODE_ROLES, "Values smaller than this are not compressed", "bytes, or a size such as 4kb"),
     hidden(open(["CACHE_ENCRYPTION_KEY", "cache-encryption-key", ""], NODE_ROLES, "AES-256 keys, the same on every node: the first one encrypts, all decrypt", "32 random bytes as base64 or hex, or several such as id:key, separated by commas"), Secrecy::Secret),
+    open(["CACHE_DISCARD_UNREADABLE", "cache-discard-unreadable", "false"], NODE_ROLES, "Delete the items on the node's disk whose encryption key is missing, instead of refusing to start", BOOLEAN),
     open(["CACHE_SERIALIZATION_FORMAT", "cache-serialization-format", "json"], NODE_ROLES, "Format in which rows are written to backends; nodes can read both", "one of json, msgpack"),
     open(["CACHE_MAX_KEY_LENGTH", "cache-max-key-length", "250"], ROUTER_ROLES, "Maximum length of a cache key over REST", "bytes, or a size such as 1kb, from 1 byte to 4KiB"),
     open(["CACHE_MAX_VALUE_SIZE", "cache-max-value-size", "1048576"], ROUTER_ROLES, "Maximum size of a value, as JSON", "bytes, or a size such as 8mb, from 1 byte to 64MiB"),

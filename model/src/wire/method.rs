@@ -157,6 +157,8 @@ methods! {
     Compression = 65,
     /// Asks the leader whether a data folder's start tokens are outdated (control channel). Older nodes reject it.
     CheckTokens = 21,
+    /// Tells the leader that a node with rows has restarted, and asks who else is there (control channel). Older nodes reject it.
+    Presence = 22,
 }
 
 impl Method {
@@ -207,6 +209,7 @@ impl Method {
             | Self::PreVote
             | Self::StepDown
             | Self::LogRewound
+            | Self::Presence
             | Self::CheckTokens
             | Self::RenewLease
             | Self::PrepareHandover

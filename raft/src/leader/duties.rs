@@ -1,6 +1,11 @@
 //! Collects the commands that the leader should propose, in order of urgency.
 
-use ringhold_model::cluster::{Change, Command, Move};
+use std::collections::BTreeSet;
+
+use ringhold_model::{
+    FeatureLevel, NodeId,
+    cluster::{Change, Command, Move},
+};
 
 use super::{
     bursts::Bursts, countdowns::Countdowns, evacuation, facts::Facts, loss, plan, primaries, replicas,
@@ -34,8 +39,17 @@ impl Duties {
     /// Returns the routine commands that are due. Each would change the current state, but may be stale by the time it
     /// is applied.
     pub fn due(&mut self, facts: &Facts<'_>) -> Vec<Command> {
-        let mut commands = loss::downs(facts);
-        commands.extend(batches(&loss::resets(facts), |restarts| Command::Reset { restarts }));
+        self.due_after_restarts(facts, &BTreeSet::new())
+    }
+
+    /// Like [`Self::due`], while some restarted nodes have `returned` with their rows and wait to start (rule C10).
+    pub(crate) fn due_after_restarts(&mut self, facts: &Facts<'_>, returned: &BTreeSet<NodeId>) -> Vec<Command> {
+        let (mut commands, mut resets) = (loss::downs(facts), loss::resets(facts));
+        if facts.state.level >= FeatureLevel::LATE_MEMBERS {
+            commands.extend(loss::late_members(facts, returned));
+            resets.retain(|reset| !reset.members.iter().any(|member| returned.contains(&member.node)));
+        }
+        commands.extend(batches(&resets, |restarts| Command::Reset { restarts }));
         commands.extend(batches(&replicas::cancellations(facts), |changes: Vec<Change>| Command::CancelPending {
             changes,
         }));

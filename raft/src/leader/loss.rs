@@ -1,6 +1,6 @@
 //! Removes nodes without a lease from their ranges, and resets ranges that have lost all members (rules L7, L9 and C6).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ringhold_model::{
     NodeId,
@@ -25,6 +25,24 @@ pub(super) fn downs(facts: &Facts<'_>) -> Vec<Command> {
         }
     }
     commands
+}
+
+/// Returns a `NodeDown` for each node that has been absent for `reset_after_s` from a range whose other members include a
+/// restarted node that has `returned`, and none with a lease (rule C10).
+pub(super) fn late_members(facts: &Facts<'_>, returned: &BTreeSet<NodeId>) -> Vec<Command> {
+    let timeout_ms = absence_timeout_ms(facts.state, facts.state.settings.reset_after_s);
+    let incarnation = |id: &NodeId| Some((*id, facts.state.nodes.get(id)?.incarnation?));
+    let is_late = |id: &&NodeId| {
+        !returned.is_empty()
+&& !returned.contains(id)
+&& facts.leases.down_ms(**id).is_some_and(|down_ms| down_ms >= timeout_ms)
+&& facts.state.ranges.iter().any(|record| would_change(record, **id, |other| returned.contains(&other)))
+// The ordinary `NodeDown` comes first, so that a range with a live member gets that one as its primary.
+&& !facts.state.ranges.iter().any(|record| would_change(record, **id, |other| facts.leases.holds(other)))
+    };
+    let alive = || returned.iter().filter_map(incarnation).collect();
+    let late = facts.leases.nodes.keys().filter(is_late).filter_map(incarnation);
+    late.map(|(node, incarnation)| Command::NodeDown { node, incarnation, alive: alive() }).collect()
 }
 
 /// Returns the members that primaries are waiting for and that certainly hold no lease, grouped by node (rule L9). Only

@@ -18,7 +18,8 @@
 //!   (rule L7).
 //! - A node that has been without a lease for only a short time is *away*. It stays a member until a primary has to
 //!   wait for it (rule L9).
-//! - A range is reset to empty only after all its members have been down for `reset_after_s` (rule C6).
+//! - A range is reset to empty only after all its members have been down for `reset_after_s` (rule C6), and none of them
+//!   has returned with its rows (rule C10).
 //! - In maintenance mode, no time limit applies to the absence of a node.
 //!
 //! Reading order: `facts` → `duties` → `loss` → `primaries` → `plan` → `replicas` → `evacuation` → `work`, `urgent` →

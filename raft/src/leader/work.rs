@@ -76,9 +76,10 @@ async fn propose_due(shared: &Shared, work: &mut Option<WorkState>, handovers: &
     let mut duties = std::mem::take(&mut work.duties);
     // Decide the commands on a blocking thread. Planning for a thousand nodes takes seconds, and the control thread
     // must keep sending heartbeats meanwhile.
-    let seen = Arc::clone(&state);
+    let (seen, returned) = (Arc::clone(&state), shared.returns.awaited(&state));
     let decided = tokio::task::spawn_blocking(move || {
-        let due = duties.due(&Facts { state: &seen, leases: &leases, now_ms: now_ms(), may_plan });
+        let due =
+            duties.due_after_restarts(&Facts { state: &seen, leases: &leases, now_ms: now_ms(), may_plan }, &returned);
         (duties, due, leases)
     });
     // The task fails only if it panics, which the panic hook has reported. The duties then restart with fresh timers.

@@ -12,7 +12,8 @@
 //! - Rows from an earlier membership are invalid (`ledger`). They are orphans, and `sweep` deletes them.
 //! - A key's lock is held while its row is written, re-read or swept.
 //!
-//! Reading order: `write` → `key` → `heal` → `fill` → `replicas` → `ledger` → `leftover_rows` → `sweep` → `token`.
+//! Reading order: `write` → `key` → `heal` → `fill` → `replicas` → `ledger` → `leftover_rows` → `startup` →
+//! `sweep` → `token`.
 
 mod checkpoint;
 mod fill;
@@ -21,6 +22,7 @@ mod key;
 mod ledger;
 mod leftover_rows;
 mod replicas;
+mod startup;
 mod sweep;
 mod token;
 mod write;

@@ -209,3 +209,25 @@ fn a_range_goes_on_without_a_member_that_surely_has_no_lease_and_its_primary_wai
         assert_eq!(changes(&excluded), expected, "{name}");
     }
 }
+
+#[test]
+fn a_late_member_is_removed_and_the_ranges_of_a_returned_one_are_not_reset() {
+    let mut world = World::of(3, "12>12 1>1 2>2 3>3");
+    world.keeps_members();
+    let mut losses = |down_ms, returned: &[u64]| {
+        world.dies(1, down_ms);
+        world.dies(2, down_ms);
+        let due = crate::Duties::default()
+            .due_after_restarts(&world.facts(), &returned.iter().copied().map(NodeId).collect());
+        let describe = |command| match command {
+            Command::NodeDown { node, alive, .. } => vec![format!("{node} leaves to {}", alive[0].0)],
+            Command::Reset { restarts } => restarts.iter().map(|restart| format!("reset {}", restart.range)).collect(),
+            _ => Vec::new(),
+        };
+        due.into_iter().flat_map(describe).collect::<Vec<_>>()
+    };
+    assert_eq!(losses(29_999, &[1]), [""; 0]);
+    assert_eq!(losses(30_000, &[1]), ["2 leaves to 1", "reset 2"]);
+    assert_eq!(losses(30_000, &[1, 2]), [""; 0]);
+    assert_eq!(losses(30_000, &[]), ["reset 0", "reset 1", "reset 2"]);
+}

@@ -1,0 +1,52 @@
+//! Reads the node's disks before it joins its cluster, and keeps its start from losing what they hold.
+
+use std::collections::BTreeSet;
+
+use ringhold_model::{RangeId, cluster::ClusterState};
+
+use super::leftover_rows::{LeftoverRows, SealedRow};
+use crate::tiering::Tiering;
+
+impl Tiering {
+    /// Reads the rows that the previous incarnation left. Unless the node `discards_unreadable` rows, it refuses a start in
+    /// which it would have to restore one whose encryption key it lacks.
+    ///
+    /// # Errors
+    /// A disk cannot be read; the message tells the operator what to do.
+    pub(crate) async fn read_disks(&self, discards_unreadable: bool) -> Result<(), String> {
+        let leftovers = LeftoverRows::read(&self.stores).await?;
+        let mut sealed: Vec<_> = leftovers.iter().flat_map(|disk| disk.sealed.clone()).collect();
+        describe(sealed.iter()).into_iter().for_each(|missing| tracing::warn!("{missing}"));
+        if discards_unreadable {
+            sealed = Vec::new();
+        }
+        if !leftovers.iter().all(LeftoverRows::is_empty) {
+            self.base.control.protect_rows(move |state, ranges| check_keys(&sealed, state, ranges));
+        }
+        *self.leftovers.lock() = leftovers;
+        Ok(())
+    }
+}
+
+fn check_keys(sealed: &[SealedRow], state: &ClusterState, ranges: &BTreeSet<RangeId>) -> Result<(), String> {
+    let is_needed =
+        |row: &&SealedRow| row.location(state).is_some_and(|location| ranges.contains(&state.range_of(location.hash)));
+    let Some(missing) = describe(sealed.iter().filter(is_needed)) else { return Ok(()) };
+    Err(format!(
+        "{missing}, and no running node has them. Add the key to CACHE_ENCRYPTION_KEY on every node, or start with \
+         CACHE_DISCARD_UNREADABLE=true to delete these items"
+    ))
+}
+
+/// Names the keys that `rows` need, and the space of the first. Returns `None` if there is no row.
+fn describe<'a>(rows: impl Iterator<Item = &'a SealedRow>) -> Option<String> {
+    let rows: Vec<_> = rows.collect();
+    let (namespace, backend) = &rows.first()?.space;
+    let fingerprints: BTreeSet<_> = rows.iter().map(|row| format!("{:08x}", row.fingerprint)).collect();
+    Some(format!(
+        "items on this node's disk need a missing encryption key (fingerprint {}; {} in all, the first in namespace `{namespace}`, \
+         backend `{backend}`)",
+        Vec::from_iter(fingerprints).join(", "),
+        rows.len(),
+    ))
+}

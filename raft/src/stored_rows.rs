@@ -1,0 +1,126 @@
+//! Keeps a restarted node from starting while that would lose the rows on its disks (rule C10, decision 41).
+
+use std::{collections::BTreeSet, time::Duration};
+
+use ringhold_model::{
+    FeatureLevel, NodeId, RangeId,
+    cluster::{ClusterState, Command, Maintenance, RangeRecord},
+    fail_point::FailPoint,
+    wire::{Fault, Method},
+};
+use ringhold_rpc::{CallError, Deadline};
+
+use crate::{
+    leasing::now_ms,
+    presence::{Presence, PresenceRequest},
+    propose::propose_own,
+    runtime::CALL_MAX,
+    shared::Shared,
+};
+
+/// The time that running members get to renew their leases before the node concludes that they are down.
+const RENEWALS_MAX: Duration = Duration::from_secs(2);
+
+/// The timeout for turning maintenance mode on.
+const PROPOSAL_MAX: Duration = Duration::from_secs(5);
+
+/// The state of a node's wait across the attempts to start.
+#[derive(Default)]
+pub(crate) struct RowsGate {
+    /// The time from which members without a lease count as down.
+    settles_at: Option<Deadline>,
+    /// Whether the cluster has rejected this node's start.
+    pub(crate) is_rejected: bool,
+    /// Whether the data plane's check has passed. Until then, no other node may leave its ranges to this one.
+    can_restore: bool,
+}
+
+impl RowsGate {
+    /// Returns whether the node may propose its start now. It ends the node if the data plane cannot restore its ranges.
+    pub(crate) async fn is_open(&mut self, shared: &Shared, me: NodeId) -> bool {
+        let Some(check) = shared.restore_check.get() else { return true };
+        if unsaved_ranges(shared, &shared.view.state(), me).next().is_none() {
+            return true;
+        }
+        let presence = self.ask_leader(shared, me).await;
+        let state = shared.view.state();
+        let Some(presence) = presence.filter(|presence| presence.applied <= state.applied) else { return false };
+        let is_settled = self.settles_at.get_or_insert_with(|| Deadline::after(RENEWALS_MAX)).has_passed();
+
+        let unserved = unsaved_ranges(shared, &state, me).filter(|(_, record)| !presence.is_served(record));
+        let checked = check(&state, &unserved.map(|(range, _)| range).collect());
+        self.can_restore = checked.is_ok();
+        if let Err(reason) = checked {
+            if is_settled {
+                refuse(shared, reason).await;
+            }
+            return false;
+        }
+        if state.level < FeatureLevel::LATE_MEMBERS || FailPoint::LeaveToAbsentMembers.is_set() {
+            return true;
+        }
+        let awaited: BTreeSet<_> =
+            unsaved_ranges(shared, &state, me).flat_map(|(_, record)| presence.awaited(record, me)).collect();
+        let obstacle = (is_settled && !awaited.is_empty()).then(|| describe_wait(&state, &awaited));
+        if std::mem::replace(&mut *shared.start_obstacle.lock(), obstacle.clone()) != obstacle {
+            obstacle.into_iter().for_each(|obstacle| tracing::warn!("{obstacle}"));
+        }
+        awaited.is_empty()
+    }
+
+    async fn ask_leader(&self, shared: &Shared, me: NodeId) -> Option<Presence> {
+        let request = PresenceRequest {
+            boot: shared.me().boot,
+            uptime_ms: now_ms() - shared.began_ms,
+            can_start: self.can_restore && !self.is_rejected,
+        };
+        let leader = shared.leader()?;
+        if leader == me {
+            return presence(shared, me, request).ok();
+        }
+        match shared.control_channel(leader)?.call_typed(Method::Presence, &request, Deadline::after(CALL_MAX)).await {
+            // A leader of an older release cannot tell, and a rolling upgrade must go on.
+            Err(CallError::Fault(Fault::Unsupported(_))) => Some(Presence::all_but(me, &shared.view.state())),
+            response => response.ok(),
+        }
+    }
+}
+
+/// Handles `Method::Presence` at the leader.
+pub(crate) fn presence(shared: &Shared, caller: NodeId, request: PresenceRequest) -> Result<Presence, Fault> {
+    let (_, leases) = shared.leases().ok_or(Fault::NoLeader)?;
+    Ok(shared.returns.respond(caller, request, &shared.view.state(), &leases))
+}
+
+/// Returns the ranges in which this node is in sync, and of which it has only rows.
+fn unsaved_ranges<'a>(
+    shared: &'a Shared,
+    state: &'a ClusterState,
+    me: NodeId,
+) -> impl Iterator<Item = (RangeId, &'a RangeRecord)> {
+    let saved = shared.saved.get().filter(|saved| state.nodes.get(&me).is_some_and(|node| node.boot <= saved.boot));
+    (0..=u16::MAX).map(RangeId).zip(&state.ranges).filter(move |(range, record)| {
+        let member = record.in_sync.iter().find(|member| member.node == me);
+        member.is_some_and(|member| !saved.is_some_and(|saved| saved.contains(*range, *member)))
+    })
+}
+
+fn describe_wait(state: &ClusterState, awaited: &BTreeSet<NodeId>) -> String {
+    let nodes = awaited.iter().map(|id| format!("node {id}")).collect::<Vec<_>>().join(" and ");
+    let limit = match state.maintenance {
+        Some(_) => "until maintenance mode has ended".to_owned(),
+        None => format!("for up to {} s (reset_after_s)", state.settings.reset_after_s),
+    };
+    format!("this node waits for {nodes} {limit}, and then restores their common ranges from its own disk")
+}
+
+/// Ends the node. It first turns maintenance mode on, or the others would reset its ranges before anyone has read the reason.
+async fn refuse(shared: &Shared, mut reason: String) {
+    let command = Command::SetMaintenance { seconds: Maintenance::DEFAULT_SECONDS };
+    let seconds_left = shared.view.state().maintenance.as_ref().map_or(0, |maintenance| maintenance.seconds_left);
+    if seconds_left >= Maintenance::DEFAULT_SECONDS || propose_own(shared, command, PROPOSAL_MAX).await.is_ok() {
+        reason.push_str(". Maintenance mode is on for an hour or more. If it ends before this node is back, its ranges may be reset");
+    }
+    shared.restore_failure.get_or_init(|| reason);
+    shared.cancel.cancel();
+}
