@@ -48,8 +48,8 @@ impl Base {
         Self {
             engine: OnceLock::new(),
             applied_index: watch::Sender::new(0),
+            clock: Clock::new(control.agreed_time()),
             control,
-            clock: Clock::new(),
             pace: Pace::new(IDLE_AFTER, IDLE_PERIOD),
             connector: OnceLock::new(),
             leaving: AtomicBool::new(false),

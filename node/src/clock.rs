@@ -1,27 +1,33 @@
 //! The node's clocks: a monotonic one for deadlines, and the wall clock for the times that clients see.
 
 use std::{
-    sync::atomic::{AtomicU64, Ordering::Relaxed},
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
 use ringhold_engine::Now;
+use ringhold_raft::AgreedTime;
 use tokio::time::Instant;
 
 /// A measurement of the offset between the two clocks that takes longer than this was interrupted, and is repeated.
 const MEASUREMENT_MAX: Duration = Duration::from_micros(500);
 
 /// Reads both clocks. The wall time is the monotonic time plus an offset in whole milliseconds, which changes only when the system's clock
-/// is set. An expiry that a client gave as a Unix time is therefore reported back exactly.
+/// is set. An expiry that a client gave as a Unix time is therefore reported back exactly. While the system's clock is
+/// wrong, the offset is the one on which most nodes agree.
 #[derive(Debug)]
 pub(crate) struct Clock {
     origin: Instant,
     offset_ms: AtomicU64,
+    agreed: Arc<AgreedTime>,
 }
 
 impl Clock {
-    pub(crate) fn new() -> Self {
-        Self { origin: Instant::now(), offset_ms: AtomicU64::new(0) }
+    pub(crate) fn new(agreed: Arc<AgreedTime>) -> Self {
+        Self { origin: agreed.origin(), offset_ms: AtomicU64::new(0), agreed }
     }
 
     /// Returns the current time.
@@ -53,7 +59,7 @@ impl Clock {
             }
         }
         let mono_ms = (now - self.origin).as_millis() as u64;
-        Now { mono_ms, wall_ms: mono_ms + offset_ms }
+        Now { mono_ms, wall_ms: mono_ms + self.agreed.corrected(offset_ms) }
     }
 }
 
@@ -72,7 +78,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_offset_changes_only_when_the_wall_clock_is_set() {
-        let (clock, start) = (Clock::new(), Instant::now());
+        let (clock, start) = (Clock::new(Arc::default()), Instant::now());
         assert_eq!(offset_ms(&clock, start, 5_000_999), 5_000);
         assert_eq!(offset_ms(&clock, start, 5_001_001), 5_000, "jitter across a whole millisecond");
         advance(Duration::from_millis(40)).await;

@@ -11,7 +11,7 @@ use ringhold_rpc::Deadline;
 use thiserror::Error;
 use tokio::sync::watch;
 
-use crate::{closing, leasing::Lease, shared::Shared, token_renewal};
+use crate::{agreed_time::AgreedTime, closing, leasing::Lease, shared::Shared, token_renewal};
 
 /// A handle for reading the cluster state and proposing changes. It is cheap to clone, and usable from any thread or
 /// runtime, even after the node has stopped.
@@ -192,6 +192,16 @@ impl Handle {
     /// if that is not recorded by the deadline, or the feature level does not allow it yet.
     pub async fn renew_token(&self, deadline: Deadline) -> bool {
         token_renewal::renew(&self.shared, deadline).await
+    }
+
+    /// Returns the time on which a majority of the nodes agrees.
+    pub fn agreed_time(&self) -> Arc<AgreedTime> {
+        Arc::clone(&self.shared.agreed_time)
+    }
+
+    /// Returns a warning if this node's clock differs from those of the others.
+    pub fn clock_warning(&self) -> Option<String> {
+        self.shared.clock_warning.lock().clone()
     }
 
     /// Returns the addresses at which other nodes reach this node.

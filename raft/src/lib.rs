@@ -20,12 +20,14 @@
 //! Reading order: `options` → `node` → `handle` → `identity` → `bootstrap` → `lifecycle` → `election` → `lease` →
 //! `leasing` → `leader` → `network` → `service` → `state_machine` → `store`.
 
+mod agreed_time;
 mod announce;
 #[doc(hidden)]
 pub mod any_bytes;
 mod book;
 mod bootstrap;
 mod borrow;
+mod clock_check;
 mod closing;
 mod config;
 mod diagnosis;
@@ -65,6 +67,7 @@ mod token_renewal;
 mod types;
 mod view;
 
+pub use agreed_time::AgreedTime;
 pub use error::{BuildError, RunError};
 pub use folder::set_aside;
 pub use handle::{Handle, ProposeError};

@@ -16,7 +16,7 @@ use tokio::{sync::mpsc, task::JoinSet};
 use crate::{
     announce,
     bootstrap::{ConsentCall, sorted},
-    borrow, election,
+    borrow, clock_check, election,
     error::{BuildError, RunError},
     folder::Folder,
     handle::Handle,
@@ -123,6 +123,7 @@ impl Node {
         tasks.spawn(idle::run(Arc::clone(&shared)));
         tasks.spawn(announce::keep_announcing(Arc::clone(&shared)));
         tasks.spawn(borrow::run(Arc::clone(&shared)));
+        tasks.spawn(clock_check::run(Arc::clone(&shared)));
         tasks.spawn(election::campaign::run(Arc::clone(&shared)));
         tasks.spawn(election::tenure::run(Arc::clone(&shared)));
         tasks.spawn(leader::keep_members(Arc::clone(&shared)));

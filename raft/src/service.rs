@@ -26,6 +26,7 @@ use tokio::{sync::oneshot, time::timeout_at};
 use crate::{
     announce,
     bootstrap::ConsentCall,
+    clock_check::system_time_ms,
     closing::prepare_handover,
     folder_check,
     leasing::is_leader_only,
@@ -64,14 +65,7 @@ impl Service for Control {
                 self.raft(call.hello, &body, async move |raft, request| vote(&shared, &raft, request).await)
             }
             Method::RaftSnapshot => self.raft(call.hello, &body, async move |raft: Raft, request| {
-                let request: InstallSnapshotRequest<TypeConfig> = request;
-                if folder_check::is_disproved_by(&shared, &request.vote)
-                    || !folder_check::may_store_entries(&shared, &request.vote).await
-                {
-                    return Err(Fatal::Stopped.into());
-                }
-                shared.record_leader_message(&raft, &request.vote);
-                raft.install_snapshot(request).await
+                install_snapshot(&shared, &raft, request).await
             }),
             Method::PreVote if is_addressed_to(call.hello, &self.shared.me()) => {
                 later(&body, async move |log_end| Ok(PreVoteReply { is_welcome: shared.would_vote(log_end).await }))
@@ -86,7 +80,7 @@ impl Service for Control {
             Method::PrepareHandover if is_addressed_to(call.hello, &self.shared.me()) => {
                 later(&body, async move |request| prepare_handover(&shared, request).await)
             }
-            Method::LogRewound | Method::CheckTokens | Method::Presence => {
+            Method::LogRewound | Method::CheckTokens | Method::Presence | Method::SystemTime => {
                 self.about_start(call.method, call.hello, &body)
             }
             Method::LevelReport => Handled::later(async move { encode(&shared.level_report()) }),
@@ -189,6 +183,7 @@ impl Control {
                 folder_check::on_log_rewound(&shared, entry).await;
                 Ok(())
             }),
+            Method::SystemTime => Handled::later(async { encode(&system_time_ms()) }),
             Method::Presence => later(body, async move |request| stored_rows::presence(&shared, caller, request)),
             Method::CheckTokens => later(body, async move |starts| {
                 Ok(shared.view.subscribe_own().borrow().is_outdated_folder(caller, &starts))
@@ -280,6 +275,20 @@ async fn append(
         durability.reaches(last.index).await.map_err(|_| Fatal::Stopped)?;
     }
     Ok(response)
+}
+
+async fn install_snapshot(
+    shared: &Shared,
+    raft: &Raft,
+    request: InstallSnapshotRequest<TypeConfig>,
+) -> Result<InstallSnapshotResponse<u64>, RaftError<u64, InstallSnapshotError>> {
+    if folder_check::is_disproved_by(shared, &request.vote)
+        || !folder_check::may_store_entries(shared, &request.vote).await
+    {
+        return Err(Fatal::Stopped.into());
+    }
+    shared.record_leader_message(raft, &request.vote);
+    raft.install_snapshot(request).await
 }
 
 async fn vote(shared: &Shared, raft: &Raft, request: VoteRequest<u64>) -> Result<VoteResponse<u64>, RaftError<u64>> {

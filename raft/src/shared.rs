@@ -22,6 +22,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
+    agreed_time::AgreedTime,
     book::Book,
     bootstrap::ConsentCall,
     closing::Closings,
@@ -145,6 +146,9 @@ pub(crate) struct Shared {
     /// The reason why this member delays its start. Only the start task writes it.
     pub(crate) start_obstacle: Mutex<Option<String>>,
     pub(crate) returns: Returns,
+    pub(crate) agreed_time: Arc<AgreedTime>,
+    /// The finding of the last comparison of clocks, if an operator must act.
+    pub(crate) clock_warning: Mutex<Option<String>>,
     /// The time at which the process began, on the lease clock.
     pub(crate) began_ms: u64,
     me: ArcSwap<Me>,
@@ -193,6 +197,8 @@ impl Shared {
             restore_failure: OnceLock::new(),
             start_obstacle: Mutex::default(),
             returns: Returns::default(),
+            agreed_time: Arc::default(),
+            clock_warning: Mutex::default(),
             began_ms: now_ms(),
             me: ArcSwap::default(),
             published: ArcSwap::default(),

@@ -9,9 +9,10 @@ use ringhold_model::{
     FeatureLevel, NodeId,
     cluster::{Command, Rejection, ValueKeys},
 };
+use ringhold_rpc::Deadline;
 
 use crate::{
-    folder_check,
+    clock_check, folder_check,
     handle::ProposeError,
     propose::propose_own,
     shared::{Me, Shared},
@@ -26,7 +27,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// Proposes `NodeStart` or `NodeResume` until it is applied locally, and reports the node's encryption keys. Returns the node's id if
 /// the cluster has removed the node or does not know it, and `None` otherwise.
 pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
-    let (mut last_logged, mut rows) = (None, RowsGate::default());
+    let (mut last_logged, mut rows, mut clock_wait_ends) = (None, RowsGate::default(), None);
     while shared.incarnation().is_none() {
         tokio::select! {
             () = shared.cancel.cancelled() => return None,
@@ -35,7 +36,7 @@ pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
         let me = shared.me();
         let (Some(node), true) = (me.node, shared.is_member()) else { continue };
         rows.is_rejected = last_logged.is_some();
-        match propose_start(&shared, node, &mut rows).await {
+        match propose_start(&shared, node, &mut rows, &mut clock_wait_ends).await {
             Ok(()) | Err(ProposeError::Rejected(Rejection::NotFormed)) => {}
             Err(ProposeError::Rejected(Rejection::OldStart(_))) => {
                 shared.folder_check.outdated.cancel();
@@ -78,7 +79,12 @@ pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
 }
 
 /// Makes one attempt to get this process's start into the log.
-async fn propose_start(shared: &Arc<Shared>, node: NodeId, rows: &mut RowsGate) -> Result<(), ProposeError> {
+async fn propose_start(
+    shared: &Arc<Shared>,
+    node: NodeId,
+    rows: &mut RowsGate,
+    clock_wait_ends: &mut Option<Deadline>,
+) -> Result<(), ProposeError> {
     folder_check::run(shared, node, ATTEMPT_MAX).await?;
     // Releases below feature level 1 cannot read the report of keys, so the report is postponed until all nodes are
     // upgraded. Nothing is encrypted until then.
@@ -89,6 +95,9 @@ async fn propose_start(shared: &Arc<Shared>, node: NodeId, rows: &mut RowsGate) 
         return Ok(());
     }
     if !rows.is_open(shared, node).await {
+        return Ok(());
+    }
+    if shared.settings.has_raft && !clock_check::allows_start(shared, clock_wait_ends).await {
         return Ok(());
     }
     let Me { birth, boot, .. } = *shared.me();

@@ -159,6 +159,8 @@ methods! {
     CheckTokens = 21,
     /// Tells the leader that a node with rows has restarted, and asks who else is there (control channel). Older nodes reject it.
     Presence = 22,
+    /// Returns a node's system time, in milliseconds since 1970 (control channel). Older nodes reject it.
+    SystemTime = 23,
 }
 
 impl Method {
@@ -209,6 +211,7 @@ impl Method {
             | Self::PreVote
             | Self::StepDown
             | Self::LogRewound
+            | Self::SystemTime
             | Self::Presence
             | Self::CheckTokens
             | Self::RenewLease

@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use ringhold_model::{
     Epoch, Generation, Incarnation, NamespaceId, NodeId, RangeId,
     cluster::{ClusterState, Member, RangeRecord},
@@ -23,7 +24,7 @@ use crate::{
     },
     replication::plan::Plan,
     seal::{Dictionary, DictionaryRef},
-    table::{Effect, Engine, Now, Record, Shard},
+    table::{Change, Effect, Engine, Now, Record, Shard},
 };
 
 /// Loaded records may exceed the memory cap by the cap divided by this number. A node that was full can have saved a
@@ -135,6 +136,30 @@ impl Engine {
     /// Sets the incarnation of a loaded engine, which is known only when the node has joined its cluster.
     pub const fn set_incarnation(&mut self, incarnation: Incarnation) {
         self.shared.local.set_run(incarnation);
+    }
+
+    /// Shortens all TTLs of a loaded engine, which must not have applied another cluster state yet.
+    pub fn shorten_ttls(&mut self, by_ms: u64) {
+        for shard in self.shards.iter_mut().map(Mutex::get_mut) {
+            let mut at = 0;
+            while shard.slots.has(at) {
+                if let Some(slot) = shard.slots.live(at).filter(|slot| slot.deadline_ms() != 0) {
+                    let mut record = Record::of(slot);
+                    record.shorten_ttl(by_ms);
+                    let slot = shard.slots.get_mut(at);
+                    slot.set_deadline_ms(record.deadline_ms);
+                    slot.block.replace(record.block);
+                }
+                at += 1;
+            }
+            for effect in shard.parts.iter_mut().flat_map(|part| part.range.tail_effects_mut()) {
+                match &mut effect.change {
+                    Change::Store(record) => record.shorten_ttl(by_ms),
+                    Change::Edit(edit) => edit.shorten_ttl(by_ms),
+                    Change::Remove { .. } | Change::DropCachedValue { .. } | Change::Clean { .. } => {}
+                }
+            }
+        }
     }
 
     fn save_range<E>(

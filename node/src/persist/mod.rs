@@ -25,7 +25,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use ringhold_engine::{Engine, Loader, SavedPart, seal::Sealer};
+use ringhold_engine::{Engine, Loader, Now, SavedPart, seal::Sealer};
 use ringhold_model::{
     ClusterId, FeatureLevel, NodeId, RangeId,
     cluster::{ClusterState, RangeRecord, SavedRanges},
@@ -68,7 +68,7 @@ impl Persistence {
     /// Takes the loaded engine, and returns it if any of its ranges can be kept or reused in `state`.
     pub(crate) fn resume(&self, state: &ClusterState, me: NodeId) -> Option<Engine> {
         let loaded = self.loaded.lock().take();
-        loaded?.resume(state, me)
+        loaded?.resume(state, me, self.base.clock.now())
     }
 }
 
@@ -93,6 +93,9 @@ struct Loaded {
     engine: Engine,
     state: Arc<ClusterState>,
     saved: SavedRanges,
+    /// The moment from which the loaded TTLs count: the monotonic time of loading, and the Unix time of saving. The time in
+    /// between is deducted only when the node has joined, because until then its wall clock may be wrong.
+    since: Now,
 }
 
 /// The size of a saved or loaded file's content.
@@ -115,8 +118,9 @@ impl Totals {
 
 impl Loaded {
     /// Returns the engine for the incarnation that `state` has started, unless none of its ranges is of any use.
-    fn resume(self, state: &ClusterState, me: NodeId) -> Option<Engine> {
-        let Self { mut engine, saved, state: before } = self;
+    fn resume(self, state: &ClusterState, me: NodeId, now: Now) -> Option<Engine> {
+        let Self { mut engine, saved, state: before, since } = self;
+        engine.shorten_ttls(now.wall_ms.saturating_sub(since.wall_ms).saturating_sub(now.mono_ms - since.mono_ms));
         let is_kept = |(range, record): &(RangeId, &RangeRecord)| {
             record.in_sync.iter().any(|member| member.node == me && saved.contains(*range, *member))
         };
@@ -159,7 +163,8 @@ pub(crate) fn save<W: Write>(
         (None, Some(engine)) if persistence.is_enabled() => (engine, persistence.base.control.state()),
         (None, _) => return Ok(None),
     };
-    let (in_sync, now) = (Totals::of(engine), persistence.base.clock.now());
+    let (in_sync, now) =
+        (Totals::of(engine), loaded.as_ref().map_or_else(|| persistence.base.clock.now(), |loaded| loaded.since));
     let retained = if in_sync.ranges == 0 { engine.retained_ranges() } else { Vec::new() };
     let mut totals = if retained.is_empty() { in_sync } else { Totals::of_retained(&retained) };
     let Some(me) = persistence.base.control.node_id().filter(|_| totals.ranges > 0) else { return Ok(None) };
@@ -224,9 +229,8 @@ fn load_ranges(
     }
     let state = ClusterState::from_saved(&header.state).map_err(|_| ReadError::NewerFormat)?;
     persistence.base.control.learn_addresses(&state);
-    let now = persistence.base.clock.now();
-    let elapsed_ms = now.wall_ms.saturating_sub(header.saved_at_ms);
-    let mut loader = Loader::new(new_engine(state.range_bits), &state, header.node, elapsed_ms, now);
+    let since = Now { wall_ms: header.saved_at_ms, ..persistence.base.clock.now() };
+    let mut loader = Loader::new(new_engine(state.range_bits), &state, header.node, 0, since);
     let mut saved = SavedRanges::new(header.boot);
     let mut load_range = || loop {
         let part = decode(reader.next_message()?).map_err(|_| MALFORMED)?;
@@ -248,7 +252,7 @@ fn load_ranges(
         if saved.count() > 0 {
             persistence.base.control.resume(saved.clone());
         }
-        *persistence.loaded.lock() = Some(Loaded { engine, state: Arc::new(state), saved });
+        *persistence.loaded.lock() = Some(Loaded { engine, state: Arc::new(state), saved, since });
     }
     ended
 }

@@ -16,7 +16,7 @@ use tokio::{task::JoinSet, time::sleep};
 
 use super::disk::Disk;
 use crate::{
-    announce, borrow,
+    announce, borrow, clock_check,
     config::raft_config,
     election,
     error::RunError,
@@ -64,6 +64,7 @@ pub(super) async fn run(shared: Arc<Shared>, member: Member, leases: leasing::In
     tasks.spawn(idle::run(Arc::clone(&shared)));
     tasks.spawn(announce::keep_announcing(Arc::clone(&shared)));
     tasks.spawn(borrow::run(Arc::clone(&shared)));
+    tasks.spawn(clock_check::run(Arc::clone(&shared)));
     tasks.spawn(election::campaign::run(Arc::clone(&shared)));
     tasks.spawn(election::tenure::run(Arc::clone(&shared)));
     tasks.spawn(leader::keep_members(Arc::clone(&shared)));

@@ -294,6 +294,11 @@ impl<E: Keyed> Range<E> {
         &self.tail
     }
 
+    /// Returns the effects in the tail, for changes that leave their sizes as they are.
+    pub(crate) fn tail_effects_mut(&mut self) -> impl Iterator<Item = &mut E> {
+        self.tail.iter_mut().map(|entry| &mut entry.effect)
+    }
+
     /// Returns the effects in the tail up to and including `seq`.
     pub(crate) fn tail_until(&self, seq: u64) -> impl Iterator<Item = &Entry<E>> {
         self.tail.range(..self.index_after(seq))

@@ -193,6 +193,8 @@ impl Serving<'_> {
         });
         let maker = maker(self.request.router, &op.action);
         let body = body_of((op.key, stamp), record, (maker, home), (wall_ms, ttl_ms))?;
+        // A local store would judge the TTL by this machine's clock, which may be wrong.
+        let ttl_ms = ttl_ms.filter(|_| self.store.is_shared());
         Some(Row { key: self.key(op.key, write_path.is_in_tiers()), stamp, ttl_ms, body })
     }
 }

@@ -80,6 +80,12 @@ impl Unapplied {
         }
     }
 
+    pub(crate) fn shorten_ttl(&mut self, by_ms: u64) {
+        if self.deadline_ms != 0 {
+            self.deadline_ms = self.deadline_ms.saturating_sub(by_ms).max(1);
+        }
+    }
+
     pub(crate) fn to_ref(&self, now_ms: u64) -> DeltaRef<'_> {
         let ttl_ms = (self.deadline_ms != 0).then(|| self.deadline_ms.saturating_sub(now_ms));
         let Self { accessed_at_ms, access_count, .. } = *self;

@@ -28,6 +28,16 @@ impl Record {
         self.deadline_ms != 0 && self.deadline_ms + stale_ms <= now.mono_ms
     }
 
+    /// Moves the deadline earlier. What the monotonic clock cannot express is taken from the stale window.
+    pub(crate) fn shorten_ttl(&mut self, by_ms: u64) {
+        if self.deadline_ms > by_ms {
+            self.deadline_ms -= by_ms;
+        } else if self.deadline_ms != 0 {
+            self.block = self.block.clone().with_shorter_stale_window(by_ms - self.deadline_ms + 1);
+            self.deadline_ms = 1;
+        }
+    }
+
     /// Returns the record's wire form at `now_ms`.
     ///
     /// An expired record is sent too, because only an effect may remove it (rule E1). If it has a stale window, its TTL
