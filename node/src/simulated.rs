@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use ringhold_backends::Driver;
 use ringhold_engine::{Engine, Outcome};
 use ringhold_model::{
     Epoch, NamespaceId, RouterId, Version,
@@ -37,8 +38,22 @@ impl Simulated {
 
     /// Like [`Self::new`]. With `persists`, the node stops like one that saves its ranges.
     pub fn persisting(control: Handle, chunk_bytes: usize, persists: bool) -> Self {
+        Self::with_stores(control, (chunk_bytes, persists), Stores::default())
+    }
+
+    /// Like [`Self::persisting`], for a node that writes through to `store`. A shared store needs a `journal`.
+    pub fn storing(
+        control: Handle,
+        (chunk_bytes, persists): (usize, bool),
+        store: Box<dyn Driver>,
+        journal: Option<Box<dyn Driver>>,
+    ) -> Self {
+        Self::with_stores(control, (chunk_bytes, persists), Stores::simulated(store, journal))
+    }
+
+    fn with_stores(control: Handle, (chunk_bytes, persists): (usize, bool), stores: Stores) -> Self {
         let settings = Settings { is_single_threaded: true, chunk_bytes, persists, ..Settings::default() };
-        let node = Arc::new(Node::new(control, Stores::default(), Arc::default(), settings));
+        let node = Arc::new(Node::new(control, stores, Arc::default(), settings));
         Self { service: Arc::new(DataService::new(node.clone())), node }
     }
 
@@ -50,6 +65,14 @@ impl Simulated {
     /// Loads a file from [`Self::save`] before the node runs. Returns whether it could be read.
     pub fn load(&self, file: &[u8]) -> bool {
         persist::load(&self.node.persistence, file, |range_bits| self.node.new_engine(range_bits)).is_ok()
+    }
+
+    /// Reads the rows of the previous incarnation, before the control plane runs.
+    ///
+    /// # Errors
+    /// A store cannot be read.
+    pub async fn read_disks(&self) -> Result<(), String> {
+        self.node.tiering.read_disks(false).await
     }
 
     /// Returns the service of the data channel.

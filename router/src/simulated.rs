@@ -124,7 +124,8 @@ impl Client {
         deadline: Deadline,
     ) -> Answer {
         let record = record(value, tags, when);
-        if !is_structure(key) {
+        // Structures cannot be written through.
+        if !is_structure(key) || self.state().config_of(namespace, self.backend).0.strategy.is_in_tiers() {
             return self.point(namespace, key, Action::Set { n: 0, record }, Reads::Strict, deadline).await;
         }
         if record.when.is_empty() {

@@ -24,7 +24,7 @@ use crate::{
     hosts::{HostId, Hosts},
     machines::{NodeMachine, address},
     net::Net,
-    scenario::Scenario,
+    scenario::{Scenario, Storage},
     trace::Trace,
     world::World,
 };
@@ -68,7 +68,8 @@ impl Control {
             addresses: Addresses { rpc: address(*host), health: String::new() },
         };
         let founders: Vec<Seed> = nodes.iter().zip(1..).map(founder).collect();
-        let config = CacheConfig { max_items: scenario.max_items, ..CacheConfig::default() };
+        let strategy = scenario.storage.map_or(CacheConfig::default().strategy, Storage::strategy);
+        let config = CacheConfig { max_items: scenario.max_items, strategy, ..CacheConfig::default() };
         let founding = Founding { range_bits: scenario.range_bits, config, default_backend: Backend::Memory };
         if scenario.has_raft {
             let compaction = scenario.crash_point.map(|_| COMPACTION);

@@ -6,6 +6,7 @@ mod folders;
 mod isolated;
 mod operator;
 mod overlap;
+mod power_cut;
 mod removal;
 mod slow;
 mod stranded;
@@ -61,6 +62,8 @@ enum Ending {
     /// Shuts the node at this index down gracefully.
     Stop(usize),
     Resume(HostId),
+    /// Sets a host's wall clock ahead by this many milliseconds.
+    SetClock(HostId, i64),
     ChangeLeader,
     /// Restarts the node at index `at`, and blocks messages from `unheard` to it until `until_ms`.
     Restart {
@@ -182,6 +185,7 @@ impl Director {
                     self.exchange_address(world, at);
                     world.start_node(at);
                 }
+                Ending::SetClock(host, ahead_ms) => world.hosts.set_wall_ahead_ms(host, ahead_ms),
                 Ending::Start(_) => {}
                 Ending::Resume(host) => world.hosts.set_paused(host, false),
                 Ending::ChangeLeader | Ending::Restart { .. } | Ending::Crash(_) | Ending::Stop(_) if all => {}
@@ -275,6 +279,7 @@ impl Director {
             Trouble::Drain => self.drain(world),
             Trouble::Join => self.join(world),
             Trouble::Leave => self.leave(world),
+            Trouble::PowerCut => self.cut_power(world),
             Trouble::FullStop => self.stop_all(world),
             Trouble::Restore | Trouble::Wipe => self.replacement = Some(folders::Replacement::wanted(trouble)),
             Trouble::Exchange => (0..2).for_each(|_| self.leave(world)),

@@ -104,6 +104,7 @@ fn of(seed: u64, point: FailPoint) -> Scenario {
         _ if !has_trouble_of_its_own(point) => return scenario,
         // Crash point 0 is just before a node stores the leader's snapshot.
         _ if point == PurgeBeforeSnapshot => return Scenario::crash_points(seed, 0),
+        _ if point == LeaveToAbsentMembers => return Scenario::stored(seed, 0),
         _ if point == DemoteBeforeCommit => return Scenario::removal(seed),
         "slow" => {
             scenario = Scenario::grey(seed);

@@ -22,6 +22,8 @@ use crate::{
     determinism::now_ms,
     hosts::HostId,
     net::{Net, SimulatedListener},
+    scenario::Storage,
+    store::Store,
 };
 
 /// The timeout for a peer's handshake.
@@ -53,6 +55,8 @@ pub(crate) struct NodeMachine {
     pub(crate) zone: String,
     /// The disk for the node's Raft log. It is unused in runs where the simulated authority replaces Raft.
     pub(crate) disk: Disk,
+    /// The rows on the node's own disk, which is its write store or its journal.
+    pub(crate) rows: Store,
     /// The ranges that the node last saved, with its boot count at that time. The simulation never deletes this file, so
     /// that only the Raft log keeps a later incarnation from using it again.
     pub(crate) saved: Option<(u64, Vec<u8>)>,
@@ -92,6 +96,7 @@ pub(crate) fn node(
     net: &Net,
     deciders: Deciders,
     (timings, chunk_bytes, persists): (Timings, usize, bool),
+    (storage, shared): (Option<Storage>, &Store),
 ) -> (Process, impl Future<Output = ()> + Send + 'static) {
     let connector = net.connector(machine.host);
     let options = Options {
@@ -106,7 +111,12 @@ pub(crate) fn node(
         timings,
     };
     let control = ControlProcess::new(options, Arc::clone(&connector)).with_starts(machine.starts.clone());
-    let node = NodeProcess::persisting(control.handle(), chunk_bytes, persists);
+    let (handle, settings, own) = (control.handle(), (chunk_bytes, persists), Box::new(machine.rows.clone()));
+    let node = match storage {
+        None => NodeProcess::persisting(handle, chunk_bytes, persists),
+        Some(Storage::OwnDisks) => NodeProcess::storing(handle, settings, own, None),
+        Some(Storage::Shared(_)) => NodeProcess::storing(handle, settings, Box::new(shared.clone()), Some(own)),
+    };
     assert!(machine.saved.iter().all(|(_, file)| node.load(file)), "a node cannot read its own file");
     let process = Process { control: control.handle(), node };
     let listener = net.listen(machine.host, &machine.address);
@@ -122,6 +132,7 @@ async fn run_node(
     connector: Arc<dyn Connector>,
 ) {
     let cancel = CancellationToken::new();
+    node.read_disks().await.expect("a simulated store never fails");
     let served = serve(listener, id, control.service(), node.service());
     tokio::join!(control.run(), node.run(connector, &cancel), served);
 }

@@ -10,7 +10,7 @@
 //! a host while time advances, and to deliver held-back data after a partition heals, as TCP does.
 //! docs/internals/testing.md explains how to run it.
 //!
-//! Reading order: `determinism` → `hosts` → `net` → `machines` → `authority` → `control` → `scenario` → `world` →
+//! Reading order: `determinism` → `hosts` → `net`, `store` → `machines` → `authority` → `control` → `scenario` → `world` →
 //! `client`, `places`, `bank`, `movers`, `documents`, `mirror` → `director` → `convergence` → `invariants` → `run`.
 #![cfg(target_os = "linux")]
 
@@ -35,6 +35,7 @@ mod places;
 mod run;
 mod runner;
 mod scenario;
+mod store;
 mod strike;
 mod trace;
 mod world;
@@ -148,6 +149,12 @@ fn reads_from_the_nearest_replica_are_never_stale() {
 #[test]
 fn saved_ranges_survive_a_full_stop_and_resurrect_nothing() {
     all_serve(runner::WARM);
+}
+
+/// Written-through and written-behind items survive power cuts with late nodes and wrong clocks, and no older row returns.
+#[test]
+fn stored_items_survive_power_cuts() {
+    all_serve(runner::STORED);
 }
 
 /// Retraining races with crashes, fills, catching up, clears and warm restarts. No compressed value becomes unreadable, and all

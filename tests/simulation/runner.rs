@@ -27,6 +27,7 @@ pub(crate) const REMOVAL: &str = "removal";
 pub(crate) const ZONES: &str = "zones";
 pub(crate) const BARE_MAJORITY: &str = "bare-majority";
 pub(crate) const NEAREST: &str = "nearest";
+pub(crate) const STORED: &str = "stored";
 pub(crate) const WARM: &str = "warm";
 pub(crate) const DICTIONARIES: &str = "dictionaries";
 pub(crate) const OPERATIONS: &str = "operations";
@@ -64,6 +65,7 @@ pub(crate) fn one_run() {
         Some(BARE_MAJORITY) => Scenario::bare_majority(seed),
         Some(NEAREST) => Scenario::nearest(seed),
         Some(OPERATIONS) => Scenario::operations(seed, seed),
+        Some(STORED) => Scenario::stored(seed, seed),
         Some(WARM) => Scenario::warm(seed),
         Some(DICTIONARIES) => Scenario::dictionaries(seed),
         Some(TRANSACTIONS) => Scenario::transactions(seed),

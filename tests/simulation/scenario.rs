@@ -1,6 +1,7 @@
 //! The parameters of a run, which are all derived from its seed.
 
 mod raft;
+mod stored;
 mod warm;
 
 use std::collections::BTreeSet;
@@ -10,6 +11,7 @@ use ringhold_model::fail_point::FailPoint;
 use ringhold_node::engine::CHUNK_BYTES;
 use ringhold_raft::simulated::CrashPoint;
 
+pub(crate) use self::stored::Storage;
 use crate::strike::{Step, Victim};
 
 /// The default lease duration. Runs with Raft need it to tolerate slow links.
@@ -88,6 +90,8 @@ pub(crate) enum Trouble {
     Exchange,
     /// Maintenance mode is turned on for some seconds, or off.
     Maintenance,
+    /// All nodes crash at once. Only in [`Scenario::stored`].
+    PowerCut,
 }
 
 impl Trouble {
@@ -203,6 +207,8 @@ pub(crate) struct Scenario {
     pub(crate) reads_nearest: bool,
     /// Whether nodes save their ranges when they stop cleanly.
     pub(crate) persists: bool,
+    /// The store of all items, or `None` if they are only in memory.
+    pub(crate) storage: Option<Storage>,
     /// Whether maintenance mode is on from the beginning.
     pub(crate) is_in_maintenance: bool,
     /// Whether no range may lose its data, although clients write during the faults.
@@ -221,6 +227,7 @@ impl Scenario {
             1 if seed % 36 == 19 => Self::crash_points(seed, seed / 36),
             1 => Self::grey(seed),
             5 if seed % 12 == 5 => Self::operations(seed, seed / 12),
+            3 if seed % 12 == 3 => Self::stored(seed, seed / 12),
             3 | 5 => Self::drawn(seed, true),
             _ => Self::drawn(seed, false),
         }
@@ -279,6 +286,7 @@ impl Scenario {
             is_idle: false,
             reads_nearest: false,
             persists: false,
+            storage: None,
             is_in_maintenance: false,
             is_lossless: false,
             crash_point: None,

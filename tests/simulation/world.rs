@@ -26,6 +26,7 @@ use crate::{
     net::Net,
     places::Places,
     scenario::Scenario,
+    store::Store,
     strike::both_ways,
     trace::Trace,
 };
@@ -48,6 +49,7 @@ pub(crate) struct World {
     pub(crate) serves_since: Option<(u64, u64)>,
     /// The times of all node crashes, in order.
     pub(crate) crashes_ms: Vec<u64>,
+    shared_store: Store,
     monitor: Monitor,
 }
 
@@ -69,6 +71,7 @@ impl World {
             starts: Starts::default(),
             address: address(*host),
             copy: None,
+            rows: Store::default(),
             zone: scenario.zone(id as usize - 1),
             disk: Disk::with_sync_time(Duration::from_millis(scenario.sync_ms)),
             saved: None,
@@ -110,6 +113,7 @@ impl World {
             losses: Losses::default(),
             serves_since: None,
             crashes_ms: Vec::new(),
+            shared_store: Store::shared(),
             monitor: Monitor::default(),
         };
         (0..world.nodes.len()).for_each(|at| world.start_node(at));
@@ -170,7 +174,8 @@ impl World {
         machine.starts.push(machine.boot, now_ms());
         self.trace.log(now_ms(), "starts", &(machine.id, machine.boot));
         self.net.begins(machine.host);
-        let (process, running) = machines::node(machine, &self.net, deciders, settings);
+        let (process, running) =
+            machines::node(machine, &self.net, deciders, settings, (self.scenario.storage, &self.shared_store));
         machine.process = Some(process);
         let host = machine.host;
         self.hosts.start(host, now_ms(), running);
@@ -211,6 +216,7 @@ impl World {
             starts: Starts::default(),
             address,
             copy: None,
+            rows: Store::default(),
             zone,
             disk,
             saved: None,

@@ -12,7 +12,8 @@ use std::{
 
 use parking_lot::Mutex;
 use ringhold_backends::{
-    DatabaseSettings, Settings, database::Database, error::Error, file::Files, memcached::Memcached, redis::Redis,
+    DatabaseSettings, Driver, Settings, database::Database, error::Error, file::Files, memcached::Memcached,
+    redis::Redis,
 };
 use ringhold_engine::Rows;
 use ringhold_model::{
@@ -119,6 +120,16 @@ impl Stores {
             stores.behind = Behind::new(settings.behind_max);
         }
         Ok(stores)
+    }
+
+    /// Creates the stores of a simulated node, whose write store is `driver`. A shared one needs a `journal`.
+    pub(crate) fn simulated(driver: Box<dyn Driver>, journal: Option<Box<dyn Driver>>) -> Self {
+        let (mut stores, settings) = (Self::default(), Settings::default());
+        let new = |backend, driver| Store::new(backend, driver, Arc::clone(&stores.codec), settings.answer_max);
+        stores.stores.insert(settings.write_store, new(settings.write_store, driver));
+        stores.journal = journal.map(|journal| new(Backend::Memory, journal));
+        stores.behind = Behind::new(settings.behind_max);
+        stores
     }
 
     pub(crate) fn all(&self) -> impl Iterator<Item = &Store> {

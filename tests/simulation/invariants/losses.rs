@@ -4,9 +4,9 @@
 
 use std::collections::BTreeMap;
 
-use ringhold_model::{NodeId, RangeId, cluster::RangeRecord};
+use ringhold_model::{NodeId, RangeId, cluster::RangeRecord, config::Strategy};
 
-use crate::{determinism::now_ms, world::World};
+use crate::{determinism::now_ms, scenario::Storage, world::World};
 
 /// For each range, its number of resets and whether a running node had its data at the last check.
 #[derive(Default)]
@@ -19,7 +19,14 @@ pub(super) fn check(seen: &mut Invariant, world: &mut World) -> Vec<String> {
     for (at, record) in state.ranges.iter().enumerate() {
         let (range, is_held) = (RangeId(at as u16), is_held(world, record));
         let (resets, was_held) = seen.ranges.insert(range, (record.resets, is_held)).unwrap_or((0, is_held));
-        if resets != record.resets || (was_held && !is_held) {
+        let is_lost = match world.scenario.storage {
+            None => resets != record.resets || (was_held && !is_held),
+            Some(Storage::Shared(Strategy::WriteThrough)) => false,
+            // Nodes without rows do not wait for each other, so only the history can tell whether a reset has lost anything.
+            Some(_) if world.scenario.is_lossless => false,
+            Some(_) => resets != record.resets && !is_restored(world, record),
+        };
+        if is_lost {
             world.losses.add(range, now_ms());
             world.trace.log(now_ms(), "lost", &range);
             if world.scenario.is_idle || world.scenario.is_lossless {
@@ -28,6 +35,14 @@ pub(super) fn check(seen: &mut Invariant, world: &mut World) -> Vec<String> {
         }
     }
     found
+}
+
+/// Returns whether the range's last reset was the start of its last member, which restores its rows.
+fn is_restored(world: &World, record: &RangeRecord) -> bool {
+    record
+        .in_sync
+        .iter()
+        .any(|member| world.state().nodes[&member.node].incarnation.is_some_and(|run| run.0 == member.membership.0))
 }
 
 /// Returns whether any in-sync member of the range still has its data, in memory or in a file that is not void.

@@ -26,6 +26,7 @@ mod shown;
 mod stale;
 mod starts;
 mod state_machine;
+mod stored;
 mod transactions;
 mod writes;
 
@@ -82,7 +83,10 @@ impl Monitor {
         }
         let mut found = losses::check(&mut self.losses, world);
         let running = Running::all(world);
-        self.shown.sample(world, &running);
+        // The engine alone cannot show an item whose value is only in its store.
+        if world.scenario.storage.is_none() {
+            self.shown.sample(world, &running);
+        }
         found.extend(self.epochs.check(world, &running));
         found.extend(primaries::check(world, &running));
         found.extend(leases::check(world, &running));
@@ -115,19 +119,22 @@ pub(crate) fn judge(world: &World) -> (Vec<String>, u64) {
     events.extend(world.shown());
     let histories = writes::Histories::new(world, &events);
     let worst = served::worst(&histories);
-    let checks = [
-        phantoms::check(&histories),
-        acknowledged::check(&histories),
-        stale::check(&histories),
-        monotonic::check(&histories),
-        removed::check(&histories),
-        claims::check(&histories),
-        counters::check(&histories),
-        listings::check(&histories),
-        places::check(&histories),
-        transactions::check(&histories),
-        served::check(&histories, worst.as_ref()),
-    ];
+    let mut checks = vec![counters::check(&histories), served::check(&histories, worst.as_ref())];
+    if world.scenario.storage.is_some() {
+        checks.push(stored::check(&histories));
+    } else {
+        checks.extend([
+            phantoms::check(&histories),
+            acknowledged::check(&histories),
+            stale::check(&histories),
+            monotonic::check(&histories),
+            removed::check(&histories),
+            claims::check(&histories),
+            listings::check(&histories),
+            places::check(&histories),
+            transactions::check(&histories),
+        ]);
+    }
     let found = checks.into_iter().flatten().take(VIOLATIONS_MAX).collect();
     (found, worst.map_or(0, |gap| gap.longest_ms))
 }

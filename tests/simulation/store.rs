@@ -1,0 +1,83 @@
+//! A backend whose rows survive the crashes of the nodes.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use ringhold_node::backend::{CallFuture, Driver, Error, Put, Row, RowKey, ScanPage, Stamp};
+
+use crate::determinism::now_ms;
+
+/// The rows, each with the simulated time at which it expires.
+type Rows = BTreeMap<RowKey, (Row, u64)>;
+
+/// A node's disk or a shared server. All clones have the same rows.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Store {
+    rows: Arc<Mutex<Rows>>,
+    is_shared: bool,
+}
+
+impl Store {
+    pub(crate) fn shared() -> Self {
+        Self { is_shared: true, ..Self::default() }
+    }
+
+    /// Runs `call` between two random delays, so that a crash can come before its effect, or between that and its response.
+    fn call<'a, T: Send>(&'a self, call: impl FnOnce(&mut Rows) -> T + Send + 'a) -> CallFuture<'a, T> {
+        let delay = || tokio::time::sleep(Duration::from_millis(rand::random_range(1..15)));
+        Box::pin(async move {
+            delay().await;
+            self.rows.lock().retain(|_, (_, expires_ms)| now_ms() < *expires_ms);
+            let result = call(&mut self.rows.lock());
+            delay().await;
+            Ok(result)
+        })
+    }
+}
+
+fn has_newer(rows: &Rows, key: &RowKey, stamp: Stamp) -> bool {
+    rows.get(key).is_some_and(|(there, _)| stamp.is_older_than(there.stamp))
+}
+
+impl Driver for Store {
+    fn is_shared(&self) -> bool {
+        self.is_shared
+    }
+
+    fn get<'a>(&'a self, keys: &'a [RowKey]) -> CallFuture<'a, Vec<Option<Bytes>>> {
+        self.call(|rows| keys.iter().map(|key| Some(rows.get(key)?.0.body.clone())).collect())
+    }
+
+    fn put<'a>(&'a self, new: &'a [Row]) -> CallFuture<'a, Vec<Put>> {
+        self.call(|rows| {
+            let put = |row: &Row| {
+                if has_newer(rows, &row.key, row.stamp) {
+                    return Put::Outdated;
+                }
+                rows.insert(row.key.clone(), (row.clone(), row.ttl_ms.map_or(u64::MAX, |ttl_ms| now_ms() + ttl_ms)));
+                Put::Stored
+            };
+            new.iter().map(put).collect()
+        })
+    }
+
+    fn delete<'a>(&'a self, old: &'a [(RowKey, Stamp)]) -> CallFuture<'a, Vec<Result<bool, Error>>> {
+        self.call(|rows| {
+            old.iter().map(|(key, stamp)| Ok(!has_newer(rows, key, *stamp) && rows.remove(key).is_some())).collect()
+        })
+    }
+
+    fn scan<'a>(&'a self, folder: &'a str, after: Option<&'a str>, rows_max: usize) -> CallFuture<'a, ScanPage> {
+        self.call(move |rows| {
+            let found =
+                rows.iter().filter(|(key, _)| &*key.namespace == folder && Some(&*key.key) > after).take(rows_max);
+            let rows: Vec<_> = found.map(|(key, (row, _))| (key.key.clone(), row.stamp)).collect();
+            ScanPage { next: rows.get(rows_max - 1).map(|(key, _)| key.to_string()), rows }
+        })
+    }
+
+    fn check(&self) -> CallFuture<'_, ()> {
+        self.call(|_| ())
+    }
+}
