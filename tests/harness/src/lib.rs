@@ -8,12 +8,13 @@
 //!   RPC protocol.
 //! - [`resp`] is the RESP client, and [`redis_library`] connects with the `redis` crate.
 //! - [`issuer`] is an identity provider.
-//! - [`proxy`] injects network faults, and [`disk`] injects disk faults.
+//! - [`proxy`] injects network faults, [`disk`] injects disk faults, and [`clock`] sets a wall clock wrong.
 //! - [`oracle`] generates load and checks every response against the acknowledged writes. [`linear`] checks
 //!   linearizability.
 //! - [`server`] starts real Redis, memcached and database servers, and [`migration`] copies test data from Redis.
 
 pub mod client;
+pub mod clock;
 pub mod cluster;
 pub mod direct;
 pub mod disk;
