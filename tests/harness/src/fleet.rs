@@ -151,6 +151,11 @@ impl Fleet {
         self.folder.path()
     }
 
+    /// Keeps the folder after the fleet is dropped, so that a failure can be investigated.
+    pub fn keep_folder(&mut self) {
+        self.folder.disable_cleanup(true);
+    }
+
     /// Starts the given stopped nodes, in order.
     pub fn start_nodes(&mut self, numbers: &[usize]) {
         for number in numbers {
@@ -255,6 +260,12 @@ impl Fleet {
         for number in numbers {
             self.take(*number).kill();
         }
+    }
+
+    /// Like [`Self::kill`], but no node has the time to notice the death of another, as in a power cut.
+    pub fn kill_together(&mut self, numbers: &[usize]) {
+        numbers.iter().for_each(|number| self.process(*number).signal(Signal::STOP));
+        self.kill(numbers);
     }
 
     /// Sends SIGTERM to a node and waits until it exits.

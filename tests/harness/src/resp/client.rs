@@ -94,8 +94,22 @@ impl Client {
 
     /// Reads the next reply, or returns [`CLOSED`](super::CLOSED). Panics if the reply is malformed or late.
     pub async fn reply(&mut self) -> String {
+        self.exact_reply().await.text()
+    }
+
+    /// Sends a pipeline of commands, each a list of words, and returns their exact replies.
+    pub async fn exact_pipeline(&mut self, commands: &[Vec<Vec<u8>>]) -> Vec<Value> {
+        self.send_bytes(&commands.iter().flat_map(|words| encode(words)).collect::<Vec<_>>()).await;
+        let mut replies = Vec::new();
+        for _ in commands {
+            replies.push(self.exact_reply().await);
+        }
+        replies
+    }
+
+    async fn exact_reply(&mut self) -> Value {
         let frame = timeout(TIMEOUT, self.read_frame()).await.expect("a reply comes in time");
-        frame.map_or(Value::Closed, |frame| Value::parse(&mut &frame[..])).text()
+        frame.map_or(Value::Closed, |frame| Value::parse(&mut &frame[..]))
     }
 
     /// Reads the bytes of the next reply, without a timeout. Returns `None` if the connection is closed or broken.
