@@ -9,10 +9,13 @@ use proptest::{collection::vec, prelude::*, test_runner::TestRunner};
 use self::steps::{Draft, command, draft};
 use crate::{
     cluster::{
-        ClusterState, Command, NodeState, Outcome, Proposal, RangeRecord, Reply, RequestId,
+        ClusterState, Command, NodeState, Outcome, Proposal, RangeRecord, Reply, RequestId, Starts,
+        configuration::{Field, Owner, Purpose},
         world::{form, set_plan, start},
     },
+    config::Backend,
     ids::{Epoch, FeatureLevel, MembershipId, NodeId},
+    key::DEFAULT_NAMESPACE,
 };
 
 /// Completes the partial commands in `drafts` and applies them to a serving three-node cluster, with gaps between the
@@ -95,6 +98,34 @@ fn assert_moves_forward(old: &RangeRecord, new: &RangeRecord, command: &Command)
     assert!(new.resets == old.resets || begins_anew && may_lose);
 }
 
+fn assert_configuration_changes_nothing_else(mut before: ClusterState) {
+    let apply = |state: &mut ClusterState, command| {
+        state.apply(state.applied + 1, &Proposal { request: RequestId::default(), command }).unwrap();
+    };
+    let mut starts = Starts::default();
+    starts.push(2, 20);
+    before.level = FeatureLevel::CURRENT;
+    before.starts.extend(starts.latest().map(|token| (NodeId(1), token)));
+    apply(&mut before, Command::SetMaintenance { seconds: 60 });
+
+    let (mut after, default) = (before.clone(), before.namespace_id(DEFAULT_NAMESPACE).unwrap());
+    let edits = vec![
+        (Owner::Cluster, vec![(Field::RehomeAfterS, Some(77))]),
+        (Owner::Namespace(default), vec![(Field::QuotaItems, Some(5))]),
+        (Owner::Space(default, Backend::File), vec![(Field::DefaultTtl, Some(9))]),
+    ];
+    apply(&mut after, Command::Configure { edits, expected: None, purpose: Purpose::Apply, message: String::new() });
+
+    let mut expected =
+        ClusterState { applied: after.applied, barrier_at: after.applied, history: after.history.clone(), ..before };
+    expected.settings.rehome_after_s = 77;
+    expected.namespaces.get_mut(&default).unwrap().quota.max_items = 5;
+    let space = (default, Backend::File);
+    expected.configs.insert(space, after.configs[&space].clone());
+
+    assert_eq!(after, expected);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
@@ -125,6 +156,11 @@ proptest! {
                 assert_eq!(node.touched_at, expected, "node {id} by {command:?}");
             }
         });
+    }
+
+    #[test]
+    fn a_change_of_configuration_changes_nothing_else(drafts in drafts()) {
+        run(&drafts, |_, state, _, _| assert_configuration_changes_nothing_else(state.clone()));
     }
 
     #[test]
