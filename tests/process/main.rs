@@ -21,11 +21,13 @@ mod members;
 #[cfg(target_os = "linux")]
 mod memory_acks;
 mod migration;
+mod missing_keys;
 // These tests read /proc.
 #[cfg(target_os = "linux")]
 mod neighbours;
 mod outdated_folders;
 mod outside;
+mod power_cuts;
 mod proxies;
 mod recovery;
 mod redis_clients;
@@ -43,3 +45,6 @@ mod tokens;
 mod traces;
 mod warm_restart;
 mod watching;
+// These tests set clocks with `LD_PRELOAD`.
+#[cfg(target_os = "linux")]
+mod wrong_clocks;

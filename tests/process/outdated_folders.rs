@@ -167,3 +167,25 @@ async fn an_interrupted_start_keeps_a_valid_file_valid_and_a_used_one_void() {
     resume(&mut fleet, &ALL).await;
     assert_eq!(stored(&api, "memory").await, 0);
 }
+
+#[tokio::test]
+async fn a_start_on_a_copy_leaves_the_current_folder_usable() {
+    let mut fleet = start(3, &[]).await;
+    let api = fleet.api();
+    api.post("/api/cluster/maintenance", &json!({"enabled": true})).await.ok();
+    fleet.terminate_together(&[2]);
+    copy_folder(&fleet, 2);
+    resume(&mut fleet, &[2]).await;
+    store(&api, "memory", 100).await;
+    fleet.terminate_together(&ALL);
+    // The new leader has entries that the current folder lacks, and offers them to the copy.
+    fleet.start_nodes(&[0, 1]);
+    fleet.wait_ready(0).await;
+    swap_folders(&fleet, 2);
+    assert_refuses_every_start(&mut fleet, 2);
+
+    fleet.wipe(2);
+    fs::rename(fleet.folder().join("current"), &fleet.members[2].data).unwrap();
+    resume(&mut fleet, &[2]).await;
+    assert_eq!(stored(&api, "memory").await, 100);
+}

@@ -2,7 +2,7 @@
 
 use ringhold_model::{
     Epoch, Version,
-    config::{Backend, CacheConfig},
+    config::{Backend, CacheConfig, Strategy},
     value::{Stub, Tier},
     wire::{Action, Fault, RemoveRequest, Ttl},
 };
@@ -31,6 +31,11 @@ fn item(rig: &Rig, key: &str) -> Option<Item> {
         Outcome::Hit(item) => Some(item),
         _ => None,
     }
+}
+
+/// Reports that the backend has deleted all orphaned rows.
+fn delete_rows(rig: &Rig) {
+    rig.engine.rows_gone(Backend::Memory, &rig.engine.take_dropped(Backend::Memory, usize::MAX));
 }
 
 fn cached(rig: &Rig, keys: &[String]) -> Vec<usize> {
@@ -178,6 +183,7 @@ fn a_dirty_record_stays_in_memory_until_it_is_flushed() {
     rig.put(&keys[3], value.as_bytes());
     assert_eq!(cached(&rig, &keys), [0, 2, 3], "the one that its backend has made room");
     assert!(rig.delete(&keys[0]));
+    delete_rows(&rig);
     let dropped = rig.engine.take_dropped(Rows::Journal, 10);
     let numbers: Vec<u64> = dropped.iter().map(|row| row.stamp.seq).collect();
     assert_eq!((numbers, rig.engine.dirty_count()), (vec![7, 0], 1));
@@ -210,6 +216,9 @@ fn a_removal_stops_where_too_many_rows_wait_to_be_removed_and_forgets_none() {
         (0..count).for_each(|n| rig.put(&format!("k{n}"), make(n % 100).as_bytes()));
         let request = RemoveRequest { selection: rig.selection(Some("*")), tags: Vec::new() };
         let removal = rig.engine.remove(&request, rig.now, &|| false).unwrap();
+        if rows == Rows::Journal {
+            delete_rows(&rig);
+        }
         let dropped = rig.engine.take_dropped(rows, 2 * count as usize).len() as u64;
         assert_eq!((dropped, dropped + rig.stats().items), (removal.removed, count));
         assert!(!removal.unfinished.is_empty());
@@ -250,4 +259,51 @@ fn a_record_that_expires_before_its_row_is_written_still_ends_the_previous_row()
     assert_eq!(rig.engine.unwritten(location, rig.now).pop().map(|record| record.ttl_ms), Some(Some(0)));
     rig.settle();
     assert!(!rig.engine.are_rows_gone(Backend::Memory, u64::MAX), "a delete must wait for the row");
+}
+
+#[test]
+fn the_row_in_the_journal_goes_last() {
+    let mut rig = Rig::new(unlimited());
+    rig.put("k", unwritten(1).as_bytes());
+    assert!(rig.delete("k"));
+    assert!(rig.engine.take_dropped(Rows::Journal, 10).is_empty());
+    delete_rows(&rig);
+    assert_eq!(rig.engine.take_dropped(Rows::Journal, 10).len(), 1);
+}
+
+#[test]
+fn nobody_waits_for_the_backend_after_pending_writes_were_cleared() {
+    let mut rig = Rig::new(unlimited());
+    rig.put("k", unwritten(1).as_bytes());
+    assert_eq!(rig.clear(), 1);
+    rig.settle();
+    assert!(rig.engine.are_rows_gone(Backend::Memory, u64::MAX));
+    assert_eq!(rig.engine.take_dropped(Rows::Journal, 10).len(), 1);
+}
+
+#[test]
+fn an_expired_write_stays_pending_until_its_flush() {
+    let mut rig = Rig::new(unlimited());
+    rig.set("k", &New { ttl: Ttl::Millis(5), ..New::value(unwritten(1).as_bytes()) });
+    let location = RecordLocation { namespace: DEFAULT, backend: Backend::Memory, hash: rig.hash("k") };
+    rig.advance(5_000);
+    rig.settle();
+    assert_eq!((rig.get("k"), rig.keys(None, 10).len()), (None, 0));
+    let record = rig.engine.dirty(location, rig.now).pop().expect("it waits");
+    assert!(record.has_expired() && rig.engine.clean(location, &record.block));
+    rig.advance(5_000);
+    rig.settle();
+    assert_eq!((rig.engine.dirty_count(), rig.engine.shared.total.bytes()), (0, 0));
+}
+
+#[test]
+fn only_an_item_with_a_row_reports_write_through() {
+    let mut rig = Rig::new(unlimited());
+    rig.put("before", b"1");
+    rig.configure(DEFAULT, CacheConfig { strategy: Strategy::WriteThrough, ..unlimited() });
+    rig.put("after", written(1).as_bytes());
+    assert_eq!(
+        ["before", "after"].map(|key| item(&rig, key).unwrap().strategy),
+        [Strategy::Lru, Strategy::WriteThrough]
+    );
 }

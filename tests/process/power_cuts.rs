@@ -1,0 +1,163 @@
+//! Tests of the stored items that a crash of all nodes keeps, and of the rows that it must not restore.
+
+use reqwest::Method;
+use ringhold_harness::{client::Api, fleet::Fleet, server::Server, wait};
+use serde_json::{Value, json};
+
+use crate::warm_restart::{resume, start, store, stored};
+
+const ALL: [usize; 3] = [0, 1, 2];
+const WRITE_THROUGH: (&str, &str) = ("CACHE_STRATEGY", "write_through");
+
+async fn power_cut(fleet: &mut Fleet) {
+    fleet.kill_together(&ALL);
+    resume(fleet, &ALL).await;
+}
+
+async fn set_maintenance(api: &Api, enabled: bool) {
+    let body = json!({"enabled": enabled});
+    wait::until("a leader", async || (api.post("/api/cluster/maintenance", &body).await.status == 200).then_some(()))
+        .await;
+}
+
+/// Overwrites the first `count` items of [`store`], with these further fields.
+async fn overwrite(api: &Api, count: usize, fields: &Value) {
+    let item = |n| {
+        let mut item = fields.clone();
+        (item["key"], item["value"]) = (json!(format!("k{n}")), json!("new"));
+        item
+    };
+    assert_eq!(api.post("/api/cache/set-batch", &(0..count).map(item).collect()).await.ok()["successful_count"], count);
+}
+
+/// Cuts the power in maintenance mode, and starts all nodes but the last. Returns the id of that node.
+async fn keep_waiting_for_one(fleet: &mut Fleet) -> u64 {
+    let late = fleet.id(2).await;
+    set_maintenance(&fleet.api(), true).await;
+    fleet.kill_together(&ALL);
+    fleet.start_nodes(&[0, 1]);
+    let reason = format!("waits for node {late} until maintenance mode has ended");
+    for number in [0, 1] {
+        let says_so = async || fleet.get_from_node(number, "/health").await?.text.contains(&reason).then_some(());
+        wait::until("the node to say why it waits", says_so).await;
+    }
+    late
+}
+
+async fn wait_served(api: &Api) {
+    wait::until("all ranges", async || (api.get("/api/cache/keys").await.json()["complete"] == true).then_some(()))
+        .await;
+}
+
+#[tokio::test]
+async fn a_late_node_costs_no_item_and_its_rows_stay_void() {
+    let mut fleet = start(3, &[WRITE_THROUGH]).await;
+    let api = fleet.api();
+    api.patch("/api/cluster/settings", &json!({"reset_after_s": 5})).await.ok();
+    store(&api, "memory", 200).await;
+    keep_waiting_for_one(&mut fleet).await;
+    set_maintenance(&api, false).await;
+    wait_served(&api).await;
+    assert_eq!(stored(&api, "memory").await, 200);
+
+    api.post("/api/cache/invalidate", &json!({"pattern": "k1*"})).await.ok();
+    fleet.kill_together(&[0, 1]);
+    resume(&mut fleet, &ALL).await;
+    assert_eq!(stored(&api, "memory").await, 89);
+}
+
+#[tokio::test]
+async fn removing_the_late_node_ends_the_wait() {
+    let mut fleet = start(3, &[WRITE_THROUGH]).await;
+    let api = fleet.api();
+    store(&api, "memory", 200).await;
+    let path = format!("/api/cluster/nodes/{}/remove", keep_waiting_for_one(&mut fleet).await);
+    api.post(&path, &json!({})).await.ok();
+    wait_served(&api).await;
+    assert_eq!(stored(&api, "memory").await, 200);
+}
+
+#[tokio::test]
+async fn a_removal_in_maintenance_mode_excludes_an_absent_member_only_if_it_has_rows() {
+    let mut fleet = start(3, &[]).await;
+    let (api, plain) = (fleet.api(), fleet.api().in_namespace("plain"));
+    store(&api, "file", 200).await;
+    store(&plain, "memory", 1).await;
+    set_maintenance(&api, true).await;
+    assert_eq!(fleet.terminate(2).code(), Some(0));
+    let placement = async || fleet.cluster().await["placement"].take();
+    let before = placement().await;
+    for backend in ["memory", "file"] {
+        plain.post("/api/cache/invalidate", &json!({"tags": ["none"], "backend": backend})).await.ok();
+    }
+    assert_eq!(placement().await, before);
+
+    for selection in [json!({"tags": ["none"], "backend": "file"}), json!({"pattern": "k1*", "backend": "file"})] {
+        assert_eq!(api.post("/api/cache/invalidate", &selection).await.ok()["complete"], true);
+        wait::until("the exclusion", async || (placement().await != before).then_some(())).await;
+    }
+    fleet.kill_together(&[0, 1]);
+    resume(&mut fleet, &ALL).await;
+    assert_eq!(stored(&api, "file").await, 89);
+}
+
+#[tokio::test]
+async fn an_overwrite_with_another_strategy_leaves_no_older_row() {
+    let mut fleet = start(3, &[]).await;
+    let api = fleet.api();
+    for backend in ["file", "database"] {
+        overwrite(&api, 40, &json!({"backend": backend, "strategy": "write_through"})).await;
+        store(&api, backend, 40).await;
+        api.post("/api/cache/invalidate", &json!({"pattern": "k1*", "backend": backend})).await.ok();
+    }
+    power_cut(&mut fleet).await;
+    assert_eq!((stored(&api, "file").await, stored(&api, "database").await), (29, 29));
+}
+
+#[tokio::test]
+#[cfg_attr(not(has_redis), ignore = "Redis is not installed")]
+async fn a_write_that_expires_in_the_journal_takes_the_older_row_with_it() {
+    let redis = Server::redis().await;
+    let url = format!("redis://{}", redis.address);
+    let mut fleet = start(3, &[WRITE_THROUGH, ("CACHE_WRITE_STORE", "redis"), ("REDIS_URL", &url)]).await;
+    let api = fleet.api();
+    store(&api, "memory", 60).await;
+    redis.ask("CONFIG SET min-replicas-to-write 1").unwrap();
+    overwrite(&api, 40, &json!({"strategy": "write_behind", "ttl": 1})).await;
+    wait::until("the expiry", async || api.value("k39").await.is_none().then_some(())).await;
+    fleet.kill_together(&ALL);
+    redis.ask("CONFIG SET min-replicas-to-write 0").unwrap();
+    resume(&mut fleet, &ALL).await;
+    assert_eq!(stored(&api, "memory").await, 20);
+}
+
+#[tokio::test]
+#[cfg_attr(not(has_redis), ignore = "Redis is not installed")]
+async fn recovery_ignores_quotas() {
+    let redis = Server::redis().await;
+    let mut fleet = start(3, &[("REDIS_URL", &format!("redis://{}", redis.address))]).await;
+    let (api, tenant) = (fleet.api(), fleet.api().in_namespace("shop"));
+    for backend in ["database", "redis"] {
+        store(&tenant, backend, 60).await;
+    }
+    let quota = json!({"max_items": 30, "max_value_size": 50});
+    api.send(api.request(Method::PUT, "/api/namespaces/shop/quota").json(&quota)).await.ok();
+    power_cut(&mut fleet).await;
+    assert_eq!((stored(&tenant, "database").await, stored(&tenant, "redis").await), (60, 60));
+}
+
+#[tokio::test]
+async fn an_item_that_no_longer_fits_loses_its_row() {
+    let mut fleet = start(1, &[WRITE_THROUGH]).await;
+    let api = fleet.api();
+    store(&api, "memory", 1_000).await;
+    api.patch("/api/cache/config", &json!({"max_memory": 100_000})).await.ok();
+    fleet.kill(&[0]);
+    resume(&mut fleet, &[0]).await;
+    assert!((1..1_000).contains(&stored(&api, "memory").await));
+    api.post("/api/cache/invalidate", &json!({"pattern": "k*"})).await.ok();
+    api.patch("/api/cache/config", &json!({"max_memory": 0})).await.ok();
+    fleet.kill(&[0]);
+    resume(&mut fleet, &[0]).await;
+    assert_eq!(stored(&api, "memory").await, 0);
+}

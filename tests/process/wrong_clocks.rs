@@ -1,0 +1,69 @@
+//! Tests of nodes whose wall clocks are wrong.
+
+use ringhold_harness::{clock::Clock, fleet::Fleet, wait};
+use serde_json::json;
+
+use crate::warm_restart::{resume, start, store};
+
+const ALL: [usize; 3] = [0, 1, 2];
+const BACKENDS: [&str; 3] = ["memory", "file", "database"];
+
+/// Gives a node its own clock from its next start on.
+fn clock_of(fleet: &mut Fleet, number: usize, ahead_s: i64) -> Clock {
+    let clock = Clock::ahead(&fleet.folder().join("clock"), ahead_s);
+    fleet.members[number].environment.extend(clock.environment());
+    clock
+}
+
+/// Asserts that the backend has 60 items, whose TTL of an hour has been running for less than ten minutes.
+async fn assert_ttls(fleet: &Fleet, backend: &str) {
+    let api = fleet.api();
+    for n in 0..60 {
+        let found = api.get(&format!("/api/cache/get/k{n}?backend={backend}")).await.ok();
+        let ttl = found["cache_item"]["ttl"].as_u64();
+        assert!(ttl.is_some_and(|ttl| (3_000..=3_602).contains(&ttl)), "{backend}: {found}");
+    }
+}
+
+#[tokio::test]
+async fn one_wrong_clock_changes_no_ttl_in_saved_ranges_or_rows() {
+    let mut fleet = start(3, &[]).await;
+    let (api, clock) = (fleet.api(), clock_of(&mut fleet, 1, 0));
+    api.post("/api/cluster/maintenance", &json!({"enabled": true})).await.ok();
+    for backend in BACKENDS {
+        api.patch("/api/cache/config", &json!({"backend": backend, "default_ttl": 3_600})).await.ok();
+    }
+    // Each round writes with the clock of the round before.
+    for (ahead_s, is_crash) in [(7_200, false), (-7_200, false), (7_200, true), (-7_200, true)] {
+        let backends = &BACKENDS[usize::from(is_crash)..];
+        for backend in backends {
+            store(&api, backend, 60).await;
+        }
+        if is_crash {
+            fleet.kill_together(&ALL);
+        } else {
+            fleet.terminate_together(&ALL);
+        }
+        clock.set_ahead(ahead_s);
+        resume(&mut fleet, &ALL).await;
+        for backend in backends {
+            assert_ttls(&fleet, backend).await;
+        }
+    }
+    assert!(fleet.log(1).contains("s behind the time on which most nodes agree"), "{}", fleet.log(1));
+    assert!(!fleet.log(0).contains("the time on which most nodes agree"));
+}
+
+#[tokio::test]
+async fn two_nodes_that_disagree_start_and_warn_until_they_agree() {
+    let mut fleet = start(1, &[]).await;
+    let second = fleet.join(&[0]);
+    fleet.wait_ready(second).await;
+    fleet.kill(&[second]);
+    let clock = clock_of(&mut fleet, second, 600);
+    resume(&mut fleet, &[second]).await;
+    assert!(fleet.log(second).contains("no majority agrees"), "{}", fleet.log(second));
+    clock.set_ahead(0);
+    wait::until("the warning to end", async || fleet.log(second).contains("clock no longer differs").then_some(()))
+        .await;
+}
