@@ -19,10 +19,13 @@
 //! An operation with an unknown outcome may take effect at any later time, or never, and the checks allow both. They
 //! use the order in which this process began and ended operations, so they do not depend on any clock.
 //!
+//! [`items`] is for tests that bring their own clients. It checks whole items, also through restarts of all nodes.
+//!
 //! Read [`load`] first, then `worker`, [`book`] and [`report`].
 
 pub mod book;
 pub mod counters;
+pub mod items;
 pub mod load;
 pub mod options;
 pub mod probe;
