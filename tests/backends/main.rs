@@ -18,6 +18,7 @@ mod local;
 mod losses;
 mod memcached;
 mod outages;
+mod random;
 mod rebuilds;
 mod redis;
 mod restarts;
