@@ -14,9 +14,10 @@ fn only_fail_points_depend_on_debug_assertions() {
 #[test]
 fn ci_runs_every_ignored_test() {
     /// The folders whose ignored tests `cargo test-large` or `.ci/release` runs. The simulation starts its own.
-    const COVERED: [&str; 9] = [
+    const COVERED: [&str; 10] = [
         "checker",
         "node/engine/src",
+        "tests/backends/random",
         "tests/backends/states",
         "tests/containers",
         "tests/faults",
