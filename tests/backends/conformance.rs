@@ -85,6 +85,7 @@ pub async fn conforms(driver: &dyn Driver, lists: Lists) {
     rows_come_back(driver).await;
     older_rows_stay_out(driver).await;
     rows_go_unless_newer(driver).await;
+    rows_go_if_unchanged(driver).await;
     rows_end(driver).await;
     batches_answer_row_by_row(driver).await;
     match lists {
@@ -131,6 +132,17 @@ async fn rows_go_unless_newer(driver: &dyn Driver) {
     assert_eq!(value_of(driver, &key).await, None);
 }
 
+async fn rows_go_if_unchanged(driver: &dyn Driver) {
+    let key = key("go", "unchanged");
+    let delete = async |stamp| driver.delete_unchanged(&[(key.clone(), stamp)]).await.unwrap().remove(0).unwrap();
+    driver.put(&[row(&key, stamp(3, 3), "v", None)]).await.unwrap();
+    for other in [stamp(3, 2), stamp(3, 4), Stamp { cluster: ClusterId(8), ..stamp(3, 3) }] {
+        assert!(!delete(other).await, "{other:?}");
+    }
+    assert!(delete(stamp(3, 3)).await);
+    assert_eq!(value_of(driver, &key).await, None);
+}
+
 async fn rows_end(driver: &dyn Driver) {
     let (short, long) = (key("end", "short"), key("end", "long"));
     driver.put(&[row(&short, stamp(1, 1), "v", Some(1)), row(&long, stamp(1, 2), "v", Some(3_600_000))]).await.unwrap();
@@ -172,6 +184,16 @@ async fn rows_are_listed(driver: &dyn Driver) {
     }
     assert_eq!(found.len(), 300);
     assert_eq!(found["k7"], stamp(1, 8));
+
+    let (mut all, mut after) = (std::collections::BTreeMap::new(), None::<String>);
+    loop {
+        let page = driver.scan_all(after.as_deref(), 50).await.unwrap();
+        all.extend(page.rows);
+        let Some(next) = page.next else { break };
+        after = Some(next);
+    }
+    assert!(rows.iter().all(|row| all[&row.key] == row.stamp));
+    assert!(all.contains_key(&key("list-not", "k")) && all.contains_key(&key("come", "a:b*c?[d]")));
 }
 
 async fn many_writers_leave_the_newest(driver: &dyn Driver) {

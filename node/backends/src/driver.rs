@@ -54,6 +54,39 @@ pub struct ScanPage {
     pub next: Option<String>,
 }
 
+/// One page of a scan over the rows of all namespaces.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RowPage {
+    /// The key and stamp of each row. A scan may return a key more than once during concurrent writes.
+    pub rows: Vec<(RowKey, Stamp)>,
+    /// The cursor for the next page, or `None` if this is the last one.
+    pub next: Option<String>,
+}
+
+impl RowPage {
+    /// Returns the part of the page that belongs to one namespace.
+    pub(super) fn of(self, namespace: &str) -> ScanPage {
+        let rows = self.rows.into_iter().filter(|(key, _)| *key.namespace == *namespace);
+        ScanPage { rows: rows.map(|(key, stamp)| (key.key, stamp)).collect(), next: self.next }
+    }
+}
+
+/// The condition under which a delete with a given stamp removes the stored row.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum DeleteIf {
+    NotNewer,
+    Unchanged,
+}
+
+impl DeleteIf {
+    pub(super) fn holds(self, given: Stamp, stored: Stamp) -> bool {
+        match self {
+            Self::NotNewer => !given.is_older_than(stored),
+            Self::Unchanged => given == stored,
+        }
+    }
+}
+
 /// Stores rows in one kind of backend. All drivers pass the same conformance tests.
 ///
 /// Calls take no deadline. The caller cancels a call by dropping its future, and a request that was already sent may
@@ -79,12 +112,29 @@ pub trait Driver: fmt::Debug + Send + Sync {
     /// Deletes each row unless it is newer than the given stamp. Returns, for each row, whether it was deleted.
     fn delete<'a>(&'a self, rows: &'a [(RowKey, Stamp)]) -> CallFuture<'a, Vec<Result<bool, Error>>>;
 
+    /// Deletes each row that has exactly the given stamp, and so spares those of other clusters and of a later namespace
+    /// with the same name, whose stamps may be lower. Returns, for each row, whether it was deleted.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] if the driver does not implement it.
+    fn delete_unchanged<'a>(&'a self, _rows: &'a [(RowKey, Stamp)]) -> CallFuture<'a, Vec<Result<bool, Error>>> {
+        Box::pin(async { Err(Error::Refused("it cannot delete a row by its exact stamp".into())) })
+    }
+
     /// Returns a page of about `rows_max` rows of a namespace. A row that exists throughout a scan is returned at least
     /// once.
     ///
     /// # Errors
     /// [`Error::Unlistable`] if the server cannot list its keys.
     fn scan<'a>(&'a self, namespace: &'a str, after: Option<&'a str>, rows_max: usize) -> CallFuture<'a, ScanPage>;
+
+    /// Like [`scan`](Self::scan), but returns the rows of all namespaces.
+    ///
+    /// # Errors
+    /// [`Error::Unlistable`] if the server cannot list its keys.
+    fn scan_all<'a>(&'a self, _after: Option<&'a str>, _rows_max: usize) -> CallFuture<'a, RowPage> {
+        Box::pin(async { Err(Error::Unlistable) })
+    }
 
     /// Announces a scan of every namespace. Until the next call, the driver may assume that only it adds rows to a backend
     /// that is not shared.

@@ -24,7 +24,7 @@ mod version;
 
 pub use self::{
     disk_threads::DISK_THREADS_MAX,
-    driver::{CallFuture, Driver, Put, Reply, ScanPage},
+    driver::{CallFuture, Driver, Put, Reply, RowPage, ScanPage},
     error::Error,
     row::{Envelope, Home, Maker, Row, RowKey, Stamp, WriteKind},
     settings::{BEHIND_MAX, DatabaseSettings, RedisSettings, Settings},

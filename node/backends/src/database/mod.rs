@@ -46,7 +46,7 @@ use self::{
 };
 use super::{
     disk_threads::DiskThreads,
-    driver::{CallFuture, Driver, Put, ScanPage},
+    driver::{CallFuture, DeleteIf, Driver, Put, RowPage, ScanPage},
     error::Error,
     file::make_folder,
     row::{Row, RowKey, Stamp},
@@ -136,7 +136,30 @@ impl Database {
         Ok(ids.iter().map(|id| bodies.get(id).cloned()).collect())
     }
 
-    async fn delete_some(&self, rows: &[(RowKey, Stamp)]) -> Result<Vec<bool>, Error> {
+    fn delete_if<'a>(
+        &'a self,
+        rows: &'a [(RowKey, Stamp)],
+        condition: DeleteIf,
+    ) -> CallFuture<'a, Vec<Result<bool, Error>>> {
+        Box::pin(async move {
+            let mut gone = Vec::with_capacity(rows.len());
+            for some in rows.chunks(ROWS_MAX) {
+                match self.delete_some(some, condition).await {
+                    Ok(some) => gone.extend(some.into_iter().map(Ok)),
+                    Err(error) if gone.is_empty() => return Err(error),
+                    // Earlier chunks of the batch are already deleted, so keep their results and report the error only
+                    // for the remaining rows.
+                    Err(error) => {
+                        gone.resize(rows.len(), Err(error));
+                        break;
+                    }
+                }
+            }
+            Ok(gone)
+        })
+    }
+
+    async fn delete_some(&self, rows: &[(RowKey, Stamp)], condition: DeleteIf) -> Result<Vec<bool>, Error> {
         let dialect = self.connections.dialect;
         let mut named: Vec<(Id, Stamp)> = rows.iter().map(|(key, stamp)| (id(key), *stamp)).collect();
         named.sort_unstable_by_key(|(id, _)| *id);
@@ -144,40 +167,39 @@ impl Database {
         if !dialect.has_returning() {
             // Without `RETURNING`, first select the rows that will be deleted. If another caller deletes one in
             // between, it is still reported as deleted, which is harmless.
-            gone = self.connections.run(Access::Read, || Statement::deletable(dialect, &named)).await?;
+            gone = self.connections.run(Access::Read, || Statement::deletable(dialect, &named, condition)).await?;
         }
-        gone.extend(self.connections.run(Access::Write, || Statement::delete(dialect, &named)).await?);
+        gone.extend(self.connections.run(Access::Write, || Statement::delete(dialect, &named, condition)).await?);
         let gone: HashSet<Id> = gone.iter().map(id_in).collect::<Result<_, _>>()?;
         Ok(rows.iter().map(|(key, _)| gone.contains(&id(key))).collect())
     }
 
-    async fn page(&self, namespace: &str, after: Option<&str>, rows_max: usize) -> Result<ScanPage, Error> {
+    /// Returns a page of one namespace, or of all.
+    async fn page(&self, namespace: Option<&str>, after: Option<&str>, rows_max: usize) -> Result<RowPage, Error> {
         let rows_max = rows_max.clamp(1, ROWS_MAX);
-        let after = after.and_then(|after| u128::from_str_radix(after, 16).ok());
+        let after = after.and_then(parse_cursor);
         let found = self
             .connections
             .run(Access::Read, || Statement::page(self.connections.dialect, namespace, after, rows_max))
             .await?;
-        let (mut page, mut ended) = (ScanPage::default(), Vec::new());
+        let (mut page, mut ended) = (RowPage::default(), Vec::new());
         for row in &found {
             let (key, stamp): (&str, &str) = (column(row, 1)?, column(row, 2)?);
             let (expires_at, now): (i64, i64) = (column(row, 3)?, column(row, 4)?);
             let Some(stamp) = Stamp::from_text(stamp) else { continue };
-            if (1..=now).contains(&expires_at) {
-                ended.push((RowKey { namespace: namespace.into(), key: key.into() }, stamp));
-            } else {
-                page.rows.push((key.into(), stamp));
-            }
+            let namespace = column::<&str>(row, 5)?;
+            let key = RowKey { namespace: namespace.into(), key: key.into() };
+            if (1..=now).contains(&expires_at) { &mut ended } else { &mut page.rows }.push((key, stamp));
         }
         // A read-only database can still be scanned.
         if !ended.is_empty()
-            && let Err(error) = self.delete_some(&ended).await
+            && let Err(error) = self.delete_some(&ended, DeleteIf::Unchanged).await
             && error.is_outage()
         {
             return Err(error);
         }
         if let Some(last) = found.last().filter(|_| found.len() == rows_max) {
-            page.next = id_in(last)?.last_chunk::<16>().map(|hash| format!("{:032x}", u128::from_be_bytes(*hash)));
+            page.next = Some(id_in(last)?.map(|byte| format!("{byte:02x}")).concat());
         }
         Ok(page)
     }
@@ -203,26 +225,19 @@ impl Driver for Database {
     }
 
     fn delete<'a>(&'a self, rows: &'a [(RowKey, Stamp)]) -> CallFuture<'a, Vec<Result<bool, Error>>> {
-        Box::pin(async move {
-            let mut gone = Vec::with_capacity(rows.len());
-            for some in rows.chunks(ROWS_MAX) {
-                match self.delete_some(some).await {
-                    Ok(some) => gone.extend(some.into_iter().map(Ok)),
-                    Err(error) if gone.is_empty() => return Err(error),
-                    // Earlier chunks of the batch are already deleted, so keep their results and report the error only
-                    // for the remaining rows.
-                    Err(error) => {
-                        gone.resize(rows.len(), Err(error));
-                        break;
-                    }
-                }
-            }
-            Ok(gone)
-        })
+        self.delete_if(rows, DeleteIf::NotNewer)
+    }
+
+    fn delete_unchanged<'a>(&'a self, rows: &'a [(RowKey, Stamp)]) -> CallFuture<'a, Vec<Result<bool, Error>>> {
+        self.delete_if(rows, DeleteIf::Unchanged)
     }
 
     fn scan<'a>(&'a self, namespace: &'a str, after: Option<&'a str>, rows_max: usize) -> CallFuture<'a, ScanPage> {
-        Box::pin(self.page(namespace, after, rows_max))
+        Box::pin(async move { Ok(self.page(Some(namespace), after, rows_max).await?.of(namespace)) })
+    }
+
+    fn scan_all<'a>(&'a self, after: Option<&'a str>, rows_max: usize) -> CallFuture<'a, RowPage> {
+        Box::pin(self.page(None, after, rows_max))
     }
 
     fn check(&self) -> CallFuture<'_, ()> {
@@ -265,6 +280,12 @@ fn sqlite(file: &Path) -> io::Result<AnyConnectOptions> {
         _ => file,
     };
     AnyConnectOptions::from_url(&options(&file).to_url_lossy()).map_err(io::Error::other)
+}
+
+/// Parses the cursor of a scan: the id of the last row, in hexadecimal digits.
+fn parse_cursor(cursor: &str) -> Option<Id> {
+    let half = |at: usize| u128::from_str_radix(cursor.get(at..at + 32)?, 16).ok().map(u128::to_be_bytes);
+    [half(0)?, half(32)?].concat().try_into().ok()
 }
 
 fn id_in(row: &AnyRow) -> Result<Id, Error> {

@@ -5,7 +5,10 @@ use sqlx::{Any, AssertSqlSafe, any::AnyArguments, query, query::Query};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::dialect::Dialect;
-use crate::row::{Row, RowKey, Stamp};
+use crate::{
+    driver::DeleteIf,
+    row::{Row, RowKey, Stamp},
+};
 
 /// A row's primary key: the hash of its namespace, followed by the hash of its key. Keys of any length thus fit into
 /// the index, and a namespace's rows are adjacent.
@@ -80,11 +83,11 @@ impl<'a> Statement<'a> {
         put
     }
 
-    /// Deletes each row unless it is newer than its given stamp. With `RETURNING`, the statement yields the `id` of
+    /// Deletes each row whose stamp meets the condition. With `RETURNING`, the statement yields the `id` of
     /// each deleted row.
-    pub(super) fn delete(dialect: Dialect, rows: &[(Id, Stamp)]) -> Self {
+    pub(super) fn delete(dialect: Dialect, rows: &[(Id, Stamp)], condition: DeleteIf) -> Self {
         let mut delete = Self::new(dialect, "DELETE FROM ringhold_items WHERE ");
-        delete.not_newer(rows);
+        delete.matching(rows, condition);
         if dialect.has_returning() {
             delete.text(" RETURNING id");
         }
@@ -92,21 +95,24 @@ impl<'a> Statement<'a> {
     }
 
     /// Selects the `id` of each row that [`Self::delete`] would remove.
-    pub(super) fn deletable(dialect: Dialect, rows: &[(Id, Stamp)]) -> Self {
+    pub(super) fn deletable(dialect: Dialect, rows: &[(Id, Stamp)], condition: DeleteIf) -> Self {
         let mut get = Self::new(dialect, "SELECT id FROM ringhold_items WHERE ");
-        get.not_newer(rows);
+        get.matching(rows, condition);
         get
     }
 
-    /// Selects `id, item_key, stamp, expires_at` and the current time for one page of a namespace's rows, ordered by
-    /// id.
-    pub(super) fn page(dialect: Dialect, namespace: &str, after: Option<u128>, rows_max: usize) -> Self {
+    /// Selects `id, item_key, stamp, expires_at`, the current time and `namespace` for one page of the rows of one
+    /// namespace or of all, ordered by id.
+    pub(super) fn page(dialect: Dialect, namespace: Option<&str>, after: Option<Id>, rows_max: usize) -> Self {
         let mut page = Self::new(dialect, "SELECT id, item_key, stamp, expires_at, ");
-        page.text(dialect.now_ms()).text(" FROM ringhold_items WHERE id ");
+        page.text(dialect.now_ms()).text(", namespace FROM ringhold_items WHERE id ");
+        let first = namespace.map_or([0; 32], |namespace| id_of(namespace, 0));
         // The first page uses `>=`, so that it includes a key whose hash is zero.
-        page.text(if after.is_some() { "> " } else { ">= " }).value(Value::Id(id_of(namespace, after.unwrap_or(0))));
-        page.text(" AND id <= ").value(Value::Id(id_of(namespace, u128::MAX)));
-        page.text(" AND namespace = ").value(Value::Text(namespace.into()));
+        page.text(if after.is_some() { "> " } else { ">= " }).value(Value::Id(after.unwrap_or(first)));
+        if let Some(namespace) = namespace {
+            page.text(" AND id <= ").value(Value::Id(id_of(namespace, u128::MAX)));
+            page.text(" AND namespace = ").value(Value::Text(namespace.into()));
+        }
         page.text(" ORDER BY id LIMIT ").value(Value::Number(i64::try_from(rows_max).unwrap_or(i64::MAX)));
         page
     }
@@ -185,13 +191,17 @@ impl<'a> Statement<'a> {
         }
     }
 
-    /// Appends a condition that matches each row unless it has a newer stamp of the same cluster.
+    /// Appends an expression that matches each row whose stamp meets the condition.
     ///
     /// Stamps are compared as hexadecimal text that starts with the cluster's id. `g` sorts after every hexadecimal
     /// digit, so the cluster's newer stamps are those between the given stamp and `<cluster id>g`.
-    fn not_newer(&mut self, rows: &[(Id, Stamp)]) {
+    fn matching(&mut self, rows: &[(Id, Stamp)], condition: DeleteIf) {
         self.separated(rows, " OR ", |delete, (id, stamp)| {
             delete.text("(id = ").value(Value::Id(*id));
+            if condition == DeleteIf::Unchanged {
+                delete.text(" AND stamp = ").value(Value::Text(stamp.to_text())).text(")");
+                return;
+            }
             delete.text(" AND NOT (stamp > ").value(Value::Text(stamp.to_text()));
             delete.text(" AND stamp < ").value(Value::Text(format!("{:016x}g", stamp.cluster.0))).text("))");
         });

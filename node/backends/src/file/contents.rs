@@ -1,6 +1,6 @@
 //! Remembers which namespaces have rows in a subfolder.
 //!
-//! A file's name does not tell its namespace, so a scan must read every file. Without this, a sweep would read all files once
+//! A file's name does not tell its namespace, so a scan must read every file. Without this, a restart would read all files once
 //! for each namespace, even for those that have never used the backend.
 
 use std::collections::BTreeSet;

@@ -34,7 +34,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 use self::contents::Contents;
 use super::{
     disk_threads::{DiskThreads, FILE_THREADS_MAX},
-    driver::{CallFuture, Driver, Put, ScanPage},
+    driver::{CallFuture, DeleteIf, Driver, Put, RowPage, ScanPage},
     error::Error,
     row::{Row, RowKey, Stamp},
 };
@@ -115,6 +115,15 @@ impl Files {
         })))
     }
 
+    fn delete_if<'a>(
+        &'a self,
+        rows: &'a [(RowKey, Stamp)],
+        condition: DeleteIf,
+    ) -> CallFuture<'a, Vec<Result<bool, Error>>> {
+        let rows = rows.to_vec();
+        self.run(&self.0.writers, move |files| Ok(files.delete_all(&rows, condition)))
+    }
+
     fn run<'a, T: Send + 'static>(
         &self,
         threads: &DiskThreads,
@@ -143,13 +152,21 @@ impl Driver for Files {
     }
 
     fn delete<'a>(&'a self, rows: &'a [(RowKey, Stamp)]) -> CallFuture<'a, Vec<Result<bool, Error>>> {
-        let rows = rows.to_vec();
-        self.run(&self.0.writers, move |files| Ok(files.delete_all(&rows)))
+        self.delete_if(rows, DeleteIf::NotNewer)
+    }
+
+    fn delete_unchanged<'a>(&'a self, rows: &'a [(RowKey, Stamp)]) -> CallFuture<'a, Vec<Result<bool, Error>>> {
+        self.delete_if(rows, DeleteIf::Unchanged)
     }
 
     fn scan<'a>(&'a self, namespace: &'a str, after: Option<&'a str>, _: usize) -> CallFuture<'a, ScanPage> {
         let (namespace, folder) = (namespace.to_owned(), after.and_then(|after| after.parse().ok()).unwrap_or(0));
-        self.run(&self.0.writers, move |files| files.page(&namespace, folder))
+        self.run(&self.0.writers, move |files| Ok(files.page(Some(&namespace), folder)?.of(&namespace)))
+    }
+
+    fn scan_all<'a>(&'a self, after: Option<&'a str>, _: usize) -> CallFuture<'a, RowPage> {
+        let folder = after.and_then(|after| after.parse().ok()).unwrap_or(0);
+        self.run(&self.0.writers, move |files| files.page(None, folder))
     }
 
     fn begin_sweep(&self) {
@@ -221,8 +238,8 @@ impl Inner {
     }
 
     /// Deletes rows durably, syncing each affected folder once.
-    fn delete_all(&self, rows: &[(RowKey, Stamp)]) -> Vec<Result<bool, Error>> {
-        let mut removed: Vec<_> = rows.iter().map(|(key, stamp)| self.delete(key, *stamp)).collect();
+    fn delete_all(&self, rows: &[(RowKey, Stamp)], condition: DeleteIf) -> Vec<Result<bool, Error>> {
+        let mut removed: Vec<_> = rows.iter().map(|(key, stamp)| self.delete(key, *stamp, condition)).collect();
         let mut synced = BTreeMap::new();
         for ((key, _), removed) in rows.iter().zip(&mut removed).filter(|(_, removed)| **removed == Ok(true)) {
             let path = self.path(key);
@@ -233,32 +250,31 @@ impl Inner {
         removed
     }
 
-    fn delete(&self, key: &RowKey, stamp: Stamp) -> Result<bool, Error> {
+    fn delete(&self, key: &RowKey, stamp: Stamp, condition: DeleteIf) -> Result<bool, Error> {
         let path = self.path(key);
         let _order = self.lock(&path).lock();
         match self.read(&path)?.and_then(|found| Stamp::of(&found.body)) {
-            Some(there) if !stamp.is_older_than(there) => remove(&path),
+            Some(there) if condition.holds(stamp, there) => remove(&path),
             _ => Ok(false),
         }
     }
 
-    /// Returns the namespace's rows in the first subfolder from `from` on that may have any. It deletes the expired rows of
-    /// all namespaces there.
-    fn page(&self, namespace: &str, from: u32) -> Result<ScanPage, Error> {
+    /// Returns all rows in the first subfolder from `from` on, skipping subfolders that have none of `namespace`. It
+    /// deletes the expired rows there.
+    fn page(&self, namespace: Option<&str>, from: u32) -> Result<RowPage, Error> {
         let contents = |folder: u32| self.contents[folder as usize].lock();
-        let Some(folder) = (from..FOLDERS).find(|folder| contents(*folder).may_have(namespace)) else {
-            return Ok(ScanPage { rows: Vec::new(), next: None });
-        };
+        let is_wanted = |folder: &u32| namespace.is_none_or(|namespace| contents(*folder).may_have(namespace));
+        let Some(folder) = (from..FOLDERS).find(is_wanted) else { return Ok(RowPage::default()) };
         let mut seen = contents(folder).begin_reading();
-        let mut page = ScanPage { rows: Vec::new(), next: (folder + 1 < FOLDERS).then(|| (folder + 1).to_string()) };
+        let mut page = RowPage { rows: Vec::new(), next: (folder + 1 < FOLDERS).then(|| (folder + 1).to_string()) };
         for path in self.files(folder)? {
             let _order = self.lock(&path).lock();
             let Some(found) = self.read(&path)? else { continue };
             seen.note(&found.namespace);
             if found.expires_at_ms != 0 && found.expires_at_ms <= wall_ms() {
                 remove(&path)?;
-            } else if let Some(stamp) = Stamp::of(&found.body).filter(|_| *found.namespace == *namespace) {
-                page.rows.push((found.key.into(), stamp));
+            } else if let Some(stamp) = Stamp::of(&found.body) {
+                page.rows.push((RowKey { namespace: found.namespace.into(), key: found.key.into() }, stamp));
             }
         }
         contents(folder).end_reading(seen);

@@ -20,7 +20,7 @@ use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128};
 
 use self::{connection::Response, server::Server};
 use super::{
-    driver::{CallFuture, Driver, Put, ScanPage, each},
+    driver::{CallFuture, DeleteIf, Driver, Put, ScanPage, each},
     error::Error,
     row::{Row, RowKey, Stamp},
 };
@@ -42,7 +42,7 @@ pub struct Memcached(Vec<Server>);
 #[derive(Clone, Copy)]
 enum Change<'a> {
     Put(&'a Row),
-    Delete(Stamp),
+    Delete(Stamp, DeleteIf),
 }
 
 impl Memcached {
@@ -74,6 +74,18 @@ impl Memcached {
             }
         }
         results.into_iter().flatten().collect()
+    }
+
+    fn delete_if<'a>(
+        &'a self,
+        rows: &'a [(RowKey, Stamp)],
+        condition: DeleteIf,
+    ) -> CallFuture<'a, Vec<Result<bool, Error>>> {
+        Box::pin(async move {
+            let items = rows.iter().map(|(key, stamp)| (name(key), Change::Delete(*stamp, condition))).collect();
+            let results = self.by_server(items, |server, items| self.change(server, items)).await;
+            each(results.into_iter().map(|result| result.map(|put| put == Put::Stored)).collect())
+        })
     }
 
     fn server_of(&self, name: &str) -> usize {
@@ -125,14 +137,12 @@ async fn change_once(
     let mut changed = Vec::new();
     for (&at, response) in sent.iter().zip(connection.exchange(sent.len()).await?) {
         let (name, change) = &items[at];
-        let (stamp, ttl_ms) = match change {
-            Change::Put(row) => (row.stamp, row.ttl_ms),
-            Change::Delete(stamp) => (*stamp, None),
+        let may_replace = |there| match *change {
+            Change::Put(row) => !row.stamp.is_older_than(there),
+            Change::Delete(stamp, condition) => condition.holds(stamp, there),
         };
         let (guard, former) = match response {
-            Response::Value { value, cas, ttl }
-                if Stamp::of(&value).is_none_or(|there| !stamp.is_older_than(there)) =>
-            {
+            Response::Value { value, cas, ttl } if Stamp::of(&value).is_none_or(may_replace) => {
                 (format!("C{cas}"), Some((value, ttl)))
             }
             Response::Missing if matches!(change, Change::Put(_)) => ("ME".to_owned(), None),
@@ -146,8 +156,8 @@ async fn change_once(
             }
         };
         match change {
-            Change::Put(row) => connection.set(name, &row.body, &format!("T{} {guard}", seconds(ttl_ms))),
-            Change::Delete(_) => connection.command(&format!("md {name} {guard}")),
+            Change::Put(row) => connection.set(name, &row.body, &format!("T{} {guard}", seconds(row.ttl_ms))),
+            Change::Delete(..) => connection.command(&format!("md {name} {guard}")),
         }
         changed.push((at, former));
     }
@@ -207,11 +217,11 @@ impl Driver for Memcached {
     }
 
     fn delete<'a>(&'a self, rows: &'a [(RowKey, Stamp)]) -> CallFuture<'a, Vec<Result<bool, Error>>> {
-        Box::pin(async move {
-            let items = rows.iter().map(|(key, stamp)| (name(key), Change::Delete(*stamp))).collect();
-            let results = self.by_server(items, |server, items| self.change(server, items)).await;
-            each(results.into_iter().map(|result| result.map(|put| put == Put::Stored)).collect())
-        })
+        self.delete_if(rows, DeleteIf::NotNewer)
+    }
+
+    fn delete_unchanged<'a>(&'a self, rows: &'a [(RowKey, Stamp)]) -> CallFuture<'a, Vec<Result<bool, Error>>> {
+        self.delete_if(rows, DeleteIf::Unchanged)
     }
 
     fn scan<'a>(&'a self, _: &'a str, _: Option<&'a str>, _: usize) -> CallFuture<'a, ScanPage> {

@@ -22,16 +22,18 @@ use redis::{Cmd, ErrorKind, FromRedisValue, RedisError, ServerErrorKind, Value};
 pub(crate) use self::url::ServersUrl;
 use self::{
     link::Link,
-    script::{DELETE, EMPTY_WRITE, PUT},
+    script::{DELETE, DELETE_UNCHANGED, EMPTY_WRITE, PUT},
     walk::Search,
 };
 use super::{
-    driver::{CallFuture, Driver, Put, ScanPage, each},
+    driver::{CallFuture, DeleteIf, Driver, Put, RowPage, ScanPage, each},
     error::Error,
     row::{HEAD_BYTES, Row, RowKey, Stamp},
     settings::RedisSettings,
 };
 
+/// The start of every row's name.
+const PREFIX: &str = "ringhold:";
 /// Number of keys with which a health check tries writes in a cluster, so as to reach its different servers.
 const CLUSTER_CHECK_KEYS: usize = 32;
 
@@ -55,23 +57,36 @@ impl Redis {
         Ok(self.0.all(commands).await?.into_iter().map(reply).collect())
     }
 
-    async fn page(&self, namespace: &str, after: Option<&str>, rows_max: usize) -> Result<ScanPage, Error> {
-        let prefix = prefix(namespace);
+    fn delete_if<'a>(
+        &'a self,
+        rows: &'a [(RowKey, Stamp)],
+        condition: DeleteIf,
+    ) -> CallFuture<'a, Vec<Result<bool, Error>>> {
+        let script = if condition == DeleteIf::Unchanged { DELETE_UNCHANGED } else { DELETE };
+        let delete = move |(key, stamp): &(RowKey, Stamp)| {
+            redis::cmd("EVAL").arg(script).arg(1).arg(name(key)).arg(stamp.to_text()).take()
+        };
+        Box::pin(async move { each(self.all(rows.iter().map(delete).collect()).await?) })
+    }
+
+    /// Returns a page of one namespace, or of all.
+    async fn page(&self, namespace: Option<&str>, after: Option<&str>, rows_max: usize) -> Result<RowPage, Error> {
+        let prefix = namespace.map_or_else(|| PREFIX.into(), prefix);
         let search = Search { pattern: &format!("{prefix}*"), count: rows_max.max(1) };
         let (names, next) = self.0.scan(after, search).await?;
         let head = |name: &Vec<u8>| redis::cmd("GETRANGE").arg(name).arg(0).arg(HEAD_BYTES - 1).take();
         let heads = self.0.all(names.iter().map(head).collect()).await?;
-        let mut page = ScanPage { rows: Vec::with_capacity(names.len()), next };
+        let mut page = RowPage { rows: Vec::with_capacity(names.len()), next };
         for (name, head) in names.into_iter().zip(heads) {
             let head: Vec<u8> = match head.and_then(|head| Ok(FromRedisValue::from_redis_value(head)?)) {
                 Ok(head) => head,
                 // Skip a list or hash that another application has stored under our prefix.
                 Err(error) if error.code() == Some("WRONGTYPE") => continue,
+                Err(error) if namespace.is_none() && is_forbidden_key(&error) => continue,
                 // Fail the page, because omitting the row would make the caller believe that it does not exist.
                 Err(error) => return Err(failed(error)),
             };
-            let key = String::from_utf8(name).ok().and_then(|name| Some(name.strip_prefix(&prefix)?.into()));
-            page.rows.extend(key.zip(Stamp::of(&head)));
+            page.rows.extend(key_of(&name).zip(Stamp::of(&head)));
         }
         Ok(page)
     }
@@ -101,14 +116,19 @@ impl Driver for Redis {
     }
 
     fn delete<'a>(&'a self, rows: &'a [(RowKey, Stamp)]) -> CallFuture<'a, Vec<Result<bool, Error>>> {
-        let delete = |(key, stamp): &(RowKey, Stamp)| {
-            redis::cmd("EVAL").arg(DELETE).arg(1).arg(name(key)).arg(stamp.to_text()).take()
-        };
-        Box::pin(async move { each(self.all(rows.iter().map(delete).collect()).await?) })
+        self.delete_if(rows, DeleteIf::NotNewer)
+    }
+
+    fn delete_unchanged<'a>(&'a self, rows: &'a [(RowKey, Stamp)]) -> CallFuture<'a, Vec<Result<bool, Error>>> {
+        self.delete_if(rows, DeleteIf::Unchanged)
     }
 
     fn scan<'a>(&'a self, namespace: &'a str, after: Option<&'a str>, rows_max: usize) -> CallFuture<'a, ScanPage> {
-        Box::pin(self.page(namespace, after, rows_max))
+        Box::pin(async move { Ok(self.page(Some(namespace), after, rows_max).await?.of(namespace)) })
+    }
+
+    fn scan_all<'a>(&'a self, after: Option<&'a str>, rows_max: usize) -> CallFuture<'a, RowPage> {
+        Box::pin(self.page(None, after, rows_max))
     }
 
     fn check(&self) -> CallFuture<'_, ()> {
@@ -121,8 +141,7 @@ impl Driver for Redis {
             let keys = if self.0.is_cluster().await? { CLUSTER_CHECK_KEYS } else { 1 };
             for reply in self.0.all((0..keys).map(write).collect()).await? {
                 match reply {
-                    // The user may be restricted to the keys of its namespaces.
-                    Err(error) if error.code() == Some("NOPERM") && error.to_string().contains("to access") => {}
+                    Err(error) if is_forbidden_key(&error) => {}
                     reply => drop(reply.map_err(failed)?),
                 }
             }
@@ -144,11 +163,22 @@ impl Driver for Redis {
 }
 
 fn prefix(namespace: &str) -> String {
-    format!("ringhold:{namespace}:")
+    format!("{PREFIX}{namespace}:")
 }
 
 fn name(key: &RowKey) -> String {
     format!("{}{}", prefix(&key.namespace), key.key)
+}
+
+/// Parses the output of [`name`]. A namespace contains no colon.
+fn key_of(name: &[u8]) -> Option<RowKey> {
+    let (namespace, key) = std::str::from_utf8(name).ok()?.strip_prefix(PREFIX)?.split_once(':')?;
+    Some(RowKey { namespace: namespace.into(), key: key.into() })
+}
+
+/// Returns whether the Redis user is restricted to other keys, such as those of its own namespaces.
+fn is_forbidden_key(error: &RedisError) -> bool {
+    error.code() == Some("NOPERM") && error.to_string().contains("to access")
 }
 
 fn failed(error: RedisError) -> Error {

@@ -35,6 +35,10 @@ pub(super) const PUT: &str = unless_newer!(
 /// The script that deletes a row. KEYS: the key. ARGV: the stamp.
 pub(super) const DELETE: &str = unless_newer!("ARGV[1]", "return redis.call('DEL', KEYS[1])");
 
+/// Like [`DELETE`], but only for a row with exactly that stamp.
+pub(super) const DELETE_UNCHANGED: &str =
+    "if redis.call('GETRANGE', KEYS[1], 8, 55) ~= ARGV[1] then return 0 end return redis.call('DEL', KEYS[1])";
+
 /// The script that checks whether writes are admitted. KEYS: a key that does not exist, so that nothing is stored.
 pub(super) const EMPTY_WRITE: &str = "redis.call('SET', KEYS[1], '', 'XX') return 1";
 
