@@ -1,5 +1,7 @@
 //! The conformance suite that every backend driver must pass.
 
+use std::sync::{Arc, Mutex};
+
 use bytes::Bytes;
 use ringhold_harness::{server::Server, wait};
 use ringhold_model::{ClusterId, Epoch, Version, value::Kind};
@@ -28,6 +30,28 @@ async fn sqlite_keeps_rows() {
     let settings = DatabaseSettings::Sqlite(folder.path().join("a folder?#100%/%41/cache.db"));
     conforms(&Database::new(&settings).unwrap(), Lists::Yes).await;
     assert!(folder.path().join("a folder?#100%/%41/cache.db").exists(), "it is where it was asked for");
+}
+
+#[tokio::test]
+async fn rows_on_disk_expire_by_the_given_clock_and_not_while_the_time_is_unknown() {
+    let folder = tempfile::tempdir().unwrap();
+    let files = Files::new(&folder.path().join("files")).unwrap();
+    let sqlite = Database::new(&DatabaseSettings::Sqlite(folder.path().join("cache.db"))).unwrap();
+    for driver in [&files as &dyn Driver, &sqlite] {
+        let (time, key) = (Arc::new(Mutex::new(Some(5_000))), key("default", "k"));
+        let source = time.clone();
+        driver.set_clock(Arc::new(move || *source.lock().unwrap()));
+        driver.put(&[row(&key, stamp(1, 1), "v", Some(1_000))]).await.unwrap();
+        for (now, is_there) in [(None, true), (Some(5_999), true), (Some(6_000), false), (None, false)] {
+            *time.lock().unwrap() = now;
+            assert_eq!(value_of(driver, &key).await.is_some(), is_there, "{driver:?} at {now:?}");
+            // A scan deletes the expired rows.
+            let mut after = None;
+            while let Some(next) = driver.scan_all(after.as_deref(), 10).await.unwrap().next {
+                after = Some(next);
+            }
+        }
+    }
 }
 
 /// The first release decoded `%20` in the path as a space, so an existing database may have that file name.

@@ -5,6 +5,7 @@ use std::{fmt, pin::Pin};
 use bytes::Bytes;
 
 use super::{
+    clock::TimeSource,
     error::Error,
     row::{Row, RowKey, Stamp},
 };
@@ -139,6 +140,9 @@ pub trait Driver: fmt::Debug + Send + Sync {
     /// Announces a scan of every namespace. Until the next call, the driver may assume that only it adds rows to a backend
     /// that is not shared.
     fn begin_sweep(&self) {}
+
+    /// Replaces the system's clock wherever the driver itself computes or checks an expiry. Only the first call counts.
+    fn set_clock(&self, _source: TimeSource) {}
 
     /// Checks that the backend works.
     fn check(&self) -> CallFuture<'_, ()>;

@@ -5,9 +5,10 @@
 //! node's `tiering` module decides what to store.
 //!
 //! Reading order: `row` → `driver` → `error` → `version` → `settings` → `url_options` → `time_limit` → `disk_threads` →
-//! the drivers → `breaker` → `packed`.
+//! `clock` → the drivers → `breaker` → `packed`.
 
 pub mod breaker;
+mod clock;
 pub mod database;
 mod disk_threads;
 pub mod driver;
@@ -23,6 +24,7 @@ mod url_options;
 mod version;
 
 pub use self::{
+    clock::TimeSource,
     disk_threads::DISK_THREADS_MAX,
     driver::{CallFuture, Driver, Put, Reply, RowPage, ScanPage},
     error::Error,

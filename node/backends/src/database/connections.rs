@@ -29,7 +29,7 @@ use super::{
     session::{CONNECT_TIMEOUT, Connector, Selector, Session},
     statement::Statement,
 };
-use crate::error::Error;
+use crate::{clock::Clock, error::Error};
 
 /// Maximum number of connections for statements. The reaper has one more.
 pub(super) const CONNECTIONS_MAX: usize = 7;
@@ -44,6 +44,7 @@ const RETRIES_MAX: u32 = 5;
 
 pub(super) struct Connections {
     pub(super) dialect: Dialect,
+    pub(super) clock: Clock,
     connector: Arc<Connector>,
     reaper: Reaper,
     /// The idle connections. The most recently used one is last, and is reused first.
@@ -81,6 +82,7 @@ impl Connections {
         let connector = Arc::new(Connector::new(dialect, options));
         Self {
             dialect,
+            clock: Clock::default(),
             reaper: Reaper::new(connector.clone()),
             connector,
             idle: Mutex::default(),

@@ -37,13 +37,13 @@ impl Dialect {
         MinVersion { server: oldest.0, version: oldest.1, setting: "DATABASE_URL" }.check(version)
     }
 
-    /// Returns the SQL expression for the database's current time in milliseconds. Rows expire by that clock, so the
-    /// nodes' clocks do not matter.
-    pub(super) const fn now_ms(self) -> &'static str {
+    /// Returns the SQL expression for the server's current time in milliseconds. Rows expire by that clock, so the
+    /// nodes' clocks do not matter. SQLite has no server.
+    pub(super) const fn now_ms(self) -> Option<&'static str> {
         match self {
-            Self::Sqlite => "CAST(unixepoch('subsec') * 1000 AS INTEGER)",
-            Self::Postgres => "CAST(extract(epoch FROM clock_timestamp()) * 1000 AS BIGINT)",
-            Self::MySql => "CAST(UNIX_TIMESTAMP(NOW(3)) * 1000 AS SIGNED)",
+            Self::Sqlite => None,
+            Self::Postgres => Some("CAST(extract(epoch FROM clock_timestamp()) * 1000 AS BIGINT)"),
+            Self::MySql => Some("CAST(UNIX_TIMESTAMP(NOW(3)) * 1000 AS SIGNED)"),
         }
     }
 

@@ -2,7 +2,8 @@
 //! or MariaDB.
 //!
 //! A batch is one statement, up to a size limit. The writing statement itself compares stamps, so an older row never
-//! replaces a newer one. Rows expire by the database's clock, and scans delete the expired rows that they find.
+//! replaces a newer one. Rows expire by the server's clock, or by the node's in SQLite. Scans delete the expired rows
+//! that they find.
 //!
 //! Reading order: this file → `dialect` → `url` → `statement` → `refusal` → `session` → `schema` → `reaper` →
 //! `connections` → `writes` → `incarnation`.
@@ -45,6 +46,7 @@ use self::{
     writes::{ROWS_MAX, Writes},
 };
 use super::{
+    clock::TimeSource,
     disk_threads::DiskThreads,
     driver::{CallFuture, DeleteIf, Driver, Put, RowPage, ScanPage},
     error::Error,
@@ -128,7 +130,10 @@ impl Database {
 
     async fn get_some(&self, keys: &[RowKey]) -> Result<Vec<Option<Bytes>>, Error> {
         let ids: Vec<Id> = keys.iter().map(id).collect();
-        let rows = self.connections.run(Access::Read, || Statement::get(self.connections.dialect, &ids)).await?;
+        let rows = self
+            .connections
+            .run(Access::Read, || Statement::get(self.connections.dialect, &self.connections.clock, &ids))
+            .await?;
         let mut bodies = std::collections::HashMap::with_capacity(rows.len());
         for row in &rows {
             bodies.insert(id_in(row)?, Bytes::copy_from_slice(column(row, 1)?));
@@ -178,10 +183,9 @@ impl Database {
     async fn page(&self, namespace: Option<&str>, after: Option<&str>, rows_max: usize) -> Result<RowPage, Error> {
         let rows_max = rows_max.clamp(1, ROWS_MAX);
         let after = after.and_then(parse_cursor);
-        let found = self
-            .connections
-            .run(Access::Read, || Statement::page(self.connections.dialect, namespace, after, rows_max))
-            .await?;
+        let Connections { dialect, clock, .. } = &*self.connections;
+        let select = || Statement::page(*dialect, clock, namespace, after, rows_max);
+        let found = self.connections.run(Access::Read, select).await?;
         let (mut page, mut ended) = (RowPage::default(), Vec::new());
         for row in &found {
             let (key, stamp): (&str, &str) = (column(row, 1)?, column(row, 2)?);
@@ -240,10 +244,16 @@ impl Driver for Database {
         Box::pin(self.page(None, after, rows_max))
     }
 
+    fn set_clock(&self, source: TimeSource) {
+        self.connections.clock.set(source);
+    }
+
     fn check(&self) -> CallFuture<'_, ()> {
         Box::pin(async move {
             self.check_file().await;
-            self.connections.run(Access::Read, || Statement::get(self.connections.dialect, &[[0; 32]])).await?;
+            self.connections
+                .run(Access::Read, || Statement::get(self.connections.dialect, &self.connections.clock, &[[0; 32]]))
+                .await?;
             self.check_incarnation().await
         })
     }

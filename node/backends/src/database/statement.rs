@@ -6,6 +6,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::dialect::Dialect;
 use crate::{
+    clock::Clock,
     driver::DeleteIf,
     row::{Row, RowKey, Stamp},
 };
@@ -42,10 +43,10 @@ pub(super) fn id_of(namespace: &str, hash: u128) -> Id {
 
 impl<'a> Statement<'a> {
     /// Selects `id, body` of the given rows that have not expired.
-    pub(super) fn get(dialect: Dialect, ids: &[Id]) -> Self {
+    pub(super) fn get(dialect: Dialect, clock: &Clock, ids: &[Id]) -> Self {
         let mut get = Self::new(dialect, "SELECT id, body FROM ringhold_items WHERE id IN (");
         get.ids(ids);
-        get.text(") AND expires_at NOT BETWEEN 1 AND ").text(dialect.now_ms());
+        get.text(") AND expires_at NOT BETWEEN 1 AND ").now(clock);
         get
     }
 
@@ -59,7 +60,7 @@ impl<'a> Statement<'a> {
 
     /// Upserts each row unless a newer one of the same cluster exists. With `RETURNING`, the statement yields the `id`
     /// of each stored row.
-    pub(super) fn put(dialect: Dialect, rows: &[(Id, &'a Row)]) -> Self {
+    pub(super) fn put(dialect: Dialect, clock: &Clock, rows: &[(Id, &'a Row)]) -> Self {
         let mut put =
             Self::new(dialect, "INSERT INTO ringhold_items (id, namespace, item_key, stamp, expires_at, body) VALUES ");
         put.separated(rows, ", ", |put, (id, row)| {
@@ -67,16 +68,12 @@ impl<'a> Statement<'a> {
             put.text(", ").value(Value::Text(row.key.namespace.as_ref().into()));
             put.text(", ").value(Value::Text(row.key.key.as_ref().into()));
             put.text(", ").value(Value::Text(row.stamp.to_text()));
-            match row.ttl_ms {
-                // `expires_at` is the database's current time plus the TTL. Zero means that the row never expires.
-                Some(ttl_ms) => {
-                    put.text(", ").text(dialect.now_ms()).text(" + ");
-                    put.value(Value::Number(i64::try_from(ttl_ms).unwrap_or(i64::MAX / 2)));
-                }
-                None => {
-                    put.text(", 0");
-                }
-            }
+            // `expires_at` is the current time plus the TTL. Zero means that the row never expires.
+            match (row.ttl_ms, dialect.now_ms()) {
+                (Some(ttl_ms), Some(now)) => put.text(", ").text(now).text(" + ").millis(ttl_ms),
+                (Some(ttl_ms), None) => put.text(", ").millis(clock.expiry_ms(ttl_ms)),
+                (None, _) => put.text(", 0"),
+            };
             put.text(", ").value(Value::Bytes(&row.body)).text(")");
         });
         put.text(if dialect.has_returning() { UPSERT } else { UPSERT_OF_MYSQL });
@@ -103,9 +100,15 @@ impl<'a> Statement<'a> {
 
     /// Selects `id, item_key, stamp, expires_at`, the current time and `namespace` for one page of the rows of one
     /// namespace or of all, ordered by id.
-    pub(super) fn page(dialect: Dialect, namespace: Option<&str>, after: Option<Id>, rows_max: usize) -> Self {
+    pub(super) fn page(
+        dialect: Dialect,
+        clock: &Clock,
+        namespace: Option<&str>,
+        after: Option<Id>,
+        rows_max: usize,
+    ) -> Self {
         let mut page = Self::new(dialect, "SELECT id, item_key, stamp, expires_at, ");
-        page.text(dialect.now_ms()).text(", namespace FROM ringhold_items WHERE id ");
+        page.now(clock).text(", namespace FROM ringhold_items WHERE id ");
         let first = namespace.map_or([0; 32], |namespace| id_of(namespace, 0));
         // The first page uses `>=`, so that it includes a key whose hash is zero.
         page.text(if after.is_some() { "> " } else { ">= " }).value(Value::Id(after.unwrap_or(first)));
@@ -174,6 +177,18 @@ impl<'a> Statement<'a> {
         self.values.push(value);
         self.text.push_str(&self.dialect.placeholder(self.values.len()));
         self
+    }
+
+    fn millis(&mut self, ms: u64) -> &mut Self {
+        self.value(Value::Number(i64::try_from(ms).unwrap_or(i64::MAX / 2)))
+    }
+
+    /// Appends the time up to which rows have expired.
+    fn now(&mut self, clock: &Clock) -> &mut Self {
+        match self.dialect.now_ms() {
+            Some(now) => self.text(now),
+            None => self.text("CAST(").millis(clock.passed_ms()).text(" AS INTEGER)"),
+        }
     }
 
     fn ids(&mut self, ids: &[Id]) {

@@ -170,7 +170,7 @@ impl Writes {
         let mut named: Vec<(Id, &Row)> = rows.iter().map(|row| (id(&row.key), row)).collect();
         // Locking rows in a consistent order avoids deadlocks between statements.
         named.sort_unstable_by_key(|(id, _)| *id);
-        let returned = connections.run(Access::Write, || Statement::put(dialect, &named)).await?;
+        let returned = connections.run(Access::Write, || Statement::put(dialect, &connections.clock, &named)).await?;
         let kept: HashSet<Id> = if dialect.has_returning() {
             returned.iter().map(id_in).collect::<Result<_, _>>()?
         } else {

@@ -23,7 +23,6 @@ use std::{
         Arc,
         atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     },
-    time::{SystemTime, UNIX_EPOCH},
 };
 
 use bytes::Bytes;
@@ -33,6 +32,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 use self::contents::Contents;
 use super::{
+    clock::{Clock, TimeSource},
     disk_threads::{DiskThreads, FILE_THREADS_MAX},
     driver::{CallFuture, DeleteIf, Driver, Put, RowPage, ScanPage},
     error::Error,
@@ -57,6 +57,7 @@ pub struct Files(Arc<Inner>);
 #[derive(Debug)]
 struct Inner {
     root: PathBuf,
+    clock: Clock,
     /// An exclusive lock on the folder, which keeps another node from overwriting the rows. `None` if the file system
     /// does not support locks.
     folder_lock: Mutex<Option<Lock>>,
@@ -103,6 +104,7 @@ impl Files {
         let (folder_lock, [writers, readers]) = (Mutex::new(lock.ok()), [FILE_THREADS_MAX; 2].map(DiskThreads::new));
         Ok(Self(Arc::new(Inner {
             root,
+            clock: Clock::default(),
             folder_lock,
             locks,
             next,
@@ -173,6 +175,10 @@ impl Driver for Files {
         self.0.contents.iter().for_each(|contents| contents.lock().forget());
     }
 
+    fn set_clock(&self, source: TimeSource) {
+        self.0.clock.set(source);
+    }
+
     fn check(&self) -> CallFuture<'_, ()> {
         self.run(&self.0.readers, |files| {
             files.restore_folder().map_err(refused)?;
@@ -216,7 +222,7 @@ impl Inner {
         let is_there = |found: &StoredRow| {
             *found.namespace == *key.namespace
                 && *found.key == *key.key
-                && (found.expires_at_ms == 0 || found.expires_at_ms > wall_ms())
+                && (found.expires_at_ms == 0 || found.expires_at_ms > self.clock.passed_ms())
         };
         Ok(found.filter(is_there).map(|found| found.body))
     }
@@ -230,7 +236,7 @@ impl Inner {
             return Ok(Put::Outdated);
         }
         // A write that fails may still have left the row.
-        let written = self.write(&path, &encode(row));
+        let written = self.write(&path, &encode(row, &self.clock));
         if let Some(contents) = folder_number(&path).and_then(|number| self.contents.get(number)) {
             contents.lock().note(&row.key.namespace);
         }
@@ -271,7 +277,7 @@ impl Inner {
             let _order = self.lock(&path).lock();
             let Some(found) = self.read(&path)? else { continue };
             seen.note(&found.namespace);
-            if found.expires_at_ms != 0 && found.expires_at_ms <= wall_ms() {
+            if found.expires_at_ms != 0 && found.expires_at_ms <= self.clock.passed_ms() {
                 remove(&path)?;
             } else if let Some(stamp) = Stamp::of(&found.body) {
                 page.rows.push((RowKey { namespace: found.namespace.into(), key: found.key.into() }, stamp));
@@ -358,9 +364,9 @@ fn folder_number(path: &Path) -> Option<usize> {
     usize::from_str_radix(path.parent()?.file_name()?.to_str()?, 16).ok()
 }
 
-fn encode(row: &Row) -> Vec<u8> {
+fn encode(row: &Row, clock: &Clock) -> Vec<u8> {
     let RowKey { namespace, key } = &row.key;
-    let expires_at_ms = row.ttl_ms.map_or(0, |ttl| wall_ms().saturating_add(ttl).max(1));
+    let expires_at_ms = row.ttl_ms.map_or(0, |ttl| clock.expiry_ms(ttl));
     let mut rest = Vec::with_capacity(HEAD_BYTES + namespace.len() + key.len() + row.body.len());
     rest.extend_from_slice(&expires_at_ms.to_be_bytes());
     rest.extend_from_slice(&(namespace.len() as u32).to_be_bytes());
@@ -412,8 +418,4 @@ fn sync(folder: &Path) -> io::Result<()> {
 
 fn refused(error: io::Error) -> Error {
     Error::Refused(error.to_string())
-}
-
-fn wall_ms() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64)
 }

@@ -9,10 +9,7 @@
 mod connection;
 mod server;
 
-use std::{
-    collections::BTreeMap,
-    time::{SystemTime, UNIX_EPOCH},
-};
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -20,6 +17,7 @@ use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128};
 
 use self::{connection::Response, server::Server};
 use super::{
+    clock::{Clock, TimeSource},
     driver::{CallFuture, DeleteIf, Driver, Put, ScanPage, each},
     error::Error,
     row::{Row, RowKey, Stamp},
@@ -36,7 +34,10 @@ const RELATIVE_SECONDS_MAX: u64 = 30 * 24 * 3_600;
 
 /// The driver for memcached.
 #[derive(Debug)]
-pub struct Memcached(Vec<Server>);
+pub struct Memcached {
+    servers: Vec<Server>,
+    clock: Clock,
+}
 
 /// A change to one row.
 #[derive(Clone, Copy)]
@@ -49,7 +50,7 @@ impl Memcached {
     /// Creates the driver, which connects on its first call. `servers` are `host:port` addresses, and must be the same
     /// on every node.
     pub fn new(servers: &[String]) -> Self {
-        Self(servers.iter().map(|address| Server::new(address)).collect())
+        Self { servers: servers.iter().map(|address| Server::new(address)).collect(), clock: Clock::default() }
     }
 
     /// Groups items by server and runs `work` on all groups concurrently. Returns the results in the order of `items`.
@@ -90,20 +91,20 @@ impl Memcached {
 
     fn server_of(&self, name: &str) -> usize {
         let weight = |server: &Server| xxh3_64_with_seed(name.as_bytes(), server.seed);
-        let best = self.0.iter().enumerate().max_by_key(|(_, server)| weight(server));
+        let best = self.servers.iter().enumerate().max_by_key(|(_, server)| weight(server));
         best.map_or(0, |(at, _)| at)
     }
 
     /// Applies changes on one server, retrying those that lose a compare-and-swap race.
     async fn change(&self, server: usize, items: Vec<(String, Change<'_>)>) -> Vec<Result<Put, Error>> {
-        let server = &self.0[server];
+        let server = &self.servers[server];
         let mut results: Vec<Option<Result<Put, Error>>> = items.iter().map(|_| None).collect();
         for _ in 0..ROUNDS_MAX {
             let open: Vec<usize> = (0..items.len()).filter(|at| results[*at].is_none()).collect();
             if open.is_empty() {
                 break;
             }
-            if let Err(error) = server.call(change_once(server, &items, &open, &mut results)).await {
+            if let Err(error) = server.call(change_once(server, &self.clock, &items, &open, &mut results)).await {
                 open.iter().for_each(|at| results[*at] = Some(Err(error.clone())));
             }
         }
@@ -116,6 +117,7 @@ impl Memcached {
 /// or deletes it using its CAS token, or adds the row if none exists.
 async fn change_once(
     server: &Server,
+    clock: &Clock,
     items: &[(String, Change<'_>)],
     open: &[usize],
     results: &mut [Option<Result<Put, Error>>],
@@ -156,7 +158,7 @@ async fn change_once(
             }
         };
         match change {
-            Change::Put(row) => connection.set(name, &row.body, &format!("T{} {guard}", seconds(row.ttl_ms))),
+            Change::Put(row) => connection.set(name, &row.body, &format!("T{} {guard}", seconds(row.ttl_ms, clock))),
             Change::Delete(..) => connection.command(&format!("md {name} {guard}")),
         }
         changed.push((at, former));
@@ -168,7 +170,7 @@ async fn change_once(
         if let Some((value, ttl)) = former.as_ref().filter(|_| is_refused) {
             // When memcached rejects a value for lack of memory, it also drops the key's old value. Store the old value
             // again, so that the rejected write leaves the key unchanged.
-            connection.set(&items[*at].0, value, &format!("T{} ME", seconds(ttl.map(|ttl| ttl * 1_000))));
+            connection.set(&items[*at].0, value, &format!("T{} ME", seconds(ttl.map(|ttl| ttl * 1_000), clock)));
             lost.push(*at);
         }
     }
@@ -200,7 +202,7 @@ impl Driver for Memcached {
         Box::pin(async move {
             let items = keys.iter().map(|key| (name(key), ())).collect();
             let read = |server: usize, items: Vec<(String, ())>| async move {
-                match self.0[server].call(read(&self.0[server], &items)).await {
+                match self.servers[server].call(read(&self.servers[server], &items)).await {
                     Ok(bodies) => bodies.into_iter().map(Ok).collect(),
                     Err(error) => items.iter().map(|_| Err(error.clone())).collect(),
                 }
@@ -228,6 +230,10 @@ impl Driver for Memcached {
         Box::pin(async { Err(Error::Unlistable) })
     }
 
+    fn set_clock(&self, source: TimeSource) {
+        self.clock.set(source);
+    }
+
     fn check(&self) -> CallFuture<'_, ()> {
         Box::pin(async move {
             let check = async |server: &Server| {
@@ -237,13 +243,13 @@ impl Driver for Memcached {
                 server.keep(connection);
                 Ok(())
             };
-            each(join_all(self.0.iter().map(|server| server.call(check(server)))).await).map(drop)
+            each(join_all(self.servers.iter().map(|server| server.call(check(server)))).await).map(drop)
         })
     }
 
     fn trouble(&self) -> Option<String> {
-        let mut troubles: Vec<String> = self.0.iter().filter_map(Server::trouble).collect();
-        if troubles.len() < self.0.len() { troubles.pop() } else { None }
+        let mut troubles: Vec<String> = self.servers.iter().filter_map(Server::trouble).collect();
+        if troubles.len() < self.servers.len() { troubles.pop() } else { None }
     }
 }
 
@@ -273,14 +279,13 @@ fn name(key: &RowKey) -> String {
 }
 
 /// Converts a TTL into memcached's expiration time, rounded up so that the row never expires before its record.
-fn seconds(ttl_ms: Option<u64>) -> u64 {
+fn seconds(ttl_ms: Option<u64>, clock: &Clock) -> u64 {
     let Some(ttl_ms) = ttl_ms else { return 0 };
     let seconds = ttl_ms.div_ceil(1_000).max(1) + 1;
     if seconds <= RELATIVE_SECONDS_MAX {
         return seconds;
     }
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
-    (now + seconds).min(i32::MAX as u64)
+    (clock.expiry_ms(seconds.saturating_mul(1_000)) / 1_000).min(i32::MAX as u64)
 }
 
 #[cfg(test)]
@@ -300,6 +305,7 @@ mod tests {
 
     #[test]
     fn long_times_are_dates() {
+        let seconds = |ttl_ms| seconds(ttl_ms, &Clock::default());
         assert_eq!((seconds(None), seconds(Some(1)), seconds(Some(1_001))), (0, 2, 3));
         assert!(seconds(Some(40 * 24 * 3_600_000)) > 1_700_000_000);
     }
