@@ -8,6 +8,7 @@ use serde_json::json;
 
 use crate::{
     cluster::{set, start},
+    conformance::{key, row, stamp},
     outages::degraded,
     tiers::through,
 };
@@ -82,4 +83,13 @@ async fn what_waits_for_a_server_that_died_holds_up_nothing_for_others() {
         there.iter().all(|n| has(&servers[1], *n, "second")).then_some(())
     })
     .await;
+}
+
+#[tokio::test]
+#[cfg_attr(not(has_memcached), ignore = "memcached is not installed")]
+async fn a_row_that_must_last_beyond_2038_gets_no_earlier_expiry() {
+    const TWENTY_YEARS_MS: u64 = 20 * 365 * 24 * 3_600_000;
+    let server = Server::memcached().await;
+    server.driver().put(&[row(&key("default", "k"), stamp(1, 1), "v", Some(TWENTY_YEARS_MS))]).await.unwrap();
+    assert_eq!(server.ask("mg ringhold:default:k t\r\n").unwrap(), "HD t-1\r\n");
 }

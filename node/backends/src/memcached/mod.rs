@@ -285,7 +285,9 @@ fn seconds(ttl_ms: Option<u64>, clock: &Clock) -> u64 {
     if seconds <= RELATIVE_SECONDS_MAX {
         return seconds;
     }
-    (clock.expiry_ms(seconds.saturating_mul(1_000)) / 1_000).min(i32::MAX as u64)
+    // memcached's timestamps end in January 2038. A later row gets no expiry, and is deleted when its record expires.
+    let timestamp = clock.expiry_ms(seconds.saturating_mul(1_000)) / 1_000;
+    if i32::try_from(timestamp).is_ok() { timestamp } else { 0 }
 }
 
 #[cfg(test)]
