@@ -3,9 +3,9 @@
 //! The folder is normally the namespace's name. Two-tier items (write-through or write-behind) get a separate folder
 //! wherever their keys could collide with the rows of other items.
 
-use std::sync::Arc;
+use std::{collections::HashMap, sync::Arc};
 
-use ringhold_model::{NamespaceId, config::Backend};
+use ringhold_model::{NamespaceId, cluster::ClusterState, config::Backend};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::{Store, Stores};
@@ -13,12 +13,52 @@ use super::{Store, Stores};
 /// Maximum length of a namespace name, in bytes. The backends rely on this limit.
 const NAMESPACE_BYTES_MAX: usize = 64;
 
-/// A folder (a named group of rows in a backend), with the space that its items belong to.
+/// The space that the items in a folder (a named group of rows in a backend) belong to.
 #[derive(Clone, Copy)]
-pub(super) struct Folder<'a> {
+pub(super) struct Folder {
     pub(super) namespace: NamespaceId,
     pub(super) backend: Backend,
-    pub(super) name: &'a str,
+}
+
+/// What a cluster state says about a folder's name.
+#[derive(Clone, Copy)]
+pub(super) enum Owner {
+    Space(Folder),
+    /// The folder holds the node's bookkeeping, or an existing namespace used it under other settings.
+    Other,
+    /// Its namespace was deleted, is newer than the state, or belongs to another cluster.
+    Unknown,
+}
+
+/// Finds the owners of one store's folders.
+#[derive(Default)]
+pub(super) struct Owners {
+    /// The number of namespaces and the newest one. Ids only rise, so these change whenever the set does.
+    version: (usize, Option<NamespaceId>),
+    by_name: HashMap<Arc<str>, Owner>,
+}
+
+impl Owners {
+    pub(super) fn update(&mut self, stores: &Stores, store: &Store, state: &ClusterState) {
+        let version = (state.namespaces.len(), state.namespaces.keys().next_back().copied());
+        if std::mem::replace(&mut self.version, version) == version {
+            return;
+        }
+        self.by_name.clear();
+        for (&namespace, record) in &state.namespaces {
+            let possible = Backend::ALL.iter().map(|backend| separate_folder(&record.name, *backend));
+            self.by_name.extend(possible.chain([record.name.clone()]).map(|name| (name.into(), Owner::Other)));
+            for (backend, name) in stores.folders(store, &record.name) {
+                self.by_name.insert(name, Owner::Space(Folder { namespace, backend }));
+            }
+        }
+    }
+
+    pub(super) fn of(&self, folder: &str) -> Owner {
+        // The ledger's folder has no name, and the health check's starts with `@` but has no hash.
+        let is_bookkeeping = folder.is_empty() || (folder.starts_with('@') && !folder.contains('.'));
+        self.by_name.get(folder).copied().unwrap_or(if is_bookkeeping { Owner::Other } else { Owner::Unknown })
+    }
 }
 
 impl Stores {

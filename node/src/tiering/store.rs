@@ -13,7 +13,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use ringhold_backends::{
     breaker::Breaker,
-    driver::{CallFuture, Driver, Put, ScanPage},
+    driver::{CallFuture, Driver, Put, RowPage, ScanPage},
     error::Error,
     row::{Row, RowKey, Stamp},
     time_limit,
@@ -314,6 +314,21 @@ impl Store {
         let deleted = self.call("delete", self.driver.delete(rows), deadline).await;
         self.changes.fetch_add(rows.len() as u64, Relaxed);
         deleted.unwrap_or_else(|error| rows.iter().map(|_| Err(error.clone())).collect())
+    }
+
+    /// Deletes the rows that still have exactly these stamps, and returns their number. It writes no tombstones.
+    pub(crate) async fn delete_unchanged(&self, rows: &[(RowKey, Stamp)], deadline: Deadline) -> Result<u64, Error> {
+        if rows.is_empty() {
+            return Ok(0);
+        }
+        let deleted = self.call("delete", self.driver.delete_unchanged(rows), deadline).await;
+        self.changes.fetch_add(rows.len() as u64, Relaxed);
+        deleted?.into_iter().map(|is_gone| is_gone.map(u64::from)).sum()
+    }
+
+    /// Lists a page of the rows in all folders.
+    pub(crate) async fn scan_all(&self, after: Option<&str>, max: usize, deadline: Deadline) -> Result<RowPage, Error> {
+        self.call("scan", self.driver.scan_all(after, max), deadline).await
     }
 
     pub(crate) async fn scan(

@@ -1,34 +1,36 @@
 //! Deletes orphaned rows from this node's disk: those of a previous incarnation, and those whose removal was lost.
 
-use std::sync::Arc;
-
 use ringhold_backends::{RowKey, Stamp};
 use ringhold_engine::{Engine, RecordLocation, Rows};
 use ringhold_model::key::key_hash;
 use ringhold_rpc::Deadline;
+use tokio::sync::MutexGuard;
 
-use crate::tiering::{Store, Tiering, folder::Folder};
+use crate::tiering::{
+    Store, Tiering,
+    folder::{Folder, is_separate},
+};
 
 /// Deletes the orphans among `rows`. Returns their number, or `None` on an error.
 pub(in crate::tiering) async fn sweep_rows(
     tiering: &Tiering,
     store: &Store,
-    Folder { namespace, backend, name }: Folder<'_>,
-    rows: &[(Box<str>, Stamp)],
+    Folder { namespace, backend }: Folder,
+    rows: &[(RowKey, Stamp)],
     deadline: Deadline,
 ) -> Option<u64> {
-    let (state, name) = (tiering.base.control.state(), Arc::<str>::from(name));
+    let state = tiering.base.control.state();
     let of = if tiering.stores.is_journal(store) { Rows::Journal } else { backend.into() };
-    let named = |(key, stamp): &(Box<str>, Stamp)| {
-        let location = RecordLocation { namespace, backend, hash: key_hash(state.hash_seed, namespace, key) };
-        (location, (RowKey { namespace: name.clone(), key: key.clone() }, *stamp))
+    let named = |row: &(RowKey, Stamp)| {
+        (RecordLocation { namespace, backend, hash: key_hash(state.hash_seed, namespace, &row.0.key) }, row.clone())
     };
     let rows: Vec<_> = rows.iter().map(named).collect();
     // A row stays until its successor is written, and a journal's row until the backend's older row is gone.
     let is_spared = |engine: &Engine, location: RecordLocation| {
         engine.is_unwritten(location) || engine.has_dropped(location.backend, location)
     };
-    delete_orphans(tiering, (of, store), &rows, is_spared, deadline).await
+    let (orphans, _locks) = lock_orphans(tiering, of, &rows, is_spared).await?;
+    store.delete_unchanged(&orphans, deadline).await.ok()
 }
 
 /// Deletes the orphans among rows whose record locations are already known. Returns their number, or `None` on an
@@ -39,36 +41,32 @@ pub(in crate::tiering) async fn sweep_located(
     rows: &[(RecordLocation, (RowKey, Stamp))],
     deadline: Deadline,
 ) -> Option<u64> {
-    delete_orphans(tiering, (of, store), rows, |_, _| false, deadline).await
-}
-
-async fn delete_orphans(
-    tiering: &Tiering,
-    (of, store): (Rows, &Store),
-    rows: &[(RecordLocation, (RowKey, Stamp))],
-    is_spared: fn(&Engine, RecordLocation) -> bool,
-    deadline: Deadline,
-) -> Option<u64> {
-    let (engine, cluster) = (tiering.engine()?, tiering.base.control.cluster_id());
-    // Lock the keys to wait for writes in progress. A write stores its row before its stub, and in between the row
-    // would be mistaken for an orphan.
-    let _locks = tiering.stores.lock(rows.iter().map(|(location, _)| location.hash)).await;
-    let is_orphan = |(location, (key, stamp)): &&(RecordLocation, (RowKey, Stamp))| {
-        let is_named = match of {
-            Rows::Of(_) => engine.names_row_in_folder(
-                *location,
-                &key.key,
-                stamp.number,
-                crate::tiering::folder::is_separate(&key.namespace),
-            ),
-            Rows::Journal => engine.names_journal_row(*location, &key.key, stamp.number),
-        };
-        stamp.cluster != cluster || !(is_named || is_spared(engine, *location))
-    };
-    let orphans: Vec<(RowKey, Stamp)> = rows.iter().filter(is_orphan).map(|(_, row)| row.clone()).collect();
+    let (orphans, _locks) = lock_orphans(tiering, of, rows, |_, _| false).await?;
     if orphans.is_empty() {
         return Some(0);
     }
     let gone = store.delete(&orphans, deadline).await.ok()?;
     Some(gone.into_iter().filter(|is_gone| *is_gone).count() as u64)
+}
+
+/// Returns the orphans among `rows`, and the locks that must be held until they are deleted.
+async fn lock_orphans<'a>(
+    tiering: &'a Tiering,
+    of: Rows,
+    rows: &[(RecordLocation, (RowKey, Stamp))],
+    is_spared: fn(&Engine, RecordLocation) -> bool,
+) -> Option<(Vec<(RowKey, Stamp)>, Vec<MutexGuard<'a, ()>>)> {
+    let (engine, cluster) = (tiering.engine()?, tiering.base.control.cluster_id());
+    // Lock the keys to wait for writes in progress. A write stores its row before its stub, and in between the row
+    // would be mistaken for an orphan.
+    let locks = tiering.stores.lock(rows.iter().map(|(location, _)| location.hash)).await;
+    let is_orphan = |(location, (key, stamp)): &&(RecordLocation, (RowKey, Stamp))| {
+        let is_named = match of {
+            Rows::Of(_) => engine.names_row_in_folder(*location, &key.key, stamp.number, is_separate(&key.namespace)),
+            Rows::Journal => engine.names_journal_row(*location, &key.key, stamp.number),
+        };
+        stamp.cluster != cluster || !(is_named || is_spared(engine, *location))
+    };
+    let orphans: Vec<(RowKey, Stamp)> = rows.iter().filter(is_orphan).map(|(_, row)| row.clone()).collect();
+    Some((orphans, locks))
 }
