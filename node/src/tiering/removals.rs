@@ -50,26 +50,40 @@ async fn remove(tiering: &Tiering, engine: &Engine, (of, store): (Rows, &Store),
             let locations: Vec<_> = dropped.iter().map(|row| row.location).collect();
             local::write(tiering, engine, &locations, Deadline::after(SUCCESSOR_TIMEOUT)).await;
         }
+        // A deleted namespace's name may be in use again, with lower stamps. If a call fails, the sweep takes over.
+        let state = tiering.base.control.state();
+        let (live, deleted): (Vec<_>, Vec<_>) =
+            dropped.iter().partition(|row| state.namespaces.contains_key(&row.location.namespace));
+        let deleted: Vec<_> = deleted.into_iter().filter_map(|row| row_key_of(tiering, of, row)).collect();
+        for batch in deleted.chunks(budget.rows(ROWS_MAX)) {
+            drop(budget.run(batch.len(), |deadline| store.delete_unchanged(batch, deadline)).await);
+        }
         // On a local disk, check that no record refers to a write-through or write-behind row before deleting it. This
         // node may have dropped its replica and been filled again since the row was queued. The new record then has the
         // same stamp, and uses the same row.
         let needs_recheck = |row: &&DroppedRow| row.in_tiers && !store.is_shared();
-        let to_recheck =
-            dropped.iter().filter(needs_recheck).filter_map(|row| Some((row.location, row_key_of(tiering, of, row)?)));
+        let to_recheck = live
+            .iter()
+            .copied()
+            .filter(needs_recheck)
+            .filter_map(|row| Some((row.location, row_key_of(tiering, of, row)?)));
         let to_recheck: Vec<_> = to_recheck.collect();
         while local::sweep_located(tiering, (of, store), &to_recheck, Deadline::after(CALL_TIMEOUT)).await.is_none() {
             tokio::time::sleep(PAUSE).await;
         }
-        let others: Vec<&DroppedRow> = dropped.iter().filter(|row| !needs_recheck(row)).collect();
-        let rows: Vec<(RowKey, Stamp)> = others.iter().filter_map(|row| row_key_of(tiering, of, row)).collect();
-        let mut rest = &rows[..];
+        let others: Vec<&DroppedRow> = live.iter().copied().filter(|row| !needs_recheck(row)).collect();
+        let mut rest = &others[..];
         while !rest.is_empty() {
             let (batch, later) = rest.split_at(budget.rows(rest.len()));
             // Without the row locks, an in-flight write-behind flush could recreate a row after its deletion.
             let locks = tiering.stores.lock_rows(others.iter().map(|row| row.location.hash)).await;
+            // A namespace may have been deleted since the last attempt.
+            let state = tiering.base.control.state();
+            let batch = batch.iter().filter(|row| state.namespaces.contains_key(&row.location.namespace));
+            let batch: Vec<(RowKey, Stamp)> = batch.filter_map(|row| row_key_of(tiering, of, row)).collect();
             // Retry until the rows are deleted, except in memcached. Items are never restored from memcached, so a row
             // that stays there is harmless.
-            if budget.run(batch.len(), |deadline| store.remove(batch, deadline)).await.is_ok() {
+            if budget.run(batch.len(), |deadline| store.remove(&batch, deadline)).await.is_ok() {
                 rest = later;
                 continue;
             }
