@@ -264,10 +264,25 @@ async fn sentinels_lead_to_the_next_primary_when_one_hangs() {
 #[tokio::test]
 #[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
 async fn a_planned_failover_is_followed_while_the_former_primary_still_takes_writes() {
-    let [primary, replica, sentinel] = monitored().await;
+    follows_a_planned_failover(0).await;
+}
+
+#[tokio::test]
+#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+async fn a_planned_failover_is_followed_after_the_sentinels_have_lost_their_epoch() {
+    follows_a_planned_failover(5).await;
+}
+
+/// The node connects while the sentinel is at `first_epoch`. The sentinel then restarts with a fresh configuration.
+async fn follows_a_planned_failover(first_epoch: u64) {
+    let [primary, replica, mut sentinel] = monitored().await;
+    sentinel.kill();
+    start_sentinel(&mut sentinel, &primary, first_epoch).await;
     let ringhold = start(1, sentinel.settings.clone()).await;
     let api = ringhold.api();
     set(&api, "redis", json!({"key": "k", "value": 1})).await;
+    sentinel.kill();
+    start_sentinel(&mut sentinel, &primary, 0).await;
     // Keep the sentinel from demoting the former primary, so that only its announcement shows the failover.
     told(&primary, "ACL SETUSER default -slaveof -replicaof").await;
     wait::until("the failover", async || (sentinel.ask("SENTINEL FAILOVER main\r\n")? == "+OK\r\n").then_some(()))
@@ -333,17 +348,22 @@ async fn monitored() -> [Server; 3] {
 }
 
 async fn sentinel_of(primary: &Server) -> Server {
-    let (mut sentinel, port) = (Server::new("redis-server"), primary.address.port());
-    let rules = format!(
-        "port {}\nbind 127.0.0.1\nsentinel monitor main 127.0.0.1 {port} 1\n\
-         sentinel down-after-milliseconds main 60000\nsentinel failover-timeout main 5000\n",
-        sentinel.address.port()
-    );
-    fs::write(sentinel.folder.path().join("sentinel.conf"), rules).unwrap();
+    let mut sentinel = Server::new("redis-server");
     sentinel.arguments(&["sentinel.conf", "--sentinel"]);
     sentinel.settings = redis_at(&format!("redis+sentinel://{}/main", sentinel.address));
-    sentinel.restart().await;
+    start_sentinel(&mut sentinel, primary, 0).await;
     sentinel
+}
+
+async fn start_sentinel(sentinel: &mut Server, primary: &Server, epoch: u64) {
+    let rules = format!(
+        "port {}\nbind 127.0.0.1\nsentinel monitor main 127.0.0.1 {} 1\nsentinel config-epoch main {epoch}\n\
+         sentinel down-after-milliseconds main 60000\nsentinel failover-timeout main 5000\n",
+        sentinel.address.port(),
+        primary.address.port()
+    );
+    fs::write(sentinel.folder.path().join("sentinel.conf"), rules).unwrap();
+    sentinel.restart().await;
 }
 
 async fn fails_over(lose: impl FnOnce(&mut Server)) {

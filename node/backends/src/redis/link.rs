@@ -142,10 +142,7 @@ impl Link {
         // The current server stays in use while no sentinel responds.
         let heard = |named: Primary| async move {
             if let State::Connected(established) = &*self.state.lock().await
-                && established
-                    .primary
-                    .as_ref()
-                    .is_some_and(|own| own.address != named.address && own.epoch <= named.epoch)
+                && established.primary.as_ref().is_some_and(|own| named.replaces(own, established.at.into()))
             {
                 established.is_stale.store(true, Relaxed);
             }

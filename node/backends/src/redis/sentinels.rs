@@ -34,8 +34,21 @@ struct Sentinel {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Primary {
     /// The configuration epoch, which rises with each failover.
-    pub(super) epoch: u64,
+    epoch: u64,
     pub(super) address: (String, u16),
+    /// When the sentinel was heard to switch to this address from another one.
+    switched_at: Option<Instant>,
+}
+
+impl Primary {
+    /// Returns whether this primary replaces `own`, to which the node connected at `connected_at`.
+    ///
+    /// A lower epoch usually comes from a sentinel that lags. But sentinels that restart with a fresh configuration count
+    /// from zero again, so it also counts if the sentinel has announced a failover since.
+    pub(super) fn replaces(&self, own: &Self, connected_at: Instant) -> bool {
+        let is_later_failover = self.epoch > 0 && self.switched_at.is_some_and(|at| at > connected_at);
+        self.address != own.address && (self.epoch >= own.epoch || is_later_failover)
+    }
 }
 
 impl Sentinels {
@@ -105,7 +118,10 @@ impl Sentinels {
             address = ask.query_async(&mut connection).await?;
         }
         *idle.lock() = Some(connection);
-        *named.lock() = Some((Primary { epoch: field("config-epoch").parse().unwrap_or(0), address }, Instant::now()));
+        let (mut named, now) = (named.lock(), Instant::now());
+        let switched_at =
+            named.take().and_then(|(last, _)| if last.address == address { last.switched_at } else { Some(now) });
+        *named = Some((Primary { epoch: field("config-epoch").parse().unwrap_or(0), address, switched_at }, now));
         Ok(())
     }
 }
