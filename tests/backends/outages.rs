@@ -9,9 +9,15 @@ use ringhold_harness::{
     server::{Server, redis_at},
     wait,
 };
-use ringhold_node::backend::{DatabaseSettings, Settings};
+use ringhold_node::backend::{DatabaseSettings, Driver, Settings, database::Database};
 use ringhold_router::{Authentication, Secret};
 use serde_json::{Value, json};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::{TcpListener, TcpStream},
+    task::JoinSet,
+    time::timeout,
+};
 
 use crate::cluster::{item, set, start};
 
@@ -187,4 +193,54 @@ async fn reading_an_outdated_row_removes_the_other_rows_that_have_returned() {
         (!server.ask("GET ringhold:default:deleted\r\n")?.contains("outdated")).then_some(())
     })
     .await;
+}
+
+/// ProxySQL applies `KILL <number>` to its own sessions, which it numbers differently, and always responds with OK.
+#[tokio::test]
+#[cfg_attr(not(has_mariadb), ignore = "MariaDB is not installed")]
+async fn stalls_behind_a_mysql_proxy_cost_no_connections_and_kill_no_session_by_number() {
+    let (server, listener) = (Server::mariadb().await, TcpListener::bind("127.0.0.1:0").await.unwrap());
+    let url = format!("mysql://ringhold:s3cret@{}/cache?ssl-mode=disabled", listener.local_addr().unwrap());
+    let driver = Database::new(&DatabaseSettings::Server(url)).unwrap();
+    let proxy = async {
+        let mut relays = JoinSet::new();
+        loop {
+            tokio::select! {
+                Ok((client, _)) = listener.accept() => {
+                    relays.spawn(relay(client, TcpStream::connect(server.address).await.unwrap()));
+                }
+                Some(relayed) = relays.join_next() => relayed.unwrap(),
+            }
+        }
+    };
+    let stalls = async {
+        // There are more stalls than the pool has connections.
+        for _ in 0..10 {
+            wait::until("a connection", async || timeout(ANSWER_MAX, driver.check()).await.ok()?.ok()).await;
+            server.pause();
+            assert!(timeout(Duration::from_millis(50), driver.check()).await.is_err());
+            server.resume();
+        }
+    };
+    tokio::select! {
+        () = proxy => {}
+        () = stalls => {}
+    }
+}
+
+/// Passes a MySQL connection on, and panics at a statement that a proxy would apply to another client.
+async fn relay(mut client: TcpStream, mut server: TcpStream) {
+    let ((mut requests, mut to_client), (mut responses, mut to_server)) = (client.split(), server.split());
+    let forward = async {
+        let mut buffer = [0; 4_096];
+        while let Ok(count @ 1..) = requests.read(&mut buffer).await {
+            let text = String::from_utf8_lossy(&buffer[..count]);
+            assert!(!(text.contains("KILL ") && text.ends_with(|last: char| last.is_ascii_digit())), "{text}");
+            drop(to_server.write_all(&buffer[..count]).await);
+        }
+    };
+    tokio::select! {
+        () = forward => {}
+        _ = tokio::io::copy(&mut responses, &mut to_client) => {}
+    }
 }

@@ -4,10 +4,6 @@ use sqlx::{Row, any::AnyRow};
 
 use super::dialect::Dialect;
 
-/// Identifies a run of a MySQL server, regardless of its tables. The third column is the id of the asking session.
-pub(super) const MYSQL_SERVER: &str = "SELECT CAST(CONCAT_WS(' ', @@server_id, @@hostname, @@port) AS CHAR), \
-    CAST(UNIX_TIMESTAMP() AS SIGNED), CAST(CONNECTION_ID() AS SIGNED); SHOW GLOBAL STATUS LIKE 'Uptime'";
-
 /// One run of a server with one table.
 #[derive(Debug)]
 pub(super) struct Incarnation {

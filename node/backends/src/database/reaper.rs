@@ -20,7 +20,6 @@ use tokio_util::{
 };
 
 use super::{
-    incarnation::{Incarnation, MYSQL_SERVER},
     refusal::{has_code, is_denied, text},
     session::{Connector, Selector, Session},
 };
@@ -132,11 +131,13 @@ async fn terminate(own: &mut Session, selector: &Selector) -> sqlx::Result<bool>
             let terminate = format!("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE {condition}");
             Ok(!own.all(&terminate).await?.is_empty())
         }
-        Selector::MySql { id, server } => {
-            if !Incarnation::parse(&own.all(MYSQL_SERVER).await?).is_some_and(|current| current.continues(server)) {
+        Selector::MySql(lock) => {
+            let holder = format!("IS_USED_LOCK('{lock}')");
+            if own.all(&format!("SELECT 1 FROM DUAL WHERE {holder} IS NOT NULL")).await?.is_empty() {
                 return Ok(false);
             }
-            match own.all(&format!("KILL {id}")).await {
+            // The server itself must look up the id. A proxy would apply a number to its own sessions.
+            match own.all(&format!("KILL {holder}")).await {
                 Err(error) if has_code(&error, &[], &[NO_SUCH_THREAD]) => Ok(false),
                 // A session cannot be killed while it runs another user's trigger.
                 Err(error) if has_code(&error, &[], &[KILL_DENIED]) => Ok(true),

@@ -19,12 +19,7 @@ use sqlx::{
     raw_sql,
 };
 
-use super::{
-    dialect::Dialect,
-    incarnation::{Incarnation, MYSQL_SERVER},
-    refusal::not_connected,
-    statement::Statement,
-};
+use super::{dialect::Dialect, refusal::not_connected, statement::Statement};
 use crate::{error::Error, time_limit};
 
 /// Timeout for opening or pinging a connection, and its upper bound for a call with an extended time limit.
@@ -55,7 +50,7 @@ pub(super) struct Session {
     pub(super) opened_at: Instant,
     /// The server's size limit for a statement with its parameters, in bytes.
     pub(super) bytes_max: u64,
-    /// `None` for SQLite, and for a server that does not identify itself.
+    /// `None` for SQLite, and for a MySQL server that refuses named locks.
     pub(super) selector: Option<Arc<Selector>>,
     /// A unique comment that starts each statement, if the session cannot be recognised otherwise.
     tag: String,
@@ -66,8 +61,9 @@ pub(super) struct Session {
 pub(super) enum Selector {
     /// A condition on `pg_stat_activity`.
     Postgres(String),
-    /// MySQL's process list cannot be used, because reading it fails while a statement has binary parameters.
-    MySql { id: i64, server: Incarnation },
+    /// The name of a lock that only this session holds. A proxy releases it before it gives the server's connection to
+    /// another client. The process list cannot be used, because reading it fails while a statement has binary parameters.
+    MySql(String),
 }
 
 impl Connector {
@@ -152,9 +148,10 @@ impl Session {
     async fn set_up_mysql(&mut self) -> sqlx::Result<()> {
         let bytes: i64 = self.one(MYSQL_SETUP).await?.try_get(0)?;
         self.bytes_max = u64::try_from(bytes).unwrap_or(0);
-        let rows = self.all_if_allowed(MYSQL_SERVER).await?;
-        let id = rows.first().and_then(|row| row.try_get(2).ok());
-        self.selector = id.zip(Incarnation::parse(&rows)).map(|(id, server)| Arc::new(Selector::MySql { id, server }));
+        let lock = format!("ringhold_{:016x}", RandomState::new().hash_one(0));
+        // This is a statement of its own, so that a proxy recognises it and keeps the session on one connection.
+        let rows = self.all_if_allowed(&format!("SELECT GET_LOCK('{lock}', 0)")).await?;
+        self.selector = (!rows.is_empty()).then(|| Arc::new(Selector::MySql(lock)));
         Ok(())
     }
 
