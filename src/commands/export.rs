@@ -38,7 +38,7 @@ pub(super) async fn export(arguments: &ExportArgs, client: &Client, namespace: O
         Ok::<_, Failure>(omitted)
     };
     let onto = async |exports: &ExportFolder| {
-        let file = exports.unused_file(OffsetDateTime::now_utc());
+        let file = exports.next_file(OffsetDateTime::now_utc());
         let omitted = export(&file).await?;
         exports.keep(arguments.keep, &file, summary)?;
         check(omitted)

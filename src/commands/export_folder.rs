@@ -1,8 +1,10 @@
 //! A folder of exports or backups. Files are named by a prefix and a timestamp, so that they sort by age and the oldest
-//! can be deleted.
+//! can be deleted. While a wrong clock makes the timestamps misleading, a hidden *order file* lists them as they were
+//! written.
 
 use std::{
-    fs, io,
+    fs,
+    io::{self, Write},
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -21,6 +23,10 @@ const TIMESTAMP_BYTES: usize = 16;
 /// How many seconds into the future the timestamps of existing files are searched for. A new file gets a later
 /// timestamp than any that is found, so that it sorts as the newest.
 const SECONDS_AHEAD_MAX: u64 = 60;
+/// A file that is dated further ahead than this comes from a wrong clock, unless this machine's is wrong.
+const CLOCK_SKEW_MAX: Duration = Duration::from_secs(600);
+/// The ends of the file names. They share one order, because an import takes the newest export in either format.
+const SUFFIXES: [&str; 3] = [".backup", ".json", ".ndjson"];
 
 #[derive(Debug)]
 pub(super) struct ExportFolder {
@@ -62,9 +68,38 @@ impl ExportFolder {
         Self { folder: folder.to_owned(), prefix: "ringhold".to_owned(), suffix: ".backup".to_owned() }
     }
 
+    /// Returns the name for a new file, and makes it count as newer than all existing ones, whatever their dates.
+    pub(super) fn next_file(&self, now: OffsetDateTime) -> PathBuf {
+        let file = self.unused_file(now);
+        if let Err(error) = self.record_order(&file) {
+            print_note(&format!("warning: {} cannot be updated: {error}", self.order_file().display()));
+        }
+        file
+    }
+
+    /// Writes the order file, or removes it if the timestamps give the same order.
+    fn record_order(&self, new: &Path) -> io::Result<()> {
+        let files = self.files(&SUFFIXES)?;
+        let files = files.iter().map(PathBuf::as_path).chain([new]);
+        let order: Vec<&str> = files.filter_map(|file| self.timestamp_of(file, &SUFFIXES)).collect();
+        let path = self.order_file();
+        if order.is_sorted() {
+            return if path.exists() { fs::remove_file(path) } else { Ok(()) };
+        }
+        let partial = path.with_extension("order.partial");
+        let mut file = fs::File::create(&partial)?;
+        writeln!(file, "{}", order.join("\n"))?;
+        file.sync_all()?;
+        fs::rename(partial, path)
+    }
+
+    fn order_file(&self) -> PathBuf {
+        self.folder.join(format!(".{}.order", self.prefix))
+    }
+
     /// Returns the name for a new file. If others were written in the same second, it uses a later second, so that it
     /// sorts as the newest.
-    pub(super) fn unused_file(&self, now: OffsetDateTime) -> PathBuf {
+    fn unused_file(&self, now: OffsetDateTime) -> PathBuf {
         let file = |seconds| self.new_file(now + Duration::from_secs(seconds));
         let mut seconds = (0..SECONDS_AHEAD_MAX).rfind(|seconds| file(*seconds).exists()).unwrap_or(0);
         while file(seconds).exists() {
@@ -75,12 +110,25 @@ impl ExportFolder {
 
     pub(super) fn newest_backup(&self) -> Result<PathBuf, Failure> {
         let folder = self.folder.display();
-        let mut files = self.files(&self.suffix).with_context(|| format!("{folder} cannot be read"))?;
-        files.pop().ok_or_else(|| Failure::NotFound(format!("{folder} holds no backup named ringhold-TIME.backup")))
+        let newest = self.newest(&[&self.suffix])?;
+        newest.ok_or_else(|| Failure::NotFound(format!("{folder} holds no backup named ringhold-TIME.backup")))
+    }
+
+    /// Returns the newest file. Fails if it is dated in the future and others are not, because one of those may be newer.
+    fn newest(&self, suffixes: &[&str]) -> Result<Option<PathBuf>, Failure> {
+        let mut files = self.files(suffixes).with_context(|| format!("{} cannot be read", self.folder.display()))?;
+        let limit = self.new_file(OffsetDateTime::now_utc() + CLOCK_SKEW_MAX);
+        match files.pop() {
+            Some(newest) if newest > limit && files.iter().any(|file| *file <= limit) => Err(Failure::failed(format!(
+                "{} is dated in the future, so it may not be the newest; check the clock, or name a file",
+                newest.display()
+            ))),
+            newest => Ok(newest),
+        }
     }
 
     pub(super) fn age_of_newest(&self) -> Option<Duration> {
-        fs::metadata(self.files(&self.suffix).ok()?.pop()?).ok()?.modified().ok()?.elapsed().ok()
+        fs::metadata(self.files(&[&self.suffix]).ok()?.pop()?).ok()?.modified().ok()?.elapsed().ok()
     }
 
     fn new_file(&self, now: OffsetDateTime) -> PathBuf {
@@ -130,11 +178,11 @@ impl ExportFolder {
     ) -> Result<(), Failure> {
         let Some(count) = count else { return Ok(()) };
         let remove = || -> io::Result<()> {
-            self.files(&format!("{}.partial", self.suffix))?.into_iter().try_for_each(fs::remove_file)?;
+            self.files(&[&format!("{}.partial", self.suffix)])?.into_iter().try_for_each(fs::remove_file)?;
             let mut unmet = Vec::from(PROTECTIONS);
             let newest = summary(written);
             unmet.retain(|protection| !newest.is_some_and(protection.applies));
-            for (newer_files, file) in self.files(&self.suffix)?.iter().rev().enumerate() {
+            for (newer_files, file) in self.files(&[&self.suffix])?.iter().rev().enumerate() {
                 let found = if unmet.is_empty() { None } else { summary(file) };
                 match unmet.iter().find(|protection| found.is_none_or(protection.applies)) {
                     _ if newer_files < count as usize || file == written => {}
@@ -151,30 +199,36 @@ impl ExportFolder {
         Ok(remove().with_context(|| format!("old files in {} cannot be removed", self.folder.display()))?)
     }
 
-    /// Returns the files with this folder's prefix, a timestamp and `suffix`, oldest first. All other files are
+    /// Returns the files with this folder's prefix, a timestamp and one of `suffixes`, oldest first. All other files are
     /// ignored.
-    fn files(&self, suffix: &str) -> io::Result<Vec<PathBuf>> {
+    fn files(&self, suffixes: &[&str]) -> io::Result<Vec<PathBuf>> {
+        let order = fs::read_to_string(self.order_file()).unwrap_or_default();
+        let order: Vec<&str> = order.lines().collect();
         let mut files = Vec::new();
         for entry in fs::read_dir(&self.folder)? {
             let path = entry?.path();
-            let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-            let timestamp = name.strip_prefix(&self.prefix).and_then(|rest| rest.strip_prefix('-'));
-            if timestamp.and_then(|rest| rest.strip_suffix(suffix)).is_some_and(is_timestamp) {
-                files.push(path);
-            }
+            let Some(timestamp) = self.timestamp_of(&path, suffixes) else { continue };
+            // A file that is not listed, such as a copy, comes before or after all listed ones, depending on its date.
+            let unlisted = || order.last().is_some_and(|last| timestamp > *last).then_some(order.len());
+            let rank = order.iter().rposition(|listed| *listed == timestamp).or_else(unlisted);
+            files.push((rank, path));
         }
         files.sort();
-        Ok(files)
+        Ok(files.into_iter().map(|(_, path)| path).collect())
+    }
+
+    fn timestamp_of<'a>(&self, file: &'a Path, suffixes: &[&str]) -> Option<&'a str> {
+        let rest = file.file_name()?.to_str()?.strip_prefix(&self.prefix)?.strip_prefix('-')?;
+        suffixes.iter().find_map(|suffix| rest.strip_suffix(suffix)).filter(|timestamp| is_timestamp(timestamp))
     }
 }
 
 /// Returns the newest export of a namespace in a folder, in either format.
 pub(super) fn newest(folder: &Path, namespace: Option<&str>) -> Result<PathBuf, Failure> {
-    let both = [ExportFormat::Json, ExportFormat::Ndjson].map(|format| ExportFolder::new(folder, namespace, format));
-    let files = both.iter().map(|exports| exports.files(&exports.suffix)).collect::<io::Result<Vec<_>>>();
-    let files = files.with_context(|| format!("{} cannot be read", folder.display()))?;
-    files.into_iter().flatten().max().ok_or_else(|| {
-        Failure::NotFound(format!("{} holds no export of the namespace {}", folder.display(), both[0].prefix))
+    let [json, ndjson] =
+        [ExportFormat::Json, ExportFormat::Ndjson].map(|format| ExportFolder::new(folder, namespace, format));
+    json.newest(&[&json.suffix, &ndjson.suffix])?.ok_or_else(|| {
+        Failure::NotFound(format!("{} holds no export of the namespace {}", folder.display(), json.prefix))
     })
 }
 

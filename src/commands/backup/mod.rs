@@ -63,7 +63,7 @@ pub(super) async fn backup(arguments: &BackupArgs, client: &Client, namespace: O
     };
     let folder = ExportFolder::of_backups(path);
     let add = async || {
-        let file = folder.unused_file(OffsetDateTime::now_utc());
+        let file = folder.next_file(OffsetDateTime::now_utc());
         let saved = write(&file).await?;
         // A print error, such as a closed pipe, is returned last, so that old backups are still deleted.
         let printed = print_saved(&saved, client.output);

@@ -100,3 +100,31 @@ async fn the_partial_commands_say_what_they_leave_out() {
         assert_says(&shell.run(&api, line, code).await, parts);
     }
 }
+
+#[tokio::test]
+async fn a_file_from_a_wrong_clock_does_not_stay_the_newest() {
+    let (cluster, shell) = (Cluster::start_with(one_node()).await, Shell::new());
+    let api = cluster.api();
+    for (folder, save, load, name) in [
+        ("a", "backup", "restore --on-conflict replace", "ringhold-YEAR0101T000000Z.backup"),
+        ("b", "export", "import", "default-YEAR0101T000000Z.ndjson"),
+    ] {
+        fs::create_dir(shell.path(folder)).unwrap();
+        let [past, future] = ["2020", "2999"].map(|year| format!("{folder}/{}", name.replace("YEAR", year)));
+        let load = format!("{load} {folder}");
+        api.set("round", json!(0)).await;
+        shell.run(&api, &format!("{save} {future}"), 0).await;
+        shell.run(&api, &load, 0).await;
+        shell.run(&api, &format!("{save} {past}"), 0).await;
+        assert_says(&shell.run(&api, &load, 1).await, &[&future, "dated in the future"]);
+        for round in 1..=3 {
+            api.set("round", json!(round)).await;
+            shell.run(&api, &format!("{save} {folder} --keep 2"), 0).await;
+            shell.run(&api, "clear --all", 0).await;
+            shell.run(&api, &load, 0).await;
+            assert_eq!(api.value("round").await, Some(json!(round)), "{save}");
+            assert_eq!(shell.path(&future).exists(), round == 1, "{save}: it ages out like any other file");
+        }
+        assert_eq!(fs::read_dir(shell.path(folder)).unwrap().count(), 2);
+    }
+}
