@@ -3,10 +3,11 @@
 use std::{
     fs,
     os::unix::fs::{MetadataExt, PermissionsExt, chown},
+    process::Command,
 };
 
 use rcgen::generate_simple_self_signed;
-use ringhold_harness::server::{Server, redis_at};
+use ringhold_harness::server::{Server, database_at, redis_at};
 use ringhold_node::backend::{DatabaseSettings, Driver, database::Database, redis::Redis};
 
 async fn connect(url: String) -> Result<(), String> {
@@ -50,4 +51,52 @@ async fn redis_without_tls_is_not_used_if_an_option_asks_for_tls() {
         |option: &str| Redis::new(&redis_at(&format!("redis://{}?{option}", server.address)).redis.unwrap()).unwrap();
     assert_eq!(driver("timeout=5").check().await, Ok(()));
     assert!(driver("ssl=true").check().await.is_err());
+}
+
+#[test]
+fn a_database_in_the_options_of_a_redis_url_gets_a_warning_with_the_right_spelling() {
+    for option in ["db=3", "database=3", "DB=3"] {
+        let warnings = redis_at(&format!("redis://localhost?{option}")).redis.unwrap().check().unwrap();
+        assert!(
+            ["ignored", "redis://host:6379/3", "REDIS_DB"].iter().all(|part| warnings[0].contains(part)),
+            "{warnings:?}"
+        );
+    }
+}
+
+/// The first two certificates come from OpenSSL's defaults, and `psql` accepts them.
+#[tokio::test]
+#[cfg_attr(not(has_postgres), ignore = "PostgreSQL is not installed")]
+async fn the_remedies_for_an_unusable_certificate_work() {
+    const REQUEST: &str = "openssl req -new -nodes -subj /CN=localhost -keyout server.key";
+    const EXTENSIONS: &str = "-addext basicConstraints=CA:FALSE -addext subjectAltName=DNS:";
+    let mut server = Server::postgres().await;
+    let url = format!("postgres://postgres@localhost:{}/postgres", server.address.port());
+    let data = server.folder.path().join("data");
+    let verified = format!("sslmode=verify-full&sslrootcert={}/server.crt", data.display());
+    server.settings = database_at(format!("{url}?sslmode=disable"));
+    server.arguments(&["-l"]);
+    for (create, options, way_out) in [
+        ("-x509", verified.as_str(), Some("sslmode=require")),
+        (
+            "-out request && openssl x509 -req -in request -signkey server.key",
+            "sslmode=prefer",
+            Some("sslmode=disable"),
+        ),
+        (&format!("-x509 {EXTENSIONS}localhost"), &verified, None),
+    ] {
+        let script = format!("{REQUEST} {create} -out server.crt && chown --reference=. server.*");
+        assert!(Command::new("sh").args(["-c", &script]).current_dir(&data).output().unwrap().status.success());
+        server.kill();
+        server.restart().await;
+        match (connect(format!("{url}?{options}")).await, way_out) {
+            (Err(error), Some(way_out)) => {
+                assert!(error.contains(EXTENSIONS) && error.contains(way_out), "{error}");
+                assert_eq!(connect(format!("{url}?{way_out}")).await, Ok(()));
+            }
+            // Newer versions of OpenSSL always add extensions.
+            (Ok(()), None | Some("sslmode=disable")) => {}
+            other => panic!("{create}: {other:?}"),
+        }
+    }
 }

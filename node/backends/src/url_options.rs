@@ -188,12 +188,12 @@ pub(crate) fn invalid(setting: &str, expected: &str) -> io::Error {
 
 /// Returns the remedy for a failed TLS handshake, given the TLS library's message.
 pub(crate) fn tls_remedy(error: &str) -> Option<&'static str> {
-    const REMEDIES: [(&str, &str); 6] = [
-        (
-            "UnsupportedCertVersion",
-            "give the server an X.509 version 3 certificate, by signing it with a subjectAltName",
-        ),
-        ("CaUsedAsEndEntity", "give the server a certificate that is not marked as a CA"),
+    const NEW_CERTIFICATE: &str = "give the server an X.509 version 3 certificate that lists its name and is not marked as \
+        a CA, as from `openssl req -x509 -addext basicConstraints=CA:FALSE -addext subjectAltName=DNS:<host>`";
+    const REMEDIES: [(&str, &str); 7] = [
+        ("UnsupportedCertVersion", NEW_CERTIFICATE),
+        ("CaUsedAsEndEntity", NEW_CERTIFICATE),
+        ("not valid for any names", NEW_CERTIFICATE),
         ("not valid for name", "use a host name that the server's certificate lists as a subjectAltName"),
         ("certificate expired", "renew the server's certificate"),
         ("invalid peer certificate", "name the CA that signed the server's certificate with sslrootcert=<PEM file>"),

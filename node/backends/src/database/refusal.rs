@@ -49,7 +49,15 @@ pub(super) fn not_connected(error: sqlx::Error, dialect: Dialect) -> Error {
         _ => "check that the server at this address accepts connections",
     };
     let reason = text(error);
-    Error::Down(format!("{reason} (DATABASE_URL: {})", tls_remedy(&reason).unwrap_or(remedy)))
+    // For users who cannot replace the server's certificate.
+    let way_out = if reason.contains("CaUsedAsEndEntity") {
+        "; or, to encrypt without verifying the server, set sslmode=require and use no CA file"
+    } else if reason.contains("UnsupportedCertVersion") {
+        "; or, to connect without encryption, set sslmode=disable"
+    } else {
+        ""
+    };
+    Error::Down(format!("{reason} (DATABASE_URL: {}{way_out})", tls_remedy(&reason).unwrap_or(remedy)))
 }
 
 /// Returns the database's own message, without sqlx's prefix.

@@ -28,6 +28,12 @@ impl ServersUrl {
         for (name, value) in tail.query_pairs() {
             match &*name {
                 "protocol" => rest = format!("{}?protocol={value}", parts.rest),
+                _ if matches!(&*name.to_ascii_lowercase(), "db" | "database") && value.parse::<u32>().is_ok() => {
+                    options.warn(&format!(
+                        "the option `{name}` is ignored; name the database in the path, as in redis://host:6379/3, or \
+                         with REDIS_DB"
+                    ));
+                }
                 _ => options.add(&name, &value)?,
             }
         }
