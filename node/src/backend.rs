@@ -2,7 +2,8 @@
 
 pub use ringhold_backends::{
     BEHIND_MAX, CallFuture, DatabaseSettings, Driver, Envelope, Error, Home, Maker, Put, RedisSettings, Reply, Row,
-    RowKey, ScanPage, Settings, Stamp, WriteKind, database, driver, error, file, memcached, redis, row,
+    RowKey, RowPage, ScanPage, Settings, Stamp, TimeSource, WriteKind, database, driver, error, file, memcached, redis,
+    row,
 };
 
 pub use crate::tiering::Format;

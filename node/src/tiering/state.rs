@@ -43,6 +43,11 @@ impl fmt::Debug for Tiering {
 
 impl Tiering {
     pub(crate) fn new(base: Arc<Base>, executor: Arc<Executor>, stores: Stores) -> Self {
+        for store in stores.all().chain(&stores.journal) {
+            // The node compares its clock with the others before it gets its incarnation.
+            let base = base.clone();
+            store.driver().set_clock(Arc::new(move || base.control.incarnation().map(|_| base.clock.now().wall_ms)));
+        }
         let (settle_calls, leftovers, renewed_changes, request_locks, unsynced) = Default::default();
         Self { base, executor, stores, settle_calls, leftovers, renewed_changes, request_locks, unsynced }
     }
