@@ -47,12 +47,12 @@ async fn leaves_no_rows(server: Server, backend: &str) {
         unreadable(rows("gone", "unreadable", own, None), HIGH_EPOCH),
         rows("again", "former", own, Some(former)),
         unreadable(rows("again", "unreadable", own, None), 1),
+        unreadable(rows("default", "unreadable", own, None), 1),
     ];
     let spared = [
         rows("gone", "other cluster", ClusterId(7), Some(gone)),
         rows("unknown", "newer", own, newer),
         rows("again", "newer", own, newer),
-        unreadable(rows("default", "unreadable", own, None), 1),
     ];
     let (doomed, spared) = (doomed.concat(), spared.concat());
     driver.put(&spared).await.unwrap();
