@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use ringhold_node::backend::{CallFuture, Driver, Error, Put, Row, RowKey, ScanPage, Stamp};
+use ringhold_node::backend::{CallFuture, Driver, Error, Put, Row, RowKey, RowPage, ScanPage, Stamp};
 
 use crate::determinism::now_ms;
 
@@ -74,6 +74,23 @@ impl Driver for Store {
                 rows.iter().filter(|(key, _)| &*key.namespace == folder && Some(&*key.key) > after).take(rows_max);
             let rows: Vec<_> = found.map(|(key, (row, _))| (key.key.clone(), row.stamp)).collect();
             ScanPage { next: rows.get(rows_max - 1).map(|(key, _)| key.to_string()), rows }
+        })
+    }
+
+    fn delete_unchanged<'a>(&'a self, old: &'a [(RowKey, Stamp)]) -> CallFuture<'a, Vec<Result<bool, Error>>> {
+        self.call(|rows| {
+            let delete = |(key, stamp): &(RowKey, Stamp)| {
+                Ok(rows.get(key).is_some_and(|(there, _)| there.stamp == *stamp) && rows.remove(key).is_some())
+            };
+            old.iter().map(delete).collect()
+        })
+    }
+
+    /// Returns a single page, because a run has few keys.
+    fn scan_all<'a>(&'a self, _: Option<&'a str>, _: usize) -> CallFuture<'a, RowPage> {
+        self.call(|rows| RowPage {
+            rows: rows.iter().map(|(key, (row, _))| (key.clone(), row.stamp)).collect(),
+            next: None,
         })
     }
 
