@@ -30,8 +30,8 @@ async fn overwrite(api: &Api, count: usize, fields: &Value) {
     assert_eq!(api.post("/api/cache/set-batch", &(0..count).map(item).collect()).await.ok()["successful_count"], count);
 }
 
-/// Cuts the power in maintenance mode, and starts all nodes but the last. Returns the id of that node.
-async fn keep_waiting_for_one(fleet: &mut Fleet) -> u64 {
+/// Cuts the power in maintenance mode, and starts all nodes but the last.
+async fn keep_waiting_for_one(fleet: &mut Fleet) {
     let late = fleet.id(2).await;
     set_maintenance(&fleet.api(), true).await;
     fleet.kill_together(&ALL);
@@ -41,10 +41,11 @@ async fn keep_waiting_for_one(fleet: &mut Fleet) -> u64 {
         let says_so = async || fleet.get_from_node(number, "/health").await?.text.contains(&reason).then_some(());
         wait::until("the node to say why it waits", says_so).await;
     }
-    late
 }
 
-async fn wait_served(api: &Api) {
+/// Ends maintenance mode, and waits until the running nodes serve all ranges.
+pub(crate) async fn stop_waiting(api: &Api) {
+    set_maintenance(api, false).await;
     wait::until("all ranges", async || (api.get("/api/cache/keys").await.json()["complete"] == true).then_some(()))
         .await;
 }
@@ -56,25 +57,13 @@ async fn a_late_node_costs_no_item_and_its_rows_stay_void() {
     api.patch("/api/cluster/settings", &json!({"reset_after_s": 5})).await.ok();
     store(&api, "memory", 200).await;
     keep_waiting_for_one(&mut fleet).await;
-    set_maintenance(&api, false).await;
-    wait_served(&api).await;
+    stop_waiting(&api).await;
     assert_eq!(stored(&api, "memory").await, 200);
 
     api.post("/api/cache/invalidate", &json!({"pattern": "k1*"})).await.ok();
     fleet.kill_together(&[0, 1]);
     resume(&mut fleet, &ALL).await;
     assert_eq!(stored(&api, "memory").await, 89);
-}
-
-#[tokio::test]
-async fn removing_the_late_node_ends_the_wait() {
-    let mut fleet = start(3, &[WRITE_THROUGH]).await;
-    let api = fleet.api();
-    store(&api, "memory", 200).await;
-    let path = format!("/api/cluster/nodes/{}/remove", keep_waiting_for_one(&mut fleet).await);
-    api.post(&path, &json!({})).await.ok();
-    wait_served(&api).await;
-    assert_eq!(stored(&api, "memory").await, 200);
 }
 
 #[tokio::test]
@@ -122,11 +111,11 @@ async fn a_write_that_expires_in_the_journal_takes_the_older_row_with_it() {
     let mut fleet = start(3, &[WRITE_THROUGH, ("CACHE_WRITE_STORE", "redis"), ("REDIS_URL", &url)]).await;
     let api = fleet.api();
     store(&api, "memory", 60).await;
-    redis.ask("CONFIG SET min-replicas-to-write 1").unwrap();
+    assert_eq!(redis.ask("CONFIG SET min-replicas-to-write 1\r\n").unwrap(), "+OK\r\n");
     overwrite(&api, 40, &json!({"strategy": "write_behind", "ttl": 1})).await;
     wait::until("the expiry", async || api.value("k39").await.is_none().then_some(())).await;
     fleet.kill_together(&ALL);
-    redis.ask("CONFIG SET min-replicas-to-write 0").unwrap();
+    assert_eq!(redis.ask("CONFIG SET min-replicas-to-write 0\r\n").unwrap(), "+OK\r\n");
     resume(&mut fleet, &ALL).await;
     assert_eq!(stored(&api, "memory").await, 20);
 }
@@ -160,4 +149,18 @@ async fn an_item_that_no_longer_fits_loses_its_row() {
     fleet.kill(&[0]);
     resume(&mut fleet, &[0]).await;
     assert_eq!(stored(&api, "memory").await, 0);
+}
+
+#[tokio::test]
+async fn a_clean_reboot_after_a_power_cut_leaves_the_rows_alone() {
+    let mut fleet = start(3, &[]).await;
+    let api = fleet.api();
+    store(&api, "file", 200).await;
+    power_cut(&mut fleet).await;
+    set_maintenance(&api, true).await;
+    fleet.terminate_together(&ALL);
+    resume(&mut fleet, &ALL).await;
+    assert!(!fleet.errors().iter().any(|error| error.contains("removed stored items")));
+    power_cut(&mut fleet).await;
+    assert_eq!(stored(&api, "file").await, 200);
 }

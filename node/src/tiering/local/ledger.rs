@@ -7,7 +7,11 @@ use std::collections::BTreeMap;
 
 use ringhold_backends::{Envelope, Error, Put, Row, RowKey, Stamp};
 use ringhold_engine::Engine;
-use ringhold_model::{ClusterId, Epoch, NodeId, RangeId, Version, cluster::ClusterState, value::Kind};
+use ringhold_model::{
+    ClusterId, Epoch, NodeId, RangeId, Version,
+    cluster::{ClusterState, RangeRecord},
+    value::Kind,
+};
 use ringhold_rpc::Deadline;
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
@@ -97,8 +101,11 @@ impl Disks {
         }
         let leftovers = self.leftovers.take();
         let run = tiering.base.control.incarnation().unwrap_or_default().0;
-        let is_mine = |epoch: Epoch, resets| leftovers.is_some() && epoch.0 == run && resets > 0;
-        let began = state.primaries_of(me).filter(|(_, record)| is_mine(record.epoch, record.resets));
+        // This start has reset these ranges. A resumed range gets a new epoch too, but keeps its members.
+        let is_reset = |record: &RangeRecord| {
+            record.epoch.0 == run && record.resets > 0 && record.in_sync.iter().all(|member| member.membership.0 == run)
+        };
+        let began = state.primaries_of(me).filter(|(_, record)| leftovers.is_some() && is_reset(record));
         let inherited: BTreeMap<RangeId, Epoch> = began.map(|(range, record)| (range, record.epoch)).collect();
         let mut ledger = Ledger {
             cluster: state.cluster,
