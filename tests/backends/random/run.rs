@@ -26,6 +26,8 @@ use super::{
 const STORES: [&str; 3] = ["database", "file", "redis"];
 /// The number of violations whose histories are printed. All are in the run's folder.
 const PRINTED_MAX: usize = 3;
+/// What no node may log. A second replica would hide most of these faults from the clients.
+const ALARMS: [&str; 3] = ["accounting mismatch", "panicked", "exceed this node's limits"];
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 pub struct Run {
@@ -180,7 +182,7 @@ impl Run {
         let mut found: Vec<_> = found.into_iter().map(|(_, text)| text).collect();
         for node in 0..self.nodes.fleet.members.len() {
             let log = self.nodes.fleet.log(node).to_lowercase();
-            let line = log.lines().find(|line| line.contains("accounting mismatch") || line.contains("panicked"));
+            let line = log.lines().find(|line| ALARMS.iter().any(|alarm| line.contains(alarm)));
             found.extend(line.map(|line| format!("node {node} logged: {line}")));
         }
         found
