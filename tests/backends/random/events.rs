@@ -242,10 +242,10 @@ impl Run {
         let ids: Vec<_> = late.iter().map(|node| json!(self.nodes.fleet.id_in(&cluster, *node))).collect();
         let write_store = self.nodes.setup.write_store;
         self.each(async |tenant| {
-            let store = if tenant.profile.rules.is_in_memory { write_store } else { tenant.profile.backend };
+            let is_local = !tenant.profile.has_shared_rows(write_store);
             for key in KEYS {
                 let place = tenant.api.get(&format!("/api/cache/locate/{key}")).await.ok();
-                if store != "redis" && ids.contains(&place["primary"]) && ids.contains(&place["copies"][0]) {
+                if is_local && ids.contains(&place["primary"]) && ids.contains(&place["copies"][0]) {
                     tenant.book.suffer(&[key], Outage::Reset);
                 }
             }
@@ -282,12 +282,7 @@ impl Run {
             }
             self.record_outage(&all, Outage::Crash(self.nodes.start.elapsed()));
         } else {
-            self.each(async |tenant| {
-                tenant.clear("a").await;
-                tenant.invalidate().await;
-                tenant.delete_batch(&["b0", "n0"]).await;
-            })
-            .await;
+            self.remove_unreadable().await;
             self.stop_all().await;
         }
         self.nodes.keys = 1..=newest;
@@ -296,13 +291,32 @@ impl Run {
         self.nodes.set_maintenance(false).await;
     }
 
+    async fn remove_unreadable(&mut self) {
+        let write_store = self.nodes.setup.write_store;
+        self.each(async |tenant| {
+            tenant.clear("a").await;
+            tenant.delete_unreadable(&["b0", "n0"]).await;
+            if tenant.random.random() {
+                // The tags of an unreadable row are unknown, so any invalidation deletes it.
+                if tenant.has_encrypted && tenant.profile.has_shared_rows(write_store) {
+                    tenant.book.suffer(&KEYS, Outage::Reset);
+                }
+                tenant.invalidate().await;
+            }
+        })
+        .await;
+    }
+
     async fn is_start_refused(&mut self) -> bool {
         let begin = Instant::now();
         while self.nodes.settled().await.is_none() {
             if let Some(node) = self.nodes.members.clone().into_iter().find(|node| self.nodes.has_exited(*node)) {
                 self.nodes.note(&format!("node {node} has refused to start"));
                 let log = self.nodes.fleet.log(node);
-                assert!(log.lines().rev().take(10).any(|line| line.contains("key")), "node {node} names no key");
+                assert!(
+                    log.lines().rev().take(20).any(|line| line.contains("missing encryption key")),
+                    "node {node} names no key"
+                );
                 return true;
             }
             assert!(begin.elapsed() < wait::TIMEOUT, "the nodes neither serve nor exit");

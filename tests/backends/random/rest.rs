@@ -142,6 +142,11 @@ impl Tenant {
         self.batch("delete-batch", keys, Change::Delete, existed).await
     }
 
+    /// Deletes keys without checking whether they are found, since a row under a missing key may have expired unseen.
+    pub async fn delete_unreadable(&mut self, keys: &[&str]) -> bool {
+        self.batch("delete-batch", keys, Change::Delete, |_| Outcome::DONE).await
+    }
+
     /// Clears the keys with this prefix. An empty one clears the namespace without a pattern.
     pub async fn clear(&mut self, prefix: &str) -> bool {
         let pattern = if prefix.is_empty() { String::new() } else { format!("&pattern={prefix}*") };

@@ -30,6 +30,11 @@ pub struct Profile {
 }
 
 impl Profile {
+    /// Returns whether the rows are on a server, and not on the nodes' own disks.
+    pub fn has_shared_rows(self, write_store: &str) -> bool {
+        self.backend == "redis" || (self.rules.is_in_memory && write_store == "redis")
+    }
+
     /// Returns whether the tenant never stores a row, and is only there to be left alone.
     pub fn is_bystander(self) -> bool {
         self.rules.is_in_memory && self.strategy == Strategy::Plain
@@ -43,6 +48,8 @@ pub struct Tenant {
     pub strategy: Strategy,
     /// Whether Redis commands reach the items, which takes that their backend is the cluster's default.
     pub speaks_redis: bool,
+    /// Whether encryption has ever been on.
+    pub has_encrypted: bool,
     pub api: Api,
     pub redis: Client,
     pub random: StdRng,
@@ -58,7 +65,8 @@ impl Tenant {
         let Profile { strategy, rules, .. } = profile;
         let (api, book) = (fleet.api().in_namespace(&name), Book::new(start, &KEYS, rules));
         let random = StdRng::seed_from_u64(0);
-        let mut tenant = Self { name, profile, strategy, speaks_redis: false, api, redis, random, book };
+        let mut tenant =
+            Self { name, profile, strategy, speaks_redis: false, has_encrypted: false, api, redis, random, book };
         let ack = if rules.acknowledges_from_memory { "memory" } else { "disk" };
         // With so low a limit, most values are only in their rows.
         let items_max = if rules.evicts { 4 } else { 0 };
@@ -90,6 +98,7 @@ impl Tenant {
         }
         if self.random.random_bool(0.4) {
             let [compresses, encrypts, trains]: [bool; 3] = self.random.random();
+            self.has_encrypted |= encrypts;
             let method = if trains { "dictionary" } else { "lz4" };
             let fields = json!({"compression_enabled": compresses, "compression_method": method, "encryption_enabled": encrypts});
             self.configure(fields).await;
