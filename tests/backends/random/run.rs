@@ -70,7 +70,10 @@ impl Run {
         for (at, profile) in profiles(&mut self.random).into_iter().enumerate() {
             self.tenants.push(Tenant::create(&self.nodes.fleet, at + 1, profile, self.nodes.start).await);
         }
-        self.insist("the first writes", async |tenant| tenant.set_batch(&KEYS, None).await).await;
+        // Pending write-behind items count against `max_items`, so a larger batch might never fit at once.
+        for keys in KEYS.chunks(4) {
+            self.insist("the first writes", async |tenant| tenant.set_batch(keys, None).await).await;
+        }
         for event in events {
             self.reconfigure().await;
             self.round(16).await;
