@@ -340,6 +340,7 @@ fn walk(base: &Base, method: Method, body: &Bytes, stop: Stop<'_>, limits: WalkL
 /// Unseals the values in the result and encodes the response.
 fn encode_response(base: &Base, mut found: WalkResult, body: &Bytes, view: u64) -> Result<Vec<u8>, Fault> {
     found.open(base.engine().ok_or(Fault::NotFormed)?, body)?;
+    found.inherit_strategies(&base.control.state(), body)?;
     found.encode(view)
 }
 

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use ringhold_engine::{Block, Commit, CommitOutcome, Count, Engine, FirstKeys, Page, Purge, Removal, Surveyed};
 use ringhold_model::{
+    cluster::ClusterState,
     config::Backend,
     wire::{
         CountReply, Fault, FirstKeysReply, LargestKeysReply, PurgeReply, RemoveReply, ScanContent, ScanEntry, ScanNote,
@@ -97,6 +98,20 @@ impl WalkResult {
             Some(ScanNote::Unreadable(why)) if *content != ScanContent::Readable => Err(Fault::Unreadable(why.clone())),
             _ => Ok(()),
         }
+    }
+
+    /// Gives each exported item without a strategy of its own the one in which an overwrite would store it. Otherwise an import
+    /// would keep the items from before a switch to write-through in memory only.
+    pub(super) fn inherit_strategies(&mut self, state: &ClusterState, body: &Bytes) -> Result<(), Fault> {
+        let Self::Page(page, content, _) = self else { return Ok(()) };
+        if content.has_values() {
+            let Selection { namespace, backend, .. } = read_scan(body)?.0.selection;
+            let strategy = state.config_of(namespace, backend).0.strategy;
+            let inheriting =
+                page.items.iter_mut().filter(|item| strategy.is_in_tiers() && item.block.strategy().is_none());
+            inheriting.for_each(|item| item.strategy = strategy);
+        }
+        Ok(())
     }
 
     /// Encodes the response.

@@ -192,7 +192,12 @@ impl Tenant {
         let reply =
             reply.and_then(|body| if body["complete"] == true { Ok(body) } else { Err(json!({"code": "incomplete"})) });
         for key in KEYS {
-            let item = reply.as_ref().map(|body| find(body, key).cloned().unwrap_or_default()).map_err(Value::clone);
+            let mut item =
+                reply.as_ref().map(|body| find(body, key).cloned().unwrap_or_default()).map_err(Value::clone);
+            // An export names the namespace's strategy for older items too.
+            if let Ok(Value::Object(fields)) = &mut item {
+                fields.retain(|name, value| name != "strategy" || value != self.strategy.name());
+            }
             self.check(key, &sent, &item, Change::Nothing, found);
         }
         reply.is_ok()
@@ -286,8 +291,9 @@ fn found(item: &Value) -> Outcome {
     let mut facts =
         vec![Fact::Ttl(item["ttl"].as_u64().filter(|ttl| *ttl > 0)), Fact::Tag(tags[0].as_str().map(Into::into))];
     if item.get("value").is_some() {
+        facts.push(Fact::Value(value_of(item)));
         let strategy = Strategy::ALL.into_iter().find(|strategy| item["strategy"] == strategy.name());
-        facts.extend([Fact::Value(value_of(item)), Fact::Strategy(strategy.unwrap_or(Strategy::Plain))]);
+        facts.extend(item.get("strategy").map(|_| Fact::Strategy(strategy.unwrap_or(Strategy::Plain))));
     }
     Outcome::Applied(facts)
 }
