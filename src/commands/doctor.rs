@@ -104,6 +104,11 @@ pub(super) async fn doctor(arguments: &DoctorArgs, client: &Client, global: &Glo
             let living = status.nodes.iter().filter(|node| node.is_alive);
             let relayed = std::mem::take(&mut places[0].node_warnings);
             places.extend(join_all(living.map(|node| check_node(&http, node, &relayed))).await);
+            // In a total outage, the nodes that are running can tell what they are waiting for.
+            if status.nodes.iter().all(|node| !node.is_alive) {
+                let checked = join_all(status.nodes.iter().map(|node| check_node(&http, node, &relayed))).await;
+                places.extend(checked.into_iter().filter(|result| result.version.is_some()));
+            }
         }
         let mut whole = check_cluster(cluster, &places);
         whole.notes.extend(super::config::frozen_note(client).await);

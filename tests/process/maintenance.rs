@@ -6,7 +6,7 @@ use serde_json::json;
 use crate::warm_restart::{resume, start, store, stored};
 
 /// Runs a command against the fleet, and returns its standard output.
-fn cli(fleet: &Fleet, line: &str) -> String {
+pub(crate) fn cli(fleet: &Fleet, line: &str) -> String {
     let mut command = command(fleet.folder(), &Vec::from_iter(line.split(' ')));
     let output = command.env("RINGHOLD_URL", fleet.api().base()).output().expect("the binary starts");
     String::from_utf8_lossy(&output.stdout).into_owned()

@@ -4,7 +4,10 @@ use reqwest::Method;
 use ringhold_harness::{client::Api, fleet::Fleet, server::Server, wait};
 use serde_json::{Value, json};
 
-use crate::warm_restart::{resume, start, store, stored};
+use crate::{
+    maintenance::cli,
+    warm_restart::{resume, start, store, stored},
+};
 
 const ALL: [usize; 3] = [0, 1, 2];
 const WRITE_THROUGH: (&str, &str) = ("CACHE_STRATEGY", "write_through");
@@ -37,17 +40,25 @@ async fn keep_waiting_for_one(fleet: &mut Fleet) {
     fleet.kill_together(&ALL);
     fleet.start_nodes(&[0, 1]);
     let reason = format!("waits for node {late} until maintenance mode has ended");
-    for number in [0, 1] {
-        let says_so = async || fleet.get_from_node(number, "/health").await?.text.contains(&reason).then_some(());
-        wait::until("the node to say why it waits", says_so).await;
-    }
+    wait::until("both nodes to say why they wait", async || {
+        (cli(fleet, "doctor").matches(&reason).count() == 2).then_some(())
+    })
+    .await;
 }
 
 /// Ends maintenance mode, and waits until the running nodes serve all ranges.
 pub(crate) async fn stop_waiting(api: &Api) {
     set_maintenance(api, false).await;
-    wait::until("all ranges", async || (api.get("/api/cache/keys").await.json()["complete"] == true).then_some(()))
-        .await;
+    wait_listed(api, "memory").await;
+}
+
+/// Waits until all ranges are served and have their index of a backend, and returns the number of its items.
+pub(crate) async fn wait_listed(api: &Api, backend: &str) -> u64 {
+    wait::until("a complete listing", async || {
+        let listing = api.get(&format!("/api/cache/keys?backend={backend}")).await.json();
+        listing["total_keys"].as_u64().filter(|_| listing["complete"] == true)
+    })
+    .await
 }
 
 #[tokio::test]
@@ -117,6 +128,7 @@ async fn a_write_that_expires_in_the_journal_takes_the_older_row_with_it() {
     fleet.kill_together(&ALL);
     assert_eq!(redis.ask("CONFIG SET min-replicas-to-write 0\r\n").unwrap(), "+OK\r\n");
     resume(&mut fleet, &ALL).await;
+    wait_listed(&api, "memory").await;
     assert_eq!(stored(&api, "memory").await, 20);
 }
 
@@ -132,6 +144,7 @@ async fn recovery_ignores_quotas() {
     let quota = json!({"max_items": 30, "max_value_size": 50});
     api.send(api.request(Method::PUT, "/api/namespaces/shop/quota").json(&quota)).await.ok();
     power_cut(&mut fleet).await;
+    wait_listed(&tenant, "redis").await;
     assert_eq!((stored(&tenant, "database").await, stored(&tenant, "redis").await), (60, 60));
 }
 
