@@ -106,7 +106,7 @@ impl Tenant {
         self.check(key, &sent, &entry(&reply, 0), Change::Set(item), |_| Outcome::DONE)
     }
 
-    async fn touch(&mut self, key: &str) -> bool {
+    pub async fn touch(&mut self, key: &str) -> bool {
         let ttl = self.new_ttl_or_none();
         let body = json!({"ttl": ttl, "backend": self.profile.backend});
         let (sent, reply) = self.send(Method::POST, &format!("touch/{key}"), body).await;

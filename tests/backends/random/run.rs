@@ -86,6 +86,13 @@ impl Run {
             self.insist("a write", async |tenant| tenant.book.has_quota || tenant.set_batch(&["d0"], None).await).await;
         }
         self.round(8).await;
+        // A new TTL loads a value that is only in its row. Earlier wrong charges for that vanish in restarts.
+        self.each(async |tenant| {
+            for key in KEYS.into_iter().step_by(2) {
+                tenant.touch(key).await;
+            }
+        })
+        .await;
         self.insist("an export", Tenant::export).await;
         self.delete_everything().await;
     }
