@@ -37,10 +37,6 @@ impl OwnOperations {
         Self { run, open: Mutex::default() }
     }
 
-    pub(crate) fn run(&self) -> RouterId {
-        self.run
-    }
-
     /// Builds a request for `ops` that this node executes itself. `view` is the applied index of the cluster state that
     /// it is based on. `lowest_open` is the lowest operation number still in flight, or zero for reads.
     pub(crate) fn request<'a>(

@@ -37,6 +37,11 @@ impl Engine {
         self.run(request, Mode { stub_write: Some(stub_write), ..Mode::default() }, now)
     }
 
+    /// Like [`Engine::write_stub`], for an interrupted write whose row has replaced the item's own, so that no quota may refuse it.
+    pub fn complete_stub(&self, request: &PointRequest<'_>, stub_write: &StubWrite<'_>, now: Now) -> Executed {
+        self.run(request, Mode { stub_write: Some(stub_write), ignores_quota: true, ..Mode::default() }, now)
+    }
+
     /// Executes the writes that rebuild the in-memory records of a backend's rows, without checking the lease or the
     /// replica count, because no client can see them yet. The caller must ensure that their ranges have no other
     /// member, so that the writes need no replication.

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use ringhold_backends::{RowKey, Stamp, row::value_in};
 use ringhold_engine::{Block, Engine, Executed, Item, Outcome, RecordLocation};
 use ringhold_model::{
     Version,
-    wire::{Action, Condition, Fault, PointOp},
+    wire::{Action, Condition, Fault, PointOp, PointRequest},
 };
 use ringhold_rpc::Deadline;
 use tokio::sync::MutexGuard;
@@ -71,10 +72,14 @@ impl LocalKey<'_> {
     /// Returns the record with its value read from disk, or `None` if the row is missing.
     async fn with_value(&self, block: &Block, store: &Store, deadline: Deadline) -> Result<Option<Block>, Fault> {
         let Some(stub) = block.absent() else { return Ok(Some(block.clone())) };
-        let bodies = store.get(&[self.row_key(block)?], deadline).await;
-        let body = bodies.map_err(|error| fault_of(self.location.backend, error, false))?.pop().flatten();
+        let body = self.row(block, store, deadline).await?;
         let value = body.as_ref().and_then(|body| value_in(body, self.stamp(stub.stamp)));
         value.map(|value| self.engine.whole(self.location, block, &value)).transpose()
+    }
+
+    async fn row(&self, block: &Block, store: &Store, deadline: Deadline) -> Result<Option<Bytes>, Fault> {
+        let bodies = store.get(&[self.row_key(block)?], deadline).await;
+        Ok(bodies.map_err(|error| fault_of(self.location.backend, error, false))?.pop().flatten())
     }
 
     async fn read_locked(&self, store: &Store, deadline: Deadline) -> Result<Outcome, Fault> {
@@ -88,6 +93,11 @@ impl LocalKey<'_> {
             if let Some(value) = fetch_from_replicas(self, version, deadline).await? {
                 let whole = self.engine.whole(self.location, &item.block, &value)?;
                 self.engine.unsettle(self.location, &whole, self.tiering.base.clock.now());
+            } else if let Some(stub) = item.block.absent().filter(|_| item.block.is_in_tiers())
+                && let Some(body) =
+                    self.row(&item.block, store, deadline).await?.filter(|body| self.is_newer(body, stub))
+            {
+                self.adopt(item, &body).await?;
             } else if self.delete_if_version(version).await? {
                 tracing::error!(backend = %self.location.backend, "the disks of all replicas lost an item's value, so the item is removed");
             }
@@ -99,23 +109,20 @@ impl LocalKey<'_> {
     pub(crate) async fn delete_if_version(&self, version: Version) -> Result<bool, Fault> {
         let operation = self.tiering.stores.operations.begin();
         let action = Action::Delete { n: operation.n, when: vec![Condition::OneOf(vec![version])] };
-        let Executed { mut outcomes, commit } = self.execute(action, operation.lowest_open)?;
-        if let Some(commit) = commit {
-            commit.await.settle(&mut outcomes);
-        }
-        match outcomes.pop() {
-            Some(Outcome::Failed(fault)) => Err(fault),
-            outcome => Ok(matches!(outcome, Some(Outcome::Deleted { found: true }))),
-        }
+        let outcome = committed(self.execute(action, operation.lowest_open)?).await?;
+        Ok(matches!(outcome, Outcome::Deleted { found: true }))
     }
 
-    fn execute(&self, action: Action<'_>, lowest_open: u64) -> Result<Executed, Fault> {
+    pub(super) fn execute(&self, action: Action<'_>, lowest_open: u64) -> Result<Executed, Fault> {
+        Ok(self.engine.execute_without_quota(&self.request(action, lowest_open)?, self.tiering.base.clock.now()))
+    }
+
+    pub(super) fn request<'b>(&'b self, action: Action<'b>, lowest_open: u64) -> Result<PointRequest<'b>, Fault> {
         let state = self.tiering.base.control.state();
         let RecordLocation { namespace, backend, hash } = self.location;
         let epoch = state.range(state.range_of(hash)).ok_or(Fault::NotFormed)?.epoch;
         let ops = vec![PointOp { hash, epoch, key: self.key, action }];
-        let request = self.tiering.stores.operations.request(state.applied, (namespace, backend), lowest_open, ops);
-        Ok(self.engine.execute(&request, self.tiering.base.clock.now()))
+        Ok(self.tiering.stores.operations.request(state.applied, (namespace, backend), lowest_open, ops))
     }
 
     pub(crate) fn row_key(&self, block: &Block) -> Result<RowKey, Fault> {
@@ -128,5 +135,16 @@ impl LocalKey<'_> {
 
     pub(crate) fn stamp(&self, number: Version) -> Stamp {
         Stamp { cluster: self.tiering.base.control.cluster_id(), number }
+    }
+}
+
+/// Waits for the commit of a single operation.
+pub(super) async fn committed(Executed { mut outcomes, commit }: Executed) -> Result<Outcome, Fault> {
+    if let Some(commit) = commit {
+        commit.await.settle(&mut outcomes);
+    }
+    match outcomes.pop().ok_or(Fault::Malformed)? {
+        Outcome::Failed(fault) => Err(fault),
+        outcome => Ok(outcome),
     }
 }

@@ -12,12 +12,13 @@
 //! - Rows from an earlier membership are invalid (`ledger`). They are orphans, and `sweep` deletes them.
 //! - A key's lock is held while its row is written, re-read or swept.
 //!
-//! Reading order: `write` → `key` → `heal` → `fill` → `replicas` → `ledger` → `leftover_rows` → `startup` →
+//! Reading order: `write` → `key` → `heal`, `interrupted` → `fill` → `replicas` → `ledger` → `leftover_rows` → `startup` →
 //! `sweep` → `token`.
 
 mod checkpoint;
 mod fill;
 mod heal;
+mod interrupted;
 mod key;
 mod ledger;
 mod leftover_rows;
