@@ -131,3 +131,13 @@ async fn child_that_removes_a_row() {
     files.put(&[row(&key, stamp(1, 1), "value", None)]).await.unwrap();
     assert_eq!(files.delete(&[(key, stamp(1, 1))]).await.unwrap(), [Ok(true)]);
 }
+
+#[tokio::test]
+async fn a_start_removes_unfinished_writes_and_keeps_damaged_rows() {
+    let folder = tempfile::tempdir().unwrap();
+    fs::create_dir(folder.path().join("damaged")).unwrap();
+    let paths = ["damaged/new-1-1", "damaged/row-1-2"].map(|name| folder.path().join(name));
+    paths.iter().for_each(|path| fs::write(path, "a value").unwrap());
+    Files::new(folder.path()).unwrap();
+    assert_eq!(paths.map(|path| path.exists()), [false, true]);
+}

@@ -97,6 +97,12 @@ impl Files {
                 format!("another node uses {}; set FILE_CACHE_PATH to a folder of this node's own", root.display());
             return Err(io::Error::new(io::ErrorKind::ResourceBusy, text));
         }
+        // A crash leaves the temporary files of unfinished writes, which hold values that no removal would find.
+        for entry in fs::read_dir(root.join(DAMAGED)).into_iter().flatten().flatten() {
+            if entry.file_name().to_string_lossy().starts_with("new-") {
+                drop(fs::remove_file(entry.path()));
+            }
+        }
         let (locks, folders) =
             (std::array::from_fn(|_| Mutex::default()), std::array::from_fn(|_| AtomicBool::default()));
         let contents = std::array::from_fn(|_| Mutex::default());
