@@ -20,7 +20,7 @@ pub(super) struct Folder {
     pub(super) backend: Backend,
 }
 
-/// What a cluster state says about a folder's name.
+/// The owner of a folder, according to a cluster state.
 #[derive(Clone, Copy)]
 pub(super) enum Owner {
     Space(Folder),

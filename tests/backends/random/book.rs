@@ -10,7 +10,7 @@ use ringhold_harness::oracle::items::{Change, Fact, History, Item, Operation, Ou
 /// A line of a transcript, with its time since the start of the run.
 pub type Line = (Duration, String);
 
-/// What a response says about one key.
+/// A fact that a response states about one key.
 #[derive(Clone)]
 pub enum Outcome {
     /// The change was applied to a key of which these facts were true.

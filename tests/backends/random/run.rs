@@ -26,7 +26,7 @@ use super::{
 const STORES: [&str; 3] = ["database", "file", "redis"];
 /// The number of violations whose histories are printed. All are in the run's folder.
 const PRINTED_MAX: usize = 3;
-/// What no node may log. A second replica would hide most of these faults from the clients.
+/// The messages that no node may log. A second replica would hide most of these faults from the clients.
 const ALARMS: [&str; 3] = ["accounting mismatch", "panicked", "exceed this node's limits"];
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 

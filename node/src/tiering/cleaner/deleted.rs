@@ -20,7 +20,7 @@ use crate::tiering::{
     folder::{Owner, Owners},
 };
 
-/// What a listed row says about the namespace that it was written in.
+/// The namespace in which a listed row was written, as far as the row tells.
 pub(super) enum Origin {
     Namespace(NamespaceId),
     /// The row has no namespace id, like those of the first releases.

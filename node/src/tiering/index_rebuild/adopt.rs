@@ -28,7 +28,7 @@ struct Lacking<'a> {
     placeholder: Option<Version>,
 }
 
-/// What the backend holds for a key.
+/// The result of looking up a key's row.
 enum Found<'a> {
     Item(Box<Envelope<'a>>, Stub),
     /// A row whose encryption key is missing.

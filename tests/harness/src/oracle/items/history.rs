@@ -43,7 +43,7 @@ pub enum Outage {
 type State = Option<Item>;
 type States = BTreeMap<State, Alternatives>;
 
-/// What a state can turn into without another request.
+/// The changes that a state can undergo without another request.
 #[derive(Clone, Debug, Default)]
 struct Alternatives {
     /// The results of the writes with an unknown outcome that have not taken effect yet.

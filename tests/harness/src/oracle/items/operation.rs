@@ -14,11 +14,11 @@ pub struct Operation {
     pub begin: Duration,
     /// When the response arrived.
     pub end: Duration,
-    /// What the response says about the key before the change.
+    /// The response's facts about the key before the change.
     pub before: Vec<Fact>,
     /// The change. A write that was refused, or whose condition did not hold, changes nothing.
     pub change: Change,
-    /// What the response says about the key after the change.
+    /// The response's facts about the key after the change.
     pub after: Vec<Fact>,
     /// Whether it is unknown if the change was applied.
     pub is_in_doubt: bool,
