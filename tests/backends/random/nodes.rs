@@ -175,6 +175,21 @@ impl Nodes {
         (cluster["version"].as_u64() >= applied && has_voters && status::is_settled(&cluster)).then_some(())
     }
 
+    /// Saves the router's and the nodes' views beside the logs, which explain a cluster that does not settle.
+    pub async fn save_status(&self) {
+        let mut views = vec![format!("{:#}", status::cluster(&self.fleet.api()).await.unwrap_or_default())];
+        for node in &self.members {
+            for path in ["/readyz", "/health", "/metrics"] {
+                let response = self.fleet.get_from_node(*node, path).await;
+                views.push(format!(
+                    "node {node} {path}: {}",
+                    response.map(|response| response.text).unwrap_or_default()
+                ));
+            }
+        }
+        std::fs::write(self.fleet.folder().join("status.txt"), views.join("\n")).unwrap();
+    }
+
     pub fn is_voter(&self, cluster: &Value, node: usize) -> bool {
         cluster["voters"].as_array().unwrap().contains(&json!(self.fleet.id_in(cluster, node)))
     }

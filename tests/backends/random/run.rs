@@ -52,6 +52,9 @@ pub async fn passes(seed: u64) -> bool {
     let has_ended = AssertUnwindSafe(run.play(&events)).catch_unwind().await.is_ok();
     let violations = run.violations();
     if !has_ended || !violations.is_empty() {
+        if !run.nodes.fleet.routers().is_empty() {
+            run.nodes.save_status().await;
+        }
         run.report(seed, &violations);
         return false;
     }
