@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
-use ringhold_rpc::tls::connection_warnings;
+use ringhold_rpc::{names, tls::connection_warnings};
 
 use crate::bootstrap::{Responses, Wait};
 
@@ -34,7 +34,9 @@ impl Diagnosis {
     pub(crate) fn obstacle_of(&self, wait: &Wait, responses: &Responses) -> String {
         let mismatches = connection_warnings(&self.mismatches.lock());
         if mismatches.is_empty() || matches!(wait, Wait::Split(_)) {
-            describe(wait, responses)
+            let silent = responses.iter().filter(|(_, reply)| reply.is_none());
+            let lookups = silent.filter_map(|(address, _)| names::trouble(address));
+            lookups.fold(describe(wait, responses), |text, trouble| format!("{text}; {trouble}"))
         } else {
             mismatches.join("; ")
         }

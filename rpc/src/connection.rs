@@ -17,12 +17,10 @@ use tokio::{
 use crate::{
     alarm::Alarm,
     frame::{self, PROBE, RequestHead},
-    hello::{Welcome, send_hello},
     link::{End, Link, LinkStatus},
     pipe::{Pipe, ReadOutcome},
     silence::{Silence, Verdict},
-    tls,
-    transport::{BoxedStream, Stream},
+    transport::Stream,
 };
 
 /// The limit on unsent bytes in the send buffer. Further requests stay queued in the [`Link`], so they are known to be
@@ -55,9 +53,10 @@ impl Drop for Guard {
 }
 
 async fn attempt(link: &Link) -> End {
+    let connecting = link.connector.introduce(link.address(), &link.options.hello);
     let connected = tokio::select! {
         biased;
-        connected = timeout(link.options.connect_timeout, connect(link)) => connected,
+        connected = timeout(link.options.connect_timeout, connecting) => connected,
         () = until_closed(link) => return End::Failed("the caller was closed".to_owned()),
     };
     match connected {
@@ -73,12 +72,6 @@ async fn attempt(link: &Link) -> End {
         Ok(Err(error)) => End::Failed(error.to_string()),
         Err(_) => End::Failed("no connection within the time allowed".to_owned()),
     }
-}
-
-async fn connect(link: &Link) -> io::Result<(BoxedStream, Welcome)> {
-    let mut stream = link.connector.connect(link.address()).await?;
-    let welcome = send_hello(&mut stream, &link.options.hello).await.map_err(tls::explained)?;
-    Ok((stream, welcome))
 }
 
 /// Times out the calls that are queued while the connection is being opened. Returns when the caller is closed.

@@ -34,6 +34,7 @@ mod link;
 mod listen;
 mod lock;
 pub mod memory;
+pub mod names;
 mod opening;
 mod pace;
 mod pipe;

@@ -1,6 +1,6 @@
 //! Opens connections of the internal protocol.
 
-use std::{io, sync::Arc, time::Duration};
+use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
 use futures_util::future::BoxFuture;
 use tokio::{
@@ -9,7 +9,11 @@ use tokio::{
 };
 
 use super::{inside::Tls, mismatch::peer_may_be_plain};
-use crate::transport::{BoxedStream, Connector, TcpConnector};
+use crate::{
+    hello::{Hello, Welcome},
+    names::{self, Accept},
+    transport::{BoxedStream, Connector, TcpConnector, introduce_at_any},
+};
 
 /// Returns the connector for calls to nodes: TLS if `tls` is set, and plain TCP otherwise.
 pub fn connector(tls: Option<Arc<Tls>>) -> Arc<dyn Connector> {
@@ -40,17 +44,32 @@ struct Encrypted {
     tcp: TcpConnector,
 }
 
+impl Encrypted {
+    async fn connect_at(&self, address: &str, target: SocketAddr) -> io::Result<BoxedStream> {
+        match self.tls.connect(address, self.tcp.open_at(target).await?).await {
+            Ok(stream) => Ok(Box::new(stream)),
+            Err(error) if is_closed(&error) && self.tls.allows_plain => self.tcp.connect_at(target).await,
+            Err(error) if is_closed(&error) => Err(peer_may_be_plain()),
+            Err(error) => Err(error),
+        }
+    }
+}
+
 impl Connector for Encrypted {
     fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<BoxedStream>> {
-        Box::pin(async move {
-            let stream = self.tcp.open(address).await?;
-            match self.tls.connect(address, stream).await {
-                Ok(stream) => Ok(Box::new(stream) as BoxedStream),
-                Err(error) if is_closed(&error) && self.tls.allows_plain => self.tcp.connect(address).await,
-                Err(error) if is_closed(&error) => Err(peer_may_be_plain()),
-                Err(error) => Err(error),
-            }
-        })
+        Box::pin(names::connect_accepting(address, Accept::Current, |target| self.connect_at(address, target)))
+    }
+
+    fn introduce<'a>(
+        &'a self,
+        address: &'a str,
+        hello: &'a Hello,
+    ) -> BoxFuture<'a, io::Result<(BoxedStream, Welcome)>> {
+        Box::pin(introduce_at_any(address, hello, |target| self.connect_at(address, target)))
+    }
+
+    fn prepare(&self, address: &str) {
+        self.tcp.prepare(address);
     }
 }
 
