@@ -14,8 +14,16 @@ use std::{
     time::Duration,
 };
 
-use reqwest::{Certificate, Client, Url, header::ACCEPT, redirect::Policy};
-use ringhold_rpc::tls::{PemFile, crypto_provider};
+use reqwest::{
+    Certificate, Client, Url,
+    dns::{Addrs, Name, Resolve, Resolving},
+    header::ACCEPT,
+    redirect::Policy,
+};
+use ringhold_rpc::{
+    names,
+    tls::{PemFile, crypto_provider},
+};
 
 /// The timeout of a whole fetch, including its redirects.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -105,6 +113,19 @@ impl Fetcher {
     }
 }
 
+/// Lets a router fetch rotated keys while DNS is slow or down. TLS verifies that the address still belongs to the provider.
+struct LastGoodAddresses;
+
+impl Resolve for LastGoodAddresses {
+    fn resolve(&self, name: Name) -> Resolving {
+        Box::pin(async move {
+            // The resolver's own message names the host.
+            let found = names::resolve(&names::host_and_port(name.as_str(), 0), TIMEOUT * 4 / 5).await;
+            Ok(Box::new(found.map_err(|_| "the DNS lookup of its host is slow or fails")?.into_iter()) as Addrs)
+        })
+    }
+}
+
 /// Runs work that reads files on another thread, because this one also follows the cluster state.
 async fn off_thread<T: Send + 'static>(work: impl FnOnce() -> Result<T, String> + Send + 'static) -> Result<T, String> {
     tokio::task::spawn_blocking(work).await.map_err(|error| error.to_string())?
@@ -142,8 +163,14 @@ fn client(url: &Url, ca_file: Option<&Path>) -> Result<Client, String> {
             _ if is_safe(attempt.url(), attempt.previous()) => attempt.follow(),
             _ => attempt.error("the server redirects to a URL without HTTPS"),
         });
+        // The timeout for connecting is divided among the host's addresses, so that a dead one does not use all of it.
         let agent = concat!("ringhold/", env!("CARGO_PKG_VERSION"));
-        let builder = Client::builder().redirect(redirects).referer(false).user_agent(agent);
+        let builder = Client::builder()
+            .redirect(redirects)
+            .referer(false)
+            .user_agent(agent)
+            .dns_resolver(LastGoodAddresses)
+            .connect_timeout(TIMEOUT);
         // HTTPS_PROXY applies to a remote provider. A proxy would take a request for loopback off this machine.
         if is_loopback(url) { builder.no_proxy() } else { builder }
     };

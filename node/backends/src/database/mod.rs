@@ -28,6 +28,7 @@ use tokio::sync::Mutex;
 
 mod connections;
 mod dialect;
+mod host;
 mod incarnation;
 mod reaper;
 mod refusal;

@@ -19,7 +19,7 @@ use sqlx::{
     raw_sql,
 };
 
-use super::{dialect::Dialect, refusal::not_connected, statement::Statement};
+use super::{dialect::Dialect, host::Host, refusal::not_connected, statement::Statement};
 use crate::{error::Error, time_limit};
 
 /// Timeout for opening or pinging a connection, and its upper bound for a call with an extended time limit.
@@ -37,6 +37,7 @@ const BYTES_MAX: u64 = 1_000_000_000;
 pub(super) struct Connector {
     pub(super) dialect: Dialect,
     options: AnyConnectOptions,
+    host: Option<Host>,
     /// Whether each statement runs in an explicit transaction. This is needed behind a connection pooler such as
     /// PgBouncer, which keeps a client on the same server process only within a transaction.
     in_transactions: bool,
@@ -75,7 +76,7 @@ impl Connector {
                 .database_url
                 .query_pairs()
                 .any(|(name, value)| name == "statement-cache-capacity" && value == "0");
-        Self { dialect, options, in_transactions, is_pooled: in_transactions.into() }
+        Self { dialect, host: Host::of(dialect, &options), options, in_transactions, is_pooled: in_transactions.into() }
     }
 
     /// Opens a connection and sets it up for statements on Ringhold's tables.
@@ -99,7 +100,7 @@ impl Connector {
 
     async fn connect(&self) -> sqlx::Result<AnyConnection> {
         if self.dialect != Dialect::Postgres || self.is_pooled.load(Relaxed) {
-            return in_time(AnyConnection::connect_with(&self.options)).await;
+            return self.connect_with(&self.options).await;
         }
         // The URL's own options come last, so that they take precedence.
         let mut limited = self.options.clone();
@@ -107,13 +108,20 @@ impl Connector {
         limited.database_url.set_query(Some(&format!("options=-c+lock_timeout%3D{LOCK_TIMEOUT}&{given}")));
         // These SQLSTATE classes concern the credentials, the database, or a server that is full or starting.
         let is_unrelated = |code: &str| ["28", "3D", "53", "57"].iter().any(|class| code.starts_with(class));
-        match in_time(AnyConnection::connect_with(&limited)).await {
+        match self.connect_with(&limited).await {
             Err(sqlx::Error::Database(error)) if !is_unrelated(&error.code().unwrap_or_default()) => {}
             connected => return connected,
         }
-        let connection = in_time(AnyConnection::connect_with(&self.options)).await?;
+        let connection = self.connect_with(&self.options).await?;
         self.is_pooled.store(true, Relaxed);
         Ok(connection)
+    }
+
+    async fn connect_with(&self, options: &AnyConnectOptions) -> sqlx::Result<AnyConnection> {
+        match &self.host {
+            Some(host) => in_time(Box::pin(host.connect(options))).await,
+            None => in_time(AnyConnection::connect_with(options)).await,
+        }
     }
 
     async fn set_up(&self, session: &mut Session) -> sqlx::Result<()> {

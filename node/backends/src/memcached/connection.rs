@@ -69,7 +69,7 @@ pub(super) enum Response {
 impl Connection {
     /// Opens a connection. It holds `count` until it closes, so that the pool can count its open connections.
     pub(super) async fn open(address: &str, count: Arc<()>) -> Result<Self, ConnectError> {
-        let stream = TcpStream::connect(address).await?;
+        let stream = ringhold_rpc::names::connect(address, TcpStream::connect).await?;
         stream.set_nodelay(true)?;
         let (reader, mut writer) = stream.into_split();
         let mut reader = BufReader::new(reader);

@@ -8,6 +8,7 @@
 
 mod link;
 mod names;
+mod resolver;
 mod script;
 mod sentinels;
 mod servers;

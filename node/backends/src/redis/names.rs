@@ -9,7 +9,8 @@ use std::{
 use redis::{
     ConnectionAddr, ConnectionInfo, FromRedisValue, RedisResult, Value, aio::ConnectionLike, cluster::NodeAddress,
 };
-use tokio::net::lookup_host;
+
+use super::resolver::addresses;
 
 /// A server's announced address and port, and its announced host name, if any.
 type Announced = (IpAddr, u16, Option<String>);
@@ -30,7 +31,7 @@ pub(super) async fn names(
         if host.parse::<IpAddr>().is_ok() {
             continue;
         }
-        let found = lookup_host((host.as_str(), *port)).await.into_iter().flatten().map(|address| address.ip());
+        let found = addresses(host, *port).await.into_iter().flatten().map(|address| address.ip());
         let found: HashSet<IpAddr> = found.filter(|address| all.contains(address)).collect();
         if found.len() == 1 {
             known.extend(found.into_iter().map(|address| (address, host.clone())));

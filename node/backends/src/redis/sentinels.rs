@@ -102,7 +102,8 @@ impl Sentinels {
             Some(connection) => connection,
             None => {
                 // The caller has a timeout, and the library's own is too short for a distant sentinel.
-                let config = AsyncConnectionConfig::new().set_response_timeout(None);
+                let config =
+                    AsyncConnectionConfig::new().set_response_timeout(None).set_dns_resolver(super::resolver::Resolver);
                 client.get_multiplexed_async_connection_with_config(&config).await?
             }
         };

@@ -14,6 +14,7 @@ use tokio::time::timeout;
 use super::{
     link::{CONNECT_TIMEOUT_MAX, Connection, info_of},
     names::names,
+    resolver::Resolver,
     sentinels::{Primary, Sentinels},
     url::ServersUrl,
 };
@@ -70,8 +71,10 @@ impl Servers {
     /// may not run `INFO`. `primary` is the server that the sentinels name, if there are any.
     pub(super) async fn connect(&self, primary: Option<&Primary>) -> RedisResult<(Connection, String)> {
         // No response timeout is set, because every caller has its own deadline.
-        let config =
-            AsyncConnectionConfig::new().set_connection_timeout(Some(CONNECT_TIMEOUT_MAX)).set_response_timeout(None);
+        let config = AsyncConnectionConfig::new()
+            .set_connection_timeout(Some(CONNECT_TIMEOUT_MAX))
+            .set_response_timeout(None)
+            .set_dns_resolver(Resolver);
         let Self { servers, certificates, .. } = self;
         let connect = async |server: &ConnectionInfo| {
             client(server.clone(), certificates.as_ref())?.get_multiplexed_async_connection_with_config(&config).await
@@ -109,6 +112,7 @@ impl Servers {
         let mut cluster = ClusterClient::builder(servers.iter().cloned())
             .connection_timeout(MEMBER_CONNECT_TIMEOUT)
             .response_timeout(RESPONSE_TIMEOUT)
+            .async_dns_resolver(Resolver)
             .retries(REDIRECTIONS_MAX);
         if let Some(certificates) = certificates {
             cluster = cluster.certs(certificates.clone());

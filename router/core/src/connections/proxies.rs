@@ -21,8 +21,8 @@ const HOPS_MAX: usize = 32;
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(5);
 /// The interval after a failed lookup. A balancer usually starts just after its routers.
 const LOOKUP_RETRY: Duration = Duration::from_secs(1);
-/// The timeout of a lookup.
-const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
+/// The timeout of a lookup. It allows for two silent name servers, each of which costs five seconds.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(12);
 /// How long addresses stay trusted while their name does not resolve. It bridges a lost DNS response, but is short, because
 /// another container may get the address of a stopped proxy.
 const STALE_MAX: Duration = Duration::from_secs(15);
