@@ -16,6 +16,7 @@ mod descriptors;
 mod failure;
 mod fields;
 mod figures;
+mod log_queue;
 mod memory;
 mod output;
 #[cfg(test)]

@@ -6,17 +6,25 @@ use std::{
     backtrace::{Backtrace, BacktraceStatus},
     io::{self, IsTerminal},
     panic::{self, PanicHookInfo},
+    time::Duration,
 };
 
 use anyhow::{Context, anyhow};
 use tracing_subscriber::{EnvFilter, layer::SubscriberExt as _, util::SubscriberInitExt as _};
 
 use self::thread_exit::UntilThreadExit;
-use crate::settings::{LogFormat, LogSettings, Role};
+use crate::{
+    log_queue,
+    settings::{LogFormat, LogSettings, Role},
+};
+
+/// The longest time for which a panic waits until its message is written. It may abort the process, which flushes nothing.
+const PANIC_WAIT: Duration = Duration::from_millis(200);
 
 /// Installs the global logger and the panic hook. May be called only once.
 pub(crate) fn init(settings: &LogSettings, role: Role) -> anyhow::Result<()> {
     let filter = EnvFilter::builder().parse(quieted(settings, role)).context("RUST_LOG cannot be read")?;
+    log_queue::start().context("the log cannot be opened")?;
     let is_terminal = io::stderr().is_terminal();
     let builder =
         tracing_subscriber::fmt().with_env_filter(filter).with_writer(thread_exit::stderr).with_ansi(is_terminal);
@@ -70,6 +78,7 @@ fn log_panic(panic: &PanicHookInfo<'_>) {
     } else {
         tracing::error!(thread, place, "a thread panicked: {message}; RUST_BACKTRACE=1 shows where from");
     }
+    log_queue::flush(PANIC_WAIT);
 }
 
 #[cfg(test)]

@@ -56,7 +56,9 @@ pub(crate) fn is_terminal_control(character: char) -> bool {
 
 /// Writes a line to standard error. A write error is ignored, because there is nowhere left to report it.
 pub(crate) fn print_note(text: &str) {
-    let _ = Escaping::new(io::stderr().lock()).write_all(format!("{text}\n").as_bytes());
+    let mut stream =
+        Escaping { stream: crate::log_queue::Stderr, is_terminal: io::stderr().is_terminal(), pending: Vec::new() };
+    let _ = stream.write_all(format!("{text}\n").as_bytes());
 }
 
 #[cfg(test)]

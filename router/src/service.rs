@@ -1,6 +1,12 @@
 //! The router's lifecycle: `build` binds the ports, and `run` serves until it is cancelled and then drains.
 
-use std::{io, net::SocketAddr, sync::Arc, thread, time::Duration};
+use std::{
+    io,
+    net::SocketAddr,
+    sync::Arc,
+    thread,
+    time::{Duration, Instant},
+};
 
 use futures_util::future::join_all;
 use ringhold_model::{RouterId, cluster::NodeState};
@@ -47,6 +53,9 @@ pub enum BuildError {
 
 /// A timeout that never expires in practice.
 const FOREVER: Duration = Duration::from_secs(10 * 365 * 86_400);
+
+/// The longest time for which a stop waits for the reader of the access log.
+const ACCESS_LOG_WAIT: Duration = Duration::from_secs(3);
 
 /// The listeners of one worker.
 #[derive(Debug, Default)]
@@ -216,8 +225,9 @@ impl Router {
         control.shutdown_background();
         // The access log's writer ends when its last handle is dropped, after writing the remaining lines.
         drop((common, shared));
-        if let Some(writer) = writer {
-            let _ = writer.join();
+        let deadline = Instant::now() + ACCESS_LOG_WAIT;
+        while writer.as_ref().is_some_and(|writer| !writer.is_finished()) && Instant::now() < deadline {
+            thread::sleep(Duration::from_millis(1));
         }
         ran
     }

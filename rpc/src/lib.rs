@@ -33,6 +33,7 @@ mod later;
 mod link;
 mod listen;
 mod lock;
+pub mod log_drops;
 pub mod memory;
 pub mod names;
 mod opening;

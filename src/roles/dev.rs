@@ -26,7 +26,7 @@ use crate::{
     client::Retrying,
     commands::config::Change,
     failure::Failure,
-    memory,
+    log_queue, memory,
     output::print_line,
     settings::{DevRedisPort, REDIS_PORT, Settings},
 };
@@ -83,6 +83,8 @@ pub(super) fn run(settings: &Settings, cancel: &CancellationToken) -> anyhow::Re
         }
         // Apply the document after the snapshot, which brings the configuration of the last run with it.
         let served = config.map_or(Ok(()), |config| configure(config, &options, cancel)).and_then(|()| {
+            // Warnings come before the banner.
+            log_queue::flush(log_queue::EXIT_WAIT);
             // Ignore a closed standard output, because the cluster must run even if the banner is not read.
             let _ = print_line(&banner);
             router.run(cancel.clone()).context("the router failed")

@@ -9,7 +9,7 @@ use super::{
     inside::Inside,
     parts::{self, NodeLocation},
 };
-use crate::{memory, settings::NodeSettings};
+use crate::{log_queue, memory, settings::NodeSettings};
 
 /// Runs the node until `cancel` is triggered. With `RINGHOLD_REJOIN`, a node that was removed, or whose data folder is
 /// outdated, starts again as a new one.
@@ -29,6 +29,7 @@ pub(super) fn run(settings: &NodeSettings, cancel: &CancellationToken) -> anyhow
         "this node was removed from its cluster, or its data folder is an outdated copy; it restarts, sets its files aside, and \
          joins as a new node"
     );
+    log_queue::flush(log_queue::EXIT_WAIT);
     // Replace the process, so that no thread still uses the files when they are moved. This returns only on failure.
     Err(Command::new(env::current_exe()?).args(env::args_os().skip(1)).exec().into())
 }

@@ -3,10 +3,12 @@
 //! The formatter keeps a thread-local buffer, and panics if it is used after that buffer was destroyed. A panic in a thread-local destructor
 //! aborts the process, and sled logs from one when it collects its garbage.
 
-use std::{cell::Cell, io};
+use std::cell::Cell;
 
 use tracing::{Event, Subscriber};
 use tracing_subscriber::{Layer, layer::Context};
+
+use crate::log_queue::Stderr;
 
 thread_local! {
     /// Set when the thread begins to exit. It has no destructor, so it stays readable until the thread has ended.
@@ -25,9 +27,9 @@ impl Drop for NotesExit {
 /// Returns the log formatter's writer, and initialises `NOTES_EXIT`, whose destructor sets `IS_EXITING`. The formatter
 /// calls this after it has created its thread-local buffer. Thread-locals are destroyed in reverse order, so
 /// `IS_EXITING` is set before that buffer is destroyed.
-pub(super) fn stderr() -> io::Stderr {
+pub(super) fn stderr() -> Stderr {
     NOTES_EXIT.with(|_| ());
-    io::stderr()
+    Stderr
 }
 
 /// Filters out events once their thread is exiting. The formatter must write to [`stderr`].

@@ -11,14 +11,17 @@ use std::{
 use prometheus_client::{
     encoding::text::{encode_eof, encode_registry},
     metrics::{
-        counter::Counter,
+        counter::{ConstCounter, Counter},
         family::Family,
         gauge::Gauge,
         histogram::{Histogram, exponential_buckets},
     },
     registry::{Registry, Unit},
 };
-use ringhold_rpc::tls::{certificate_ends, certificate_lifetimes};
+use ringhold_rpc::{
+    log_drops,
+    tls::{certificate_ends, certificate_lifetimes},
+};
 
 use crate::{cache::Counters, usage::Usage};
 
@@ -181,10 +184,12 @@ impl Metrics {
         self.ready.set(is_ready.into());
         self.certificates.update();
         let mut text = String::new();
-        let mut by_namespace = Registry::default();
-        self.usage.iter().for_each(|usage| usage.register(&mut by_namespace));
+        let mut per_scrape = Registry::default();
+        self.usage.iter().for_each(|usage| usage.register(&mut per_scrape));
+        let help = "Log lines dropped because standard error did not keep up";
+        per_scrape.register("ringhold_log_lines_dropped", help, ConstCounter::new(log_drops::total()));
         encode_registry(&mut text, &self.registry)?;
-        encode_registry(&mut text, &by_namespace)?;
+        encode_registry(&mut text, &per_scrape)?;
         encode_eof(&mut text)?;
         Ok(text)
     }
