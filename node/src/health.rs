@@ -8,6 +8,7 @@
 //! | `GET /metrics` | Prometheus text |
 
 mod encrypted;
+mod limited;
 
 use std::{io, sync::Arc, time::Duration};
 
@@ -24,7 +25,7 @@ use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-use self::encrypted::Encrypted;
+use self::{encrypted::Encrypted, limited::Limited};
 use crate::{base::Base, diagnostics::Warnings, filled, metrics, node::Node};
 
 /// Grace period for in-flight requests at shutdown.
@@ -47,10 +48,10 @@ pub(crate) async fn serve(
     let stop = cancel.clone();
     let stopped = async move { stop.cancelled().await };
     let serving: BoxFuture<'_, io::Result<()>> = match tls {
-        None => Box::pin(axum::serve(listener, app).with_graceful_shutdown(stopped).into_future()),
-        Some(tls) => {
-            Box::pin(axum::serve(Encrypted::new(listener, tls), app).with_graceful_shutdown(stopped).into_future())
-        }
+        None => Box::pin(axum::serve(Limited::new(listener), app).with_graceful_shutdown(stopped).into_future()),
+        Some(tls) => Box::pin(
+            axum::serve(Limited::new(Encrypted::new(listener, tls)), app).with_graceful_shutdown(stopped).into_future(),
+        ),
     };
     let logging = async {
         warnings.log(&node.base).await;

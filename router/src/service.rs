@@ -15,7 +15,7 @@ use ringhold_rest::Api;
 use ringhold_router_core::{
     Options, Shared,
     cache::{self, Cache, ViewCell},
-    connections::{AccessLog, ConnectionLimiter, ServeOptions, Tls, TlsFault, listen, listen_beside},
+    connections::{AccessLog, ConnectionLimiter, OpenFiles, ServeOptions, Tls, TlsFault, listen, listen_beside},
     metrics::Metrics,
     routers::Routers,
 };
@@ -170,9 +170,9 @@ impl Router {
             write_stall: shared.options.patience.write_stall,
             grace: shared.options.grace,
         };
-        let limiter =
-            ConnectionLimiter::new(shared.options.connections_max, shared.options.connections_per_address_max)
-                .with_tenants(shared.admission.is_on);
+        let files = OpenFiles::new(shared.options.open_files_max, shared.options.workers, shared.admission.is_on);
+        let slots = shared.options.connections_max.min(files.for_clients(shared.options.nodes.len()));
+        let limiter = ConnectionLimiter::new(slots, shared.options.connections_per_address_max).within(&files);
         let common = Common {
             rest: Arc::new(ringhold_rest::Common::new(&shared)),
             redis: Arc::default(),
@@ -200,6 +200,7 @@ impl Router {
                     tokio::select! {
                         () = cache::poll_state(view, callers, seeds, poll_cancel.clone()) => {}
                         () = trusted.follow(&shared) => {}
+                        () = reserve_files(&limiter, slots, files, &shared.view) => {}
                     }
                 });
             });
@@ -296,6 +297,18 @@ fn run_worker(
         }
         Ok(())
     })
+}
+
+/// Takes away some of the clients' `slots` whenever the connections to new nodes need their files. It never completes.
+async fn reserve_files(limiter: &ConnectionLimiter, mut slots: usize, files: OpenFiles, view: &ViewCell) {
+    loop {
+        let index = view.load().index();
+        while slots > files.for_clients(view.load().active_nodes().count()) {
+            limiter.remove_slot().await;
+            slots -= 1;
+        }
+        view.newer_than(index).await;
+    }
 }
 
 /// Lets the worker's scheduler forget the namespaces that have been idle for a while. It never completes.

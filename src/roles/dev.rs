@@ -31,6 +31,9 @@ use crate::{
     settings::{DevRedisPort, REDIS_PORT, Settings},
 };
 
+/// The open files that are kept for the nodes and for the router's connections to them.
+const OWN_FILES: usize = 320;
+
 /// The default internal port of the first node. Each further node tries the next port.
 const NODE_PORT: u16 = 7_400;
 /// The offset from a node's internal port to its health and metrics port.
@@ -50,12 +53,13 @@ pub(super) fn run(settings: &Settings, cancel: &CancellationToken) -> anyhow::Re
         settings.dev.config.as_ref().map(read).transpose().map_err(|failure| anyhow::anyhow!(failure.text()))?;
     memory::purge_while_quiet()?;
     let nodes = build_nodes(settings)?;
+    let files = settings.router.options.open_files_max;
     let options = Options {
         address,
         nodes: nodes.iter().map(|(address, _)| address.to_string()).collect(),
         access_log: settings.dev.access_log_enabled,
-        // Skip the check of the open file limit, because a development cluster never reaches a router's connection
-        // limit.
+        // The nodes share the process's files. A low limit gets no warning, because few clients use a development cluster.
+        connections_max: settings.router.options.connections_max.min(files.saturating_sub(OWN_FILES).max(files / 4)),
         open_files_max: usize::MAX,
         warns_of_losses: false,
         ..settings.router.options.clone()

@@ -13,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     activity::Activity,
+    open_files::{OVERFLOW_SLOTS_MAX, OpenFiles},
     table::{ConnectionTable, OpenConnection, Slot},
 };
 use crate::identity::{Tenant, network_of};
@@ -20,9 +21,6 @@ use crate::identity::{Tenant, network_of};
 /// How long the limiter waits for an idle connection to close before it asks another one. The first connection may have
 /// just received a request, and then stays open longer.
 const LEAVE_WAIT: Duration = Duration::from_millis(100);
-/// The number of connections that are accepted beyond the limit if authentication is on. They fit into the router's
-/// spare file descriptors.
-const OVERFLOW_SLOTS: usize = 256;
 
 /// Counts and limits client connections. Clones share the same counts.
 #[derive(Clone, Debug)]
@@ -55,7 +53,25 @@ impl ConnectionLimiter {
 
     /// Enables fair sharing among tenants if `has_tenants` is set, which requires authentication.
     pub fn with_tenants(self, has_tenants: bool) -> Self {
-        Self { overflow: has_tenants.then(|| Arc::new(Semaphore::new(OVERFLOW_SLOTS))), ..self }
+        Self { overflow: has_tenants.then(|| Arc::new(Semaphore::new(OVERFLOW_SLOTS_MAX))), ..self }
+    }
+
+    /// Like [`Self::with_tenants`], with only as many overflow slots as `files` has room for.
+    #[must_use]
+    pub fn within(self, files: &OpenFiles) -> Self {
+        Self { overflow: files.overflow_slots().map(|slots| Arc::new(Semaphore::new(slots))), ..self }
+    }
+
+    /// Lowers the limit by one connection. If all slots are taken, it waits until an idle connection has closed.
+    pub async fn remove_slot(&self) {
+        let mut free = pin!(self.slots.acquire());
+        let mut wait = Duration::ZERO;
+        loop {
+            if let Ok(permit) = tokio::time::timeout(wait, free.as_mut()).await {
+                return permit.into_iter().for_each(|permit| permit.forget());
+            }
+            wait = self.table.lock().make_room(None).err().unwrap_or(LEAVE_WAIT);
+        }
     }
 
     /// Waits for a connection slot, and meanwhile tries to free one. With authentication, it closes the oldest
@@ -275,7 +291,7 @@ mod tests {
     async fn a_full_overflow_closes_its_oldest_connection_for_a_new_one() {
         let limiter = ConnectionLimiter::new(1, 0).with_tenants(true);
         let mut tasks = tokio::task::JoinSet::new();
-        for _ in 0..=OVERFLOW_SLOTS {
+        for _ in 0..=OVERFLOW_SLOTS_MAX {
             let connection = accept(&limiter).await;
             let activity = connection.activity.clone();
             activity.runs_in(tasks.spawn(async move {
