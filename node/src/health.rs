@@ -10,7 +10,11 @@
 mod encrypted;
 mod limited;
 
-use std::{io, sync::Arc, time::Duration};
+use std::{
+    io,
+    sync::Arc,
+    time::{Duration, UNIX_EPOCH},
+};
 
 use axum::{
     Extension, Json, Router,
@@ -90,6 +94,8 @@ async fn ready(State(node): State<Arc<Node>>, Query(query): Query<ReadyQuery>) -
 struct Health {
     status: &'static str,
     version: &'static str,
+    /// The machine's Unix time.
+    time_ms: u64,
     node: Option<u64>,
     leader: Option<u64>,
     term: u64,
@@ -116,6 +122,7 @@ async fn health(State(node): State<Arc<Node>>, Extension(warnings): Extension<Wa
     Json(Health {
         status: if checks.iter().all(|check| check.ok) { "healthy" } else { "unhealthy" },
         version: node.settings.release,
+        time_ms: UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64,
         node: status.node.map(|node| node.0),
         leader: status.leader.map(|leader| leader.0),
         term: status.term,

@@ -9,10 +9,13 @@ mod settings_file;
 use std::{collections::BTreeSet, net::SocketAddr, path::Path, time::Duration};
 
 use futures_util::future::join_all;
-use reqwest::{Method, RequestBuilder, Response, header::DATE};
+use reqwest::{Method, RequestBuilder, header::DATE};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use time::{OffsetDateTime, format_description::well_known::Rfc2822};
+use time::{
+    OffsetDateTime,
+    format_description::well_known::{Rfc2822, Rfc3339},
+};
 
 use super::cluster::{
     responses::{self, Node, Status},
@@ -55,6 +58,10 @@ struct Health {
     version: String,
     /// The node id. Routers have none.
     node: Option<u64>,
+    /// A router's time.
+    timestamp: Option<String>,
+    /// A node's Unix time. Older releases have none.
+    time_ms: Option<u64>,
     #[serde(default)]
     checks: Vec<Check>,
     #[serde(default)]
@@ -202,17 +209,27 @@ async fn fetch_health(request: RequestBuilder) -> Result<(Health, f64), String> 
         Some(cause) => format!("the TLS connection failed: {cause}"),
         None => format!("cannot be reached from here: {}", root_cause(&error)),
     })?;
-    let ahead = ahead(&response, begin).unwrap_or_default();
-    let health = response.json().await.map_err(|_| "does not answer like a router or node".to_owned())?;
+    let date = response.headers().get(DATE).and_then(|date| OffsetDateTime::parse(date.to_str().ok()?, &Rfc2822).ok());
+    let health: Health = response.json().await.map_err(|_| "does not answer like a router or node".to_owned())?;
+    // The `Date` header is the last resort, because hyper caches it, and never moves it back after a clock was corrected.
+    let ahead = health.time().or(date).map_or(0.0, |there| ahead(there, begin));
     Ok((health, ahead))
 }
 
-/// Returns the seconds by which the server's clock is ahead, according to its `Date` header. The header has only whole
-/// seconds and was delayed in transit, so the result is the smallest skew that could explain it.
-fn ahead(response: &Response, begin: OffsetDateTime) -> Option<f64> {
-    let there = OffsetDateTime::parse(response.headers().get(DATE)?.to_str().ok()?, &Rfc2822).ok()?;
+/// Returns the seconds by which a server's clock is ahead. Its time may have only whole seconds and was delayed in transit,
+/// so the result is the smallest skew that could explain it.
+fn ahead(there: OffsetDateTime, begin: OffsetDateTime) -> f64 {
     let behind = (begin - there).as_seconds_f64() - 1.0;
-    Some(if behind > 0.0 { -behind } else { (there - OffsetDateTime::now_utc()).as_seconds_f64().max(0.0) })
+    if behind > 0.0 { -behind } else { (there - OffsetDateTime::now_utc()).as_seconds_f64().max(0.0) }
+}
+
+impl Health {
+    fn time(&self) -> Option<OffsetDateTime> {
+        match self.time_ms {
+            Some(time_ms) => OffsetDateTime::from_unix_timestamp((time_ms / 1_000) as i64).ok(),
+            None => OffsetDateTime::parse(self.timestamp.as_ref()?, &Rfc3339).ok(),
+        }
+    }
 }
 
 impl CheckResult {
