@@ -7,7 +7,7 @@ use ringhold_model::{
     cluster::{Addresses, Change, ClusterState, Command, Proposal, Rejection, Reply, SavedRanges},
     wire::NodeStatus,
 };
-use ringhold_rpc::Deadline;
+use ringhold_rpc::{Deadline, Probes};
 use thiserror::Error;
 use tokio::sync::watch;
 
@@ -202,6 +202,11 @@ impl Handle {
     /// Returns a warning if this node's clock differs from those of the others.
     pub fn clock_warning(&self) -> Option<String> {
         self.shared.clock_warning.lock().clone()
+    }
+
+    /// Returns the results of this node's probes of the other members.
+    pub fn probes(&self) -> &Probes {
+        &self.shared.probes
     }
 
     /// Returns the addresses at which other nodes reach this node.

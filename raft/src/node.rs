@@ -26,7 +26,7 @@ use crate::{
     lifecycle::Lifecycle,
     listen::{self, Sink},
     options::{Formation, Listen, Options},
-    propose,
+    probing, propose,
     shared::{Parts, ProposeCall, PublishedStatus, Settings, Shared},
     start, status,
     store::StoreError,
@@ -124,6 +124,7 @@ impl Node {
         tasks.spawn(announce::keep_announcing(Arc::clone(&shared)));
         tasks.spawn(borrow::run(Arc::clone(&shared)));
         tasks.spawn(clock_check::run(Arc::clone(&shared)));
+        tasks.spawn(probing::run(Arc::clone(&shared)));
         tasks.spawn(election::campaign::run(Arc::clone(&shared)));
         tasks.spawn(election::tenure::run(Arc::clone(&shared)));
         tasks.spawn(leader::keep_members(Arc::clone(&shared)));

@@ -30,6 +30,7 @@ use crate::{
     closing::prepare_handover,
     folder_check,
     leasing::is_leader_only,
+    probing,
     propose::propose,
     shared::{Me, Shared, check_size},
     stored_rows,
@@ -84,6 +85,8 @@ impl Service for Control {
                 self.about_start(call.method, call.hello, &body)
             }
             Method::LevelReport => Handled::later(async move { encode(&shared.level_report()) }),
+            Method::Probe => later(&body, async move |router| Ok(probing::respond(&shared, router))),
+            Method::Links => Handled::later(async move { encode(&shared.probes.links()) }),
             Method::Announce => match wire::decode::<AnnounceRequest>(&body) {
                 Ok(request) => match call.reply.write(&announce::respond(&shared, request, call.hello.level)) {
                     Ok(()) => Handled::Replied,

@@ -17,7 +17,7 @@ use ringhold_model::{
     fail_point::FailPoint,
     wire::{self, Channel, KnownNode, NodeStatus},
 };
-use ringhold_rpc::{Caller, Callers, Deadline, Pace};
+use ringhold_rpc::{Caller, Callers, Deadline, Pace, Probes};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
@@ -36,6 +36,7 @@ use crate::{
     options::{Compaction, Formation, Founding, Timings},
     presence::Returns,
     propose::Appended,
+    router_board::RouterBoard,
     store::{Durability, ENTRY_BYTES_MAX},
     token_renewal::TokenRenewals,
     types::{LogId, Raft},
@@ -146,6 +147,8 @@ pub(crate) struct Shared {
     /// The reason why this member delays its start. Only the start task writes it.
     pub(crate) start_obstacle: Mutex<Option<String>>,
     pub(crate) returns: Returns,
+    pub(crate) probes: Probes,
+    pub(crate) routers: Mutex<RouterBoard>,
     pub(crate) agreed_time: Arc<AgreedTime>,
     /// The finding of the last comparison of clocks, if an operator must act.
     pub(crate) clock_warning: Mutex<Option<String>>,
@@ -197,6 +200,8 @@ impl Shared {
             restore_failure: OnceLock::new(),
             start_obstacle: Mutex::default(),
             returns: Returns::default(),
+            probes: Probes::default(),
+            routers: Mutex::default(),
             agreed_time: Arc::default(),
             clock_warning: Mutex::default(),
             began_ms: now_ms(),

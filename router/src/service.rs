@@ -17,7 +17,7 @@ use ringhold_router_core::{
     cache::{self, Cache, ViewCell},
     connections::{AccessLog, ConnectionLimiter, OpenFiles, ServeOptions, Tls, TlsFault, listen, listen_beside},
     metrics::Metrics,
-    routers::Routers,
+    routers::{Routers, probe_nodes},
 };
 use ringhold_rpc::{
     Callers, CallersOptions, fair,
@@ -193,14 +193,12 @@ impl Router {
             let workers = listeners.into_iter().enumerate().map(spawn).collect::<io::Result<Vec<_>>>();
             // The state poll must run until the last worker has drained, because in-flight requests need a current
             // view.
-            let seeds = shared.options.nodes.clone().into();
-            let callers = callers(&shared.options);
             let follow = thread::Builder::new().name("router-watch".into()).spawn_scoped(scope, || {
                 control.block_on(async {
                     tokio::select! {
-                        () = cache::poll_state(view, callers, seeds, poll_cancel.clone()) => {}
+                        () = follow_cluster(&shared, poll_cancel.clone()) => {}
                         () = trusted.follow(&shared) => {}
-                        () = reserve_files(&limiter, slots, files, &shared.view) => {}
+                        () = reserve_files(&limiter, slots, files, &view) => {}
                     }
                 });
             });
@@ -297,6 +295,15 @@ fn run_worker(
         }
         Ok(())
     })
+}
+
+/// Polls the cluster state and probes the nodes, until `cancel` is triggered.
+async fn follow_cluster(shared: &Shared, cancel: CancellationToken) {
+    let (seeds, callers) = (shared.options.nodes.clone().into(), callers(&shared.options));
+    tokio::select! {
+        () = cache::poll_state(shared.view.clone(), callers.clone(), seeds, cancel) => {}
+        () = probe_nodes(shared, callers) => {}
+    }
 }
 
 /// Takes away some of the clients' `slots` whenever the connections to new nodes need their files. It never completes.

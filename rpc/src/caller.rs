@@ -146,6 +146,16 @@ impl Caller {
         Ok(wire::decode(&reply)?)
     }
 
+    /// Returns the number of responses so far, including those that came after their deadline.
+    pub(crate) fn responses(&self) -> u64 {
+        self.0.link.responses()
+    }
+
+    /// Keeps the peer's name resolved.
+    pub(crate) fn prepare(&self) {
+        self.0.link.connector.prepare(self.address());
+    }
+
     /// Returns the peer's address.
     pub fn address(&self) -> &str {
         self.0.link.address()

@@ -40,6 +40,7 @@ mod opening;
 mod pace;
 mod pipe;
 mod pool;
+mod probes;
 mod serve;
 mod session;
 mod silence;
@@ -62,6 +63,7 @@ pub use lock::Lock;
 pub use opening::Opening;
 pub use pace::Pace;
 pub use pool::{Callers, CallersOptions};
+pub use probes::Probes;
 pub use serve::{
     Call, Handled, LaterReply, ReplyBuffer, ServeLimits, Service, for_role, not_for_routers, serve_connection,
 };

@@ -161,6 +161,10 @@ methods! {
     Presence = 22,
     /// Returns a node's system time, in milliseconds since 1970 (control channel). Older nodes reject it.
     SystemTime = 23,
+    /// Measures a round trip, and returns a [`ProbeReply`](super::ProbeReply) (control channel). Older nodes reject it.
+    Probe = 24,
+    /// Returns a node's [`LinkReport`](super::LinkReport)s (control channel). Older nodes reject it.
+    Links = 25,
 }
 
 impl Method {
@@ -227,6 +231,8 @@ impl Method {
             | Self::Revisions
             | Self::JoinObstacle
             | Self::LevelReport
+            | Self::Probe
+            | Self::Links
             | Self::Point
             | Self::Scan
             | Self::FirstKeys

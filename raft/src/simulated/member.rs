@@ -25,6 +25,7 @@ use crate::{
     leader::{self, Duties, Facts, Handovers},
     leasing::{self, LeadershipId, now_ms},
     options::{Compaction, Founding},
+    probing,
     propose::propose_as_leader,
     shared::{Me, Shared},
     state_machine::StateMachine,
@@ -65,6 +66,7 @@ pub(super) async fn run(shared: Arc<Shared>, member: Member, leases: leasing::In
     tasks.spawn(announce::keep_announcing(Arc::clone(&shared)));
     tasks.spawn(borrow::run(Arc::clone(&shared)));
     tasks.spawn(clock_check::run(Arc::clone(&shared)));
+    tasks.spawn(probing::run(Arc::clone(&shared)));
     tasks.spawn(election::campaign::run(Arc::clone(&shared)));
     tasks.spawn(election::tenure::run(Arc::clone(&shared)));
     tasks.spawn(leader::keep_members(Arc::clone(&shared)));

@@ -1,9 +1,10 @@
 //! The state that all workers and front ends of a router share.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use ringhold_commands::{REDIS_VERSION, REDIS_VERSION_WITH_FIELD_TTLS};
-use ringhold_model::{FeatureLevel, wire::RouterIdentity};
+use ringhold_model::{FeatureLevel, NodeId, wire::RouterIdentity};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -37,6 +38,8 @@ pub struct Shared {
     pub proxies: Proxies,
     identity: RouterIdentity,
     started: Instant,
+    /// The unreachable nodes, while the router is unready because of them. Only the probing task writes it.
+    aside_for: Mutex<BTreeSet<NodeId>>,
 }
 
 impl Shared {
@@ -61,7 +64,19 @@ impl Shared {
             zone: options.zone.clone(),
         };
         let (proxies, started) = (Proxies::default(), Instant::now());
-        Self { options, view, metrics, access, leaving, admission, usage, proxies, identity, started }
+        Self {
+            options,
+            view,
+            metrics,
+            access,
+            leaving,
+            admission,
+            usage,
+            proxies,
+            identity,
+            started,
+            aside_for: Mutex::default(),
+        }
     }
 
     /// Makes the router trust these proxies, and the tokens of a previous secret and of an identity provider.
@@ -106,6 +121,23 @@ impl Shared {
     #[inline]
     pub fn is_leaving(&self) -> bool {
         self.leaving.is_cancelled()
+    }
+
+    /// Returns the nodes that this router cannot reach, if it has turned unready so that another router gets its clients.
+    pub fn aside_for(&self) -> BTreeSet<NodeId> {
+        self.aside_for.lock().clone()
+    }
+
+    pub(crate) fn step_aside_for(&self, nodes: BTreeSet<NodeId>) {
+        let mut known = self.aside_for.lock();
+        match (known.is_empty(), nodes.is_empty()) {
+            (true, false) => {
+                tracing::warn!(?nodes, "this router turns unready, because it cannot reach nodes that another one can")
+            }
+            (false, true) => tracing::info!("this router no longer steps aside for another one"),
+            _ => {}
+        }
+        *known = nodes;
     }
 
     /// Returns the number of access log lines that were dropped because standard output did not keep up.

@@ -18,7 +18,7 @@ use ringhold_model::{
     key::{key_hash, range_of},
     wire::NodeStatus,
 };
-use ringhold_rpc::Deadline;
+use ringhold_rpc::{Deadline, Probes};
 use tokio::sync::watch;
 
 use self::{node_troubles::NodeTroubles, recent_holds::RecentHolds};
@@ -213,6 +213,7 @@ pub struct ViewCell {
     /// The namespaces that have recently had transactions.
     pub(crate) recent_holds: Arc<RecentHolds>,
     pub(crate) troubles: Arc<NodeTroubles>,
+    probes: Arc<Probes>,
 }
 
 impl Default for ViewCell {
@@ -236,6 +237,7 @@ impl ViewCell {
             changed: Arc::new(watch::channel(0).0),
             recent_holds: Arc::default(),
             troubles: Arc::default(),
+            probes: Arc::default(),
         }
     }
 
@@ -254,6 +256,11 @@ impl ViewCell {
     /// Returns the cluster status that the last polled node reported.
     pub fn status(&self) -> Arc<NodeStatus> {
         self.status.load_full()
+    }
+
+    /// Returns the results of the router's probes of the nodes.
+    pub fn probes(&self) -> &Probes {
+        &self.probes
     }
 
     /// Explains why each configured node has not provided a state. The list is empty once the router has a state.

@@ -155,7 +155,7 @@ async fn live(api: Arc<ApiState>, _: Input) -> Result<Plain<Health>, ApiError> {
 }
 
 /// Handles `/readyz`. Returns 200 if the router has a view, a leader is known, all ranges have primaries, and the
-/// router is not shutting down.
+/// router is neither shutting down nor stepping aside.
 async fn ready(
     api: Arc<ApiState>,
     input: Input<Nothing, ReadyParams>,
@@ -198,6 +198,7 @@ async fn health(api: Arc<ApiState>, input: Input) -> Result<Response, ApiError> 
     let (room, reservations) = (api.cache.warnings(&nodes, None), api.cache.reservation_warnings(&nodes));
     let mut warnings = [api.options().warnings(), tls_warnings(&api), silent, room, reservations].concat();
     warnings.extend(api.shared.admission.warning());
+    warnings.extend(api.shared.view.probes().dns_warning());
     warnings.extend(
         news::loss_warning(&findings, api.shared.view.load().state.recent_loss, coverage.ranges_total, wall_ms())
             .filter(|_| api.options().warns_of_losses),
@@ -238,7 +239,7 @@ fn checks(api: &ApiState) -> Vec<Check> {
     let leader = api.shared.view.status().leader;
     let unassigned = view.state.ranges.iter().filter(|record| record.primary.is_none()).count();
     let check = |name, ok, good: String, bad: &str| Check { name, ok, detail: if ok { good } else { bad.to_owned() } };
-    vec![
+    let mut checks = vec![
         check(
             "view",
             view.index() > 0,
@@ -263,7 +264,17 @@ fn checks(api: &ApiState) -> Vec<Check> {
             "not shutting down".into(),
             "shutting down, and serving until the shutdown delay has passed",
         ),
-    ]
+    ];
+    let unreached: Vec<_> = api.shared.aside_for().iter().map(ToString::to_string).collect();
+    if !unreached.is_empty() {
+        let detail = format!(
+            "node {} is unreachable from this router, which keeps serving but is unready while another router reaches every \
+             serving node; check the network between them",
+            unreached.join(", ")
+        );
+        checks.push(Check { name: "links", ok: false, detail });
+    }
+    checks
 }
 
 /// Explains why the router has no view of the cluster yet.
