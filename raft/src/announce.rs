@@ -54,15 +54,15 @@ pub(crate) async fn announce_early<T>(shared: &Shared, callers: Callers) -> T {
     let request = AnnounceRequest { cluster: shared.me().cluster, me: shared.own_address_entry() };
     loop {
         tokio::time::sleep(UNREADY_INTERVAL).await;
+        let mut calls = JoinSet::new();
         for address in peers(shared) {
-            let caller = callers.to(&address, Channel::Control, None);
-            // A peer that is down gets the announcement of a later round.
-            drop(
-                caller
-                    .call_typed::<_, AnnounceReply>(Method::Announce, &request, Deadline::after(RESPONSE_TIMEOUT))
-                    .await,
-            );
+            let (caller, request) = (callers.to(&address, Channel::Control, None), request.clone());
+            calls.spawn(async move {
+                caller.call_encoded(Method::Announce, &request, Deadline::after(RESPONSE_TIMEOUT)).await
+            });
         }
+        // A peer that is down gets the announcement of a later round.
+        while calls.join_next().await.is_some() {}
     }
 }
 

@@ -93,10 +93,8 @@ impl Cache {
     pub async fn open_feed(&self, deadline: Deadline) -> Result<Mailbox, Failure> {
         self.check_pubsub(deadline).await?;
         let view = self.dispatcher.view.load_full();
-        let nodes: Vec<NodeId> = view.active_nodes().collect();
-        let start = rand::random_range(0..nodes.len().max(1));
-        for node in nodes.iter().cycle().skip(start).take(nodes.len()) {
-            let mailbox = Mailbox { id: rand::random(), node: *node };
+        for node in self.dispatcher.view.nodes_to_try(rand::random::<u32>() as usize) {
+            let mailbox = Mailbox { id: rand::random(), node };
             let attempt = Deadline::after(ATTEMPT_WAIT).earlier(deadline);
             if self.change_feed(&mailbox, (true, Vec::new()), attempt).await.is_ok() {
                 let reached = self.dispatcher.barrier(view.index(), deadline).await;

@@ -96,12 +96,12 @@ impl Routers<'_> {
         let mut turn = self.shared.identity().id as u32 as usize;
         loop {
             let view = self.shared.view.load_full();
-            let nodes: Vec<NodeId> = view.active_nodes().collect();
+            let nodes = self.shared.view.nodes_to_try(turn);
             if view.state.level < FeatureLevel::ROUTER_RELAY || nodes.is_empty() {
                 self.shared.view.newer_than(view.index()).await;
                 continue;
             }
-            while self.poll(nodes[turn % nodes.len()]).await.is_ok() {
+            while self.poll(nodes[0]).await.is_ok() {
                 backoff.reset();
             }
             turn += 1;

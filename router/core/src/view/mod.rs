@@ -263,6 +263,16 @@ impl ViewCell {
         &self.probes
     }
 
+    /// Returns the active nodes in the order in which to try them: beginning at position `start`, and with those last whose
+    /// probes fail.
+    pub(crate) fn nodes_to_try(&self, start: usize) -> Vec<NodeId> {
+        let (failing, mut nodes): (Vec<_>, Vec<_>) =
+            self.load().active_nodes().partition(|node| self.probes.is_failing(*node));
+        let start = start % nodes.len().max(1);
+        nodes.rotate_left(start);
+        [nodes, failing].concat()
+    }
+
     /// Explains why each configured node has not provided a state. The list is empty once the router has a state.
     pub fn node_troubles(&self) -> Vec<String> {
         if self.load().index() == 0 { self.troubles.sentences() } else { Vec::new() }

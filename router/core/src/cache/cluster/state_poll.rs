@@ -1,5 +1,5 @@
-//! The state poll, which keeps the router's view current. It long-polls one node, and moves to the next if that node
-//! fails or knows no leader.
+//! The state poll, which keeps the router's view current. It long-polls one node. If that node fails or knows no leader, it
+//! asks all nodes concurrently, so that machines that are switched off delay nothing.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -7,12 +7,13 @@ use std::{
     time::Duration,
 };
 
-use futures_util::future::join_all;
+use futures_util::{StreamExt as _, future::join_all, stream::FuturesUnordered};
 use ringhold_model::{
-    ClusterId,
-    wire::{Channel, Method, WatchReply, WatchRequest},
+    ClusterId, NodeId,
+    wire::{Channel, Method, NodeStatus, WatchReply, WatchRequest},
 };
 use ringhold_rpc::{Backoff, CallError, Callers, CallersOptions, Deadline};
+use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use crate::cache::ViewCell;
@@ -23,84 +24,148 @@ const POLL_WAIT: Duration = Duration::from_millis(500);
 /// failover from this router for long.
 const POLL_SLACK: Duration = Duration::from_millis(1_000);
 
+/// The delay between the first calls of a search to two nodes. Usually the first node responds before the second is asked.
+const STAGGER: Duration = Duration::from_millis(20);
+
+/// The time after which a search without any response makes the router report that it knows no leader. Clients take that
+/// report for an outage, so the failure of one node must not cause it.
+const SILENCE_MAX: Duration = Duration::from_secs(1);
+
+/// A node to poll. A seed has no id.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Source {
+    address: String,
+    node: Option<NodeId>,
+}
+
+struct Poller {
+    view: ViewCell,
+    callers: Callers,
+    seeds: Arc<[String]>,
+}
+
 /// Polls the cluster state into `view` until `cancel` is triggered. `seeds` are the RPC addresses of some nodes. Once
 /// the cluster is known, its other nodes are used too.
 pub async fn poll_state(view: ViewCell, callers: Callers, seeds: Arc<[String]>, cancel: CancellationToken) {
-    let mut turn = 0_usize;
-    let mut backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(500));
-    // Each distinct error is logged only once per outage.
-    let mut reported = BTreeSet::new();
-    while !cancel.is_cancelled() {
-        let addresses = addresses(&view, &seeds);
-        let address = &addresses[turn % addresses.len()];
-        let polled = tokio::select! {
-            () = cancel.cancelled() => return,
-            polled = poll(&view, &callers, address, &seeds) => polled,
-        };
-        if view.load().index() == 0 && polled != Ok(true) {
-            cancel.run_until_cancelled(view.troubles.record(&callers, address, polled.as_ref().err())).await;
-        }
-        match polled {
-            Ok(true) => {
-                backoff.reset();
-                if !std::mem::take(&mut reported).is_empty() {
-                    tracing::info!(%address, "the cluster is reachable again");
-                }
-                continue;
-            }
-            Ok(false) => tracing::debug!(%address, "the node knows no leader; asking another"),
-            Err(error) => {
-                tracing::debug!(%address, %error, "could not watch the cluster at this node");
-                if turn + 1 >= addresses.len() && reported.insert(error.to_string()) {
-                    tracing::warn!(%address, %error, "no node provides the cluster's state; retrying");
-                }
-            }
-        }
-        turn += 1;
-        if turn.is_multiple_of(addresses.len()) {
-            tokio::select! {
-                () = cancel.cancelled() => return,
-                () = tokio::time::sleep(backoff.pause()) => {}
-            }
-        }
-    }
-}
-
-/// Polls one node once. Returns `false` if the node knows no leader, in which case its state may be outdated.
-async fn poll(view: &ViewCell, callers: &Callers, address: &str, seeds: &[String]) -> Result<bool, CallError> {
-    let known = view.load_full();
-    // While no leader is known, skip the long poll, because another node may have newer information.
-    let has_leader = view.status().leader.is_some();
-    let wait = if has_leader { POLL_WAIT } else { Duration::ZERO };
-    let request = WatchRequest { since: known.index(), timeout_ms: wait.as_millis() as u32 };
-    callers.identify(CallersOptions { cluster: known.state.cluster, from: None });
-    let caller = callers.to(address, Channel::Control, None);
-    let reply: WatchReply = match caller.call_typed(Method::Watch, &request, Deadline::after(wait + POLL_SLACK)).await {
-        Ok(reply) => reply,
-        Err(error) => {
-            view.set_status(ringhold_model::wire::NodeStatus::default());
-            return Err(error);
+    let poller = Poller { view, callers, seeds };
+    let polling = async {
+        let mut former = None;
+        loop {
+            let Some(source) = poller.search(former.as_ref()).await else { continue };
+            while poller.poll(&source, POLL_WAIT).await == Ok(true) {}
+            former = Some(source);
         }
     };
-    if known.state.is_formed() && caller.welcome().is_some_and(|welcome| welcome.cluster != known.state.cluster) {
-        // The node belonged to no cluster when this connection was opened, and may have joined a different cluster
-        // since. Reconnect, so that the handshake checks its cluster id again.
-        callers.forget_target(address, None);
-        return Ok(false);
-    }
-    if let Some(first) = reply.state.as_ref().filter(|_| !known.state.is_formed()) {
-        let clusters = clusters_of(callers, seeds, address, first.cluster).await;
-        view.troubles.record_clusters(&clusters);
-        if clusters.len() > 1 {
-            return Ok(false);
+    cancel.run_until_cancelled(polling).await;
+}
+
+impl Poller {
+    /// Polls all sources repeatedly, and returns the first that knows a leader. Returns `None` if the sources have changed.
+    async fn search(&self, former: Option<&Source>) -> Option<Source> {
+        let sources = self.sources();
+        let mut order: Vec<_> = sources.iter().collect();
+        order.sort_by_key(|source| {
+            Some(*source) == former || source.node.is_some_and(|node| self.view.probes().is_failing(node))
+        });
+        let mut attempts = FuturesUnordered::new();
+        for (source, place) in order.into_iter().zip(0..) {
+            attempts.push(self.attempt(source, STAGGER * place, Backoff::new(STAGGER, Duration::from_millis(500))));
+        }
+        // Each distinct error is logged only once per outage.
+        let (mut failing, mut reported, mut silent_at) =
+            (BTreeSet::new(), BTreeSet::new(), Instant::now() + SILENCE_MAX);
+        loop {
+            let (source, polled, mut backoff) = tokio::select! {
+                biased;
+                Some(attempt) = attempts.next() => attempt,
+                () = sleep_until(silent_at) => {
+                    self.view.set_status(NodeStatus::default());
+                    silent_at = Instant::now() + SILENCE_MAX;
+                    continue;
+                }
+            };
+            let address = &source.address;
+            match polled {
+                Ok(true) => {
+                    if !reported.is_empty() {
+                        tracing::info!(%address, "the cluster is reachable again");
+                    }
+                    return Some(source.clone());
+                }
+                Ok(false) => {
+                    failing.remove(address);
+                    silent_at = Instant::now() + SILENCE_MAX;
+                }
+                Err(error) => {
+                    tracing::debug!(%address, %error, "could not watch the cluster at this node");
+                    failing.insert(address);
+                    if sources.iter().all(|source| failing.contains(&source.address)) {
+                        self.view.set_status(NodeStatus::default());
+                        if reported.insert(error.to_string()) {
+                            tracing::warn!(%address, %error, "no node provides the cluster's state; retrying");
+                        }
+                    }
+                }
+            }
+            if self.sources() != sources {
+                return None;
+            }
+            attempts.push(self.attempt(source, backoff.pause(), backoff));
         }
     }
-    let leads = reply.status.leader.is_some();
-    view.set_status(reply.status);
-    if let Some(state) = reply.state {
-        view.offer(*state);
+
+    /// Polls a source after `pause`. It makes no long poll, because another node may have newer information.
+    async fn attempt<'s>(
+        &self,
+        source: &'s Source,
+        pause: Duration,
+        backoff: Backoff,
+    ) -> (&'s Source, Result<bool, CallError>, Backoff) {
+        sleep(pause).await;
+        let polled = self.poll(source, Duration::ZERO).await;
+        if self.view.load().index() == 0 && polled != Ok(true) {
+            self.view.troubles.record(&self.callers, &source.address, polled.as_ref().err()).await;
+        }
+        (source, polled, backoff)
     }
-    Ok(leads)
+
+    /// Returns the view's active nodes, followed by the seeds. A seed's address may by now belong to a node that the view lacks.
+    fn sources(&self) -> Vec<Source> {
+        let view = self.view.load();
+        let known = view
+            .active_nodes()
+            .filter_map(|node| Some(Source { address: view.address(node)?.to_owned(), node: Some(node) }));
+        known.chain(self.seeds.iter().map(|seed| Source { address: seed.clone(), node: None })).collect()
+    }
+
+    /// Polls one node once. Returns `false` if the node knows no leader, in which case its state may be outdated.
+    async fn poll(&self, Source { address, node }: &Source, wait: Duration) -> Result<bool, CallError> {
+        let Self { view, callers, seeds } = self;
+        let known = view.load_full();
+        let request = WatchRequest { since: known.index(), timeout_ms: wait.as_millis() as u32 };
+        callers.identify(CallersOptions { cluster: known.state.cluster, from: None });
+        let caller = callers.to(address, Channel::Control, *node);
+        let reply: WatchReply = caller.call_typed(Method::Watch, &request, Deadline::after(wait + POLL_SLACK)).await?;
+        if known.state.is_formed() && caller.welcome().is_some_and(|welcome| welcome.cluster != known.state.cluster) {
+            // The node belonged to no cluster when this connection was opened, and may have joined a different cluster
+            // since. Reconnect, so that the handshake checks its cluster id again.
+            callers.forget_target(address, *node);
+            return Ok(false);
+        }
+        if let Some(first) = reply.state.as_ref().filter(|_| !known.state.is_formed()) {
+            let clusters = clusters_of(callers, seeds, address, first.cluster).await;
+            view.troubles.record_clusters(&clusters);
+            if clusters.len() > 1 {
+                return Ok(false);
+            }
+        }
+        let leads = reply.status.leader.is_some();
+        view.set_status(reply.status);
+        if let Some(state) = reply.state {
+            view.offer(*state);
+        }
+        Ok(leads)
+    }
 }
 
 /// Groups the seeds that respond by their cluster, given that the one at `asked` belongs to `cluster`. A router keeps its
@@ -124,17 +189,4 @@ async fn clusters_of<'a>(
         clusters.entry(cluster).or_default().push(seed);
     }
     clusters
-}
-
-/// Returns the addresses of the view's active nodes, followed by the remaining seeds.
-fn addresses(view: &ViewCell, seeds: &[String]) -> Vec<String> {
-    let view = view.load();
-    let mut addresses: Vec<String> =
-        view.active_nodes().filter_map(|node| view.address(node)).map(str::to_owned).collect();
-    for seed in seeds {
-        if !addresses.contains(seed) {
-            addresses.push(seed.clone());
-        }
-    }
-    addresses
 }

@@ -1,7 +1,11 @@
 //! Calls that address nodes instead of ranges: one node, all active nodes, or the leader.
 
 use bytes::Bytes;
-use futures_util::future::{BoxFuture, join_all};
+use futures_util::{
+    StreamExt as _,
+    future::{BoxFuture, join_all},
+    stream::FuturesUnordered,
+};
 use ringhold_model::{
     NodeId,
     wire::{LeasesReply, LevelReport, Method, ProgressReply, RelayRequest, decode},
@@ -31,8 +35,13 @@ impl Dispatcher {
                 return Some(leases);
             }
             let others: Vec<NodeId> = self.view.load().active_nodes().filter(|node| Some(*node) != known).collect();
-            let responses = join_all(others.into_iter().map(|node| self.leases_of(node, deadline))).await;
-            responses.into_iter().find_map(Result::ok)
+            let mut responses: FuturesUnordered<_> =
+                others.into_iter().map(|node| self.leases_of(node, deadline)).collect();
+            loop {
+                if let Ok(leases) = responses.next().await? {
+                    return Some(leases);
+                }
+            }
         })
     }
 

@@ -53,7 +53,12 @@ impl Dispatcher {
             let (mut asked, give_up_at) = (false, Deadline::after(LEVEL_TIMEOUT).earlier(deadline));
             loop {
                 let view = self.view.load_full();
-                let mut candidates: Vec<NodeId> = view.active_nodes().collect();
+                let mut candidates = self.view.nodes_to_try(0);
+                // Any node forwards a proposal, so no time is spent on machines that may be switched off.
+                if let Some(responding @ 1..) = candidates.iter().position(|node| self.view.probes().is_failing(*node))
+                {
+                    candidates.truncate(responding);
+                }
                 if let Some(leader) = self.view.status().leader {
                     candidates.sort_by_key(|node| *node != leader);
                 }

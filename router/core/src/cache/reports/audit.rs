@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use ringhold_model::{
-    FeatureLevel, NodeId,
+    FeatureLevel,
     wire::{AuditReply, AuditRequest, HistoryReply, HistoryRequest, Method},
 };
 use ringhold_rpc::Deadline;
@@ -39,8 +39,7 @@ impl Cache {
         deadline: Deadline,
     ) -> Result<R, Failure> {
         let view = self.dispatcher.view.load_full();
-        let nodes: Vec<NodeId> = view.active_nodes().collect();
-        for node in nodes {
+        for node in self.dispatcher.view.nodes_to_try(0) {
             let attempt = Deadline::after(ATTEMPT_WAIT).earlier(deadline);
             let Ok(control) = self.dispatcher.nodes.control(&view, node) else { continue };
             match control.call_typed(method, &request(attempt.timeout_ms()), attempt).await {
