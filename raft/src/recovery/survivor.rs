@@ -8,7 +8,7 @@ use ringhold_model::{
     cluster::{ClusterState, NodeState},
     wire::{AnnounceReply, AnnounceRequest, Channel, Method},
 };
-use ringhold_rpc::{Caller, CallerOptions, Deadline, Hello, TcpConnector, tls::speaks_only_tls};
+use ringhold_rpc::{Caller, CallerOptions, Deadline, Hello, TcpConnector, names, tls::speaks_only_tls};
 use tokio::task::JoinSet;
 
 use super::{Begun, RecoveryError, begin::begin};
@@ -21,6 +21,9 @@ use crate::{
 
 /// The timeout for checking whether another member is still running.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The timeout of the lookup of a member's name.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The locked data folder of a stopped node, and the newest cluster state in it.
 pub struct Survivor {
@@ -101,6 +104,8 @@ impl Survivor {
             };
             let caller = Caller::new(CallerOptions::new(address.clone(), hello), Arc::new(TcpConnector::default()));
             calls.spawn(async move {
+                // A slow name server must not make a running member look lost.
+                names::resolve(&address, LOOKUP_TIMEOUT).await.ok()?;
                 let request = AnnounceRequest { cluster: ClusterId(0), me: None };
                 let reply = caller.call_typed::<_, AnnounceReply>(
                     Method::Announce,
