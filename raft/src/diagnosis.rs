@@ -19,6 +19,8 @@ pub(crate) struct Diagnosis {
     /// The peers whose secret or certificate does not match this node's, with the explanations. Written by each round of
     /// announcements.
     pub(crate) mismatches: Mutex<BTreeMap<String, String>>,
+    /// The warnings about other nodes, while this node is the leader. Written by the leader's routine loop.
+    pub(crate) leader_warnings: Mutex<Vec<String>>,
 }
 
 impl Diagnosis {
@@ -28,6 +30,13 @@ impl Diagnosis {
         if is_cut_off && former != mismatches {
             connection_warnings(&mismatches).iter().for_each(|warning| tracing::warn!("{warning}"));
         }
+    }
+
+    /// Records the leader's current warnings, and logs the new ones.
+    pub(crate) fn record_leader_warnings(&self, warnings: Vec<String>) {
+        let mut known = self.leader_warnings.lock();
+        warnings.iter().filter(|warning| !known.contains(warning)).for_each(|warning| tracing::warn!("{warning}"));
+        *known = warnings;
     }
 
     /// Explains what the node is waiting for. A peer that refuses this node is not one that has to be started.

@@ -204,6 +204,11 @@ impl Handle {
         self.shared.clock_warning.lock().clone()
     }
 
+    /// Returns the leader's warnings about other nodes. Only the leader has any.
+    pub fn leader_warnings(&self) -> Vec<String> {
+        self.shared.diagnosis.leader_warnings.lock().clone()
+    }
+
     /// Returns the results of this node's probes of the other members.
     pub fn probes(&self) -> &Probes {
         &self.shared.probes

@@ -41,6 +41,7 @@ impl Warnings {
         let mut machine = (self.machine)(max_memory(&control.state()));
         machine.extend(self.memory.as_deref().and_then(resident::warning));
         machine.extend(control.clock_warning());
+        machine.extend(control.leader_warnings());
         machine.extend(control.probes().dns_warning());
         machine.extend(base.engine().and_then(super::accounting::accounting_warning));
         [machine, certificate_warnings(), self.about_tls(base), settings, foreign.collect()].concat()

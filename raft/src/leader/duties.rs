@@ -1,15 +1,10 @@
 //! Collects the commands that the leader should propose, in order of urgency.
 
-use std::collections::BTreeSet;
-
-use ringhold_model::{
-    FeatureLevel, NodeId,
-    cluster::{Change, Command, Move},
-};
+use ringhold_model::cluster::{Change, Command, Move};
 
 use super::{
-    bursts::Bursts, countdowns::Countdowns, evacuation, facts::Facts, loss, plan, primaries, replicas,
-    silences::Silences,
+    bursts::Bursts, contact::Contact, countdowns::Countdowns, evacuation, facts::Facts, loss, plan, primaries,
+    replicas, silences::Silences,
 };
 
 /// The most range changes in one command. At about 30 bytes each, the command stays well below the 64 KiB limit of a
@@ -39,16 +34,18 @@ impl Duties {
     /// Returns the routine commands that are due. Each would change the current state, but may be stale by the time it
     /// is applied.
     pub fn due(&mut self, facts: &Facts<'_>) -> Vec<Command> {
-        self.due_after_restarts(facts, &BTreeSet::new())
+        self.due_with(facts, &Contact::default())
     }
 
-    /// Like [`Self::due`], while some restarted nodes have `returned` with their rows and wait to start (rule C10).
-    pub(crate) fn due_after_restarts(&mut self, facts: &Facts<'_>, returned: &BTreeSet<NodeId>) -> Vec<Command> {
-        let (mut commands, mut resets) = (loss::downs(facts), loss::resets(facts));
-        if facts.state.level >= FeatureLevel::LATE_MEMBERS {
-            commands.extend(loss::late_members(facts, returned));
-            resets.retain(|reset| !reset.members.iter().any(|member| returned.contains(&member.node)));
-        }
+    /// Returns the warnings about nodes that the leader treats specially.
+    pub(super) fn warnings(&self, facts: &Facts<'_>, contact: &Contact) -> Vec<String> {
+        contact.warnings(facts)
+    }
+
+    /// Like [`Self::due`], with the leader's other contacts with the nodes.
+    pub(crate) fn due_with(&mut self, facts: &Facts<'_>, contact: &Contact) -> Vec<Command> {
+        let (mut commands, resets) = (loss::downs(facts), loss::resets(facts, contact));
+        commands.extend(loss::late_members(facts, contact));
         commands.extend(batches(&resets, |restarts| Command::Reset { restarts }));
         commands.extend(batches(&replicas::cancellations(facts), |changes: Vec<Change>| Command::CancelPending {
             changes,

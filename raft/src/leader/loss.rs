@@ -1,13 +1,16 @@
 //! Removes nodes without a lease from their ranges, and resets ranges that have lost all members (rules L7, L9 and C6).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use ringhold_model::{
     NodeId,
     cluster::{Change, Command, NodeState, RangeRecord, Restart},
 };
 
-use super::facts::{Assignment, Facts, absence_timeout_ms};
+use super::{
+    contact::Contact,
+    facts::{Assignment, Facts},
+};
 
 /// Returns a `NodeDown` for each node that certainly holds no lease and is not just [away](Facts::is_away). The command
 /// is left out if it would change no range, which can happen because an in-sync member is never removed from a range
@@ -29,13 +32,12 @@ pub(super) fn downs(facts: &Facts<'_>) -> Vec<Command> {
 
 /// Returns a `NodeDown` for each node that has been absent for `reset_after_s` from a range whose other members include a
 /// restarted node that has `returned`, and none with a lease (rule C10).
-pub(super) fn late_members(facts: &Facts<'_>, returned: &BTreeSet<NodeId>) -> Vec<Command> {
-    let timeout_ms = absence_timeout_ms(facts.state, facts.state.settings.reset_after_s);
+pub(super) fn late_members(facts: &Facts<'_>, contact: &Contact) -> Vec<Command> {
+    let returned = &contact.returned;
     let incarnation = |id: &NodeId| Some((*id, facts.state.nodes.get(id)?.incarnation?));
     let is_late = |id: &&NodeId| {
         !returned.is_empty()
-&& !returned.contains(id)
-&& facts.leases.down_ms(**id).is_some_and(|down_ms| down_ms >= timeout_ms)
+&& contact.is_lost(facts, **id)
 && facts.state.ranges.iter().any(|record| would_change(record, **id, |other| returned.contains(&other)))
 // The ordinary `NodeDown` comes first, so that a range with a live member gets that one as its primary.
 && !facts.state.ranges.iter().any(|record| would_change(record, **id, |other| facts.leases.holds(other)))
@@ -68,13 +70,12 @@ fn would_change(record: &RangeRecord, down: NodeId, is_alive: impl Fn(NodeId) ->
     is_pending || (has && record.in_sync.iter().any(|member| member.node != down && is_alive(member.node)))
 }
 
-/// Returns the resets of the ranges whose members have all been without a lease for `reset_after_s` (rule C6). Each
+/// Returns the resets of the ranges whose members are all [lost](Contact::is_lost) (rule C6). Each
 /// range restarts empty on its first eligible planned node. If it has none, the ranges are spread over all eligible
 /// nodes.
-pub(super) fn resets(facts: &Facts<'_>) -> Vec<Restart> {
+pub(super) fn resets(facts: &Facts<'_>, contact: &Contact) -> Vec<Restart> {
     let eligible_nodes = facts.eligible_nodes();
-    let timeout_ms = absence_timeout_ms(facts.state, facts.state.settings.reset_after_s);
-    let is_down = |node: NodeId| facts.leases.down_ms(node).is_some_and(|ms| ms >= timeout_ms);
+    let is_down = |node: NodeId| contact.is_lost(facts, node);
     if !facts.leases.may_remove || eligible_nodes.is_empty() || !facts.state.nodes.keys().copied().any(is_down) {
         return Vec::new();
     }

@@ -19,13 +19,14 @@
 //! - A node that has been without a lease for only a short time is *away*. It stays a member until a primary has to
 //!   wait for it (rule L9).
 //! - A range is reset to empty only after all its members have been down for `reset_after_s` (rule C6), and none of them
-//!   has returned with its rows (rule C10).
+//!   has returned with its rows (rule C10). A member that still responds gets ten times as long.
 //! - In maintenance mode, no time limit applies to the absence of a node.
 //!
 //! Reading order: `facts` → `duties` → `loss` → `primaries` → `plan` → `replicas` → `evacuation` → `work`, `urgent` →
 //! `handovers`, `bursts` → `voters` → `members`.
 
 mod bursts;
+mod contact;
 mod countdowns;
 mod duties;
 mod evacuation;
@@ -44,6 +45,7 @@ mod urgent;
 mod voters;
 mod work;
 
+pub(crate) use contact::Contact;
 pub use duties::{Duties, urgent};
 pub use facts::Facts;
 pub use handovers::Handovers;

@@ -12,7 +12,7 @@ use ringhold_model::{
     wire,
 };
 
-use super::{Duties, Facts, Handovers, level};
+use super::{Contact, Duties, Facts, Handovers, level};
 use crate::{
     handle::ProposeError,
     leasing::{LeadershipId, now_ms},
@@ -62,6 +62,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 async fn propose_due(shared: &Shared, work: &mut Option<WorkState>, handovers: &mut Handovers) {
     let Some((lead, leases)) = shared.leases() else {
         (*work, *handovers) = (None, Handovers::default());
+        shared.diagnosis.record_leader_warnings(Vec::new());
         return;
     };
     let state = shared.view.state();
@@ -76,14 +77,15 @@ async fn propose_due(shared: &Shared, work: &mut Option<WorkState>, handovers: &
     let mut duties = std::mem::take(&mut work.duties);
     // Decide the commands on a blocking thread. Planning for a thousand nodes takes seconds, and the control thread
     // must keep sending heartbeats meanwhile.
-    let (seen, returned) = (Arc::clone(&state), shared.returns.awaited(&state));
+    let (seen, contact) = (Arc::clone(&state), Contact::of(shared, &state));
     let decided = tokio::task::spawn_blocking(move || {
-        let due =
-            duties.due_after_restarts(&Facts { state: &seen, leases: &leases, now_ms: now_ms(), may_plan }, &returned);
-        (duties, due, leases)
+        let facts = Facts { state: &seen, leases: &leases, now_ms: now_ms(), may_plan };
+        let (due, warnings) = (duties.due_with(&facts, &contact), duties.warnings(&facts, &contact));
+        (duties, due, warnings, leases)
     });
     // The task fails only if it panics, which the panic hook has reported. The duties then restart with fresh timers.
-    let Ok((duties, due, leases)) = decided.await else { return };
+    let Ok((duties, due, warnings, leases)) = decided.await else { return };
+    shared.diagnosis.record_leader_warnings(warnings);
     work.duties = duties;
     let facts = Facts { state: &state, leases: &leases, now_ms: now_ms(), may_plan };
     let due = handovers.admit(due, &facts, |node| shared.control_channel(node));

@@ -118,7 +118,7 @@ async fn do_duties(shared: Arc<Shared>) {
         let known = tenure.take().filter(|(of, _)| *of == lead);
         let (_, duties) = tenure.insert(known.unwrap_or_else(|| (lead, Duties::default())));
         let facts = Facts { state: &state, leases: &leases, now_ms: now_ms(), may_plan: true };
-        let due = duties.due_after_restarts(&facts, &shared.returns.awaited(&state));
+        let due = duties.due_with(&facts, &leader::Contact::of(&shared, &state));
         let due = handovers.admit(due, &facts, |node| shared.control_channel(node));
         futile.retain(|_, at_ms| now_ms() < *at_ms + FUTILE_PAUSE_MS);
         // Like the real leader, raise the feature level before the first plan opens the cluster to clients.

@@ -6,11 +6,12 @@ use ringhold_model::{
 };
 
 use super::world::{PLANNED, World, changes};
+use crate::leader::Contact;
 use crate::leader::loss::{downs, exclusions, resets};
 
 /// Returns the ranges that the leader would reset, each as `range:new primary`.
 fn due_resets(world: &World) -> Vec<String> {
-    let restarts = resets(&world.facts());
+    let restarts = resets(&world.facts(), &Contact::default());
     let of_now =
         |restart: &Restart| world.state.range(restart.range).is_some_and(|record| record.in_sync == restart.members);
     assert!(restarts.iter().all(of_now), "{restarts:?}");
@@ -129,7 +130,7 @@ fn a_new_leader_waits_for_the_leases_of_earlier_ones() {
     world.dies(3, 40_000);
     world.leases.may_remove = false;
     assert!(down(&world).is_empty());
-    assert!(resets(&world.facts()).is_empty());
+    assert!(resets(&world.facts(), &Contact::default()).is_empty());
 }
 
 #[test]
@@ -181,7 +182,7 @@ fn a_member_that_never_started_is_waited_for_as_long_as_the_leader_leads() {
     let mut world = World::of(3, "31>3");
     world.leases.nodes.remove(&NodeId(3));
     world.leases.led_ms = 29_000;
-    assert!(resets(&world.facts()).is_empty());
+    assert!(resets(&world.facts(), &Contact::default()).is_empty());
     world.leases.led_ms = 30_000;
     assert_eq!(due_resets(&world), ["0:1"]);
 }
@@ -217,8 +218,10 @@ fn a_late_member_is_removed_and_the_ranges_of_a_returned_one_are_not_reset() {
     let mut losses = |down_ms, returned: &[u64]| {
         world.dies(1, down_ms);
         world.dies(2, down_ms);
-        let due = crate::Duties::default()
-            .due_after_restarts(&world.facts(), &returned.iter().copied().map(NodeId).collect());
+        let due = crate::Duties::default().due_with(
+            &world.facts(),
+            &Contact { returned: returned.iter().copied().map(NodeId).collect(), ..Contact::default() },
+        );
         let describe = |command| match command {
             Command::NodeDown { node, alive, .. } => vec![format!("{node} leaves to {}", alive[0].0)],
             Command::Reset { restarts } => restarts.iter().map(|restart| format!("reset {}", restart.range)).collect(),
@@ -230,4 +233,20 @@ fn a_late_member_is_removed_and_the_ranges_of_a_returned_one_are_not_reset() {
     assert_eq!(losses(30_000, &[1]), ["2 leaves to 1", "reset 2"]);
     assert_eq!(losses(30_000, &[1, 2]), [""; 0]);
     assert_eq!(losses(30_000, &[]), ["reset 0", "reset 1", "reset 2"]);
+}
+
+#[test]
+fn a_range_waits_ten_times_as_long_for_a_member_that_responds() {
+    let resets_and_warnings = |down_ms, silent_ms| {
+        let mut world = World::of(3, "12>12");
+        world.dies(1, down_ms);
+        world.dies(2, down_ms);
+        let silences = [(NodeId(2), std::time::Duration::from_millis(silent_ms))].into();
+        let contact = Contact { silences, ..Contact::default() };
+        (resets(&world.facts(), &contact).len(), contact.warnings(&world.facts()).len())
+    };
+    assert_eq!(resets_and_warnings(30_000, 31_000), (1, 0));
+    assert_eq!(resets_and_warnings(299_999, 500), (0, 1));
+    assert_eq!(resets_and_warnings(100_000, 29_999), (0, 0), "an operator may be restarting it");
+    assert_eq!(resets_and_warnings(300_000, 500), (1, 1));
 }
