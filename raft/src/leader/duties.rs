@@ -3,8 +3,8 @@
 use ringhold_model::cluster::{Change, Command, Move};
 
 use super::{
-    bursts::Bursts, contact::Contact, countdowns::Countdowns, evacuation, facts::Facts, loss, plan, primaries,
-    replicas, silences::Silences,
+    bursts::Bursts, contact::Contact, countdowns::Countdowns, evacuation, facts::Facts, flapping::Flapping, loss, plan,
+    primaries, replicas, silences::Silences,
 };
 
 /// The most range changes in one command. At about 30 bytes each, the command stays well below the 64 KiB limit of a
@@ -28,6 +28,7 @@ pub struct Duties {
     silences: Silences,
     bursts: Bursts,
     countdowns: Countdowns,
+    flapping: Flapping,
 }
 
 impl Duties {
@@ -39,12 +40,14 @@ impl Duties {
 
     /// Returns the warnings about nodes that the leader treats specially.
     pub(super) fn warnings(&self, facts: &Facts<'_>, contact: &Contact) -> Vec<String> {
-        contact.warnings(facts)
+        [contact.warnings(facts), self.flapping.warnings()].concat()
     }
 
     /// Like [`Self::due`], with the leader's other contacts with the nodes.
     pub(crate) fn due_with(&mut self, facts: &Facts<'_>, contact: &Contact) -> Vec<Command> {
-        let (mut commands, resets) = (loss::downs(facts), loss::resets(facts, contact));
+        self.flapping.observe(facts);
+        let flapping = self.flapping.nodes();
+        let (mut commands, resets) = (loss::downs(facts, &flapping), loss::resets(facts, contact));
         commands.extend(loss::late_members(facts, contact));
         commands.extend(batches(&resets, |restarts| Command::Reset { restarts }));
         commands.extend(batches(&replicas::cancellations(facts), |changes: Vec<Change>| Command::CancelPending {
@@ -55,9 +58,10 @@ impl Duties {
             // Moves towards a new plan are not proposed together with it, but at a later check, once it is applied.
             Some(plan) => commands.push(plan),
             None => {
-                commands.extend(batches(&replicas::additions(facts), |moves| Command::AddPending { moves }));
-                let balancing_handovers: Vec<Move> =
-                    self.bursts.admit(primaries::balancing_handovers(facts), facts.now_ms);
+                commands.extend(batches(&replicas::additions(facts, &flapping), |moves| Command::AddPending { moves }));
+                let mut wanted = primaries::balancing_handovers(facts);
+                wanted.retain(|step| !flapping.contains(&step.to));
+                let balancing_handovers: Vec<Move> = self.bursts.admit(wanted, facts.now_ms);
                 commands.extend(batches(&balancing_handovers, |moves| Command::Handover { moves }));
             }
         }

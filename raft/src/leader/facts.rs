@@ -1,5 +1,7 @@
 //! The input of the leader's decisions.
 
+use std::collections::BTreeSet;
+
 use ringhold_model::{
     NodeId, RangeId,
     cluster::{ClusterState, NodeState, RangeRecord},
@@ -73,17 +75,27 @@ impl<'a> Facts<'a> {
         if !self.leases.nodes.get(&node).is_some_and(|standing| standing.is_cut_off) {
             return false;
         }
-        // Excluding the cut-off node leaves its shared ranges to the other lease holders, so they must really be alive.
-        // They could have died together with the replicas that look lost, with leases that have not expired yet. So a
-        // replica counts as lost only if every holder has renewed its lease since that replica's lease ended.
-        let holders = self.leases.nodes.values().filter(|standing| standing.holds);
-        let unheard_ms = holders.map(|standing| standing.since_ms).max().unwrap_or_default();
-        let is_lost = |other: NodeId| self.leases.down_ms(other).is_some_and(|down_ms| down_ms >= unheard_ms);
+
         let needs_it = |record: &RangeRecord| {
             let mut members = record.in_sync.iter().map(|member| member.node);
-            members.clone().any(|member| member == node) && members.all(|member| member == node || is_lost(member))
+            members.clone().any(|member| member == node)
+                && members.all(|member| member == node || self.is_outlived(member))
         };
         self.state.ranges.iter().any(needs_it)
+    }
+
+    /// Returns whether every lease holder has renewed its lease since that of `node` ended. Until then, they could have died
+    /// together with it, so no range should be left to them without need.
+    pub(super) fn is_outlived(&self, node: NodeId) -> bool {
+        let mut holders = self.leases.nodes.values().filter(|standing| standing.holds);
+        self.leases.down_ms(node).is_some_and(|down_ms| holders.all(|standing| standing.since_ms <= down_ms))
+    }
+
+    /// Returns whether the range has enough replicas for a write that are alive, not stopping, and not on `nodes`.
+    pub(super) fn can_do_without(&self, record: &RangeRecord, nodes: &BTreeSet<NodeId>) -> bool {
+        let others =
+            record.in_sync.iter().filter(|member| self.leases.stays(member.node) && !nodes.contains(&member.node));
+        others.count() >= usize::from(self.state.settings.min_in_sync)
     }
 
     /// Counts the range's in-sync replicas whose nodes hold a lease.

@@ -1,6 +1,7 @@
 //! Tests of the leader's duties: a table for each duty, and property tests of all of them against the state machine.
 
 mod evacuation;
+mod flapping;
 mod handovers;
 mod loss;
 mod maintenance;

@@ -14,7 +14,7 @@ fn missing_owners_are_added_one_at_a_time() {
         ("never assigned", World::of(3, "12>"), &[]),
     ];
     for (name, world, expected) in table {
-        assert_eq!(steps(&additions(&world.facts())), expected, "{name}");
+        assert_eq!(steps(&additions(&world.facts(), &[].into())), expected, "{name}");
     }
 }
 
@@ -33,7 +33,7 @@ fn only_nodes_that_live_stay_and_are_reached_are_added() {
     for (name, change, expected) in table {
         let mut world = World::of(3, "123>1");
         change(&mut world);
-        assert_eq!(steps(&additions(&world.facts())), expected, "{name}");
+        assert_eq!(steps(&additions(&world.facts(), &[].into())), expected, "{name}");
     }
 }
 
@@ -42,31 +42,31 @@ fn a_range_gets_no_new_replica_while_a_member_is_away() {
     let mut world = World::of(4, "13>12 14>13");
     world.keeps_members();
     world.dies(2, 29_999);
-    assert_eq!(steps(&additions(&world.facts())), ["1:4"]);
+    assert_eq!(steps(&additions(&world.facts(), &[].into())), ["1:4"]);
     world.dies(2, 30_000);
-    assert_eq!(steps(&additions(&world.facts())), ["0:3", "1:4"]);
+    assert_eq!(steps(&additions(&world.facts(), &[].into())), ["0:3", "1:4"]);
 }
 
 #[test]
 fn paused_moves_still_restore_what_is_lost() {
     let mut world = World::of(4, "13>12 12>1 34>12");
     world.state.settings.moves_paused = true;
-    assert_eq!(steps(&additions(&world.facts())), ["1:2"]);
+    assert_eq!(steps(&additions(&world.facts(), &[].into())), ["1:2"]);
     world.dies(2, 0);
-    assert_eq!(steps(&additions(&world.facts())), ["0:3", "2:3"], "one living copy each; 2 cannot come");
+    assert_eq!(steps(&additions(&world.facts(), &[].into())), ["0:3", "2:3"], "one living copy each; 2 cannot come");
     let mut alone = World::of(1, "12>1");
     alone.state.settings.moves_paused = true;
-    assert!(additions(&alone.facts()).is_empty(), "as many copies as there are nodes");
+    assert!(additions(&alone.facts(), &[].into()).is_empty(), "as many copies as there are nodes");
 }
 
 #[test]
 fn the_number_of_pending_replicas_is_limited() {
     let world = World::of(4, &"12>1 ".repeat(100));
-    assert_eq!(additions(&world.facts()).len(), 64, "a node");
+    assert_eq!(additions(&world.facts(), &[].into()).len(), 64, "a node");
     let world = World::of(4, &"12>1 13>1 14>1 ".repeat(60));
-    assert_eq!(additions(&world.facts()).len(), 128, "all");
+    assert_eq!(additions(&world.facts(), &[].into()).len(), 128, "all");
     let world = World::of(4, &("12>1+2 ".repeat(60) + &"12>1 13>1 ".repeat(60)));
-    assert_eq!(additions(&world.facts()).len(), 4 + 60, "those under way count");
+    assert_eq!(additions(&world.facts(), &[].into()).len(), 4 + 60, "those under way count");
 }
 
 #[test]

@@ -1,0 +1,92 @@
+//! Sets aside a node that loses its lease again and again, because every lapse pauses the writes to its ranges (decision 45).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ringhold_model::{Incarnation, NodeId};
+
+use super::facts::Facts;
+use crate::lease::Standing;
+
+/// The number of lapses that cost no extra wait.
+const FREE_LAPSES: u64 = 2;
+
+/// Each further lapse adds this many milliseconds to the time for which the node must be steady, up to the maximum.
+const STEADY_STEP_MS: u64 = 10_000;
+const STEADY_MAX_MS: u64 = 30_000;
+
+/// The lapses of a node are forgotten once it has had none for this many milliseconds.
+const MEMORY_MS: u64 = 60_000;
+
+/// The longest time for which a node is set aside even if it never becomes steady, because its ranges lack a replica.
+/// It then keeps them for as long again.
+const ASIDE_MAX_MS: u64 = 120_000;
+
+/// The recent lapses that one leader has seen.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Flapping(BTreeMap<NodeId, Lapses>);
+
+#[derive(Clone, Debug, Default)]
+struct Lapses {
+    count: u64,
+    last_ms: u64,
+    /// The incarnation that serves and has not announced a stop, and the time since which it does.
+    steady: Option<(Incarnation, u64)>,
+    aside_since_ms: Option<u64>,
+    exempt_until_ms: u64,
+}
+
+impl Flapping {
+    /// Counts the lapses since the last call. Those in maintenance mode are expected, and the mode ends every wait.
+    pub(super) fn observe(&mut self, facts: &Facts<'_>) {
+        self.0.retain(|node, _| facts.state.maintenance.is_none() && facts.leases.nodes.contains_key(node));
+        for (node, standing) in &facts.leases.nodes {
+            self.0.entry(*node).or_default().observe(standing, facts.now_ms);
+        }
+    }
+
+    /// Returns the nodes that are set aside. There are none if most nodes flap, because the cause is then not theirs.
+    pub(super) fn nodes(&self) -> BTreeSet<NodeId> {
+        let aside = self.0.iter().filter(|(_, lapses)| lapses.aside_since_ms.is_some());
+        let aside: BTreeSet<_> = aside.map(|(node, _)| *node).collect();
+        let others = self.0.values().filter(|lapses| lapses.aside_since_ms.is_none() && lapses.steady.is_some());
+        if aside.len() <= others.count() { aside } else { BTreeSet::new() }
+    }
+
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let warning = |node| {
+            format!(
+                "node {node} keeps losing its lease, so it gets its ranges back only after it has been steady for up to {} s; check \
+             its network and its machine, or `ringhold cluster drain {node}`",
+                STEADY_MAX_MS / 1_000
+            )
+        };
+        self.nodes().into_iter().map(warning).collect()
+    }
+}
+
+impl Lapses {
+    fn observe(&mut self, standing: &Standing, now_ms: u64) {
+        if self.aside_since_ms.take_if(|since_ms| now_ms >= *since_ms + ASIDE_MAX_MS).is_some() {
+            self.exempt_until_ms = now_ms + ASIDE_MAX_MS;
+        }
+        // A node that stays down is not flapping.
+        self.aside_since_ms.take_if(|_| now_ms >= self.last_ms + MEMORY_MS);
+        if standing.is_stopping {
+            self.steady = None;
+            return;
+        }
+        if self.steady.take_if(|(incarnation, _)| !standing.may_hold || *incarnation != standing.incarnation).is_some()
+        {
+            self.count = if now_ms < self.last_ms + MEMORY_MS { self.count + 1 } else { 1 };
+            self.last_ms = now_ms;
+            if self.count > FREE_LAPSES && now_ms >= self.exempt_until_ms {
+                self.aside_since_ms.get_or_insert(now_ms);
+            }
+        }
+        if standing.holds {
+            let (_, since_ms) = *self.steady.get_or_insert((standing.incarnation, now_ms));
+            let needed_ms = (self.count.saturating_sub(FREE_LAPSES) * STEADY_STEP_MS).min(STEADY_MAX_MS);
+            self.aside_since_ms.take_if(|_| now_ms >= since_ms + needed_ms);
+        }
+    }
+}

@@ -1,0 +1,96 @@
+//! Tests of the wait of a node that keeps losing its lease.
+
+use ringhold_model::cluster::Command;
+
+use super::world::World;
+use crate::Duties;
+
+/// A cluster in which node 3 lacks one replica, and should be the primary of another range.
+struct Watched {
+    world: World,
+    duties: Duties,
+}
+
+impl Watched {
+    fn new() -> Self {
+        let mut watched = Self { world: World::of(3, "13>1 31>13"), duties: Duties::default() };
+        watched.world.keeps_members();
+        assert_eq!(watched.after(0), BACK);
+        watched
+    }
+
+    /// Lets time pass, and returns the kinds of the commands that are due then.
+    fn after(&mut self, ms: u64) -> Vec<&'static str> {
+        self.world.now_ms += ms;
+        let kind = |command| match command {
+            Command::AddPending { .. } => "fill",
+            Command::Handover { .. } => "handover",
+            Command::NodeDown { .. } => "down",
+            other => panic!("{other:?}"),
+        };
+        self.duties.due(&self.world.facts()).into_iter().map(kind).collect()
+    }
+
+    /// Takes a node's lease for 2.5 of 5 seconds. Returns the commands during the lapse and after it.
+    fn lapse(&mut self, node: u64, is_planned: bool) -> [Vec<&'static str>; 2] {
+        let before = self.world.standing(node).clone();
+        self.world.dies(node, 100);
+        self.world.standing(node).is_stopping = is_planned;
+        let during = self.after(2_500);
+        *self.world.standing(node) = before;
+        [during, self.after(2_500)]
+    }
+
+    fn with_lapses(count: usize) -> Self {
+        let mut watched = Self::new();
+        (0..count).for_each(|_| drop(watched.lapse(3, false)));
+        watched
+    }
+}
+
+const BACK: &[&str] = &["fill", "handover"];
+const NOTHING: &[&str] = &[];
+
+#[test]
+fn the_third_lapse_sets_a_node_aside_until_it_is_steady() {
+    let mut watched = Watched::with_lapses(1);
+    assert_eq!(watched.lapse(3, false), [NOTHING, BACK]);
+    assert_eq!(watched.lapse(3, false), [&["down"], NOTHING]);
+    assert_eq!(watched.after(9_999), NOTHING);
+    assert_eq!(watched.after(1), BACK);
+    watched.after(60_000);
+    assert_eq!(watched.lapse(3, false), [NOTHING, BACK], "old lapses are forgotten");
+}
+
+#[test]
+fn planned_restarts_cost_no_wait_but_a_crash_loop_does() {
+    let mut watched = Watched::new();
+    (0..5).for_each(|_| assert_eq!(watched.lapse(3, true), [NOTHING, BACK]));
+    for expected in [BACK, BACK, NOTHING] {
+        watched.world.standing(3).incarnation.0 += 1;
+        assert_eq!(watched.after(1_000), expected);
+    }
+}
+
+#[test]
+fn a_range_that_refuses_writes_gets_the_node_at_once() {
+    let mut watched = Watched::with_lapses(3);
+    watched.world.state.settings.min_in_sync = 2;
+    assert_eq!(watched.lapse(3, false), [NOTHING, &["fill"]]);
+}
+
+#[test]
+fn a_node_that_never_becomes_steady_is_filled_after_two_minutes() {
+    let mut watched = Watched::with_lapses(3 + 23);
+    assert_eq!(watched.after(2_499), NOTHING);
+    assert_eq!(watched.after(1), BACK);
+    (0..24).for_each(|_| assert_eq!(watched.lapse(3, false), [NOTHING, BACK]));
+    assert_eq!(watched.lapse(3, false), [&["down"], NOTHING]);
+}
+
+#[test]
+fn nobody_is_set_aside_while_most_nodes_flap() {
+    let mut watched = Watched::with_lapses(5);
+    (0..2).for_each(|_| assert_eq!(watched.lapse(2, false)[1], NOTHING));
+    assert_eq!(watched.lapse(2, false)[1], BACK);
+}
