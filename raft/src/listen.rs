@@ -5,7 +5,8 @@ use std::{io, net::TcpListener as StdListener, sync::Arc, time::Duration};
 
 use ringhold_model::wire::Channel;
 use ringhold_rpc::{
-    Deadline, Hello, Refusal, ServeLimits, Service, Welcome, accept_hello, for_role, serve_connection,
+    Deadline, Hello, Refusal, ServeLimits, Service, Welcome, accept_hello, configure_socket, for_role,
+    serve_connection,
     tls::{Peer, Role, Tls, greet},
 };
 use tokio::{
@@ -68,7 +69,7 @@ pub(crate) async fn serve(
 }
 
 async fn connection(stream: TcpStream, shared: &Arc<Shared>, sink: Sink, tls: Option<Arc<Tls>>) -> io::Result<()> {
-    stream.set_nodelay(true)?;
+    configure_socket(&stream)?;
     let deadline = Deadline::after(HELLO_MAX);
     let introduced = async {
         let (stream, peer) = timeout_at(deadline.instant(), greet(stream, tls.as_deref())).await??;

@@ -37,6 +37,8 @@ struct WaitingCall {
     is_sent: bool,
     /// Whether the peer has reported that the call waits for its turn or is expensive.
     is_delayed: bool,
+    /// Whether the request may be shed while it waits for a full link.
+    may_shed: bool,
 }
 
 impl WaitingCall {
@@ -116,6 +118,7 @@ impl Calls {
             waker: None,
             is_sent: false,
             is_delayed: false,
+            may_shed: false,
         });
         let index = match self.free {
             Some(index) => {
@@ -133,6 +136,15 @@ impl Calls {
         id_of(self.entries[index as usize].generation, index)
     }
 
+    pub(crate) fn allow_shedding(&mut self, id: u64) {
+        self.waiting_mut(id).into_iter().for_each(|waiting| waiting.may_shed = true);
+    }
+
+    /// Returns a call's deadline and whether it may be shed, or `None` if it was cancelled or has already failed.
+    pub(crate) fn terms(&mut self, id: u64) -> Option<(Deadline, bool)> {
+        self.waiting_mut(id).map(|waiting| (waiting.deadline, waiting.may_shed))
+    }
+
     /// Marks a call as sent. Returns its deadline, or `None` if it was cancelled or has already failed.
     pub(crate) fn mark_sent(&mut self, id: u64) -> Option<Deadline> {
         let waiting = self.waiting_mut(id)?;
@@ -146,6 +158,12 @@ impl Calls {
     /// longer waiting.
     pub(crate) fn finish(&mut self, id: u64, outcome: Outcome) -> Option<Waker> {
         self.responses += 1;
+        self.settle(id, outcome)
+    }
+
+    /// Like [`Self::finish`], for an outcome that need not come from the peer.
+    #[inline]
+    pub(crate) fn settle(&mut self, id: u64, outcome: Outcome) -> Option<Waker> {
         self.waiting_mut(id)?;
         let Slot::Waiting(waiting) = mem::replace(&mut self.entries[index_of(id)].slot, Slot::Finished(outcome)) else {
             return None;

@@ -19,13 +19,15 @@ use crate::{
     frame::{self, PROBE, RequestHead},
     link::{End, Link, LinkStatus},
     pipe::{Pipe, ReadOutcome},
+    shedding::Shedding,
     silence::{Silence, Verdict},
     transport::Stream,
 };
 
-/// The limit on unsent bytes in the send buffer. Further requests stay queued in the [`Link`], so they are known to be
-/// unsent if the connection breaks.
-const UNSENT_BYTES_MAX: usize = 1 << 20;
+/// The limit on unsent bytes in the send buffer. Further requests stay queued in the [`Link`], where they can expire or be
+/// shed, and are known to be unsent if the connection breaks.
+const UNSENT_BYTES_MAX: usize = 16 << 10;
+
 /// The batch size, in bytes, at which queued requests are sent without waiting for more.
 const GATHER_BYTES: usize = 16 << 10;
 /// The call id of a liveness probe. No real call has this id.
@@ -79,7 +81,7 @@ async fn until_closed(link: &Link) {
     let mut alarm = Alarm::new(Instant::now() + link.options.connect_timeout);
     poll_fn(|cx| {
         loop {
-            let status = link.poll_status(cx, None);
+            let status = link.poll_status(cx);
             if status.is_closed {
                 return Poll::Ready(());
             }
@@ -97,6 +99,7 @@ struct Connection<'a, S> {
     link: &'a Link,
     pipe: Pipe<S>,
     silence: Silence,
+    shedding: Shedding,
     alarm: Alarm,
     is_draining: bool,
     was_heard: bool,
@@ -114,6 +117,7 @@ impl<'a, S: Stream> Connection<'a, S> {
             pipe: Pipe::new(stream),
             alarm: Alarm::new(silence.next_check()),
             silence,
+            shedding: Shedding::new(Instant::now()),
             is_draining: false,
             was_heard: false,
             has_yielded: false,
@@ -151,14 +155,18 @@ impl<'a, S: Stream> Connection<'a, S> {
 
     fn step(&mut self, cx: &mut Context<'_>) -> io::Result<Step> {
         let may_take = !self.is_draining && self.pipe.unsent() < UNSENT_BYTES_MAX;
-        let status = self.link.poll_status(cx, may_take.then_some(self.pipe.outbox_and_splices()));
+        let outbox = may_take.then_some(self.pipe.outbox_and_splices());
+        let status = self.link.poll_requests(cx, outbox, &mut self.shedding, &mut self.wakers);
         if status.is_closed {
             return Err(io::Error::other("the caller was closed"));
         }
         if let Some(now) = status.dequeued_at {
             self.silence.sent(now);
         }
-        let has_capacity_again = self.write(cx)? && !may_take;
+        let has_capacity_again = self.write(cx)? && status.has_queued;
+        if has_capacity_again {
+            self.shedding.note_progress(Instant::now());
+        }
         if let Poll::Ready(moved) = self.pipe.poll_read(cx)? {
             self.handle_read(moved)?;
             return Ok(Step::Again);

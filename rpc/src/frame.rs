@@ -7,8 +7,7 @@
 //!                                                      │ 3 delayed
 //! ```
 //!
-//! - A request with timeout 0 is not executed. A sender uses that to void a cancelled request that is already in its
-//!   buffer.
+//! - A request with timeout 0 is not executed.
 //! - If such a request has the id of a long-running call, it cancels that call. A peer that cannot cancel calls rejects
 //!   it like any expired request.
 //! - Method 0 is a liveness probe, which gets an empty response at once.

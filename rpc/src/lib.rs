@@ -15,8 +15,9 @@
 //!   whether a failed call may have been executed.
 //! - The meaning of each call is defined elsewhere, in `ringhold_model::wire`.
 //!
-//! Reading order: `deadline` → `error` → `frame` → `hello` → `transport` → `caller` → `link` → `connection` → `pool` →
-//! `serve` → `opening` → `session` → `later` → `listen` → `tls` → `trace` → `memory` → `fair`.
+//! Reading order: `deadline` → `error` → `frame` → `hello` → `names` → `transport` → `caller` → `link` → `shedding` →
+//! `connection` → `pool` → `probes` → `serve` → `opening` → `session` → `later` → `listen` → `tls` → `trace` →
+//! `memory` → `fair`.
 
 mod alarm;
 mod backoff;
@@ -43,6 +44,7 @@ mod pool;
 mod probes;
 mod serve;
 mod session;
+mod shedding;
 mod silence;
 mod splice;
 mod ticks;
@@ -67,6 +69,7 @@ pub use probes::Probes;
 pub use serve::{
     Call, Handled, LaterReply, ReplyBuffer, ServeLimits, Service, for_role, not_for_routers, serve_connection,
 };
+pub use shedding::SMALL_REQUEST_BYTES;
 pub use splice::Splices;
 pub use ticks::Ticks;
-pub use transport::{BoxedStream, Connector, Stream, TcpConnector};
+pub use transport::{BoxedStream, Connector, Stream, TcpConnector, configure_socket};

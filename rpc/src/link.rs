@@ -1,8 +1,9 @@
 //! The state that callers share with their connection's task: the pending calls, the queue of requests to send, and the
 //! connection's phase. Every method is short, and holds the lock without awaiting.
 //!
-//! Reading order: `state` → this file → `response_rate`.
+//! Reading order: `state` → `queue` → this file → `response_rate`.
 
+mod queue;
 mod response_rate;
 mod state;
 
@@ -19,7 +20,10 @@ use ringhold_model::wire::{self, Fault, Method, WireError};
 use tokio::time::Instant;
 use tokio_util::task::TaskTracker;
 
-use self::state::{Phase, State, closed};
+use self::{
+    queue::Outbox,
+    state::{Phase, State, closed},
+};
 use crate::{
     caller::CallerOptions,
     calls::{CallEvent, Outcome},
@@ -29,6 +33,7 @@ use crate::{
     frame::{self, FrameError, Status},
     hello::Welcome,
     pipe::Pipe,
+    shedding::Shedding,
     splice::Splices,
     transport::{Connector, Stream},
 };
@@ -59,6 +64,8 @@ pub(crate) struct LinkStatus {
     pub(crate) earliest: Option<Instant>,
     /// The instant at which queued requests were moved to the send buffer, if any were.
     pub(crate) dequeued_at: Option<Instant>,
+    /// Whether requests remain in the queue.
+    pub(crate) has_queued: bool,
 }
 
 /// The result of delivering the responses that have arrived.
@@ -94,7 +101,7 @@ impl Link {
     /// Returns the number and the total size of the requests that the connection's task has not picked up yet.
     pub(crate) fn queued(&self) -> (usize, usize) {
         let state = self.state.lock();
-        (state.queued.len(), state.queued_bytes())
+        (state.queue.len(), state.queue.bytes())
     }
 
     /// Queues a call whose body `write` appends. It wakes the connection's task, or spawns one if there is none.
@@ -121,22 +128,38 @@ impl Link {
         Ok(PendingCall { link: Arc::clone(link), id, method, is_finished: false })
     }
 
-    /// Registers the waker of the connection's task, and returns the link's state. If `outbox` is given, the queued
-    /// requests are moved into it.
-    pub(crate) fn poll_status(&self, cx: &Context<'_>, outbox: Option<(&mut Vec<u8>, &mut Splices)>) -> LinkStatus {
+    /// Registers the waker of the connection's task, and returns the link's state.
+    pub(crate) fn poll_status(&self, cx: &Context<'_>) -> LinkStatus {
+        status(&mut self.state.lock(), cx, None)
+    }
+
+    /// Like [`Self::poll_status`], for an open connection. If it has room, requests are moved into its `outbox`.
+    pub(crate) fn poll_requests(
+        &self,
+        cx: &Context<'_>,
+        outbox: Option<Outbox<'_>>,
+        shedding: &mut Shedding,
+        wakers: &mut Vec<Waker>,
+    ) -> LinkStatus {
         let mut state = self.state.lock();
-        match &mut state.task {
-            Some(task) => task.clone_from(cx.waker()),
-            None => state.task = Some(cx.waker().clone()),
+        let State { queue, calls, .. } = &mut *state;
+        let dequeued_at = outbox.and_then(|outbox| queue.take(outbox, calls, shedding, wakers));
+        let status = status(&mut state, cx, dequeued_at);
+        if status.has_queued {
+            state.queue.note_waiting();
         }
-        let dequeued_at = outbox.and_then(|outbox| state.take_queued(outbox));
-        LinkStatus { is_closed: matches!(state.phase, Phase::Closed), earliest: state.earliest, dequeued_at }
+        drop(state);
+        if !wakers.is_empty() {
+            wake(wakers);
+        }
+        status
     }
 
     /// Fails the calls whose deadline has passed, and notifies the callers of slow calls.
     pub(crate) fn expire(&self, now: Instant) {
         let mut wakers = Vec::new();
         let mut state = self.state.lock();
+        state.queue.note_ended_call();
         state.calls.notify_slow(now, &mut wakers);
         state.earliest = state.calls.finish_where(&mut wakers, |deadline, is_sent| {
             (deadline.instant() <= now).then(|| match is_sent {
@@ -275,6 +298,12 @@ impl PendingCall {
         self.link.state.lock().calls.is_delayed(self.id)
     }
 
+    /// Lets the call fail with `Overloaded` if its request waits too long for a full link. That is only for a client's
+    /// request of which nothing has been executed.
+    pub fn allow_shedding(&self) {
+        self.link.state.lock().calls.allow_shedding(self.id);
+    }
+
     /// Polls the call. It becomes ready when the call finishes, and once before that if the call becomes slow.
     pub fn poll_progress(&mut self, cx: &mut Context<'_>) -> Poll<Progress> {
         let mut old = None;
@@ -321,6 +350,16 @@ impl Drop for PendingCall {
             }
         }
     }
+}
+
+#[inline]
+fn status(state: &mut State, cx: &Context<'_>, dequeued_at: Option<Instant>) -> LinkStatus {
+    match &mut state.task {
+        Some(task) => task.clone_from(cx.waker()),
+        None => state.task = Some(cx.waker().clone()),
+    }
+    let (is_closed, has_queued) = (matches!(state.phase, Phase::Closed), state.queue.len() > 0);
+    LinkStatus { is_closed, earliest: state.earliest, dequeued_at, has_queued }
 }
 
 fn wake(wakers: &mut Vec<Waker>) {

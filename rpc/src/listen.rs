@@ -10,7 +10,7 @@ use crate::{
     deadline::Deadline,
     hello::{Hello, Refusal, Welcome, accept_hello},
     serve::{ServeLimits, Service, serve_connection},
-    transport::BoxedStream,
+    transport::{BoxedStream, configure_socket},
 };
 
 /// The pause after a failed accept, which usually means that file descriptors have run out. It keeps the loop from
@@ -31,7 +31,7 @@ impl Listener for TcpListener {
     fn accept(&mut self) -> BoxFuture<'_, io::Result<BoxedStream>> {
         Box::pin(async move {
             let (stream, _) = TcpListener::accept(self).await?;
-            stream.set_nodelay(true)?;
+            configure_socket(&stream)?;
             Ok(Box::new(stream) as BoxedStream)
         })
     }

@@ -21,6 +21,11 @@ pub trait Service: Send + Sync + 'static {
     /// Previews a batch of calls before the first is handled, so that the service can prefetch their data together. It
     /// is only a hint: a call may be previewed twice, or never be handled.
     fn prefetch(&self, _calls: &mut dyn Iterator<Item = (Method, &[u8])>) {}
+
+    /// Returns whether a call may fail with `Overloaded` if it has waited too long because earlier responses fill the link.
+    fn may_shed(&self, _method: Method, _body: &[u8]) -> bool {
+        false
+    }
 }
 
 /// One incoming call.
@@ -102,6 +107,10 @@ impl Service for ForRouters {
     fn prefetch(&self, calls: &mut dyn Iterator<Item = (Method, &[u8])>) {
         self.0.prefetch(calls);
     }
+
+    fn may_shed(&self, method: Method, body: &[u8]) -> bool {
+        self.0.may_shed(method, body)
+    }
 }
 
 /// The buffer for a response's body. It appends directly to the connection's send buffer.
@@ -178,8 +187,8 @@ pub struct ServeLimits {
     /// The most deferred responses that may be pending. Further deferred calls fail with `Overloaded`. If such a call
     /// [may already have changed data](Method::writes_at_once), it fails with `Unknown` instead.
     pub in_flight_max: usize,
-    /// The most bytes of responses that may wait to be sent. Above that, no more requests are read, which applies
-    /// backpressure.
+    /// The most bytes of responses that may wait to be sent. As many bytes of requests may wait for them. Above
+    /// that, no more requests are read, which applies backpressure.
     pub reply_bytes_max: usize,
     /// The time after which the connection is closed if the peer reads none of the waiting responses.
     pub write_stall_max: Duration,

@@ -1,6 +1,7 @@
 //! The task that owns a served connection. It reads requests, passes them to the service, and writes the responses.
 
 use std::{
+    collections::VecDeque,
     future::poll_fn,
     io,
     pin::{Pin, pin},
@@ -25,6 +26,7 @@ use crate::{
     later::DeferredResponses,
     pipe::{Pipe, ReadOutcome},
     serve::{Call, Handled, ReplyBuffer, ServeLimits, Service},
+    shedding::Shedding,
     trace::TraceContext,
     transport::Stream,
 };
@@ -34,15 +36,25 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The longest delay that is assumed between a timer's deadline and its firing, even on a busy thread.
 const TIMERS_LATE_MAX: Duration = Duration::from_millis(100);
 
+/// While the link is full, a request waits until fewer bytes of responses than this are unsent.
+const BLOCKED_BYTES_MAX: usize = 64 << 10;
+
+/// A request, and the instant at which it was read. Its timeout counts from then.
+type Request = (RequestHead, Bytes, Instant);
+
 pub(crate) struct Session<S> {
     pipe: Pipe<S>,
     hello: Hello,
     service: Arc<dyn Service>,
     limits: ServeLimits,
     deferred: DeferredResponses,
+    /// The requests that wait because earlier responses fill the link. In the socket's buffer, their age would be unknown.
+    waiting: VecDeque<Request>,
+    waiting_bytes: usize,
+    shedding: Shedding,
     alarm: Alarm,
     next_check: Instant,
-    /// The instant of the last read. The timeouts of the requests in the inbox count from it.
+    /// The instant of the last read.
     received_at: Instant,
     /// The instant since which the peer has read none of the waiting responses.
     stalled_since: Option<Instant>,
@@ -59,6 +71,9 @@ impl<S: Stream> Session<S> {
             service,
             limits,
             deferred: DeferredResponses::default(),
+            waiting: VecDeque::new(),
+            waiting_bytes: 0,
+            shedding: Shedding::new(now),
             alarm: Alarm::new(now + CHECK_INTERVAL),
             next_check: now + CHECK_INTERVAL,
             received_at: now,
@@ -106,11 +121,10 @@ impl<S: Stream> Session<S> {
         let was_full = self.is_full();
         self.write(cx)?;
         if was_full && !self.is_full() {
-            // Backpressure may have left complete requests in the inbox.
-            self.handle_arrived()?;
             return Ok(Step::Again);
         }
-        if !self.is_full()
+        let has_resumed = !self.waiting.is_empty() && self.resume_waiting()?;
+        if self.waiting_bytes <= self.limits.reply_bytes_max
             && let Poll::Ready(moved) = self.pipe.poll_read(cx)?
         {
             if moved == ReadOutcome::Ended {
@@ -120,7 +134,7 @@ impl<S: Stream> Session<S> {
             self.handle_arrived()?;
             return Ok(Step::Again);
         }
-        self.check_timers(cx)
+        if has_resumed { Ok(Step::Again) } else { self.check_timers(cx) }
     }
 
     /// Returns whether so many response bytes are unsent that no more requests may be handled.
@@ -128,8 +142,35 @@ impl<S: Stream> Session<S> {
         self.pipe.unsent() > self.limits.reply_bytes_max
     }
 
+    /// Returns whether the send buffer has room for the response to another request.
+    const fn has_room(&self) -> bool {
+        !self.is_full() && (self.stalled_since.is_none() || self.pipe.unsent() < BLOCKED_BYTES_MAX)
+    }
+
+    /// Handles or sheds waiting requests until the link is busy again. Returns whether there was room for any.
+    #[cold]
+    fn resume_waiting(&mut self) -> io::Result<bool> {
+        let (now, before) = (Instant::now(), self.waiting.len());
+        while self.pipe.unsent() <= BLOCKED_BYTES_MAX.min(self.limits.reply_bytes_max)
+            && let Some((head, body, since)) = self.waiting.pop_front()
+        {
+            self.waiting_bytes -= size_of::<Request>() + body.len();
+            let is_late = head.timeout_ms > 0 && self.shedding.is_too_late(since, deadline_of(head, since), false, now);
+            if is_late && Method::from_u8(head.method).is_some_and(|method| self.service.may_shed(method, &body)) {
+                self.shedding.note_shed(now);
+                self.fail(head.id, &Fault::Overloaded)?;
+            } else {
+                self.handle((head, body, since), now)?;
+            }
+        }
+        Ok(self.waiting.len() < before)
+    }
+
     fn write(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
         let moved = self.pipe.poll_write(cx)?;
+        if moved > 0 && !self.waiting.is_empty() {
+            self.shedding.note_progress(Instant::now());
+        }
         if self.pipe.unsent() == 0 {
             self.stalled_since = None;
         } else if moved > 0 || self.stalled_since.is_none() {
@@ -151,7 +192,7 @@ impl<S: Stream> Session<S> {
         Ok(())
     }
 
-    /// Handles the complete requests in the inbox, until the send buffer is full.
+    /// Handles the complete requests in the inbox, or lets them wait if the link is full.
     fn handle_arrived(&mut self) -> io::Result<()> {
         let now = Instant::now();
         // Deadlines are checked here too, because a connection that always has data to read never polls its timer.
@@ -161,22 +202,27 @@ impl<S: Stream> Session<S> {
         if frame::peek_requests(self.pipe.inbox()).nth(1).is_some() {
             self.service.prefetch(&mut frame::peek_requests(self.pipe.inbox()));
         }
-        while !self.is_full() {
-            let Some(payload) = self.pipe.next_payload().map_err(protocol_error)? else { break };
+        while let Some(payload) = self.pipe.next_payload().map_err(protocol_error)? {
             let (head, body) = frame::split_request(payload).map_err(protocol_error)?;
-            self.handle(head, body, now)?;
+            if self.waiting.is_empty() && self.has_room() {
+                self.handle((head, body, self.received_at), now)?;
+            } else {
+                self.waiting_bytes += size_of::<Request>() + body.len();
+                self.waiting.push_back((head, body, self.received_at));
+            }
         }
         Ok(())
     }
 
-    fn handle(&mut self, head: RequestHead, body: Bytes, now: Instant) -> io::Result<()> {
+    #[inline]
+    fn handle(&mut self, (head, body, received_at): Request, now: Instant) -> io::Result<()> {
         if head.method == PROBE {
             return self.respond(head.id, &[]);
         }
         if head.timeout_ms == 0 && self.deferred.cancel(head.id) {
             return Ok(());
         }
-        let deadline = Deadline::since(self.received_at, Duration::from_millis(head.timeout_ms.into()));
+        let deadline = deadline_of(head, received_at);
         if head.timeout_ms == 0 || deadline.instant() <= now {
             return self.fail(head.id, &Fault::DeadlinePassed);
         }
@@ -286,6 +332,11 @@ enum Step {
     Again,
     Wait,
     Done,
+}
+
+#[inline]
+fn deadline_of(head: RequestHead, received_at: Instant) -> Deadline {
+    Deadline::since(received_at, Duration::from_millis(head.timeout_ms.into()))
 }
 
 fn protocol_error(error: FrameError) -> io::Error {

@@ -1,6 +1,6 @@
 //! Large values that are sent from where they are stored, instead of being copied into a send buffer.
 
-use std::{collections::VecDeque, io::IoSlice};
+use std::{collections::VecDeque, io::IoSlice, ops::Range};
 
 use bytes::{Buf as _, Bytes};
 
@@ -63,6 +63,16 @@ impl Splices {
             self.values.pop_front();
         }
         sent - of_value
+    }
+
+    /// Removes the values of the first frame, which is at `span`, and returns them with offsets within that frame.
+    pub(crate) fn split_front(&mut self, span: Range<usize>) -> Self {
+        let mut front = Self::default();
+        while let Some((offset, value)) = self.values.pop_front_if(|(offset, _)| *offset <= span.end) {
+            front.push(offset - span.start, value);
+        }
+        self.bytes -= front.bytes;
+        front
     }
 
     /// Removes the values whose offset is beyond `length`.

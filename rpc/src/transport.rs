@@ -62,7 +62,7 @@ impl TcpConnector {
         let stream = tokio::time::timeout(self.connect_timeout, TcpStream::connect(target))
             .await
             .map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
-        stream.set_nodelay(true)?;
+        configure_socket(&stream)?;
         Ok(stream)
     }
 
@@ -87,6 +87,18 @@ impl Connector for TcpConnector {
     fn prepare(&self, address: &str) {
         names::keep_resolved(address);
     }
+}
+
+/// Sets the options of either end of an internal connection.
+///
+/// # Errors
+/// The socket is closed.
+pub fn configure_socket(stream: &TcpStream) -> io::Result<()> {
+    // The kernel would otherwise queue megabytes behind a full link, where they can no longer expire. This does not limit the
+    // bytes in flight. A sandbox may lack the option.
+    #[cfg(target_os = "linux")]
+    let _ = socket2::SockRef::from(stream).set_tcp_notsent_lowat(128 << 10);
+    stream.set_nodelay(true)
 }
 
 /// Returns the first connection to one of a name's addresses whose handshake succeeds. Outdated addresses are tried only if

@@ -168,6 +168,11 @@ pub enum Action<'a> {
 }
 
 impl Action<'_> {
+    /// Returns whether this is a step on a key that its transaction already holds, such as the commit. It is never shed.
+    pub const fn continues_transaction(&self) -> bool {
+        matches!(self, Self::Transact { acquires: false, .. })
+    }
+
     /// Returns the sequence number of the operation id, or `None` for a read.
     pub fn n_mut(&mut self) -> Option<&mut u64> {
         match self {

@@ -79,4 +79,8 @@ impl Service for Counted {
     fn prefetch(&self, calls: &mut dyn Iterator<Item = (Method, &[u8])>) {
         self.service.prefetch(calls);
     }
+
+    fn may_shed(&self, method: Method, body: &[u8]) -> bool {
+        self.service.may_shed(method, body)
+    }
 }

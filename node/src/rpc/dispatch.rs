@@ -46,6 +46,10 @@ impl Service for DataService {
             engine.prefetch(calls.filter_map(glimpse));
         }
     }
+
+    fn may_shed(&self, method: Method, body: &[u8]) -> bool {
+        point::may_shed(method, body)
+    }
 }
 
 impl DataService {

@@ -65,6 +65,17 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     handled
 }
 
+/// Returns whether a call is a client's request that a full link may shed.
+pub(super) fn may_shed(method: Method, body: &[u8]) -> bool {
+    let request = body.get(usize::from(method == Method::PointWith)..).filter(|_| method.writes_at_once());
+    request.and_then(|request| PointRequest::read_next(request).ok()).is_some_and(|(request, _)| is_new(&request))
+}
+
+/// Returns whether no part of a request can have been ordered yet.
+fn is_new(request: &PointRequest<'_>) -> bool {
+    !request.retry && !request.ops.iter().any(|op| op.action.continues_transaction())
+}
+
 /// Returns whether an operation commits, renews or releases a hold. Other requests may be waiting for that hold, so the
 /// operation never waits for a turn.
 fn continues_hold(op: &PointOp<'_>) -> bool {

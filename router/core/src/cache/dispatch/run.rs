@@ -151,6 +151,10 @@ impl<'b> RetryLoop<'b> {
             }
             Event::Slow(at) => {
                 let flight = &mut self.flights[at];
+                let mut actions = flight.at.iter().filter_map(|at| self.batch.ops.action(*at));
+                if !flight.is_retry && !actions.any(|action| action.continues_transaction()) {
+                    flight.call.allow_shedding();
+                }
                 // Hedging a call that is slow because of its own cost would only make a second node repeat the work.
                 (flight.is_slow, flight.waits) = (true, flight.waits || flight.call.is_delayed());
                 if !flight.waits {
