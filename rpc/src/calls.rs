@@ -39,6 +39,8 @@ struct WaitingCall {
     is_delayed: bool,
     /// Whether the request may be shed while it waits for a full link.
     may_shed: bool,
+    /// Whether a receipt has arrived that the caller has yet to collect.
+    has_receipt: bool,
 }
 
 impl WaitingCall {
@@ -119,6 +121,7 @@ impl Calls {
             is_sent: false,
             is_delayed: false,
             may_shed: false,
+            has_receipt: false,
         });
         let index = match self.free {
             Some(index) => {
@@ -134,6 +137,11 @@ impl Calls {
             }
         };
         id_of(self.entries[index as usize].generation, index)
+    }
+
+    /// Sets whether a call has an uncollected receipt, and returns whether it had one.
+    pub(crate) fn replace_receipt(&mut self, id: u64, has_receipt: bool) -> bool {
+        self.waiting_mut(id).is_some_and(|waiting| mem::replace(&mut waiting.has_receipt, has_receipt))
     }
 
     pub(crate) fn allow_shedding(&mut self, id: u64) {

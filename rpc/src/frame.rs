@@ -4,7 +4,7 @@
 //! frame     length u32 BE │ payload
 //! request   call id u64 LE │ method u8 │ timeout_ms u32 LE │ body
 //! response  call id u64 LE │ status u8 │ body          status: 0 done │ 1 error (body: encoded Fault) │ 2 goodbye
-//!                                                      │ 3 delayed
+//!                                                      │ 3 delayed │ 4 receipt
 //! ```
 //!
 //! - A request with timeout 0 is not executed.
@@ -16,6 +16,8 @@
 //! - A goodbye (call id 0) asks the caller to send no more requests on this connection, and to close it.
 //! - "Delayed" is a notice that precedes a call's response: the server is working, but this call waits for its turn or
 //!   is expensive. Only callers with feature level 4 or higher get it.
+//! - A receipt confirms that more bytes of a request have been read, which is still incomplete. Only callers with feature
+//!   level 6 or higher get it.
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use ringhold_model::wire::{Fault, Method};
@@ -82,6 +84,7 @@ pub(crate) enum Status {
     Fault = 1,
     Goodbye = 2,
     Delayed = 3,
+    Receipt = 4,
 }
 
 /// Removes the next frame from the front of `inbox`, and returns its payload. Returns `None` if the frame is
@@ -112,6 +115,11 @@ pub(crate) fn peek_requests(mut inbox: &[u8]) -> impl Iterator<Item = (Method, &
 /// Returns the method of the request that begins with `bytes`, even if the rest of it is missing.
 pub(crate) fn peek_method(bytes: &[u8]) -> Option<Method> {
     Method::from_u8(bytes.get(METHOD_AT)? & !TRACED)
+}
+
+/// Returns the call id of the request that begins with `bytes`, even if the rest of it is missing.
+pub(crate) fn peek_id(bytes: &[u8]) -> Option<u64> {
+    Some(u64::from_le_bytes(*bytes.get(LENGTH_BYTES..)?.first_chunk()?))
 }
 
 /// Returns the bytes of capacity to reserve before the next read, for the incomplete frame at the front of `inbox`.
@@ -151,6 +159,7 @@ pub(crate) fn split_response(mut payload: Bytes) -> Result<(u64, Status, Bytes),
         1 => Status::Fault,
         2 => Status::Goodbye,
         3 => Status::Delayed,
+        4 => Status::Receipt,
         other => return Err(FrameError::UnknownStatus(other)),
     };
     Ok((id, status, payload))

@@ -98,6 +98,10 @@ impl Link {
         self.state.lock().calls.waiting()
     }
 
+    pub(crate) fn responses(&self) -> u64 {
+        self.state.lock().calls.responses()
+    }
+
     /// Returns the number and the total size of the requests that the connection's task has not picked up yet.
     pub(crate) fn queued(&self) -> (usize, usize) {
         let state = self.state.lock();
@@ -190,6 +194,10 @@ impl Link {
                 Ok((id, Status::Fault, body)) => (id, Err(fault_in(&body))),
                 Ok((id, Status::Delayed, _)) => {
                     state.calls.mark_delayed(id);
+                    continue;
+                }
+                Ok((id, Status::Receipt, _)) => {
+                    state.calls.replace_receipt(id, true);
                     continue;
                 }
                 Ok((_, Status::Goodbye, _)) => {
@@ -296,6 +304,11 @@ impl PendingCall {
     /// then says nothing about the peer's health.
     pub fn is_delayed(&self) -> bool {
         self.link.state.lock().calls.is_delayed(self.id)
+    }
+
+    /// Returns whether the peer's process has confirmed more bytes of the request since this was last asked.
+    pub fn take_receipt(&self) -> bool {
+        self.link.state.lock().calls.replace_receipt(self.id, false)
     }
 
     /// Lets the call fail with `Overloaded` if its request waits too long for a full link. That is only for a client's

@@ -36,6 +36,9 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The longest delay that is assumed between a timer's deadline and its firing, even on a busy thread.
 const TIMERS_LATE_MAX: Duration = Duration::from_millis(100);
 
+/// The shortest interval between two receipts.
+const RECEIPT_INTERVAL: Duration = Duration::from_millis(200);
+
 /// While the link is full, a request waits until fewer bytes of responses than this are unsent.
 const BLOCKED_BYTES_MAX: usize = 64 << 10;
 
@@ -52,6 +55,7 @@ pub(crate) struct Session<S> {
     waiting: VecDeque<Request>,
     waiting_bytes: usize,
     shedding: Shedding,
+    next_receipt: Instant,
     alarm: Alarm,
     next_check: Instant,
     /// The instant of the last read.
@@ -74,6 +78,7 @@ impl<S: Stream> Session<S> {
             waiting: VecDeque::new(),
             waiting_bytes: 0,
             shedding: Shedding::new(now),
+            next_receipt: now + RECEIPT_INTERVAL,
             alarm: Alarm::new(now + CHECK_INTERVAL),
             next_check: now + CHECK_INTERVAL,
             received_at: now,
@@ -210,6 +215,13 @@ impl<S: Stream> Session<S> {
                 self.waiting_bytes += size_of::<Request>() + body.len();
                 self.waiting.push_back((head, body, self.received_at));
             }
+        }
+        if let Some(id) = frame::peek_id(self.pipe.inbox())
+            && now >= self.next_receipt
+            && self.hello.level >= FeatureLevel::RECEIPTS
+        {
+            self.next_receipt = now + RECEIPT_INTERVAL;
+            self.notify(id, Status::Receipt)?;
         }
         Ok(())
     }

@@ -20,11 +20,9 @@ pub(super) trait Ranged {
     fn is_large(&self) -> bool;
 }
 
-type Response<T> = Pin<Box<dyn Future<Output = T> + Send>>;
+pub(super) struct InFlight<R, F>(VecDeque<(R, F)>);
 
-pub(super) struct InFlight<R, T>(VecDeque<(R, Response<T>)>);
-
-impl<R: Ranged, T> InFlight<R, T> {
+impl<R: Ranged, F: Future + Unpin> InFlight<R, F> {
     pub(super) const fn new() -> Self {
         Self(VecDeque::new())
     }
@@ -38,18 +36,23 @@ impl<R: Ranged, T> InFlight<R, T> {
         self.0.iter().map(|(request, _)| request)
     }
 
-    pub(super) fn push(&mut self, request: R, response: impl Future<Output = T> + Send + 'static) {
-        self.0.push_back((request, Box::pin(response)));
+    /// Returns the oldest request and its pending response.
+    pub(super) fn oldest(&self) -> Option<&(R, F)> {
+        self.0.front()
+    }
+
+    pub(super) fn push(&mut self, request: R, response: F) {
+        self.0.push_back((request, response));
     }
 
     /// Waits for the next response that may be handled, and removes its request. This method is cancel safe.
-    pub(super) async fn next(&mut self) -> (R, T) {
+    pub(super) async fn next(&mut self) -> (R, F::Output) {
         poll_fn(|cx| {
             let may_overtake = self.0.front().is_some_and(|(request, _)| request.is_large());
             let mut earlier = BTreeSet::new();
             for (at, (request, response)) in self.0.iter_mut().enumerate() {
                 if (at == 0 || !request.ranges().any(|range| earlier.contains(&range)))
-                    && let Poll::Ready(response) = response.as_mut().poll(cx)
+                    && let Poll::Ready(response) = Pin::new(response).poll(cx)
                 {
                     return self.0.remove(at).map_or(Poll::Pending, |(request, _)| Poll::Ready((request, response)));
                 }
@@ -86,9 +89,9 @@ mod tests {
     /// Returns the requests whose responses are handled before and after the first request has its response.
     fn handled(is_large: bool) -> [Vec<usize>; 2] {
         let (mut in_flight, (respond, response)) = (InFlight::new(), oneshot::channel::<()>());
-        in_flight.push(Request(&[1], is_large), response.map(|_| 0));
+        in_flight.push(Request(&[1], is_large), response.map(|_| 0).boxed());
         for (at, ranges) in [&[2][..], &[1, 3], &[3], &[2, 4]].into_iter().enumerate() {
-            in_flight.push(Request(ranges, false), async move { at + 1 });
+            in_flight.push(Request(ranges, false), async move { at + 1 }.boxed());
         }
         let mut ready = || std::iter::from_fn(|| in_flight.next().now_or_never()).map(|(_, at)| at).collect();
         let before = ready();

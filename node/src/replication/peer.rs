@@ -1,9 +1,15 @@
 //! The replication task of one peer, which sends requests in order and keeps a few in flight.
 
-use std::{mem, sync::Arc, time::Duration};
+use std::{
+    future::{Ready, ready},
+    mem,
+    pin::pin,
+    sync::Arc,
+    time::Duration,
+};
 
 use bytes::Bytes;
-use futures_util::future::OptionFuture;
+use futures_util::future::{Either, OptionFuture};
 use ringhold_engine::{
     Batch, Engine, GatherLimits,
     replica::message::{Reply, Request},
@@ -12,7 +18,7 @@ use ringhold_model::{
     Incarnation, NodeId, RangeId,
     wire::{Channel, Method, SHARED_BYTES_MIN, encode},
 };
-use ringhold_rpc::{Backoff, CallError, Caller, Deadline};
+use ringhold_rpc::{Backoff, CallError, Caller, Deadline, PendingCall};
 use tokio::{
     sync::{Notify, watch},
     time::{Instant, sleep_until},
@@ -21,7 +27,7 @@ use tokio::{
 use super::{
     fill_window::FillWindow,
     in_flight::{InFlight, Ranged},
-    reach::Failing,
+    reach::{Failing, UNREACHABLE_AFTER},
     run::Shared,
 };
 
@@ -39,8 +45,16 @@ const IN_FLIGHT_BYTES_MAX: usize = 4 << 20;
 /// A replica does not serve reads of a written key until the notice arrives. The notice for the last write is sent on
 /// the next tick of the replication timer.
 const COMMIT_NOTICE_INTERVAL: Duration = Duration::from_millis(10);
-/// Timeout of a replication request. After it, the request's content is sent again, whether or not it arrived.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+/// Timeout of a replication request that keeps advancing on a slow link. If the oldest one does not advance for
+/// [`UNREACHABLE_AFTER`], all are sent again, whether or not they arrived.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// The interval at which the progress of the oldest request is checked.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// A call, or the error with which it could not be started.
+type Response = Either<PendingCall, Ready<Result<Bytes, CallError>>>;
+
 /// Bounds of the exponential backoff after a failure.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
 const PAUSE_MAX: Duration = Duration::from_millis(500);
@@ -63,7 +77,9 @@ pub(super) struct Peer {
     /// The peer's current incarnation and address. The task ends when the channel's sender is dropped.
     target: watch::Receiver<Target>,
     caller: Caller,
-    requests: InFlight<Sent, Result<Bytes, CallError>>,
+    requests: InFlight<Sent, Response>,
+    /// The last instant at which the peer responded to the oldest request, or confirmed some of its bytes.
+    advanced_at: Instant,
     /// The bytes that the requests in flight count against [`IN_FLIGHT_BYTES_MAX`].
     in_flight: usize,
     fill_window: FillWindow,
@@ -110,6 +126,7 @@ impl Peer {
             target,
             caller,
             requests: InFlight::new(),
+            advanced_at: Instant::now(),
             in_flight: 0,
             fill_window: FillWindow::new(Instant::now()),
             backoff: Backoff::new(PAUSE_MIN, PAUSE_MAX),
@@ -121,6 +138,7 @@ impl Peer {
 
     /// Replicates to the peer until it leaves the cluster or this node shuts down.
     pub(super) async fn run(mut self) {
+        let mut check = pin!(sleep_until(Instant::now()));
         loop {
             self.send();
             let deadline = self.failing.deadline().filter(|_| !self.shared.replication.reach.is_unreachable(self.id));
@@ -131,6 +149,10 @@ impl Peer {
                     Err(_) => break,
                 },
                 (sent, reply) = self.requests.next() => self.on_completed(sent, reply).await,
+                () = &mut check, if !self.requests.is_empty() => {
+                    let next = self.check_progress(check.deadline()).await;
+                    check.as_mut().reset(next);
+                }
                 Some(()) = OptionFuture::from(deadline.map(sleep_until)) => self.shared.replication.reach.mark_unreachable(self.id),
                 () = self.wake.notified() => {}
             }
@@ -219,7 +241,25 @@ impl Peer {
                 out.extend_from_slice(body);
                 Ok(())
             });
-        self.requests.push(sent, async move { call?.await });
+        self.requests.push(sent, call.map_or_else(|error| Either::Right(ready(Err(error))), Either::Left));
+    }
+
+    /// Fails the oldest request if it has stopped advancing. Returns the instant of the next check.
+    async fn check_progress(&mut self, due_at: Instant) -> Instant {
+        let now = Instant::now();
+        let Some((oldest, Either::Left(call))) = self.requests.oldest() else { return now + CHECK_INTERVAL };
+        let (sent_at, is_fill) = (oldest.sent_at, oldest.fill_work.is_some());
+        // A check that is very late shows that this process was paused, which is not the peer's fault.
+        let was_paused = now - due_at.max(sent_at) > UNREACHABLE_AFTER / 2;
+        if call.take_receipt() || was_paused {
+            self.advanced_at = now;
+            self.failing.reset();
+        }
+        let stalls_at = sent_at.max(self.advanced_at) + UNREACHABLE_AFTER;
+        if now >= stalls_at {
+            self.failed(sent_at, is_fill, &CallError::TimedOut).await;
+        }
+        stalls_at.min(now + CHECK_INTERVAL)
     }
 
     async fn on_completed(&mut self, Sent { batch, bytes, fill_work, sent_at }: Sent, reply: Result<Bytes, CallError>) {
@@ -238,31 +278,34 @@ impl Peer {
             Ok(())
         });
         match taken {
-            Ok(()) => self.on_success(),
-            // A late chunk is no sign of a partition. The peer has been failing only since another request began to wait.
-            Err(error) if fill_work.is_some() => {
-                if matches!(error, CallError::TimedOut) {
-                    tracing::warn!(node.id = self.id.0, bytes, "a chunk of a fill has timed out, and is sent again");
-                }
-                let waiting = self.requests.iter().find(|sent| sent.fill_work.is_none());
-                let since = waiting.map_or_else(Instant::now, |sent| sent.sent_at);
-                self.failed(since, &error).await;
-            }
-            Err(error) => self.failed(sent_at, &error).await,
+            Ok(()) => self.on_success(sent_at),
+            Err(error) => self.failed(sent_at, fill_work.is_some(), &error).await,
         }
     }
 
-    fn on_success(&mut self) {
+    fn on_success(&mut self, sent_at: Instant) {
         self.responded_at = Instant::now();
+        // A response that has overtaken the oldest request does not show that this one advances.
+        if self.requests.oldest().is_none_or(|(oldest, _)| oldest.sent_at >= sent_at) {
+            self.advanced_at = self.responded_at;
+        }
         self.backoff.reset();
         self.failing.reset();
         self.shared.replication.reach.mark_reachable(self.id);
     }
 
     /// Handles a failed request: treats everything in flight as unsent, and backs off before the retry.
-    async fn failed(&mut self, sent_at: Instant, error: &CallError) {
+    async fn failed(&mut self, mut sent_at: Instant, is_fill: bool, error: &CallError) {
         tracing::debug!(node.id = self.id.0, %error, "a message to a peer failed");
-        if self.failing.failed(sent_at, Instant::now()) {
+        if is_fill {
+            if matches!(error, CallError::TimedOut) {
+                tracing::warn!(node.id = self.id.0, "a chunk of a fill has timed out, and is sent again");
+            }
+            // A late chunk is no sign of a partition. The peer has been failing only since another request began to wait.
+            let waiting = self.requests.iter().find(|sent| sent.fill_work.is_none());
+            sent_at = waiting.map_or_else(Instant::now, |sent| sent.sent_at);
+        }
+        if self.failing.failed(sent_at.max(self.advanced_at), Instant::now()) {
             self.shared.replication.reach.mark_unreachable(self.id);
         }
         if matches!(error, CallError::TimedOut) {

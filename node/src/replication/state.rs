@@ -13,8 +13,7 @@ pub(crate) struct Replication {
     /// The signals with which the engine wakes the replication tasks.
     pub(crate) wakes: Arc<Wakes>,
     pub(crate) reach: Reach,
-    /// The round-trip times of replication messages. The buckets span 100 microseconds to about 3 seconds, which is
-    /// more than the timeout of a replication request.
+    /// The round-trip times of replication messages. The buckets span 100 microseconds to about 3 seconds.
     pub(crate) round_trips: Histogram,
 }
 
