@@ -14,8 +14,9 @@
 //! failures and rate limits. Unreachable peers are reported to the control plane, whose leader reassigns their roles.
 //!
 //! Reading order: `state` → `run` → `peer` → `in_flight` → `wakes` → `reach` → `fill_window` → `bucket` →
-//! `read_notes`.
+//! `backlog` → `read_notes`.
 
+mod backlog;
 mod bucket;
 mod fill_window;
 mod in_flight;

@@ -25,6 +25,7 @@ use tokio::{
 };
 
 use super::{
+    backlog::Backlog,
     fill_window::FillWindow,
     in_flight::{InFlight, Ranged},
     reach::{Failing, UNREACHABLE_AFTER},
@@ -51,6 +52,9 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The interval at which the progress of the oldest request is checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Receipts no longer count as progress once this many requests in a row have failed after some.
+const BROKEN_OFF_MAX: u32 = 2;
 
 /// A call, or the error with which it could not be started.
 type Response = Either<PendingCall, Ready<Result<Bytes, CallError>>>;
@@ -80,10 +84,13 @@ pub(super) struct Peer {
     requests: InFlight<Sent, Response>,
     /// The last instant at which the peer responded to the oldest request, or confirmed some of its bytes.
     advanced_at: Instant,
+    /// The number of requests that have failed after some progress, since the last response.
+    broken_off: u32,
     /// The bytes that the requests in flight count against [`IN_FLIGHT_BYTES_MAX`].
     in_flight: usize,
     fill_window: FillWindow,
     backoff: Backoff,
+    backlog: Backlog,
     failing: Failing,
     responded_at: Instant,
     commit_notice_at: Instant,
@@ -127,10 +134,12 @@ impl Peer {
             caller,
             requests: InFlight::new(),
             advanced_at: Instant::now(),
+            broken_off: 0,
             in_flight: 0,
             fill_window: FillWindow::new(Instant::now()),
             backoff: Backoff::new(PAUSE_MIN, PAUSE_MAX),
             failing: Failing::default(),
+            backlog: Backlog::default(),
             responded_at: Instant::now(),
             commit_notice_at: Instant::now(),
         }
@@ -157,6 +166,7 @@ impl Peer {
                 () = self.wake.notified() => {}
             }
         }
+        self.clear_backlog();
         self.shared.replication.reach.mark_reachable(self.id);
     }
 
@@ -186,6 +196,7 @@ impl Peer {
             self.send_chunks(engine, now);
         }
         if self.requests.is_empty() {
+            self.clear_backlog();
             self.probe(engine);
         }
     }
@@ -251,7 +262,7 @@ impl Peer {
         let (sent_at, is_fill) = (oldest.sent_at, oldest.fill_work.is_some());
         // A check that is very late shows that this process was paused, which is not the peer's fault.
         let was_paused = now - due_at.max(sent_at) > UNREACHABLE_AFTER / 2;
-        if call.take_receipt() || was_paused {
+        if (call.take_receipt() && self.broken_off < BROKEN_OFF_MAX) || was_paused {
             self.advanced_at = now;
             self.failing.reset();
         }
@@ -274,6 +285,12 @@ impl Peer {
                 let round_trip = sent_at.elapsed();
                 self.shared.replication.round_trips.observe(round_trip.as_secs_f64());
                 self.fill_window.note_round_trip(round_trip);
+                if bytes >= REQUEST_BYTES_MAX / 2 || self.backlog.is_watched() {
+                    let in_flight = self.requests.iter().filter(|sent| sent.fill_work.is_none()).map(|sent| sent.bytes);
+                    let remaining = || in_flight.sum::<usize>() + engine.unsent_bytes(self.id);
+                    self.backlog.on_response(bytes, sent_at + round_trip, remaining);
+                    self.shared.replication.full_links.set(self.id, self.backlog.sheds_from);
+                }
             }
             Ok(())
         });
@@ -284,7 +301,7 @@ impl Peer {
     }
 
     fn on_success(&mut self, sent_at: Instant) {
-        self.responded_at = Instant::now();
+        (self.responded_at, self.broken_off) = (Instant::now(), 0);
         // A response that has overtaken the oldest request does not show that this one advances.
         if self.requests.oldest().is_none_or(|(oldest, _)| oldest.sent_at >= sent_at) {
             self.advanced_at = self.responded_at;
@@ -297,6 +314,7 @@ impl Peer {
     /// Handles a failed request: treats everything in flight as unsent, and backs off before the retry.
     async fn failed(&mut self, mut sent_at: Instant, is_fill: bool, error: &CallError) {
         tracing::debug!(node.id = self.id.0, %error, "a message to a peer failed");
+        self.broken_off += u32::from(self.advanced_at > sent_at.max(self.responded_at));
         if is_fill {
             if matches!(error, CallError::TimedOut) {
                 tracing::warn!(node.id = self.id.0, "a chunk of a fill has timed out, and is sent again");
@@ -320,7 +338,15 @@ impl Peer {
         }
     }
 
+    fn clear_backlog(&mut self) {
+        if self.backlog.is_watched() {
+            self.backlog.clear();
+            self.shared.replication.full_links.set(self.id, None);
+        }
+    }
+
     fn abandon_requests(&mut self) {
+        self.clear_backlog();
         (self.requests, self.in_flight) = (InFlight::new(), 0);
         self.fill_window = FillWindow::new(Instant::now());
         if let Some(engine) = self.shared.replication.base.engine() {

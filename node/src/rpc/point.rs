@@ -33,6 +33,9 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     let waits = method == Method::PointWait || hello.level < FeatureLevel::HOLDS;
     let terms = Terms { deadline, level: hello.level, waits, options: PointOptions::from_byte(options) };
     let Ok((request, attribution)) = PointRequest::read_next(&body) else { return Handled::Failed(Fault::Malformed) };
+    if node.replication.full_links.has_any() && is_shed(node, &request, body.len()) {
+        return Handled::Failed(Fault::Overloaded);
+    }
     if !attribution.is_empty() {
         let Ok(attribution) = decode(attribution) else { return Handled::Failed(Fault::Malformed) };
         node.engine().into_iter().for_each(|engine| engine.attribute(request.router, &attribution));
@@ -69,6 +72,16 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
 pub(super) fn may_shed(method: Method, body: &[u8]) -> bool {
     let request = body.get(usize::from(method == Method::PointWith)..).filter(|_| method.writes_at_once());
     request.and_then(|request| PointRequest::read_next(request).ok()).is_some_and(|(request, _)| is_new(&request))
+}
+
+/// Returns whether a request of `bytes` is shed, because one of its writes would wait too long for the link to a replica.
+#[cold]
+fn is_shed(node: &Node, request: &PointRequest<'_>, bytes: usize) -> bool {
+    let state = node.base.control.state();
+    let written =
+        request.ops.iter().filter(|op| !op.action.is_read()).filter_map(|op| state.range(state.range_of(op.hash)));
+    is_new(request)
+        && written.flat_map(|range| &range.in_sync).any(|member| node.replication.full_links.sheds(member.node, bytes))
 }
 
 /// Returns whether no part of a request can have been ordered yet.

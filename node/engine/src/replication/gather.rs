@@ -61,6 +61,15 @@ impl Engine {
         builder.finish(self.applying_index.load(SeqCst))
     }
 
+    /// Estimates the bytes of the writes that clients are waiting for, and that have yet to be gathered for a peer. It visits
+    /// every range.
+    pub fn unsent_bytes(&self, to: NodeId) -> usize {
+        self.shards
+            .iter()
+            .map(|shard| shard.lock().parts.iter().map(|part| part.range.awaited_bytes(to)).sum::<usize>())
+            .sum()
+    }
+
     /// Adds the messages of `ranges` to the batch, grouped by shard. A range whose messages do not all fit is queued
     /// again.
     fn gather_round(&self, to: NodeId, ranges: &[RangeId], builder: &mut BatchBuilder) {

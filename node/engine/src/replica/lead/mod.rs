@@ -178,6 +178,15 @@ impl<E: Keyed> Range<E> {
         self.tail.len() < TAIL_MAX && self.tail_bytes < TAIL_BYTES_MAX
     }
 
+    /// Estimates the bytes of the effects that clients are waiting for, and that have not been sent to an in-sync member.
+    pub(crate) fn awaited_bytes(&self, to: NodeId) -> usize {
+        let mut peers = self.lead.iter().filter(|_| !self.tail.is_empty()).flat_map(|lead| &lead.peers);
+        peers.find(|peer| peer.member.node == to && peer.is_in_sync).map_or(0, |peer| {
+            let effects = (self.awaited.saturating_sub(peer.sent) as usize).min(self.tail.len());
+            self.tail_bytes * effects / self.tail.len()
+        })
+    }
+
     /// Returns whether the tail has room for an expiry or eviction. For those, the tail may grow to twice the size at
     /// which client writes are refused.
     pub fn has_spare_room(&self) -> bool {
