@@ -7,11 +7,7 @@ use std::{collections::BTreeSet, fmt, sync::atomic::AtomicU64};
 
 use prometheus_client::{
     encoding::text::encode,
-    metrics::{
-        counter::{ConstCounter, Counter},
-        family::Family,
-        gauge::Gauge,
-    },
+    metrics::{counter::Counter, family::Family, gauge::Gauge},
     registry::{Registry, Unit},
 };
 use ringhold_model::{
@@ -20,10 +16,7 @@ use ringhold_model::{
     key::DEFAULT_NAMESPACE,
     wire::{ProgressReply, SpaceStats},
 };
-use ringhold_rpc::{
-    log_drops,
-    tls::{certificate_ends, certificate_lifetimes},
-};
+use ringhold_rpc::tls::{certificate_ends, certificate_lifetimes};
 
 use self::operations::Durations;
 use crate::{execution::assignments::Traffic, node::Node};
@@ -112,8 +105,7 @@ pub(crate) fn render(node: &Node, holders: Option<&BTreeSet<NodeId>>) -> Result<
     cluster::register_release(&mut registry, node.settings.release);
     register_replication(&mut registry, node);
     register_workers(&mut registry, node);
-    let help = "Log lines dropped because standard error did not keep up";
-    registry.register("ringhold_log_lines_dropped", help, ConstCounter::new(log_drops::total()));
+    ringhold_rpc::metrics::register(&mut registry, node.base.control.probes());
     backends::register(&mut registry, &node.tiering);
     let busy = Family::<[(&str, String); 1], Counter<f64, AtomicU64>>::default();
     for (namespace, time) in node.executor.accounts.report(&node.base.control.state()) {

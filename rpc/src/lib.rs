@@ -36,6 +36,7 @@ mod listen;
 mod lock;
 pub mod log_drops;
 pub mod memory;
+pub mod metrics;
 pub mod names;
 mod opening;
 mod pace;

@@ -3,6 +3,7 @@
 //! Each process reports its own problems in `/health`. This module adds the checks that work only from outside:
 //! reachability, clock skew and mixed versions.
 
+mod links;
 mod restarts;
 mod settings_file;
 
@@ -188,7 +189,10 @@ fn check_cluster(cluster: Result<Status, Failure>, places: &[CheckResult]) -> Ch
             let is_full = status.ranges.full == status.ranges.total;
             let ranges = (!is_full).then(|| format!("ranges  {}", status::ranges(&status.ranges)));
             let problems = ranges.into_iter().chain(status::problems(&status));
-            (problems.map(unpadded).collect(), status::notes(&status).into_iter().map(unpadded).collect())
+            let running =
+                status.links.iter().filter(|link| status.nodes.iter().any(|node| node.id == link.to && node.is_alive));
+            let links = links::notes(running.filter_map(|link| Some((link.from?, link.to, link.round_trip_ms))));
+            (problems.map(unpadded).collect(), status::notes(&status).into_iter().map(unpadded).chain(links).collect())
         }
         Err(failure) => (vec![failure.text()], Vec::new()),
     };

@@ -156,6 +156,7 @@ async fn the_cluster_is_shown_with_its_nodes_and_ranges() {
         "done",
         "placement",
         "usage",
+        "links",
     ];
     let mut shape = shown_but(&body, &volatile);
     shape["nodes"].as_array_mut().expect("a list").iter_mut().for_each(|node| node["ranges"] = json!("[ranges]"));

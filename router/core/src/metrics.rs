@@ -11,19 +11,16 @@ use std::{
 use prometheus_client::{
     encoding::text::{encode_eof, encode_registry},
     metrics::{
-        counter::{ConstCounter, Counter},
+        counter::Counter,
         family::Family,
         gauge::Gauge,
         histogram::{Histogram, exponential_buckets},
     },
     registry::{Registry, Unit},
 };
-use ringhold_rpc::{
-    log_drops,
-    tls::{certificate_ends, certificate_lifetimes},
-};
+use ringhold_rpc::tls::{certificate_ends, certificate_lifetimes};
 
-use crate::{cache::Counters, usage::Usage};
+use crate::{cache::Counters, usage::Usage, view::ViewCell};
 
 /// The content type of the metrics response.
 pub const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
@@ -61,6 +58,7 @@ pub struct Metrics {
     build: Family<Version, Gauge>,
     certificates: Certificates,
     usage: Option<Arc<Usage>>,
+    view: Option<ViewCell>,
 }
 
 impl fmt::Debug for Metrics {
@@ -120,12 +118,18 @@ impl Metrics {
             build,
             certificates,
             usage: None,
+            view: None,
         }
     }
 
     /// Also reports what each namespace uses.
     pub(crate) fn with_usage(self, usage: Arc<Usage>) -> Self {
         Self { usage: Some(usage), ..self }
+    }
+
+    /// Also reports the router's links to the nodes.
+    pub(crate) fn with_links(self, view: ViewCell) -> Self {
+        Self { view: Some(view), ..self }
     }
 
     /// Reports `release` in `ringhold_router_build_info`, instead of the version of this crate.
@@ -186,8 +190,7 @@ impl Metrics {
         let mut text = String::new();
         let mut per_scrape = Registry::default();
         self.usage.iter().for_each(|usage| usage.register(&mut per_scrape));
-        let help = "Log lines dropped because standard error did not keep up";
-        per_scrape.register("ringhold_log_lines_dropped", help, ConstCounter::new(log_drops::total()));
+        self.view.iter().for_each(|view| ringhold_rpc::metrics::register(&mut per_scrape, view.probes()));
         encode_registry(&mut text, &self.registry)?;
         encode_registry(&mut text, &per_scrape)?;
         encode_eof(&mut text)?;

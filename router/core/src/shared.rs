@@ -54,7 +54,7 @@ impl Shared {
         let authentication = options.authentication.as_ref();
         let admission = Arc::new(Admission::new(authentication, options.requests_per_minute, options.counter_wait));
         let usage = Usage::new(view.clone(), options.memory_bytes);
-        let metrics = metrics.with_usage(usage.clone());
+        let metrics = metrics.with_usage(usage.clone()).with_links(view.clone());
         usage.start_slow_log(options.slow_log);
         let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
         let identity = RouterIdentity {

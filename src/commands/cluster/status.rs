@@ -64,7 +64,7 @@ async fn why_no_cluster(client: &Client) -> Option<String> {
 }
 
 fn text(status: &Status) -> String {
-    format!("{}\n\n{}\n\n{}", head(status), nodes(&status.nodes), transfers(status))
+    format!("{}\n\n{}\n\n{}", head(status), nodes(status), transfers(status))
 }
 
 fn head(status: &Status) -> String {
@@ -94,7 +94,12 @@ pub(in crate::commands) fn problems(status: &Status) -> Vec<String> {
 "refused the node at {}, because its release supports only feature level {} and the cluster is at {}; start it with the \
              newer release", escaped(&node.address), node.feature_level, status.feature_level)));
     let is_refused = |node: &Node| status.refused_nodes.iter().any(|refused| refused.address == node.addresses.rpc);
-    let down = status.nodes.iter().filter(|node| node.state == "down" && !is_refused(node));
+    let cut_off = &status.unreachable_from_router;
+    lines.extend(cut_off.iter().map(|id| format!(
+        "link    node {id} is unreachable from this router, but other nodes reach it; check the network and DNS between the two. \
+         The ranges are counted as this router sees them")));
+    let down =
+        status.nodes.iter().filter(|node| node.state == "down" && !is_refused(node) && !cut_off.contains(&node.id));
     lines.extend(down.map(|Node { id, membership, .. }| match status.leader {
         Some(_) if membership == "joining" => format!(
             "down    node {id} is joining and does not respond yet; if that lasts, start it again, or `ringhold cluster remove {id}`"
@@ -189,7 +194,7 @@ pub(in crate::commands) fn ranges(ranges: &Ranges) -> String {
     parts.join("; ")
 }
 
-fn nodes(nodes: &[Node]) -> String {
+fn nodes(Status { nodes, unreachable_from_router, .. }: &Status) -> String {
     let yes_or_no = |is_so: bool| if is_so { "yes" } else { "no" }.to_owned();
     // Every cluster has a voter. If none is listed, the router could not get that information from a node, so show it
     // as unknown.
@@ -197,7 +202,7 @@ fn nodes(nodes: &[Node]) -> String {
     let row = |node: &Node| {
         vec![
             format!("{}{}", node.id, if node.is_leader { "*" } else { "" }),
-            escaped(&state(node)),
+            if unreachable_from_router.contains(&node.id) { "unreachable".to_owned() } else { escaped(&state(node)) },
             node.has_lease.map_or_else(|| "?".to_owned(), yes_or_no),
             span_or_dash(node.uptime_seconds),
             if knows_voters { yes_or_no(node.is_voter) } else { "?".to_owned() },

@@ -9,8 +9,8 @@ use ringhold_model::{
     config::Backend,
     wire::{
         AnalyticsReply, AnalyticsRequest, BehindReply, BehindRequest, CompressionReply, CompressionRequest,
-        FirstSpaceStats, LeasesReply, LevelReport, Method, MinuteEnd, NodeStats, ProgressReply, SimulationsReply,
-        StatsReply, StatsRequest, Usage, decode,
+        FirstSpaceStats, LeasesReply, LevelReport, LinkReport, Method, MinuteEnd, NodeStats, ProgressReply,
+        SimulationsReply, StatsReply, StatsRequest, Usage, decode,
     },
 };
 use ringhold_rpc::{CallError, Deadline};
@@ -80,6 +80,14 @@ impl Cache {
     /// Returns each node's report on feature levels, or `None` for a node whose release lacks this call.
     pub async fn level_reports(&self, deadline: Deadline) -> PerNode<LevelReport> {
         self.dispatcher.ask_each(|node| self.dispatcher.level_report(node, deadline)).await
+    }
+
+    /// Returns each node's report on its links to the others, or `None` for a node whose release lacks this call.
+    pub async fn links(&self, deadline: Deadline) -> PerNode<Vec<LinkReport>> {
+        let (nodes, view) = (&self.dispatcher.nodes, &self.dispatcher.view.load_full());
+        self.dispatcher
+            .ask_each(|node| async move { nodes.control(view, node)?.call_typed(Method::Links, &(), deadline).await })
+            .await
     }
 
     /// Returns the release that each node runs, or `None` for a node whose release lacks this call.

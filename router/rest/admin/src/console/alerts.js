@@ -87,7 +87,8 @@ export function findAlerts(health, cluster, stats) {
  * @param {any} cluster
  * @returns {Alert[]}
  */
-function clusterAlerts({ ranges, nodes, settings, transfers, plan, maintenance, refused_nodes: refused = [] }) {
+function clusterAlerts({ ranges, nodes, settings, transfers, plan, maintenance, ...optional }) {
+  const { refused_nodes: refused = [], unreachable_from_router: cutOff = [] } = optional;
   const share = (/** @type {number} */ part) => `${count(part)} of ${many(ranges.total, 'range')}`;
   const remaining = transfers.eta_seconds ? `, which will take about ${duration(transfers.eta_seconds)}` : '';
   /** @type {Array<Alert | false>} */
@@ -99,13 +100,19 @@ function clusterAlerts({ ranges, nodes, settings, transfers, plan, maintenance, 
     },
     ...nodes.map(
       (/** @type {import('./cluster.js').ClusterNode} */ node) =>
-        !node.is_alive && {
+        !node.is_alive &&
+        !cutOff.includes(node.id) && {
           // It matters less once the other nodes have replaced its replicas.
           severity: ranges.under_replicated > 0 ? 'critical' : 'warning',
           title: `Node ${node.id} is down`,
           detail: `It does not respond at ${node.addresses.rpc}. Restart it, or remove it if it will never return.`,
         },
     ),
+    ...cutOff.map((/** @type {number} */ id) => ({
+      severity: 'critical',
+      title: `Node ${id} is unreachable from this router`,
+      detail: 'Other nodes reach it. Check the network and DNS between the two.',
+    })),
     ranges.under_replicated > 0 && {
       severity: 'warning',
       title: 'Ranges are under-replicated',

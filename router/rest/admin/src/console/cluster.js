@@ -73,12 +73,13 @@ export async function clusterScreen(main, _, signal) {
           { class: 'stack' },
           card(
             { title: 'Nodes', about: 'With replicas and all namespaces. Item and load bars are relative.' },
-            nodesTable(cluster.nodes, memoryLimit, setFocus),
+            nodesTable(cluster, memoryLimit, setFocus),
           ),
           rebalancing(cluster),
         ),
       ),
       cluster.zones?.length > 0 && zoneSurvival(cluster),
+      cluster.links?.length > 0 && roundTrips(cluster),
       nodeDetails(cluster),
     );
   };
@@ -139,11 +140,11 @@ function nodeStatus(node) {
 }
 
 /**
- * @param {ClusterNode[]} nodes
+ * @param {{nodes: ClusterNode[], unreachable_from_router?: number[]}} cluster
  * @param {number} memoryLimit
  * @param {(id: number | null) => void} setFocus
  */
-function nodesTable(nodes, memoryLimit, setFocus) {
+function nodesTable({ nodes, unreachable_from_router: cutOff = [] }, memoryLimit, setFocus) {
   const most = (/** @type {'items' | 'memory_usage' | 'ops_per_second'} */ field) =>
     Math.max(...nodes.map((node) => node.usage?.[field] || 0));
   const rows = nodes.map((node) => {
@@ -161,7 +162,12 @@ function nodesTable(nodes, memoryLimit, setFocus) {
     return [
       [
         h('strong', {}, h('i', { class: `swatch ${node.is_alive ? colour : 'striped critical'}` }), `Node ${id}`),
-        h('small', {}, nodeStatus(node), node.is_leader && ' · leader'),
+        h(
+          'small',
+          {},
+          cutOff.includes(id) ? statusDot('Unreachable from here', 'warning') : nodeStatus(node),
+          node.is_leader && ' · leader',
+        ),
       ],
       [`${count(node.primary_ranges)} primary`, h('small', {}, `${count(node.copy_ranges)} replica`)],
       figure('items', count),
@@ -205,6 +211,30 @@ function zoneSurvival({ zones, nodes }) {
   return card(
     { title: 'Zones', about: 'What would happen if a whole zone failed now', id: 'zones' },
     table('Zones', columns, rows, { class: 'stacks' }),
+  );
+}
+
+/** @param {{nodes: ClusterNode[], links: Array<{from: number | null, to: number, round_trip_ms: number | null}>}} cluster */
+function roundTrips({ nodes, links }) {
+  const name = (/** @type {number | null} */ id) => (id === null ? 'this router' : `node ${id}`);
+  const rows = nodes.map(({ id }) => {
+    const incoming = links.filter(({ to }) => to === id);
+    const failing = incoming.filter((link) => link.round_trip_ms === null).map(({ from }) => name(from));
+    const times = (/** @type {boolean} */ ofRouter) =>
+      incoming
+        .filter(({ from }) => (from === null) === ofRouter)
+        .flatMap((link) => link.round_trip_ms ?? [])
+        .sort((one, other) => one - other);
+    const shown = [times(true)[0], times(false)[0], times(false).pop()].map((ms) =>
+      ms === undefined ? '–' : `${ms.toFixed(1)} ms`,
+    );
+    const unreachable = failing.length < incoming.length ? failing.join(', ') : 'everywhere';
+    return [h('strong', {}, `Node ${id}`), ...shown, failing.length > 0 ? unreachable : '–'];
+  });
+  const columns = ['To', numeric('Router'), numeric('Nearest node'), numeric('Furthest node'), 'Unreachable from'];
+  return card(
+    { title: 'Round trips', about: 'From this router and the other nodes', id: 'round-trips' },
+    table('Round trips', columns, rows, { class: 'stacks' }),
   );
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use futures_util::future::join;
+use futures_util::future::join3;
 use http::Method;
 use parking_lot::Mutex;
 use ringhold_rest_core::{
@@ -50,7 +50,9 @@ async fn cluster(
     paces: Arc<Mutex<Paces>>,
 ) -> Result<Covered<ClusterResponse>, ApiError> {
     api.await_view(input.deadline, CallKind::Read).await?;
-    let ((reports, coverage), levels) = join(gather(&api), api.cache.level_reports(Deadline::after(NODES_WAIT))).await;
+    let deadline = Deadline::after(NODES_WAIT);
+    let ((reports, coverage), levels, links) =
+        join3(gather(&api), api.cache.level_reports(deadline), api.cache.links(deadline)).await;
     let view = api.shared.view.load_full();
     let status = api.shared.view.status();
     let plan = view.state.plan.as_ref();
@@ -58,7 +60,8 @@ async fn cluster(
     let bytes_per_s = paces.lock().note(api.shared.uptime().as_millis() as u64, &bytes_sent(&reports));
     let transfers = transfers(&diff, &reports, bytes_per_s);
     let view = ClusterView { state: &view.state, status: &status, reports: &reports, diff: &diff };
-    Ok(Covered(ClusterResponse::new(&view, transfers).with_levels(levels), coverage_counts(&coverage)))
+    let response = ClusterResponse::new(&view, transfers).with_levels(levels);
+    Ok(Covered(response.with_links(&api.shared.view.probes().links(), &links), coverage_counts(&coverage)))
 }
 
 /// Returns the current replicated state, from which a new cluster can be restored.

@@ -3,6 +3,7 @@
 //! Reading order: `node_report` -> `layout_diff` -> `transfer` -> `pace` -> `safety` -> `status`.
 
 mod layout_diff;
+mod links;
 mod node_report;
 mod pace;
 mod safety;

@@ -71,6 +71,8 @@ impl ClusterResponse {
             maintenance: view.state.into(),
             feature_level_held_by: Vec::new(),
             refused_nodes: Vec::new(),
+            links: Vec::new(),
+            unreachable_from_router: Vec::new(),
         }
     }
 

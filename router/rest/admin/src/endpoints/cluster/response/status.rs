@@ -48,6 +48,27 @@ pub struct ClusterResponse {
     #[serde(default)]
     #[schema(inline)]
     pub refused_nodes: Vec<RefusedNode>,
+    /// The links from this router, and from each node that responded, to the other nodes.
+    #[serde(default)]
+    #[schema(inline)]
+    pub links: Vec<ClusterLink>,
+    /// The ids of the nodes that this router cannot reach although another node can. Their `state` is `down` too.
+    #[serde(default)]
+    pub unreachable_from_router: Vec<u64>,
+}
+
+/// A link, as its sender measures it with one probe per second.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ClusterLink {
+    /// The id of the node that sends the probes. Null for this router.
+    #[schema(required)]
+    pub from: Option<u64>,
+    /// The id of the node that responds to them.
+    pub to: u64,
+    /// The mean of the recent round trips, in milliseconds. Null if the last probe failed.
+    #[schema(required)]
+    pub round_trip_ms: Option<f64>,
 }
 
 /// Maintenance mode, in which no range is reset or moved because a node is down.
