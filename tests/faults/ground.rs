@@ -206,7 +206,7 @@ impl Ground {
 
     /// Returns the node id of the node at the given index.
     pub(crate) fn id_in(&self, state: &ClusterState, number: usize) -> NodeId {
-        let address = self.fleet.members[number].rpc.to_string();
+        let address = self.fleet.address(number);
         let is_it =
             |node: &ringhold_model::cluster::Node| node.addresses.rpc == address && node.state != NodeState::Gone;
         *state.nodes.iter().find(|(_, node)| is_it(node)).expect("the node is known").0
@@ -215,7 +215,7 @@ impl Ground {
     /// Returns the index of the node with the given id.
     pub(crate) fn number_of(&self, state: &ClusterState, node: NodeId) -> usize {
         let address = &state.nodes[&node].addresses.rpc;
-        let found = self.fleet.members.iter().position(|member| member.rpc.to_string() == *address);
+        let found = (0..self.fleet.members.len()).find(|number| self.fleet.address(*number) == *address);
         found.expect("the node is ours")
     }
 

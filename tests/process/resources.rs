@@ -40,13 +40,6 @@ async fn assert_full_at_cap(fleet: &Fleet) {
     .await;
 }
 
-/// Returns whether `doctor` succeeds, and its output.
-fn doctor(fleet: &Fleet) -> (bool, String) {
-    let output =
-        command(fleet.folder(), &["doctor"]).env("RINGHOLD_URL", fleet.api().base()).output().expect("it starts");
-    (output.status.success(), String::from_utf8_lossy(&output.stdout).into_owned())
-}
-
 #[tokio::test]
 async fn a_node_in_a_small_container_becomes_ready_under_a_lower_limit_and_says_so() {
     let mut fleet = start(Fleet::prepare(3)).await;
@@ -56,7 +49,7 @@ async fn a_node_in_a_small_container_becomes_ready_under_a_lower_limit_and_says_
     fill(&fleet, "new").await;
     assert_full_at_cap(&fleet).await;
 
-    let ((is_ok, told), lower) = (doctor(&fleet), format!("uses a lower limit of {CAP} bytes"));
+    let ((is_ok, told), lower) = (fleet.doctor(), format!("uses a lower limit of {CAP} bytes"));
     assert!(!is_ok && told.contains(&lower) && told.contains("and the container's limit is"), "{told}");
     assert!(fleet.log(0).contains(&lower));
     let metrics = fleet.get_from_node(0, "/metrics").await.unwrap().text;
@@ -81,11 +74,11 @@ async fn doctor_notes_a_stop_timeout_that_is_too_short_and_systemd_is_told_the_t
     let systemd = UnixDatagram::bind(&path).unwrap();
     fleet.members[0].environment.push(("NOTIFY_SOCKET".into(), path.display().to_string()));
     let mut fleet = start(fleet).await;
-    assert!(!doctor(&fleet).1.contains("RINGHOLD_STOP_TIMEOUT"));
+    assert!(!fleet.doctor().1.contains("RINGHOLD_STOP_TIMEOUT"));
     let mut slow_fills = command(fleet.folder(), &["cluster", "settings", "--fill-bytes-per-s", "1MiB"]);
     assert!(slow_fills.env("RINGHOLD_URL", fleet.api().base()).output().unwrap().status.success());
     wait::until("a note that does not fail doctor", async || {
-        let (is_ok, told) = doctor(&fleet);
+        let (is_ok, told) = fleet.doctor();
         (is_ok && told.contains("may take only 80 s") && told.contains("at least 110 s")).then_some(())
     })
     .await;

@@ -1,10 +1,7 @@
 //! Disk fault injection. A preloaded library stalls a process's `fsync` calls, or fails its writes with `ENOSPC`, while
 //! a marker file exists.
 
-use std::{
-    path::{Path, PathBuf},
-    process::Command,
-};
+use std::path::{Path, PathBuf};
 
 /// The C source of the `LD_PRELOAD` library. It overrides only these three libc functions, so the rest of the process
 /// keeps running.
@@ -18,12 +15,9 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// Compiles the library with `cc`, which Rust needs as its linker anyway, and returns disks for `count` processes.
+    /// Compiles the library, and returns disks for `count` processes.
     pub fn several(folder: &Path, count: usize) -> Vec<Self> {
-        let (source, library) = (folder.join("disk.c"), folder.join("disk.so"));
-        std::fs::write(&source, SHIM).expect("the folder can be written");
-        let compiled = Command::new("cc").args(["-shared", "-fPIC", "-o"]).arg(&library).arg(&source).status();
-        assert!(compiled.is_ok_and(|status| status.success()), "cc, which Rust links with, makes a library");
+        let library = crate::preload::compile(folder, "disk", SHIM);
         let file = |what: &str, number| folder.join(format!("{what}-{number}"));
         let disk =
             |number| Self { library: library.clone(), stalled: file("stalled", number), full: file("full", number) };

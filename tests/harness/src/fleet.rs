@@ -2,7 +2,7 @@
 //!
 //! Nodes can run behind proxies, so that a test can break the network between any two processes; see [`super::proxy`].
 
-use std::{net::SocketAddr, path::PathBuf, process::ExitStatus};
+use std::{ffi::OsStr, net::SocketAddr, path::PathBuf, process::ExitStatus};
 
 use rustix::process::Signal;
 use serde_json::Value;
@@ -10,7 +10,8 @@ use tempfile::TempDir;
 
 use super::{
     client::{Api, Response},
-    process::{Process, binary, free_address},
+    names::Names,
+    process::{Process, binary, command, free_address},
     proxy::{Network, rule::Party},
     status, wait,
 };
@@ -28,6 +29,7 @@ pub struct Fleet {
     /// The number of routers started so far, used to give each router its own log file.
     routers_started: usize,
     network: Option<Network>,
+    names: Option<Names>,
     /// Declared last so that it is dropped last: when a test fails, the processes print their logs from this folder as
     /// they are dropped.
     folder: TempDir,
@@ -121,6 +123,7 @@ impl Fleet {
             routers: Vec::new(),
             routers_started: 0,
             network: None,
+            names: None,
         }
     }
 
@@ -133,6 +136,46 @@ impl Fleet {
         }
         self.network = Some(network);
         self
+    }
+
+    /// Makes all processes address the nodes by name, as in `node-0.test`. Call this before starting any process.
+    pub fn use_names(&mut self) {
+        self.names = Some(Names::new(&self.folder.path().join("names")));
+        let seeds = self.addresses(0..self.members.len());
+        self.members.iter_mut().for_each(|member| member.formation[1].clone_from(&seeds));
+    }
+
+    /// Returns the names, whose lookups a test can break.
+    pub fn names(&self) -> &Names {
+        self.names.as_ref().expect("the fleet uses names")
+    }
+
+    /// Returns the address that a node advertises.
+    pub fn address(&self, number: usize) -> String {
+        let Member { name, rpc, .. } = &self.members[number];
+        if self.names.is_some() { format!("{name}.test:{}", rpc.port()) } else { rpc.to_string() }
+    }
+
+    fn addresses(&self, numbers: impl Iterator<Item = usize>) -> String {
+        numbers.map(|number| self.address(number)).collect::<Vec<_>>().join(",")
+    }
+
+    fn spawn(&self, name: &str, arguments: &[impl AsRef<OsStr>], own: &[(&str, &str)]) -> Process {
+        let common = self.names.as_ref().map(Names::environment).unwrap_or_default();
+        let common = common.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        let environment: Vec<_> = common.chain(own.iter().copied()).collect();
+        Process::start_of(&self.binary, name, self.folder.path(), arguments, &environment)
+    }
+
+    /// Runs `doctor` against the first router. Returns whether it succeeds, and its output.
+    pub fn doctor(&self) -> (bool, String) {
+        let mut doctor = command(self.folder(), &["doctor"]);
+        let output = doctor
+            .envs(self.names.iter().flat_map(Names::environment))
+            .env("RINGHOLD_URL", self.api().base())
+            .output()
+            .expect("it starts");
+        (output.status.success(), String::from_utf8_lossy(&output.stdout).into_owned())
     }
 
     /// Returns the proxies' network, in which a test injects faults.
@@ -159,23 +202,23 @@ impl Fleet {
     /// Starts the given stopped nodes, in order.
     pub fn start_nodes(&mut self, numbers: &[usize]) {
         for number in numbers {
-            let member = &mut self.members[*number];
+            let member = &self.members[*number];
             assert!(member.process.is_none(), "{} runs already", member.name);
             let mut arguments = vec!["node".to_owned(), "--data".into(), member.data.display().to_string()];
             arguments.extend(["--listen".into(), member.listen.to_string()]);
-            if member.listen != member.rpc {
-                arguments.extend(["--advertise".into(), member.rpc.to_string()]);
+            if member.listen.to_string() != self.address(*number) {
+                arguments.extend(["--advertise".into(), self.address(*number)]);
             }
             arguments.extend(["--health-listen".into(), member.health.to_string()]);
             arguments.extend(member.formation.clone());
             arguments.extend(self.flags.clone());
             let environment: Vec<(&str, &str)> =
                 member.environment.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
-            let process = Process::start_of(&self.binary, &member.name, self.folder.path(), &arguments, &environment);
+            let process = self.spawn(&member.name, &arguments, &environment);
             if let Some(network) = &self.network {
                 network.register_process(Party::Node(*number), process.id());
             }
-            member.process = Some(process);
+            self.members[*number].process = Some(process);
         }
     }
 
@@ -205,15 +248,9 @@ impl Fleet {
 
     /// Starts a router that the proxies identify as `Party::Router(number)`.
     async fn start_router_as(&mut self, number: usize, flags: &[&str], environment: &[(&str, &str)]) -> Router {
-        let nodes = self.members.iter().map(|member| member.rpc.to_string()).collect::<Vec<_>>().join(",");
+        let nodes = self.addresses(0..self.members.len());
         let arguments = [&["router", "--port", "0", "--nodes", &nodes], flags].concat();
-        let process = Process::start_of(
-            &self.binary,
-            &router_name(self.routers_started),
-            self.folder.path(),
-            &arguments,
-            environment,
-        );
+        let process = self.spawn(&router_name(self.routers_started), &arguments, environment);
         if let Some(network) = &self.network {
             network.register_process(Party::Router(number), process.id());
         }
@@ -233,8 +270,7 @@ impl Fleet {
     /// Like [`Self::join`], with environment variables for the node.
     pub fn join_with(&mut self, through: &[usize], environment: Vec<(String, String)>) -> usize {
         let number = self.members.len();
-        let addresses =
-            through.iter().map(|number| self.members[*number].rpc.to_string()).collect::<Vec<_>>().join(",");
+        let addresses = self.addresses(through.iter().copied());
         let rpc = free_address();
         let listen = self.network.as_ref().map_or(rpc, |network| {
             let listen = free_address();
@@ -370,7 +406,7 @@ impl Fleet {
 
     /// Finds an active node by its address in a response of `GET /api/cluster`, and returns its node id.
     pub fn id_in(&self, cluster: &Value, number: usize) -> Option<u64> {
-        let address = self.members[number].rpc.to_string();
+        let address = self.address(number);
         let nodes = cluster["nodes"].as_array().expect("a list of nodes");
         let node =
             nodes.iter().find(|node| node["addresses"]["rpc"] == address.as_str() && node["state"] == "active")?;

@@ -20,6 +20,9 @@ const CHUNK_BYTES: usize = 16 * 1024;
 /// enough that thousands of small messages per second are delayed only by the rule's delay.
 const CHUNKS_MAX: usize = 2_048;
 
+/// The lateness of a timer that a bottleneck makes up for.
+const CATCH_UP: Duration = Duration::from_millis(20);
+
 /// The time at which some bytes are due for delivery, and the bytes.
 type Chunk = (Instant, Vec<u8>);
 
@@ -91,7 +94,7 @@ async fn read_chunks(
     rule: watch::Receiver<Rule>,
     opened: Instant,
 ) -> Result<(), Broken> {
-    let (mut due, mut random) = (opened, StdRng::seed_from_u64(1));
+    let (mut due, mut free_at, mut random) = (opened, opened, StdRng::seed_from_u64(1));
     loop {
         let mut chunk = Vec::with_capacity(CHUNK_BYTES);
         match read.read_buf(&mut chunk).await {
@@ -100,7 +103,12 @@ async fn read_chunks(
             Ok(_) => {}
             Err(_) => return Err(Broken),
         }
-        let delay = match *rule.borrow() {
+        let current = *rule.borrow();
+        if let Rule::Bottleneck(rate) = current {
+            free_at = free_at.max(Instant::now() - CATCH_UP) + Duration::from_secs(chunk.len() as u64) / rate;
+            tokio::time::sleep_until(free_at).await;
+        }
+        let delay = match current {
             Rule::Delay { by, jitter } => by + jitter.mul_f64(random.random()),
             Rule::Throttle(rate) => {
                 due.saturating_duration_since(Instant::now()) + Duration::from_secs(chunk.len() as u64) / rate

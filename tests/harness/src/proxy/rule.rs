@@ -35,4 +35,6 @@ pub enum Rule {
     },
     /// Each connection carries at most this many bytes per second.
     Throttle(u32),
+    /// Like `Throttle`, but the proxy buffers nothing, so the sender feels the full link at once.
+    Bottleneck(u32),
 }
