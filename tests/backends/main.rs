@@ -17,6 +17,7 @@ mod load;
 mod local;
 mod losses;
 mod memcached;
+mod names;
 mod namespaces;
 mod outages;
 mod random;

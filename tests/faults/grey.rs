@@ -1,4 +1,4 @@
-//! Grey failures: slow links, one-way links and stalled disks. No process crashes, and the cluster must keep serving.
+//! Grey failures: slow, full and one-way links, stalled disks and slow name servers. The cluster must keep serving.
 //!
 //! Each fault prints a row of the table in `docs/reference/correctness.md`. The bounds are asserted only after a test
 //! has printed all of its rows.
@@ -6,6 +6,8 @@
 mod deaf;
 mod disks;
 mod flapping;
+mod full_links;
+mod names;
 mod slow;
 
 use std::time::{Duration, Instant};

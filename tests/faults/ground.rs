@@ -94,6 +94,11 @@ impl Ground {
         Self::start_on(1, plan, &[&["--cache-max-items", "0"], flags].concat(), |_| {}).await
     }
 
+    /// Like [`Self::start_sharing`], but calls `prepare` on the fleet before its nodes start.
+    pub(crate) async fn start_sharing_prepared(plan: Plan, prepare: impl FnOnce(&mut Fleet)) -> Self {
+        Self::start_on(1, plan, &["--cache-max-items", "0"], prepare).await
+    }
+
     async fn start_on(shares: u32, plan: Plan, flags: &[&str], prepare: impl FnOnce(&mut Fleet)) -> Self {
         let (machine, since) = (MACHINE.acquire_many(shares).await.expect("it is never closed"), Instant::now());
         let usual = ["--cache-max-memory", "0", "--cache-default-ttl", "0", "--ranges", RANGES, "--workers", "1"];

@@ -18,6 +18,8 @@ mod lists;
 mod maintenance;
 mod manual;
 mod members;
+mod open_files;
+mod unread_logs;
 // These tests inject disk faults with `LD_PRELOAD`.
 #[cfg(target_os = "linux")]
 mod memory_acks;

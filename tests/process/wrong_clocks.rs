@@ -63,7 +63,9 @@ async fn two_nodes_that_disagree_start_and_warn_until_they_agree() {
     let clock = clock_of(&mut fleet, second, 600);
     resume(&mut fleet, &[second]).await;
     assert!(fleet.log(second).contains("no majority agrees"), "{}", fleet.log(second));
+    assert!(fleet.doctor().1.contains("its clock is"));
     clock.set_ahead(0);
+    assert!(!fleet.doctor().1.contains("its clock is"));
     wait::until("the warning to end", async || fleet.log(second).contains("clock no longer differs").then_some(()))
         .await;
 }

@@ -4,6 +4,7 @@
 
 mod calls;
 mod certificates;
+mod full_links;
 mod handshake;
 mod loss;
 mod secret;

@@ -90,6 +90,10 @@ impl Service for TestService {
         self.together.lock().push(calls.count());
     }
 
+    fn may_shed(&self, method: Method, _: &[u8]) -> bool {
+        method == ZEROS
+    }
+
     fn call(&self, call: Call<'_>) -> Handled {
         self.executed.fetch_add(1, Ordering::SeqCst);
         self.seen.lock().insert(call.body.clone());

@@ -3,9 +3,12 @@
 use std::time::Duration;
 
 use rand::{Rng, SeedableRng, rngs::StdRng};
-use ringhold_harness::proxy::rule::{Party, Rule};
+use ringhold_harness::{
+    proxy::rule::{Party, Rule},
+    wait,
+};
 
-use super::{Grey, INTERRUPTED, PLAN};
+use super::{Grey, INTERRUPTED, PLAN, Promise};
 use crate::ground::sized;
 
 #[tokio::test]
@@ -28,5 +31,34 @@ async fn links_that_come_and_go_lose_nothing_and_hold_up_little() {
         grey.load.requests_of(Duration::from_millis(random.random_range(50..500))).await;
     }
     grey.end("links are cut and healed again and again", INTERRUPTED).await;
+    grey.finish().await;
+}
+
+#[tokio::test]
+async fn a_node_that_keeps_lapsing_stops_holding_up_writes() {
+    let mut grey = Grey::start().await;
+    let leader = grey.ground.leader().await;
+    let node = (leader + 1) % PLAN.nodes;
+    let id = grey.ground.id_in(&grey.ground.state().await, node);
+    for lapse in 1..=4 {
+        if lapse == 4 {
+            let state = grey.ground.state().await;
+            assert!(state.ranges.iter().flat_map(|range| &range.in_sync).all(|member| member.node != id));
+            let health = grey.ground.fleet.get_from_node(leader, "/health").await.expect("the leader runs").text;
+            assert!(health.contains(&format!("node {id} keeps losing its lease")), "{health}");
+            grey.begin();
+        }
+        grey.set_links(node, Rule::Hold, Rule::Hold);
+        grey.load.requests_of(Duration::from_secs(3)).await;
+        grey.ground.fleet.network().heal();
+        wait::slowly_until("a new lease", async || {
+            let metrics = grey.ground.fleet.get_from_node(node, "/metrics").await?.text;
+            metrics.contains("ringhold_node_ready 1").then_some(())
+        })
+        .await;
+        grey.load.requests_of(Duration::from_secs(1)).await;
+    }
+    grey.end("a node is cut off for the fourth time in a row", Promise { others: INTERRUPTED.at_rest, ..INTERRUPTED })
+        .await;
     grey.finish().await;
 }

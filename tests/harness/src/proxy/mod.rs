@@ -25,7 +25,7 @@ use std::{
 use rule::{Party, Rule};
 use tokio::{
     net::{TcpListener, TcpStream},
-    sync::watch,
+    sync::{Notify, watch},
     task::JoinSet,
 };
 use tokio_util::sync::CancellationToken;
@@ -49,6 +49,8 @@ struct Shared {
     /// The address that each node listens on behind its proxy.
     behind: Mutex<HashMap<Party, SocketAddr>>,
     rules: Mutex<HashMap<(Party, Party), watch::Sender<Rule>>>,
+    /// Ends the connections that are open.
+    reset: Notify,
 }
 
 impl Shared {
@@ -111,6 +113,11 @@ impl Network {
         }
     }
 
+    /// Resets all open connections. New ones can be opened at once.
+    pub fn reset_all(&self) {
+        self.shared.reset.notify_waiters();
+    }
+
     /// Removes all faults. Data that was held back is delivered, as TCP would retransmit it.
     pub fn heal(&self) {
         for rule in lock(&self.shared.rules).values() {
@@ -151,7 +158,10 @@ async fn pass(shared: Arc<Shared>, to: Party, near: TcpStream, peer: SocketAddr)
     let Ok(Some(from)) = owner.await else { return };
     let listen = lock(&shared.behind).get(&to).copied().expect("it was added");
     let (there, back) = (shared.rule(from, to), shared.rule(to, from));
-    pipe::connect(near, listen, there, back).await;
+    tokio::select! {
+        () = pipe::connect(near, listen, there, back) => {}
+        () = shared.reset.notified() => {}
+    }
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -1,0 +1,170 @@
+//! Calls over a link that carries 1 MB per second in each direction, on a paused clock.
+
+use std::{
+    io,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering::SeqCst},
+    },
+    time::Duration,
+};
+
+use bytes::Bytes;
+use futures_util::future::{BoxFuture, join_all};
+use ringhold_model::wire::{Fault, Method};
+use ringhold_rpc::{BoxedStream, CallError, Caller, CallerOptions, Connector, Deadline, PendingCall, Probes};
+use tokio::{
+    io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, duplex, split},
+    time::sleep,
+};
+use tokio_util::task::TaskTracker;
+
+use crate::support::{ECHO, NODE, Net, Server, TestService, ZEROS, hello};
+
+const BYTES: usize = 100_000;
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+struct Narrow {
+    inner: Arc<dyn Connector>,
+    tasks: TaskTracker,
+    sent: Arc<AtomicUsize>,
+}
+
+impl Connector for Narrow {
+    fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<BoxedStream>> {
+        Box::pin(async move {
+            let (own, near) = duplex(10_000);
+            let (near, far) = (split(near), split(self.inner.connect(address).await?));
+            self.tasks.spawn(forward(near.0, far.1, self.sent.clone()));
+            self.tasks.spawn(forward(far.0, near.1, Arc::default()));
+            Ok(Box::new(own) as BoxedStream)
+        })
+    }
+}
+
+async fn forward(
+    mut from: impl AsyncRead + Unpin,
+    mut to: impl AsyncWrite + Unpin,
+    count: Arc<AtomicUsize>,
+) -> io::Result<()> {
+    let mut chunk = vec![0; 10_000];
+    while let bytes @ 1.. = from.read(&mut chunk).await? {
+        sleep(Duration::from_micros(bytes as u64)).await;
+        count.fetch_add(bytes, SeqCst);
+        to.write_all(&chunk[..bytes]).await?;
+    }
+    Ok(())
+}
+
+struct Fixture {
+    net: Net,
+    service: Arc<TestService>,
+    caller: Caller,
+    sent: Arc<AtomicUsize>,
+    _server: Server,
+}
+
+impl Fixture {
+    async fn start() -> Self {
+        let (net, service, sent) = (Net::memory(), TestService::new(), Arc::<AtomicUsize>::default());
+        let server = net.serve(&service).await;
+        let narrow = Narrow { inner: net.connector(), tasks: TaskTracker::new(), sent: sent.clone() };
+        let caller = Caller::new(CallerOptions::new(&server.address, hello()), Arc::new(narrow));
+        caller.call(ECHO, "connected", Deadline::after(TIMEOUT)).await.unwrap();
+        Self { net, service, caller, sent, _server: server }
+    }
+
+    /// Starts a call, and splices the second half of its body.
+    fn call(&self, method: Method, body: &[u8], may_shed: bool) -> PendingCall {
+        let (copied, shared) = body.split_at(body.len() / 2);
+        let call = self.caller.start_spliced(method, (Deadline::after(TIMEOUT), None), |out, splices| {
+            out.extend_from_slice(copied);
+            splices.push(out.len(), Bytes::copy_from_slice(shared));
+            Ok(())
+        });
+        call.inspect(|call| {
+            if may_shed {
+                call.allow_shedding()
+            }
+        })
+        .unwrap()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_requests_that_allow_it_are_shed_and_none_of_those_is_executed() {
+    let fixture = Fixture::start().await;
+    let outcomes = join_all((0..100).map(|n| fixture.call(ECHO, &vec![n; BYTES], n % 10 != 0))).await;
+    for (n, outcome) in (0..).zip(outcomes) {
+        let body = Bytes::from(vec![n; BYTES]);
+        match outcome {
+            Ok(response) => assert!(response == body && (n < 25 || n % 10 == 0), "{n}"),
+            Err(error) => {
+                assert_eq!(error, CallError::Overloaded);
+                assert!(n > 15 && n % 10 != 0 && !fixture.service.seen.lock().contains(&body), "{n}");
+            }
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn expired_and_cancelled_requests_are_not_sent() {
+    let fixture = Fixture::start().await;
+    join_all((0..200).map(|n| fixture.call(ECHO, &vec![n; BYTES], false))).await;
+    (0..15).for_each(|n| drop(fixture.call(ECHO, &vec![n; BYTES], false)));
+    fixture.call(ECHO, b"later", false).await.unwrap();
+    assert!(fixture.sent.load(SeqCst) < 55 * BYTES);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_interruption_sheds_nothing() {
+    let fixture = Fixture::start().await;
+    let (network, mut calls) = (fixture.net.memory.as_ref().unwrap(), Vec::new());
+    network.cut("client", "server");
+    for n in 0..10 {
+        calls.push(fixture.call(ECHO, &vec![n; BYTES], true));
+        sleep(Duration::from_millis(300)).await;
+    }
+    network.heal("client", "server");
+    assert!(join_all(calls).await.iter().all(Result::is_ok));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_server_sheds_requests_whose_responses_would_come_too_late() {
+    let (fixture, mut calls) = (Fixture::start().await, Vec::new());
+    for _ in 0..500 {
+        calls.push(fixture.call(ZEROS, &(BYTES as u64).to_le_bytes(), false));
+        sleep(Duration::from_millis(20)).await;
+    }
+    let errors: Vec<_> = join_all(calls).await.into_iter().filter_map(Result::err).collect();
+    assert!(
+        errors.len() < 410 && errors.iter().all(|error| *error == CallError::Fault(Fault::Overloaded)),
+        "{errors:?}"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_long_request_gets_receipts_only_while_its_bytes_arrive() {
+    let fixture = Fixture::start().await;
+    let calls = [0, 1].map(|n| fixture.call(ECHO, &vec![n; 30 * BYTES], false));
+    sleep(Duration::from_secs(1)).await;
+    fixture.net.memory.as_ref().unwrap().cut("client", "server");
+    for expected in [[true, false], [false, false]] {
+        sleep(Duration::from_secs(1)).await;
+        assert_eq!(calls.each_ref().map(PendingCall::take_receipt), expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_whose_probes_wait_behind_other_calls_counts_as_reached() {
+    let (fixture, probes) = (Fixture::start().await, Probes::default());
+    let nodes = [(NODE, fixture.caller.clone())].into();
+    let _calls: Vec<_> = (0..40).map(|n| fixture.call(ECHO, &vec![n; BYTES], false)).collect();
+    probes.round(&nodes, None).await;
+    assert_eq!(probes.links()[0].round_trip_us, Some(900_000));
+    fixture.net.memory.as_ref().unwrap().cut("client", "server");
+    for _ in 0..2 {
+        probes.round(&nodes, None).await;
+    }
+    assert!(probes.is_failing(NODE));
+}
