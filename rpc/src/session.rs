@@ -162,7 +162,7 @@ impl<S: Stream> Session<S> {
             self.waiting_bytes -= size_of::<Request>() + body.len();
             let is_late = head.timeout_ms > 0 && self.shedding.is_too_late(since, deadline_of(head, since), false, now);
             if is_late && Method::from_u8(head.method).is_some_and(|method| self.service.may_shed(method, &body)) {
-                self.shedding.note_shed(now);
+                self.shedding.note_shed(since, now);
                 self.fail(head.id, &Fault::Overloaded)?;
             } else {
                 self.handle((head, body, since), now)?;

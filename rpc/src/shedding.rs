@@ -16,6 +16,9 @@ const OVERLOAD_PART: f64 = 0.08;
 /// The time for which an overload lasts after the last request was shed.
 const OVERLOAD_LINGER: Duration = Duration::from_secs(2);
 
+/// A request that is shed after a shorter wait had little time left, and begins no overload.
+const OVERLOAD_WAIT_MIN: Duration = Duration::from_secs(1);
+
 /// A link that carries nothing for this long is interrupted, not full. That wait does not count.
 const STALL: Duration = Duration::from_millis(1_500);
 
@@ -48,7 +51,10 @@ impl Shedding {
         now - self.moved_at < STALL && now - since.max(self.moving_since) > (deadline.instant() - since).mul_f64(part)
     }
 
-    pub(crate) fn note_shed(&mut self, now: Instant) {
-        self.overloaded_until = now + OVERLOAD_LINGER;
+    /// Records that a request was shed that has waited `since` then.
+    pub(crate) fn note_shed(&mut self, since: Instant, now: Instant) {
+        if now < self.overloaded_until || now - since >= OVERLOAD_WAIT_MIN {
+            self.overloaded_until = now + OVERLOAD_LINGER;
+        }
     }
 }

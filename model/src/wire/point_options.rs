@@ -10,18 +10,28 @@ pub struct PointOptions {
     pub is_pipeline: bool,
     /// The reads want strings. A structure is returned with an empty value, because only its type matters.
     pub omits_members: bool,
+    /// The request may be refused in the same way if it would wait too long for a full link.
+    pub yields_to_full_links: bool,
 }
 
 impl PointOptions {
     /// Returns the encoded options, which are 0 for the default.
     #[inline]
     pub const fn to_byte(self) -> u8 {
-        self.may_shed as u8 | (self.is_pipeline as u8) << 1 | (self.omits_members as u8) << 2
+        self.may_shed as u8
+            | (self.is_pipeline as u8) << 1
+            | (self.omits_members as u8) << 2
+            | (self.yields_to_full_links as u8) << 3
     }
 
     /// Decodes the options. Unknown bits are ignored, because every option only permits something.
     #[inline]
     pub const fn from_byte(byte: u8) -> Self {
-        Self { may_shed: byte & 1 != 0, is_pipeline: byte & 2 != 0, omits_members: byte & 4 != 0 }
+        Self {
+            may_shed: byte & 1 != 0,
+            is_pipeline: byte & 2 != 0,
+            omits_members: byte & 4 != 0,
+            yields_to_full_links: byte & 8 != 0,
+        }
     }
 }

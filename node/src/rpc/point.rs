@@ -33,7 +33,10 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     let waits = method == Method::PointWait || hello.level < FeatureLevel::HOLDS;
     let terms = Terms { deadline, level: hello.level, waits, options: PointOptions::from_byte(options) };
     let Ok((request, attribution)) = PointRequest::read_next(&body) else { return Handled::Failed(Fault::Malformed) };
-    if node.replication.full_links.has_any() && is_shed(node, &request, body.len()) {
+    if node.replication.full_links.has_any()
+        && terms.options.yields_to_full_links
+        && is_shed(node, &request, body.len())
+    {
         return Handled::Failed(Fault::Overloaded);
     }
     if !attribution.is_empty() {
@@ -70,8 +73,9 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
 
 /// Returns whether a call is a client's request that a full link may shed.
 pub(super) fn may_shed(method: Method, body: &[u8]) -> bool {
-    let request = body.get(usize::from(method == Method::PointWith)..).filter(|_| method.writes_at_once());
-    request.and_then(|request| PointRequest::read_next(request).ok()).is_some_and(|(request, _)| is_new(&request))
+    let (Method::PointWith, [options, request @ ..]) = (method, body) else { return false };
+    PointOptions::from_byte(*options).yields_to_full_links
+        && PointRequest::read_next(request).is_ok_and(|(request, _)| is_new(&request))
 }
 
 /// Returns whether a request of `bytes` is shed, because one of its writes would wait too long for the link to a replica.

@@ -150,10 +150,9 @@ impl Queue {
                 else {
                     continue;
                 };
-                if may_shed
-                    && shedding.is_too_late(waiting_since.unwrap_or(now), deadline, bytes < SMALL_REQUEST_BYTES, now)
-                {
-                    shedding.note_shed(now);
+                let since = waiting_since.unwrap_or(now);
+                if may_shed && shedding.is_too_late(since, deadline, bytes < SMALL_REQUEST_BYTES, now) {
+                    shedding.note_shed(since, now);
                     wakers.extend(calls.settle(id, Err(CallError::Overloaded)));
                     continue;
                 }

@@ -49,8 +49,7 @@ pub(super) struct Meter {
     pub(super) since_turn_ns: u64,
     /// Whether the current poll has asked for a turn or a pause already.
     pub(super) has_asked: bool,
-    /// Whether an overloaded node may refuse the current request.
-    pub(super) may_shed: bool,
+    pub(super) shedding: Shedding,
     /// Whether the current request has started a round trip to the nodes.
     pub(super) has_begun: bool,
     /// The connection, or `None` for work that has no client.
@@ -70,7 +69,7 @@ impl Meter {
             next_lookup_ns: 0,
             since_turn_ns: 0,
             has_asked: false,
-            may_shed: false,
+            shedding: Shedding::Never,
             has_begun: false,
             client,
             current: CurrentRequest::new(command),
@@ -189,7 +188,7 @@ pub fn inherit<F: Future>(task: F) -> impl Future<Output = F::Output> {
 #[inline]
 pub fn assign(namespace: &str, caller: &Caller) {
     with_meter(|meter| {
-        (meter.may_shed, meter.current.is_assigned) = (false, true);
+        (meter.shedding, meter.current.is_assigned) = (Shedding::Never, true);
         let account = &meter.holder.account;
         // A namespace that does not exist yet is looked up for every request, because any of them may create it.
         let is_same = meter.current.namespace == namespace
@@ -235,10 +234,18 @@ pub fn end_request() {
     with_meter(|meter| meter.request.resize_anyway(0));
 }
 
-/// Returns whether an overloaded node may refuse the current request.
+/// The overloads for which a request's round trip to the nodes may be refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Shedding {
+    Never,
+    FullLinks,
+    FullLinksAndBusyNodes,
+}
+
+/// Returns the overloads for which the current round trip may be refused.
 #[inline]
-pub(crate) fn may_shed() -> bool {
-    with_meter(|meter| meter.may_shed).unwrap_or(false)
+pub(crate) fn shedding() -> Shedding {
+    with_meter(|meter| meter.shedding).unwrap_or(Shedding::Never)
 }
 
 /// A step of a long request. Dropping it releases what the step has [held](hold).

@@ -34,7 +34,7 @@ mod turns;
 pub use accounts::{Usage, Used};
 pub use clients::{ClientFilter, ClientProtocol, ClientReport, Clients, Connection, Registration};
 pub use meter::{Scope, assign, end_request, hold, hold_anyway, inherit, scope};
-pub(crate) use meter::{hold_applied, may_shed};
+pub(crate) use meter::{Shedding, hold_applied, shedding};
 pub use reports::{CommandTotals, RateRow};
 pub use requests::{
     Finished, Stopwatch, as_command, begin_http_request, begin_request, client_id, count_error, describe_client,

@@ -7,7 +7,7 @@ use ringhold_rpc::{
     fair::{Share, Shed, now_ns},
 };
 
-use super::meter::with_meter;
+use super::meter::{Shedding, with_meter};
 use crate::failure::{Failure, Reason};
 
 /// The time, in nanoseconds, that a request may use before a [`pause`] sends it to the back of its namespace's queue.
@@ -15,21 +15,21 @@ const SLICE_NS: u64 = 500_000;
 
 /// Returns the share in whose queue new work must wait, or `None` if it may start at once.
 #[inline]
-fn queue(may_shed: bool) -> Option<Share> {
+fn queue(shedding: Shedding) -> Option<Share> {
     with_meter(|meter| {
         // Little has happened in a poll before it first asks, so the clock is read only from the second time on.
         if mem::replace(&mut meter.has_asked, true) {
             meter.charge();
         }
         meter.holder.account.tenant.turns.fetch_add(1, Relaxed);
-        (meter.since_turn_ns, meter.may_shed, meter.has_begun) = (0, may_shed, false);
+        (meter.since_turn_ns, meter.shedding, meter.has_begun) = (0, shedding, false);
         Some(meter.share).filter(|share| !share.may_start())
     })?
 }
 
-/// Waits until the connection may begin new work. It is never refused, so an overloaded namespace only slows down.
+/// Waits until the connection may begin new work. Only a full link refuses it, so an overloaded namespace only slows down.
 pub async fn turn() {
-    if let Some(share) = queue(false) {
+    if let Some(share) = queue(Shedding::FullLinks) {
         let _ = share.turn(false).await;
     }
 }
@@ -40,7 +40,8 @@ pub async fn turn() {
 /// # Errors
 /// The namespace has been overloading this worker for a while.
 pub async fn admit(nodes_may_shed: bool) -> Result<(), Failure> {
-    let Some(share) = queue(nodes_may_shed) else { return Ok(()) };
+    let shedding = if nodes_may_shed { Shedding::FullLinksAndBusyNodes } else { Shedding::Never };
+    let Some(share) = queue(shedding) else { return Ok(()) };
     share.turn(true).await.map_err(|Shed| {
         with_meter(|meter| meter.holder.account.tenant.shed.fetch_add(1, Relaxed));
         Failure::not_applied(Reason::Shed)
@@ -53,7 +54,9 @@ pub async fn admit(nodes_may_shed: bool) -> Result<(), Failure> {
 #[inline]
 pub(crate) fn begin_round_trip() -> bool {
     let begin = with_meter(|meter| {
-        meter.may_shed &= !mem::replace(&mut meter.has_begun, true);
+        if mem::replace(&mut meter.has_begun, true) {
+            meter.shedding = Shedding::Never;
+        }
         meter.since_turn_ns >= SLICE_NS
     });
     begin.unwrap_or(false)

@@ -14,7 +14,11 @@ use super::{
     nodes::NodeConnection,
     op_window::OpenIds,
 };
-use crate::{cache::Operations, usage, view::View};
+use crate::{
+    cache::Operations,
+    usage::{self, Shedding},
+    view::View,
+};
 
 pub(super) struct Batch<'b> {
     pub(super) dispatcher: &'b Dispatcher,
@@ -67,7 +71,10 @@ impl Batch<'_> {
             any_copy,
             ops: count,
         };
-        let options = PointOptions { may_shed: !retry && usage::may_shed(), ..self.ops.options() }.to_byte();
+        let shedding = if retry { Shedding::Never } else { usage::shedding() };
+        let (may_shed, yields_to_full_links) =
+            (shedding == Shedding::FullLinksAndBusyNodes, shedding != Shedding::Never);
+        let options = PointOptions { may_shed, yields_to_full_links, ..self.ops.options() }.to_byte();
         let method = match waits {
             true => Method::PointWait,
             false if options != 0 && view.state.level >= FeatureLevel::POINT_OPTIONS => Method::PointWith,

@@ -35,6 +35,7 @@ use crate::{
         Failure,
         request::{Access, Item, OwnedOutcome, Sink, WhenHeld},
     },
+    usage::{self, Shedding},
     view::View,
 };
 
@@ -152,7 +153,8 @@ impl<'b> RetryLoop<'b> {
             Event::Slow(at) => {
                 let flight = &mut self.flights[at];
                 let mut actions = flight.at.iter().filter_map(|at| self.batch.ops.action(*at));
-                if !flight.is_retry && !actions.any(|action| action.continues_transaction()) {
+                let is_new = !flight.is_retry && usage::shedding() != Shedding::Never;
+                if is_new && !actions.any(|action| action.continues_transaction()) {
                     flight.call.allow_shedding();
                 }
                 // Hedging a call that is slow because of its own cost would only make a second node repeat the work.
