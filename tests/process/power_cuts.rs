@@ -177,3 +177,25 @@ async fn a_clean_reboot_after_a_power_cut_leaves_the_rows_alone() {
     power_cut(&mut fleet).await;
     assert_eq!(stored(&api, "file").await, 200);
 }
+
+#[tokio::test]
+async fn a_fill_tells_items_with_equal_stamps_apart() {
+    let mut fleet = start(1, &[]).await;
+    let api = fleet.api();
+    api.patch("/api/cache/config", &json!({"backend": "memory", "max_items": 2})).await.ok();
+    // The restart makes the ranges' epoch equal to the node's incarnation, so both items of a key get the same stamp.
+    fleet.kill(&[0]);
+    resume(&mut fleet, &[0]).await;
+    for n in 0..20 {
+        for (backend, strategy) in [("memory", "write_through"), ("file", "lru")] {
+            let (key, value) = (format!("k{n}"), format!("secret {n:0200}"));
+            let item = json!({"key": key, "value": value, "backend": backend, "strategy": strategy});
+            api.post("/api/cache/set", &item).await.ok();
+        }
+    }
+    let joined = fleet.join(&[0]);
+    fleet.wait_ready(joined).await;
+    fleet.wait_settled().await;
+    assert_eq!((stored(&api, "memory").await, stored(&api, "file").await), (20, 20));
+    assert!(!fleet.log(joined).contains("a value that this disk lost"));
+}

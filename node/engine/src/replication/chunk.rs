@@ -105,7 +105,9 @@ impl Shard {
             let slot = self.slots.get(slot);
             let space = self.spaces[usize::from(slot.space)].as_ref().expect("a used slot's space is there");
             let mut record = Record::of(slot);
-            if let Some(whole) = self.local_stub(shared, slot).and_then(|stub| values.remove(&stub.stamp)) {
+            if let Some(stub) = self.local_stub(shared, slot)
+                && let Some(whole) = values.remove(&(stub.stamp, record.block.version()))
+            {
                 record.block = whole;
             }
             ChunkEntry {

@@ -6,8 +6,8 @@
 //!    └──── wake ◄── loaded ◄── disk reader ◄── wanted_rows
 //! ```
 //!
-//! Loaded values are keyed by their row's stamp, so a record that is overwritten in the meantime only needs to be
-//! checked again.
+//! Loaded values are keyed by their row's stamp and their record's version, so a record that is overwritten in the
+//! meantime only needs to be checked again.
 
 use std::sync::atomic::Ordering::Relaxed;
 

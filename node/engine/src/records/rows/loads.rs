@@ -44,8 +44,9 @@ struct Load {
     values: Values,
 }
 
-/// Records with their values, by the stamps of their rows.
-pub(crate) type Values = HashMap<Version, Block>;
+/// Records with their values, by their row's stamp and their version. A stamp alone does not identify a record, because
+/// write-through items and the items of local backends take theirs from different counters.
+pub(crate) type Values = HashMap<(Version, Version), Block>;
 
 impl Loads {
     /// Returns whether all values for a chunk have been loaded, and otherwise requests the missing ones.
@@ -65,7 +66,7 @@ impl Loads {
         let new = || Load { to, since_ms: 0, wanted: Vec::new(), is_reading: false, values: HashMap::new() };
         let load = open.ranges.entry(range).or_insert_with(new);
         (load.to, load.since_ms) = (to, now_ms);
-        let missing = rows.into_iter().filter(|(row, _)| !load.values.contains_key(row));
+        let missing = rows.into_iter().filter(|(stamp, row)| !load.values.contains_key(&(*stamp, row.block.version())));
         load.wanted = missing.map(|(_, wanted)| wanted).collect();
         load.wanted.is_empty()
     }
@@ -99,7 +100,7 @@ impl Loads {
         let mut open = self.0.lock();
         let load = open.ranges.get_mut(&range)?;
         load.is_reading = false;
-        load.values.extend(records);
+        load.values.extend(records.into_iter().map(|(stamp, block)| ((stamp, block.version()), block)));
         Some(load.to)
     }
 }
