@@ -261,6 +261,7 @@ impl Engine {
     /// Retries refused messages, sends outstanding commit notices and detects late members. It is cheap, and must be
     /// called about every 50 ms.
     pub fn nudge(&self) {
+        self.shared.loads.wake_waiting(|node| self.shared.ranges.outbox.wake(node));
         let mut is_any_late = false;
         self.for_each_range(|range, outputs| {
             range.nudge(outputs);

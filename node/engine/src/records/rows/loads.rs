@@ -30,7 +30,8 @@ pub(crate) struct Loads(Mutex<InProgress>);
 #[derive(Debug, Default)]
 struct InProgress {
     ranges: BTreeMap<RangeId, Load>,
-    /// The nodes whose fills must wait, because values are already being loaded for `RANGES_MAX` other ranges.
+    /// The nodes whose fills must wait, because values are already being loaded for `RANGES_MAX` other ranges, or
+    /// because their own load was dropped.
     waiting: BTreeSet<NodeId>,
 }
 
@@ -58,7 +59,12 @@ impl Loads {
         now_ms: u64,
     ) -> bool {
         let mut open = self.0.lock();
-        open.ranges.retain(|_, load| now_ms < load.since_ms + KEPT_MS);
+        let InProgress { ranges, waiting } = &mut *open;
+        ranges.retain(|_, load| {
+            let is_kept = now_ms < load.since_ms + KEPT_MS;
+            waiting.extend((!is_kept).then_some(load.to));
+            is_kept
+        });
         if !open.ranges.contains_key(&range) && open.ranges.len() >= RANGES_MAX {
             open.waiting.insert(to);
             return false;
@@ -78,12 +84,16 @@ impl Loads {
     /// Takes the values that were loaded for a range's next chunk. Another range may then be loaded, so it calls `wake`
     /// for each node whose fill had to wait.
     pub(crate) fn take(&self, range: RangeId, wake: impl Fn(NodeId)) -> Values {
-        let mut open = self.0.lock();
-        let load = open.ranges.remove(&range);
-        let waiting = std::mem::take(&mut open.waiting);
-        drop(open);
-        waiting.into_iter().for_each(wake);
+        let load = self.0.lock().ranges.remove(&range);
+        self.wake_waiting(wake);
         load.map(|load| load.values).unwrap_or_default()
+    }
+
+    /// Calls `wake` for each node whose fill had to wait. It must be called periodically, because no chunk ever takes the
+    /// values of an abandoned fill.
+    pub(crate) fn wake_waiting(&self, wake: impl FnMut(NodeId)) {
+        let waiting = std::mem::take(&mut self.0.lock().waiting);
+        waiting.into_iter().for_each(wake);
     }
 
     /// Returns one range's requested rows, and marks that range as being read.
@@ -102,5 +112,24 @@ impl Loads {
         load.is_reading = false;
         load.values.extend(records.into_iter().map(|(stamp, block)| ((stamp, block.version()), block)));
         Some(load.to)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_fill_is_woken_until_abandoned_loads_have_made_way() {
+        let (loads, absent, waiting) = (Loads::default(), NodeId(1), NodeId(2));
+        for range in 1..=RANGES_MAX as u16 {
+            assert!(loads.request_or_ready(RangeId(range), absent, Vec::new(), 0));
+        }
+        for (now_ms, is_ready, expected) in [(1, false, waiting), (KEPT_MS, true, absent)] {
+            assert_eq!(loads.request_or_ready(RangeId(0), waiting, Vec::new(), now_ms), is_ready);
+            let mut woken = Vec::new();
+            loads.wake_waiting(|node| woken.push(node));
+            assert_eq!(woken, [expected]);
+        }
     }
 }
