@@ -13,6 +13,7 @@ mod crashes;
 mod dev;
 mod effects;
 mod formation;
+mod full_replicas;
 mod interrupted_writes;
 mod lists;
 mod maintenance;

@@ -18,7 +18,8 @@
 //! Connections and framing belong to the node, and the cluster's state machine to `ringhold_model::cluster`.
 //!
 //! Invariants, with their numbers in `docs/internals/safety-rules.md`:
-//! - Limits are never exceeded, not even briefly, except to finish a takeover (`Plan::overdraw`). A lowered limit
+//! - Limits are never exceeded, not even briefly, except to finish a takeover or to replicate a dirty record
+//!   (`Plan::overdraw`). A lowered limit
 //!   is reached in the background.
 //! - A record is not returned, listed or counted if it is expired, cleared or uncommitted (S5), or if the node does not
 //!   serve its range.

@@ -117,7 +117,11 @@ impl Engine {
     /// their own shares. Returns whether more can be evicted at once.
     fn trim_part(&self, now: Now) -> bool {
         let (mut has_more, mut is_waiting) = (false, false);
-        for (pool, short) in self.over() {
+        let over = self.over();
+        if over.is_empty() {
+            self.shared.dirty.is_overdrawn.store(false, Relaxed);
+        }
+        for (pool, short) in over {
             let is_freed = |_| self.budget(&pool, short).is_over() && self.free_retained(short.own_pool(&pool));
             if (0..SLICES_PER_STEP).all(is_freed) {
                 has_more = true;

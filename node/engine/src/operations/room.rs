@@ -1,10 +1,11 @@
 //! Finds room for a write. Every write that grows a record passes through [`Engine::reserve_room`], which checks the quota
 //! and the limits, and [`Engine::with_room`] repeats it after evicting.
 
-use std::sync::Arc;
+use std::sync::{Arc, atomic::Ordering::Relaxed};
 
 use ringhold_model::{
     config::Backend,
+    value::Tier,
     wire::{Action, Fault, PointOp},
 };
 
@@ -155,7 +156,9 @@ impl Engine {
             }
             // From now on, let the write use the margin that is normally kept free for replicated records. If it had to
             // evict until that margin was free again, incoming replicated records could keep taking the freed room.
-            margin = Margin::None;
+            // A node that dirty records have taken over its limit adds none of its own, so that the excess cannot build up.
+            let adds_to_excess = self.shared.dirty.is_overdrawn.load(Relaxed) && is_dirty(context, op);
+            margin = if adds_to_excess { Margin::Excess } else { Margin::None };
             if !is_freed {
                 // This node could evict nothing: the pool's records have their primary on another node, or are still
                 // being written. Retry a few times, and then ask the other nodes to evict.
@@ -186,4 +189,14 @@ fn is_in_backend(context: &RequestContext<'_>, op: &PointOp<'_>) -> bool {
     context.stub_write.is_some()
         || context.info.backend != Backend::Memory
         || matches!(&op.action, Action::Set { record, .. } if record.form.stub.is_some())
+}
+
+/// Returns whether a write stores a record that cannot be evicted until it is flushed.
+fn is_dirty(context: &RequestContext<'_>, op: &PointOp<'_>) -> bool {
+    let stub = match (context.stub_write, &op.action) {
+        (Some(write), _) => write.form.stub,
+        (None, Action::Set { record, .. }) => record.form.stub,
+        (None, _) => None,
+    };
+    stub.is_some_and(|stub| stub.tier == Tier::Dirty)
 }

@@ -1,8 +1,8 @@
 //! A replica's general path for replication messages: validates each message and applies it to the table.
 
-use std::cell::Cell;
+use std::{cell::Cell, sync::atomic::Ordering::Relaxed};
 
-use ringhold_model::{fail_point::FailPoint, key::range_of};
+use ringhold_model::{RangeId, fail_point::FailPoint, key::range_of};
 
 use super::{
     fill::compare,
@@ -20,6 +20,8 @@ use crate::{
 
 /// The approximate limit on the effects in one promise, in bytes. A single effect may be larger.
 const PROMISE_BYTES: usize = 1 << 20;
+/// A dirty record that has found no room for this long is accepted beyond the limits. Until then, both nodes try to evict.
+const DIRTY_WAIT_MS: u64 = 250;
 
 impl Engine {
     /// Handles the message at index `at` of the request.
@@ -98,7 +100,7 @@ impl Engine {
         let message = &scope.messages[at];
         scratch.run.clear();
         scratch.run.push(self.decode_append(scope, message)?);
-        let refusal = match self.apply_run(scope, message, scratch) {
+        let refusal = match self.apply_run(scope, message, scratch, false) {
             Err(refusal @ Refusal::NoRoom { .. }) => refusal,
             taken => return taken,
         };
@@ -107,7 +109,28 @@ impl Engine {
         };
         let later = scope.messages[at + 1..].iter().filter(of_range);
         scratch.run.extend(later.map_while(|message| self.decode_append(scope, message).ok()));
-        if scratch.run.len() > 1 { self.apply_run(scope, message, scratch) } else { Err(refusal) }
+        let overdraws = self.is_blocked_by_dirty_record(message.range, &scratch.run, scope.now);
+        if overdraws || scratch.run.len() > 1 {
+            self.apply_run(scope, message, scratch, overdraws)
+        } else {
+            Err(refusal)
+        }
+    }
+
+    /// Notes that `run` lacks room, and returns whether it has a dirty record and has waited too long.
+    ///
+    /// The primary can evict any other record for which a replica has no room. A dirty one stays until it is flushed, which
+    /// takes its commit and a working backend. Meanwhile it would block the range's writes in all namespaces.
+    fn is_blocked_by_dirty_record(&self, range: RangeId, run: &[ReceivedEffect], now: Now) -> bool {
+        let mut changes = run.iter().map(|received| &received.entry.effect.change);
+        if !changes.any(|change| matches!(change, Change::Store(record) if record.block.is_dirty())) {
+            return false;
+        }
+        let mut shard = self.shard_of(self.start_of(range)).lock();
+        let (part, version) = (shard.part_of(range), run[0].entry.version);
+        let blocked = &mut shard.parts[part].blocked_since;
+        blocked.take_if(|(first, _)| *first != version);
+        now.mono_ms >= blocked.get_or_insert((version, now.mono_ms)).1 + DIRTY_WAIT_MS
     }
 
     /// Validates an `Append` message and copies its effect, without holding the lock.
@@ -129,18 +152,22 @@ impl Engine {
 
     /// Applies the first of the consecutive effects in `scratch.run`. If it does not fit into memory alone, the
     /// following effects are applied with it, up to the point where their removals have made enough room. If the
-    /// effects still do not fit, `scratch.run` is left unchanged.
+    /// effects still do not fit, `scratch.run` is left unchanged, unless the node `overdraws` its limits.
     fn apply_run(
         &self,
         scope: &RequestScope<'_>,
         message: &Message<'_>,
         scratch: &mut Scratch<'_>,
+        overdraws: bool,
     ) -> Result<OwnedResponse, Refusal> {
         let Scratch { plan, run, to_drop, outputs, wakeups } = scratch;
         let mut shard = self.shard_of(self.start_of(message.range)).lock();
         let part = shard.part_of(message.range);
         shard.parts[part].range.check_sender(message.epoch, message.membership)?;
-        let count = fit_run(plan, &shard, part, run)?;
+        let count = fit_run(plan, &shard, part, run, overdraws)?;
+        if overdraws {
+            self.shared.dirty.is_overdrawn.store(true, Relaxed);
+        }
         plan.execute(&mut shard, to_drop);
         let mut learned = run[0].committed;
         for received in run.drain(..).take(count) {
@@ -188,7 +215,13 @@ impl Engine {
 
 /// Adds effects from the start of `run` to `plan` until they fit into memory together, and reserves their room. Returns
 /// the number of those effects, or 0 if the first effect is a duplicate.
-fn fit_run(plan: &mut Plan<'_>, shard: &Shard, part: usize, run: &mut [ReceivedEffect]) -> Result<usize, Refusal> {
+fn fit_run(
+    plan: &mut Plan<'_>,
+    shard: &Shard,
+    part: usize,
+    run: &mut [ReceivedEffect],
+    overdraws: bool,
+) -> Result<usize, Refusal> {
     plan.clear();
     let range = &shard.parts[part].range;
     let applied = range.applied();
@@ -215,7 +248,12 @@ fn fit_run(plan: &mut Plan<'_>, shard: &Shard, part: usize, run: &mut [ReceivedE
     }
     // If the effects still do not fit, report the room that all of them lack together, so that the primary frees enough
     // in one step.
-    plan.reserve(shard).map(|()| count).map_err(|shortage| no_room(applied, shortage))
+    match plan.reserve(shard) {
+        Ok(()) => {}
+        Err(_) if overdraws && !shard.slots.is_full() => plan.overdraw(),
+        Err(shortage) => return Err(no_room(applied, shortage)),
+    }
+    Ok(count)
 }
 
 /// Appends an effect that has been applied to the range's tail, and stores its operation's result and reply for retries

@@ -71,6 +71,8 @@ pub(crate) struct RangeState {
     /// At a replica, the range's fill cursor or applied sequence number when a message last did not fit. If it is
     /// unchanged at the next shortage, the same chunk or effect has failed to fit again.
     pub short_after: Option<u64>,
+    /// At a replica, the last effect whose lack of room held up a dirty record, and the monotonic time of its first refusal.
+    pub blocked_since: Option<(Version, u64)>,
     /// The monotonic time since which this node has been in sync without a break, and so has seen all removals.
     pub in_sync_since_ms: u64,
     /// The monotonic time at which this node last saw the range being reset.
@@ -97,6 +99,7 @@ impl RangeState {
             wants_replicas: false,
             unsure_until_ms: 0,
             short_after: None,
+            blocked_since: None,
             in_sync_since_ms: 0,
             lost_at_ms: None,
             waiters: Waiters::default(),
