@@ -170,12 +170,15 @@ async fn an_interrupted_start_keeps_a_valid_file_valid_and_a_used_one_void() {
 
 #[tokio::test]
 async fn a_start_on_a_copy_leaves_the_current_folder_usable() {
-    let mut fleet = start(3, &[]).await;
+    let mut fleet = start(3, &[("RUST_LOG", "info,ringhold_node::tiering::local::token=debug")]).await;
     let api = fleet.api();
     api.post("/api/cluster/maintenance", &json!({"enabled": true})).await.ok();
-    fleet.terminate_together(&[2]);
+    // A copy of the running node has the right boot count, so only its token gives it away.
     copy_folder(&fleet, 2);
-    resume(&mut fleet, &[2]).await;
+    let renewals = || fleet.log(2).matches("renewed the start token").count();
+    let before = renewals();
+    store(&api, "file", 50).await;
+    wait::until("a renewal", async || (renewals() > before).then_some(())).await;
     store(&api, "memory", 100).await;
     fleet.terminate_together(&ALL);
     // The new leader has entries that the current folder lacks, and offers them to the copy.

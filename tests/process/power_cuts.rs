@@ -1,5 +1,7 @@
 //! Tests of the stored items that a crash of all nodes keeps, and of the rows that it must not restore.
 
+use std::{fs, process::Command};
+
 use reqwest::Method;
 use ringhold_harness::{client::Api, fleet::Fleet, server::Server, wait};
 use serde_json::{Value, json};
@@ -107,11 +109,16 @@ async fn an_overwrite_with_another_strategy_leaves_no_older_row() {
     let api = fleet.api();
     for backend in ["file", "database"] {
         overwrite(&api, 40, &json!({"backend": backend, "strategy": "write_through"})).await;
-        store(&api, backend, 40).await;
+        // A short value stays in memory, so its record has no stamp that would tell its row from the older one.
+        overwrite(&api, 40, &json!({"backend": backend, "strategy": "lru"})).await;
         api.post("/api/cache/invalidate", &json!({"pattern": "k1*", "backend": backend})).await.ok();
     }
     power_cut(&mut fleet).await;
-    assert_eq!((stored(&api, "file").await, stored(&api, "database").await), (29, 29));
+    for backend in ["file", "database"] {
+        let export = api.get(&format!("/api/cache/export?backend={backend}")).await.ok();
+        let strategies: Vec<_> = export["data"].as_object().unwrap().values().map(|item| &item["strategy"]).collect();
+        assert_eq!(strategies, ["lru"; 29], "{backend}");
+    }
 }
 
 #[tokio::test]
@@ -150,18 +157,24 @@ async fn recovery_ignores_quotas() {
 
 #[tokio::test]
 async fn an_item_that_no_longer_fits_loses_its_row() {
-    let mut fleet = start(1, &[WRITE_THROUGH]).await;
+    let mut fleet = start(1, &[WRITE_THROUGH, ("CACHE_WRITE_STORE", "file")]).await;
     let api = fleet.api();
-    store(&api, "memory", 1_000).await;
-    api.patch("/api/cache/config", &json!({"max_memory": 100_000})).await.ok();
+    store(&api, "memory", 10).await;
+    overwrite(&api, 4, &json!({"metadata": {"note": "x".repeat(12_000)}})).await;
+    let (rows, copy) = (fleet.members[0].data.join("cache"), fleet.folder().join("rows"));
+    assert!(Command::new("cp").arg("-a").args([&rows, &copy]).status().unwrap().success());
+    api.patch("/api/cache/config", &json!({"max_memory": 10_000})).await.ok();
     fleet.kill(&[0]);
+    // The rows are put back, as if the node had died before it could evict anything.
+    fs::remove_dir_all(&rows).unwrap();
+    fs::rename(copy, rows).unwrap();
     resume(&mut fleet, &[0]).await;
-    assert!((1..1_000).contains(&stored(&api, "memory").await));
+    assert_eq!(stored(&api, "memory").await, 6);
     api.post("/api/cache/invalidate", &json!({"pattern": "k*"})).await.ok();
     api.patch("/api/cache/config", &json!({"max_memory": 0})).await.ok();
     fleet.kill(&[0]);
     resume(&mut fleet, &[0]).await;
-    assert_eq!(stored(&api, "memory").await, 0);
+    assert_eq!(wait_listed(&api, "memory").await, 0);
 }
 
 #[tokio::test]
