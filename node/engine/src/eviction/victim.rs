@@ -139,7 +139,7 @@ impl Engine {
         let items = |queue| pools.iter().map(|pool| pool.borrow().items(queue)).sum();
         // A list with several queues has ranks that are not comparable, so it is evicted from one pool at a time.
         let common = &pools.first()?.borrow().common;
-        let mut queue = queue_of(list, common, items);
+        let (mut queue, mut skipped) = (queue_of(list, common, items), 0);
         for spared in 0..=SPARED_MAX {
             let Some((pool, number)) = lowest(pools, queue) else {
                 // The chosen queue has become empty, because its records were moved or removed. Choose a queue again.
@@ -162,9 +162,11 @@ impl Engine {
             if let Verdict::Victim(at) = verdict
                 && spared < DIRTY_SKIPS_MAX
                 && slots.get(at).block().is_dirty()
+                && skipped < items(queue)
             {
                 // A dirty record cannot be evicted, so move it behind those that can.
                 shard.touch(at, self.shared.tick());
+                skipped += 1;
                 continue;
             }
             let Shard { lists, slots, holds, .. } = &mut *shard;

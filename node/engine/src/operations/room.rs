@@ -162,7 +162,8 @@ impl Engine {
             if !is_freed {
                 // This node could evict nothing: the pool's records have their primary on another node, or are still
                 // being written. Retry a few times, and then ask the other nodes to evict.
-                attempts_left -= if needs.is_some() { FRUITLESS_ATTEMPTS_MAX / 4 } else { 1 };
+                let is_expensive = needs.is_some() || is_dirty(context, op);
+                attempts_left -= if is_expensive { FRUITLESS_ATTEMPTS_MAX / 4 } else { 1 };
                 if attempts_left == 0 && self.is_relisting() {
                     return Err(room_is_coming());
                 }
