@@ -1,11 +1,12 @@
 //! The state that callers share with their connection's task: the pending calls, the queue of requests to send, and the
 //! connection's phase. Every method is short, and holds the lock without awaiting.
 //!
-//! Reading order: `state` → `queue` → this file → `response_rate`.
+//! Reading order: `state` → `queue` → `throttle` → this file → `response_rate`.
 
 mod queue;
 mod response_rate;
 mod state;
+mod throttle;
 
 use std::{
     fmt,
@@ -206,6 +207,7 @@ impl Link {
                 }
                 Err(error) => break Err(error),
             };
+            state.queue.throttle.on_response(id, outcome.is_ok());
             wakers.extend(state.calls.finish(id, outcome));
         };
         if is_goodbye {

@@ -9,8 +9,8 @@ use tokio::time::Instant;
 
 use crate::deadline::Deadline;
 
-/// The parts of its timeout for which a request may wait in a burst, and in an overload: 2 s and 0.4 s by default.
-const BURST_PART: f64 = 0.4;
+/// The parts of its timeout for which a request may wait in a burst, and in an overload: 1.5 s and 0.4 s by default.
+const BURST_PART: f64 = 0.3;
 const OVERLOAD_PART: f64 = 0.08;
 
 /// The time for which an overload lasts after the last request was shed.
@@ -51,10 +51,11 @@ impl Shedding {
         now - self.moved_at < STALL && now - since.max(self.moving_since) > (deadline.instant() - since).mul_f64(part)
     }
 
-    /// Records that a request was shed that has waited `since` then.
-    pub(crate) fn note_shed(&mut self, since: Instant, now: Instant) {
+    /// Records that a request was shed that has waited `since` then. Returns whether the link is overloaded.
+    pub(crate) fn note_shed(&mut self, since: Instant, now: Instant) -> bool {
         if now < self.overloaded_until || now - since >= OVERLOAD_WAIT_MIN {
             self.overloaded_until = now + OVERLOAD_LINGER;
         }
+        now < self.overloaded_until
     }
 }

@@ -97,7 +97,7 @@ pub fn configure_socket(stream: &TcpStream) -> io::Result<()> {
     // The kernel would otherwise queue megabytes behind a full link, where they can no longer expire. This does not limit the
     // bytes in flight. A sandbox may lack the option.
     #[cfg(target_os = "linux")]
-    let _ = socket2::SockRef::from(stream).set_tcp_notsent_lowat(128 << 10);
+    let _ = socket2::SockRef::from(stream).set_tcp_notsent_lowat(32 << 10);
     stream.set_nodelay(true)
 }
 

@@ -8,6 +8,7 @@ use std::{collections::VecDeque, mem, task::Waker};
 use ringhold_model::wire::WireError;
 use tokio::time::Instant;
 
+use super::throttle::Throttle;
 use crate::{
     calls::Calls,
     error::CallError,
@@ -35,6 +36,7 @@ pub(super) struct Queue {
     frames: VecDeque<Frame>,
     /// Whether each frame must be checked before it is sent, because it may have waited or its call may have ended.
     needs_check: bool,
+    pub(super) throttle: Throttle,
 }
 
 struct Frame {
@@ -110,7 +112,7 @@ impl Queue {
             return None;
         }
         let now = Instant::now();
-        if self.needs_check || (self.bytes() > WHOLE_BYTES_MAX && self.frames.len() > 1) {
+        if self.needs_check || self.throttle.is_on(now) || (self.bytes() > WHOLE_BYTES_MAX && self.frames.len() > 1) {
             self.take_step((outbox, splices), calls, (shedding, now), wakers);
             return Some(now);
         }
@@ -150,9 +152,12 @@ impl Queue {
                 else {
                     continue;
                 };
-                let since = waiting_since.unwrap_or(now);
-                if may_shed && shedding.is_too_late(since, deadline, bytes < SMALL_REQUEST_BYTES, now) {
-                    shedding.note_shed(since, now);
+                let (since, is_small) = (waiting_since.unwrap_or(now), bytes < SMALL_REQUEST_BYTES);
+                let is_late = may_shed && shedding.is_too_late(since, deadline, is_small, now);
+                if is_late || (may_shed && !is_small && !self.throttle.admits((id, bytes), calls, now)) {
+                    if shedding.note_shed(since, now) && is_late {
+                        self.throttle.turn_on(now);
+                    }
                     wakers.extend(calls.settle(id, Err(CallError::Overloaded)));
                     continue;
                 }

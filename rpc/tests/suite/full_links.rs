@@ -101,7 +101,7 @@ async fn only_requests_that_allow_it_are_shed_and_none_of_those_is_executed() {
             Ok(response) => assert!(response == body && (n < 25 || n % 10 == 0), "{n}"),
             Err(error) => {
                 assert_eq!(error, CallError::Overloaded);
-                assert!(n > 15 && n % 10 != 0 && !fixture.service.seen.lock().contains(&body), "{n}");
+                assert!(n > 12 && n % 10 != 0 && !fixture.service.seen.lock().contains(&body), "{n}");
             }
         }
     }
@@ -159,7 +159,7 @@ async fn a_long_request_gets_receipts_only_while_its_bytes_arrive() {
 async fn a_node_whose_probes_wait_behind_other_calls_counts_as_reached() {
     let (fixture, probes) = (Fixture::start().await, Probes::default());
     let nodes = [(NODE, fixture.caller.clone())].into();
-    let _calls: Vec<_> = (0..40).map(|n| fixture.call(ECHO, &vec![n; BYTES], false)).collect();
+    let _calls: Vec<_> = (0..15).map(|n| fixture.call(ECHO, &vec![n; BYTES], false)).collect();
     probes.round(&nodes, None).await;
     assert_eq!(probes.links()[0].round_trip_us, Some(900_000));
     fixture.net.memory.as_ref().unwrap().cut("client", "server");

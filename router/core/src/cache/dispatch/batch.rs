@@ -80,7 +80,8 @@ impl Batch<'_> {
             false if options != 0 && view.state.level >= FeatureLevel::POINT_OPTIONS => Method::PointWith,
             false => Method::Point,
         };
-        connection.data.start_spliced(method, (self.scope.deadline, Some(slow_at)), |out, splices| {
+        let mut is_new = true;
+        let call = connection.data.start_spliced(method, (self.scope.deadline, Some(slow_at)), |out, splices| {
             if method == Method::PointWith {
                 out.push(options);
             }
@@ -88,6 +89,7 @@ impl Batch<'_> {
             let mut removers = Removers::new();
             ops.try_for_each(|(at, hash, is_in_flight)| {
                 let (Some(subject), Some(action)) = (self.ops.subject(at), self.ops.action(at)) else { return Ok(()) };
+                is_new &= !action.continues_transaction();
                 let mut op = PointOp { hash, epoch: view.route(hash).epoch, key: subject.key, action };
                 if let Some(n) = op.action.n_mut() {
                     *n = self.ids.first + at as u64;
@@ -114,6 +116,10 @@ impl Batch<'_> {
                 append_attribution(view, &removers, out);
             }
             Ok(())
-        })
+        })?;
+        if yields_to_full_links && is_new {
+            call.allow_shedding();
+        }
+        Ok(call)
     }
 }

@@ -35,7 +35,6 @@ use crate::{
         Failure,
         request::{Access, Item, OwnedOutcome, Sink, WhenHeld},
     },
-    usage::{self, Shedding},
     view::View,
 };
 
@@ -152,11 +151,6 @@ impl<'b> RetryLoop<'b> {
             }
             Event::Slow(at) => {
                 let flight = &mut self.flights[at];
-                let mut actions = flight.at.iter().filter_map(|at| self.batch.ops.action(*at));
-                let is_new = !flight.is_retry && usage::shedding() != Shedding::Never;
-                if is_new && !actions.any(|action| action.continues_transaction()) {
-                    flight.call.allow_shedding();
-                }
                 // Hedging a call that is slow because of its own cost would only make a second node repeat the work.
                 (flight.is_slow, flight.waits) = (true, flight.waits || flight.call.is_delayed());
                 if !flight.waits {
