@@ -30,12 +30,18 @@ pub(crate) struct Contact {
     pub(crate) returned: BTreeSet<NodeId>,
     /// The time since each node last responded to a probe.
     pub(crate) silences: BTreeMap<NodeId, Duration>,
+    /// The nodes that hear the leader and keep asking it for a lease, whether or not they get one.
+    pub(crate) asking: BTreeSet<NodeId>,
 }
 
 impl Contact {
     pub(crate) fn of(shared: &Shared, state: &ClusterState) -> Self {
         let returned = (state.level >= FeatureLevel::LATE_MEMBERS).then(|| shared.returns.awaited(state));
-        Self { returned: returned.unwrap_or_default(), silences: shared.probes.silences() }
+        Self {
+            returned: returned.unwrap_or_default(),
+            silences: shared.probes.silences(),
+            asking: shared.asking_nodes(),
+        }
     }
 
     /// Returns whether the items that only `node` has may be given up.

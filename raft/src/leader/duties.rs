@@ -1,6 +1,11 @@
 //! Collects the commands that the leader should propose, in order of urgency.
 
-use ringhold_model::cluster::{Change, Command, Move};
+use std::collections::BTreeSet;
+
+use ringhold_model::{
+    NodeId,
+    cluster::{Change, Command, Move},
+};
 
 use super::{
     bursts::Bursts, contact::Contact, countdowns::Countdowns, evacuation, facts::Facts, flapping::Flapping, loss, plan,
@@ -38,6 +43,11 @@ impl Duties {
         self.due_with(facts, &Contact::default())
     }
 
+    /// Returns the flapping nodes that should get no new lease.
+    pub(crate) fn kept_away(&self, facts: &Facts<'_>) -> BTreeSet<NodeId> {
+        self.flapping.kept_away(facts)
+    }
+
     /// Returns the warnings about nodes that the leader treats specially.
     pub(super) fn warnings(&self, facts: &Facts<'_>, contact: &Contact) -> Vec<String> {
         [contact.warnings(facts), self.flapping.warnings()].concat()
@@ -45,9 +55,9 @@ impl Duties {
 
     /// Like [`Self::due`], with the leader's other contacts with the nodes.
     pub(crate) fn due_with(&mut self, facts: &Facts<'_>, contact: &Contact) -> Vec<Command> {
-        self.flapping.observe(facts);
+        self.flapping.observe(facts, &contact.asking);
         let flapping = self.flapping.nodes();
-        let (mut commands, resets) = (loss::downs(facts, &flapping), loss::resets(facts, contact));
+        let (mut commands, resets) = (loss::downs(facts), loss::resets(facts, contact));
         commands.extend(loss::late_members(facts, contact));
         commands.extend(batches(&resets, |restarts| Command::Reset { restarts }));
         commands.extend(batches(&replicas::cancellations(facts), |changes: Vec<Change>| Command::CancelPending {

@@ -1,4 +1,6 @@
 //! Sets aside a node that loses its lease again and again, because every lapse pauses the writes to its ranges (decision 45).
+//!
+//! Such a node gets no lease, and so keeps only the ranges that get no writes (rule L9).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,7 +31,7 @@ pub(super) struct Flapping(BTreeMap<NodeId, Lapses>);
 struct Lapses {
     count: u64,
     last_ms: u64,
-    /// The incarnation that serves and has not announced a stop, and the time since which it does.
+    /// The incarnation that serves or waits for its lease and has not announced a stop, and the time since which it does.
     steady: Option<(Incarnation, u64)>,
     aside_since_ms: Option<u64>,
     exempt_until_ms: u64,
@@ -37,10 +39,10 @@ struct Lapses {
 
 impl Flapping {
     /// Counts the lapses since the last call. Those in maintenance mode are expected, and the mode ends every wait.
-    pub(super) fn observe(&mut self, facts: &Facts<'_>) {
+    pub(super) fn observe(&mut self, facts: &Facts<'_>, asking: &BTreeSet<NodeId>) {
         self.0.retain(|node, _| facts.state.maintenance.is_none() && facts.leases.nodes.contains_key(node));
         for (node, standing) in &facts.leases.nodes {
-            self.0.entry(*node).or_default().observe(standing, facts.now_ms);
+            self.0.entry(*node).or_default().observe(standing, asking.contains(node), facts.now_ms);
         }
     }
 
@@ -52,10 +54,20 @@ impl Flapping {
         if aside.len() <= others.count() { aside } else { BTreeSet::new() }
     }
 
+    /// Returns the nodes that are set aside, and that no range needs to serve or to accept writes.
+    pub(super) fn kept_away(&self, facts: &Facts<'_>) -> BTreeSet<NodeId> {
+        let aside = self.nodes();
+        let is_spare = |node: &NodeId| {
+            let mut own = facts.assignments().filter(|range| range.has_replica(*node) || range.wanted.contains(node));
+            !facts.leases.is_stopping(*node) && own.all(|range| facts.can_do_without(range.record, &aside))
+        };
+        aside.iter().copied().filter(is_spare).collect()
+    }
+
     pub(super) fn warnings(&self) -> Vec<String> {
         let warning = |node| {
             format!(
-                "node {node} keeps losing its lease, so it gets its ranges back only after it has been steady for up to {} s; check \
+                "node {node} keeps losing its lease, so it serves again only after it has been steady for up to {} s; check \
              its network and its machine, or `ringhold cluster drain {node}`",
                 STEADY_MAX_MS / 1_000
             )
@@ -65,9 +77,9 @@ impl Flapping {
 }
 
 impl Lapses {
-    fn observe(&mut self, standing: &Standing, now_ms: u64) {
+    fn observe(&mut self, standing: &Standing, is_asking: bool, now_ms: u64) {
         if self.aside_since_ms.take_if(|since_ms| now_ms >= *since_ms + ASIDE_MAX_MS).is_some() {
-            self.exempt_until_ms = now_ms + ASIDE_MAX_MS;
+            (self.exempt_until_ms, self.steady) = (now_ms + ASIDE_MAX_MS, None);
         }
         // A node that stays down is not flapping.
         self.aside_since_ms.take_if(|_| now_ms >= self.last_ms + MEMORY_MS);
@@ -75,18 +87,22 @@ impl Lapses {
             self.steady = None;
             return;
         }
-        if self.steady.take_if(|(incarnation, _)| !standing.may_hold || *incarnation != standing.incarnation).is_some()
-        {
+        let is_waiting = is_asking && self.aside_since_ms.is_some();
+        let is_absent = !standing.may_hold && !is_waiting;
+        if self.steady.take_if(|(incarnation, _)| is_absent || *incarnation != standing.incarnation).is_some() {
             self.count = if now_ms < self.last_ms + MEMORY_MS { self.count + 1 } else { 1 };
             self.last_ms = now_ms;
             if self.count > FREE_LAPSES && now_ms >= self.exempt_until_ms {
                 self.aside_since_ms.get_or_insert(now_ms);
             }
         }
-        if standing.holds {
+        if standing.holds || is_waiting {
             let (_, since_ms) = *self.steady.get_or_insert((standing.incarnation, now_ms));
             let needed_ms = (self.count.saturating_sub(FREE_LAPSES) * STEADY_STEP_MS).min(STEADY_MAX_MS);
-            self.aside_since_ms.take_if(|_| now_ms >= since_ms + needed_ms);
+            // The node has no lease yet when its wait ends, which must not count as a lapse.
+            if self.aside_since_ms.take_if(|_| now_ms >= since_ms + needed_ms).is_some() {
+                self.steady = None;
+            }
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Removes nodes without a lease from their ranges, and resets ranges that have lost all members (rules L7, L9 and C6).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use ringhold_model::{
     NodeId,
@@ -15,22 +15,14 @@ use super::{
 /// Returns a `NodeDown` for each node that certainly holds no lease and is not just [away](Facts::is_away). The command
 /// is left out if it would change no range, which can happen because an in-sync member is never removed from a range
 /// that has no other live member (rule L7).
-///
-/// A `flapping` node is not waited for, unless one of its ranges needs it.
-pub(super) fn downs(facts: &Facts<'_>, flapping: &BTreeSet<NodeId>) -> Vec<Command> {
-    let is_spare = |node: NodeId| {
-        let mut own =
-            facts.state.ranges.iter().filter(|record| record.in_sync.iter().any(|member| member.node == node));
-        own.all(|record| facts.can_do_without(record, flapping))
-    };
+pub(super) fn downs(facts: &Facts<'_>) -> Vec<Command> {
     let alive = facts.leases.alive();
     let is_alive = |id: NodeId| alive.iter().any(|(living, _)| *living == id);
     let mut commands = Vec::new();
     for (id, standing) in &facts.leases.nodes {
         let node = facts.state.nodes.get(id).filter(|node| node.state != NodeState::Gone);
         let is_current = node.is_some_and(|node| node.incarnation == Some(standing.incarnation));
-        let is_set_aside = flapping.contains(id) && is_spare(*id) && facts.is_outlived(*id);
-        let is_down = is_current && !facts.leases.may_hold(*id) && (is_set_aside || !facts.is_away(*id));
+        let is_down = is_current && !facts.leases.may_hold(*id) && !facts.is_away(*id);
         if is_down && facts.state.ranges.iter().any(|record| would_change(record, *id, is_alive)) {
             commands.push(Command::NodeDown { node: *id, incarnation: standing.incarnation, alive: alive.clone() });
         }

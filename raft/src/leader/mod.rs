@@ -20,7 +20,7 @@
 //!   wait for it (rule L9).
 //! - A range is reset to empty only after all its members have been down for `reset_after_s` (rule C6), and none of them
 //!   has returned with its rows (rule C10). A member that still responds gets ten times as long.
-//! - A node that is `flapping` leaves its ranges at once, and returns to them when it is steady or needed.
+//! - A node that is `flapping` stays away until it is steady or needed.
 //! - In maintenance mode, no time limit applies to the absence of a node.
 //!
 //! Reading order: `facts` → `duties` → `loss` → `primaries` → `plan` → `replicas` → `evacuation` → `work`, `urgent` →

@@ -27,6 +27,10 @@ pub(super) struct Account {
     pub(super) waits_for: Vec<Change>,
     /// The time until which the node is refused a lease, because a removal is waiting for its lease to end.
     pub(super) refused_until_ms: u64,
+    /// Whether the node gets no new lease, because it is flapping.
+    pub(super) is_kept_away: bool,
+    /// The time of the last request that was refused for that reason. The node has not been down before it.
+    pub(super) kept_away_ms: u64,
     /// Whether the node has requested a lease from this leader.
     pub(super) has_asked: bool,
     /// The number of leases that the node has reported as given up (rule L10).
@@ -45,6 +49,8 @@ impl Account {
             reported_ms: 0,
             waits_for: Vec::new(),
             refused_until_ms: 0,
+            is_kept_away: false,
+            kept_away_ms: 0,
             has_asked: false,
             given_up: 0,
         }

@@ -186,6 +186,10 @@ impl LeaseBook {
             account.is_stopping = request.is_stopping;
             account.unreachable = request.unreachable.iter().copied().collect();
             account.reported_ms = now_ms;
+            if account.is_kept_away && !account.holds(now_ms) {
+                account.kept_away_ms = now_ms;
+                return Err(LeaseRefusal::Leaving);
+            }
         }
         self.check_not_leaving(request.node, now_ms)?;
         let is_checked = self.is_caught_up();
@@ -252,6 +256,14 @@ impl LeaseBook {
         }
     }
 
+    pub(crate) fn keep_away(&mut self, nodes: &BTreeSet<NodeId>) {
+        self.accounts.iter_mut().for_each(|(id, account)| account.is_kept_away = nodes.contains(id));
+    }
+
+    pub(crate) fn asking(&self, now_ms: u64) -> impl Iterator<Item = NodeId> {
+        self.accounts.iter().filter(move |(_, account)| now_ms < account.reported_ms + self.lease_ms).map(|(id, _)| *id)
+    }
+
     /// Returns whether the leader has applied the whole log that it started with. Until then it may not grant or
     /// propose anything (rule L3).
     pub fn is_caught_up(&self) -> bool {
@@ -274,7 +286,7 @@ impl LeaseBook {
                 holds: account.holds(now_ms),
                 may_hold,
                 is_stopping: account.is_stopping,
-                down_ms: if may_hold { None } else { Some(now_ms.saturating_sub(ended_ms)) },
+                down_ms: if may_hold { None } else { Some(now_ms.saturating_sub(ended_ms.max(account.kept_away_ms))) },
                 since_ms: now_ms.saturating_sub(account.renewed_ms.unwrap_or(self.beginning.now_ms)),
                 unreachable: account.unreachable.clone(),
                 waits_for: account.waits_for.clone(),

@@ -186,6 +186,16 @@ impl Shared {
         }
     }
 
+    /// Refuses new leases to exactly these flapping nodes.
+    pub(crate) fn keep_away(&self, nodes: &BTreeSet<NodeId>) {
+        self.leasing.leadership.lock().iter_mut().for_each(|leadership| leadership.book.keep_away(nodes));
+    }
+
+    /// Returns the nodes that have asked for a lease within the last lease duration.
+    pub(crate) fn asking_nodes(&self) -> BTreeSet<NodeId> {
+        self.leasing.leadership.lock().iter().flat_map(|leadership| leadership.book.asking(now_ms())).collect()
+    }
+
     /// Records the outcome of a removal: its entry is in the log at `index` or before, or never will be if `index` is
     /// `None`.
     pub(crate) fn settle_removal(&self, removal: PendingRemoval, index: Option<u64>) {

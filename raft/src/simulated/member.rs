@@ -119,6 +119,7 @@ async fn do_duties(shared: Arc<Shared>) {
         let (_, duties) = tenure.insert(known.unwrap_or_else(|| (lead, Duties::default())));
         let facts = Facts { state: &state, leases: &leases, now_ms: now_ms(), may_plan: true };
         let due = duties.due_with(&facts, &leader::Contact::of(&shared, &state));
+        shared.keep_away(&duties.kept_away(&facts));
         let due = handovers.admit(due, &facts, |node| shared.control_channel(node));
         futile.retain(|_, at_ms| now_ms() < *at_ms + FUTILE_PAUSE_MS);
         // Like the real leader, raise the feature level before the first plan opens the cluster to clients.

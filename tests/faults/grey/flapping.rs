@@ -42,8 +42,6 @@ async fn a_node_that_keeps_lapsing_stops_holding_up_writes() {
     let id = grey.ground.id_in(&grey.ground.state().await, node);
     for lapse in 1..=4 {
         if lapse == 4 {
-            let state = grey.ground.state().await;
-            assert!(state.ranges.iter().flat_map(|range| &range.in_sync).all(|member| member.node != id));
             let health = grey.ground.fleet.get_from_node(leader, "/health").await.expect("the leader runs").text;
             assert!(health.contains(&format!("node {id} keeps losing its lease")), "{health}");
             grey.begin();
@@ -51,12 +49,15 @@ async fn a_node_that_keeps_lapsing_stops_holding_up_writes() {
         grey.set_links(node, Rule::Hold, Rule::Hold);
         grey.load.requests_of(Duration::from_secs(3)).await;
         grey.ground.fleet.network().heal();
-        wait::slowly_until("a new lease", async || {
+        let has_lease = async || {
             let metrics = grey.ground.fleet.get_from_node(node, "/metrics").await?.text;
-            metrics.contains("ringhold_node_ready 1").then_some(())
-        })
-        .await;
-        grey.load.requests_of(Duration::from_secs(1)).await;
+            metrics.contains("ringhold_node_ready 1\n").then_some(())
+        };
+        if lapse < 3 {
+            wait::slowly_until("a new lease", has_lease).await;
+        }
+        grey.load.requests_of(Duration::from_secs(2)).await;
+        assert!(lapse < 3 || has_lease().await.is_none());
     }
     grey.end("a node is cut off for the fourth time in a row", Promise { others: INTERRUPTED.at_rest, ..INTERRUPTED })
         .await;

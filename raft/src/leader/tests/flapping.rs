@@ -1,9 +1,9 @@
 //! Tests of the wait of a node that keeps losing its lease.
 
-use ringhold_model::cluster::Command;
+use ringhold_model::{NodeId, cluster::Command};
 
 use super::world::World;
-use crate::Duties;
+use crate::{Duties, leader::Contact};
 
 /// A cluster in which node 3 lacks one replica, and should be the primary of another range.
 struct Watched {
@@ -25,7 +25,7 @@ impl Watched {
         let kind = |command| match command {
             Command::AddPending { .. } => "fill",
             Command::Handover { .. } => "handover",
-            Command::NodeDown { .. } => "down",
+
             other => panic!("{other:?}"),
         };
         self.duties.due(&self.world.facts()).into_iter().map(kind).collect()
@@ -55,7 +55,7 @@ const NOTHING: &[&str] = &[];
 fn the_third_lapse_sets_a_node_aside_until_it_is_steady() {
     let mut watched = Watched::with_lapses(1);
     assert_eq!(watched.lapse(3, false), [NOTHING, BACK]);
-    assert_eq!(watched.lapse(3, false), [&["down"], NOTHING]);
+    assert_eq!(watched.lapse(3, false), [NOTHING, NOTHING]);
     assert_eq!(watched.after(9_999), NOTHING);
     assert_eq!(watched.after(1), BACK);
     watched.after(60_000);
@@ -85,7 +85,7 @@ fn a_node_that_never_becomes_steady_is_filled_after_two_minutes() {
     assert_eq!(watched.after(2_499), NOTHING);
     assert_eq!(watched.after(1), BACK);
     (0..24).for_each(|_| assert_eq!(watched.lapse(3, false), [NOTHING, BACK]));
-    assert_eq!(watched.lapse(3, false), [&["down"], NOTHING]);
+    assert_eq!(watched.lapse(3, false), [NOTHING, NOTHING]);
 }
 
 #[test]
@@ -93,4 +93,24 @@ fn nobody_is_set_aside_while_most_nodes_flap() {
     let mut watched = Watched::with_lapses(5);
     (0..2).for_each(|_| assert_eq!(watched.lapse(2, false)[1], NOTHING));
     assert_eq!(watched.lapse(2, false)[1], BACK);
+}
+
+#[test]
+fn a_flapping_node_gets_no_lease_until_it_has_asked_steadily_or_is_needed() {
+    let Watched { mut world, mut duties } = Watched::with_lapses(2);
+    let mut is_kept_away = |world: &mut World, after_ms, is_asking: bool| {
+        world.now_ms += after_ms;
+        duties.due_with(
+            &world.facts(),
+            &Contact { asking: is_asking.then_some(NodeId(3)).into_iter().collect(), ..Contact::default() },
+        );
+        duties.kept_away(&world.facts()).contains(&NodeId(3))
+    };
+    world.dies(3, 100);
+    assert!(is_kept_away(&mut world, 1_000, false) && is_kept_away(&mut world, 20_000, true));
+    world.is_silent(1);
+    assert!(!is_kept_away(&mut world, 0, true), "it has the last replica of a range");
+    world.standing(1).holds = true;
+    assert!(is_kept_away(&mut world, 9_999, true));
+    assert!(!is_kept_away(&mut world, 1, true) && !is_kept_away(&mut world, 100, true));
 }

@@ -27,7 +27,7 @@ fn down(world: &World) -> Vec<(u64, Vec<u64>)> {
         }
         other => panic!("{other:?}"),
     };
-    downs(&world.facts(), &[].into()).into_iter().map(read).collect()
+    downs(&world.facts()).into_iter().map(read).collect()
 }
 
 #[test]
