@@ -98,6 +98,7 @@ def the_ring_shows_who_holds_what_and_what_moves(page: Page, api: Api) -> None:
     assert all(text.endswith("ops/s") for text in page.texts("table.nodes [data-name=Load]"))
     page.wait_text("of 100\u00a0MiB", "table.nodes")
     page.wait_text(nodes[0]["release"], "#membership")
+    page.wait("document.querySelector('#round-trips tbody')?.textContent.includes(' ms')")
     page.hover("table.nodes tbody tr")
     page.wait("document.querySelectorAll('#ring .primary.dimmed').length === 2")
 

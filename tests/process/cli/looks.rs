@@ -18,7 +18,7 @@ pub(super) async fn doctor(cli: &Cli<'_>) {
     let output = command(cli.folder, &["doctor"]).env("RINGHOLD_URL", cli.url).env("CACHE_API_KEY", "k").output();
     let told = succeeded(&["doctor"], &output.expect("the binary starts"));
     let looked_at = [cli.url, "node 1 at 127.0.0.1:", "node 2 at", "node 3 at", "the cluster"];
-    assert_eq!(told.lines().count(), looked_at.len(), "{told}");
+    assert_eq!(told.lines().filter(|line| !line.contains("round trip")).count(), looked_at.len(), "{told}");
     for (line, name) in told.lines().zip(looked_at) {
         assert!(line.starts_with(&format!("ok      {name}")), "{name}: {told}");
     }
