@@ -31,6 +31,9 @@ use crate::{
     trace::Trace,
 };
 
+/// The id of the first of [`World::routers`]. The others follow in order.
+pub(crate) const FIRST_ROUTER_ID: u64 = 1_000;
+
 /// The complete state of a run.
 pub(crate) struct World {
     pub(crate) scenario: Scenario,
@@ -228,7 +231,8 @@ impl World {
     fn start_router(&mut self, at: usize) {
         let host = self.hosts.add();
         let seeds = self.nodes.iter().map(|node| address(node.host)).collect();
-        let (machine, running) = machines::router(host, (1_000 + at as u64, &self.scenario.zone(at)), &self.net, seeds);
+        let (machine, running) =
+            machines::router(host, (FIRST_ROUTER_ID + at as u64, &self.scenario.zone(at)), &self.net, seeds);
         self.hosts.start(host, now_ms(), running);
         for number in 0..self.scenario.clients {
             let id = at * self.scenario.clients + number;

@@ -1,4 +1,7 @@
 //! No attempt of a transaction blocks a key for more than 3 seconds, whatever happens to its router.
+//!
+//! The bound applies to each fault. A router that reaches the node again in time may renew its holds and continue, so the
+//! 3 seconds start over if it is cut off a second time.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +11,7 @@ use super::Running;
 use crate::{
     bank::{ACCOUNTS, name},
     determinism::now_ms,
-    world::World,
+    world::{FIRST_ROUTER_ID, World},
 };
 
 pub(super) const BLOCKED_MAX_MS: u64 = 3_000;
@@ -21,9 +24,17 @@ struct Hold {
     owner: (RouterId, u64),
 }
 
-/// The holds that existed at the last check, each with the time at which it was first seen.
+/// The history of the link between a hold's router and its node, since the hold was granted.
+#[derive(Clone, Copy)]
+enum Link {
+    Intact,
+    Cut,
+    Healed,
+}
+
+/// The holds that existed at the last check, each with the time from which the bound applies.
 #[derive(Default)]
-pub(super) struct Invariant(BTreeMap<Hold, u64>);
+pub(super) struct Invariant(BTreeMap<Hold, (u64, Link)>);
 
 impl Invariant {
     pub(super) fn check(&mut self, world: &World, running: &[Running<'_>]) -> Vec<String> {
@@ -33,14 +44,24 @@ impl Invariant {
         let (before, seed) = (std::mem::take(&mut self.0), world.state().hash_seed);
         for account in 0..ACCOUNTS {
             let hash = key_hash(seed, world.work.counters, &name(account));
-            let holds = running.iter().filter_map(|process| {
-                Some(Hold { node: process.machine.id, account, owner: process.node.holder(hash)? })
-            });
-            self.0.extend(holds.map(|hold| (hold, before.get(&hold).copied().unwrap_or_else(now_ms))));
+            for process in running {
+                let Some(owner) = process.node.holder(hash) else { continue };
+                let hold = Hold { node: process.machine.id, account, owner };
+                let (router, node) = (world.routers[(owner.0.0 - FIRST_ROUTER_ID) as usize].host, process.machine.host);
+                let is_cut = !world.net.is_tolerated(router, node) || !world.net.is_tolerated(node, router);
+                let (since_ms, link) = before.get(&hold).copied().unwrap_or_else(|| (now_ms(), Link::Intact));
+                let next = match (link, is_cut) {
+                    (Link::Healed, true) => (now_ms(), Link::Cut),
+                    (_, true) => (since_ms, Link::Cut),
+                    (Link::Intact, false) => (since_ms, Link::Intact),
+                    (_, false) => (since_ms, Link::Healed),
+                };
+                self.0.insert(hold, next);
+            }
         }
-        let overdue = self.0.iter().filter(|(_, since_ms)| now_ms() - **since_ms > BLOCKED_MAX_MS);
+        let overdue = self.0.iter().filter(|(_, (since_ms, _))| now_ms() - since_ms > BLOCKED_MAX_MS);
         overdue
-            .map(|(hold, since_ms)| format!("a key is blocked from {since_ms} to {} ms: {hold:?}", now_ms()))
+            .map(|(hold, (since_ms, _))| format!("a key is blocked from {since_ms} to {} ms: {hold:?}", now_ms()))
             .collect()
     }
 }
