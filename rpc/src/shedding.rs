@@ -9,18 +9,18 @@ use tokio::time::Instant;
 
 use crate::deadline::Deadline;
 
-/// The parts of its timeout for which a request may wait in a burst, and in an overload: 1.5 s and 0.4 s by default.
-const BURST_PART: f64 = 0.3;
+/// The parts of its timeout for which a request may wait in a burst, and in an overload: 1 s and 0.4 s by default.
+const BURST_PART: f64 = 0.2;
 const OVERLOAD_PART: f64 = 0.08;
 
 /// The time for which an overload lasts after the last request was shed.
 const OVERLOAD_LINGER: Duration = Duration::from_secs(2);
 
 /// A request that is shed after a shorter wait had little time left, and begins no overload.
-const OVERLOAD_WAIT_MIN: Duration = Duration::from_secs(1);
+const OVERLOAD_WAIT_MIN: Duration = Duration::from_millis(700);
 
 /// A link that carries nothing for this long is interrupted, not full. That wait does not count.
-const STALL: Duration = Duration::from_millis(1_500);
+const STALL: Duration = Duration::from_secs(1);
 
 /// A request below this size, such as a read or a delete, hardly fills a link. It may always wait as long as in a burst.
 pub const SMALL_REQUEST_BYTES: usize = 1_024;

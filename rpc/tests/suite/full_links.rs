@@ -98,10 +98,10 @@ async fn only_requests_that_allow_it_are_shed_and_none_of_those_is_executed() {
     for (n, outcome) in (0..).zip(outcomes) {
         let body = Bytes::from(vec![n; BYTES]);
         match outcome {
-            Ok(response) => assert!(response == body && (n < 25 || n % 10 == 0), "{n}"),
+            Ok(response) => assert!(response == body && (n < 14 || n % 10 == 0), "{n}"),
             Err(error) => {
                 assert_eq!(error, CallError::Overloaded);
-                assert!(n > 12 && n % 10 != 0 && !fixture.service.seen.lock().contains(&body), "{n}");
+                assert!(n > 8 && n % 10 != 0 && !fixture.service.seen.lock().contains(&body), "{n}");
             }
         }
     }
