@@ -26,6 +26,7 @@ const CHECK_TITLES = {
   view: 'The router cannot reach the cluster',
   leader: 'The cluster has no leader',
   ranges: 'The cluster is still forming',
+  links: 'This router cannot reach a node',
   staying: 'This router is shutting down',
 };
 
