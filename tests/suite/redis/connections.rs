@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use ::redis::{Value, cmd};
+use ::redis::cmd;
 use ringhold_harness::{
     cluster::{Cluster, Options},
     resp::Client,
@@ -60,11 +60,8 @@ async fn the_figures_are_those_of_the_cluster() {
     for line in ["redis_version:7.4", "redis_mode:standalone", "loading:0", "role:master", "db2:keys=50,"] {
         assert!(info.contains(line), "{line} is missing from\n{info}");
     }
-    let Value::Map(policy) = cmd("CONFIG").arg("GET").arg("databases").query_async(&mut redis).await.unwrap() else {
-        // In RESP2 the reply is a flat array.
-        return;
-    };
-    assert_eq!(policy.len(), 1);
+    let setting: Vec<String> = cmd("CONFIG").arg("GET").arg("databases").query_async(&mut redis).await.unwrap();
+    assert_eq!(setting, ["databases", "16"]);
 }
 
 #[tokio::test]
