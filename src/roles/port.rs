@@ -7,6 +7,7 @@ use std::{
 };
 
 use anyhow::{Context, anyhow};
+use tokio::net::TcpSocket;
 
 /// The number of following ports to try if the default port is in use.
 const TRIES: u16 = 100;
@@ -15,11 +16,26 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Binds a listener, unless another one already receives the connections to that address.
 pub(super) fn bind(address: impl ToSocketAddrs) -> io::Result<TcpListener> {
+    refuse_shared_port(&address)?;
+    TcpListener::bind(address)
+}
+
+/// Binds a socket that does not listen. A listener would accept the clients that are waiting for the port, and reset
+/// their connections when it is dropped.
+fn probe(addr: SocketAddr) -> io::Result<TcpSocket> {
+    refuse_shared_port(addr)?;
+    let socket = if addr.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    socket.set_reuseaddr(true)?;
+    socket.bind(addr)?;
+    Ok(socket)
+}
+
+fn refuse_shared_port(address: impl ToSocketAddrs) -> io::Result<()> {
     // macOS lets a specific and a wildcard address share a port, and the specific one takes the other's clients.
     if cfg!(not(target_os = "linux")) && address.to_socket_addrs()?.any(has_listener) {
         return Err(ErrorKind::AddrInUse.into());
     }
-    TcpListener::bind(address)
+    Ok(())
 }
 
 fn has_listener(mut addr: SocketAddr) -> bool {
@@ -37,14 +53,14 @@ pub(super) fn free(addr: SocketAddr, is_port_given: bool, command: &str) -> anyh
 }
 
 fn is_free(addr: SocketAddr) -> Option<SocketAddr> {
-    bind(addr).ok().map(|_| addr)
+    probe(addr).ok().map(|_| addr)
 }
 
 /// Fails if `addr` is already in use. This must be checked before binding, because `SO_REUSEPORT` listeners of the same
 /// user would silently share the port. `command` and `flag` are used to suggest a fix in the error message.
 pub(super) fn check_free(addr: SocketAddr, command: &str, flag: &str) -> anyhow::Result<SocketAddr> {
     let port = addr.port();
-    match bind(addr) {
+    match probe(addr) {
         Ok(_) => Ok(addr),
         Err(error) if error.kind() == ErrorKind::AddrInUse => {
             // Suggest the next port without checking it, because it is usually free.
@@ -91,7 +107,14 @@ mod tests {
             let addr = SocketAddr::from((second, taken.local_addr().unwrap().port()));
             assert!(has_listener(addr));
             assert_eq!(bind(addr).unwrap_err().kind(), ErrorKind::AddrInUse);
+            assert_eq!(probe(addr).unwrap_err().kind(), ErrorKind::AddrInUse);
         }
+    }
+
+    #[test]
+    fn the_check_of_a_port_accepts_no_client() {
+        let socket = probe("127.0.0.1:0".parse().unwrap()).unwrap();
+        assert!(!has_listener(socket.local_addr().unwrap()));
     }
 
     #[test]
