@@ -5,7 +5,7 @@ mod node_troubles;
 mod recent_holds;
 
 use std::{
-    collections::{BTreeMap, HashMap, HashSet},
+    collections::{BTreeMap, HashMap},
     sync::Arc,
 };
 
@@ -16,7 +16,7 @@ use ringhold_model::{
     config::Backend,
     events::NotifyFlags,
     key::{key_hash, range_of},
-    wire::NodeStatus,
+    wire::{NodeStatus, RangeRef},
 };
 use ringhold_rpc::{Deadline, Probes};
 use tokio::sync::watch;
@@ -90,8 +90,8 @@ pub struct View {
     /// The nodes in the router's zone, or `None` if the router has no zone.
     pub(crate) local_nodes: Option<Vec<NodeId>>,
     namespaces: BTreeMap<String, NamespaceId>,
-    /// The number of nodes that are the primary of at least one range.
-    holders: usize,
+    /// The ranges of each node that is the primary of any, in ascending order.
+    primaries: BTreeMap<NodeId, Vec<RangeRef>>,
     /// The limit of operations per second of each namespace that has one.
     operations: HashMap<NamespaceId, u64>,
 }
@@ -109,11 +109,15 @@ impl View {
         let route = |record| Route::new(record, local_nodes.as_deref().unwrap_or_default());
         let routes = state.ranges.iter().map(route).collect();
         let namespaces = state.namespaces.iter().map(|(id, ns)| (ns.name.clone(), *id)).collect();
-        let holders = state.ranges.iter().filter_map(|record| record.primary).collect::<HashSet<_>>().len();
+        let mut primaries = BTreeMap::<_, Vec<_>>::new();
+        for (range, record) in (0..=u16::MAX).map(RangeId).zip(&state.ranges) {
+            let Some(primary) = record.primary else { continue };
+            primaries.entry(primary).or_default().push(RangeRef { range, epoch: record.epoch });
+        }
         let keys = Keys::of(&state, keys);
         let limits = state.namespaces.iter().map(|(id, ns)| (*id, ns.quota.max_operations_per_second));
         let operations = limits.filter(|(_, limit)| *limit > 0).collect();
-        Self { state, keys, routes, local_nodes, namespaces, holders, operations }
+        Self { state, keys, routes, local_nodes, namespaces, primaries, operations }
     }
 
     /// Returns the view's applied index, or 0 if no state has been received yet.
@@ -148,7 +152,12 @@ impl View {
     /// Returns the number of nodes that are the primary of at least one range.
     #[inline]
     pub fn holders(&self) -> usize {
-        self.holders
+        self.primaries.len()
+    }
+
+    /// Returns the ranges of each primary, in ascending order.
+    pub(crate) const fn primaries(&self) -> &BTreeMap<NodeId, Vec<RangeRef>> {
+        &self.primaries
     }
 
     /// Returns a node's RPC address.

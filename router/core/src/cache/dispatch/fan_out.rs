@@ -4,7 +4,7 @@
 //! timeout bounds only the time without progress.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
+    collections::{BTreeSet, HashMap},
     ops::RangeInclusive,
     time::Duration,
 };
@@ -20,7 +20,7 @@ use ringhold_model::{
 use ringhold_rpc::{Backoff, CallError, Deadline};
 use serde::Serialize;
 
-use super::{coverage::Coverage, dispatcher::Dispatcher, progress::note_step};
+use super::{coverage::Coverage, dispatcher::Dispatcher, progress::note_step, range_set::RangeSet};
 use crate::{
     cache::{Failure, Reason},
     view::View,
@@ -121,7 +121,7 @@ impl Dispatcher {
         }
         let [first, last] = [hashes.start(), hashes.end()].map(|hash| range_of(*hash, view.state.range_bits).0);
         let mut run = Gather {
-            open: (first..=last).take_while(|at| usize::from(*at) < view.ranges()).map(RangeId).collect(),
+            open: RangeSet::of(usize::from(first)..view.ranges().min(usize::from(last) + 1)),
             begun: BTreeSet::new(),
             lost: HashMap::new(),
             needed_view: 0,
@@ -156,8 +156,8 @@ impl Dispatcher {
                 }
             }
             // Ranges that have a new primary will be served in a moment, so they get the rest of the timeout.
-            let has_moved = |range: &RangeId| {
-                view.route_of(*range).primary.is_some_and(|node| Some(node) != first_view.route_of(*range).primary)
+            let has_moved = |range: RangeId| {
+                view.route_of(range).primary.is_some_and(|node| Some(node) != first_view.route_of(range).primary)
             };
             if run.open.iter().any(has_moved) {
                 give_up_at = deadline;
@@ -199,14 +199,13 @@ impl Dispatcher {
         read: &impl Fn(NodeId, &Bytes) -> Result<NodeResult<T>, CallError>,
         deadline: Deadline,
     ) -> Vec<T> {
-        let mut by_primary = BTreeMap::<NodeId, Vec<RangeRef>>::new();
-        for &range in &run.open {
-            let route = view.route_of(range);
-            let Some(node) = route.primary else { continue };
-            by_primary.entry(node).or_default().push(RangeRef { range, epoch: route.epoch });
-        }
         let mut calls = Vec::new();
-        for (node, ranges) in by_primary {
+        for (&node, led) in view.primaries() {
+            let mut ranges = led.clone();
+            ranges.retain(|own| run.open.contains(own.range));
+            if ranges.is_empty() {
+                continue;
+            }
             let request = ask(&ranges);
             calls.push(async move {
                 let reply = tokio::select! {
@@ -222,7 +221,7 @@ impl Dispatcher {
             match reply {
                 Ok(part) => {
                     run.needed_view = run.needed_view.max(part.view);
-                    part.done.iter().for_each(|range| run.has_contribution |= run.open.remove(range));
+                    part.done.iter().for_each(|range| run.has_contribution |= run.open.remove(*range));
                     run.begun.insert(node);
                     parts.push(part.value);
                 }
@@ -268,7 +267,7 @@ impl Dispatcher {
 
 /// The progress of a fan-out.
 struct Gather {
-    open: BTreeSet<RangeId>,
+    open: RangeSet,
     /// The nodes that have served a step.
     begun: BTreeSet<NodeId>,
     /// The ranges that are no longer retried, each with the node that failed to respond for it.
@@ -307,7 +306,7 @@ impl Gather {
             let route = view.route_of(range.range);
             let is_moving = route.epoch != range.epoch || !route.copies().is_empty();
             if !(is_gone && is_moving) {
-                self.open.remove(&range.range);
+                self.open.remove(range.range);
                 self.lost.insert(range.range, node);
             }
         }
@@ -322,9 +321,8 @@ impl Gather {
             return Coverage::whole(view);
         }
         let mut missing: BTreeSet<NodeId> = self.lost.values().copied().collect();
-        missing.extend(self.open.iter().filter_map(|range| view.state.range(*range).and_then(|record| record.primary)));
-        let holders: BTreeSet<NodeId> =
-            view.state.ranges.iter().filter_map(|record| record.primary).chain(missing.iter().copied()).collect();
+        missing.extend(self.open.iter().filter_map(|range| view.state.range(range).and_then(|record| record.primary)));
+        let holders: BTreeSet<&NodeId> = view.primaries().keys().chain(&missing).collect();
         Coverage {
             nodes_total: holders.len(),
             ranges_total: view.ranges(),

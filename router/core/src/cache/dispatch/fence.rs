@@ -87,9 +87,7 @@ impl Continuity {
 }
 
 fn primaries(view: &View) -> BTreeSet<Run> {
-    let mut nodes = BTreeSet::new();
-    nodes.extend(view.state.ranges.iter().filter_map(|range| range.primary));
-    nodes.into_iter().map(|node| (node, view.incarnation(node))).collect()
+    view.primaries().keys().map(|node| (*node, view.incarnation(*node))).collect()
 }
 
 impl Dispatcher {

@@ -21,7 +21,7 @@
 //! 2. `first`, with `batch`, `response` and `op_window`: the first attempt, which completes nearly every request.
 //! 3. `run` and `flight`: retries and hedged reads. `pending`, `plan` and `verdict` make the decisions, using `health`,
 //!    `latency` and `budget`.
-//! 4. `fan_out`, `page`, `scan`, `progress` and `coverage`: calls to the primaries of many ranges.
+//! 4. `fan_out`, `range_set`, `page`, `scan`, `progress` and `coverage`: calls to the primaries of many ranges.
 //!    `ask`: calls to particular nodes.
 //! 5. `claims` and `key_wait`: long waits at a key's primary.
 //! 6. `propose`, `lease_holders`, `catch_up`, `clear` and `fence`: changes of the cluster state, and waiting for the
@@ -56,6 +56,7 @@ mod pending;
 mod plan;
 mod progress;
 mod propose;
+mod range_set;
 mod response;
 mod run;
 mod scan;
