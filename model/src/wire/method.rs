@@ -165,6 +165,10 @@ methods! {
     Probe = 24,
     /// Returns a node's [`LinkReport`](super::LinkReport)s (control channel). Older nodes reject it.
     Links = 25,
+    /// Raises one fence for several removals by tag or pattern. Needs feature level 6 (data channel).
+    SharedFence = 66,
+    /// Removes the records of several selectors, and lifts their fence. Needs feature level 6 (data channel).
+    SharedRemove = 67,
 }
 
 impl Method {
@@ -179,6 +183,7 @@ impl Method {
                 | Self::TaggedKeys
                 | Self::Count
                 | Self::Remove
+                | Self::SharedRemove
                 | Self::Purge
                 | Self::Survey
                 | Self::LargestKeys
@@ -256,6 +261,8 @@ impl Method {
             | Self::ForeignRows
             | Self::Changes
             | Self::Fence
+            | Self::SharedFence
+            | Self::SharedRemove
             | Self::PointWith
             | Self::Simulations
             | Self::Compression

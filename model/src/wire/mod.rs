@@ -39,6 +39,7 @@ mod read_notes;
 mod relay;
 mod removals;
 mod scan;
+mod shared_removal;
 mod simulations;
 mod stats;
 mod structure;
@@ -93,6 +94,10 @@ pub use removals::{Actor, Attribution, MissCause, MissCounts, WhyReply, WhyReque
 pub use scan::{
     CountReply, FirstKeysReply, FirstKeysRequest, PurgeReply, RangeRef, RemoveReply, RemoveRequest, ScanContent,
     ScanEntry, ScanNote, ScanReply, ScanRequest, Selection, TaggedKeysRequest,
+};
+pub use shared_removal::{
+    SELECTORS_MAX, Selector, SelectorResult, SharedFenceReply, SharedFenceRequest, SharedRemoveReply,
+    SharedRemoveRequest,
 };
 pub use simulations::{ReadCounts, SIMULATED_POLICIES, SIMULATED_SIZES, SimulationsReply};
 pub use stats::{BackendState, HistogramParts, NodeStats, SpaceStats, StatsReply, StatsRequest};

@@ -78,8 +78,8 @@ impl WalkQueue {
         let lane = match (method, lookup) {
             (Method::Purge, _) => return None,
             (Method::Scan, _) => Lane::Pages,
-            (Method::Remove, Lookup::Prefix) => Lane::PrefixRemovals,
-            (Method::Remove, _) => Lane::Removals,
+            (Method::Remove | Method::SharedRemove, Lookup::Prefix) => Lane::PrefixRemovals,
+            (Method::Remove | Method::SharedRemove, _) => Lane::Removals,
             (_, Lookup::Prefix) => Lane::PrefixLists,
             _ => Lane::Lists,
         };

@@ -29,7 +29,7 @@ impl Bounds {
         let (longest, until) = match method {
             Method::Scan => (PAGE_MAX, left),
             Method::Survey | Method::LargestKeys => (SURVEY_MAX, left / 2),
-            Method::Remove | Method::Purge => (left, left * 9 / 10),
+            Method::Remove | Method::SharedRemove | Method::Purge => (left, left * 9 / 10),
             // A partly walked shard is useless to these methods, so they stop only when the caller stops waiting.
             _ => (Duration::MAX, Duration::MAX),
         };

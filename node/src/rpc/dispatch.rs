@@ -86,6 +86,7 @@ impl DataService {
             | Method::TaggedKeys
             | Method::Count
             | Method::Remove
+            | Method::SharedRemove
             | Method::Purge
             | Method::Survey
             | Method::FirstStats
@@ -104,7 +105,7 @@ impl DataService {
             Method::PubSub => pubsub::call(&self.node.base, &self.node.pubsub, call),
             Method::KeyWait => key_wait::call(&self.node, call),
             Method::Changes => changes::call(&self.node, call),
-            Method::Fence => fence::call(&self.node, call),
+            Method::Fence | Method::SharedFence => fence::call(&self.node, call),
             Method::DataKey => backup::data_key(&self.node, call),
             Method::ForeignRows => backup::foreign_rows(&self.node, call),
             Method::Compression => compression::call(&self.node, call),

@@ -11,8 +11,8 @@ use ringhold_model::{
     pattern::Lookup,
     wire::{
         AnalyticsReply, Attribution, Fault, FirstKeysRequest, FirstSpaceStats, LargestKeysRequest, Method, Operation,
-        RemoveRequest, ScanEntry, ScanReply, ScanRequest, Selection, StatsReply, StatsRequest, SurveyRequest,
-        TaggedKeysRequest, decode, decode_next,
+        RemoveRequest, ScanEntry, ScanReply, ScanRequest, Selection, SharedRemoveRequest, StatsReply, StatsRequest,
+        SurveyRequest, TaggedKeysRequest, decode, decode_next,
     },
 };
 use ringhold_rpc::{Call, Deadline, Handled, fair::ThreadPermit};
@@ -98,7 +98,7 @@ struct Request {
 async fn run(node: &Arc<Node>, request: Request, view: u64, deadline: Deadline) -> Result<Vec<u8>, Fault> {
     let Request { method, namespace, backend, lookup, .. } = request;
     let engine = node.base.caught_up(view, deadline).await?;
-    if backend != Backend::Memory && !matches!(method, Method::Remove | Method::Purge) {
+    if backend != Backend::Memory && !matches!(method, Method::Remove | Method::SharedRemove | Method::Purge) {
         node.tiering.stores.require(backend)?;
     }
     let is_short = engine.records_about(namespace, backend) <= SHORT_RECORDS_MAX;
@@ -148,9 +148,11 @@ async fn respond(
             if let Some(page) = found.needs_rows(&body)? {
                 page.read_rows(&node.tiering, deadline).await?;
             }
-            if let WalkResult::Removal(removal) = &mut found {
+            if let Some(removal) = found.removal() {
                 resume_removal(node, removal, &request, bounds, deadline).await?;
                 node.tiering.settle_removal((namespace, backend), removal.done.iter().copied(), deadline).await?;
+                // This response is too small to be worth another thread.
+                return found.encode(view);
             }
             charged(&node.executor, namespace.into(), move |base| encode_response(base, found, &body, view)).await
         }
@@ -254,6 +256,11 @@ fn subject(method: Method, body: &Bytes) -> Result<Option<Subject>, Fault> {
         }
         Method::TaggedKeys => (read::<TaggedKeysRequest<'_>>(body)?.selection, Operation::FirstKeys),
         Method::Remove => (read_removal(body)?.0.selection, Operation::Remove),
+        Method::SharedRemove => {
+            let SharedRemoveRequest { selection, selectors, .. } = read(body)?;
+            let pattern = selectors.iter().find_map(|(selector, _)| selector.pattern);
+            (Selection { pattern, ..selection }, Operation::Remove)
+        }
         Method::LargestKeys => (read::<LargestKeysRequest<'_>>(body)?.selection, Operation::Survey),
         Method::Survey => (read::<SurveyRequest<'_>>(body)?.selection, Operation::Survey),
         Method::Count => (read::<Selection<'_>>(body)?, Operation::Count),
@@ -261,7 +268,7 @@ fn subject(method: Method, body: &Bytes) -> Result<Option<Subject>, Fault> {
         _ => return Ok(None),
     };
     let lookup = match (method, selection.pattern) {
-        (Method::Remove | Method::TaggedKeys, None) => Lookup::Tags,
+        (Method::Remove | Method::SharedRemove | Method::TaggedKeys, None) => Lookup::Tags,
         (Method::TaggedKeys, _) if !read::<TaggedKeysRequest<'_>>(body)?.is_union => Lookup::Tags,
         (Method::Scan, _) if read_scan(body)?.1.is_some() => Lookup::Tags,
         (_, pattern) => pattern.map_or(Lookup::Scan, Lookup::of),
@@ -322,6 +329,12 @@ fn walk(base: &Base, method: Method, body: &Bytes, stop: Stop<'_>, limits: WalkL
             let (request, client) = read_removal(body)?;
             WalkResult::Removal(engine.remove_within(client.as_ref(), &request, now, limits)?)
         }
+        Method::SharedRemove => {
+            let request: SharedRemoveRequest<'_> = read(body)?;
+            let (removal, results) = engine.remove_shared(&request, now, stop)?;
+            let lift = |id| engine.lift_fence(request.selection.namespace, id, base.clock.now());
+            WalkResult::SharedRemoval(removal, results, !request.fence.is_none_or(lift))
+        }
         Method::LargestKeys => {
             let (reply, commit) = engine.largest_keys(&read(body)?, now, stop)?;
             WalkResult::Largest(reply, commit)
@@ -331,7 +344,7 @@ fn walk(base: &Base, method: Method, body: &Bytes, stop: Stop<'_>, limits: WalkL
         _ => return Err(Fault::Malformed),
     };
     let commit = found.take_commit();
-    if commit.is_some() || matches!(found, WalkResult::Removal(_)) || found.needs_rows(body)?.is_some() {
+    if commit.is_some() || found.removal().is_some() || found.needs_rows(body)?.is_some() {
         return Ok(Walked::Waits { view, found, commit });
     }
     encode_response(base, found, body, view).map(Walked::Done)

@@ -7,7 +7,7 @@ use ringhold_model::{
     config::Backend,
     wire::{
         CountReply, Fault, FirstKeysReply, LargestKeysReply, PurgeReply, RemoveReply, ScanContent, ScanEntry, ScanNote,
-        ScanReply, Selection, SurveyReply, encode,
+        ScanReply, Selection, SelectorResult, SharedRemoveReply, SurveyReply, encode,
     },
 };
 use serde::Serialize;
@@ -25,6 +25,8 @@ pub(super) enum WalkResult {
     FirstKeys(FirstKeys),
     Count(Count),
     Removal(Removal),
+    /// A shared removal, the result of each selector, and whether its fence has lapsed.
+    SharedRemoval(Removal, Vec<SelectorResult>, bool),
     Purge(Purge),
     Survey(Box<Surveyed>),
     Largest(LargestKeysReply, Option<Commit>),
@@ -37,11 +39,16 @@ impl WalkResult {
             Self::Page(page, ..) => page.commit.take(),
             Self::FirstKeys(first) => first.commit.take(),
             Self::Count(count) => count.commit.take(),
-            Self::Removal(removal) => removal.commit.take(),
+            Self::Removal(removal) | Self::SharedRemoval(removal, ..) => removal.commit.take(),
             Self::Survey(survey) => survey.commit.take(),
             Self::Largest(_, commit) => commit.take(),
             Self::Purge(_) => None,
         }
+    }
+
+    /// Returns the removal, if the call is one.
+    pub(super) const fn removal(&mut self) -> Option<&mut Removal> {
+        if let Self::Removal(removal) | Self::SharedRemoval(removal, ..) = self { Some(removal) } else { None }
     }
 
     /// Returns the page if it needs rows from a backend. `body` is the encoded request.
@@ -64,7 +71,7 @@ impl WalkResult {
     pub(super) fn settle(&mut self, outcome: &CommitOutcome, range_bits: u8) -> Result<(), Fault> {
         match self {
             Self::Page(page, ..) => page.settle(outcome, range_bits),
-            Self::Removal(removal) => removal.settle(outcome),
+            Self::Removal(removal) | Self::SharedRemoval(removal, ..) => removal.settle(outcome),
             Self::FirstKeys(_) | Self::Count(_) | Self::Survey(_) | Self::Largest(..) if !outcome.lost.is_empty() => {
                 return Err(Fault::Busy);
             }
@@ -121,6 +128,9 @@ impl WalkResult {
             Self::FirstKeys(first) => encode_keys(view, &first),
             Self::Count(count) => write(&CountReply { view, total: count.total, done: count.done }),
             Self::Removal(removal) => write(&RemoveReply { view, removed: removal.removed, done: removal.done }),
+            Self::SharedRemoval(Removal { done, .. }, results, has_lapsed) => {
+                write(&SharedRemoveReply { view, results, has_lapsed, done })
+            }
             Self::Survey(found) => write(&SurveyReply { view, survey: found.survey, done: found.done }),
             Self::Largest(reply, _) => write(&LargestKeysReply { view, ..reply }),
             Self::Purge(Purge { removed, generation, done }) => write(&PurgeReply { view, removed, generation, done }),

@@ -182,7 +182,7 @@ const HEADLINES: [&str; FeatureLevel::CURRENT.0 as usize] = [
     "transactions, lists, backups",
     "warm restarts, field TTLs, the configuration history",
     "maintenance mode, faster listings without a total, catching up without a full fill, the full check for outdated data folders, warnings about lost items after a restart, 128 tags per item, write-behind from memory, dictionary compression",
-    "the check for outdated data folders of nodes that are down during a change of configuration, keeping stored items when a node is late after a power cut, keeping track of rows whose encryption key is missing",
+    "the check for outdated data folders of nodes that are down during a change of configuration, keeping stored items when a node is late after a power cut, keeping track of rows whose encryption key is missing, cheaper invalidations, pipelined PUBLISH",
 ];
 
 impl FeatureLevel {
@@ -225,4 +225,8 @@ impl FeatureLevel {
     pub const LATE_MEMBERS: Self = Self::V6;
     /// A node confirms the bytes of a request that arrives slowly. This depends on the caller's release.
     pub const RECEIPTS: Self = Self::V6;
+    /// Removals by tag or prefix share their fences and their calls.
+    pub const SHARED_REMOVALS: Self = Self::V6;
+    /// One call publishes several messages.
+    pub const PUBLISH_BATCHES: Self = Self::V6;
 }

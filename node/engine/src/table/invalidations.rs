@@ -88,6 +88,11 @@ impl Invalidations {
         true
     }
 
+    /// Returns whether a space has a log, which it does while it has claims.
+    pub(crate) fn is_kept(&self, space: u16) -> bool {
+        self.0.lock().spaces.contains_key(&space)
+    }
+
     /// Frees the segments that no claim needs.
     pub(crate) fn trim(&self) {
         self.0.lock().trim();

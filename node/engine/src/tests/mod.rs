@@ -34,6 +34,7 @@ mod reservations;
 mod retries;
 pub(super) mod rig;
 mod scripts;
+mod shared_removals;
 mod sharing;
 mod slices;
 mod stale;

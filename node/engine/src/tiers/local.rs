@@ -297,6 +297,13 @@ impl Engine {
         self.view.load().space(namespace, backend).is_some_and(|info| info.seen_rows.any.load(Relaxed))
     }
 
+    /// Returns whether a removal from a backend other than `memory` could find a record, a row or a claim on this node.
+    /// It does not consider rows that the index lacks.
+    pub fn has_used(&self, namespace: NamespaceId, backend: Backend) -> bool {
+        let number = self.view.load().space(namespace, backend).map(|info| info.number);
+        self.has_had_rows(namespace, backend) || number.is_some_and(|number| self.shared.invalidations.is_kept(number))
+    }
+
     /// Like [`Engine::has_had_rows`], for rows on the nodes' own disks, including their journals.
     pub fn has_had_local_rows(&self, namespace: NamespaceId, backend: Backend) -> bool {
         self.view.load().space(namespace, backend).is_some_and(|info| info.seen_rows.local.load(Relaxed))

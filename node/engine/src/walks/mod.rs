@@ -11,10 +11,11 @@
 //! - An invalidation is a series of ordinary deletes, each ordered with the other writes to its key (O2).
 //!
 //! Reading order: `selection` (the walk itself), `search` and `indexing` (faster ways to the matches), then
-//! `scan`, `remove`, `survey`, `stats` and `analytics`.
+//! `scan`, `remove` with `sweep`, `survey`, `stats` and `analytics`.
 
 pub(super) mod analytics;
 pub(super) mod indexing;
+mod key_filter;
 pub(super) mod largest;
 pub(super) mod remove;
 pub(super) mod scan;
@@ -22,3 +23,4 @@ mod search;
 pub(super) mod selection;
 pub(super) mod stats;
 pub(super) mod survey;
+pub(super) mod sweep;

@@ -1,24 +1,18 @@
 //! Removes many records at once: by tag, by pattern, or after a clear.
 
-use std::{collections::BTreeSet, ops::ControlFlow, sync::atomic::Ordering::Relaxed};
-
 use parking_lot::MutexGuard;
 use ringhold_model::{
     Generation, RangeId,
-    config::Backend,
-    wire::{Attribution, Fault, RemoveRequest, Selection},
+    wire::{
+        Attribution, Fault, RemoveRequest, SELECTORS_MAX, Selection, Selector, SelectorResult, SharedRemoveRequest,
+    },
 };
 
-use super::selection::{SLOTS_PER_LOCK, Selected, Stop, WalkLimits};
-use crate::{
-    records::{PLACEHOLDER_TAG, Reason, Rows},
-    table::{Commit, CommitOutcome, Engine, Now, PinnedSlots, Shard, Shared},
+use super::{
+    selection::{SLOTS_PER_LOCK, Stop, WalkLimits},
+    sweep::{Extent, Sweep},
 };
-
-/// A step ends after about this many deletes, because its response waits until the replicas have applied them all.
-const DELETES_PER_STEP: u64 = 8_192;
-/// A step also ends after about this many deletes that a backend has to follow.
-const ROWS_PER_STEP: u64 = 1_024;
+use crate::table::{Commit, CommitOutcome, Engine, Now};
 
 /// The progress of a removal by tag or pattern.
 #[derive(Debug)]
@@ -62,25 +56,6 @@ pub struct Purge {
     pub done: Vec<RangeId>,
 }
 
-/// The running state of a removal.
-#[derive(Debug, Default)]
-struct Sweep<'a> {
-    /// The client that has asked for the removal, and its request.
-    origin: Option<(&'a Attribution<'a>, &'a RemoveRequest<'a>)>,
-    /// The number of that actor. It gets one at the first removed record.
-    actor: Option<u32>,
-    removed: u64,
-    /// The number of removed records that had a row in a backend.
-    rows: u64,
-    /// Whether the removal is one step of a longer one.
-    is_step: bool,
-    /// The ranges in which records were skipped, because too many effects were waiting to be replicated or too many
-    /// rows to be deleted from a backend.
-    full: BTreeSet<RangeId>,
-    /// The ranges that were skipped because the node had no lease.
-    without_lease: BTreeSet<RangeId>,
-}
-
 impl Engine {
     /// Removes the records that match the selection's pattern, if it has one, or carry any of the tags. If the removal
     /// is stopped, it reports which ranges it has finished.
@@ -111,25 +86,11 @@ impl Engine {
         limits: WalkLimits<'_>,
     ) -> Result<Removal, Fault> {
         let mut selected = self.select_within(&request.selection, limits)?;
-        selected.replicas_min = self.view.load().min_in_sync;
-        self.shared.invalidations.record(selected.info.number, &request.tags);
-        let mut sweep = Sweep { origin: client.map(|client| (client, request)), ..Sweep::default() };
-        sweep.is_step = selected.is_step();
-        // A placeholder's item may have any tag.
-        let widened = (!request.tags.is_empty() && self.shared.has_placeholders.load(Relaxed)).then(|| RemoveRequest {
-            selection: request.selection.clone(),
-            tags: request.tags.iter().copied().chain([PLACEHOLDER_TAG]).collect(),
-        });
-        let request = widened.as_ref().unwrap_or(request);
-        self.each_shard(&mut selected, |number, selected| {
-            if selected.check_stop().is_break() || self.remove_in(number, request, selected, &mut sweep, now).is_break()
-            {
-                selected.lose_all(&self.shards[number].lock());
-                return ControlFlow::Break(());
-            }
-            ControlFlow::Continue(())
-        });
-        let Sweep { removed, mut full, without_lease, .. } = sweep;
+        let selector = Selector { pattern: request.selection.pattern, tags: request.tags.clone() };
+        let extent = if selected.is_step() { Extent::Step } else { Extent::Whole };
+        let mut sweeps = [self.new_sweep(&selector, client, extent)?];
+        self.sweep(&mut selected, &mut sweeps, now);
+        let [Sweep { removed, mut full, without_lease, .. }] = sweeps;
         full.extend(without_lease.iter().copied());
         full.iter().for_each(|range| selected.lose(*range));
         let (done, commit) = self.done(&mut selected);
@@ -137,43 +98,28 @@ impl Engine {
         Ok(Removal { removed, done, unfinished: full.into_iter().collect(), commit })
     }
 
-    /// Removes the matching records of one shard. Returns `Break` if the removal is stopped.
-    fn remove_in(
+    /// Like [`Engine::remove_for`] for each of several selectors, but checks the ranges only once. A selector that would
+    /// delay the others is left unfinished. Returns the removal of them all, and the result of each.
+    pub fn remove_shared(
         &self,
-        number: usize,
-        request: &RemoveRequest<'_>,
-        selected: &mut Selected<'_>,
-        sweep: &mut Sweep<'_>,
+        request: &SharedRemoveRequest<'_>,
         now: Now,
-    ) -> ControlFlow<()> {
-        let tagged = self.begin_removal(number, selected, request);
-        for slots in tagged.slots.chunks(SLOTS_PER_LOCK) {
-            selected.check_stop()?;
-            sweep.check_step()?;
-            selected.examined += slots.len();
-            let mut shard = self.shards[number].lock();
-            let served = selected.serve(&mut shard);
-            for at in slots {
-                let slot = shard.still_tagged(*at, selected.info.number, &request.tags);
-                if slot.is_some_and(|slot| served.holds(&self.shared, slot.hash) && shard.is_kept(slot, now.mono_ms)) {
-                    sweep.remove(&self.shared, &mut shard, *at, now);
-                }
-            }
-            MutexGuard::unlock_fair(shard);
+        stop: Stop<'_>,
+    ) -> Result<(Removal, Vec<SelectorResult>), Fault> {
+        if request.selectors.len() > SELECTORS_MAX {
+            return Err(Fault::Malformed);
         }
-        drop(tagged);
-        if request.selection.pattern.is_none() {
-            return ControlFlow::Continue(());
-        }
-        self.search_all(number, selected, now, &mut |shard, found, _| {
-            sweep.check_step()?;
-            for at in found {
-                if shard.slots.live(*at).is_some() {
-                    sweep.remove(&self.shared, shard, *at, now);
-                }
-            }
-            ControlFlow::Continue(())
-        })
+        let mut selected = self.select(&request.selection, stop)?;
+        let sweeps = request.selectors.iter().map(|(own, client)| self.new_sweep(own, client.as_ref(), Extent::Shared));
+        let mut sweeps = sweeps.collect::<Result<Vec<_>, _>>()?;
+        self.sweep(&mut selected, &mut sweeps, now);
+        let (done, commit) = self.done(&mut selected);
+        let result = |sweep: &Sweep<'_>| SelectorResult {
+            removed: sweep.removed,
+            is_unfinished: sweep.has_given_up || !sweep.full.is_empty() || !sweep.without_lease.is_empty(),
+        };
+        let removed = sweeps.iter().map(|sweep| sweep.removed).sum();
+        Ok((Removal { removed, done, unfinished: Vec::new(), commit }, sweeps.iter().map(result).collect()))
     }
 
     /// Frees the records of earlier generations, and counts those that the clear at log index `selection.view` removed.
@@ -201,54 +147,5 @@ impl Engine {
             }
         }
         Ok(Purge { removed, generation, done: self.done(&mut selected).0 })
-    }
-
-    fn begin_removal(
-        &self,
-        number: usize,
-        selected: &Selected<'_>,
-        RemoveRequest { selection, tags }: &RemoveRequest<'_>,
-    ) -> PinnedSlots {
-        let mut shard = self.shards[number].lock();
-        let is_matched = |key: &str| selection.pattern.is_some() && selected.matches_key(key);
-        shard.claims.invalidate(selected.info.number, is_matched);
-        shard.holds.invalidate(selected.info.number, tags, is_matched);
-        drop(shard);
-        self.tagged_slots(number, selected.info.number, tags)
-    }
-}
-
-impl Sweep<'_> {
-    /// Returns `Break` if the step has removed enough.
-    fn check_step(&self) -> ControlFlow<()> {
-        let is_over = self.is_step && (self.removed >= DELETES_PER_STEP || self.rows >= ROWS_PER_STEP);
-        if is_over { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-    }
-
-    /// Removes a record, unless the node has no lease or the range has too large a backlog.
-    fn remove(&mut self, shared: &Shared, shard: &mut Shard, at: u32, now: Now) {
-        let slot = shard.slots.get(at);
-        let part = shard.part_index(shared, slot.hash);
-        let backend = shard.spaces[usize::from(slot.space)].as_ref().map_or(Backend::Memory, |space| space.backend);
-        let block = slot.block();
-        let has_row = backend != Backend::Memory || block.is_in_tiers();
-        let has_room = (!has_row || shared.dropped.has_room(backend))
-            && (!block.is_dirty() || shared.dropped.has_room(Rows::Journal));
-        let range = &mut shard.parts[part].range;
-        if !shared.lease.holds_now() {
-            self.without_lease.insert(range.id());
-        } else if !range.has_room() || !has_room {
-            self.full.insert(range.id());
-        } else {
-            let was_shown = !slot.is_due(now.mono_ms) && !slot.block().has_only_due_fields(now.wall_ms);
-            let hash = slot.hash;
-            shard.remove(shared, at, Reason::Invalidated, now.mono_ms);
-            if let Some((client, RemoveRequest { selection, tags })) = self.origin.filter(|_| was_shown) {
-                let number = || shared.actors.actor_of_invalidation(client, tags, selection.pattern);
-                shard.removals.set_detail(hash, backend, *self.actor.get_or_insert_with(number));
-            }
-            self.removed += u64::from(was_shown);
-            self.rows += u64::from(was_shown && has_row);
-        }
     }
 }

@@ -65,7 +65,7 @@ pub(crate) type Found<'a> = dyn FnMut(&mut Shard, &[u32], &mut Interest) -> Cont
 
 /// The position of a search in the prefix index.
 struct LeafCursor {
-    /// The position in [`Selected::prefixes`].
+    /// The position in the prefixes of [`Selected::keys`].
     prefix: usize,
     /// The lowest key that has not been visited, or nothing before the prefix's first leaf.
     key: Vec<u8>,
@@ -86,11 +86,11 @@ impl Engine {
         if records < INDEXED_RECORDS_MIN || is_plain_page {
             return Source::Buckets;
         }
-        let wants_index = !selected.prefixes.is_empty() && (selected.has_pattern() || demand == Demand::FirstKeys);
+        let wants_index = !selected.keys.prefixes.is_empty() && (selected.has_pattern() || demand == Demand::FirstKeys);
         let first_hash = shard.first_hash(&self.shared);
         let index = wants_index.then(|| shard.want_prefix_index(space, first_hash, now)).flatten();
         let candidates: Option<usize> = index.map(|index| {
-            let prefixes = selected.prefixes.iter().filter(|prefix| index.may_have(prefix));
+            let prefixes = selected.keys.prefixes.iter().filter(|prefix| index.may_have(prefix));
             prefixes.map(|prefix| index.tree.slots_about(prefix.as_bytes())).sum()
         });
         if candidates.is_some_and(|candidates| candidates <= INDEXED_RECORDS_MIN || demand == Demand::FirstKeys) {
@@ -160,7 +160,7 @@ impl Engine {
                 next_slot = next_tagged.unwrap_or(next_slot);
             } else if let Some((index, slab)) = shard.prefix_index(space).filter(|(index, _)| index.is_built()) {
                 index.tree.flush(slab);
-                next_key = cursor.read_leaf(index, &selected.prefixes, interest, &mut slots);
+                next_key = cursor.read_leaf(index, &selected.keys.prefixes, interest, &mut slots);
                 slots.iter().for_each(|at| slab.prefetch_slot(*at));
             } else {
                 // The index was dropped meanwhile, so the router has to ask for these ranges again.
@@ -178,7 +178,8 @@ impl Engine {
             slots.retain(|at| {
                 let slot = shard.slots.get(*at);
                 selected.selects(&shard, slot, now)
-                    && (source != Source::Leaves || cursor.is_new_key(&selected.prefixes, slot.block().key_bytes()))
+                    && (source != Source::Leaves
+                        || cursor.is_new_key(&selected.keys.prefixes, slot.block().key_bytes()))
             });
             if source == Source::Slots && selected.replicas_min == 0 {
                 // A key that was deleted and stored again may be in a later slot, and a read must not count it twice.
@@ -188,7 +189,7 @@ impl Engine {
             let has_more = match source {
                 Source::Slots => shard.slots.has(next_slot),
                 Source::Tag => next_tagged.is_some(),
-                _ => cursor.move_to(next_key) < selected.prefixes.len(),
+                _ => cursor.move_to(next_key) < selected.keys.prefixes.len(),
             };
             selected.end_lock(shard);
             if !has_more {

@@ -6,10 +6,11 @@ use std::{ops::ControlFlow, sync::Arc, thread};
 use parking_lot::MutexGuard;
 use ringhold_model::{
     Epoch, RangeId,
-    pattern::Pattern,
     wire::{Fault, RangeRef, Selection},
 };
+use smallvec::{SmallVec, smallvec};
 
+use super::key_filter::KeyFilter;
 use crate::{
     records::{Reason, Slot},
     table::{Change, Commit, Effect, Engine, Now, PinnedSlots, Shard, Shared, SpaceInfo, Tickets},
@@ -70,11 +71,9 @@ pub(crate) struct Selected<'a> {
     /// The number of lock acquisitions so far.
     locks: u32,
     pub info: Arc<SpaceInfo>,
-    pattern: Option<Pattern>,
+    pub keys: KeyFilter,
     /// A tag that the records must carry too.
     pub tag: Option<&'a str>,
-    /// Each matching key begins with one of these texts. There are none if the pattern begins with a wildcard.
-    pub prefixes: Vec<String>,
     /// The requested ranges, sorted and without duplicates.
     ranges: Vec<RangeRef>,
     /// The ranges that were not served in the requested epoch at some point during the walk, sorted.
@@ -87,7 +86,7 @@ pub(crate) struct Selected<'a> {
 pub(crate) struct Served {
     first: usize,
     /// For each range of the shard, its epoch if it is requested and served.
-    epochs: Vec<Option<Epoch>>,
+    epochs: SmallVec<[Option<Epoch>; 16]>,
 }
 
 impl Served {
@@ -116,8 +115,7 @@ impl Engine {
     ) -> Result<Selected<'a>, Fault> {
         let view = self.view.load();
         let info = view.space(selection.namespace, selection.backend).ok_or(Fault::UnknownNamespace)?;
-        let pattern = selection.pattern.map(Pattern::parse).transpose().map_err(|_| Fault::Malformed)?;
-        let pattern = pattern.filter(|pattern| !pattern.matches_all());
+        let keys = KeyFilter::parse(selection.pattern)?;
         let mut ranges = selection.ranges.clone();
         ranges.retain(|wanted| u32::from(wanted.range.0) >> self.shared.range_bits == 0);
         ranges.sort_unstable_by_key(|wanted| wanted.range);
@@ -128,8 +126,7 @@ impl Engine {
             stopped_at: None,
             locks: 0,
             info: info.clone(),
-            prefixes: pattern.as_ref().map_or_else(|| vec![String::new()], Pattern::stored_prefixes),
-            pattern,
+            keys,
             tag: None,
             ranges,
             lost: Vec::new(),
@@ -284,7 +281,7 @@ impl Engine {
     /// Counts a shard's live records from its per-range counters. Returns `None` if a walk is needed, because there is
     /// a pattern or the counters may include expired records.
     pub(crate) fn count_by_sums(&self, number: usize, selected: &mut Selected<'_>, now: Now) -> Option<u64> {
-        if selected.pattern.is_some() {
+        if selected.has_pattern() {
             return None;
         }
         let mut shard = self.shards[number].lock();
@@ -430,7 +427,7 @@ impl Selected<'_> {
 
     /// Whether there is a pattern that excludes any key.
     pub(crate) fn has_pattern(&self) -> bool {
-        self.pattern.is_some()
+        self.keys.pattern.is_some()
     }
 
     /// Whether the walk selects a record of a served range. A read sees only live records. A removal also selects expired
@@ -448,18 +445,13 @@ impl Selected<'_> {
 
     /// Whether the pattern matches the record's key. Without a pattern, the key is not read.
     fn matches(&self, slot: &Slot) -> bool {
-        self.pattern.as_ref().is_none_or(|pattern| pattern.matches_stored(slot.block().key_bytes()))
-    }
-
-    /// Whether the pattern, if there is one, matches `key`.
-    pub(crate) fn matches_key(&self, key: &str) -> bool {
-        self.pattern.as_ref().is_none_or(|pattern| pattern.matches(key))
+        self.keys.pattern.as_ref().is_none_or(|pattern| pattern.matches_stored(slot.block().key_bytes()))
     }
 
     /// Returns the requested ranges that a locked shard serves now, and marks its other requested ranges as lost.
     pub(crate) fn serve(&mut self, shard: &mut Shard) -> Served {
         let first = usize::from(shard.parts[0].range.id().0);
-        let mut served = Served { first, epochs: vec![None; shard.parts.len()] };
+        let mut served = Served { first, epochs: smallvec![None; shard.parts.len()] };
         let from = self.ranges.partition_point(|wanted| usize::from(wanted.range.0) < first);
         for at in from..self.ranges.len() {
             let wanted = self.ranges[at];

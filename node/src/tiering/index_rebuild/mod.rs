@@ -72,6 +72,10 @@ impl<'a> Index<'a> {
         Some(Self { tiering, engine, backend, store, state })
     }
 
+    fn is_complete(&self) -> bool {
+        !self.is_ahead_of_engine(self.ranges()) && self.incomplete(self.ranges()).is_empty()
+    }
+
     /// Returns whether the engine lags behind `self.state` and one of these ranges has ever been reset.
     ///
     /// If so, the caller must wait for the engine. [`incomplete`](Self::incomplete) and
@@ -192,6 +196,11 @@ pub(super) async fn run(tiering: &Tiering, served: (Backend, &Store)) {
     tokio::join!(scan::run(tiering, served), placeholders::run(tiering, served.0));
 }
 
+/// Returns whether a backend's index is complete in all ranges that this node leads.
+pub(crate) fn is_complete(tiering: &Tiering, backend: Backend) -> bool {
+    tiering.engine().and_then(|engine| Index::of(tiering, engine, backend)).is_none_or(|index| index.is_complete())
+}
+
 /// Waits until a backend's index is complete in all ranges that this node leads.
 ///
 /// # Errors
@@ -203,7 +212,7 @@ pub(crate) async fn wait_until_complete(tiering: &Tiering, backend: Backend, dea
     }
     let deadline = Deadline::after(REBUILD_WAIT_MAX).earlier(deadline);
     while let Some(index) = Index::of(tiering, engine, backend) {
-        if !index.is_ahead_of_engine(index.ranges()) && index.incomplete(index.ranges()).is_empty() {
+        if index.is_complete() {
             break;
         }
         if deadline.has_passed() {
