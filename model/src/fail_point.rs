@@ -88,6 +88,7 @@ fail_points! {
     "C7" SaveWithoutTail "A node saves its records without the tail, so all of them count as committed."
     "C8" TrustOutdatedFolder "A node starts on an outdated copy of its data folder."
     "C10" LeaveToAbsentMembers "A restarted node with rows leaves its ranges to members that are down."
+    "O2" JoinRunningRemoval "An invalidation takes the result of an identical one whose walk has already begun."
 }
 
 thread_local! {

@@ -1,5 +1,6 @@
 //! `GET /api/cache/why`, the misses by cause and the largest keys.
 
+use futures_util::future::join_all;
 use ringhold_harness::{
     client::Api,
     cluster::{Cluster, Options},
@@ -163,4 +164,31 @@ async fn before_all_nodes_are_upgraded_deletes_work_and_the_tools_say_what_is_mi
     api.get("/api/cache/why/k").await.refused(409, "conflict");
     assert!(api.get("/api/top").await.ok()["warnings"][0].as_str().unwrap().contains("all upgraded"));
     assert_eq!(api.get("/api/cache/stats").await.ok().get("misses_by_cause"), None);
+}
+
+#[tokio::test]
+async fn concurrent_invalidations_each_keep_their_count_and_their_caller() {
+    let site = TwoRouters::start(3).await;
+    let jobs = [site.application("even", json!({})).await, site.application("odd", json!({})).await];
+    let item = |n: usize, at| json!({"key": format!("g{n}:{at}"), "value": 1, "metadata": {"tags": [format!("t{n}")]}});
+    // The last groups are too large for a shared walk.
+    let size = |n: usize| if n < 38 { n % 4 } else { 1_000 };
+    for n in (0..40).filter(|n| size(*n) > 0) {
+        jobs[0].api.post("/api/cache/set-batch", &(0..size(n)).map(|at| item(n, at)).collect()).await.ok();
+    }
+    let selector = |n: usize| match n % 3 {
+        0 => json!({"pattern": format!("g{n}:*")}),
+        _ => json!({"tags": [format!("t{n}")]}),
+    };
+    let selectors: Vec<Value> = (0..40).map(selector).collect();
+    let invalidations =
+        selectors.iter().enumerate().map(|(n, body)| jobs[n % 2].api.post("/api/cache/invalidate", body));
+    for (n, response) in join_all(invalidations).await.iter().enumerate() {
+        assert_eq!(response.ok()["deleted_count"], size(n), "{}", selectors[n]);
+        if size(n) > 0 {
+            let expected =
+                json!([jobs[n % 2].name, selectors[n].get("tags").unwrap_or(&json!([])), selectors[n]["pattern"]]);
+            assert_eq!(removal(&site.admin, &format!("g{n}:0"), &["caller", "tags", "pattern"]).await, expected);
+        }
+    }
 }

@@ -4,12 +4,16 @@
 //! A clear or an invalidation is reported as done only when no removed record can be read any more (rules O1 and O2),
 //! and it runs behind a fence (rule O3).
 //!
-//! Reading order: `scan` (pages in hash order, and counts) → `listing` (pages in key order) → `removal` → `queue`.
+//! Reading order: `scan` (pages in hash order, and counts) → `listing` (pages in key order) → `removal` → `queue` →
+//! `sharing`.
 
 mod listing;
 mod queue;
 mod removal;
 mod scan;
+mod sharing;
+#[cfg(test)]
+mod sharing_tests;
 #[cfg(test)]
 mod tests;
 

@@ -2,6 +2,9 @@
 //!
 //! A removal raises its fence only when it leaves the queue. Until then identical ones can join it. Later ones cannot,
 //! because the walk may already have passed a write that was acknowledged before them (rule O2).
+//!
+//! A removal by tag or prefix first tries to [share](super::sharing) a walk with others. It needs a turn of its own only
+//! if that leaves it unfinished.
 
 use std::{
     collections::HashMap,
@@ -9,22 +12,25 @@ use std::{
     time::Duration,
 };
 
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
-use ringhold_model::{NamespaceId, config::Backend, pattern::Lookup};
+use ringhold_model::{FeatureLevel, NamespaceId, config::Backend, pattern::Lookup, wire::SelectorResult};
 use ringhold_rpc::{Deadline, trace};
 use tokio::{
-    sync::{Semaphore, SemaphorePermit, watch},
+    sync::{OnceCell, OwnedSemaphorePermit, Semaphore, watch},
     time::timeout,
 };
 
-use super::Removed;
+use super::{
+    Removed,
+    sharing::{Batches, Member, Place},
+};
 use crate::{
-    cache::{Cache, Failure, Filter, Observer, Reason},
+    cache::{Cache, Failure, Filter, Observer, Reason, dispatch::note_step},
     usage::{self, Reservation},
 };
 
-/// The most different removals that wait in one lane. Further ones are refused.
+/// The most different removals that wait or share a walk in one lane. Further ones are refused.
 pub(super) const WAITING_MAX: usize = 1_024;
 /// The memory that a removal's task is charged, without its pattern and tags.
 const TASK_BYTES: usize = 4 * 1024;
@@ -32,16 +38,20 @@ const TASK_BYTES: usize = 4 * 1024;
 /// Selects the records that match a pattern or carry one of some tags.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Removal {
-    namespace: NamespaceId,
-    backends: Vec<Backend>,
-    pattern: Option<String>,
-    tags: Vec<String>,
+    pub(super) namespace: NamespaceId,
+    pub(super) backends: Vec<Backend>,
+    pub(super) pattern: Option<String>,
+    pub(super) tags: Vec<String>,
 }
 
 impl Removal {
     /// Selects the records of a namespace in these backends.
     pub fn new(namespace: NamespaceId, backends: &[Backend], pattern: Option<&str>, tags: &[String]) -> Self {
         Self { namespace, backends: backends.to_vec(), pattern: pattern.map(Into::into), tags: tags.to_vec() }
+    }
+
+    pub(super) fn tags(&self) -> Vec<&str> {
+        self.tags.iter().map(String::as_str).collect()
     }
 }
 
@@ -51,7 +61,7 @@ impl Removal {
 pub struct FailedRemoval {
     /// The cause.
     pub failure: Failure,
-    /// The number of records that were removed from the other backends.
+    /// The number of records that are known to have been removed.
     pub count: u64,
 }
 
@@ -70,7 +80,11 @@ pub(in crate::cache) struct RemovalQueue(Mutex<HashMap<(NamespaceId, Lookup), We
 /// The removals of one namespace that find their records in the same way.
 #[derive(Debug)]
 struct Lane {
-    turns: Semaphore,
+    lookup: Lookup,
+    /// The room for [`WAITING_MAX`] removals that have no turn of their own.
+    room: Arc<Semaphore>,
+    turns: Arc<Semaphore>,
+    batches: Arc<Batches>,
     /// Counts the steps of all its removals.
     steps: Arc<AtomicU64>,
     waiting: Mutex<HashMap<Arc<Removal>, Ticket>>,
@@ -86,13 +100,27 @@ struct Ticket {
 /// A removal's entry in [`Lane::waiting`]. Once it is dropped, no other removal can join.
 struct Waiting(Arc<Lane>, Arc<Removal>);
 
+/// The task of one removal.
+struct Job {
+    lane: Arc<Lane>,
+    removal: Arc<Removal>,
+    observer: Observer,
+    patience: Duration,
+    /// The removal's place in a batch, if it shares a walk.
+    place: Option<Place>,
+    /// The guards that are dropped when the removal gets its turn.
+    until_turn: Mutex<Option<(OwnedSemaphorePermit, Option<Waiting>)>>,
+    /// The turn, which the walks over all backends share. It holds `None` if the lane has stalled.
+    turn: OnceCell<Option<OwnedSemaphorePermit>>,
+}
+
 impl Cache {
     /// Runs a removal when it is its turn. It goes on if this future is dropped, and fails if neither it nor the
     /// removals ahead of it advance for `patience`.
     ///
     /// If several callers share a walk, the first gets its count, as if the others had run directly afterwards.
     pub async fn remove_queued(&self, removal: Removal, patience: Duration) -> Result<Removed, FailedRemoval> {
-        usage::note_selector(&words(&removal.tags), removal.pattern.as_deref());
+        usage::note_selector(&removal.tags(), removal.pattern.as_deref());
         let (mut ticket, is_first) = self.enqueue(Arc::new(removal), patience)?;
         ticket.observer.show_in_current_request();
         let outcome = ticket.outcome.wait_for(Option::is_some).await.ok().and_then(|outcome| outcome.clone());
@@ -122,33 +150,45 @@ impl Cache {
         if let Some(ticket) = waiting.get(&removal) {
             return Ok((ticket.clone(), false));
         }
-        if waiting.len() >= WAITING_MAX {
-            return Err(Failure::not_applied(Reason::Shed));
-        }
+        let room = lane.room.clone().try_acquire_owned().map_err(|_| Failure::not_applied(Reason::Shed))?;
         let mut memory = Reservation::default();
         memory.resize(TASK_BYTES + removal.tags.iter().chain(&removal.pattern).map(String::len).sum::<usize>())?;
         let (sender, outcome) = watch::channel(None);
         let ticket = Ticket { observer: Observer::with_steps(lane.steps.clone()), outcome };
         waiting.insert(removal.clone(), ticket.clone());
         drop(waiting);
-        let (cache, observer, entry) = (self.clone(), ticket.observer.clone(), Waiting(lane.clone(), removal.clone()));
-        let task = async move {
-            let (turn, _memory) = (lane.turn(&observer, patience).await, memory);
-            drop(entry);
-            sender.send_replace(Some(match turn {
-                Some(_) => observer.watch(cache.remove_from_backends(&removal, patience)).await,
-                None => Err(Failure::not_applied(Reason::NoAnswer).into()),
-            }));
-        };
-        self.removals.spawn(usage::inherit(trace::inherit(Box::pin(task))));
+        let mut entry = Some(Waiting(lane.clone(), removal.clone()));
+        let is_shared = lane.lookup != Lookup::Scan
+            && !removal.backends.is_empty()
+            && self.dispatcher.view.load().state.level >= FeatureLevel::SHARED_REMOVALS;
+        let place = entry.take_if(|_| is_shared).map(|entry| self.share(entry, patience));
+        let (observer, until_turn) = (ticket.observer.clone(), Mutex::new(Some((room, entry))));
+        let (cache, job) =
+            (self.clone(), Job { lane, removal, observer, patience, place, until_turn, turn: OnceCell::new() });
+        self.spawn_removal(Box::pin(async move {
+            let _memory = memory;
+            sender.send_replace(Some(job.observer.watch(cache.remove_from_backends(&job)).await));
+        }));
         Ok((ticket, true))
     }
 
+    /// Adds a waiting removal to a batch. The attribution is taken here, because it comes from the caller's task.
+    fn share(&self, entry: Waiting, patience: Duration) -> Place {
+        let (batches, removal, attribution) = (entry.0.batches.clone(), entry.1.clone(), self.dispatcher.attribution());
+        let (place, opened) = batches.join(Member { removal, attribution, while_open: Some(Box::new(entry)) });
+        if let Some(opened) = opened {
+            self.spawn_removal(Box::pin(self.clone().run_batch(opened, patience)));
+        }
+        place
+    }
+
+    fn spawn_removal(&self, task: BoxFuture<'static, ()>) {
+        self.removals.spawn(usage::inherit(trace::inherit(task)));
+    }
+
     /// Walks the backends concurrently, because each step waits for a round trip to the slowest replica.
-    async fn remove_from_backends(&self, removal: &Removal, patience: Duration) -> Outcome {
-        let (namespace, pattern, tags) = (removal.namespace, removal.pattern.as_deref(), words(&removal.tags));
-        let remove = |backend| self.remove(Filter { namespace, backend, pattern }, &tags, Deadline::after(patience));
-        let walks: Vec<_> = removal.backends.iter().copied().map(remove).collect();
+    async fn remove_from_backends(&self, job: &Job) -> Outcome {
+        let walks: Vec<_> = job.removal.backends.iter().map(|backend| self.remove_from(job, *backend)).collect();
         let (outcomes, mut failure) = (join_all(walks).await, None);
         let mut all = self.nothing_removed();
         for outcome in outcomes {
@@ -157,13 +197,39 @@ impl Cache {
                     (all.count, all.is_done) = (all.count + removed.count, all.is_done && removed.is_done);
                     all.coverage.join(&removed.coverage);
                 }
-                Err(failed) => failure = failure.or(Some(failed)),
+                Err(failed) => (all.count, failure) = (all.count + failed.count, failure.or(Some(failed.failure))),
             }
         }
         match failure {
             Some(failure) => Err(FailedRemoval { failure, count: all.count }),
             None => Ok(all),
         }
+    }
+
+    async fn remove_from(&self, job: &Job, backend: Backend) -> Outcome {
+        let Some(place) = &job.place else { return self.remove_alone(job, backend, 0).await };
+        let (SelectorResult { removed: count, is_unfinished }, coverage) = place.result(backend).await;
+        if is_unfinished {
+            note_step(|progress| progress.removed += count);
+            return self.remove_alone(job, backend, count).await;
+        }
+        let coverage = coverage.map_err(|failure| FailedRemoval { failure, count })?;
+        Ok(Removed { count, is_done: coverage.is_complete(), coverage, is_estimate: false })
+    }
+
+    /// Walks all ranges of a backend in the removal's own turn. `count` records have been removed before.
+    fn remove_alone<'a>(&'a self, job: &'a Job, backend: Backend, count: u64) -> BoxFuture<'a, Outcome> {
+        Box::pin(async move {
+            if job.turn.get_or_init(|| job.wait_for_turn()).await.is_none() {
+                let failure = if count == 0 { Failure::not_applied } else { Failure::unknown };
+                return Err(FailedRemoval { failure: failure(Reason::NoAnswer), count });
+            }
+            let filter = Filter { namespace: job.removal.namespace, backend, pattern: job.removal.pattern.as_deref() };
+            match self.remove(filter, &job.removal.tags(), Deadline::after(job.patience)).await {
+                Ok(removed) => Ok(Removed { count: count + removed.count, ..removed }),
+                Err(failure) => Err(FailedRemoval { failure, count }),
+            }
+        })
     }
 }
 
@@ -172,8 +238,14 @@ impl RemovalQueue {
         let lookup = removal.pattern.as_deref().map_or(Lookup::Tags, Lookup::of);
         let mut lanes = self.0.lock();
         lanes.get(&(removal.namespace, lookup)).and_then(Weak::upgrade).unwrap_or_else(|| {
-            let turns = Semaphore::new(running_max(lookup));
-            let lane = Arc::new(Lane { turns, steps: Arc::default(), waiting: Mutex::default() });
+            let lane = Arc::new(Lane {
+                lookup,
+                room: Arc::new(Semaphore::new(WAITING_MAX)),
+                turns: Arc::new(Semaphore::new(running_max(lookup))),
+                batches: Arc::new(Batches::new()),
+                steps: Arc::default(),
+                waiting: Mutex::default(),
+            });
             lanes.retain(|_, lane| lane.strong_count() > 0);
             lanes.insert((removal.namespace, lookup), Arc::downgrade(&lane));
             lane
@@ -181,15 +253,16 @@ impl RemovalQueue {
     }
 }
 
-impl Lane {
+impl Job {
     /// Waits for a turn for as long as the lane advances.
-    async fn turn(&self, observer: &Observer, patience: Duration) -> Option<SemaphorePermit<'_>> {
-        let mut turn = std::pin::pin!(self.turns.acquire());
+    async fn wait_for_turn(&self) -> Option<OwnedSemaphorePermit> {
+        let _until_turn = self.until_turn.lock().take();
+        let mut turn = std::pin::pin!(self.lane.turns.clone().acquire_owned());
         loop {
-            let before = observer.steps();
-            match timeout(patience, &mut turn).await {
+            let before = self.observer.steps();
+            match timeout(self.patience, &mut turn).await {
                 Ok(turn) => return turn.ok(),
-                Err(_) if observer.steps() == before => return None,
+                Err(_) if self.observer.steps() == before => return None,
                 Err(_) => {}
             }
         }
@@ -210,8 +283,4 @@ const fn running_max(lookup: Lookup) -> usize {
         Lookup::Prefix => 16,
         _ => 2,
     }
-}
-
-fn words(tags: &[String]) -> Vec<&str> {
-    tags.iter().map(String::as_str).collect()
 }

@@ -177,7 +177,7 @@ impl Dispatcher {
                 // No node responded. Fail, because an empty result would be mistaken for "no records". Only a removal
                 // returns its result, whose coverage tells the caller that it is incomplete.
                 return match method {
-                    Method::Remove | Method::Purge => Ok(coverage),
+                    Method::Remove | Method::SharedRemove | Method::Purge => Ok(coverage),
                     _ => Err(Failure::not_applied(Reason::NoAnswer)),
                 };
             }

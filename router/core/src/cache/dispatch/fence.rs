@@ -12,7 +12,7 @@ use std::{
 use futures_util::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
 use ringhold_model::{
-    FeatureLevel, Incarnation, NamespaceId, NodeId,
+    FeatureLevel, Incarnation, NamespaceId, NodeId, RouterId,
     fail_point::FailPoint,
     wire::{Fault, FenceRequest, HOLD_MS, Method, decode, encode_onto},
 };
@@ -26,7 +26,7 @@ use crate::view::View;
 /// fence, so they have expired by then.
 const HOLDS_WAIT_MAX: Duration = Duration::from_millis(HOLD_MS + 200);
 /// The timeout of a fence request. A slower node has stalled, so the removal proceeds without it.
-const RESPONSE_WAIT: Duration = Duration::from_secs(1);
+pub(super) const RESPONSE_WAIT: Duration = Duration::from_secs(1);
 /// A fence counts as raised for this long after a confirmed request was sent. The margin covers clock drift.
 const CONFIRMED_FOR: Duration = Duration::from_millis(HOLD_MS - 100);
 /// The pause between requests while covered items are held.
@@ -58,8 +58,8 @@ impl std::fmt::Debug for Unawaited {
 }
 
 /// A guard for a fence that may be raised on some nodes. Dropping the guard lifts the fence.
-struct Fence<'a> {
-    dispatcher: &'a Dispatcher,
+pub(super) struct Fence<'a> {
+    pub(super) dispatcher: &'a Dispatcher,
     request: FenceRequest<'a>,
 }
 
@@ -115,9 +115,7 @@ impl Dispatcher {
         if namespaces.is_empty() || !is_supported || FailPoint::RemoveWithoutFence.is_set() {
             return (removal.await, BTreeSet::new());
         }
-        let id = (self.router, rand::random());
-        let request = FenceRequest { id, namespaces, pattern, tags: tags.to_vec(), lifts: false };
-        let fence = Fence { dispatcher: self, request };
+        let fence = Fence::new(self, namespaces, pattern, tags);
         let mut continuity = fence.raise(Deadline::after(HOLDS_WAIT_MAX).earlier(deadline)).await;
         let result = tokio::select! {
             biased;
@@ -129,7 +127,27 @@ impl Dispatcher {
     }
 }
 
-impl Fence<'_> {
+impl<'a> Fence<'a> {
+    /// Creates a fence with a new id. It sends nothing yet.
+    pub(super) fn new(
+        dispatcher: &'a Dispatcher,
+        namespaces: Vec<NamespaceId>,
+        pattern: Option<&'a str>,
+        tags: &[&'a str],
+    ) -> Self {
+        let id = (dispatcher.router, rand::random());
+        Self { dispatcher, request: FenceRequest { id, namespaces, pattern, tags: tags.to_vec(), lifts: false } }
+    }
+
+    pub(super) const fn id(&self) -> (RouterId, u64) {
+        self.request.id
+    }
+
+    /// Notes that the nodes have lifted the fence themselves.
+    pub(super) const fn note_lifted(&mut self) {
+        self.request.lifts = true;
+    }
+
     /// Waits until every primary has the fence, and no transaction holds an item that the fence covers.
     fn raise(&self, deadline: Deadline) -> BoxFuture<'_, Continuity> {
         Box::pin(async move {
@@ -197,6 +215,9 @@ impl Fence<'_> {
 
 impl Drop for Fence<'_> {
     fn drop(&mut self) {
+        if self.request.lifts {
+            return;
+        }
         (self.request.lifts, self.request.pattern, self.request.tags) = (true, None, Vec::new());
         self.dispatcher.fence_calls.keep(self.send(Deadline::after(RESPONSE_WAIT)).into_iter().map(|(_, call)| call));
     }

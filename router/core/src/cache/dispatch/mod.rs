@@ -26,6 +26,7 @@
 //! 5. `claims` and `key_wait`: long waits at a key's primary.
 //! 6. `propose`, `lease_holders`, `catch_up`, `clear` and `fence`: changes of the cluster state, and waiting for the
 //!    nodes to apply them.
+//! 7. `shared_removal`: the fence and the walk of several removals at once.
 
 mod ask;
 mod attribution;
@@ -60,6 +61,7 @@ mod range_set;
 mod response;
 mod run;
 mod scan;
+mod shared_removal;
 #[cfg(test)]
 mod tests;
 mod verdict;
@@ -78,6 +80,8 @@ pub use own_writes::OwnWrites;
 pub(crate) use page::PAGE_BYTES_MAX;
 pub use page::{Entry, Page, PageRequest};
 pub use pending::Reads;
+pub(crate) use progress::note_step;
 pub use progress::{Observer, Progress};
 pub use scan::Tagged;
 pub(crate) use scan::{FirstKeys, Total};
+pub(crate) use shared_removal::{SharedFence, SharedWalk};

@@ -62,7 +62,7 @@ impl Observer {
 }
 
 /// Notes that the current request has advanced.
-pub(super) fn note_step(update: impl FnOnce(&mut Progress)) {
+pub(crate) fn note_step(update: impl FnOnce(&mut Progress)) {
     let _ = OBSERVER.try_with(|observer| {
         let figures = observer.0.lock();
         figures.steps.fetch_add(1, Relaxed);

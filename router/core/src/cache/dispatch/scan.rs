@@ -127,6 +127,13 @@ impl Dispatcher {
         })
     }
 
+    /// Returns the encoded [`Attribution`] of the current request, or nothing if it has no client.
+    pub(crate) fn attribution(&self) -> Vec<u8> {
+        let mut attribution = Vec::new();
+        append_attribution(&self.view.load(), &[(0, 0, None)], &mut attribution);
+        attribution
+    }
+
     /// Removes the records that match the filter's pattern or carry one of `tags`. Safe to retry.
     pub(crate) fn remove<'s>(
         &'s self,
@@ -139,8 +146,7 @@ impl Dispatcher {
                 let RemoveReply { view, removed, done } = decode(frame)?;
                 Ok(NodeResult { value: removed, done, view })
             };
-            let mut attribution = Vec::new();
-            append_attribution(&self.view.load(), &[(0, 0, None)], &mut attribution);
+            let attribution = self.attribution();
             let attribution: Option<Attribution<'_>> = decode(&attribution).ok();
             let ask = |selection| WithTrailer(RemoveRequest { selection, tags: tags.to_vec() }, attribution.as_ref());
             let mut count = 0;
