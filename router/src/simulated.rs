@@ -20,7 +20,7 @@ use ringhold_resp::{
 };
 use ringhold_router_core::cache::{
     self, Admission, Afterwards, Applied, Cache, Counters, Coverage, Failure, Filter, One, Outcome, PageRequest, Reads,
-    ViewCell,
+    Removal, ViewCell,
 };
 pub use ringhold_router_core::cache::{Listener, Notice, Position};
 use ringhold_rpc::{Callers, CallersOptions, Connector, Deadline};
@@ -169,10 +169,20 @@ impl Client {
 
     /// Removes all records with one of the tags.
     pub async fn remove_by_tag(&self, namespace: NamespaceId, tags: &[&str], deadline: Deadline) -> Answer {
-        match self.cache.remove(self.all(namespace), tags, deadline).await {
+        let tags: Vec<String> = tags.iter().copied().map(str::to_owned).collect();
+        self.remove(Removal::new(namespace, Backend::ALL, None, &tags), deadline).await
+    }
+
+    /// Removes all records whose keys match the pattern.
+    pub async fn remove_by_pattern(&self, namespace: NamespaceId, pattern: &str, deadline: Deadline) -> Answer {
+        self.remove(Removal::new(namespace, Backend::ALL, Some(pattern), &[]), deadline).await
+    }
+
+    async fn remove(&self, removal: Removal, deadline: Deadline) -> Answer {
+        match self.cache.remove_queued(removal, deadline.remaining()).await {
             Ok(total) if total.coverage.is_complete() => Answer::Removed(total.count),
             Ok(total) => incomplete(&total.coverage),
-            Err(failure) => failed(&failure),
+            Err(removal) => failed(&removal.failure),
         }
     }
 

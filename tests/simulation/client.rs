@@ -24,7 +24,7 @@ use crate::{
 };
 
 /// The number of distinct item tags in the workload. Each key always gets the same tag, so the checks know which keys
-/// an invalidation covers.
+/// an invalidation covers. It divides ten, so that a key's last digit tells its tag.
 pub(crate) const TAGS: usize = 2;
 /// The duration of a claim. If a client takes longer to load the value, another client can claim the key.
 const CLAIM_MS: u64 = 1_000;
@@ -62,7 +62,7 @@ pub(crate) struct Workload {
     pub(crate) loads: f64,
     /// The fraction of calls that use the bank accounts.
     pub(crate) transactions: f64,
-    /// The fraction of calls that rename an item during a clear.
+    /// The fraction of calls that rename an item during a clear or an invalidation.
     pub(crate) moves: f64,
 }
 
@@ -108,7 +108,7 @@ pub(crate) async fn run(router: Arc<Router>, work: Workload, id: usize, seed: u6
             continue;
         }
         if work.moves > 0.0 && random.random_bool(work.moves) {
-            movers::move_during_clear(&router, &work, &mut random).await;
+            movers::move_during_removal(&router, &work, &mut random).await;
             continue;
         }
         if work.loads > 0.0 && random.random_bool(work.loads) {
@@ -188,6 +188,11 @@ pub(crate) async fn perform(
         }
         Call::Delete => router.delete(of, &text, deadline).await,
         Call::Increment => router.increment(of, &text, 1, deadline).await,
+        // Every second client selects the keys with the tag by their last digit.
+        Call::RemoveByTag { tag } if client % 2 == 1 => {
+            let digits: String = (0..10).filter(|key| tag_of(*key) == *tag).map(|digit| digit.to_string()).collect();
+            router.remove_by_pattern(of, &format!("key-*[{digits}]"), deadline).await
+        }
         Call::RemoveByTag { tag } => router.remove_by_tag(of, &[&format!("tag-{tag}")], deadline).await,
         Call::Clear => router.clear(of, deadline).await,
         Call::Keys => router.keys(of, PAGE, deadline).await,

@@ -234,6 +234,11 @@ fn of_data(point: FailPoint, scenario: &mut Scenario) -> &'static [Trouble] {
             scenario.strike = (Step::Filling, Victim::Unheard);
             &[Strike, Weights]
         }
+        JoinRunningRemoval => {
+            *scenario =
+                Scenario { latency_ms: (3, 40), transactions: 0.0, ..Scenario::invalidations(3 * scenario.seed) };
+            &[Slow]
+        }
         RepeatOperations => &[Break, Cut, Slow],
         KeepOperationsLocal => {
             few_keys(scenario);

@@ -183,6 +183,13 @@ fn transactions_under_faults_are_applied_once_or_reported_as_unknown() {
     all_serve(runner::TRANSACTIONS);
 }
 
+/// Invalidations that share a walk miss no acknowledged write, end the loads that they cover, and let no transaction carry
+/// an item past them.
+#[test]
+fn shared_invalidations_race_with_loaders_transactions_and_failovers() {
+    all_serve(runner::INVALIDATIONS);
+}
+
 /// Under any faults, the change feed skips no event without a reset, and no client-side copy stays stale.
 #[test]
 fn copies_that_are_kept_by_the_change_feed_never_stay_stale() {

@@ -32,6 +32,7 @@ pub(crate) const WARM: &str = "warm";
 pub(crate) const DICTIONARIES: &str = "dictionaries";
 pub(crate) const OPERATIONS: &str = "operations";
 pub(crate) const TRANSACTIONS: &str = "transactions";
+pub(crate) const INVALIDATIONS: &str = "invalidations";
 pub(crate) const PLANNED: &str = "planned";
 pub(crate) const MIRRORS: &str = "mirrors";
 pub(crate) const PLANNED_MIRRORS: &str = "planned-mirrors";
@@ -69,6 +70,7 @@ pub(crate) fn one_run() {
         Some(WARM) => Scenario::warm(seed),
         Some(DICTIONARIES) => Scenario::dictionaries(seed),
         Some(TRANSACTIONS) => Scenario::transactions(seed),
+        Some(INVALIDATIONS) => Scenario::invalidations(seed),
         Some(PLANNED) => Scenario::planned(seed),
         Some(MIRRORS) => Scenario::mirrors(seed),
         Some(PLANNED_MIRRORS) => Scenario::planned_mirrors(seed),

@@ -182,7 +182,8 @@ pub(crate) struct Scenario {
     pub(crate) loads: f64,
     /// The fraction of calls that use the bank accounts, mostly in transactions.
     pub(crate) transactions: f64,
-    /// The fraction of calls that rename an item during a clear. Their results are checked only in runs without faults.
+    /// The fraction of calls that rename an item during a clear or an invalidation. Their results are checked only in runs
+    /// without faults.
     pub(crate) moves: f64,
     /// Whether each router has a client that keeps a local cache from the change feed.
     pub(crate) has_mirrors: bool,
@@ -364,6 +365,13 @@ impl Scenario {
         drawn.troubles.remove(&Trouble::Settings);
         let replication_factor = drawn.replication_factor.max(2);
         Self { transactions: 0.6, commands: 0.0, routers: 2, replication_factor, max_items: 0, ..drawn }
+    }
+
+    /// Returns a scenario in which so many clients invalidate that they share their walks, beside loaders and transactions.
+    /// Every third seed has operator actions instead of faults, and renames the invalidated items.
+    pub(crate) fn invalidations(seed: u64) -> Self {
+        let base = if seed % 3 == 2 { Self { moves: 0.2, ..Self::planned(seed) } } else { Self::transactions(seed) };
+        Self { clients: 8, tags: 60, loads: 0.1, transactions: 0.1, ..base }
     }
 
     /// Returns a scenario in which clients run transactions while operators add, drain, reweight and restart nodes.
