@@ -1,5 +1,6 @@
 //! Rolling upgrades under load, from each earlier release to this build.
 
+mod invalidations;
 mod listener;
 mod queue;
 mod redis_load;
@@ -13,7 +14,6 @@ use std::{
 };
 
 use ringhold_harness::{
-    fleet::Router,
     oracle::{load::Load, options::Options},
     process::binary,
     status, wait,
@@ -67,8 +67,7 @@ async fn upgrade(commit: &str, level: FeatureLevel) -> Ground {
     ground.fleet.binary = binary().into();
     load.start();
     // Releases below feature level 2 have no Redis port.
-    let routers = ground.fleet.routers().iter().map(Router::redis);
-    let mut redis = (level >= FeatureLevel::V2).then(|| RedisLoad::start(routers, level));
+    let mut redis = (level >= FeatureLevel::V2).then(|| RedisLoad::start(ground.fleet.routers(), level));
     load.requests_of(while_nothing_happens()).await;
 
     replace_router(&mut ground, &load, redis.as_mut(), 0).await;
@@ -137,7 +136,7 @@ async fn replace_router(ground: &mut Ground, load: &Load, redis: Option<&mut Red
     status::wait_healthy(&ground.fleet.api_of(number)).await;
     load.route_to(&ground.routers());
     if let Some(redis) = redis {
-        redis.route(number, ground.fleet.routers()[number].redis()).await;
+        redis.route(number, &ground.fleet.routers()[number]).await;
     }
     // Give the requests in flight at the old router time to complete.
     load.requests_of(Duration::from_millis(500)).await;

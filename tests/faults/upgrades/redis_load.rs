@@ -3,11 +3,11 @@
 use std::{net::SocketAddr, time::Duration};
 
 use redis::aio::MultiplexedConnection;
-use ringhold_harness::redis_library::connect_async;
+use ringhold_harness::{client::Api, fleet::Router, redis_library::connect_async};
 use ringhold_model::FeatureLevel;
 use tokio::{sync::watch, task::JoinSet};
 
-use super::{listener::Listener, queue, transfers};
+use super::{invalidations, listener::Listener, queue, transfers};
 
 /// The pause between a client's rounds, which paces the load.
 pub(super) const PACE: Duration = Duration::from_millis(20);
@@ -15,9 +15,9 @@ pub(super) const PACE: Duration = Duration::from_millis(20);
 /// The running Redis clients, one per router and workload.
 pub(super) struct RedisLoad {
     /// The current address of each router. `None` stops that router's clients.
-    routes: Vec<watch::Sender<Option<SocketAddr>>>,
+    routes: Vec<watch::Sender<Option<Route>>>,
     /// For each client, the index of its router and the address through which it completed its latest round.
-    reached: Vec<(usize, watch::Receiver<Option<SocketAddr>>)>,
+    reached: Vec<(usize, watch::Receiver<Option<Route>>)>,
     clients: JoinSet<Client>,
 }
 
@@ -27,6 +27,21 @@ enum Workload {
     Transfers,
     Queue,
     Listener,
+    /// The only workload that uses REST, because the Redis port has no invalidations.
+    Invalidations,
+}
+
+/// The addresses of a router.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Route {
+    redis: SocketAddr,
+    rest: SocketAddr,
+}
+
+impl Route {
+    fn of(router: &Router) -> Self {
+        Self { redis: router.redis(), rest: router.address() }
+    }
 }
 
 struct Client {
@@ -40,14 +55,17 @@ struct Client {
 
 impl RedisLoad {
     /// Starts the workloads that a cluster at this feature level supports.
-    pub(super) fn start(routers: impl Iterator<Item = SocketAddr>, level: FeatureLevel) -> Self {
-        let workloads: &[Workload] = match level >= FeatureLevel::V3 {
-            true => &[Workload::Items, Workload::Transfers, Workload::Queue, Workload::Listener],
-            false => &[Workload::Items],
+    pub(super) fn start(routers: &[Router], level: FeatureLevel) -> Self {
+        let workloads: &[Workload] = match level {
+            FeatureLevel::V2 => &[Workload::Items],
+            FeatureLevel::V3 | FeatureLevel::V4 => {
+                &[Workload::Items, Workload::Transfers, Workload::Queue, Workload::Listener]
+            }
+            _ => &[Workload::Items, Workload::Transfers, Workload::Queue, Workload::Listener, Workload::Invalidations],
         };
         let mut load = Self { routes: Vec::new(), reached: Vec::new(), clients: JoinSet::new() };
-        for (number, router) in routers.enumerate() {
-            let route = watch::Sender::new(Some(router));
+        for (number, router) in routers.iter().enumerate() {
+            let route = watch::Sender::new(Some(Route::of(router)));
             for &workload in workloads {
                 let (done, reached) = watch::channel(None);
                 let client = Client { workload, number, rounds: 0, popped: Vec::new() };
@@ -60,7 +78,8 @@ impl RedisLoad {
     }
 
     /// Moves a router's clients to another address, and returns when they have left the previous one.
-    pub(super) async fn route(&mut self, number: usize, router: SocketAddr) {
+    pub(super) async fn route(&mut self, number: usize, router: &Router) {
+        let router = Route::of(router);
         self.routes[number].send_replace(Some(router));
         for (_, reached) in self.reached.iter_mut().filter(|(of, _)| *of == number) {
             let moved = reached.wait_for(|reached| *reached == Some(router)).await;
@@ -89,20 +108,17 @@ impl RedisLoad {
 }
 
 impl Client {
-    async fn run(
-        mut self,
-        route: watch::Receiver<Option<SocketAddr>>,
-        reached: watch::Sender<Option<SocketAddr>>,
-    ) -> Self {
+    async fn run(mut self, route: watch::Receiver<Option<Route>>, reached: watch::Sender<Option<Route>>) -> Self {
         loop {
             let Some(router) = *route.borrow() else { return self };
-            let (mut connection, mut second) = (connect(router).await, connect(router).await);
-            let mut listener = None;
+            let (mut connection, mut second) = (connect(router.redis).await, connect(router.redis).await);
+            let (api, mut listener) = (Api::new(format!("http://{}", router.rest)), None);
             while *route.borrow() == Some(router) {
                 self.rounds += 1;
                 let (number, round) = (self.number, self.rounds);
                 match self.workload {
                     Workload::Items => write_items(&mut connection, number, round).await,
+                    Workload::Invalidations => invalidations::round(&api, number, round).await,
                     Workload::Transfers => transfers::round(&mut connection, number, round).await,
                     Workload::Queue => {
                         self.popped.push(queue::round(&mut connection, &mut second, number, round).await)
@@ -110,7 +126,7 @@ impl Client {
                     Workload::Listener => {
                         let mut subscribed = match listener.take() {
                             Some(subscribed) => subscribed,
-                            None => Listener::subscribe(router, &mut connection).await,
+                            None => Listener::subscribe(router.redis, &mut connection).await,
                         };
                         subscribed.round(&mut connection, number, round).await;
                         listener = Some(subscribed);
