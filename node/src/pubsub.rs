@@ -7,24 +7,27 @@
 //! On the wire, a mailbox is called a `feed`.
 
 mod mailbox;
+mod recent;
 
-use std::{
-    collections::{HashMap, VecDeque},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use ringhold_model::{
     RouterId,
     key::key_text,
-    wire::{Fault, FeedReply, Message, MovableFeedReply, PubSubRequest, PublishReply, Topic, decode, encode},
+    wire::{
+        Fault, FeedReply, Message, MovableFeedReply, PUBLISH_BATCH_MAX, PubSubRequest, PublishReply, Topic, decode,
+        encode,
+    },
 };
 use ringhold_raft::Lease;
 use ringhold_rpc::{Call, Handled};
 use tokio::time::Instant;
 
-use self::mailbox::{Mailbox, Published};
+use self::{
+    mailbox::{Mailbox, Published},
+    recent::Recent,
+};
 use crate::base::Base;
 
 /// Maximum number of mailboxes. Each router worker has one.
@@ -34,8 +37,6 @@ const MAILBOXES_MAX: usize = 4_096;
 const STALL_TIMEOUT: Duration = Duration::from_secs(2);
 /// Any mailbox that has not been polled for this long is closed.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Number of recent message ids that are kept, so that a retried publish is delivered only once.
-const RECENT_MAX: usize = 16_384;
 /// Maximum duration of a router's long poll. It is short, so that the router soon learns if this node's lease has
 /// lapsed.
 const WAIT_MAX: Duration = Duration::from_millis(500);
@@ -47,9 +48,7 @@ pub(crate) struct PubSub(Mutex<State>);
 #[derive(Debug, Default)]
 struct State {
     mailboxes: HashMap<u64, Mailbox>,
-    recent: HashMap<(RouterId, u64), u64>,
-    /// The keys of `recent`, oldest first.
-    order: VecDeque<(RouterId, u64)>,
+    recent: Recent,
     /// The expiry of this node's lease when it was last checked, in milliseconds on the lease clock. If the next check
     /// comes later than that, the lease may have lapsed in between, and all mailboxes are closed.
     covered_until_ms: u64,
@@ -61,13 +60,17 @@ pub(crate) fn call(base: &Arc<Base>, pubsub: &Arc<PubSub>, call: Call<'_>) -> Ha
     let lease = base.control.lease();
     let written = match request {
         PubSubRequest::Publish { id, message } => {
-            let mut state = pubsub.0.lock();
-            if !state.make_room(id, &message) {
-                return Handled::Failed(Fault::Busy);
-            }
-            let receivers = state.publish(&lease, id, message);
-            drop(state);
-            call.reply.write(&PublishReply { view: *base.applied_index().borrow(), receivers })
+            let published = pubsub.0.lock().publish(&lease, id, vec![message]);
+            let Ok(each) = published else { return Handled::Failed(Fault::Busy) };
+            call.reply.write(&publish_reply(base, each.as_deref()))
+        }
+        PubSubRequest::PublishBatch { messages, .. } if messages.len() > PUBLISH_BATCH_MAX => {
+            return Handled::Failed(Fault::Malformed);
+        }
+        PubSubRequest::PublishBatch { id, messages } => {
+            let published = pubsub.0.lock().publish(&lease, id, messages);
+            let Ok(each) = published else { return Handled::Failed(Fault::Busy) };
+            call.reply.write(&(publish_reply(base, each.as_deref()), each.as_deref().unwrap_or_default()))
         }
         PubSubRequest::Subscribe { feed: mailbox, is_new, topics } => {
             let is_open =
@@ -88,6 +91,10 @@ pub(crate) fn call(base: &Arc<Base>, pubsub: &Arc<PubSub>, call: Call<'_>) -> Ha
         }
     };
     written.map_or(Handled::Failed(Fault::Malformed), |()| Handled::Replied)
+}
+
+fn publish_reply(base: &Base, receivers: Option<&[u64]>) -> PublishReply {
+    PublishReply { view: *base.applied_index().borrow(), receivers: receivers.map(|each| each.iter().sum()) }
 }
 
 fn listen(
@@ -159,7 +166,7 @@ impl State {
 
     /// Checks that every subscribed mailbox has room for a message. A full mailbox that is no longer polled is closed.
     /// Returns false if a full mailbox is still being polled, in which case the publisher must retry later.
-    fn make_room(&mut self, id: (RouterId, u64), message: &Message<'_>) -> bool {
+    fn make_room(&mut self, message: &Message<'_>) -> bool {
         let mut has_room = true;
         self.mailboxes.retain(|_, mailbox| {
             let is_full = !mailbox.has_room(message) && mailbox.clients_of(message, &key_text(&message.channel)) > 0;
@@ -167,16 +174,36 @@ impl State {
             has_room &= !is_full || is_stalled;
             !is_stalled
         });
-        has_room || self.recent.contains_key(&id)
+        has_room
     }
 
-    fn publish(&mut self, lease: &Lease, id: (RouterId, u64), message: Message<'_>) -> Option<u64> {
+    /// Delivers the messages that an earlier attempt with this id has not. Returns the receivers of each message, or `None`
+    /// without a lease.
+    ///
+    /// # Errors
+    /// `Busy` if a mailbox has no room for one of them. The earlier ones have been delivered.
+    fn publish(
+        &mut self,
+        lease: &Lease,
+        id: (RouterId, u64),
+        messages: Vec<Message<'_>>,
+    ) -> Result<Option<Vec<u64>>, Fault> {
         if !self.serves(lease) {
-            return None;
+            return Ok(None);
         }
-        if let Some(receivers) = self.recent.get(&id) {
-            return Some(*receivers);
+        let (count, mut receivers) = (messages.len(), self.recent.receivers(id).to_vec());
+        for (at, message) in messages.into_iter().enumerate().skip(receivers.len()) {
+            if !self.make_room(&message) {
+                break;
+            }
+            receivers.push(self.deliver((id.0, id.1.wrapping_add(at as u64)), message));
         }
+        self.recent.record(id, &receivers);
+        if receivers.len() < count { Err(Fault::Busy) } else { Ok(Some(receivers)) }
+    }
+
+    /// Passes a message to the subscribed mailboxes, and returns the number of their clients.
+    fn deliver(&mut self, id: (RouterId, u64), message: Message<'_>) -> u64 {
         let now = Instant::now();
         let text = key_text(&message.channel).into_owned();
         let published = Arc::new((
@@ -200,14 +227,7 @@ impl State {
             }
             is_alive
         });
-        self.recent.insert(id, receivers);
-        self.order.push_back(id);
-        if self.order.len() > RECENT_MAX
-            && let Some(oldest) = self.order.pop_front()
-        {
-            self.recent.remove(&oldest);
-        }
-        Some(receivers)
+        receivers
     }
 
     fn subscribe(&mut self, lease: &Lease, (id, is_new): (u64, bool), topics: Vec<(Topic, u64)>) -> bool {
@@ -269,9 +289,9 @@ mod tests {
             assert!(state.subscribe(&lease, (1, true), vec![(topic("a", None), 2), (topic("a*", Some("a*")), 1)]));
             assert!(state.subscribe(&lease, (2, true), vec![(topic("b", None), 1)]));
             assert!(!state.subscribe(&lease, (3, false), Vec::new()), "it was never opened");
-            assert_eq!(state.publish(&lease, id(1), message("a")), Some(3));
-            assert_eq!(state.publish(&lease, id(1), message("a")), Some(3), "sent again");
-            assert_eq!(state.publish(&lease, id(2), message("c")), Some(0));
+            assert_eq!(state.publish(&lease, id(1), vec![message("a")]), Ok(Some(vec![3])));
+            assert_eq!(state.publish(&lease, id(1), vec![message("a")]), Ok(Some(vec![3])), "sent again");
+            assert_eq!(state.publish(&lease, id(2), vec![message("c")]), Ok(Some(vec![0])));
         }
         let heard = pubsub.listen(&lease, (1, 0), WAIT_MAX).await.expect("it is open");
         assert_eq!(heard.len(), 1);
@@ -288,12 +308,30 @@ mod tests {
             assert!(state.subscribe(&lease, (mailbox, true), vec![(topic("a", None), 1)]));
         };
         open(1);
-        assert_eq!(pubsub.0.lock().publish(&Lease::never(), id(1), message("a")), None);
+        assert_eq!(pubsub.0.lock().publish(&Lease::never(), id(1), vec![message("a")]), Ok(None));
         assert!(pubsub.listen(&lease, (1, 0), WAIT_MAX).await.is_none(), "the lease was interrupted");
         open(2);
         tokio::time::advance(IDLE_TIMEOUT).await;
-        pubsub.0.lock().publish(&lease, id(2), message("a"));
+        pubsub.0.lock().publish(&lease, id(2), vec![message("a")]).unwrap();
         assert!(pubsub.listen(&lease, (2, 0), WAIT_MAX).await.is_none(), "nobody listened");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_retried_batch_continues_at_the_message_that_had_no_room() {
+        let (pubsub, lease) = (PubSub::default(), Lease::always());
+        pubsub.0.lock().covered_until_ms = u64::MAX;
+        assert!(pubsub.0.lock().subscribe(&lease, (1, true), vec![(topic("a", None), 1), (topic("b", None), 2)]));
+        let payload = vec![0; mailbox::SHARED_BYTES_MAX / 2];
+        let large = |channel| Message { payload: (&payload[..]).into(), ..message(channel) };
+        let publish = || pubsub.0.lock().publish(&lease, id(7), vec![large("a"), large("b"), message("a")]);
+        let heard = async |from| {
+            let messages = pubsub.listen(&lease, (1, from), WAIT_MAX).await.expect("it is open");
+            messages.iter().map(|published| published.0.1).collect::<Vec<_>>()
+        };
+        assert_eq!((publish(), publish()), (Err(Fault::Busy), Err(Fault::Busy)));
+        assert_eq!((heard(0).await, heard(1).await), (vec![7], vec![]));
+        assert_eq!((publish(), publish()), (Ok(Some(vec![1, 2, 1])), Ok(Some(vec![1, 2, 1]))));
+        assert_eq!((heard(1).await[0], heard(2).await, heard(3).await), (8, vec![9], vec![]));
     }
 
     #[tokio::test(start_paused = true)]
@@ -305,8 +343,7 @@ mod tests {
         let payload = vec![0; mailbox::SHARED_BYTES_MAX / 2];
         let is_taken = |n, namespace: &str| {
             let large = Message { namespace: namespace.into(), payload: (&payload[..]).into(), ..message("a") };
-            let mut state = pubsub.0.lock();
-            state.make_room(id(n), &large) && state.publish(&lease, id(n), large).is_some()
+            pubsub.0.lock().publish(&lease, id(n), vec![large]).is_ok()
         };
         assert_eq!([is_taken(1, "default"), is_taken(2, "default"), is_taken(3, "calm")], [true, false, true]);
         assert!(is_taken(1, "default"), "a message that is sent again needs no room");

@@ -87,7 +87,9 @@ pub use program::{
     Step, append_command, take_command,
 };
 pub use progress::{Fill, Filled, ProgressReply};
-pub use pubsub::{FEED_REPLY_BYTES_MAX, FeedReply, Message, MovableFeedReply, PubSubRequest, PublishReply, Topic};
+pub use pubsub::{
+    FEED_REPLY_BYTES_MAX, FeedReply, Message, MovableFeedReply, PUBLISH_BATCH_MAX, PubSubRequest, PublishReply, Topic,
+};
 pub use read_notes::{NotedRead, ReadNote};
 pub use relay::{RELAY_POLL_MS, RelayRequest, RouterIdentity};
 pub use removals::{Actor, Attribution, MissCause, MissCounts, WhyReply, WhyRequest};

@@ -14,6 +14,9 @@ use crate::ids::RouterId;
 /// The maximum size of the messages in one response from a mailbox, in bytes. A single message may be larger.
 pub const FEED_REPLY_BYTES_MAX: usize = 4 * 1024 * 1024;
 
+/// The most messages in one `PublishBatch`.
+pub const PUBLISH_BATCH_MAX: usize = 256;
+
 /// A router's pub/sub request to a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PubSubRequest<'a> {
@@ -66,6 +69,15 @@ pub enum PubSubRequest<'a> {
         /// The id of the mailbox.
         feed: u64,
     },
+    /// Like `Publish`, for up to [`PUBLISH_BATCH_MAX`] messages in their order. The node stops at the first message that a
+    /// mailbox has no room for, and a retry continues there. Needs `FeatureLevel::PUBLISH_BATCHES`.
+    PublishBatch {
+        /// The id of the first message. The others have the following sequence numbers.
+        id: (RouterId, u64),
+        /// The messages to deliver.
+        #[serde(borrow)]
+        messages: Vec<Message<'a>>,
+    },
 }
 
 /// A message that is published on a pub/sub channel.
@@ -92,7 +104,7 @@ pub struct Topic {
     pub pattern: Option<String>,
 }
 
-/// The response to `Publish`.
+/// The response to `Publish`. That to `PublishBatch` is followed by a `Vec<u64>` with the receivers of each message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PublishReply {
     /// The node's applied index.

@@ -10,7 +10,10 @@ use std::{collections::BTreeSet, time::Duration};
 use bytes::Bytes;
 use ringhold_model::{
     FeatureLevel, NodeId, RouterId,
-    wire::{Fault, FeedReply, Message, Method, MovableFeedReply, PubSubRequest, PublishReply, Topic, decode},
+    wire::{
+        Fault, FeedReply, Message, Method, MovableFeedReply, PUBLISH_BATCH_MAX, PubSubRequest, PublishReply, Topic,
+        decode, decode_next,
+    },
 };
 use ringhold_rpc::{Backoff, CallError, Deadline};
 
@@ -41,10 +44,31 @@ pub type MessageId = (RouterId, u64);
 impl Cache {
     /// Publishes a message to the subscribers of all routers. Returns the number of clients that receive it.
     pub async fn publish(&self, message: Message<'_>, deadline: Deadline) -> Result<u64, Failure> {
+        Ok(self.publish_batch(vec![message], deadline).await?[0])
+    }
+
+    /// Returns the most messages that [`Cache::publish_batch`] accepts at the cluster's feature level.
+    pub fn publish_batch_max(&self) -> usize {
+        if self.dispatcher.view.load().state.level >= FeatureLevel::PUBLISH_BATCHES { PUBLISH_BATCH_MAX } else { 1 }
+    }
+
+    /// Publishes messages in their order, with one call to each node. Returns the number of clients that receive each.
+    ///
+    /// # Errors
+    /// There are more than [`Cache::publish_batch_max`] messages, or the nodes did not take them all in time. The first
+    /// ones may have been delivered.
+    pub async fn publish_batch(&self, mut messages: Vec<Message<'_>>, deadline: Deadline) -> Result<Vec<u64>, Failure> {
         self.check_pubsub(deadline).await?;
-        let ids = self.dispatcher.window.open(1);
-        let request = &PubSubRequest::Publish { id: (self.dispatcher.router, ids.first), message };
-        let (mut asked, mut receivers, mut has_lease) = (BTreeSet::new(), 0, false);
+        if messages.len() > self.publish_batch_max() {
+            return Err(Failure::not_applied(Reason::Refused(Fault::Malformed)));
+        }
+        let (ids, mut receivers) = (self.dispatcher.window.open(messages.len()), vec![0; messages.len()]);
+        let id = (self.dispatcher.router, ids.first);
+        let request = &match messages.len() {
+            1 => PubSubRequest::Publish { id, message: messages.remove(0) },
+            _ => PubSubRequest::PublishBatch { id, messages },
+        };
+        let (mut asked, mut has_lease) = (BTreeSet::new(), false);
         let mut backoff = Backoff::new(THROTTLE_PAUSES.0, THROTTLE_PAUSES.1);
         loop {
             let nodes: Vec<NodeId> =
@@ -64,19 +88,21 @@ impl Cache {
                     // The node is alive and applies backpressure. Count that as a response, so that the leader is not
                     // asked whether the node still has a lease.
                     Err(CallError::Fault(Fault::Busy)) => Some(Err(node)),
-                    frame => decode::<PublishReply>(&frame.ok()?).ok().map(Ok),
+                    frame => read_publish_reply(&frame.ok()?).map(Ok),
                 }
             };
             let polled = self.dispatcher.ask_lease_holders(nodes.iter().copied(), publish_at, deadline).await;
             if !polled.missing.is_empty() {
                 return Err(Failure::unknown(Reason::Unavailable));
             }
-            let busy: Vec<NodeId> = polled.responses.iter().filter_map(|response| response.err()).collect();
-            let clients = polled.responses.iter().flatten().filter_map(|response| response.receivers);
-            has_lease |= clients.clone().next().is_some();
-            receivers += clients.sum::<u64>();
+            let busy: Vec<NodeId> =
+                polled.responses.iter().filter_map(|response| response.as_ref().err().copied()).collect();
+            for clients in polled.responses.iter().flatten().filter_map(|(_, clients)| clients.as_ref()) {
+                has_lease = true;
+                receivers.iter_mut().zip(clients).for_each(|(all, own)| *all += own);
+            }
             asked.extend(nodes.into_iter().filter(|node| !busy.contains(node)));
-            let newest = polled.responses.iter().flatten().map(|response| response.view).max().unwrap_or_default();
+            let newest = polled.responses.iter().flatten().map(|(view, _)| *view).max().unwrap_or_default();
             if self.dispatcher.view.load().index() < newest && !self.dispatcher.view.at_least(newest, deadline).await {
                 return Err(Failure::unknown(Reason::DeadlinePassed));
             }
@@ -202,6 +228,13 @@ impl Cache {
         let fault = Fault::Unsupported("publish and subscribe work when all nodes are upgraded".into());
         Err(Failure::not_applied(Reason::Refused(fault)))
     }
+}
+
+/// Returns a node's applied index, and the receivers of each message if the node has a lease.
+fn read_publish_reply(frame: &[u8]) -> Option<(u64, Option<Vec<u64>>)> {
+    let (PublishReply { view, receivers }, rest) = decode_next(frame).ok()?;
+    let each = if rest.is_empty() { receivers.into_iter().collect() } else { decode(rest).ok()? };
+    Some((view, receivers.map(|_| each)))
 }
 
 fn mailbox_closed() -> Failure {

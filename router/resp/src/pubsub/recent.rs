@@ -5,8 +5,8 @@ use std::collections::{BTreeSet, VecDeque};
 use ringhold_router_core::cache::MessageId;
 
 /// The number of message ids that are kept while the mailbox is not moving to another node. It exceeds the number of
-/// publishes that can be in flight when a move begins.
-const USUAL_MAX: usize = 1_024;
+/// messages that can be in flight when a move begins, even in batches.
+const USUAL_MAX: usize = 32_768;
 /// The maximum number of message ids that are kept while the mailbox moves to another node.
 const MOVING_MAX: usize = 1 << 18;
 

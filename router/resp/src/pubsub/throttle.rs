@@ -13,8 +13,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// The maximum bytes of large messages in flight for one namespace. A message that exceeds it is sent alone.
 const IN_FLIGHT_BYTES_MAX: usize = 4 * 1024 * 1024;
-/// The size in bytes from which a message counts as large. Smaller ones need no limit, because each connection
-/// publishes one at a time.
+/// The size in bytes from which a batch of messages counts as large. Smaller ones need no limit, because each
+/// connection publishes one batch at a time.
 const LARGE_BYTES_MIN: usize = 4 * 1024;
 
 /// The budgets of the namespaces that are publishing large messages on one worker.
