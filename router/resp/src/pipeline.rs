@@ -97,7 +97,7 @@ fn end_caching_flag(session: &mut Session, known: &Known) {
 }
 
 /// Runs a batch as far as the rate limit allows. Returns the state of the commands whose replies have not been appended.
-async fn run_batch(cx: &Context<'_>, parts: &[BatchCommand<'_>], is_paid: bool, reply: &mut Reply) -> Vec<Backlog> {
+async fn run_batch(cx: &mut Context<'_>, parts: &[BatchCommand<'_>], is_paid: bool, reply: &mut Reply) -> Vec<Backlog> {
     let start = Instant::now();
     let (charged, excess) = match is_paid {
         true => (parts.len(), None),

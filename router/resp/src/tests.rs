@@ -49,6 +49,33 @@ async fn reads_and_writes_of_one_key_wait_for_each_other() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_command_waits_for_the_retry_of_an_earlier_one_on_its_key_while_others_go_on() {
+    let mock = MockCluster::start(alike(9, 3, &[1]));
+    let mut calls = 0;
+    mock.script(1, move |asked| {
+        calls += 1;
+        Answer::Now(each(asked, |op| match (op.key, calls) {
+            ("b", 1) => PointResult::Failed(Fault::ReplyFull { max: 1 }),
+            _ => stored(op),
+        }))
+    });
+    let replies = replies_to(&mock, "SET a 1\r\nGET a\r\nSET b 1\r\nGET b\r\nSET c 1\r\nGET c\r\n").await;
+    assert_eq!(replies, "+OK\r\n$1\r\n1\r\n".repeat(3));
+    let describe = |op: &PointOp<'_>| format!("{}{}", if op.action.is_read() { "r" } else { "w" }, op.key);
+    let calls = mock.asked(1, Method::Point);
+    let calls: Vec<String> = calls.iter().map(|asked| asked.point().ops.iter().map(describe).collect()).collect();
+    assert_eq!(calls, ["wawbwc", "rarc", "wb", "rb"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_wave_of_a_batch_has_its_own_timeout() {
+    let mock = MockCluster::start(alike(9, 3, &[1]));
+    mock.script(1, |asked| Answer::Delayed(Duration::from_secs(2), each(asked, stored)));
+    let replies = replies_to(&mock, &"SET a 1\r\nGET a\r\n".repeat(12)).await;
+    assert_eq!(replies, "+OK\r\n$1\r\n1\r\n".repeat(12));
+}
+
+#[tokio::test(start_paused = true)]
 async fn each_command_has_its_own_reply_when_others_fail() {
     let mock = MockCluster::start(alike(9, 3, &[1]));
     mock.script(1, |asked| {

@@ -30,6 +30,7 @@ mod transactions;
 
 use bytes::Bytes;
 pub(super) use direct::WriteReply;
+pub(super) use pubsub::{check_channel, publish};
 use ringhold_commands::{Error, Protocol, Reply};
 use ringhold_model::wire::Action;
 pub(super) use scripts::{ScriptProgram, Scripts, is_eval};

@@ -50,21 +50,29 @@ pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply:
         }
         ("publish", [channel, payload]) => {
             check_channel(cx, channel)?;
-            let message = Message {
-                namespace: channel_namespace(cx).into(),
-                channel: (&channel[..]).into(),
-                payload: (&payload[..]).into(),
-            };
-            let admitted = cx.front.throttle.admit(&message.namespace, channel.len() + payload.len());
-            let _in_flight = tokio::time::timeout(cx.deadline.remaining(), admitted).await.map_err(|_| {
-                Error::coded("LOADING", "this namespace publishes faster than its messages are delivered; try again")
-            })?;
-            let receivers = cx.front.cache.publish(message, cx.deadline).await?;
-            reply.integer(receivers as i64);
+            reply.integer(publish(cx, &[(channel, payload)]).await?[0] as i64);
             Ok(())
         }
         _ => introspect(cx, args, reply).await,
     }
+}
+
+/// Publishes messages in their order, each given by its checked channel and its payload. Returns the number of clients
+/// that receive each.
+pub(crate) async fn publish(cx: &Context<'_>, messages: &[(&Bytes, &Bytes)]) -> Result<Vec<u64>, Error> {
+    let namespace = channel_namespace(cx);
+    let bytes = messages.iter().map(|(channel, payload)| channel.len() + payload.len()).sum();
+    let admitted = tokio::time::timeout(cx.deadline.remaining(), cx.front.throttle.admit(&namespace, bytes)).await;
+    let _in_flight = admitted.map_err(|_| {
+        Error::coded("LOADING", "this namespace publishes faster than its messages are delivered; try again")
+    })?;
+    let messages = messages.iter().map(|(channel, payload)| Message {
+        namespace: namespace.as_str().into(),
+        channel: (&channel[..]).into(),
+        payload: (&payload[..]).into(),
+    });
+    let messages = messages.collect();
+    Ok(cx.front.cache.publish_batch(messages, cx.deadline).await?)
 }
 
 /// Returns the namespace of the caller's channels. As in Redis, all databases share their channels, so it is that of
@@ -74,7 +82,7 @@ fn channel_namespace(cx: &Context<'_>) -> String {
 }
 
 /// Rejects a channel name that is too long or outside the caller's key patterns.
-pub(super) fn check_channel(cx: &Context<'_>, name: &[u8]) -> Result<(), Error> {
+pub(crate) fn check_channel(cx: &Context<'_>, name: &[u8]) -> Result<(), Error> {
     if name.len() > KEY_BYTES_LIMIT {
         let text = format!("the channel name is {} bytes long; at most {KEY_BYTES_LIMIT} are allowed", name.len());
         return Err(Error::new(text));
