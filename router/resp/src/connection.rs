@@ -4,6 +4,7 @@
 //! have run. The connection keeps reading while it writes. Otherwise it would deadlock with a client that reads only
 //! after it has sent its whole pipeline.
 
+mod receive;
 mod send;
 
 use std::{future::poll_fn, io, net::SocketAddr, pin::pin, sync::Arc, time::Duration};
@@ -12,7 +13,7 @@ use futures_util::future::{BoxFuture, OptionFuture};
 use ringhold_commands::{Error, Protocol, Reply};
 use ringhold_router_core::{
     cache::Permission,
-    connections::{self, BUFFER_BYTES, ConnectionLimiter, Front, Phase, ServeOptions, Stream, TimedIo, Tls},
+    connections::{self, ConnectionLimiter, Front, Phase, ServeOptions, Stream, TimedIo, Tls},
     usage::{self, ClientProtocol, OutOfMemory, Reservation},
 };
 use ringhold_rpc::Deadline;
@@ -25,19 +26,14 @@ use super::{
     front::Redis,
     pipeline,
     pubsub::Closed,
-    request::{Bounds, Parser, Request},
+    request::{Bounds, Parser},
     session::{Backlog, Session},
 };
 
 /// The size in bytes at which buffered replies are flushed, even if more requests are waiting.
 const OUT_BYTES: usize = 256 * 1024;
-/// The maximum number of requests, and of request bytes, that are parsed ahead of their execution.
+/// The maximum number of requests that are parsed ahead of their execution.
 const REQUESTS_MAX: usize = 1_000;
-const REQUESTS_BYTES: usize = 8 * 1024 * 1024;
-/// The largest factor by which the inbox (the receive buffer) grows at once for a large argument.
-const INBOX_GROWTH: usize = 64;
-/// The initial capacity of the list of parsed requests, which fits most pipelines.
-const REQUESTS_EXPECTED: usize = 16;
 /// The longest pause of an authenticated client in the middle of a request, as a multiple of the timeout for a
 /// request's head. It is long because bulk loaders send arbitrary blocks of bytes, and may wait for their data source
 /// in the middle of a command.
@@ -45,8 +41,6 @@ const PAUSE_HEAD_TIMEOUTS: u32 = 9;
 
 /// A request is held twice: in the inbox, and in the frames that are sent to the nodes.
 const REQUEST_COPIES: usize = 2;
-/// The memory that parsing and planning need for each argument of a request, in bytes.
-const ARGUMENT_BYTES: usize = 96;
 
 impl Front for Redis {
     async fn serve<S: Stream>(&self, io: TimedIo<S>, peer: SocketAddr) {
@@ -168,7 +162,7 @@ impl<S: Stream> Connection<'_, S> {
             }
             usage::assign(self.session.namespace(), &self.session.caller);
             usage::turn().await;
-            let (requests, protocol_error) = self.parse_requests();
+            let (requests, protocol_error) = self.receive_requests();
             // Parsing stops at a limit, so the inbox may hold more requests. Only an empty result or a protocol error
             // ends the loop.
             is_done = requests.is_empty() || protocol_error.is_some();
@@ -206,32 +200,6 @@ impl<S: Stream> Connection<'_, S> {
             }
         }
         Ok(())
-    }
-
-    /// Parses as many requests from the inbox as the limits allow. Also returns the protocol error that follows them,
-    /// if any.
-    fn parse_requests(&mut self) -> (Vec<Request>, Option<Error>) {
-        let bounds = self.bounds();
-        // An unauthenticated client's requests are parsed one at a time, because `AUTH` raises the size limits for the
-        // next one.
-        let (count_max, before) = (if bounds.is_unauthenticated { 1 } else { REQUESTS_MAX }, self.io.inbox.len());
-        let mut requests = Vec::with_capacity(count_max.min(REQUESTS_EXPECTED));
-        while requests.len() < count_max && before - self.io.inbox.len() < REQUESTS_BYTES {
-            match self.parser.next(&mut self.io.inbox, bounds) {
-                Ok(Some(request)) => {
-                    if request.args.spilled() {
-                        usage::hold_anyway(request.args.len() * ARGUMENT_BYTES);
-                    }
-                    requests.push(request);
-                }
-                Ok(None) => break,
-                Err(error) => return (requests, Some(error)),
-            }
-        }
-        if !requests.is_empty() {
-            self.begun = None;
-        }
-        (requests, None)
     }
 
     fn bounds(&self) -> Bounds {
@@ -294,9 +262,7 @@ impl<S: Stream> Connection<'_, S> {
             // The socket adds `head_timeout` to the instant that is passed here, so subtract it from the allowed pause.
             self.io.activity.enter(Phase::Head((since + earned).min(now) + (pause_max - head_timeout)));
         }
-        // The inbox grows with the bytes received, not with the announced length. It grows in large steps, because each
-        // step copies it.
-        let room = self.parser.capacity_needed().min(BUFFER_BYTES.max(self.io.inbox.len() * INBOX_GROWTH));
+        let room = self.inbox_room();
         let bytes = REQUEST_COPIES * room.max(self.io.inbox.len());
         if bytes != self.memory.bytes() && !Box::pin(self.reserve_inbox(bytes)).await? {
             return Ok(false);

@@ -99,6 +99,20 @@ impl Reservation {
         Ok(())
     }
 
+    /// Grows the reservation to at least `bytes`, for memory that only makes a request faster. Returns false if more than a
+    /// third of the budget would then be in use.
+    pub fn grow_if_plentiful(&mut self, bytes: usize) -> bool {
+        let more = bytes.saturating_sub(self.counted);
+        let is_plentiful = self.holder.as_ref().is_none_or(|holder| {
+            let budget = &holder.usage.budget;
+            budget.used.load(Relaxed).saturating_add(more) <= budget.limit / 3
+        });
+        if is_plentiful {
+            self.resize_anyway(bytes.max(self.bytes));
+        }
+        is_plentiful
+    }
+
     /// Resizes the reservation for memory that cannot be refused any more. Later requests are refused instead.
     #[inline]
     pub fn resize_anyway(&mut self, bytes: usize) {
