@@ -15,6 +15,7 @@ mod atomic;
 mod backup;
 mod batches;
 mod broken_streams;
+mod call_depth;
 mod claims;
 mod conditions;
 mod config;
