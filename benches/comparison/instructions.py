@@ -2,6 +2,9 @@
 
 A count covers the workers of all four processes, without the kernel. Callgrind is slow, so timers would outweigh the requests. Therefore the
 background threads are left out, the cluster has few ranges, and what the workers' timers take is measured separately and subtracted.
+
+Invalidations run on a second cluster with the default number of ranges, because they check every range. Their count includes the threads
+that walk the records.
 """
 
 import argparse
@@ -15,6 +18,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
+from invalidations import by_tag
+from invalidations import store as store_group
 from resp import connect, encode, store
 from rest_load import RestLoad, get, item, post
 from servers import Machine, System
@@ -23,7 +28,8 @@ KEYS = [f"user:{number:05}" for number in range(1_000)]
 BATCHES = [KEYS[first : first + 100] for first in range(0, len(KEYS), 100)]
 VALUE = b'{"name":"%b"}' % (b"x" * 140)
 CALLGRIND = ["valgrind", "-q", "--tool=callgrind", "--fair-sched=yes", "--instr-atstart=no", "--separate-threads=yes"]
-SETTINGS = {"RINGHOLD_RANGES": "16", "CACHE_SLOW_LOG_MS": "60000"}
+SETTINGS = {"CACHE_SLOW_LOG_MS": "60000"}
+FEW_RANGES = {"RINGHOLD_RANGES": "16"}
 IDLE_SECONDS = 1.0
 WARM_UP_SECONDS = 120
 
@@ -55,19 +61,29 @@ ROWS = [
     ),
     Row("REST get-batch of 100", [post("get-batch", json.dumps(keys).encode()) for keys in BATCHES] * 10, 0, 885_000),
 ]
+INVALIDATIONS = [
+    Row("REST invalidate of an unused tag", [by_tag(group) for group in range(200)], 0, 1_000_000),
+    Row(
+        "REST set-batch of five and invalidate, on average",
+        [send(group) for group in range(100) for send in (store_group, by_tag)],
+        0,
+        1_000_000,
+    ),
+]
 
 
 def is_worker(counts: str) -> bool:
-    """Recognises a worker by its functions, because Callgrind does not record the names of threads."""
-    return "tokio::runtime::io" in counts and "ringhold_rpc::fair" in counts and not re.search("openraft::|housekeeping::", counts)
+    """Recognises a worker or a walk's thread by its functions, because Callgrind does not record the names of threads."""
+    has_requests = ("tokio::runtime::io" in counts and "ringhold_rpc::fair" in counts) or "ringhold_engine::walks::remove" in counts
+    return has_requests and not re.search("openraft::|housekeeping::", counts)
 
 
 class Counted:
     """A cluster under Callgrind."""
 
-    def __init__(self, machine: Machine, binary: Path) -> None:
+    def __init__(self, machine: Machine, binary: Path, settings: dict[str, str]) -> None:
         machine.launcher = [*CALLGRIND, "--callgrind-out-file=counts"]
-        self.system: System = machine.ringhold(binary.name, binary, more=SETTINGS)
+        self.system: System = machine.ringhold(binary.name, binary, more=SETTINGS | settings)
         self.folders = [machine.logs[pid].parent for pid in self.system.pids]
         self.dumps = itertools.count(1)
         self.command("instrumentation", "on")
@@ -120,9 +136,11 @@ class Counted:
 
 
 def measure(binary: Path) -> list[float]:
-    with Machine(None) as machine:
-        counted = Counted(machine, binary.resolve())
-        return [counted.per_request(row) for row in ROWS]
+    counts: list[float] = []
+    for rows, settings in [(ROWS, FEW_RANGES), (INVALIDATIONS, {})]:
+        with Machine(None) as machine:
+            counts += map(Counted(machine, binary.resolve(), settings).per_request, rows)
+    return counts
 
 
 def main() -> None:
@@ -134,9 +152,9 @@ def main() -> None:
     counts, *baselines = map(measure, [arguments.binary, *arguments.baseline])
     print("| request | instructions | budget |" + "".join(f" {path.name} | ratio |" for path in arguments.baseline))
     print("| --- | --: | --: |" + " --: | --: |" * len(baselines))
-    for row, count, *others in zip(ROWS, counts, *baselines, strict=True):
+    for row, count, *others in zip(ROWS + INVALIDATIONS, counts, *baselines, strict=True):
         print(f"| {row.name} | {count:,.0f} | {row.budget:,} |" + "".join(f" {other:,.0f} | {count / other:.3f} |" for other in others))
-    if arguments.check and (over := [row.name for row, count in zip(ROWS, counts, strict=True) if count > row.budget]):
+    if arguments.check and (over := [row.name for row, count in zip(ROWS + INVALIDATIONS, counts, strict=True) if count > row.budget]):
         sys.exit(f"these requests exceed their budgets: {', '.join(over)}")
 
 

@@ -143,17 +143,19 @@ class Machine(ExitStack):
         wait_until("nutcracker", lambda: call(port, "PING") == "+PONG")
         return System("Valkey behind nutcracker", [port], [proxy, *(server.pids[0] for server in primaries + replicas)])
 
-    def ringhold(self, name: str, binary: Path, has_access_log: bool = False, more: dict[str, str] | None = None) -> System:
-        """Three nodes with two replicas, and one router. Like Valkey, they have no limits."""
+    def ringhold(
+        self, name: str, binary: Path, has_access_log: bool = False, more: dict[str, str] | None = None, nodes: int = SHARDS
+    ) -> System:
+        """Nodes with two replicas, and one router. Like Valkey, they have no limits."""
         settings = {"CACHE_MAX_ITEMS": "0", "CACHE_MAX_MEMORY": "0", "CACHE_ACCESS_LOG_ENABLED": str(has_access_log).lower()}
         settings |= more or {}
-        addresses = [f"127.0.0.1:{self.free_port()}" for _ in range(SHARDS)]
+        addresses = [f"127.0.0.1:{self.free_port()}" for _ in range(nodes)]
         seeds, rest, port = ",".join(addresses), self.free_port(), self.free_port()
         pids = [self.spawn(binary, "router", "--nodes", seeds, "--port", rest, "--redis-port", port, settings=settings)]
         for address in addresses:
             health = f"127.0.0.1:{self.free_port()}"
             pids.append(self.spawn(binary, "node", "--listen", address, "--health-listen", health, "--seeds", seeds, settings=settings))
-        wait_until("Ringhold", lambda: is_balanced(rest))
+        wait_until("Ringhold", lambda: is_balanced(rest, nodes))
         return System(name, [port], pids, counted_replicas=2, rest_port=rest)
 
 
@@ -162,9 +164,9 @@ def wait_for_replicas(primaries: list[int]) -> None:
     wait_until("Valkey's replicas", lambda: all("state=online" in call(port, "INFO", "replication") for port in primaries))
 
 
-def is_balanced(port: int) -> bool:
-    """Whether the three nodes behind a router have reached their plan."""
-    return has_reached_plan(json.loads(http(port, "/api/cluster")), SHARDS)
+def is_balanced(port: int, nodes: int = SHARDS) -> bool:
+    """Whether the nodes behind a router have reached their plan."""
+    return has_reached_plan(json.loads(http(port, "/api/cluster")), nodes)
 
 
 def has_reached_plan(cluster: dict[str, Any], nodes: int) -> bool:
