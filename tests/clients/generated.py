@@ -6,6 +6,7 @@ every response by its documented schema.
 
 import importlib
 import inspect
+import io
 import pkgutil
 import sys
 
@@ -17,8 +18,10 @@ from ringhold_client.api.batches import delete_batch, get_batch, set_batch, warm
 from ringhold_client.api.cache import delete, get, set_
 from ringhold_client.api.configuration import patch_config, set_config
 from ringhold_client.api.keys import invalidate, keys
+from ringhold_client.api.raw import get_raw, put_raw
 from ringhold_client.api.service import metrics
 from ringhold_client.api.transfer import export, import_, warm_from
+from ringhold_client.types import File
 
 MODULES = [importlib.import_module(module.name) for module in pkgutil.walk_packages(ringhold_client.__path__, "ringhold_client.")]
 
@@ -53,6 +56,12 @@ def items_are_written_read_and_deleted(client):
     assert ok(delete, item.key, client=client).found
     assert isinstance(set_.sync(client=client, body=models.CacheRequest(key="k", value=1, ttl=-1)), models.ValidationError)
     assert isinstance(set_.sync(client=client, body=models.CacheRequest(key="hits", value=1, if_absent=True)), models.Error)
+
+
+def bytes_are_stored_and_read(client: Client) -> None:
+    stored = put_raw.sync_detailed("default", "logo", client=client, body=File(io.BytesIO(b"\xff\0")), ttl=60, tag=["a", "b"])
+    assert stored.status_code == 204, stored
+    assert ok(get_raw, "default", "logo", client=client).payload.read() == b"\xff\0"
 
 
 def a_transaction_is_applied_or_names_its_failed_operation(client):
@@ -106,6 +115,7 @@ def main(url, key):
         for check in (
             each_enum_is_one_type,
             items_are_written_read_and_deleted,
+            bytes_are_stored_and_read,
             a_transaction_is_applied_or_names_its_failed_operation,
             batches_and_transfers_work,
             the_cluster_is_administered,

@@ -18,6 +18,7 @@ import recording
 import reference
 import screens
 import searching
+import stored_content
 from api import Api, quoted
 from balancer import FRONT, Balancer
 from browser import Page
@@ -226,6 +227,7 @@ def main(url: str, guarded_url: str, key: str, other: str, pid: str, second_pid:
     api, guarded = Api(url), Api(guarded_url, key)
     checks: list[tuple[Callable[..., None], tuple[Any, ...]]] = [
         (what_others_wrote_is_only_text, (api,)),
+        (stored_content.stored_content_never_runs_in_the_consoles_origin, (api,)),
         (an_edit_changes_only_what_was_changed, (api,)),
         (nobody_writes_over_what_they_have_not_seen, (api,)),
         (items_are_found_and_only_those_are_deleted, (api,)),

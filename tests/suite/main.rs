@@ -53,6 +53,7 @@ mod operator;
 mod parsers;
 mod patterns;
 mod points;
+mod raw_values;
 mod redis;
 mod replicas;
 mod replies;

@@ -20,6 +20,8 @@ const CALLS: &[(&str, &str)] = &[
     ("post /api/cache/incr/{key}", "Bk"), ("post /api/cache/getset/{key}", "Bk"), ("post /api/cache/touch/{key}", "Wk"),
     ("post /api/cache/set-batch", "Wk"), ("post /api/cache/get-batch", "Rk"), ("post /api/cache/warm", "Wk"),
     ("post /api/cache/delete-batch", "Wk"), ("get /api/cache/locate/{key}", "Rk"), ("get /api/cache/events", "Rk"),
+    ("get /api/cache/raw/{namespace}/{key}", "Rk"), ("head /api/cache/raw/{namespace}/{key}", "Rk"),
+    ("put /api/cache/raw/{namespace}/{key}", "Wk"), ("delete /api/cache/raw/{namespace}/{key}", "Wk"),
     // A transaction's scopes depend on its operations; the module `transactions` tests them.
     ("post /api/cache/transaction", "K"),
     ("get /api/cache/members/{key}", "Rk"), ("post /api/cache/members/{key}", "Wk"),
@@ -157,7 +159,8 @@ async fn operations(api: &Api) -> Vec<(String, String)> {
 /// Calls a route without a body, on resources that do not exist, and returns the status.
 async fn called(api: &Api, method: &str, path: &str) -> u16 {
     let id = if path.starts_with("/api/keys") { "0123456789abcdef" } else { "987" };
-    let path = path.replace("{key}", "k").replace("{namespace}", "nobody").replace("{id}", id);
+    let namespace = if path.starts_with("/api/cache/") { "default" } else { "nobody" };
+    let path = path.replace("{key}", "k").replace("{namespace}", namespace).replace("{id}", id);
     let method: Method = method.to_uppercase().parse().expect("a method");
     // The body is not read, because that of the event stream never ends.
     api.request(method, &path).send().await.expect("the router answers").status().as_u16()

@@ -13,6 +13,7 @@ use ringhold_model::wire::Fault;
 use ringhold_rest_core::{
     context::{origin::Origin, parsed_headers::ParsedHeaders, state::ApiState},
     error::{ApiError, CallKind},
+    parse::raw_path,
     respond,
 };
 use ringhold_router_core::{
@@ -32,9 +33,10 @@ pub(super) async fn admit(
     let origin = request.extensions().get::<Origin>();
     let peer = origin.ok_or_else(|| ApiError::Internal("the request has no origin".into()))?.peer.clone();
     let (method, uri) = (request.method(), request.uri());
-    let parsed = ParsedHeaders::new(&api, method, uri.authority(), request.headers());
+    let parsed = ParsedHeaders::for_uri(&api, method, uri, request.headers());
     let permission = permission_for(method, uri.path());
-    let (caller, limit_status) = check(&api, (method, permission), &parsed, (&peer, peer.address), false).await?;
+    let is_raw = raw_path::split(uri.path()).is_some();
+    let (caller, limit_status) = check(&api, (method, permission), &parsed, (&peer, peer.address), is_raw).await?;
     request.extensions_mut().insert(caller.clone());
     let response = match caller.grant() {
         None => next.run(request).await,
@@ -106,7 +108,9 @@ pub(super) async fn check(
     if let Some(refusal) = caller.refusal() {
         return Err(refused_token(refusal, method));
     }
-    api.to_api_error(caller.check(permission, namespace), CallKind::Read)?;
+    if let Err(failure) = caller.check(permission, namespace) {
+        return Err(parsed.credential_conflict().unwrap_or_else(|| api.error(&failure, CallKind::Read)));
+    }
     if let (Permission::Granted(_, Reach::Keys), Some(name)) = (permission, namespace) {
         api.to_api_error(api.cache.check_operations(name), CallKind::Read)?;
     }

@@ -31,7 +31,9 @@ use ringhold_rest_core::{
         state::ApiState,
     },
     definition::ItemEndpoint,
+    endpoints::raw,
     error::ApiError,
+    parse::raw_path,
     respond::{self, CompletedRequest, RequestId, RequestIds},
 };
 use ringhold_router_core::{
@@ -122,9 +124,18 @@ impl Api {
         let id = self.state.ids.choose(RequestIds::given(request.headers()));
         let (method, uri) = (request.method().clone(), request.uri().clone());
         let command = self.begin_request(&method, uri.path());
-        let response = respond::finish(catch_panic(pin!(self.route(request, peer, &id))).await, &id);
-        self.book_request(command, (start, start.elapsed()), response.status(), response.body().size_hint().lower());
-        self.state.record_request(&method, uri.path(), response.status(), start.elapsed(), &id);
+        let mut response = respond::finish(catch_panic(pin!(self.route(request, peer, &id))).await, &id);
+        if uri.path().starts_with(raw_path::PREFIX) {
+            raw::confine(response.headers_mut());
+        }
+        let (duration, sent) = (start.elapsed(), response.body().size_hint().lower());
+        if raw::is_miss(&response) {
+            self.book_request(command, (start, duration), StatusCode::OK, sent);
+            self.state.record_miss(&method, uri.path(), duration, &id);
+        } else {
+            self.book_request(command, (start, duration), response.status(), sent);
+            self.state.record_request(&method, uri.path(), response.status(), duration, &id);
+        }
         response
     }
 

@@ -21,10 +21,14 @@ use hyper::{
     service::service_fn,
 };
 use hyper_util::rt::{TokioIo, TokioTimer};
+use ringhold_rest_core::parse::raw_path;
 use ringhold_router_core::connections::{Activity, BUFFER_BYTES, Peer, Phase, REFUSAL_PAUSE, TimedIo};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use super::tracked_body::{ResponseBody, TrackedBody};
+use super::{
+    tracked_body::{ResponseBody, TrackedBody},
+    write_once::WriteOnce,
+};
 use crate::routing::Api;
 
 /// The maximum number of headers in a request. hyper responds with 431 to more.
@@ -39,7 +43,8 @@ pub(super) async fn serve<S>(io: TimedIo<S>, api: &Api, peer: &Peer) -> Option<T
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let (activity, is_scan) = (io.activity.clone(), is_scan(&io.inbox));
+    let (activity, target) = (io.activity.clone(), target_of(&io.inbox));
+    let (is_scan, is_raw) = (is_scan(target), target.starts_with(raw_path::PREFIX.as_bytes()));
     // This flag is set when the connection is certain to be at a request boundary once the response has been sent.
     let is_between = AtomicBool::new(false);
     let service = service_fn(|request: Request<Incoming>| {
@@ -63,8 +68,9 @@ where
         .max_headers(HEADERS_MAX)
         .max_header_size(HEAD_BYTES_MAX)
         .max_buf_size(BUFFER_BYTES)
-        .writev(false)
-        .serve_connection(TokioIo::new(io), service);
+        // Copying a body behind its headers is faster, unless it is as large as raw values are.
+        .writev(is_raw)
+        .serve_connection(TokioIo::new(WriteOnce::new(io)), service);
     let ended = poll_fn(|context| match Pin::new(&mut connection).poll(context) {
         Poll::Ready(ended) => Poll::Ready(Some(ended)),
         Poll::Pending if is_between.load(Relaxed) && matches!(activity.phase(), Phase::Idle(_)) => Poll::Ready(None),
@@ -73,7 +79,7 @@ where
     match ended.await {
         None => {
             let parts = connection.into_parts();
-            let mut io = parts.io.into_inner();
+            let mut io = parts.io.into_inner().into_inner();
             io.put_back(&parts.read_buf);
             return Some(io);
         }
@@ -83,10 +89,14 @@ where
     None
 }
 
-/// Returns whether the request that starts with `head` makes the nodes scan their keys, or is an endless stream.
-/// Removals do not count, because they go on without their clients.
-fn is_scan(head: &[u8]) -> bool {
-    let target = head.split(|byte| *byte == b' ').nth(1).unwrap_or_default();
+/// Returns the target of the request that starts with `head`.
+fn target_of(head: &[u8]) -> &[u8] {
+    head.split(|byte| *byte == b' ').nth(1).unwrap_or_default()
+}
+
+/// Returns whether a request for `target` makes the nodes scan their keys, or is an endless stream. Removals do not
+/// count, because they go on without their clients.
+fn is_scan(target: &[u8]) -> bool {
     let Some(call) = target.strip_prefix(b"/api/cache/") else { return false };
     ["keys", "export", "analytics/", "clear/preview", "invalidate/preview", "warm/", "events"]
         .iter()

@@ -7,3 +7,4 @@ mod connection;
 mod fast_path;
 mod hyper;
 mod tracked_body;
+mod write_once;

@@ -297,6 +297,14 @@ impl Operations for Selected<'_> {
     fn command(&self, at: usize) -> Option<&'static str> {
         self.ops.command(at)
     }
+
+    fn shared_value(&self, at: usize) -> Option<Bytes> {
+        self.ops.shared_value(at)
+    }
+
+    fn share_response(&self, response: &Bytes) {
+        self.ops.share_response(response);
+    }
 }
 
 /// Copies an outcome, so that it no longer borrows from the node's response.

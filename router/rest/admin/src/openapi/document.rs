@@ -20,7 +20,8 @@ use crate::endpoints::{self, pages};
 
 const ABOUT: &str = "Ringhold is a distributed cache. Requests and responses are JSON in UTF-8, and times are RFC 3339 in UTC.\n\nA \
     successful response has `\"success\": true`. An error has `detail` in FastAPI's format, a stable `code` and the `request_id`. \
-    A miss is 200. If a write fails with 503 or 504, `outcome` says whether it was certainly not applied (`not_applied`) or may \
+    A miss is 200, except under `/api/cache/raw`, where a body is the value itself and a miss is 404. \
+    If a write fails with 503 or 504, `outcome` says whether it was certainly not applied (`not_applied`) or may \
     have been (`unknown`).\n\nResponses that several nodes contribute to have the field `coverage` and the header \
     `X-Cache-Coverage: 3/3`.";
 
@@ -69,7 +70,7 @@ fn paths(definitions: Vec<Documented>, is_guarded: bool) -> Paths {
     let mut paths = Paths::new();
     for Documented { path, method, permission, operation, errors, .. } in definitions {
         let operation = guard::limited(permission, shared::with_errors(operation, &errors));
-        let operation = if is_guarded { guard::guarded(permission, operation) } else { operation };
+        let operation = if is_guarded { guard::guarded(&path, permission, operation) } else { operation };
         let item = PathItem::new(method, operation);
         match paths.paths.get_mut(&path) {
             Some(known) => known.merge_operations(item),

@@ -23,8 +23,9 @@ pub(super) fn refer_to_named(document: &mut OpenApi) {
     let enums: Vec<_> = named.collect();
     components.schemas.values_mut().flat_map(children).for_each(|schema| rewrite(schema, &enums));
     let items = document.paths.paths.values_mut();
-    let operations =
-        items.flat_map(|item| [&mut item.get, &mut item.put, &mut item.post, &mut item.patch, &mut item.delete]);
+    let operations = items.flat_map(|item| {
+        [&mut item.get, &mut item.head, &mut item.put, &mut item.post, &mut item.patch, &mut item.delete]
+    });
     for parameter in operations.flatten().flat_map(|operation| operation.parameters.iter_mut().flatten()) {
         if let RefOr::T(parameter) = parameter {
             parameter.schema.iter_mut().for_each(|schema| rewrite(schema, &enums));

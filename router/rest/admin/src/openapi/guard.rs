@@ -1,5 +1,6 @@
 //! Adds authentication and rate limiting to the OpenAPI document.
 
+use ringhold_rest_core::parse::raw_path;
 use ringhold_router_core::cache::{Permission, Reach};
 use utoipa::openapi::{
     Ref, RefOr, Response,
@@ -10,8 +11,9 @@ use utoipa::openapi::{
 
 const KEY: &str = "ApiKey";
 const BEARER: &str = "Bearer";
+const BASIC: &str = "Basic";
 
-/// Adds the two security schemes, `X-API-Key` and `Authorization: Bearer`.
+/// Adds the security schemes: `X-API-Key`, `Authorization: Bearer`, and Basic authentication for the raw route.
 pub(super) fn schemes(components: ComponentsBuilder) -> ComponentsBuilder {
     let about = "An API key from `POST /api/keys`, the bootstrap API key (CACHE_API_KEY), or a JWT.";
     let key = SecurityScheme::ApiKey(ApiKey::Header(ApiKeyValue::with_description("X-API-Key", about)));
@@ -19,11 +21,16 @@ pub(super) fn schemes(components: ComponentsBuilder) -> ComponentsBuilder {
         token of the identity provider in CACHE_JWT_JWKS (RS256 or ES256). If a correctly signed token is refused, `detail` \
         gives the reason.";
     let bearer = HttpBuilder::new().scheme(HttpAuthScheme::Bearer).description(Some(about)).build();
-    components.security_scheme(KEY, key).security_scheme(BEARER, SecurityScheme::Http(bearer))
+    let about = "Only for `/api/cache/raw`. The password is an API key or a JWT, and the user name is ignored.";
+    let basic = HttpBuilder::new().scheme(HttpAuthScheme::Basic).description(Some(about)).build();
+    components
+        .security_scheme(KEY, key)
+        .security_scheme(BEARER, SecurityScheme::Http(bearer))
+        .security_scheme(BASIC, SecurityScheme::Http(basic))
 }
 
 /// Adds an operation's required permission, and its 401 and 403 responses. Public operations are unchanged.
-pub(super) fn guarded(permission: Permission, mut operation: Operation) -> Operation {
+pub(super) fn guarded(path: &str, permission: Permission, mut operation: Operation) -> Operation {
     let asked = match permission {
         Permission::Public => return operation,
         Permission::Known => "Needs any valid API key or token.".to_owned(),
@@ -38,8 +45,8 @@ pub(super) fn guarded(permission: Permission, mut operation: Operation) -> Opera
         }
     };
     let none: [String; 0] = [];
-    let ways = [KEY, BEARER].map(|name| SecurityRequirement::new(name, none.clone()));
-    operation.security = Some(ways.into());
+    let ways = [KEY, BEARER].into_iter().chain(raw_path::split(path).map(|_| BASIC));
+    operation.security = Some(ways.map(|name| SecurityRequirement::new(name, none.clone())).collect());
     operation.description = Some(match operation.description.take() {
         Some(about) => format!("{about}\n\n{asked}"),
         None => asked,
@@ -79,6 +86,8 @@ mod tests {
                 let is_public = operation["security"] == Value::Null;
                 assert_eq!(is_public, PUBLIC.contains(&path.as_str()), "{method} {path}");
                 assert_eq!(is_public, operation["responses"]["401"] == Value::Null, "{method} {path}");
+                let takes_basic = operation["security"].to_string().contains("Basic");
+                assert_eq!(takes_basic, path.starts_with("/api/cache/raw/"), "{method} {path}");
                 guarded += usize::from(!is_public);
             }
         }

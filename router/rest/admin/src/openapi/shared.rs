@@ -21,8 +21,9 @@ use utoipa::openapi::{
     schema::{ObjectBuilder, Type},
 };
 
-pub(super) const TAGS: [(&str, &str); 13] = [
+pub(super) const TAGS: [(&str, &str); 14] = [
     ("cache", "Single items."),
+    ("raw", "Values as plain HTTP resources, stored and returned byte for byte."),
     ("atomic", "Items that are read and changed in one step."),
     ("structures", "The members of hashes, sets, sorted sets and lists."),
     ("batches", "Many items in one request. Each item succeeds or fails independently."),
@@ -70,9 +71,12 @@ pub(super) fn shared_parameters() -> [(&'static str, Parameter); 4] {
 /// same status, so 4091 is a 409.
 type Shared = (u16, &'static str, &'static str, fn() -> ApiError);
 
-const ERRORS: [Shared; 25] = [
+const ERRORS: [Shared; 29] = [
     (400, "MalformedJson", "The body is not JSON.", || {
         ApiError::Malformed("The body is not valid JSON: expected value at line 1 column 9".into())
+    }),
+    (4000, "PartialBody", "The body ended early, or is only a range of the value. Nothing was stored.", || {
+        ApiError::Malformed("The body ended early or is not framed correctly".into())
     }),
     (401, "Unauthorized", "The API key or token is missing, invalid, expired or revoked.", || {
         ApiError::Unauthorized(failure::UNAUTHENTICATED)
@@ -83,6 +87,7 @@ const ERRORS: [Shared; 25] = [
     (404, "NotFound", "No such route.", || ApiError::UnknownRoute),
     (4040, "UnknownNode", "No member of the cluster has this id.", || ApiError::UnknownNode("9".into())),
     (4041, "UnknownKey", "There is no API key with this id.", || ApiError::UnknownKey("5d1f0c3a9b7e4286".into())),
+    (4042, "Miss", "The item does not exist.", || ApiError::UnknownRoute),
     (408, "RequestTimeout", "The request arrived too slowly.", || ApiError::RequestTimeout),
     (409, "Conflict", "The state that the request depends on changed while it was running.", || {
         ApiError::Conflict("The namespace was cleared while the import ran; 120 items were stored before".into())
@@ -124,6 +129,10 @@ const ERRORS: [Shared; 25] = [
             ApiError::Structure { what: StructureError::WrongType, detail, index: None }
         },
     ),
+    (4098, "NoBytes", "The key holds a hash, set, sorted set or list.", || {
+        let detail = "The key holds a hash, which has no bytes; read it at /api/cache/members".into();
+        ApiError::Structure { what: StructureError::WrongType, detail, index: None }
+    }),
     (412, "PreconditionFailed", "`If-Match` or `If-None-Match` does not hold. Nothing was changed.", || {
         unmet(Unmet::Header)
     }),
@@ -132,6 +141,9 @@ const ERRORS: [Shared; 25] = [
     }),
     (415, "NotJson", "The Content-Type is not JSON.", || {
         ApiError::NotJson("The body must be application/json, not `text/plain`".into())
+    }),
+    (4150, "NotPlainBytes", "The body has a Content-Encoding, or its Content-Type is not one media type.", || {
+        ApiError::NotJson("Compressed bodies are not accepted; send the body without Content-Encoding".into())
     }),
     (422, "Invalid", "The body or a parameter is invalid. `detail` lists every error.", example::field_fault),
     (429, "TooManyRequests", "The caller or the namespace has reached its rate limit. Nothing was done.", || {
@@ -169,6 +181,7 @@ pub(super) fn shared_responses() -> impl Iterator<Item = (&'static str, Response
         let response = json_response(description, schema, body);
         let response = match status {
             401 => response.header("WWW-Authenticate", header(Type::String, "The authentication scheme to use.")),
+            4042 => response.header("Cache-Status", header(Type::String, "`Ringhold; fwd=miss` (RFC 9211).")),
             429 | 503 | 5030 => response.header("Retry-After", header(Type::Integer, "Seconds until you may retry.")),
             4091 | 4092 | 412 => {
                 response.header("ETag", header(Type::String, "The entity tag of the existing item, if there is one."))

@@ -8,12 +8,17 @@ use ringhold_router_core::{ClientTimeouts, usage};
 use tokio::time::Instant;
 
 use super::failure::out_of_memory;
-use crate::error::{ApiError, CallKind};
+use crate::{
+    error::{ApiError, CallKind},
+    parse::Limits,
+};
 
 /// A body is held twice: as it has arrived, and in the frames that are sent to the nodes.
 const COPIES: usize = 2;
 /// The maximum number of bytes to preallocate for a body, because `Content-Length` cannot be trusted.
 const RESERVE_MAX: usize = 256 * 1024;
+/// The same for a raw value. It covers the default limit of a value, so that the buffer is not copied as it grows.
+const VALUE_RESERVE_MAX: usize = 1024 * 1024;
 
 /// A request body that may still be arriving, from either the fast path or hyper.
 pub type RequestBody<'b> = dyn Body<Data = Bytes, Error = axum::Error> + Send + Unpin + 'b;
@@ -24,9 +29,45 @@ pub(crate) async fn read_body(
     bytes_max: usize,
     timeouts: &ClientTimeouts,
 ) -> Result<Bytes, ApiError> {
+    read_within(body, SizeLimit { bytes_max, setting: "CACHE_MAX_BODY_SIZE", reserve_max: RESERVE_MAX }, timeouts).await
+}
+
+/// Reads a whole body that is stored as it is, so that the limits of both a body and a value apply.
+pub(crate) async fn read_value(
+    body: &mut RequestBody<'_>,
+    limits: &Limits,
+    timeouts: &ClientTimeouts,
+) -> Result<Bytes, ApiError> {
+    let declared = body.size_hint().lower();
+    let setting = match limits {
+        _ if declared > limits.value_bytes.max(limits.body_bytes) as u64 => {
+            "CACHE_MAX_VALUE_SIZE and CACHE_MAX_BODY_SIZE"
+        }
+        _ if limits.value_bytes <= limits.body_bytes => "CACHE_MAX_VALUE_SIZE",
+        _ => "CACHE_MAX_BODY_SIZE",
+    };
+    let bytes_max = limits.value_bytes.min(limits.body_bytes);
+    read_within(body, SizeLimit { bytes_max, setting, reserve_max: VALUE_RESERVE_MAX }, timeouts).await
+}
+
+/// The limits on the size of one body.
+#[derive(Clone, Copy)]
+struct SizeLimit {
+    bytes_max: usize,
+    /// The setting that raises `bytes_max`.
+    setting: &'static str,
+    reserve_max: usize,
+}
+
+async fn read_within(
+    body: &mut RequestBody<'_>,
+    SizeLimit { bytes_max, setting, reserve_max }: SizeLimit,
+    timeouts: &ClientTimeouts,
+) -> Result<Bytes, ApiError> {
+    let too_large = || ApiError::TooLarge(format!("The body is larger than {bytes_max} bytes ({setting})"));
     let declared = body.size_hint().exact();
     if declared.is_some_and(|length| length > bytes_max as u64) {
-        return Err(too_large(bytes_max));
+        return Err(too_large());
     }
     let mut timeout = BodyTimeout { duration: timeouts.for_body(declared.unwrap_or(bytes_max as u64)), end: None };
     let Some(first) = timeout.next_chunk(body).await? else { return Ok(Bytes::new()) };
@@ -35,11 +76,11 @@ pub(crate) async fn read_body(
         hold(&first)?;
         return Ok(first);
     }
-    let mut whole = BytesMut::with_capacity(declared.map_or(first.len(), |length| length as usize).min(RESERVE_MAX));
+    let mut whole = BytesMut::with_capacity(declared.map_or(first.len(), |length| length as usize).min(reserve_max));
     let mut chunk = Some(first);
     while let Some(bytes) = chunk {
         if whole.len() + bytes.len() > bytes_max {
-            return Err(too_large(bytes_max));
+            return Err(too_large());
         }
         hold(&bytes)?;
         whole.extend_from_slice(&bytes);
@@ -80,8 +121,4 @@ impl BodyTimeout {
             }
         }
     }
-}
-
-fn too_large(bytes_max: usize) -> ApiError {
-    ApiError::TooLarge(format!("The body is larger than {bytes_max} bytes (CACHE_MAX_BODY_SIZE)"))
 }

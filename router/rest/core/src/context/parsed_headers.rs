@@ -2,15 +2,22 @@
 //!
 //! Most clients repeat the same headers, so the fast path parses them once and reuses the result until they change.
 
-use http::{HeaderMap, HeaderValue, Method, uri::Authority};
+use http::{HeaderMap, HeaderValue, Method, Uri, uri::Authority};
 use ringhold_model::wire::Condition;
 
 use super::{
-    credential::credential,
+    credential::{Schemes, credential, has_two_credentials},
     site::{check_host, check_site},
     state::{ApiState, ContentChecks, namespace_name},
 };
-use crate::{error::ApiError, parse::condition, respond::RequestIds};
+use crate::{
+    error::ApiError,
+    parse::{condition, namespace, raw_path},
+    respond::RequestIds,
+};
+
+const TWO_CREDENTIALS: &str = "X-API-Key and Authorization: Bearer hold two different credentials; send only one, or \
+    let the proxy remove the header that it adds";
 
 /// The parsed headers of a request.
 pub struct ParsedHeaders {
@@ -20,6 +27,7 @@ pub struct ParsedHeaders {
     pub site_check: Result<(), ApiError>,
     /// The API key or token, if the request has exactly one.
     pub credential: Option<String>,
+    has_two_credentials: bool,
     pub(crate) body: ContentChecks,
     namespace: Result<String, ApiError>,
     conditions: Result<Vec<Condition>, ApiError>,
@@ -31,14 +39,31 @@ impl ParsedHeaders {
         Self {
             id: RequestIds::given(headers).cloned(),
             site_check: check_site(api, method, headers).and_then(|()| check_host(api, target, headers)),
-            credential: credential(headers).map(str::to_owned),
+            credential: credential(headers, Schemes::Bearer),
+            has_two_credentials: has_two_credentials(headers),
             body: ContentChecks::of(headers),
             namespace: namespace_name(headers).map(str::to_owned),
             conditions: condition::in_headers(headers),
         }
     }
 
-    /// Returns the namespace name, or the error for an invalid `X-Cache-Namespace`.
+    /// Parses the headers of a request to any route. The raw route takes the namespace from its path, and accepts Basic
+    /// authentication. Its admission and its handlers both call this function, so they agree on the namespace.
+    pub fn for_uri(api: &ApiState, method: &Method, uri: &Uri, headers: &HeaderMap) -> Self {
+        let mut parsed = Self::new(api, method, uri.authority(), headers);
+        if let Some((name, _)) = raw_path::split(uri.path()) {
+            parsed.namespace = namespace::from_path(name);
+            parsed.credential = parsed.credential.or_else(|| credential(headers, Schemes::BearerAndBasic));
+        }
+        parsed
+    }
+
+    /// Returns the error for a request that has no credential because it has two that differ.
+    pub fn credential_conflict(&self) -> Option<ApiError> {
+        self.has_two_credentials.then_some(ApiError::Unauthorized(TWO_CREDENTIALS))
+    }
+
+    /// Returns the namespace name, or the error for an invalid one.
     pub fn namespace(&self) -> Result<&str, ApiError> {
         self.namespace.as_deref().map_err(ApiError::clone)
     }

@@ -67,6 +67,16 @@ impl ApiState {
         }
     }
 
+    /// Records a missed read of the raw route. Its status is 404, but it has not failed.
+    pub fn record_miss(&self, method: &Method, path: &str, duration: Duration, id: &RequestId) {
+        let Shared { metrics, options, access, .. } = &*self.shared;
+        let status = StatusCode::NOT_FOUND.as_u16();
+        metrics.record(path, status, options.tracking.then_some(duration));
+        if let Some(access) = access.as_ref().filter(|access| access.includes(false, duration)) {
+            access.note(method.as_str(), path, status, duration, id.as_str());
+        }
+    }
+
     /// Returns all routers of the cluster.
     pub fn routers(&self) -> Routers<'_> {
         Routers { shared: &self.shared, cache: &self.cache }
@@ -223,7 +233,7 @@ pub(crate) fn check_coding(headers: &HeaderMap) -> Result<(), ApiError> {
     let is_plain =
         headers.get_all(CONTENT_ENCODING).iter().all(|coding| coding.as_bytes().eq_ignore_ascii_case(b"identity"));
     let refusal =
-        || ApiError::NotJson("Compressed bodies are not accepted; send the JSON without Content-Encoding".into());
+        || ApiError::NotJson("Compressed bodies are not accepted; send the body without Content-Encoding".into());
     is_plain.then_some(()).ok_or_else(refusal)
 }
 

@@ -104,7 +104,12 @@ impl<A: IntoResponse, B: FromBody> EndpointBuilder<A, B> {
 
     /// Documents the headers `X-Cache-Namespace`, `If-Match` and `If-None-Match`.
     pub(crate) fn conditional(self) -> Self {
-        self.in_namespace().shared_parameter("IfMatch").shared_parameter("IfNoneMatch")
+        self.in_namespace().preconditions()
+    }
+
+    /// Documents the headers `If-Match` and `If-None-Match`.
+    pub(crate) fn preconditions(self) -> Self {
+        self.shared_parameter("IfMatch").shared_parameter("IfNoneMatch")
     }
 
     /// Documents the header `If-Match` for a part of the configuration.
@@ -149,7 +154,8 @@ impl<A: IntoResponse, B: FromBody> EndpointBuilder<A, B> {
         self.query("pattern", schema::pattern(), description)
     }
 
-    fn request_body(mut self, body: RequestBody) -> Self {
+    /// Documents a body that is built by hand.
+    pub(crate) fn request_body(mut self, body: RequestBody) -> Self {
         self.endpoint.operation = self.endpoint.operation.request_body(Some(body));
         self
     }
@@ -160,8 +166,13 @@ impl<A: IntoResponse, B: FromBody> EndpointBuilder<A, B> {
     }
 
     /// Finishes the definition with a hand-built success response and the possible error statuses.
-    pub fn responds_with(mut self, success: ResponseBuilder, errors: &[u16]) -> Endpoint {
-        self.endpoint.operation = self.endpoint.operation.response("200", success.build());
+    pub fn responds_with(self, success: ResponseBuilder, errors: &[u16]) -> Endpoint {
+        self.responds_with_status("200", success, errors)
+    }
+
+    /// Like [`Self::responds_with`], for another status of success.
+    pub(crate) fn responds_with_status(mut self, status: &str, success: ResponseBuilder, errors: &[u16]) -> Endpoint {
+        self.endpoint.operation = self.endpoint.operation.response(status, success.build());
         self.endpoint.errors = errors.to_vec();
         self.endpoint
     }
@@ -233,6 +244,23 @@ impl<A: IntoResponse, B: DeserializeOwned + ToSchema + Send + 'static> EndpointB
 }
 
 impl<A: IntoResponse> EndpointBuilder<A, Raw> {
+    /// Starts the definition of an endpoint whose handler parses the query and the body itself.
+    pub(crate) fn unparsed<F>(
+        method: Method,
+        path: &'static str,
+        permission: Permission,
+        handler: fn(Arc<ApiState>, Request<Body>) -> F,
+    ) -> Self
+    where
+        F: Future<Output = Result<A, ApiError>> + Send + 'static,
+        A: 'static,
+    {
+        let run = move |api: Arc<ApiState>, request: Request<Body>, _: Arc<Validator>| -> ResponseFuture {
+            Box::pin(async move { handler(api, request).await.map(IntoResponse::into_response) })
+        };
+        Self::begin(method, path, permission, Validator::default(), Arc::new(run))
+    }
+
     /// Starts the definition of an item endpoint. `run` parses the query and the body itself.
     pub(crate) fn item_endpoint(
         method: Method,

@@ -41,8 +41,8 @@ pub use self::{
 pub struct Endpoint {
     /// The HTTP method.
     pub method: Method,
-    /// The route, with at most one path parameter: `{id}` matches one segment, and `{*key}` the rest of the path, which
-    /// may be empty or contain slashes.
+    /// The route. The path parameter `{id}` matches one segment, and `{*key}` the rest of the path, which may be empty
+    /// or contain slashes.
     pub path: &'static str,
     /// The permission that the caller needs.
     pub permission: Permission,
@@ -83,7 +83,7 @@ impl<B, Q> Input<B, Q> {
         ApiError::invalid(FieldFault::new("value_error", &["body"], message).with_raw(text.trim()))
     }
 
-    /// Returns the path parameter, still percent-encoded.
+    /// Returns the last path parameter, still percent-encoded.
     pub fn path_parameter(&self) -> &str {
         match_route(self.route, self.head.uri.path()).unwrap_or_default()
     }
@@ -94,13 +94,17 @@ impl<B, Q> Input<B, Q> {
     }
 }
 
-/// Matches `path` against `route`. Returns the path parameter, which is empty if the route has none, or `None` if the
-/// path does not match.
+/// Matches `path` against `route`. Returns the last path parameter, which is empty if the route has none, or `None` if
+/// the path does not match.
 #[inline]
 pub fn match_route<'p>(route: &str, path: &'p str) -> Option<&'p str> {
     let Some((before, rest)) = route.split_once('{') else { return (route == path).then_some("") };
     let (name, after) = rest.split_once('}')?;
-    let part = path.strip_prefix(before)?.strip_suffix(after)?;
+    let rest = path.strip_prefix(before)?;
+    if after.contains('{') {
+        return match_route(after, &rest[rest.find('/').filter(|end| *end > 0)?..]);
+    }
+    let part = rest.strip_suffix(after)?;
     (name.starts_with('*') || (!part.is_empty() && !part.contains('/'))).then_some(part)
 }
 
@@ -136,6 +140,7 @@ impl Endpoint {
         }
         let method = match self.method.as_str() {
             "GET" => HttpMethod::Get,
+            "HEAD" => HttpMethod::Head,
             "PUT" => HttpMethod::Put,
             "PATCH" => HttpMethod::Patch,
             "DELETE" => HttpMethod::Delete,
@@ -158,7 +163,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_path_matches_a_route_with_one_parameter() {
+    fn a_path_matches_a_route_and_gives_its_last_parameter() {
         for (route, path, part) in [
             ("/api/keys", "/api/keys", Some("")),
             ("/api/keys", "/api/keys/", None),
@@ -170,6 +175,10 @@ mod tests {
             ("/api/cache/get/{*key}", "/api/cache/get/a/b/", Some("a/b/")),
             ("/api/cache/get/{*key}", "/api/cache/get/", Some("")),
             ("/api/cache/get/{*key}", "/api/cache/get", None),
+            ("/raw/{namespace}/{*key}", "/raw/n/a/b", Some("a/b")),
+            ("/raw/{namespace}/{*key}", "/raw/n/", Some("")),
+            ("/raw/{namespace}/{*key}", "/raw/n", None),
+            ("/raw/{namespace}/{*key}", "/raw//a", None),
         ] {
             assert_eq!(match_route(route, path), part, "{route} {path}");
         }

@@ -18,6 +18,7 @@ pub mod keys;
 mod locate;
 mod members;
 mod progress;
+pub mod raw;
 pub mod set;
 pub(crate) mod transaction;
 mod warm;
@@ -40,6 +41,7 @@ pub fn definitions(limits: &Limits) -> impl Iterator<Item = Endpoint> {
             atomic::route::touch(limits),
             transaction::route::definition(),
         ],
+        raw::route::definitions(limits).into(),
         members::route::definitions(limits).into(),
         warm::definitions(limits).into(),
         warm::from_backend::definitions().into(),

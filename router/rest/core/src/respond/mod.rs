@@ -120,7 +120,7 @@ impl ItemResponse {
     }
 }
 
-fn put_cache_status(status: CacheStatus, head: &mut impl HeaderSink) {
+pub(crate) fn put_cache_status(status: CacheStatus, head: &mut impl HeaderSink) {
     let CacheStatus::Hit { age_s, ttl_s } = status else { return head.put(CACHE_STATUS, b"Ringhold; fwd=miss") };
     let mut number = itoa::Buffer::new();
     head.put(AGE, number.format(age_s).as_bytes());
@@ -224,7 +224,7 @@ impl EntityTag {
     }
 }
 
-fn put_etag(EntityTag { version, is_weak }: EntityTag, head: &mut impl HeaderSink) {
+pub(crate) fn put_etag(EntityTag { version, is_weak }: EntityTag, head: &mut impl HeaderSink) {
     /// The longest tag: `W/`, two numbers of 20 digits, a dash and two quotes.
     const BYTES_MAX: usize = 45;
     let mut text = [b'"'; BYTES_MAX];

@@ -108,7 +108,7 @@ struct Row {
 #[schema(as = RequestRates)]
 struct Rates {
     requests_per_second: f64,
-    /// Redis errors, and REST responses with a status of 400 or above.
+    /// Redis errors, and REST responses with a status of 400 or above, apart from misses.
     errors_per_second: f64,
     received_bytes_per_second: f64,
     sent_bytes_per_second: f64,

@@ -82,7 +82,11 @@ pub(crate) async fn get(api: &ApiState, caller: &Caller, request: ItemRequest<'_
 
 /// Returns the response for an item that fails the header condition at index `at`: 304 for `If-None-Match`, and 412 for
 /// `If-Match`.
-fn unmet(when: &[Condition], at: u8, (version, tag): (Version, EntityTag)) -> Result<ItemResponse, ApiError> {
+pub(super) fn unmet(
+    when: &[Condition],
+    at: u8,
+    (version, tag): (Version, EntityTag),
+) -> Result<ItemResponse, ApiError> {
     match when[usize::from(at)] {
         Condition::Absent | Condition::NoneOf(_) => Ok(ItemResponse::not_modified(tag)),
         Condition::Present | Condition::OneOf(_) => {
@@ -93,7 +97,7 @@ fn unmet(when: &[Condition], at: u8, (version, tag): (Version, EntityTag)) -> Re
 
 /// Returns the cache status of a hit, and the Unix time in milliseconds at which it was read.
 #[inline]
-fn status_of(item: &ItemRef<'_>, sent_ms: u64) -> (CacheStatus, u64) {
+pub(super) fn status_of(item: &ItemRef<'_>, sent_ms: u64) -> (CacheStatus, u64) {
     let read_ms = response::read_at_ms(item, sent_ms);
     let age_s = read_ms.saturating_sub(item.created_at_ms) / 1_000;
     (CacheStatus::Hit { age_s, ttl_s: item.ttl_ms.map(seconds) }, read_ms)

@@ -23,6 +23,11 @@ pub(crate) struct Params<'a> {
 
 impl<'a> Params<'a> {
     pub(crate) fn read(query: Option<&'a str>, names: &Names<'a>) -> Self {
+        Self::read_with_list(query, names, None)
+    }
+
+    /// Like [`Self::read`], but the parameter `list` may be repeated.
+    pub(crate) fn read_with_list(query: Option<&'a str>, names: &Names<'a>, list: Option<&str>) -> Self {
         let mut params = Self { given: Vec::new(), faults: Vec::new() };
         let mut others = 0;
         for pair in query.unwrap_or_default().split('&').filter(|pair| !pair.is_empty()) {
@@ -41,7 +46,7 @@ impl<'a> Params<'a> {
                         .fault("string_unicode", &[name], "The text is not UTF-8 once percent-decoded")
                         .with_text(value),
                 ),
-                Some(value) if params.given.iter().any(|(other, _)| *other == name) => params.faults.push(
+                Some(value) if list != Some(name) && params.has(name) => params.faults.push(
                     QUERY.fault("duplicate_field", &[name], "The parameter is given more than once").with_text(&value),
                 ),
                 Some(value) => params.given.push((name, value)),
@@ -56,7 +61,12 @@ impl<'a> Params<'a> {
 
     pub(crate) fn take(&mut self, name: &str) -> Option<Cow<'a, str>> {
         let at = self.given.iter().position(|(given, _)| *given == name)?;
-        Some(self.given.swap_remove(at).1)
+        Some(self.given.remove(at).1)
+    }
+
+    /// Returns all values of a repeated parameter, in their order.
+    pub(crate) fn take_all(&mut self, name: &str) -> Vec<Cow<'a, str>> {
+        self.given.extract_if(.., |(given, _)| *given == name).map(|(_, value)| value).collect()
     }
 
     pub(crate) fn backend(&mut self) -> Option<Backend> {
