@@ -40,7 +40,7 @@ pub(crate) use self::{
     certs::{CertsCommand, CertsOptions},
     client::{
         AnalyticsArgs, BenchArgs, ClearArgs, Conflict, DeleteArgs, DoctorArgs, ExportArgs, ExportFormat, GetArgs,
-        HealthArgs, ImportArgs, IncrArgs, InvalidateArgs, KeysArgs, SetArgs, StatsArgs, TouchArgs, WarmArgs,
+        HealthArgs, ImportArgs, IncrArgs, InvalidateArgs, KeysArgs, SetArgs, StatsArgs, StoreArgs, TouchArgs, WarmArgs,
     },
     cluster::{
         ApplyArgs, ChangeArgs, ClusterCommand, DrainArgs, MaintenanceCommand, NamespacesArgs, QuotaArgs, RecoverArgs,
@@ -184,7 +184,7 @@ pub(crate) enum Command {
     /// Print the value of a key
     Get(GetArgs),
     /// Store a value
-    Set(SetArgs),
+    Set(StoreArgs),
     /// Atomically add to an integer
     Incr(IncrArgs),
     /// Store a value and print the one that it replaces

@@ -29,6 +29,7 @@ mod omissions;
 mod partial_file;
 mod point;
 mod progress;
+mod raw;
 mod remove;
 mod schedule;
 mod set;
@@ -83,10 +84,12 @@ async fn dispatch(command: Command, client: &Client, global: &Global) -> Result<
         Command::Bench(arguments) => bench::bench(&arguments, client).await,
         Command::Get(arguments) => match &arguments.or_run {
             Some(command) => load::get(&arguments, command, client).await,
+            None if arguments.raw => raw::get(&arguments, client).await,
             None => point::get(&arguments, client).await,
         },
         Command::Delete(arguments) => point::delete(&arguments, client).await,
-        Command::Set(arguments) => set::set(&arguments, client).await,
+        Command::Set(arguments) if arguments.raw => raw::set(&arguments, client).await,
+        Command::Set(arguments) => set::set(&arguments.item, client).await,
         Command::Incr(arguments) => atomic::incr(&arguments, client).await,
         Command::Getset(arguments) => atomic::getset(&arguments, client).await,
         Command::Touch(arguments) => atomic::touch(&arguments, client).await,

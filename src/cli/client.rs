@@ -21,6 +21,9 @@ pub(crate) struct GetArgs {
     /// Print the whole item: value, TTL, timestamps, access count and metadata
     #[arg(long, conflicts_with = "or_run")]
     pub(crate) full: bool,
+    /// Write the value's bytes unchanged and without a line break, whatever --output says
+    #[arg(long, conflicts_with_all = ["full", "or_run"])]
+    pub(crate) raw: bool,
     /// On a miss, run this in a shell, then store and print its output. Only one caller in the cluster runs it;
     /// the others wait for the value
     #[arg(long, value_name = "COMMAND")]
@@ -76,7 +79,20 @@ pub(crate) struct BenchArgs {
     pub(crate) target: Target,
 }
 
-/// `set` and `getset`.
+/// `set`.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct StoreArgs {
+    #[command(flatten)]
+    pub(crate) item: SetArgs,
+    /// Store the value's bytes unchanged, instead of as JSON
+    #[arg(long, conflicts_with_all = ["string", "metadata", "data_type"])]
+    pub(crate) raw: bool,
+    /// Media type of the bytes, such as image/png
+    #[arg(long, value_name = "TYPE", requires = "raw")]
+    pub(crate) content_type: Option<String>,
+}
+
+/// The arguments that `set` and `getset` share.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct SetArgs {
     /// The key

@@ -162,9 +162,13 @@ fn clearing_everything_must_be_said() {
 
 #[test]
 fn a_value_may_be_negative() {
-    let Some(Command::Set(set)) = parsed("ringhold set k -5 --ttl 3").command else { panic!("not set") };
+    let Some(Command::Set(StoreArgs { item: set, .. })) = parsed("ringhold set k -5 --ttl 3").command else {
+        panic!("not set")
+    };
     assert_eq!((set.value.as_deref(), set.ttl), (Some("-5"), Some(3)));
-    let Some(Command::Set(set)) = parsed("ringhold set k --string -- -x").command else { panic!("not set") };
+    let Some(Command::Set(StoreArgs { item: set, .. })) = parsed("ringhold set k --string -- -x").command else {
+        panic!("not set")
+    };
     assert_eq!((set.value.as_deref(), set.string), (Some("-x"), true));
 }
 
@@ -184,7 +188,7 @@ fn a_time_to_live_is_seconds_or_a_time_with_units() {
             let line = [&["ringhold"], command, &["--ttl", text]].concat();
             let parsed = parse(&line.iter().map(OsString::from).collect::<Vec<_>>());
             let ttl = match parsed.unwrap_or_else(|error| panic!("{line:?}: {error}")).command {
-                Some(Command::Set(given) | Command::Getset(given)) => given.ttl,
+                Some(Command::Set(StoreArgs { item: given, .. }) | Command::Getset(given)) => given.ttl,
                 Some(Command::Incr(given)) => given.ttl,
                 Some(Command::Touch(given)) => given.ttl,
                 _ => None,

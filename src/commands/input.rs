@@ -106,7 +106,14 @@ pub(super) fn last_line(path: &Path) -> Option<String> {
 }
 
 /// The remedy for a value that is not text.
-pub(super) const AS_BINARY: &str = "store binary data as base64, with --type binary";
+pub(super) const AS_BINARY: &str = "store binary data with `set --raw`, or as base64 with --type binary";
+
+/// Reads a whole file, or as much of it as shows that it is longer than `bytes_max`.
+pub(super) fn read_bytes(path: &Path, bytes_max: u64) -> Result<Vec<u8>, Failure> {
+    let (mut reader, mut bytes) = (Source::open(path)?.reader.take(bytes_max + 1), Vec::new());
+    reader.read_to_end(&mut bytes).with_context(|| format!("{} cannot be read", path.display()))?;
+    Ok(bytes)
+}
 
 /// Reads a whole text. `remedy` ends the error message if it is not text.
 pub(super) fn read_text(path: &Path, remedy: &str) -> Result<String, Failure> {
