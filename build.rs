@@ -12,7 +12,7 @@ use std::{
     process::Command,
 };
 
-const PROGRAMS: [(&str, &str); 13] = [
+const PROGRAMS: [(&str, &str); 14] = [
     ("bash", "has_bash"),
     ("prlimit", "has_prlimit"),
     ("redis-server", "has_redis"),
@@ -26,6 +26,7 @@ const PROGRAMS: [(&str, &str); 13] = [
     ("go", "has_go"),
     ("nginx", "has_nginx"),
     ("haproxy", "has_haproxy"),
+    ("ccache", "has_ccache"),
 ];
 
 /// A file that changes whenever apt installs or removes a package. On other systems, `touch build.rs` makes the tests

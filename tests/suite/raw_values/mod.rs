@@ -1,6 +1,7 @@
 //! Tests values as plain HTTP resources, at `/api/cache/raw`.
 
 mod access;
+mod build_cache;
 mod command_line;
 mod limits;
 mod resources;
