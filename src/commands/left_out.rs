@@ -1,14 +1,14 @@
-//! Notes that tell users what `export` and `import` leave out, and that `backup` and `restore` cover everything.
+//! Notes that tell users what `delete`, `clear`, `export` and `import` leave out.
 
 use std::{fs::File, io::Read, path::Path as FilePath};
 
-use reqwest::Method;
+use reqwest::{Method, header::HeaderMap};
 use ringhold_model::key::DEFAULT_NAMESPACE;
 
 use super::backup::{MAGIC, counted};
 use crate::{
     cli::ExportArgs,
-    client::{Client, Path},
+    client::{ApiResponse, Client, Path},
     failure::Failure,
     fields::Fields,
     terminal::print_note,
@@ -16,6 +16,27 @@ use crate::{
 
 /// The maximum number of other namespaces that a note lists by name.
 const NAMED_MAX: usize = 10;
+
+/// Warns if the response to a `delete` or `clear` names other backends. `items` describes what they still hold.
+pub(super) fn warn_of_removal(response: &ApiResponse, items: &str) {
+    let backends =
+        response.fields().get("other_backends").and_then(|list| serde_json::from_str::<Vec<String>>(list.get()).ok());
+    for backend in backends.unwrap_or_default() {
+        print_note(&format!(
+            "warning: the backend {backend} still has {items}; repeat the command with --backend {backend}"
+        ));
+    }
+}
+
+/// Warns if the headers of an export name other backends.
+pub(super) fn warn_of_export(headers: &HeaderMap) {
+    let backends = headers.get("x-cache-other-backends").and_then(|list| list.to_str().ok());
+    for backend in backends.into_iter().flat_map(|list| list.split(',')).map(str::trim) {
+        print_note(&format!(
+            "warning: the backend {backend} has matching items too; export them with --backend {backend}"
+        ));
+    }
+}
 
 /// Prints what an export has left out, naming the other backends and namespaces that hold items and that the caller may
 /// see.

@@ -6,7 +6,7 @@ use reqwest::{Method, header::CONTENT_TYPE};
 use ringhold_model::config::Backend;
 use serde_json::{json, value::RawValue};
 
-use super::walk;
+use super::{left_out, walk};
 use crate::{
     cli::{ClearArgs, InvalidateArgs, Output},
     client::{ApiResponse, Client, Path, given},
@@ -20,7 +20,9 @@ pub(super) async fn clear(arguments: &ClearArgs, client: &Client) -> Result<(), 
         return clear_everywhere(&path, client).await;
     }
     let path = path.query("pattern", arguments.pattern.as_deref()).query("backend", backend);
-    show(&walk::call(client, client.request(Method::POST, &path)).await?, client)
+    let response = walk::call(client, client.request(Method::POST, &path)).await?;
+    left_out::warn_of_removal(&response, "matching items");
+    show(&response, client)
 }
 
 /// Clears every configured backend, with one API call each. A failure on one backend does not stop the others.

@@ -50,6 +50,7 @@ mod names_unknown;
 mod namespaces;
 mod operations;
 mod operator;
+mod other_backends;
 mod parsers;
 mod patterns;
 mod points;

@@ -169,6 +169,9 @@ methods! {
     SharedFence = 66,
     /// Removes the records of several selectors, and lifts their fence. Needs feature level 6 (data channel).
     SharedRemove = 67,
+    /// Like `PointWith`. If other backends hold any of the keys, the response is followed by a `Vec<(&str, Backend)>` of
+    /// them. Needs feature level 6 (data channel).
+    PointAndBackends = 68,
 }
 
 impl Method {
@@ -204,7 +207,7 @@ impl Method {
     /// Returns whether the node may apply writes as soon as it receives this call, before it knows whether it has to
     /// wait to respond. If the node then cannot wait, it must not return an error that means "not applied".
     pub const fn writes_at_once(self) -> bool {
-        matches!(self, Self::Point | Self::PointWait | Self::PointWith)
+        matches!(self, Self::Point | Self::PointWait | Self::PointWith | Self::PointAndBackends)
     }
 
     /// Returns whether only nodes may call this method, and routers may not.
@@ -264,6 +267,7 @@ impl Method {
             | Self::SharedFence
             | Self::SharedRemove
             | Self::PointWith
+            | Self::PointAndBackends
             | Self::Simulations
             | Self::Compression
             | Self::Why

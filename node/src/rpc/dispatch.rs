@@ -9,7 +9,7 @@ use ringhold_rpc::{
 };
 
 use super::{
-    backup, behind, changes, claims, compression, diagnosis, fence, key_wait, many, point,
+    backup, behind, changes, claims, compression, diagnosis, fence, key_wait, many, other_backends, point,
     relay::{self, Relay},
     replicate::{self, Lanes},
 };
@@ -40,7 +40,7 @@ impl Service for DataService {
         if let Some(engine) = self.node.engine() {
             let glimpse = |(method, body): (Method, _)| match method {
                 Method::Point => Glimpse::of(body),
-                Method::PointWith => Glimpse::of(<[u8]>::get(body, 1..)?),
+                Method::PointWith | Method::PointAndBackends => Glimpse::of(<[u8]>::get(body, 1..)?),
                 _ => None,
             };
             engine.prefetch(calls.filter_map(glimpse));
@@ -60,7 +60,8 @@ impl DataService {
     /// Handles a call inside a server span, if the trace is sampled.
     fn traced(&self, caller: TraceContext, call: Call<'_>) -> Handled {
         // The options of a single-key call do not change the name of its span.
-        let name = format!("{:?}", if call.method == Method::PointWith { Method::Point } else { call.method });
+        let has_options = matches!(call.method, Method::PointWith | Method::PointAndBackends);
+        let name = format!("{:?}", if has_options { Method::Point } else { call.method });
         let Some(mut span) = Span::begin(Kind::Server, name, Some(caller)) else { return self.dispatch(call) };
         let within = async |mut span: Span, reply: LaterReply| {
             let reply = span.run(reply).await;
@@ -80,6 +81,7 @@ impl DataService {
     fn dispatch(&self, call: Call<'_>) -> Handled {
         match call.method {
             Method::Point | Method::PointWith | Method::PointWait => point::call(&self.node, call),
+            Method::PointAndBackends => other_backends::call(&self.node, call),
             Method::Scan
             | Method::FirstKeys
             | Method::UncountedKeys

@@ -22,6 +22,7 @@ mod fence;
 mod field_ttls;
 mod key_wait;
 mod many;
+mod other_backends;
 mod point;
 mod relay;
 mod replicate;

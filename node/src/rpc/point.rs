@@ -73,7 +73,7 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
 
 /// Returns whether a call is a client's request that a full link may shed.
 pub(super) fn may_shed(method: Method, body: &[u8]) -> bool {
-    let (Method::PointWith, [options, request @ ..]) = (method, body) else { return false };
+    let (Method::PointWith | Method::PointAndBackends, [options, request @ ..]) = (method, body) else { return false };
     PointOptions::from_byte(*options).yields_to_full_links
         && PointRequest::read_next(request).is_ok_and(|(request, _)| is_new(&request))
 }

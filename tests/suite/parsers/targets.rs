@@ -268,6 +268,7 @@ fn messages(input: &[u8]) {
         wire::RelayRequest,
         wire::HistoryRequest,
         wire::HistoryReply,
+        Vec<(&str, Backend)>,
     );
 }
 

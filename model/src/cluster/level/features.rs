@@ -223,6 +223,8 @@ impl FeatureLevel {
     pub const PLACEHOLDERS: Self = Self::V6;
     /// A restarted node with rows waits for the absent members of its ranges (rule C10).
     pub const LATE_MEMBERS: Self = Self::V6;
+    /// The response to a delete can name the other backends that hold its key.
+    pub const OTHER_BACKENDS: Self = Self::V6;
     /// A node confirms the bytes of a request that arrives slowly. This depends on the caller's release.
     pub const RECEIPTS: Self = Self::V6;
     /// Removals by tag or prefix share their fences and their calls.

@@ -56,8 +56,8 @@ pub use pubsub::{Feed, Mailbox, MessageId};
 pub use rate_limit::Demand;
 pub use reports::{Findings, ReadSums};
 pub use request::{
-    Access, Cache, Call, Independent, Item, Loading, One, Operation, Operations, Outcome, OwnedOutcome, Sink,
-    StringReads, Subject, WhenHeld, held,
+    Access, Cache, Call, Independent, Item, Loading, One, Operation, Operations, OtherBackends, Outcome, OwnedOutcome,
+    Sink, StringReads, Subject, WhenHeld, held,
 };
 pub use transaction::{
     Abort, Attempt, Command, CommandProgram, ISOLATED_KEYS_MAX, Isolation, KeyIndex, Terms, Transaction, Watched,

@@ -77,12 +77,15 @@ impl Batch<'_> {
         let options = PointOptions { may_shed, yields_to_full_links, ..self.ops.options() }.to_byte();
         let method = match waits {
             true => Method::PointWait,
+            false if self.ops.other_backends().is_some() && view.state.level >= FeatureLevel::OTHER_BACKENDS => {
+                Method::PointAndBackends
+            }
             false if options != 0 && view.state.level >= FeatureLevel::POINT_OPTIONS => Method::PointWith,
             false => Method::Point,
         };
         let mut is_new = true;
         let call = connection.data.start_spliced(method, (self.scope.deadline, Some(slow_at)), |out, splices| {
-            if method == Method::PointWith {
+            if matches!(method, Method::PointWith | Method::PointAndBackends) {
                 out.push(options);
             }
             head.write(out);

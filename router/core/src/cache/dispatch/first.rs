@@ -193,6 +193,7 @@ impl FirstAttempt {
                     if response.frame().len() >= SHARED_BYTES_MIN && self.routes.len() == 1 {
                         batch.ops.share_response(response.frame());
                     }
+                    response.note_other_backends(sub_batch.operations, batch.ops);
                     batch.dispatcher.note_response(
                         &sent.connection,
                         sub_batch.operations,

@@ -1,10 +1,13 @@
 //! Decodes a node's response to a batch of operations without copying it.
 
 use bytes::Bytes;
-use ringhold_model::wire::{self, Fault, ItemRef, PointResult, decode_next};
+use ringhold_model::{
+    config::Backend,
+    wire::{self, Fault, ItemRef, PointResult, decode, decode_next},
+};
 use ringhold_rpc::CallError;
 
-use crate::cache::{Failure, Item, Outcome};
+use crate::cache::{Failure, Item, Operations, Outcome};
 
 /// A response frame, with a cursor over its results.
 #[derive(Debug)]
@@ -25,6 +28,19 @@ impl Response {
 
     pub(super) const fn frame(&self) -> &Bytes {
         &self.frame
+    }
+
+    /// Passes on the other backends that follow the remaining `results`, if `ops` wants them.
+    #[inline]
+    pub(super) fn note_other_backends(&self, results: usize, ops: &dyn Operations) {
+        let Some(others) = ops.other_backends() else { return };
+        let skip = |rest, _| PointResult::read(rest).ok().map(|(_, rest)| rest);
+        let trailer = (0..results).try_fold(&self.frame[self.at..], skip).filter(|trailer| !trailer.is_empty());
+        for (key, backend) in
+            trailer.and_then(|trailer| decode::<Vec<(&str, Backend)>>(trailer).ok()).unwrap_or_default()
+        {
+            others.note(key, backend);
+        }
     }
 
     /// Passes the next result to `on_outcome`. Returns `false` without advancing if the operation failed or its result

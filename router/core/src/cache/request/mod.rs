@@ -6,6 +6,7 @@
 mod claims;
 mod memory;
 mod operations;
+mod other_backends;
 mod service;
 
 pub use claims::Loading;
@@ -14,4 +15,5 @@ pub use operations::{
     Access, Independent, Item, One, Operation, Operations, Outcome, OwnedOutcome, Sink, StringReads, Subject, WhenHeld,
     held,
 };
+pub use other_backends::OtherBackends;
 pub use service::{Cache, Call};

@@ -9,6 +9,7 @@ use ringhold_model::{
     wire::{self, Action, ItemRef, PointOptions},
 };
 
+use super::OtherBackends;
 use crate::cache::Failure;
 
 /// The outcome of an operation. Its item borrows from the node's response.
@@ -115,6 +116,11 @@ pub trait Operations: Sync {
     /// Receives a large response to a single operation, before the outcome that borrows from it. A front end can then send
     /// the value without copying it. It must not keep the response for long, because that is a part of a connection's buffer.
     fn share_response(&self, _response: &Bytes) {}
+
+    /// Returns the place for the other backends that hold the operations' keys, if the front end wants to know them.
+    fn other_backends(&self) -> Option<&OtherBackends> {
+        None
+    }
 }
 
 /// The reaction of an operation when a transaction holds its key.
@@ -304,6 +310,10 @@ impl Operations for Selected<'_> {
 
     fn share_response(&self, response: &Bytes) {
         self.ops.share_response(response);
+    }
+
+    fn other_backends(&self) -> Option<&OtherBackends> {
+        self.ops.other_backends()
     }
 }
 

@@ -101,6 +101,14 @@ impl ApiState {
         self.to_api_error(self.cache.one(call, &op, respond).await, CallKind::Write)?
     }
 
+    /// Returns the error for a write that has not succeeded, and whose conditions `when` all come from headers.
+    pub(super) fn unapplied(&self, outcome: Outcome<'_>, when: &[wire::Condition]) -> ApiError {
+        match outcome {
+            Outcome::Conflict(conflict) => ApiError::from_conflict(conflict, when.len()),
+            outcome => self.unexpected(Some(outcome), CallKind::Write),
+        }
+    }
+
     /// Returns the error for an outcome that the endpoint does not treat as a success.
     pub(super) fn unexpected<I>(&self, outcome: Option<wire::Outcome<I, Failure>>, kind: CallKind) -> ApiError {
         match outcome {

@@ -3,6 +3,7 @@
 //! Reading order: this file → `splice` (JSON writers) → `headers` → `request_id`.
 
 mod headers;
+pub mod other_backends;
 mod request_id;
 pub mod splice;
 

@@ -63,6 +63,7 @@ impl RetryLoop<'_> {
 
     /// Settles the operations that the node executed, and returns the others with their faults.
     fn take_results(&mut self, flight: &Flight, mut response: Response) -> Result<Vec<(usize, Fault)>, CallError> {
+        response.note_other_backends(flight.at.len(), self.batch.ops);
         let mut results = flight.at.iter().map(|_| response.take()).collect::<Result<Vec<_>, _>>()?;
         self.refuse_reads_together(flight, &mut results);
         let mut refused = Vec::new();

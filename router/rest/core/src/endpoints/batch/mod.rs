@@ -9,7 +9,9 @@ pub(super) mod route;
 pub(super) mod schemas;
 
 use ringhold_model::{config::Backend, wire::Action};
-use ringhold_router_core::cache::{Access, Call, Caller, Operation, Operations, Outcome, Reads, Subject, wall_ms};
+use ringhold_router_core::cache::{
+    Access, Call, Caller, Operation, Operations, OtherBackends, Outcome, Reads, Subject, wall_ms,
+};
 
 use self::{
     request::{KeyItem, SetItem},
@@ -100,7 +102,7 @@ pub(crate) async fn get_batch(
     };
     let namespace = request.parsed.namespace()?;
     let call = Call { caller, namespace, reads: reads(query.consistency), deadline };
-    let ops = Keys { keys: &keys, backend: query.backend, action: query.action() };
+    let ops = Keys { keys: &keys, backend: query.backend, action: query.action(), others: None };
     let done = match api.loading(call, &query)? {
         None => api.cache.run(call, &ops, &mut |at, outcome| on_outcome(at, outcome, Loader::Anybody)).await,
         Some(loading) => {
@@ -122,16 +124,17 @@ pub(crate) async fn delete_batch(
     let backend = parse::query::backend_of(request.query, &parse::query::DELETE)?.backend;
     let body = api.checked_json_body(&request.parsed.body, request.body).await?;
     let keys = request::parse_get(&body, &api.options().limits)?;
-    let mut writer = BatchWriter::new(&keys);
+    let (mut writer, others) = (BatchWriter::new(&keys), OtherBackends::default());
     let mut on_outcome = |at: usize, outcome: Outcome<'_>| {
         let Some(key) = writer.item(at) else { return };
         match outcome {
-            Outcome::Deleted { found } => writer.results.deleted(key, found),
+            Outcome::Deleted { found } => writer.results.deleted_beside(key, found, &others.of(key)),
             outcome => writer.results.failed(Some(key), &api.unexpected(Some(outcome), CallKind::Write)),
         }
     };
     let call = Call { caller, namespace: request.parsed.namespace()?, reads: Reads::Fresh, deadline };
-    let ops = Keys { keys: &keys, backend, action: Action::Delete { n: 0, when: Vec::new() } };
+    let action = Action::Delete { n: 0, when: Vec::new() };
+    let ops = Keys { keys: &keys, backend, action, others: backend.is_none().then_some(&others) };
     let coverage =
         coverage_counts(&api.to_api_error(api.cache.run(call, &ops, &mut on_outcome).await, CallKind::Write)?);
     Ok(ItemResponse::covered(coverage, writer.finish().into_deletes(&coverage)))
@@ -190,6 +193,7 @@ struct Keys<'k> {
     keys: &'k [KeyItem<'k>],
     backend: Option<Backend>,
     action: Action<'static>,
+    others: Option<&'k OtherBackends>,
 }
 
 impl Operations for Keys<'_> {
@@ -203,5 +207,9 @@ impl Operations for Keys<'_> {
 
     fn action(&self, at: usize) -> Option<Action<'_>> {
         self.keys[at].is_ok().then(|| self.action.clone())
+    }
+
+    fn other_backends(&self) -> Option<&OtherBackends> {
+        self.others
     }
 }

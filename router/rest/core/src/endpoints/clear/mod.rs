@@ -24,12 +24,18 @@ use crate::{
     endpoints::progress::with_progress,
     error::{ApiError, CallKind},
     openapi::{example::COVERAGE, schema},
+    respond::other_backends,
 };
 
 pub(super) fn definitions() -> [Endpoint; 2] {
     let permission = Permission::Granted(Scope::Write, Reach::Namespace);
     let done = "The items were removed from every range.";
-    let cleared = Cleared { message: message("Cleared", 42), deleted_count: 42, pattern: Some("user:*".into()) };
+    let cleared = Cleared {
+        message: message("Cleared", 42),
+        deleted_count: 42,
+        pattern: Some("user:*".into()),
+        other_backends: Vec::new(),
+    };
     let tags = vec!["user".into(), "profile".into()];
     let pattern = Some("temp:*".into());
     let invalidated = Invalidated { message: message("Invalidated", 7), deleted_count: 7, tags, pattern };
@@ -40,7 +46,7 @@ pub(super) fn definitions() -> [Endpoint; 2] {
                 "keys",
                 "Delete items",
                 "Deletes the items that match `pattern`. Without a pattern, it deletes all items of the namespace in \
-                 the selected backend.",
+                 the selected backend. Without `backend`, the response names the other backends that have such items.",
             )
             .in_namespace()
             .pattern_param("Include only the keys that match this glob.")
@@ -106,6 +112,9 @@ struct Cleared {
     /// The `pattern` of the request. Null if it had none.
     #[schema(required)]
     pattern: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(schema_with = schema::other_backends)]
+    other_backends: Vec<&'static str>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -133,19 +142,23 @@ async fn clear(api: Arc<ApiState>, input: Input<Nothing, ClearParams>) -> Result
         api.check_configured(named, &["query", "backend"], deadline).await?;
     }
     let namespace = api.namespace(&input.head.headers, deadline, CallKind::Write).await?;
-    let removed = match (namespace, pattern.as_deref()) {
-        (None, _) => api.cache.nothing_removed(),
-        (Some(namespace), None) => {
-            let (filter, caller) = (Filter { namespace, backend, pattern: None }, caller(&input.head.extensions));
-            let cleared = api.cache.clear(filter, caller, Afterwards::Speak, deadline).await;
-            cleared.map_err(|failure| api.deletion_error(&failure, 0))?
+    let filter = namespace.map(|namespace| Filter { namespace, backend, pattern: pattern.as_deref() });
+    let removal = async {
+        match filter {
+            None => Ok(api.cache.nothing_removed()),
+            Some(filter @ Filter { pattern: None, .. }) => {
+                let cleared =
+                    api.cache.clear(filter, caller(&input.head.extensions), Afterwards::Speak, deadline).await;
+                cleared.map_err(|failure| api.deletion_error(&failure, 0))
+            }
+            Some(filter) => remove(&api, Removal::new(filter.namespace, &[backend], filter.pattern, &[])).await,
         }
-        (Some(namespace), pattern) => remove(&api, Removal::new(namespace, &[backend], pattern, &[])).await?,
     };
+    let (removed, others) = api.with_other_backends(filter.filter(|_| named.is_none()), removal).await?;
     let coverage = require_complete(&removed)?;
     let verb = if removed.is_estimate { "Cleared about" } else { "Cleared" };
     let (message, deleted_count) = (message(verb, removed.count), removed.count);
-    Ok(Covered(Cleared { message, deleted_count, pattern }, coverage))
+    Ok(Covered(Cleared { message, deleted_count, pattern, other_backends: other_backends::names(&others) }, coverage))
 }
 
 async fn invalidate(api: Arc<ApiState>, input: Input<Invalidation>) -> Result<Covered<Invalidated>, ApiError> {

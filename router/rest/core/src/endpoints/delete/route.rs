@@ -18,7 +18,7 @@ const DELETED: &str = "The item was deleted, or did not exist.";
 
 pub(in crate::endpoints) fn delete(limits: &Limits) -> Endpoint {
     item_endpoint!(DELETE "/api/cache/delete/{*key}", Write, Delete)
-        .about("delete", "cache", "Delete an item", "")
+        .about("delete", "cache", "Delete an item", "Deletes the item from one backend.")
         .keyed(limits)
         .backend_param()
         .responds_with(json_response(DELETED, "DeleteResponse", body(|out| response::deleted(out, KEY, true))), GUARDED)

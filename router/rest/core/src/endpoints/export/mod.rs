@@ -37,9 +37,10 @@ use crate::{
     error::{ApiError, CallKind},
     openapi::{
         example::{COVERAGE, ITEM, KEY, NOW_MS, body},
-        operation::{json_response, text_content},
+        operation::{json_response, other_backends_header, text_content},
         schema,
     },
+    respond::other_backends,
 };
 
 const PAGE_ITEMS: usize = 1_000;
@@ -47,7 +48,7 @@ const PAGE_ITEMS: usize = 1_000;
 const SILENCE_MAX: Duration = Duration::from_millis(250);
 
 pub(super) fn definitions() -> [Endpoint; 1] {
-    let about = "Streams the items. The export ends with its item count and coverage. If the stream breaks off, that \
+    let about = "Streams the items of one backend. The export ends with its item count and coverage. If the stream breaks off, that \
         ending is missing, and an export in the JSON format is then not valid JSON. Items whose values cannot be \
         read are skipped; the ending then has `omitted`, and `complete` is false.";
     let items = json_response("The exported items.", "ExportResponse", document()).content(
@@ -69,7 +70,7 @@ pub(super) fn definitions() -> [Endpoint; 1] {
     )
     .pattern_param("Include only the keys that match this glob.")
     .backend_param()
-    .responds_with(items, &[422, 500, 503, 504]);
+    .responds_with(items.header("X-Cache-Other-Backends", other_backends_header()), &[422, 500, 503, 504]);
     [endpoint]
 }
 
@@ -138,7 +139,7 @@ async fn export(api: Arc<ApiState>, input: Input<Nothing, ExportParams>) -> Resu
         namespace_name: namespace_name(headers)?.to_owned(),
         namespace: api.namespace(headers, input.deadline, CallKind::Read).await?,
         backend: api.backend_now(backend),
-        pattern,
+        pattern: pattern.clone(),
         started_ms: wall_ms(),
         items: 0,
         omitted: None,
@@ -150,7 +151,10 @@ async fn export(api: Arc<ApiState>, input: Input<Nothing, ExportParams>) -> Resu
         Format::Ndjson => ("application/x-ndjson", "attachment; filename=\"cache-export.ndjson\""),
     };
     // Fetch the first page before sending the headers, so that an unreachable cluster results in an error status.
-    let first = export.next().await.map_err(|failure| api.error(&failure, CallKind::Read))?;
+    let filter =
+        export.namespace.map(|namespace| Filter { namespace, backend: export.backend, pattern: pattern.as_deref() });
+    let first = async { api.to_api_error(export.next().await, CallKind::Read) };
+    let (first, others) = api.with_other_backends(filter.filter(|_| backend.is_none()), first).await?;
     let rest = stream::unfold(export, async |mut export| match export.next().await {
         Ok(chunk) => Some((Ok(chunk?), export)),
         Err(failure) => {
@@ -159,7 +163,10 @@ async fn export(api: Arc<ApiState>, input: Input<Nothing, ExportParams>) -> Resu
         }
     });
     let whole = stream::iter(first.map(Ok::<Bytes, io::Error>)).chain(rest);
-    Ok(([(CONTENT_TYPE, content_type), (CONTENT_DISPOSITION, file)], Body::from_stream(whole)).into_response())
+    let mut response =
+        ([(CONTENT_TYPE, content_type), (CONTENT_DISPOSITION, file)], Body::from_stream(whole)).into_response();
+    other_backends::put_header(response.headers_mut(), &others);
+    Ok(response)
 }
 
 /// Logs the failure, and returns the body error that makes hyper abort the connection.

@@ -31,7 +31,10 @@ use ringhold_model::{
 use ringhold_router_core::cache::{Call, Caller, One, Outcome, Reads, wall_ms};
 
 use self::operation::RawOperation;
-use super::get::{status_of, unmet};
+use super::{
+    delete::Deletion,
+    get::{status_of, unmet},
+};
 use crate::{
     context::{
         body::read_value,
@@ -41,7 +44,7 @@ use crate::{
     },
     error::{ApiError, CallKind, Location, StructureError},
     parse::{self, query::DELETE, raw_path},
-    respond::{self, CACHE_STATUS, CacheStatus, HeaderSink},
+    respond::{self, CACHE_STATUS, CacheStatus, HeaderSink, other_backends},
 };
 
 const CROSS_ORIGIN_RESOURCE_POLICY: HeaderName = HeaderName::from_static("cross-origin-resource-policy");
@@ -177,7 +180,7 @@ async fn store(api: Arc<ApiState>, request: Request<Body>) -> Result<Response, A
     };
     let set = One { key: &target.key, backend: query.backend, action: Action::Set { n: 0, record } };
     let respond = |outcome: Outcome<'_>| {
-        let Outcome::Stored { version, .. } = outcome else { return Err(refusal(&api, outcome, when)) };
+        let Outcome::Stored { version, .. } = outcome else { return Err(api.unapplied(outcome, when)) };
         let mut response = StatusCode::NO_CONTENT.into_response();
         respond::put_etag(version.into(), response.headers_mut());
         Ok(response)
@@ -191,19 +194,8 @@ async fn delete(api: Arc<ApiState>, request: Request<Body>) -> Result<Response, 
     let target = Target::of(&api, &head)?;
     DELETE.check_no_body(api.unwanted_body(&mut body).await?.as_deref())?;
     let (backend, when) = (parse::query::backend_of(head.uri.query(), &DELETE)?.backend, target.parsed.conditions()?);
-    let action = Action::Delete { n: 0, when: when.to_vec() };
-    let operation = RawOperation::new(One { key: &target.key, backend, action });
-    let respond = |outcome: Outcome<'_>| match outcome {
-        Outcome::Deleted { .. } => Ok(StatusCode::NO_CONTENT.into_response()),
-        outcome => Err(refusal(&api, outcome, when)),
-    };
-    operation.run(&api, target.call(&api)?, CallKind::Write, respond).await
-}
-
-/// Returns the error for a write that has not succeeded. All its conditions come from headers.
-fn refusal(api: &ApiState, outcome: Outcome<'_>, when: &[Condition]) -> ApiError {
-    match outcome {
-        Outcome::Conflict(conflict) => ApiError::from_conflict(conflict, when.len()),
-        outcome => api.unexpected(Some(outcome), CallKind::Write),
-    }
+    let (_, others) = Deletion::new(&target.key, backend, when).run(&api, target.call(&api)?).await?;
+    let mut response = StatusCode::NO_CONTENT.into_response();
+    other_backends::put_header(response.headers_mut(), &others);
+    Ok(response)
 }

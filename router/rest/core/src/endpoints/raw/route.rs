@@ -16,7 +16,7 @@ use crate::{
     definition::{Endpoint, EndpointBuilder, Raw},
     endpoints::items::{GUARDED, STORED},
     openapi::{
-        operation::{age, cache_status, etag, plain},
+        operation::{age, cache_status, etag, other_backends_header, plain},
         schema,
     },
     parse::{Limits, raw_path::ROUTE},
@@ -49,7 +49,7 @@ pub(in crate::endpoints) fn definitions(limits: &Limits) -> [Endpoint; 4] {
         reading(addressed(head, limits), plain("The item exists.")),
         addressed(delete, limits).responds_with_status(
             "204",
-            plain("The item was deleted, or did not exist."),
+            plain("The item was deleted, or did not exist.").header("X-Cache-Other-Backends", other_backends_header()),
             GUARDED,
         ),
     ]
