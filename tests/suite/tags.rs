@@ -80,7 +80,6 @@ async fn an_item_has_at_most_128_tags_of_at_most_128_bytes() {
         (json!(["x".repeat(129)]), "string_too_long"),
         (json!(["é".repeat(65)]), "string_too_long"),
         (json!([""]), "string_too_short"),
-        (json!(["a", "a"]), "value_error"),
         (json!([1]), "string_type"),
         (json!([null]), "string_type"),
         (json!("a"), "list_type"),
@@ -91,6 +90,15 @@ async fn an_item_has_at_most_128_tags_of_at_most_128_bytes() {
         let faults = api.post("/api/cache/invalidate", &json!({"tags": tags})).await.validation_errors();
         assert!(faults[0].starts_with(&format!("{kind} body.tags")), "{tags}: {faults:?}");
     }
+}
+
+#[tokio::test]
+async fn a_repeated_tag_counts_once() {
+    let (api, tags) = (shared::api(), json!(["user:1", "user:2", "user:1"]));
+    api.post("/api/cache/set", &json!({"key": "transfer", "value": 1, "metadata": {"tags": tags}})).await.ok();
+    assert_eq!(api.post("/api/cache/invalidate/preview", &json!({"tags": tags})).await.ok()["count"], 1);
+    assert_eq!(invalidate(&api, json!({"tags": tags})).await["deleted_count"], 1);
+    assert_eq!(api.value("transfer").await, None);
 }
 
 #[tokio::test]

@@ -69,7 +69,7 @@ fn metadata() -> AnySchema {
 }
 
 fn tags(description: &str) -> ArrayBuilder {
-    list(description, named("Tag")).max_items(Some(TAGS_MAX)).unique_items(true)
+    list(description, named("Tag")).max_items(Some(TAGS_MAX))
 }
 
 fn cache_item() -> ObjectBuilder {

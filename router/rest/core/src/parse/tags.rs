@@ -68,7 +68,7 @@ fn tags_in<'a>(raw: &'a str, location: &Location<'_>, faults: &mut Vec<FieldFaul
     tag_list(tags.raw, location, &["metadata", "tags"], faults)
 }
 
-/// Parses a list of distinct tags, and appends any validation errors to `faults`.
+/// Parses a list of tags without its duplicates, and appends any validation errors to `faults`.
 pub(super) fn tag_list<'a>(
     raw: &'a str,
     location: &Location<'_>,
@@ -85,14 +85,9 @@ pub(super) fn tag_list<'a>(
     }
     let mut tags: Vec<Cow<'a, str>> = Vec::with_capacity(items.len());
     for (index, item) in items.iter().enumerate() {
-        let tag = scalar::string(item.raw, location, path).and_then(|tag| {
-            key::tag(&tag, location, path)?;
-            if tags.contains(&tag) {
-                return Err(location.fault("value_error", path, "The tag is given more than once").with_text(&tag));
-            }
-            Ok(tag)
-        });
+        let tag = scalar::string(item.raw, location, path).and_then(|tag| key::tag(&tag, location, path).map(|()| tag));
         match tag {
+            Ok(tag) if tags.contains(&tag) => {}
             Ok(tag) => tags.push(tag),
             Err(mut fault) => {
                 fault.loc.push(Step::Index(index));

@@ -3,12 +3,12 @@
 
 pub(super) mod preview;
 
-use std::sync::Arc;
+use std::{collections::HashSet, sync::Arc};
 
 use http::Method;
 use ringhold_model::{config::Backend, key::TAGS_MAX};
 use ringhold_router_core::cache::{Afterwards, Filter, Permission, Reach, Removal, Removed, Scope};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::json;
 use utoipa::{
     ToSchema,
@@ -77,6 +77,7 @@ pub(super) struct ClearParams {
 #[derive(Deserialize, ToSchema)]
 #[schema(as = InvalidateRequest)]
 pub(super) struct Invalidation {
+    #[serde(default, deserialize_with = "distinct")]
     #[schema(schema_with = tags)]
     pub(super) tags: Option<Vec<String>>,
     #[schema(schema_with = pattern)]
@@ -86,10 +87,16 @@ pub(super) struct Invalidation {
     pub(super) backend: Option<Backend>,
 }
 
+/// Deserialises a list of tags without its duplicates.
+fn distinct<'d, D: Deserializer<'d>>(deserializer: D) -> Result<Option<Vec<String>>, D::Error> {
+    let (tags, mut seen) = (Option::<Vec<String>>::deserialize(deserializer)?, HashSet::new());
+    Ok(tags.map(|tags| tags.into_iter().filter(|tag| seen.insert(tag.clone())).collect()))
+}
+
 fn tags() -> ArrayBuilder {
     let tags = schema::list("Items that have any of these tags are deleted.", schema::tag())
         .schema_type(schema::or_null(Type::Array));
-    tags.max_items(Some(TAGS_MAX)).unique_items(true)
+    tags.max_items(Some(TAGS_MAX))
 }
 
 fn pattern() -> ObjectBuilder {
@@ -124,7 +131,7 @@ struct Invalidated {
     message: String,
     /// The number of items that were deleted.
     deleted_count: u64,
-    /// The `tags` of the request.
+    /// The `tags` of the request, each once.
     tags: Vec<String>,
     /// The `pattern` of the request. Null if it had none.
     #[schema(required)]
@@ -215,7 +222,6 @@ mod tests {
         for bad in [
             r#"{"tags": "a"}"#,
             r#"{"tags": [1]}"#,
-            r#"{"tags": ["a", "a"]}"#,
             r#"{"tags": [""]}"#,
             r#"{"pattern": ""}"#,
             r#"{"pattern": 1}"#,

@@ -161,14 +161,7 @@ fn metadata_and_tags_are_bounded() {
         faults(&tags(&["x".repeat(129), String::new()])),
         ["string_too_long body.metadata.tags.0", "string_too_short body.metadata.tags.1"]
     );
-    for bad in [
-        r#"{"tags":"a"}"#,
-        r#"{"tags":null}"#,
-        r#"{"tags":[1]}"#,
-        r#"{"tags":["a","a"]}"#,
-        r#"{"tags":[],"tags":[]}"#,
-        "1",
-    ] {
+    for bad in [r#"{"tags":"a"}"#, r#"{"tags":null}"#, r#"{"tags":[1]}"#, r#"{"tags":[],"tags":[]}"#, "1"] {
         assert_eq!(faults(&with(&format!("\"metadata\":{bad}"))).len(), 1, "{bad}");
     }
     let sized = |bytes: usize| with(&format!(r#""metadata": {{ "x" : "{}" }}"#, "y".repeat(bytes - 8)));
