@@ -142,3 +142,27 @@ async fn who_stores_is_told_of_another_word_for_an_option_and_may_send_fields_of
     let item = api.get("/api/cache/get/k?_=1767323045").await.ok()["cache_item"].clone();
     api.post("/api/cache/set", &item).await.ok();
 }
+
+#[tokio::test]
+async fn a_lifetime_under_another_name_never_becomes_the_default_ttl() {
+    let api = shared::api();
+    for name in ["expiration_ttl", "expirationTtl", "expiration", "expireAfterSeconds", "ttl_millis", "lifespan"] {
+        let item = json!({"key": "k", "value": 1, name: 60});
+        for (path, body) in [
+            ("set".to_owned(), item.clone()),
+            (format!("set?{name}=60"), json!({"key": "k", "value": 1})),
+            ("set-batch".to_owned(), json!([item])),
+            ("import".to_owned(), json!({"data": {"k": item}})),
+            ("incr/k".to_owned(), json!({name: 60})),
+            (format!("warm?{name}=60"), json!({"k": 1})),
+        ] {
+            let response = api.post(&format!("/api/cache/{path}"), &body).await;
+            assert!(response.text.contains(&format!("`{name}` is not known")), "{path}: {}", response.text);
+        }
+    }
+    assert_eq!(api.value("k").await, None);
+    api.post("/api/cache/set", &json!({"key": "k", "value": 1, "ttl": 60, "expiry_date": "of the offer"})).await.ok();
+    let own_fields =
+        json!({"a": {"value": 1, "ttl": 60, "expiration": 1}, "b": {"value": 1, "expiration": null, "expired": false}});
+    assert_eq!(api.post("/api/cache/import", &json!({"data": own_fields})).await.ok()["successful_count"], 2);
+}

@@ -48,6 +48,29 @@ const SYNONYMS: &[&[&str]] = &[
     &["cursor", "nextcursor", "after"],
 ];
 
+/// The words for a lifetime, and the endings with which other APIs combine them, as in `expiration_ttl`.
+const LIFETIMES: [&str; 9] =
+    ["ttl", "expire", "expires", "expiry", "expiration", "lifetime", "lifespan", "timetolive", "maxage"];
+const LIFETIME_ENDINGS: [&str; 17] = [
+    "",
+    "ttl",
+    "time",
+    "date",
+    "at",
+    "in",
+    "after",
+    "inseconds",
+    "afterseconds",
+    "seconds",
+    "secs",
+    "sec",
+    "s",
+    "milliseconds",
+    "millis",
+    "ms",
+    "minutes",
+];
+
 impl<'n> Names<'n> {
     /// Creates the names of an endpoint that rejects all unknown names.
     pub const fn strict(query: &'n [&'n str], body: &'n [&'n str]) -> Self {
@@ -116,7 +139,20 @@ fn suggestion<'n>(given: &str, names: &[&'n str]) -> Option<&'n str> {
     let is_called = |name: &str| SYNONYMS.iter().any(|words| words.contains(&name) && words.contains(&&*given));
     let find = |is_meant: &dyn Fn(&str) -> bool| names.iter().copied().find(|name| is_meant(&plain(name)));
     let tags = || (names.contains(&"metadata") && matches!(&*given, "tags" | "tag")).then_some("metadata.tags");
-    find(&is_spelled).or_else(|| find(&is_called)).or_else(tags)
+    let ttl = || (names.contains(&"ttl") && is_compound_lifetime(&given)).then_some("ttl");
+    find(&is_spelled).or_else(|| find(&is_called)).or_else(tags).or_else(ttl)
+}
+
+/// Returns whether an unknown name probably means `ttl`.
+pub(crate) fn means_ttl(given: &str) -> bool {
+    suggestion(given, &["ttl"]).is_some()
+}
+
+/// Returns whether a name resembles a lifetime without being a synonym of `ttl`. Beside `ttl`, it may be the client's own.
+pub(crate) fn is_compound_lifetime(given: &str) -> bool {
+    let given = plain(given);
+    let mut endings = LIFETIMES.iter().filter_map(|word| given.strip_prefix(word));
+    endings.any(|ending| LIFETIME_ENDINGS.contains(&ending)) && !SYNONYMS.iter().any(|words| words.contains(&&*given))
 }
 
 fn plain(name: &str) -> String {

@@ -25,7 +25,12 @@ use crate::{
     },
     error::{ApiError, FieldFault, Location},
     json::{self, Fields, Piece, SplitFault, parse_timestamp},
-    parse::{body, limits::Limits, scalar},
+    parse::{
+        body,
+        limits::Limits,
+        names::{UNKNOWN_NAMES_MAX, means_ttl},
+        scalar,
+    },
 };
 
 const NAMES: [&str; NAMES_LENGTH] = [
@@ -110,7 +115,7 @@ pub fn parse<'a>(piece: &Piece<'a>, limits: &Limits, terms: Terms) -> Result<Imp
     let text = std::str::from_utf8(text).map_err(|_| malformed("not UTF-8".into()))?;
     let name = name.map(serde_json::from_slice::<&RawValue>).transpose();
     let name = name.map_err(|fault| malformed(fault.to_string()))?.map(RawValue::get);
-    let fields = json::object(text, &NAMES, 0).map_err(|error| match error {
+    let fields = json::object(text, &NAMES, UNKNOWN_NAMES_MAX).map_err(|error| match error {
         json::Error::Malformed(what) => malformed(what),
         json::Error::Kind(_) => {
             let fault = location.fault("model_attributes_type", &[], "Input should be a valid object").with_raw(text);
@@ -212,7 +217,9 @@ fn build<'a>(
         )
     });
 
-    let Fields { whole, values, repeated: all_repeated, others } = fields;
+    let Fields { whole, values, repeated: all_repeated, mut others } = fields;
+    // Unknown fields are ignored, except for a lifetime that the default TTL would silently replace.
+    others.retain(|(name, value)| ttl_s.is_none() && ttl_ms.is_none() && body::is_given(value.raw) && means_ttl(name));
     let [key_value, value, data_type, ttl, backend, strategy, metadata, .., stale_ttl, jitter] = values;
     let key_value = key_value.or_else(|| name.map(json::Value::of));
     let values = [key_value, value, data_type, ttl, backend, strategy, metadata, None, None, stale_ttl, jitter];

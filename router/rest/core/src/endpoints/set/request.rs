@@ -14,7 +14,7 @@ use crate::{
     parse::{
         body, condition, key,
         limits::Limits,
-        names::{Names, UNKNOWN_NAMES_MAX},
+        names::{self, Names, UNKNOWN_NAMES_MAX},
         scalar,
         tags::{self, Metadata},
         value,
@@ -147,6 +147,7 @@ pub(crate) fn build<'a>(
     let raw = |value: &Option<Value<'a>>| value.as_ref().map(|value| value.raw);
     let (has_ttl, missing) =
         (ttl.is_some(), |name| location.fault("missing", &[name], "Field required").with_raw(whole));
+    let is_ttl_given = raw(ttl).is_some_and(body::is_given);
     let key = match path_key {
         Some(key) => Ok(key),
         None => raw(key).ok_or_else(|| missing("key")).and_then(|raw| key::body_key(raw, location, &["key"], limits)),
@@ -171,7 +172,9 @@ pub(crate) fn build<'a>(
     let strategy = collect_error(strategy, &mut faults);
     let value = collect_error(value, &mut faults);
     // Clients may send back an item that `get` returned, so `expires_at` is tolerated beside the equivalent `ttl`.
-    let is_redundant = |(name, _): &Member<'_>| has_ttl && *name == "\"expires_at\"";
+    let is_redundant = |(name, _): &Member<'_>| {
+        (has_ttl && *name == "\"expires_at\"") || (is_ttl_given && names::is_compound_lifetime(name))
+    };
     if !others.is_empty() {
         faults.append(&mut ONE.faults(others.drain(..).filter(|other| !is_redundant(other)), location));
     }
