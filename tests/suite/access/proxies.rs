@@ -108,3 +108,16 @@ async fn the_logs_and_the_list_of_clients_name_the_client() {
     let clients = api.get("/api/clients").await.ok();
     assert!(!clients.to_string().contains("192.0.2."), "the proxy's own request is not the last client's: {clients}");
 }
+
+#[tokio::test]
+async fn an_api_key_works_beside_a_proxys_password_but_not_beside_another_token() {
+    let cluster = super::guarded().await;
+    let api = super::admin(&cluster);
+    for path in ["/api/cache/get/k", "/api/whoami"] {
+        let beside =
+            async |other| api.send(api.request(reqwest::Method::GET, path).header("Authorization", other)).await;
+        beside("Basic YW5uOmRvb3I=").await.ok();
+        let refused = beside("Bearer of-the-gateway").await.refused(401, "unauthorized");
+        assert!(refused["detail"].to_string().contains("two different credentials"), "{refused}");
+    }
+}
