@@ -214,3 +214,24 @@ async fn who_calls_may_ask_what_is_open_and_until_when() {
     let open = crate::shared::api().get("/api/whoami").await.ok();
     assert_eq!((&open["is_authentication_on"], &open["namespaces"]), (&json!(false), &Value::Null));
 }
+
+#[tokio::test]
+async fn only_expired_keys_make_room_for_new_ones() {
+    use futures_util::{StreamExt as _, stream};
+    let cluster = guarded().await;
+    let api = &admin(&cluster);
+    let restore = async |number: usize| {
+        // The first two keys have long expired, and the others expire in the year 2100.
+        let expires_at_ms = if number < 2 { 2 - number as u64 } else { 4_102_444_800_000 };
+        let hash = "ungWv48Bz+pBQUDeXa4iI7ADYaOWF3qctBD/YfIAFa0=";
+        let key = json!({"name": "job", "scopes": ["read"], "created_at_ms": 0, "expires_at_ms": expires_at_ms, "secret_sha256": hash});
+        api.send(api.request(reqwest::Method::PUT, &format!("/api/keys/{:016x}", number + 1)).json(&key)).await.ok();
+    };
+    stream::iter(0..ringhold_model::cluster::ACCESS_KEYS_MAX).for_each_concurrent(16, restore).await;
+    let create = async || api.post("/api/keys", &json!({"name": "new", "scopes": ["read"]})).await;
+    create().await.ok();
+    let listed = api.get("/api/keys").await.ok();
+    assert_eq!([&listed["keys"][0]["id"], &listed["keys"][1]["id"]], ["0000000000000001", "0000000000000003"]);
+    create().await.ok();
+    create().await.refused(409, "conflict");
+}

@@ -3,6 +3,7 @@
 //! Keys can be changed only while authentication is on. Otherwise any client could create a key that stays valid after
 //! authentication is turned on.
 
+mod proposal;
 mod restore;
 
 use std::sync::Arc;
@@ -10,8 +11,7 @@ use std::sync::Arc;
 use http::Method;
 use ringhold_model::{
     KeyId,
-    cluster::{AccessCommand, AccessKey, AccessRejection, Command, KeySecret, Rejection, Scopes},
-    wire::Fault,
+    cluster::{AccessCommand, AccessKey, KeySecret, Scopes},
 };
 use ringhold_rest_core::{
     context::{failure::AUTHENTICATION_OFF, state::ApiState},
@@ -21,7 +21,7 @@ use ringhold_rest_core::{
     parse::{self, shape::PLAIN},
     respond::splice::time,
 };
-use ringhold_router_core::cache::{self, ADMIN, Failure, Reason, wall_ms};
+use ringhold_router_core::cache::{self, ADMIN, wall_ms};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use utoipa::{
@@ -29,9 +29,11 @@ use utoipa::{
     openapi::schema::{ArrayBuilder, ObjectBuilder, Type},
 };
 
+use self::proposal::propose;
+
 pub(super) fn definitions() -> [Endpoint; 5] {
     let making = "The API key is valid on every router once this call returns. The response is 409 if authentication is off, or if the \
-        cluster has 1,000 API keys.";
+        cluster has 1,000 API keys and none of them has expired.";
     let rotating = "The current secret stays valid during the overlap; a secret left from an earlier rotation expires at once. The \
         response is 409 if authentication is off.";
     let key = json!({
@@ -323,19 +325,6 @@ fn id_in(segment: &str) -> Result<KeyId, ApiError> {
         let rule = "The id of an API key is 16 hexadecimal digits";
         ApiError::invalid(FieldFault::new("string_pattern_mismatch", &["path", "id"], rule).with_text(&text))
     })
-}
-
-async fn propose<B>(api: &ApiState, id: KeyId, command: AccessCommand, input: &Input<B>) -> Result<(), ApiError> {
-    api.await_view(input.deadline, CallKind::Write).await?;
-    match api.cache.propose(input.audited(Command::Access(command)), input.deadline).await {
-        Ok(_) => Ok(()),
-        Err(failure) if is_unknown(&failure) => Err(ApiError::UnknownKey(cache::id_text(id))),
-        Err(failure) => Err(api.error(&failure, CallKind::Write)),
-    }
-}
-
-fn is_unknown(failure: &Failure) -> bool {
-    matches!(&failure.reason, Reason::Refused(Fault::Rejected(Rejection::Access(AccessRejection::Unknown))))
 }
 
 /// Builds the response that reveals a new secret. The router's view already includes the change.

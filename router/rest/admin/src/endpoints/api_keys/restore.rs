@@ -22,8 +22,8 @@ use crate::endpoints::backup::{bytes_32, decode_32};
 
 pub(super) fn definition() -> Endpoint {
     let about = "`ringhold restore` uses this endpoint. If an API key with this id exists, it stays unchanged. The \
-        response is 409 if authentication is off, if the cluster has 1,000 API keys, or if the fields contradict each \
-        other.";
+        response is 409 if authentication is off, if the cluster has 1,000 API keys and none of them has expired, or if \
+        the fields contradict each other.";
     let example = json!({
         "name": "shop backend",
         "scopes": ["read", "write"],
