@@ -27,6 +27,8 @@ use ringhold_rpc::{
 
 /// The timeout of a whole fetch, including its redirects.
 const TIMEOUT: Duration = Duration::from_secs(10);
+/// Kubernetes offers only the registered type of a key set, and other providers only plain JSON.
+const MEDIA_TYPES: &str = "application/jwk-set+json, application/json, */*;q=0.1";
 const REDIRECTS_MAX: usize = 5;
 /// The maximum size of a key set, in bytes. Those of the large providers have a few tens of kilobytes.
 const DOCUMENT_BYTES_MAX: usize = 1 << 20;
@@ -140,7 +142,7 @@ fn read(path: &Path) -> Result<Vec<u8>, String> {
 }
 
 async fn download(client: &Client, url: Url) -> Result<Vec<u8>, String> {
-    let mut response = client.get(url).header(ACCEPT, "application/json").send().await.map_err(explain)?;
+    let mut response = client.get(url).header(ACCEPT, MEDIA_TYPES).send().await.map_err(explain)?;
     if !response.status().is_success() {
         return Err(format!("the server responds with {}", response.status()));
     }

@@ -87,6 +87,7 @@ const EFFECTS: &[(&str, &str, Effect)] = &[
     ("CACHE_JWT_JWKS", "keys.json", Asks("CACHE_JWT_ISSUER and CACHE_JWT_AUDIENCE as well")),
     ("CACHE_JWT_JWKS_CA_FILE", "ca.pem", Asks("CACHE_JWT_JWKS as well")),
     ("CACHE_JWT_ISSUER", "idp", Asks("CACHE_JWT_JWKS as well")),
+    ("CACHE_JWT_AUDIENCE_CLAIM", "client_id", Asks("CACHE_JWT_JWKS as well")),
     ("CACHE_JWT_SCOPES_CLAIM", "scp", Asks("CACHE_JWT_JWKS as well")),
     ("CACHE_JWT_NAMESPACES_CLAIM", "teams", Asks("CACHE_JWT_JWKS as well")),
     ("CACHE_JWT_ROLES_CLAIM", "roles", Asks("CACHE_JWT_JWKS as well")),

@@ -9,9 +9,10 @@ use super::{parse, read::Reader};
 
 /// The settings that have no effect without `CACHE_JWT_JWKS`. An operator who sets one may believe that it restricts HS256
 /// tokens, so that is an error.
-const DEPENDENT: [&str; 6] = [
+const DEPENDENT: [&str; 7] = [
     "CACHE_JWT_JWKS_CA_FILE",
     "CACHE_JWT_ISSUER",
+    "CACHE_JWT_AUDIENCE_CLAIM",
     "CACHE_JWT_SCOPES_CLAIM",
     "CACHE_JWT_NAMESPACES_CLAIM",
     "CACHE_JWT_ROLES_CLAIM",
@@ -48,6 +49,7 @@ pub(super) fn provider(reader: &mut Reader<'_>) -> Option<IdentityProvider> {
 
 fn claim_rules(reader: &mut Reader<'_>) -> ClaimRules {
     let mut rules = ClaimRules::new(reader.optional("CACHE_JWT_ISSUER", parse::plain).unwrap_or_default());
+    rules.audience_claim = reader.optional("CACHE_JWT_AUDIENCE_CLAIM", parse::plain);
     rules.scopes_claim = reader.optional("CACHE_JWT_SCOPES_CLAIM", parse::plain);
     rules.namespaces_claim = reader.optional("CACHE_JWT_NAMESPACES_CLAIM", parse::plain);
     rules.roles_claim = reader.optional("CACHE_JWT_ROLES_CLAIM", parse::plain);
@@ -92,6 +94,7 @@ mod tests {
     fn every_setting_reaches_the_provider() {
         let (provider, errors) = read(&[
             ("CACHE_JWT_JWKS_CA_FILE", "ca.pem"),
+            ("CACHE_JWT_AUDIENCE_CLAIM", "client_id"),
             ("CACHE_JWT_SCOPES_CLAIM", "scp"),
             ("CACHE_JWT_NAMESPACES_CLAIM", "teams"),
             ("CACHE_JWT_ROLES_CLAIM", "roles"),
@@ -100,8 +103,9 @@ mod tests {
         assert!(errors.is_empty(), "{errors:?}");
         let IdentityProvider { ca_file, claims, .. } = provider.unwrap();
         assert_eq!((ca_file, claims.issuer.as_str()), (Some("ca.pem".into()), "idp"));
-        let names = [claims.scopes_claim, claims.namespaces_claim, claims.roles_claim].map(Option::unwrap);
-        assert_eq!(names, ["scp", "teams", "roles"]);
+        let names = [claims.audience_claim, claims.scopes_claim, claims.namespaces_claim, claims.roles_claim]
+            .map(Option::unwrap);
+        assert_eq!(names, ["client_id", "scp", "teams", "roles"]);
         let (write, admin) = (Scopes { write: true, ..Scopes::default() }, Scopes { admin: true, ..Scopes::default() });
         assert_eq!(claims.role_scopes, [("Cache Editor".to_owned(), write), ("a=b".to_owned(), admin)]);
     }

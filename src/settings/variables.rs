@@ -182,6 +182,7 @@ pub(crate) const VARIABLES: &[Variable] = &[
     hidden(open(["CACHE_JWT_JWKS", "cache-jwt-jwks", ""], ROUTER_ROLES, "URL or file of an identity provider's public keys (JWKS), whose RS256 and ES256 tokens are then accepted", "an https URL, an http URL on loopback, or a path"), Secrecy::Url),
     open(["CACHE_JWT_JWKS_CA_FILE", "cache-jwt-jwks-ca-file", ""], ROUTER_ROLES, "CA certificates for the JWKS URL, as PEM; if unset, the system's", PATH),
     open(["CACHE_JWT_ISSUER", "cache-jwt-issuer", ""], ROUTER_ROLES, "Issuer (claim iss) that the provider's tokens must name", SECRET),
+    open(["CACHE_JWT_AUDIENCE_CLAIM", "cache-jwt-audience-claim", ""], ROUTER_ROLES, "Claim that must name an accepted audience if a provider's token has no aud; unset: such tokens are refused", CLAIM),
     open(["CACHE_JWT_SCOPES_CLAIM", "cache-jwt-scopes-claim", ""], ROUTER_ROLES, "Claim of the provider's tokens that holds their scopes", CLAIM),
     open(["CACHE_JWT_NAMESPACES_CLAIM", "cache-jwt-namespaces-claim", ""], ROUTER_ROLES, "Claim of the provider's tokens that holds their namespaces", CLAIM),
     open(["CACHE_JWT_ROLES_CLAIM", "cache-jwt-roles-claim", ""], ROUTER_ROLES, "Claim of the provider's tokens that holds their roles", CLAIM),

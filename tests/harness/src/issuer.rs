@@ -115,6 +115,8 @@ pub struct Issuer {
 #[derive(Debug, Default)]
 struct State {
     response: String,
+    /// The media type that a request must accept.
+    media_type: &'static str,
     requests: usize,
 }
 
@@ -162,6 +164,11 @@ impl Issuer {
         self.respond_with("200 OK", &json!({"keys": keys}).to_string());
     }
 
+    /// Responds with 406 from now on, unless a request names this media type.
+    pub fn offer_only(&self, media_type: &'static str) {
+        self.state.lock().expect("nobody has panicked").media_type = media_type;
+    }
+
     /// Redirects to `url` from now on.
     pub fn redirect_to(&self, url: &str) {
         self.respond_with(&format!("302 Found\r\nLocation: {url}"), "");
@@ -189,7 +196,8 @@ async fn respond(stream: impl AsyncRead + AsyncWrite + Unpin, state: &Mutex<Stat
     let response = {
         let mut state = state.lock().expect("nobody has panicked");
         state.requests += 1;
-        state.response.clone()
+        let refusal = "HTTP/1.1 406 Not Acceptable\r\nConnection: close\r\nContent-Length: 0\r\n\r\n";
+        if head.contains(state.media_type) { state.response.clone() } else { refusal.to_owned() }
     };
     stream.write_all(response.as_bytes()).await?;
     stream.shutdown().await

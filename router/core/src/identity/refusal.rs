@@ -87,7 +87,8 @@ impl TokenRefusal {
                 "The token is for another audience: its claim `aud` must name one of CACHE_JWT_AUDIENCE, or be left out"
             }
             Self::ProviderAudience => {
-                "The token is for another audience: its claim `aud` must name one of CACHE_JWT_AUDIENCE"
+                "The token is for another audience: its claim `aud` must name one of CACHE_JWT_AUDIENCE. If it has no \
+                 `aud`, the claim of CACHE_JWT_AUDIENCE_CLAIM must do so"
             }
             Self::Subject => "The token's claim `sub` must be a string",
             Self::Scope => "The token's claim `scope` must be a space-separated string; a list belongs in `scopes`",

@@ -1,5 +1,5 @@
-//! Tests tokens and key sets in the shapes that Keycloak, Auth0 and Entra document, with the settings of
-//! docs/reference/tokens.md.
+//! Tests tokens and key sets in the shapes that Keycloak, Auth0, Entra, Cognito and Kubernetes document, with the
+//! settings of docs/reference/tokens.md.
 
 use ringhold_harness::{
     cluster::{Cluster, Options},
@@ -115,6 +115,47 @@ async fn entra_grants_delegated_scopes_and_application_roles_of_one_tenant() {
     assert_eq!(redis(&cluster).await.pipeline(&format!("AUTH {long}\nEXISTS k")).await, ["OK", "1"]);
     let replies = redis(&cluster).await.pipeline(&format!("HELLO 3 AUTH default {long}\nACL WHOAMI")).await;
     assert!(replies[0].contains("standalone") && replies[1].contains("HKZpfaHyWadeOouY"), "{replies:?}");
+}
+
+#[tokio::test]
+async fn cognito_names_its_client_instead_of_an_audience() {
+    let rsa = Signer::rsa("fgjhlkhjlkhexample=");
+    let issuer = Issuer::start(&[merged(rsa.jwk(), json!({"alg": "RS256"}))]).await;
+    let mut rules = ClaimRules::new("https://cognito-idp.eu-west-1.amazonaws.com/eu-west-1_example");
+    (rules.audience_claim, rules.roles_claim) = (Some("client_id".into()), Some("scope".into()));
+    rules.role_scopes = roles(&[("cache/read", "read"), ("cache/write", "write")]);
+    let claims = json!({
+        "sub": AUDIENCES[0], "token_use": "access", "scope": "cache/read orders/write", "iss": rules.issuer,
+        "exp": in_seconds(3_600), "iat": in_seconds(0), "version": 2, "client_id": AUDIENCES[0],
+    });
+    let cluster = trusting(provider(&issuer.url, rules)).await;
+    assert_eq!(rights(&cluster, &rsa.token(&claims)).await[1], json!(["read"]));
+    for changes in [json!({"client_id": "other"}), json!({"client_id": null}), json!({"aud": "billing"})] {
+        assert_eq!(status(&cluster, &rsa.token(&merged(claims.clone(), changes.clone()))).await, 401, "{changes}");
+    }
+    let own = json!({"exp": in_seconds(60), "scope": "read", "client_id": "other"});
+    assert_eq!(status(&cluster, &token(JWT_SECRET, &own)).await, 200, "the setting does not apply to HS256");
+}
+
+#[tokio::test]
+async fn kubernetes_grants_a_service_account_its_own_namespace() {
+    let rsa = Signer::rsa("yUm3kQ0mXn1cS8vJ");
+    let issuer = Issuer::start(&[merged(rsa.jwk(), json!({"alg": "RS256"}))]).await;
+    issuer.offer_only("application/jwk-set+json");
+    let mut rules = ClaimRules::new("https://kubernetes.default.svc.cluster.local");
+    (rules.roles_claim, rules.namespaces_claim) = (Some("sub".into()), Some("kubernetes.io.namespace".into()));
+    let account = "system:serviceaccount:shop:web";
+    rules.role_scopes = roles(&[(account, "read"), (account, "write")]);
+    let claims = json!({
+        "aud": ["ringhold"], "exp": in_seconds(3_600), "iat": in_seconds(0), "nbf": in_seconds(0), "iss": rules.issuer, "sub": account,
+        "kubernetes.io": {"namespace": "shop", "pod": {"name": "web-0"}, "serviceaccount": {"name": "web"}},
+    });
+    let cluster = trusting(provider(&issuer.url, rules)).await;
+    let expected = json!([format!("provider token of {account}"), ["read", "write"], ["shop"]]);
+    assert_eq!(rights(&cluster, &rsa.token(&claims)).await, expected);
+    for changes in [json!({"sub": "system:serviceaccount:shop:default"}), json!({"aud": [claims["iss"]]})] {
+        assert_eq!(status(&cluster, &rsa.token(&merged(claims.clone(), changes.clone()))).await, 401, "{changes}");
+    }
 }
 
 #[tokio::test]

@@ -24,6 +24,8 @@ const SCOPE_CLAIMS: [&str; 3] = ["scope", "scopes", "scp"];
 pub struct ClaimRules {
     /// The value that the claim `iss` must have.
     pub issuer: String,
+    /// The claim that must name one of the audiences if a token has no `aud`. If it is not set, such a token is refused.
+    pub audience_claim: Option<String>,
     /// The claim that holds `read`, `write` or `admin`. If neither it nor `roles_claim` is set, `scope`, `scopes` and `scp`
     /// are read.
     pub scopes_claim: Option<String>,
@@ -39,8 +41,8 @@ pub struct ClaimRules {
 impl ClaimRules {
     /// Returns the default rules for the tokens of `issuer`.
     pub fn new(issuer: impl Into<String>) -> Self {
-        let (scopes_claim, namespaces_claim, roles_claim, role_scopes) = Default::default();
-        Self { issuer: issuer.into(), scopes_claim, namespaces_claim, roles_claim, role_scopes }
+        let (audience_claim, scopes_claim, namespaces_claim, roles_claim, role_scopes) = Default::default();
+        Self { issuer: issuer.into(), audience_claim, scopes_claim, namespaces_claim, roles_claim, role_scopes }
     }
 
     /// Returns what the claims grant until `withdrawn` is set. `signed` is the token without its signature.
@@ -58,7 +60,9 @@ impl ClaimRules {
         if find(claims, "iss").and_then(Value::as_str) != Some(self.issuer.as_str()) {
             return Err(TokenRefusal::Issuer);
         }
-        if !find(claims, "aud").is_some_and(|claim| is_for(claim, audiences)) {
+        // A token that names another service in `aud` stays refused, whatever its other claims say.
+        let audience = find(claims, "aud").or_else(|| find(claims, self.audience_claim.as_deref()?));
+        if !audience.is_some_and(|claim| is_for(claim, audiences)) {
             return Err(TokenRefusal::ProviderAudience);
         }
         let subject = find(claims, "sub").map(|claim| claim.as_str().map_or_else(|| claim.to_string(), str::to_owned));
