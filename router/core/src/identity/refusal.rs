@@ -49,12 +49,14 @@ pub enum TokenRefusal {
     NoScope,
     /// The configured claim of a provider's token grants no namespace.
     NoNamespace,
+    /// The token's key is not known, and the next fetch of the provider's keys comes too late for this request.
+    KeysPending,
 }
 
 impl TokenRefusal {
     /// Returns whether the same token may be accepted shortly, so that the client should retry.
     pub const fn is_retryable(self) -> bool {
-        matches!(self, Self::KeysUnavailable | Self::Busy)
+        matches!(self, Self::KeysUnavailable | Self::KeysPending | Self::Busy)
     }
 
     /// Returns the message for the client. Each starts with "The token", by which the console recognises it.
@@ -72,6 +74,10 @@ impl TokenRefusal {
             }
             Self::KeysUnavailable => {
                 "The token cannot be verified, because the router cannot fetch the keys of CACHE_JWT_JWKS; /health says why"
+            }
+            Self::KeysPending => {
+                "The token's key (header `kid`) is not known yet; the router fetches the keys of CACHE_JWT_JWKS again within \
+                 seconds, so try again"
             }
             Self::Busy => {
                 "The token was not verified in time, because its address sends many tokens with bad signatures"

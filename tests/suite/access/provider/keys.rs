@@ -25,7 +25,7 @@ async fn a_new_key_works_at_once_and_further_unknown_keys_cause_no_fetch() {
     assert_eq!(status(&cluster, &new.token(&claims)).await, 200);
     for id in 0..20 {
         assert_eq!(status(&cluster, &old.token(&claims)).await, 200);
-        assert_eq!(status(&cluster, &new.token_with(json!({"kid": id.to_string()}), &claims)).await, 401);
+        assert_eq!(status(&cluster, &new.token_with(json!({"kid": id.to_string()}), &claims)).await, 503);
     }
     assert_eq!(issuer.requests(), 2);
     cluster.start_router().await.with_key(new.token(&claims)).get("/api/whoami").await.ok();

@@ -9,7 +9,7 @@ use ringhold_harness::{
 use ringhold_router::{ClaimRules, Secret};
 use serde_json::json;
 
-use super::{ISSUER, claims, provider, redis, router, status, trust, trusting};
+use super::{ISSUER, claims, followed, provider, redis, router, status, trust, trusting};
 use crate::access::{JWT_SECRET, guarded, tokens::token};
 
 /// Asserts that the fast path, hyper, `AUTH` and `HELLO` refuse a token with a message that contains `reason`.
@@ -76,7 +76,7 @@ async fn a_token_chooses_neither_its_algorithm_nor_where_its_key_comes_from() {
     let shared = json!({"kty": "oct", "kid": "shared", "alg": "HS256", "k": URL_SAFE_NO_PAD.encode("published")});
     let (issuer, other) =
         (Issuer::start(&[rsa.jwk(), curve.jwk(), shared]).await, Issuer::start(&[stranger.jwk()]).await);
-    let (cluster, claims) = (trusting(provider(&issuer.url, ClaimRules::new(ISSUER))).await, claims(json!({})));
+    let (cluster, claims) = (trusting(followed(&issuer.url)).await, claims(json!({})));
     assert_eq!([status(&cluster, &rsa.token(&claims)).await, status(&cluster, &curve.token(&claims)).await], [200; 2]);
     let signed = |algorithm: &str, id: &str| {
         [&json!({"alg": algorithm, "kid": id}), &claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".")

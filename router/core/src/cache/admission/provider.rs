@@ -2,18 +2,25 @@
 //!
 //! This module does no IO. One task [follows](Provider::follow) the keys with a function that fetches them, and requests only
 //! ask that task for an early fetch. So no token can choose what is fetched, or cause more than one fetch per gap.
+//!
+//! A provider may sign with a new key at once. A token's key therefore counts as unknown only if it is missing from a fetch
+//! that began after the router first saw that token.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use arc_swap::ArcSwap;
 use parking_lot::Mutex;
+use ringhold_model::cluster::SecretHash;
 use tokio::{
     sync::{Notify, watch},
-    time::{Instant, sleep, timeout_at},
+    time::{Instant, sleep, sleep_until, timeout_at},
 };
 
 use super::{claim_rules::ClaimRules, key_set::KeySet};
 use crate::identity::TokenRefusal;
+
+/// The most tokens with unknown keys that are remembered. One that is forgotten only waits for another fetch.
+const TOKENS_MAX: usize = 1_024;
 
 /// The state of an identity provider, which all workers of a router share.
 #[derive(Debug)]
@@ -27,9 +34,18 @@ pub struct Provider {
     pub(super) keys: ArcSwap<KeySet>,
     /// The last fetch that has ended.
     last_fetch: watch::Sender<Option<Fetch>>,
-    /// When a token last asked for a fetch, which `wanted` tells the task that follows the keys.
-    asked_at: Mutex<Option<Instant>>,
+    /// Written by requests. `wanted` tells the task that follows the keys of a change.
+    demand: Mutex<Demand>,
     wanted: Notify,
+}
+
+/// The fetches that tokens with unknown keys have asked for.
+#[derive(Debug, Default)]
+struct Demand {
+    /// The time of the last such fetch, which may still be to come.
+    due_at: Option<Instant>,
+    /// When each token was first seen, by its hash.
+    first_seen: HashMap<[u8; 32], Instant>,
 }
 
 #[derive(Debug)]
@@ -42,8 +58,8 @@ impl Provider {
     /// Creates a provider that has no keys yet. Tokens with unknown keys cause at most one fetch per `gap`, and wait for it
     /// for at most `timeout`.
     pub fn new(rules: ClaimRules, gap: Duration, timeout: Duration) -> Self {
-        let (keys, asked_at, wanted) = Default::default();
-        Self { rules, timeout, gap, keys, last_fetch: watch::Sender::new(None), asked_at, wanted }
+        let (keys, demand, wanted) = Default::default();
+        Self { rules, timeout, gap, keys, last_fetch: watch::Sender::new(None), demand, wanted }
     }
 
     /// Replaces the keys with those of a JSON Web Key Set, which ends the tokens of the keys that it lacks.
@@ -76,7 +92,18 @@ impl Provider {
             }
             tokio::select! {
                 () = sleep(if has_failed { self.gap.min(interval) } else { interval }) => {}
-                () = self.wanted.notified(), if !has_failed => {}
+                () = self.demanded_after(began_at), if !has_failed => {}
+            }
+        }
+    }
+
+    /// Completes when a fetch is due that the one of `began_at` does not cover.
+    async fn demanded_after(&self, began_at: Instant) {
+        loop {
+            let due_at = self.demand.lock().due_at;
+            match due_at.filter(|due_at| *due_at > began_at) {
+                Some(due_at) => return sleep_until(due_at).await,
+                None => self.wanted.notified().await,
             }
         }
     }
@@ -101,27 +128,37 @@ impl Provider {
         }
     }
 
-    /// Asks for a fetch unless another token has done so within the gap, and waits for that fetch. During an outage it
-    /// fails at once, because the fetch is being repeated anyway.
-    pub(super) async fn refresh(&self, deadline: Instant) -> Result<(), TokenRefusal> {
-        let (asked_at, mut fetches) = (self.ask(), self.last_fetch.subscribe());
+    /// Waits for a fetch that is recent enough to judge the token with this hash. It fails at once if that fetch comes too
+    /// late, and during an outage, because the fetch is then being repeated anyway.
+    pub(super) async fn refresh(&self, token: &SecretHash, deadline: Instant) -> Result<(), TokenRefusal> {
+        let ((since, due_at), mut fetches) = (self.ask(token), self.last_fetch.subscribe());
         let is_over = |last: &Option<Fetch>| {
-            last.as_ref().is_some_and(|fetch| fetch.failure.is_some() || fetch.began_at >= asked_at)
+            last.as_ref().is_some_and(|fetch| fetch.failure.is_some() || fetch.began_at >= since)
         };
+        if due_at >= deadline && !is_over(&fetches.borrow()) {
+            return Err(TokenRefusal::KeysPending);
+        }
         match timeout_at(deadline, fetches.wait_for(is_over)).await {
             Ok(Ok(last)) if last.as_ref().is_some_and(|fetch| fetch.failure.is_none()) => Ok(()),
             _ => Err(TokenRefusal::KeysUnavailable),
         }
     }
 
-    fn ask(&self) -> Instant {
-        let mut asked_at = self.asked_at.lock();
-        asked_at.take_if(|at| at.elapsed() >= self.gap);
-        *asked_at.get_or_insert_with(|| {
-            // Read the clock first, so that the fetch counts as begun after this time.
-            let now = Instant::now();
-            self.wanted.notify_one();
-            now
-        })
+    /// Schedules a fetch as early as the gap allows, unless the token has had one within the gap. Returns the time from
+    /// which a fetch counts for the token, and the time at which such a fetch is due.
+    fn ask(&self, token: &SecretHash) -> (Instant, Instant) {
+        let (mut demand, now) = (self.demand.lock(), Instant::now());
+        if demand.first_seen.len() >= TOKENS_MAX {
+            demand.first_seen.clear();
+        }
+        let first_seen = *demand.first_seen.entry(token.0).or_insert(now);
+        let (since, due_at) = match demand.due_at.filter(|due_at| now < *due_at + self.gap) {
+            None => (now, now),
+            Some(due_at) if due_at >= first_seen => return (first_seen, due_at),
+            Some(due_at) => (first_seen, due_at + self.gap),
+        };
+        demand.due_at = Some(due_at);
+        self.wanted.notify_one();
+        (since, due_at)
     }
 }

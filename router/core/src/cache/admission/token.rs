@@ -120,7 +120,7 @@ impl Tokens {
         if !matches!(identity, Identity::Refused(TokenRefusal::UnknownKey)) {
             return identity;
         }
-        match provider.refresh(deadline).await {
+        match provider.refresh(&secret::hash(token), deadline).await {
             Ok(()) => verify().await.unwrap_or(Identity::Refused(TokenRefusal::Busy)),
             Err(refusal) => Identity::Refused(refusal),
         }

@@ -1,6 +1,11 @@
 //! Tests a provider's tokens: the rules for their claims, the choice of keys, and what bad tokens can cost.
 
-use std::{cell::Cell, net::IpAddr, sync::Arc, time::Duration};
+use std::{
+    cell::{Cell, RefCell},
+    net::IpAddr,
+    sync::Arc,
+    time::Duration,
+};
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use ring::{
@@ -198,11 +203,13 @@ async fn unknown_keys_cause_one_fetch_per_gap_whether_or_not_fetches_fail() {
         std::future::ready(if is_down.get() { Err("down".to_owned()) } else { Ok(document(&[signer.jwk(Some("a"))])) })
     };
     let flood = async {
-        for (down, refusal) in [(false, TokenRefusal::UnknownKey), (true, TokenRefusal::KeysUnavailable)] {
+        for down in [false, true] {
             is_down.set(down);
             fetches.set(0);
-            for number in 0..100 {
-                assert_eq!(identify(&tokens, &signer.token(Some(&number.to_string()))).await, Err(Some(refusal)));
+            let end = Instant::now() + GAP * 10;
+            while Instant::now() < end {
+                let refusal = identify(&tokens, &signer.token(Some("unknown"))).await.unwrap_err().unwrap();
+                assert!(refusal.is_retryable() || (refusal == TokenRefusal::UnknownKey && !down), "{refusal:?}");
                 sleep(GAP / 10).await;
             }
             assert!((10..=12).contains(&fetches.get()), "{} fetches in ten gaps", fetches.get());
@@ -212,6 +219,29 @@ async fn unknown_keys_cause_one_fetch_per_gap_whether_or_not_fetches_fail() {
     tokio::select! {
         () = provider.follow(GAP * 1_000, fetch) => panic!("the fetches have ended"),
         () = flood => {}
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_key_is_unknown_only_after_a_fetch_that_began_after_its_token_was_seen() {
+    let ([retired, new], published) = ([Signer::new(), Signer::new()], RefCell::new(Vec::new()));
+    let ((tokens, provider), stale, fresh) = (trusting(&[]), retired.token(Some("retired")), new.token(Some("new")));
+    let fetch = || std::future::ready(Ok(document(&published.borrow())));
+    let requests = async {
+        sleep(GAP).await;
+        let start = Instant::now();
+        assert_eq!(identify(&tokens, &stale).await, Err(Some(TokenRefusal::UnknownKey)));
+        sleep(GAP / 10).await;
+        published.borrow_mut().push(new.jwk(Some("new")));
+        assert_eq!(identify(&tokens, &fresh).await, Err(Some(TokenRefusal::KeysPending)));
+        assert_eq!(identify(&tokens, &stale).await, Err(Some(TokenRefusal::UnknownKey)));
+        assert_eq!(start.elapsed(), GAP / 10, "neither waits in vain");
+        sleep(GAP - TIMEOUT).await;
+        assert_eq!((identify(&tokens, &fresh).await, start.elapsed()), (Ok(()), GAP));
+    };
+    tokio::select! {
+        () = provider.follow(GAP * 1_000, fetch) => panic!("the fetches have ended"),
+        () = requests => {}
     }
 }
 
