@@ -51,6 +51,8 @@ pub enum TokenRefusal {
     NoNamespace,
     /// The token's key is not known, and the next fetch of the provider's keys comes too late for this request.
     KeysPending,
+    /// The provider has the token's key, but the router does not use it. The message names the field that excludes it.
+    SkippedKey(&'static str),
 }
 
 impl TokenRefusal {
@@ -75,6 +77,7 @@ impl TokenRefusal {
             Self::KeysUnavailable => {
                 "The token cannot be verified, because the router cannot fetch the keys of CACHE_JWT_JWKS; /health says why"
             }
+            Self::SkippedKey(text) => text,
             Self::KeysPending => {
                 "The token's key (header `kid`) is not known yet; the router fetches the keys of CACHE_JWT_JWKS again within \
                  seconds, so try again"

@@ -149,3 +149,14 @@ async fn a_file_of_keys_is_followed_and_outlasts_a_broken_version() {
     wait::until("the end of the old key", async || (status(&cluster, &old).await == 401).then_some(())).await;
     wait::until("the new key", async || (status(&cluster, &new).await == 200).then_some(())).await;
 }
+
+#[tokio::test]
+async fn a_skipped_key_is_reported_with_its_field() {
+    let (key, mut jwk) = (Signer::rsa("a"), Signer::rsa("a").jwk());
+    jwk["key_ops"] = json!(["sign"]);
+    let issuer = Issuer::start(&[jwk]).await;
+    let cluster = trusting(followed(&issuer.url)).await;
+    await_warning(&cluster, "key 1 is not used, because its `key_ops`").await;
+    let refused = cluster.api().with_key(key.token(&claims(json!({})))).get("/api/whoami").await;
+    assert!(refused.refused(401, "unauthorized")["detail"].to_string().contains("`key_ops`"), "{}", refused.text);
+}

@@ -13,10 +13,14 @@ use ring::signature::{ECDSA_P256_SHA256_FIXED, RSA_PKCS1_2048_8192_SHA256, RsaPu
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::exclusion::Exclusion;
+
 /// The algorithms of the keys that are used.
 pub(super) const ALGORITHMS: [&str; 2] = ["RS256", "ES256"];
 /// The most usable keys in a set.
 const KEYS_MAX: usize = 256;
+/// The most skipped keys that are reported.
+const SKIPPED_MAX: usize = 16;
 /// The most keys that are tried for one token, if no key id decides.
 const CANDIDATES_MAX: usize = 4;
 /// The lengths of an RSA modulus that `ring` verifies with, in bytes.
@@ -28,7 +32,20 @@ const UNCOMPRESSED: u8 = 4;
 
 /// The keys of a set that can verify RS256 or ES256 signatures.
 #[derive(Debug, Default)]
-pub(super) struct KeySet(Vec<Key>);
+pub(super) struct KeySet {
+    keys: Vec<Key>,
+    /// The first of the other keys.
+    pub(super) skipped: Vec<Skipped>,
+}
+
+/// A key that is not used.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Skipped {
+    /// The key's position in the set, counted from 1.
+    pub(super) number: usize,
+    pub(super) id: Option<String>,
+    pub(super) exclusion: Exclusion,
+}
 
 #[derive(Debug)]
 pub(super) struct Key {
@@ -49,21 +66,6 @@ struct Document {
     keys: Vec<Value>,
 }
 
-#[derive(Deserialize)]
-struct Jwk {
-    kty: String,
-    kid: Option<String>,
-    alg: Option<String>,
-    #[serde(rename = "use")]
-    purpose: Option<String>,
-    key_ops: Option<Vec<String>>,
-    crv: Option<String>,
-    n: Option<String>,
-    e: Option<String>,
-    x: Option<String>,
-    y: Option<String>,
-}
-
 impl KeySet {
     /// Parses a set, and skips the keys of other kinds or purposes, as section 5 of the RFC asks.
     pub(super) fn parse(json: &[u8]) -> Result<Self, String> {
@@ -72,25 +74,34 @@ impl KeySet {
             "it is no JSON object with a list `keys`; use the `jwks_uri` from the provider's \
              /.well-known/openid-configuration"
         })?;
-        let keys: Vec<Key> = document.keys.into_iter().filter_map(Key::parse).collect();
+        let (mut keys, mut skipped) = (Vec::new(), Vec::new());
+        for (jwk, number) in document.keys.iter().zip(1..) {
+            match Key::parse(jwk) {
+                Ok(key) => keys.push(key),
+                Err(exclusion) if skipped.len() < SKIPPED_MAX => {
+                    skipped.push(Skipped { number, id: id_of(jwk), exclusion })
+                }
+                Err(_) => {}
+            }
+        }
         if keys.len() > KEYS_MAX {
             return Err(format!("it has more than {KEYS_MAX} keys"));
         }
-        Ok(Self(keys))
+        Ok(Self { keys, skipped })
     }
 
     /// Takes over from `former`: the tokens of the keys that remain stay valid, and those of the others end. Returns
     /// whether the keys have changed.
     pub(super) fn succeed(&mut self, former: &Self) -> bool {
         let is_same = |one: &Key, other: &Key| one.id == other.id && one.material == other.material;
-        let mut has_changed = false;
-        for key in &mut self.0 {
-            match former.0.iter().find(|old| is_same(old, key)) {
+        let mut has_changed = self.skipped != former.skipped;
+        for key in &mut self.keys {
+            match former.keys.iter().find(|old| is_same(old, key)) {
                 Some(old) => key.withdrawn = old.withdrawn.clone(),
                 None => has_changed = true,
             }
         }
-        for old in former.0.iter().filter(|old| !self.0.iter().any(|key| is_same(old, key))) {
+        for old in former.keys.iter().filter(|old| !self.keys.iter().any(|key| is_same(old, key))) {
             old.withdrawn.store(true, Relaxed);
             has_changed = true;
         }
@@ -99,12 +110,17 @@ impl KeySet {
 
     /// Returns the number of keys.
     pub(super) const fn count(&self) -> usize {
-        self.0.len()
+        self.keys.len()
     }
 
     /// Returns whether a key has this id.
     pub(super) fn has(&self, id: Option<&str>) -> bool {
-        id.is_some() && self.0.iter().any(|key| key.id.as_deref() == id)
+        id.is_some() && self.keys.iter().any(|key| key.id.as_deref() == id)
+    }
+
+    /// Returns why the key with this id is skipped, if it is.
+    pub(super) fn exclusion_of(&self, id: &str) -> Option<Exclusion> {
+        self.skipped.iter().find(|key| key.id.as_deref() == Some(id)).map(|key| key.exclusion)
     }
 
     /// Returns the keys that may have signed a token with this key id and algorithm. The algorithm only rules keys out; a
@@ -112,19 +128,24 @@ impl KeySet {
     pub(super) fn candidates(&self, id: Option<&str>, algorithm: &str) -> Vec<&Key> {
         let is_named = self.has(id);
         let fits = |key: &&Key| if is_named { key.id.as_deref() == id } else { id.is_none() || key.id.is_none() };
-        self.0.iter().filter(fits).filter(|key| key.material.algorithm() == algorithm).take(CANDIDATES_MAX).collect()
+        self.keys.iter().filter(fits).filter(|key| key.material.algorithm() == algorithm).take(CANDIDATES_MAX).collect()
     }
 }
 
 impl Key {
-    fn parse(json: Value) -> Option<Self> {
-        let jwk: Jwk = serde_json::from_value(json).ok()?;
-        let material = Material::of(&jwk)?;
-        let is_for_signatures = jwk.purpose.is_none_or(|purpose| purpose == "sig")
-            && jwk.key_ops.is_none_or(|operations| operations.iter().any(|operation| operation == "verify"));
+    fn parse(jwk: &Value) -> Result<Self, Exclusion> {
+        let check = |field: &str, is_fit: &dyn Fn(&Value) -> bool, exclusion| {
+            if jwk[field].is_null() || is_fit(&jwk[field]) { Ok(()) } else { Err(exclusion) }
+        };
+        let can_verify =
+            |list: &Value| list.as_array().is_some_and(|list| list.iter().any(|operation| operation == "verify"));
+        check("kid", &Value::is_string, Exclusion::ID)?;
+        check("use", &|purpose| purpose == "sig", Exclusion::PURPOSE)?;
+        check("key_ops", &can_verify, Exclusion::OPERATIONS)?;
+        let material = Material::of(jwk)?;
         // Entra's keys name no algorithm, so their type decides.
-        let is_supported = jwk.alg.is_none_or(|algorithm| algorithm == material.algorithm());
-        (is_for_signatures && is_supported).then(|| Self { id: jwk.kid, material, withdrawn: Arc::default() })
+        check("alg", &|algorithm| algorithm == material.algorithm(), Exclusion::ALGORITHM)?;
+        Ok(Self { id: id_of(jwk), material, withdrawn: Arc::default() })
     }
 
     /// Returns whether this key has made `signature` for `message`.
@@ -141,21 +162,24 @@ impl Key {
 }
 
 impl Material {
-    fn of(jwk: &Jwk) -> Option<Self> {
-        match (jwk.kty.as_str(), jwk.crv.as_deref()) {
-            ("RSA", _) => {
-                let modulus = integer(jwk.n.as_deref()?).filter(|modulus| MODULUS_BYTES.contains(&modulus.len()))?;
-                Some(Self::Rsa { modulus, exponent: integer(jwk.e.as_deref()?)? })
+    fn of(jwk: &Value) -> Result<Self, Exclusion> {
+        let number = |field: &str| jwk[field].as_str().and_then(integer);
+        match jwk["kty"].as_str() {
+            Some("RSA") => {
+                let modulus =
+                    number("n").filter(|modulus| MODULUS_BYTES.contains(&modulus.len())).ok_or(Exclusion::MODULUS)?;
+                Ok(Self::Rsa { modulus, exponent: number("e").ok_or(Exclusion::EXPONENT)? })
             }
-            ("EC", Some("P-256")) => {
+            Some("EC") if jwk["crv"] != "P-256" => Err(Exclusion::CURVE),
+            Some("EC") => {
                 let mut point = vec![UNCOMPRESSED];
-                for coordinate in [&jwk.x, &jwk.y] {
-                    let bytes = integer(coordinate.as_deref()?)?;
-                    point.extend(std::iter::repeat_n(0, COORDINATE_BYTES.checked_sub(bytes.len())?).chain(bytes));
+                for (field, exclusion) in [("x", Exclusion::X), ("y", Exclusion::Y)] {
+                    let bytes = number(field).filter(|bytes| bytes.len() <= COORDINATE_BYTES).ok_or(exclusion)?;
+                    point.extend(std::iter::repeat_n(0, COORDINATE_BYTES - bytes.len()).chain(bytes));
                 }
-                Some(Self::P256 { point })
+                Ok(Self::P256 { point })
             }
-            _ => None,
+            _ => Err(Exclusion::TYPE),
         }
     }
 
@@ -165,6 +189,10 @@ impl Material {
             Self::P256 { .. } => ALGORITHMS[1],
         }
     }
+}
+
+fn id_of(jwk: &Value) -> Option<String> {
+    jwk["kid"].as_str().map(str::to_owned)
 }
 
 /// Decodes a big-endian integer without leading zeros. Some providers add a sign byte or padding, although RFC 7518 forbids

@@ -16,6 +16,7 @@
 
 mod claim_rules;
 mod claims;
+mod exclusion;
 mod gate;
 mod identify;
 mod key_set;

@@ -16,7 +16,10 @@ use tokio::{
     time::{Instant, sleep, sleep_until, timeout_at},
 };
 
-use super::{claim_rules::ClaimRules, key_set::KeySet};
+use super::{
+    claim_rules::ClaimRules,
+    key_set::{KeySet, Skipped},
+};
 use crate::identity::TokenRefusal;
 
 /// The most tokens with unknown keys that are remembered. One that is forgotten only waits for another fetch.
@@ -70,6 +73,10 @@ impl Provider {
         let mut keys = KeySet::parse(document)?;
         if keys.succeed(&self.keys.load()) {
             tracing::info!(keys = keys.count(), "the identity provider has new keys");
+            for key in &keys.skipped {
+                let reason = key.exclusion.reason;
+                tracing::info!(key.id = key.id, "key {} of CACHE_JWT_JWKS is not used, because {reason}", key.number);
+            }
             self.keys.store(Arc::new(keys));
         }
         Ok(())
@@ -110,14 +117,15 @@ impl Provider {
 
     /// Returns a warning if the last fetch has failed, or has found no usable key.
     pub fn warning(&self) -> Option<String> {
-        let has_keys = self.keys.load().count() > 0;
-        match (&self.last_fetch.borrow().as_ref()?.failure, has_keys) {
+        let keys = self.keys.load();
+        let explain = |key: &Skipped| format!("; key {} is not used, because {}", key.number, key.exclusion.reason);
+        match (&self.last_fetch.borrow().as_ref()?.failure, keys.count() > 0) {
             (None, true) => None,
-            (None, false) => Some(
+            (None, false) => Some(format!(
                 "CACHE_JWT_JWKS has no signing key for RS256 (2,048 bits or more) or ES256, so the identity provider's tokens \
-                 are refused"
-                    .to_owned(),
-            ),
+                 are refused{}",
+                keys.skipped.iter().map(explain).collect::<String>()
+            )),
             (Some(failure), true) => Some(format!(
                 "the keys of CACHE_JWT_JWKS cannot be fetched, so the router keeps those that it has and misses changes: \
                  {failure}"

@@ -133,7 +133,8 @@ impl Tokens {
         address: IpAddr,
     ) -> Identity {
         let (id, keys) = (header.kid.as_deref(), provider.keys.load_full());
-        let unverified = if keys.has(id) { Identity::Unknown } else { Identity::Refused(TokenRefusal::UnknownKey) };
+        let refusal = || id.and_then(|id| keys.exclusion_of(id)).map_or(TokenRefusal::UnknownKey, |why| why.refusal);
+        let unverified = if keys.has(id) { Identity::Unknown } else { Identity::Refused(refusal()) };
         if keys.candidates(id, &header.alg).is_empty() {
             return unverified;
         }

@@ -150,7 +150,9 @@ fn keys_of_other_kinds_and_purposes_are_skipped() {
     ] {
         let mut key = key.clone();
         key[field] = value.clone();
-        assert_eq!(KeySet::parse(&document(&[json!("junk"), key])).unwrap().count(), count, "{field}: {value}");
+        let set = KeySet::parse(&document(&[json!("junk"), key])).unwrap();
+        assert_eq!((set.count(), set.skipped.len()), (count, 2 - count), "{field}: {value}");
+        assert!(set.skipped[1..].iter().all(|key| key.exclusion.reason.contains(&format!("`{field}`"))), "{set:?}");
     }
     for other in ["", "<html>", "{}", r#"{"keys": null}"#, r#"{"jwks_uri": "x"}"#] {
         assert!(KeySet::parse(other.as_bytes()).is_err(), "{other}");
