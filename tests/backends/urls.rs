@@ -39,6 +39,9 @@ async fn postgres_is_verified_as_far_as_the_url_asks() {
     server.restart().await;
     let with = |mode: &str, ca: &str| connect(format!("{url}?sslmode={mode}&sslrootcert={}", data.join(ca).display()));
     assert_eq!(with("require", "server.crt").await, Ok(()));
+    let utf16 = format!("\u{feff}{}", own.cert.pem()).encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>();
+    fs::write(data.join("utf16.crt"), utf16).unwrap();
+    assert_eq!(with("require", "utf16.crt").await, Ok(()));
     assert!(with("require", "other.crt").await.unwrap_err().contains("name the CA"));
     assert!(with("verify-full", "server.crt").await.unwrap_err().contains("use a host name"));
 }

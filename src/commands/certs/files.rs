@@ -59,7 +59,8 @@ impl PemPaths {
     }
 
     pub(super) fn read(&self) -> anyhow::Result<(String, String)> {
-        let text = |path: &Path| fs::read_to_string(path).with_context(|| format!("{} cannot be read", path.display()));
+        let decoded = |path: &Path| anyhow::Ok(ringhold_model::text::decode(&fs::read(path)?)?.into_owned());
+        let text = |path: &Path| decoded(path).with_context(|| format!("{} cannot be read", path.display()));
         Ok((text(&self.certificate)?, text(&self.key)?))
     }
 

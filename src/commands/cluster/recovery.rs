@@ -15,6 +15,7 @@ use ringhold_raft::{Begun, IdentityError, RecoveryError, Survivor};
 use crate::{
     cli::{RecoverArgs, RestoreArgs},
     client::{Client, Path as ApiPath},
+    commands::input::read_text,
     commands::{certs::write, left_out::refuse_backup},
     failure::Failure,
     fields::Fields,
@@ -35,7 +36,7 @@ pub(super) async fn backup(file: &Path, client: &Client) -> Result<(), Failure> 
 pub(super) fn restore(arguments: &RestoreArgs) -> Result<(), Failure> {
     let file = &arguments.file;
     refuse_backup(file)?;
-    let text = fs::read_to_string(file).with_context(|| format!("{} cannot be read", file.display()))?;
+    let text = read_text(file, "name the file that `ringhold cluster backup` has written")?;
     let state = state_in(&text)?;
     let known = about(&state);
     let begun = restore_or_clean_up(arguments, state).map_err(failed)?;

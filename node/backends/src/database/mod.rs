@@ -30,6 +30,7 @@ mod connections;
 mod dialect;
 mod host;
 mod incarnation;
+mod pem_copies;
 mod reaper;
 mod refusal;
 mod schema;

@@ -19,7 +19,7 @@ use sqlx::{
     raw_sql,
 };
 
-use super::{dialect::Dialect, host::Host, refusal::not_connected, statement::Statement};
+use super::{dialect::Dialect, host::Host, pem_copies::PemCopies, refusal::not_connected, statement::Statement};
 use crate::{error::Error, time_limit};
 
 /// Timeout for opening or pinging a connection, and its upper bound for a call with an extended time limit.
@@ -118,10 +118,14 @@ impl Connector {
     }
 
     async fn connect_with(&self, options: &AnyConnectOptions) -> sqlx::Result<AnyConnection> {
-        match &self.host {
-            Some(host) => in_time(Box::pin(host.connect(options))).await,
-            None => in_time(AnyConnection::connect_with(options)).await,
-        }
+        in_time(async {
+            let copies = PemCopies::of(options).await?;
+            match &self.host {
+                Some(host) => Box::pin(host.connect(&copies.options)).await,
+                None => AnyConnection::connect_with(&copies.options).await,
+            }
+        })
+        .await
     }
 
     async fn set_up(&self, session: &mut Session) -> sqlx::Result<()> {

@@ -10,6 +10,7 @@ use std::{
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use ring::signature::{ECDSA_P256_SHA256_FIXED, RSA_PKCS1_2048_8192_SHA256, RsaPublicKeyComponents, UnparsedPublicKey};
+use ringhold_model::text;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -69,8 +70,9 @@ struct Document {
 impl KeySet {
     /// Parses a set, and skips the keys of other kinds or purposes, as section 5 of the RFC asks.
     pub(super) fn parse(json: &[u8]) -> Result<Self, String> {
+        let json = text::decode(json).map_err(|fault| fault.to_string())?;
         // The parser's message is left out, because it would quote a response to everybody who reads `/health`.
-        let document: Document = serde_json::from_slice(json).map_err(|_| {
+        let document: Document = serde_json::from_str(&json).map_err(|_| {
             "it is no JSON object with a list `keys`; use the `jwks_uri` from the provider's \
              /.well-known/openid-configuration"
         })?;

@@ -159,6 +159,14 @@ fn keys_of_other_kinds_and_purposes_are_skipped() {
     }
 }
 
+#[test]
+fn a_key_set_may_be_saved_as_windows_saves_text() {
+    let text = format!("\u{feff}{}\r\n", json!({"keys": [Signer::new().jwk(None)]}));
+    for bytes in [text.clone().into_bytes(), text.encode_utf16().flat_map(u16::to_le_bytes).collect()] {
+        assert_eq!(KeySet::parse(&bytes).unwrap().count(), 1);
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_token_or_a_key_may_lack_its_id() {
     let [named, nameless] = [Signer::new(), Signer::new()];
