@@ -69,6 +69,16 @@ class Page(Generic[T]):
     items: list[T]
 
 
+@dataclass
+class Tree(Generic[T]):
+    value: T
+    children: "list[Tree[T]]"
+
+
+class Level(enum.IntEnum):
+    LOW = 1
+
+
 class Account(pydantic.BaseModel):
     name: str = pydantic.Field(serialization_alias="displayName")
     created: datetime.date = datetime.date(2020, 1, 2)
@@ -133,10 +143,16 @@ def cached(cache: Client, annotation: object, loader: Callable[[], object], **op
         (dict[str, datetime.datetime], {"at": AT}),
         (bytes | str, b"abcd"),
         (bytes | str, "abcd"),
+        (list[datetime.date | str | None], ["2020-01-02", None]),
+        (dict[Level, list[Level | None]], {Level.LOW: [Level.LOW, None]}),
+        (list[tuple[int, Literal["a", 1]]], [(-1, "a"), (2, 1)]),
+        (list[Account | Team], [Team(name="a", size=1), Account(name="b"), Team(name="c", size=2)]),
+        (Tree[Role], Tree(Role.ADMIN, [Tree(Role.ADMIN, [Tree(Role.ADMIN, [])])])),
         # These results contradict their annotations.
         (dict[int, float], {7: None}),
         (dict[int, float], {"7": 9.5}),
         (dict[int, User], {7: {"name": "Ann"}}),
+        (dict[int, float], {"07": 9.5, "1_0": 1.0, "nan": 2.0}),
         (set[int], [1, 1]),
         (datetime.date, "2020-01-02"),
     ],

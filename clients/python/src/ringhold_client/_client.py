@@ -6,7 +6,6 @@ from typing import Any, Concatenate, ParamSpec, Protocol, Self, TypedDict, TypeV
 
 import httpx
 
-from ._codecs import PLAIN, Codec, Serializer, SerializerCodec
 from ._decorator import Cached, Tags, decorator
 from ._encoding import Key, encode_key, given, tag_list
 from ._http.choice import asyncio_http, blocking_http
@@ -14,6 +13,7 @@ from ._load import Load, Settings, Variant
 from ._loading import Loading
 from ._local import LocalCache, LocalStore
 from ._process import PerProcess
+from ._results.codecs import PLAIN, Codec, Serializer, SerializerCodec
 from ._runtime import AsyncioRuntime, BlockingRuntime, iterate, run
 from ._structures import Structures
 from ._transport import Transport

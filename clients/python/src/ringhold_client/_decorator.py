@@ -6,12 +6,12 @@ import inspect
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, ParamSpec, Protocol, TypeAlias, TypeVar
 
-from ._codecs import Serializer, SerializerCodec, codec_of
 from ._encoding import Key, tag_list
 from ._errors import RingholdError
 from ._keys.default import DefaultKey
 from ._load import Settings
 from ._methods import Method, expect_object, is_method
+from ._results.codecs import Serializer, SerializerCodec, codec_of
 
 P = ParamSpec("P")
 R_co = TypeVar("R_co", covariant=True)

@@ -7,8 +7,8 @@ from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
-from ._codecs import Codec
 from ._encoding import decode_json, decode_value, encode_json, encode_value, item_options
+from ._results.codecs import Codec
 
 _FORMAT, _VARIANT, _GENERATION = "ringhold_format", "ringhold_variant", "ringhold_generation"
 _enclosing = contextvars.ContextVar[tuple["Load", ...]]("ringhold_loads", default=())

@@ -1,4 +1,4 @@
-"""How the result of a loader becomes an item, and an item a result again.
+"""Picks the format in which a result is stored.
 
 An item's metadata names its *format* unless it is plain JSON or bytes. A deployment that changes a function's result type or serializer
 finds the old items under the same keys, and must not take them for results.
@@ -11,9 +11,12 @@ import typing
 from collections.abc import Callable
 from typing import Any, Protocol
 
-from . import _models
-from ._encoding import decode_json, decode_value, encode_json, encode_value
-from ._keys.names import signature_of
+from .._encoding import decode_json, decode_value, encode_json, encode_value
+from .._keys.names import signature_of
+from .annotations import exceeds_json, has_model
+from .converters import converter_of
+from .dictionary_keys import KeyRestorer
+from .values import difference, dump
 
 
 class Serializer(Protocol):
@@ -60,7 +63,7 @@ class SerializerCodec(Codec):
 class _ModelCodec(Codec):
     def __init__(self, annotation: Any, owner: object) -> None:
         self._annotation = annotation
-        self._variables: dict[Any, Any] = {typing.Self: (owner, {})}
+        self._convert, self._keys = converter_of(annotation, owner), KeyRestorer(annotation)
 
     def encode(self, value: object) -> tuple[object, str | None]:
         try:
@@ -74,8 +77,8 @@ class _ModelCodec(Codec):
     def decode(self, data: Any, form: str | None) -> Any:
         _expect(form, "model", "json", "keys")
         if form == "keys":
-            return _models.restore_keys(data, self._annotation)
-        return _models.restore(data, self._annotation, self._variables) if form == "model" else data
+            return self._keys.restore(data)
+        return self._convert(data) if form == "model" else data
 
     def _best_format(self, value: object, *forms: str | None) -> str | None:
         """Returns the first format in which a JSON value comes back equal, or else one that keeps as many of its keys as is safe."""
@@ -84,13 +87,13 @@ class _ModelCodec(Codec):
             if self.decode(data, form) == value:
                 return form
         restored = self.decode(data, "keys")
-        return "json" if restored == data or _models.difference(value, restored) else "keys"
+        return "json" if restored == data or difference(value, restored) else "keys"
 
     def _dump(self, value: object) -> object:
         """Restores the value once, so that one that would come back changed is refused before anybody gets it."""
         try:
-            data = decode_json(encode_json(encode_value(_models.dump(value))["value"], errors="backslashreplace"))
-            lost = _models.difference(value, self.decode(data, "model"))
+            data = decode_json(encode_json(encode_value(dump(value))["value"], errors="backslashreplace"))
+            lost = difference(value, self.decode(data, "model"))
         except Exception as error:
             raise TypeError(f"the result does not fit its annotation {self._annotation}: {error}; pass serializer= to @cached") from error
         if lost:
@@ -104,6 +107,11 @@ class _TypedCodec(_ModelCodec):
     A result that JSON can hold is stored as plain JSON, so earlier releases, `set` and `get_or_load` can share its item.
     """
 
+    def __init__(self, annotation: Any, owner: object) -> None:
+        super().__init__(annotation, owner)
+        # A plain item has never been a date or bytes, even if its text looks like one.
+        self._convert_plain = converter_of(annotation, owner, is_plain=True)
+
     def encode(self, value: object) -> tuple[object, str | None]:
         if isinstance(value, bytes | bytearray | memoryview):
             return value, None
@@ -113,9 +121,7 @@ class _TypedCodec(_ModelCodec):
         if form:
             return super().decode(data, form)
         try:
-            value = super().decode(data, "model")
-            # A plain item has never been a date or bytes, even if its text looks like one.
-            return value if decode_json(encode_json(value, errors="backslashreplace")) == data else data
+            return self._convert_plain(data)
         except Exception:  # noqa: BLE001
             return data
 
@@ -126,9 +132,9 @@ def codec_of(function: Callable[..., Any]) -> Codec:
     owner = scope.get(getattr(function, "__qualname__", "").rpartition(".")[0])
     try:
         annotation = _resolve(signature_of(function).return_annotation, scope)
-        if _models.has_model(annotation, owner):
+        if has_model(annotation, owner):
             return _ModelCodec(annotation, owner)
-        return _TypedCodec(annotation, owner) if _models.exceeds_json(annotation, owner) else PLAIN
+        return _TypedCodec(annotation, owner) if exceeds_json(annotation, owner) else PLAIN
     except Exception:  # noqa: BLE001
         return PLAIN
 

@@ -1,0 +1,75 @@
+"""Says which types an annotation names. Pydantic is recognised without importing it."""
+
+import collections
+import collections.abc
+import dataclasses
+import enum
+import functools
+import typing
+from collections.abc import Iterator
+from typing import Any
+
+from .._keys.description import is_pydantic
+from .values import TEXTS
+
+DICTIONARIES = (collections.Counter, collections.OrderedDict)
+"""The subclasses of `dict` that are restored. A `defaultdict` is not, because its annotation does not name its factory."""
+MAPPINGS = (dict, collections.abc.Mapping, collections.abc.MutableMapping, collections.defaultdict, *DICTIONARIES)
+
+
+def has_model(annotation: Any, owner: object) -> bool:
+    """Whether an annotation names a dataclass or a Pydantic model at any depth. `owner` is the class that `Self` stands for."""
+    return any(is_pydantic(kind) or dataclasses.is_dataclass(kind) for kind, _ in _named_types(annotation, owner))
+
+
+def exceeds_json(annotation: Any, owner: object) -> bool:
+    """Whether an annotation names another type that JSON lacks and a converter knows, or dictionary keys other than text."""
+    return any(
+        kind in (*TEXTS, *DICTIONARIES, set, frozenset, collections.abc.Set)
+        or (isinstance(kind, type) and issubclass(kind, tuple | enum.Enum))
+        or (kind in MAPPINGS and args and args[0] not in (str, Any))
+        for kind, args in _named_types(annotation, owner)
+    )
+
+
+def _named_types(annotation: Any, owner: object, seen: tuple[Any, ...] = ()) -> Iterator[tuple[Any, tuple[Any, ...]]]:
+    kind: Any = owner if annotation is typing.Self else typing.get_origin(annotation) or annotation
+    yield kind, typing.get_args(annotation)
+    if annotation in seen:
+        return
+    inner = [getattr(kind, name) for name in ("__value__", "__supertype__") if hasattr(kind, name)]
+    if is_typed_dict(kind) or is_named_tuple(kind):
+        inner += hints_of(kind).values()
+    for one in (*typing.get_args(annotation), *inner):
+        yield from _named_types(one, owner, (*seen, annotation))
+
+
+def alias_of(kind: Any) -> Any:
+    """What a `type` statement or a `NewType` stands for, or None."""
+    return getattr(kind, "__value__", None) or getattr(kind, "__supertype__", None)
+
+
+@functools.lru_cache(maxsize=1024)
+def hints_of(kind: type) -> dict[str, Any]:
+    """A field whose annotation cannot be resolved, such as one imported only for type checkers, counts as `Any`."""
+    hints: dict[str, Any] = {}
+    for base in reversed(kind.__mro__):
+        for name, annotation in getattr(base, "__annotations__", {}).items():
+            holder = type(base.__name__, (), {"__annotations__": {name: annotation}, "__module__": base.__module__})
+            names = {base.__name__: base, **{one.__name__: one for one in getattr(base, "__type_params__", ())}}
+            try:
+                hints |= typing.get_type_hints(
+                    holder, localns=names | {key: one for key, one in vars(base).items() if isinstance(one, type)}
+                )
+            except (NameError, TypeError, AttributeError):
+                hints[name] = Any
+    return hints
+
+
+def is_typed_dict(kind: Any) -> bool:
+    """Also true for the `TypedDict` of `typing_extensions`, which Pydantic requires before Python 3.12."""
+    return isinstance(kind, type) and issubclass(kind, dict) and hasattr(kind, "__required_keys__")
+
+
+def is_named_tuple(kind: Any) -> bool:
+    return isinstance(kind, type) and issubclass(kind, tuple) and hasattr(kind, "_fields")
