@@ -48,10 +48,9 @@ def test_none_and_bytes_are_cached(cache: Client, value: object) -> None:
     assert cache.get_or_load("k", lambda: value, ttl=60) == cache.get_or_load("k", fail, ttl=60) == value
 
 
-@pytest.mark.parametrize(("loader", "error"), [(fail, LookupError), (object, TypeError)])
-def test_a_failed_load_releases_its_lease(cache: Client, namespace: str, loader: Callable[[], object], error: type[Exception]) -> None:
-    with pytest.raises(error):
-        cache.get_or_load("k", loader, ttl=60)
+def test_a_failed_load_releases_its_lease(cache: Client, namespace: str) -> None:
+    with pytest.raises(LookupError):
+        cache.get_or_load("k", fail, ttl=60)
     assert take_lease(namespace)
 
 
@@ -74,11 +73,6 @@ def test_with_a_backend_values_are_cached_and_a_stale_ttl_is_an_error(cache: Cli
     assert cache.get_or_load("other", lambda: 1, ttl=60) == cache.get_or_load("other", fail, ttl=60) == 1
     with pytest.raises(RingholdError, match="write_through"):
         cache.get_or_load("k", lambda: 1, ttl=60, stale_ttl=60)
-    assert take_lease(namespace)
-
-
-def test_a_value_that_is_too_large_is_returned(cache: Client, namespace: str) -> None:
-    assert len(cache.get_or_load("k", lambda: "x" * 1_100_000, ttl=60)) == 1_100_000
     assert take_lease(namespace)
 
 
@@ -220,7 +214,7 @@ def test_cached_derives_keys_from_arguments(namespace: str) -> None:
         assert cached.invalidate(1) and cached(1) != value
         assert cache.invalidate(tags=["str"]) == 2
         with pytest.raises(TypeError, match="key="):
-            cached(object())
+            cached.key(object())
         with pytest.raises(TypeError, match="key="):
             cache.cached(ttl=60)(lambda: 1)
         with pytest.raises(TypeError, match="AsyncClient"):

@@ -193,9 +193,8 @@ def with_attribute() -> Price:
         (Price, with_attribute()),
     ],
 )
-def test_a_result_that_would_come_back_changed_is_refused(blocking: Client, annotation: object, value: object) -> None:
-    with pytest.raises(TypeError, match="serializer="):
-        cached(blocking, annotation, lambda: value)()
+def test_a_result_that_would_come_back_changed_is_not_cached(blocking: Client, annotation: object, value: object) -> None:
+    assert cached(blocking, annotation, lambda: value)() is value
     assert blocking.get_item("k") is None
 
 
@@ -235,7 +234,6 @@ def test_a_value_that_json_would_lose_is_refused_at_any_depth(cache: Client) -> 
         lambda: cache.set("k", value),
         lambda: cache.set_many({"k": value}),
         lambda: Transaction().set("k", value),
-        lambda: cache.get_or_load("k", lambda: value, ttl=60),
     ]
     for write in writes:
         with pytest.raises(TypeError, match="same in JSON"):

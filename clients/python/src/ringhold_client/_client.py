@@ -1,7 +1,7 @@
 """The two public clients, which share all of their logic."""
 
 import functools
-from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator, Iterable, Mapping, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator, Hashable, Iterable, Mapping, Sequence
 from typing import Any, Concatenate, ParamSpec, Protocol, Self, TypedDict, TypeVar, Unpack
 
 import httpx
@@ -12,6 +12,7 @@ from ._http.choice import asyncio_http, blocking_http
 from ._load import Load, Settings, Variant
 from ._loading import Loading
 from ._local import LocalCache, LocalStore
+from ._obstacles import Obstacle, in_key
 from ._process import PerProcess
 from ._results.codecs import PLAIN, Codec, Serializer, SerializerCodec
 from ._runtime import AsyncioRuntime, BlockingRuntime, iterate, run
@@ -65,9 +66,14 @@ class _Core(Structures, Loading):
         self._connection = PerProcess(connect)
 
     def _load(
-        self, key: Key, loader: Callable[[], Any], settings: Settings, tags: list[str], variant: Variant | None = None
+        self, key: Key | Obstacle, loader: Callable[[], Any], settings: Settings, tags: list[str], variant: Variant | None = None
     ) -> Coroutine[Any, Any, Any]:
-        return self._get_or_load(Load(self._transport.keyspace, encode_key(key), loader, self._is_async, settings, tags, variant))
+        obstacle = key if isinstance(key, Obstacle) else in_key(key)
+        name = "" if obstacle or isinstance(key, Obstacle) else encode_key(key)
+        return self._get_or_load(Load(self._transport.keyspace, name, loader, self._is_async, settings, tags, variant, obstacle))
+
+    def _warn(self, topic: Hashable, message: str) -> None:
+        self._transport.warn(topic, message)
 
     async def _close(self) -> None:
         if self._local:
@@ -170,14 +176,19 @@ class Client:
         """Returns the cached value. On a miss, one caller in all processes runs `loader` while the others wait for up to `lease` seconds.
 
         For `stale_ttl` seconds after the value has expired, callers still get it while a background thread refreshes it. If the cache is
-        down, the loader's result is returned. That result must be bytes or a JSON value, and is returned as JSON would restore it.
-        Any other result needs a `serializer`.
+        down, the loader's result is returned. Bytes and JSON values are cached, and are returned as JSON would restore them. Other
+        results need a `serializer`. A result whose type, size, key or tags cannot be stored is returned uncached, with one warning.
         """
         value: T = self._load(key, loader, Settings(ttl, stale_ttl, lease, _codec(serializer)), tag_list(tags))
         return value
 
-    def _load(self, key: Key, loader: Callable[[], Any], settings: Settings, tags: list[str], variant: Variant | None = None) -> Any:
+    def _load(
+        self, key: Key | Obstacle, loader: Callable[[], Any], settings: Settings, tags: list[str], variant: Variant | None = None
+    ) -> Any:
         return run(self._core._load(key, loader, settings, tags, variant))
+
+    def _warn(self, topic: Hashable, message: str) -> None:
+        self._core._warn(topic, message)
 
     def cached(
         self,

@@ -8,9 +8,10 @@ from typing import Any, ParamSpec, Protocol, TypeAlias, TypeVar
 
 from ._encoding import Key, tag_list
 from ._errors import RingholdError
-from ._keys.default import DefaultKey
-from ._load import Settings
+from ._keys.default import DefaultKey, NoKey
+from ._load import Settings, Variant
 from ._methods import Method, expect_object, is_method
+from ._obstacles import Obstacle, in_key, in_refusal
 from ._results.codecs import Serializer, SerializerCodec, codec_of
 
 P = ParamSpec("P")
@@ -56,10 +57,19 @@ def decorator(
         # The annotation may name a class that is defined later.
         settings = functools.cache(lambda: Settings(codec=own_codec or codec_of(function), **options))
 
+        def derive(args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> tuple[Key | Obstacle, Variant | None]:
+            if not isinstance(key_of, DefaultKey):
+                name = key_of(*args, **kwargs)
+                return name if isinstance(name, str | bytes) else Obstacle("arguments", f"its key is a {type(name).__name__}"), None
+            try:
+                return key_of.derive(args, kwargs)
+            except NoKey as error:
+                return error.obstacle, None
+
         def call(*args: Any, **kwargs: Any) -> Any:
             own_tags = tag_list(tags(*args, **kwargs)) if callable(tags) else fixed_tags
-            name, variant = key_of.derive(args, kwargs) if isinstance(key_of, DefaultKey) else (key_of(*args, **kwargs), None)
-            return client._load(name, lambda: function(*args, **kwargs), settings(), own_tags, variant)
+            name, variant = derive(args, kwargs)
+            return client._load(name, functools.partial(function, *args, **kwargs), settings(), own_tags, variant)
 
         async def call_async(*args: Any, **kwargs: Any) -> Any:
             return await call(*args, **kwargs)
@@ -68,40 +78,51 @@ def decorator(
             expect_object(function, args)
             return key_of(*args, **kwargs)
 
-        def earlier_keys(args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> list[str]:
-            return key_of.earlier_keys(args, kwargs) if isinstance(key_of, DefaultKey) else []
+        def keys_to_delete(args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> tuple[Key | Obstacle, list[str]]:
+            expect_object(function, args)
+            return derive(args, kwargs)[0], key_of.earlier_keys(args, kwargs) if isinstance(key_of, DefaultKey) else []
 
-        delete = functools.partial(_delete_async if is_async else _delete, client)
+        def delete(found: list[tuple[Key | Obstacle, list[str]]]) -> Any:
+            keys = [name for name, _ in found if not isinstance(name, Obstacle)]
+            if not keys:
+                name = getattr(function, "__qualname__", "a function")
+                client._warn((name, "invalidate"), f"No result of {name} can be invalidated, because {found[0][0]!s}")
+            earlier_keys = {name for _, names in found for name in names}.difference(keys)
+            return (_delete_async if is_async else _delete)(client, [name for name in keys if not in_key(name)], earlier_keys)
+
         wrapper: Any = functools.wraps(function)(call_async if is_async else call)
         wrapper.key = checked_key
-        wrapper.invalidate = lambda *args, **kwargs: delete([checked_key(*args, **kwargs)], earlier_keys(args, kwargs))
-        wrapper._ringhold_delete, wrapper._ringhold_earlier_keys, wrapper._ringhold_wrapped = delete, earlier_keys, function
+        wrapper.invalidate = lambda *args, **kwargs: delete([keys_to_delete(args, kwargs)])
+        wrapper._ringhold_delete, wrapper._ringhold_keys_to_delete, wrapper._ringhold_wrapped = delete, keys_to_delete, function
         return wrapper
 
     return decorate
 
 
-def _delete(client: Any, keys: list[Key], earlier_keys: list[str]) -> bool:
-    found = [client.delete(key) for key in keys]
-    for key in set(earlier_keys).difference(keys):
-        with _unless_forbidden():
-            found.append(client.delete(key))
-    return any(found)
+def _delete(client: Any, keys: list[Key], earlier_keys: set[str]) -> bool:
+    found = False
+    for key in (*keys, *earlier_keys):
+        with _unless_unusable(key in earlier_keys):
+            found |= client.delete(key)
+    return found
 
 
-async def _delete_async(client: Any, keys: list[Key], earlier_keys: list[str]) -> bool:
-    found = [await client.delete(key) for key in keys]
-    for key in set(earlier_keys).difference(keys):
-        with _unless_forbidden():
-            found.append(await client.delete(key))
-    return any(found)
+async def _delete_async(client: Any, keys: list[Key], earlier_keys: set[str]) -> bool:
+    found = False
+    for key in (*keys, *earlier_keys):
+        with _unless_unusable(key in earlier_keys):
+            found |= await client.delete(key)
+    return found
 
 
 @contextlib.contextmanager
-def _unless_forbidden() -> Iterator[None]:
-    """The key of an earlier release may start with another module name, which the key patterns of the credential need not allow."""
+def _unless_unusable(is_earlier: bool) -> Iterator[None]:
+    """No call has stored a result under a key that the cache refuses.
+
+    The key of an earlier release may start with another module name, which the key patterns of the credential need not allow.
+    """
     try:
         yield
     except RingholdError as error:
-        if error.status != 403:
+        if not (error.status == 422 and in_refusal(error)) and not (error.status == 403 and is_earlier):
             raise

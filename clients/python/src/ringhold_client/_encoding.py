@@ -113,8 +113,12 @@ def decode_item(response: Mapping[str, Any]) -> Item | None:
 
 
 def tag_list(tags: Iterable[str]) -> list[str]:
-    """A single string is one tag, not a sequence of letters."""
-    return [tags] if isinstance(tags, str) else list(dict.fromkeys(tags))
+    """A single string is one tag, not a sequence of letters. Tags of other types are left for the caller or the cache to refuse."""
+    names = [tags] if isinstance(tags, str) else list(tags)
+    try:
+        return list(dict.fromkeys(names))
+    except TypeError:
+        return names
 
 
 def item_options(ttl: int | None, stale_ttl: int, tags: Iterable[str]) -> dict[str, Any]:

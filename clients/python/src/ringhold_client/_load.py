@@ -1,6 +1,7 @@
 """One call of `get_or_load`: its arguments, its loader, and the item that holds its result."""
 
 import contextvars
+import functools
 import hashlib
 import secrets
 from collections.abc import Callable, Hashable, Mapping
@@ -8,7 +9,8 @@ from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
 from ._encoding import decode_json, decode_value, encode_json, encode_value, item_options
-from ._results.codecs import Codec
+from ._obstacles import Obstacle, response_states
+from ._results.codecs import Codec, Misfit
 
 _FORMAT, _VARIANT, _GENERATION = "ringhold_format", "ringhold_variant", "ringhold_generation"
 _enclosing = contextvars.ContextVar[tuple["Load", ...]]("ringhold_loads", default=())
@@ -64,6 +66,14 @@ class Settings:
             raise ValueError("ttl and stale_ttl must be whole seconds from 0, and lease from 1 to 3600")
 
 
+class Loaded(NamedTuple):
+    result: Any
+    """What later callers get too, such as a list in place of a tuple. A result that cannot be encoded is left as it is."""
+    content: bytes = b""
+    """The body of `set`, unless there is an obstacle."""
+    obstacle: Obstacle | None = None
+
+
 @dataclass(slots=True)
 class Load:
     keyspace: Hashable
@@ -73,21 +83,45 @@ class Load:
     settings: Settings
     tags: list[str]
     variant: Variant | None = None
+    obstacle: Obstacle | None = None
+    """Why the call has no usable key, and therefore no name."""
     is_running: bool = False
+
+    @property
+    def function(self) -> tuple[str, object]:
+        """The name of the function that loads, and what tells it from other lambdas."""
+        function = self.loader.func if isinstance(self.loader, functools.partial) else self.loader
+        name = getattr(function, "__qualname__", type(function).__name__)
+        return f"{getattr(function, '__module__', None)}.{name}", getattr(function, "__code__", None)
 
     def is_nested(self) -> bool:
         """Whether the call comes from a loader of its own key, whose lease it would wait for in vain."""
         loads = _enclosing.get()
         return bool(loads) and any(one.is_running and one.name == self.name and one.keyspace == self.keyspace for one in loads)
 
-    async def run(self) -> bytes:
-        """Calls the loader, and returns the encoded body of `set`."""
+    async def run(self) -> Loaded:
+        """Calls the loader, and encodes its result. Only the loader's own errors are raised."""
+        arguments = (*self.loader.args, *self.loader.keywords.values()) if isinstance(self.loader, functools.partial) else ()
+        responses = response_states(arguments)
         self.is_running, token = True, _enclosing.set((*_enclosing.get(), self))
         try:
-            data, form = self.settings.codec.encode(await self.loader() if self.is_async else self.loader())
+            value = await self.loader() if self.is_async else self.loader()
         finally:
             self.is_running = False
             _enclosing.reset(token)
+        if self.obstacle:
+            return Loaded(value, obstacle=self.obstacle)
+        if responses != response_states(arguments):
+            return Loaded(value, obstacle=Obstacle("response", "it changes its Response argument, which a hit would not do"))
+        if wrong := [tag for tag in self.tags if not isinstance(tag, str)]:
+            return Loaded(value, obstacle=Obstacle("tags", f"one of its tags is a {type(wrong[0]).__name__}"))
+        try:
+            return self._encode(value)
+        except Exception as error:  # noqa: BLE001
+            return Loaded(value, obstacle=Obstacle("type", _cause(value, error)))
+
+    def _encode(self, value: object) -> Loaded:
+        data, form = self.settings.codec.encode(value)
         item: dict[str, Any] = {"key": self.name} | encode_value(data) | item_options(self.settings.ttl, self.settings.stale_ttl, self.tags)
         marks = {_FORMAT: form} if form else {}
         if self.variant:
@@ -95,12 +129,8 @@ class Load:
         if marks:
             item["metadata"] = item.get("metadata", {}) | marks
         # The cache refuses a lone surrogate, but the caller still gets the result.
-        return encode_json(item, errors="backslashreplace")
-
-    def own_result(self, content: bytes) -> Any:
-        """Decodes what `run` has returned, so that the first caller gets what later ones get, such as a list in place of a tuple."""
-        item = decode_json(content)
-        return self.settings.codec.decode(decode_value(item), item.get("metadata", {}).get(_FORMAT))
+        content = encode_json(item, errors="backslashreplace")
+        return Loaded(self.settings.codec.decode(decode_value(decode_json(content)), form), content)
 
     def result(self, item: Mapping[str, Any]) -> Any:
         """Decodes an item that another call has loaded. Raises `ForeignItem`."""
@@ -115,3 +145,11 @@ class Load:
         except Exception as error:
             # The messages of serializers and validators may quote the value, which does not belong in a log.
             raise ForeignItem(f"it has another format or type ({type(error).__name__})", item) from error
+
+
+def _cause(value: object, error: Exception) -> str:
+    """Repeats only the messages that name a type. Those of serializers and validators may quote the value."""
+    if isinstance(error, Misfit):
+        return str(error)
+    detail = str(error) if str(error).endswith(" is not JSON serializable") and str(error).startswith("Object of type ") else None
+    return f"this {type(value).__name__} cannot be encoded ({detail or type(error).__name__})"

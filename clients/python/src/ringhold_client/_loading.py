@@ -14,7 +14,8 @@ from typing import Any
 from ._encoding import decode_json, encode_json, key_path
 from ._errors import ConflictError, RingholdError, UnavailableError
 from ._items import Items
-from ._load import ForeignItem, Load, OtherVariant
+from ._load import ForeignItem, Load, Loaded, OtherVariant
+from ._obstacles import Obstacle, in_refusal
 from ._outage import log
 from ._process import PerProcess
 from ._transport import Transport, decode_response
@@ -32,7 +33,7 @@ class _Flight:
     done: Any
     error: Exception | None = None
     unstored: bytes | None = None
-    """The loaded item, if the cache could not take it."""
+    """The item, if the cache could not take it. It is empty if the result has no encoded form, so that every caller must load."""
 
 
 class _Lease:
@@ -114,7 +115,7 @@ class Loading(Items):
 
     async def _get_or_load(self, load: Load) -> Any:
         for _ in range(_LOOKUPS_MAX):
-            if load.is_nested():
+            if load.obstacle or load.is_nested():
                 break
             try:
                 if (local := self._local) and (content := local.get(load.name)):
@@ -124,7 +125,17 @@ class Loading(Items):
                 load = other.load
             except ForeignItem as foreign:
                 await self._discard(load, foreign)
-        return load.own_result(await load.run())
+        return (await self._run(load)).result
+
+    async def _run(self, load: Load) -> Loaded:
+        loaded = await load.run()
+        if loaded.obstacle:
+            self._warn_uncached(load, loaded.obstacle)
+        return loaded
+
+    def _warn_uncached(self, load: Load, obstacle: Obstacle) -> None:
+        function = load.function
+        self._transport.warn((function, obstacle.kind), f"A result of {function[0]} is returned uncached, because {obstacle}")
 
     async def _discard(self, load: Load, foreign: ForeignItem) -> None:
         """Makes room for this call's result, unless the item has been replaced meanwhile."""
@@ -176,7 +187,9 @@ class Loading(Items):
                 raise flight.error
             if flight.unstored:
                 return load.result(decode_json(flight.unstored))
-        return load.own_result(await load.run())
+            if flight.unstored is not None:
+                break
+        return (await self._run(load)).result
 
     async def _lead(self, load: Load, flight: _Flight, deadline: float) -> Any:
         """Waits for the value or the lease until the deadline. Then it loads, with or without the lease."""
@@ -189,10 +202,10 @@ class Loading(Items):
                         return load.result(response["cache_item"])
             except RingholdError as error:
                 self._tolerate(error, load)
-            content = await load.run()
-            if not lease.token or not await self._store(load, lease, content):
+            result, content, _ = await self._run(load)
+            if not content or not lease.token or not await self._store(load, lease, content):
                 flight.unstored = content
-            return load.own_result(content)
+            return result
         finally:
             await shield(lease.release())
 
@@ -204,10 +217,13 @@ class Loading(Items):
         except ConflictError:
             pass  # The key was written or invalidated during the load, so the value may be outdated.
         except RingholdError as error:
-            # Invalid options, such as a `stale_ttl` where a backend keeps the item, would prevent caching for ever.
-            if error.status == 422 and not _is_about_the_value(error):
+            if obstacle := in_refusal(error):
+                self._warn_uncached(load, obstacle)
+            elif error.status == 422:
+                # Invalid options, such as a `stale_ttl` where a backend keeps the item, would prevent caching for ever.
                 raise
-            self._transport.report(f"The value of {load.name!r} was not stored", error)
+            else:
+                self._transport.report(f"The value of {load.name!r} was not stored", error)
             return False
         return True
 
@@ -227,14 +243,15 @@ class Loading(Items):
             response = await shield(lease.acquire(0))
             if lease.token:
                 try:
-                    content = await load.run()
+                    content = (await self._run(load)).content
                 except Exception:  # noqa: BLE001
                     log.exception("The refresh of %r has failed", load.name)
                     # A release would delete the stale value, which is needed most when the loader fails.
                     if response["found"]:
                         await lease.restore(response["cache_item"])
                 else:
-                    await self._store(load, lease, content)
+                    if content:
+                        await self._store(load, lease, content)
         except RingholdError as error:
             self._transport.report(f"The refresh of {load.name!r} has failed", error)
         finally:
@@ -242,13 +259,11 @@ class Loading(Items):
 
     def _tolerate(self, error: RingholdError, load: Load) -> None:
         """Raises an error that the application must fix, such as a wrong API key. After any other, the loader stands in for the cache."""
+        if obstacle := in_refusal(error):
+            self._warn_uncached(load, obstacle)
+            return
         detail = error.body.get("detail")
         is_upgrading = isinstance(detail, list) and all(fault["type"] == "not_available" for fault in detail)
         if error.status in (401, 403, 422) and not is_upgrading:
             raise error
         self._transport.report(f"Loading {load.name!r} without the cache", error)
-
-
-def _is_about_the_value(error: RingholdError) -> bool:
-    detail = error.body.get("detail")
-    return isinstance(detail, list) and all(fault["loc"][:2] == ["body", "value"] for fault in detail)

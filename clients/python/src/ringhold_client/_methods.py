@@ -101,16 +101,15 @@ class _BoundMethod(_Proxy):
         return key
 
     def invalidate(self, /, *args: Any, **kwargs: Any) -> Any:
-        keys, earlier_keys, errors = [], [], []
+        keys, errors = [], []
         for reading in self._readings(args, kwargs):
             try:
-                keys.append(self._target.key(*reading, **kwargs))
-                earlier_keys += self._target._ringhold_earlier_keys(reading, kwargs)
+                keys.append(self._target._ringhold_keys_to_delete(reading, kwargs))
             except Exception as error:  # noqa: BLE001
                 errors.append(error)
         if not keys:
             raise errors[0]
-        return self._target._ringhold_delete(keys, earlier_keys)
+        return self._target._ringhold_delete(keys)
 
     def _readings(self, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> list[tuple[Any, ...]]:
         """Callers may also pass the object, or None, themselves. Returns the argument lists that a call may mean, the likelier first."""

@@ -31,7 +31,8 @@ class Transport:
         """Is equal for clients that see the same keys."""
         self._headers = headers
         self._routers = Routers(runtime, urls, headers, timeout)
-        self.report = OutageLog(self._routers).report
+        log = OutageLog(self._routers)
+        self.report, self.warn = log.report, log.warn
 
     async def call(self, method: str, path: str, body: object = None, **options: Any) -> Any:
         """Sends a request as `send` does, and returns the decoded response."""

@@ -10,11 +10,23 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from .._load import Variant
+from .._obstacles import Obstacle
 from .._outage import log
-from .description import PLAIN_TYPES, Description, OpaqueOwner
+from .description import PLAIN_TYPES, Description, OpaqueOwner, Undescribable
 from .earlier import describe_as_0_2, describe_as_0_3
 from .names import Name, signature_of
 from .variant import VariantDescription
+
+
+class NoKey(TypeError):
+    """The arguments fit the function, but no key can be derived from them."""
+
+    def __init__(self, cause: str) -> None:
+        super().__init__(cause)
+        self.obstacle = Obstacle("arguments", cause)
+
+    def __str__(self) -> str:
+        return str(self.obstacle)
 
 
 class DefaultKey:
@@ -31,14 +43,19 @@ class DefaultKey:
         self._arity = len(fields) if is_positional and self._owner is None else None
 
     def __call__(self, /, *args: Any, **kwargs: Any) -> str:
-        return self._key(Description().of(self._inputs(self._bind(args, kwargs))))
+        return self.derive(args, kwargs)[0]
 
     def derive(self, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> tuple[str, Variant | None]:
         """Returns the key, and the variant if the key alone does not identify the call."""
         if len(args) == self._arity and not kwargs and PLAIN_TYPES.issuperset(map(type, args)):
             return self._key(self._template.format(*args)), self._function_variant
         inputs, description = self._inputs(self._bind(args, kwargs)), Description()
-        key = self._key(description.of(inputs))
+        try:
+            key = self._key(description.of(inputs))
+        except Undescribable as error:
+            raise NoKey(f"a cache key cannot be derived from {error}") from error
+        except Exception as error:
+            raise NoKey(f"a cache key cannot be derived from its arguments ({type(error).__name__})") from error
         return key, self._variant(inputs) if description.is_partial else self._function_variant
 
     def earlier_keys(self, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> list[str]:

@@ -23,6 +23,10 @@ _BOOKKEEPING = ("__", "_sa_")
 _COLLECTIONS = {list, tuple, set, frozenset, dict}
 
 
+class Undescribable(TypeError):
+    """A value has no text that is the same in every process. The message names its class."""
+
+
 class OpaqueOwner:
     """Stands for the object of a bound method, if no key can be derived from it. Only the variant tells such objects apart."""
 
@@ -72,7 +76,7 @@ class Description:
 
     def _class_name(self, kind: type) -> str:
         if "<" in kind.__qualname__:
-            raise TypeError(f"a cache key cannot be derived from the local class {kind.__qualname__}; pass key= to @cached")
+            raise Undescribable(f"the local class {kind.__qualname__}")
         module, origin = locate(kind.__module__)
         return f"{self._origin(origin)}{module}.{kind.__qualname__}"
 
@@ -99,8 +103,7 @@ class Description:
         elif is_pydantic(type(value)):
             parts = self._parts({name: getattr(value, name) for name in type(value).model_fields} | (value.model_extra or {}))
         else:
-            name = type(value).__name__
-            raise TypeError(f"a cache key cannot be derived from a {name}; pass key= to @cached, or give {name} a __cache_key__ method")
+            raise Undescribable(f"a {type(value).__name__}")
         return f"{type(value).__qualname__}({','.join(parts)})"
 
     def _parts(self, items: Any) -> list[str]:

@@ -29,11 +29,15 @@ class Serializer(Protocol):
         """Gets what `dumps` has returned."""
 
 
+class Misfit(TypeError):
+    """A result would not come back as it is. The message quotes no value."""
+
+
 class Codec:
     """Stores bytes and JSON values as they are."""
 
     def encode(self, value: object) -> tuple[object, str | None]:
-        """Returns bytes or a JSON value, and its format."""
+        """Returns bytes or a JSON value, and its format. Raises an exception of any type if it cannot."""
         return value, None
 
     def decode(self, data: Any, form: str | None) -> Any:
@@ -90,14 +94,14 @@ class _ModelCodec(Codec):
         return "json" if restored == data or difference(value, restored) else "keys"
 
     def _dump(self, value: object) -> object:
-        """Restores the value once, so that one that would come back changed is refused before anybody gets it."""
+        """Restores the value once, so that one that would come back changed is never stored."""
         try:
             data = decode_json(encode_json(encode_value(dump(value))["value"], errors="backslashreplace"))
             lost = difference(value, self.decode(data, "model"))
         except Exception as error:
-            raise TypeError(f"the result does not fit its annotation {self._annotation}: {error}; pass serializer= to @cached") from error
+            raise Misfit(f"it does not fit its annotation {self._annotation} ({type(error).__name__})") from error
         if lost:
-            raise TypeError(f"the cache would lose {lost}; correct the annotation {self._annotation}, or pass serializer= to @cached")
+            raise Misfit(f"with the annotation {self._annotation}, the cache would lose {lost}")
         return data
 
 
