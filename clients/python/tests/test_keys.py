@@ -19,6 +19,7 @@ from dataclasses import InitVar, dataclass, make_dataclass
 from pathlib import Path, PurePosixPath
 from typing import Any
 
+import pydantic
 import pytest
 from harness import API_KEY, PATIENCE, URL
 
@@ -103,6 +104,17 @@ class Shop:
         return unique()
 
 
+def key_of(argument: object) -> object:
+    return shared.cached(ttl=60)(echo).key(argument)
+
+
+def key_in_script() -> object:
+    scope = {"__name__": "__main__", "__file__": "/srv/monday/app.py", "cached": shared.cached(ttl=60)}
+    exec("@cached\ndef price(article): ...", scope)  # noqa: S102
+    price: Any = scope["price"]
+    return price.key(7)
+
+
 class Outlet(Shop):
     pass
 
@@ -132,6 +144,43 @@ KEYS_OF_EARLIER_RELEASES: list[tuple[object, str]] = [
 def test_keys_stay_the_same_between_releases(argument: object, digest: str) -> None:
     cached = shared.cached(ttl=60)(echo)
     assert cached.key(argument) == cached.key(argument, 0) == cached.key(first=argument) == f"test_keys.echo:{digest}"
+
+
+@dataclass
+class Report:
+    year: int
+
+    def __post_init__(self) -> None:
+        self.note = "not a field"
+
+
+class Search(pydantic.BaseModel):
+    words: list[str] = []
+
+
+KEYS_OF_0_4_0: list[tuple[Callable[[], object], str]] = [
+    (lambda: key_of("lamp"), "test_keys.echo:4490e269841991b2599a2b157e92765a"),
+    (lambda: key_of(Report(2026)), "test_keys.echo:e5fe8f97022e5803b97582f92c7064e8"),
+    (lambda: key_of(Search(words=["a"])), "test_keys.echo:23a2fcbf969620cb6e648f7074d4b95e"),
+    (lambda: key_of(Tenant("ann")), "test_keys.echo:b4150c0f3693526dd31a9eb4facd49b1"),
+    (lambda: key_of(Tenant), "test_keys.echo:45235b80cdce6e2b9217720d3f45c9eb"),
+    (lambda: key_of(collections.OrderedDict(b=1, a=2)), "test_keys.echo:08c3a75db1728a418164b97c6027906b"),
+    (lambda: key_of(type("UserId", (int,), {})(1)), "test_keys.echo:135ab00d424f172cbdd76ccdc20e5ab7"),
+    (lambda: key_of(key_of(Report(2026))), "test_keys.echo:19a8eed85736a866c413436baae3aa00"),
+    (lambda: key_of([key_of(Report(2026))]), "test_keys.echo:ee2e2891bd50f4f2d7d7fdfc1d4d16da"),
+    (lambda: Shop("north").page.key(1), "test_keys.Shop.page:0f7ba7d8c97551b7794ee0bf30f57a2d"),
+    (lambda: Outlet.count.key(), "test_keys.Shop.count:a49e60b59b85f65a6c0b6a73f844eec7"),
+    (lambda: Shop.rate.key(1), "test_keys.Shop.rate:b5f90c4bd454bc3b4965a98bf441c79d"),
+    (lambda: Tenant("ann").report.key(), "test_keys.Tenant.report:b751e7f1c3190f460f9e3f248a057ea0"),
+    (lambda: shared.cached(ttl=60)(Shop("north").plain).key(1), "test_keys.Shop.plain:5e6aab865e2079bd04019d4322473b9b"),
+    (key_in_script, "__main__.price:b69f57acea4de17cf1c2d1ca691dcdaa"),
+]
+
+
+@pytest.mark.parametrize(("derive", "key"), KEYS_OF_0_4_0)
+def test_no_key_of_release_0_4_0_changes(derive: Callable[[], object], key: str) -> None:
+    """The keys were computed by that release. Never update one, because its processes would miss the invalidations of later ones."""
+    assert derive() == key
 
 
 def test_a_key_does_not_depend_on_how_arguments_are_passed() -> None:
