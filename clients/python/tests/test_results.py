@@ -166,6 +166,11 @@ def test_a_model_is_stored_as_its_fields(blocking: Client) -> None:
     assert (first(), first(), blocking.get(first.key())) == (User.first(), User.first(), {"id": 1, "role": "admin", "manager": None})
 
 
+def test_an_item_has_the_fields_that_were_not_set(blocking: Client) -> None:
+    assert cached(blocking, Account, lambda: Account(name="a"))().model_fields_set == {"name"}
+    assert blocking.get("k") == {"name": "a", "created": "2020-01-02", "owner": None}
+
+
 def test_integer_keys_are_restored_from_a_plain_item(blocking: Client) -> None:
     blocking.set("k", {7: 9.5})
     assert cached(blocking, dict[int, float], fail)() == {7: 9.5}

@@ -8,11 +8,12 @@ from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
-from ._encoding import decode_json, decode_value, encode_json, encode_value, item_options
+from ._encoding import decode_json, decode_value, encode_json, encode_value, given, item_options
 from ._obstacles import Obstacle, response_states
 from ._results.codecs import Codec, Misfit
+from ._results.unset_fields import restore_unset
 
-_FORMAT, _VARIANT, _GENERATION = "ringhold_format", "ringhold_variant", "ringhold_generation"
+_FORMAT, _UNSET, _VARIANT, _GENERATION = "ringhold_format", "ringhold_unset", "ringhold_variant", "ringhold_generation"
 _enclosing = contextvars.ContextVar[tuple["Load", ...]]("ringhold_loads", default=())
 """The loads whose loaders have led to the code that is running."""
 
@@ -123,14 +124,20 @@ class Load:
     def _encode(self, value: object) -> Loaded:
         data, form = self.settings.codec.encode(value)
         item: dict[str, Any] = {"key": self.name} | encode_value(data) | item_options(self.settings.ttl, self.settings.stale_ttl, self.tags)
-        marks = {_FORMAT: form} if form else {}
+        marks = given(**{_FORMAT: form, _UNSET: self.settings.codec.unset_fields(value, form)})
         if self.variant:
             marks |= {_VARIANT: self.variant.mark, _GENERATION: secrets.token_hex(8)}
         if marks:
             item["metadata"] = item.get("metadata", {}) | marks
         # The cache refuses a lone surrogate, but the caller still gets the result.
         content = encode_json(item, errors="backslashreplace")
-        return Loaded(self.settings.codec.decode(decode_value(decode_json(content)), form), content)
+        return Loaded(self._decode(decode_json(content), marks), content)
+
+    def _decode(self, item: Mapping[str, Any], marks: Mapping[str, Any]) -> Any:
+        value = self.settings.codec.decode(decode_value(item), marks.get(_FORMAT))
+        if _UNSET in marks:
+            restore_unset(value, marks[_UNSET])
+        return value
 
     def result(self, item: Mapping[str, Any]) -> Any:
         """Decodes an item that another call has loaded. Raises `ForeignItem`."""
@@ -141,7 +148,7 @@ class Load:
             if _VARIANT in marks or self.variant.is_required:
                 raise ForeignItem("it may have been loaded for another variant of the call", item)
         try:
-            return self.settings.codec.decode(decode_value(item), marks.get(_FORMAT))
+            return self._decode(item, marks)
         except Exception as error:
             # The messages of serializers and validators may quote the value, which does not belong in a log.
             raise ForeignItem(f"it has another format or type ({type(error).__name__})", item) from error

@@ -16,7 +16,11 @@ from .._keys.names import signature_of
 from .annotations import exceeds_json, has_model
 from .converters import converter_of
 from .dictionary_keys import KeyRestorer
+from .unset_fields import describe_unset
 from .values import difference, dump
+
+_UNSET_BYTES_MAX = 7000
+"""Leaves room for the tags in an item's metadata."""
 
 
 class Serializer(Protocol):
@@ -45,6 +49,10 @@ class Codec:
         if form:
             _expect(form, "json", "keys")
         return data
+
+    def unset_fields(self, value: object, form: str | None) -> str | None:
+        """Returns what `restore_unset` needs, if the value has models that `decode` would mark as completely set."""
+        return None
 
 
 PLAIN = Codec()
@@ -83,6 +91,12 @@ class _ModelCodec(Codec):
         if form == "keys":
             return self._keys.restore(data)
         return self._convert(data) if form == "model" else data
+
+    def unset_fields(self, value: object, form: str | None) -> str | None:
+        text = describe_unset(value) if form == "model" else None
+        if text and len(text) > _UNSET_BYTES_MAX:
+            raise Misfit("its models differ too much in which of their fields are set")
+        return text
 
     def _best_format(self, value: object, *forms: str | None) -> str | None:
         """Returns the first format in which a JSON value comes back equal, or else one that keeps as many of its keys as is safe."""
