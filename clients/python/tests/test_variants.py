@@ -5,6 +5,7 @@ import collections
 import hashlib
 import logging
 import os
+import pickle
 import re
 import runpy
 import sqlite3
@@ -18,9 +19,9 @@ from typing import Any
 
 import pydantic
 import pytest
-from harness import API_KEY, URL, api
+from harness import API_KEY, URL, api, fail
 
-from ringhold_client import AsyncClient, Client
+from ringhold_client import AsyncClient, Client, ConflictError, Transaction
 
 SCRIPT = """
 import os
@@ -123,6 +124,48 @@ def test_a_pydantic_argument_is_identified_by_its_content(blocking: Client) -> N
     searches = [Search(), Search(words=[]), Search(words=["a"]), Search.model_validate({"page": 2}), private]
     results = [cached(search) for search in searches]
     assert results == [cached(search.model_copy()) for search in searches] and len(set(results)) == len(results)
+
+
+def test_a_key_reads_only_the_result_of_its_own_call(blocking: Client, cache: Client) -> None:
+    cached = blocking.cached(ttl=600)(load)
+    shops = [Shop("a", tenant) for tenant in ("ann", "bob", "eve")]
+    (ann, bob, eve), results = map(cached.key, shops), [cached(shops[0]), cached(shops[1]), None]
+    assert ann == bob == eve and [cache.get(key) for key in (ann, pickle.loads(pickle.dumps(bob)), eve)] == results
+    assert [(item := cache.get_item(key)) and item.value for key in (ann, bob, eve)] == results
+    assert [cache.get_many([key]).get(key) for key in (ann, bob, eve)] == results and cache.get_many([ann, bob]) == {}
+    assert [item and item.value for item in cache.transact(Transaction().get(ann).get(eve))] == [results[0], None]
+    assert cache.get_or_load(bob, fail, ttl=600) == results[1]
+    assert cache.get(str(eve)) == results[0]
+    assert cache.delete(eve) and [cache.get(key) for key in (ann, bob)] == [None, None]
+
+
+def test_a_key_writes_the_result_of_its_own_call(blocking: Client, cache: Client) -> None:
+    cached = blocking.cached(ttl=600)(load)
+    ann, bob = (Shop("a", tenant) for tenant in ("ann", "bob"))
+    cache.set(cached.key(ann), "for ann", ttl=600)
+    version = cache.set(cached.key(bob), "for bob", ttl=600, if_absent=True)
+    assert (cached(ann), cached(bob)) == ("for ann", "for bob")
+    cache.set(cached.key(bob), "changed", if_version=version)
+    assert cache.touch(cached.key(bob), 0) and (cached(ann), cached(bob)) == ("for ann", "changed")
+    with pytest.raises(ConflictError):
+        cache.delete(cached.key(bob), if_version=version)
+    assert cached.invalidate(ann) and cache.get(cached.key(bob)) is None
+
+
+def test_a_script_is_served_what_it_has_set(blocking: Client, tmp_path: Path) -> None:
+    monday, tuesday = (deploy(blocking, tmp_path / day)["load"] for day in ("monday", "tuesday"))
+    outdated = monday(7)
+    blocking.set(tuesday.key(7), "set")
+    blocking.set_many({tuesday.key(8): "batch"})
+    blocking.transact(Transaction().set(tuesday.key(9), "transaction"))
+    assert [tuesday(number) for number in (7, 8, 9)] == ["set", "batch", "transaction"]
+    assert monday(7) not in (outdated, "set")
+
+
+def test_a_batch_never_gives_one_object_the_value_of_another(blocking: Client, caplog: pytest.LogCaptureFixture) -> None:
+    cached, shops = blocking.cached(ttl=600)(load), {tenant: Shop("a", tenant) for tenant in ("ann", "bob")}
+    blocking.set_many({cached.key(shop): tenant for tenant, shop in shops.items()})
+    assert cached(shops["ann"]) != "bob" and "Use set" in caplog.text
 
 
 def test_keys_of_earlier_releases_are_deleted_but_never_read(blocking: Client, tmp_path: Path) -> None:

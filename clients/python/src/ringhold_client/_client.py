@@ -9,7 +9,7 @@ import httpx
 from ._decorator import Cached, Tags, decorator
 from ._encoding import Key, encode_key, given, tag_list
 from ._http.choice import asyncio_http, blocking_http
-from ._load import Load, Settings, Variant
+from ._load import Load, Settings
 from ._loading import Loading
 from ._local import LocalCache, LocalStore
 from ._obstacles import Obstacle, in_key
@@ -18,6 +18,7 @@ from ._results.codecs import PLAIN, Codec, Serializer, SerializerCodec
 from ._runtime import AsyncioRuntime, BlockingRuntime, iterate, run
 from ._structures import Structures
 from ._transport import Transport
+from ._variants import Variant, variant_of
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -70,7 +71,9 @@ class _Core(Structures, Loading):
     ) -> Coroutine[Any, Any, Any]:
         obstacle = key if isinstance(key, Obstacle) else in_key(key)
         name = "" if obstacle or isinstance(key, Obstacle) else encode_key(key)
-        return self._get_or_load(Load(self._transport.keyspace, name, loader, self._is_async, settings, tags, variant, obstacle))
+        return self._get_or_load(
+            Load(self._transport.keyspace, name, loader, self._is_async, settings, tags, variant or variant_of(key), obstacle)
+        )
 
     def _warn(self, topic: Hashable, message: str) -> None:
         self._transport.warn(topic, message)

@@ -9,10 +9,11 @@ from typing import Any, ParamSpec, Protocol, TypeAlias, TypeVar
 from ._encoding import Key, tag_list
 from ._errors import RingholdError
 from ._keys.default import DefaultKey, NoKey
-from ._load import Settings, Variant
+from ._load import Settings
 from ._methods import Method, expect_object, is_method
 from ._obstacles import Obstacle, in_key, in_refusal
 from ._results.codecs import Serializer, SerializerCodec, codec_of
+from ._variants import Variant
 
 P = ParamSpec("P")
 R_co = TypeVar("R_co", covariant=True)
@@ -29,7 +30,7 @@ class Cached(Protocol[P, R_co, D_co]):
     def __get__(self, instance: object, owner: type | None = None) -> Any: ...
 
     def key(self, *args: P.args, **kwargs: P.kwargs) -> Key:
-        """Returns the cache key for these arguments."""
+        """Returns the cache key for these arguments. With it, `get` and `set` read and write the result of this call."""
 
     def invalidate(self, *args: P.args, **kwargs: P.kwargs) -> D_co:
         """Deletes the cached result for these arguments."""

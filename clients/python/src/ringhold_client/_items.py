@@ -3,7 +3,7 @@
 import itertools
 import math
 import time
-from collections.abc import AsyncGenerator, Iterable, Iterator, Mapping
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any, TypeVar
 
@@ -29,6 +29,7 @@ from ._local import LocalStore
 from ._process import PerProcess
 from ._transaction import Transaction
 from ._transport import Transport, decode_response
+from ._variants import marked, variant_of
 
 K = TypeVar("K", bound=Key)
 
@@ -37,6 +38,7 @@ PAGE_SIZE = 1000
 _BATCH_ITEMS = 1000
 _BATCH_BYTES = 4 << 20
 _RESULT_FIELDS = {"set": "version", "delete": "found", "incr": "value"}
+_MISS = {"found": False}
 
 
 class Items:
@@ -52,12 +54,12 @@ class Items:
 
     async def get(self, key: Key, default: Any = None) -> Any:
         """Returns the value of a key, or `default` if it is missing."""
-        response = await self._read(encode_key(key))
+        _, response = await self._find(key, self._read)
         return decode_value(response["cache_item"]) if response["found"] else default
 
     async def get_item(self, key: Key) -> Item | None:
         """Returns a value with its version, TTL and tags. It never comes from the in-process cache."""
-        return decode_item(await self._transport.call("GET", key_path("get", encode_key(key))))
+        return decode_item((await self._find(key, self._read_remote))[1])
 
     async def set(
         self,
@@ -74,20 +76,26 @@ class Items:
 
         `ttl` is in seconds. None means the cluster's default, and 0 means that the item never expires.
         """
-        name = encode_key(key)
-        body = given(key=name, if_absent=if_absent or None, if_version=if_version) | encode_value(value)
+        item, variant = encode_value(value) | item_options(ttl, stale_ttl, tags), variant_of(key)
+        # Variants that differ only in a folder or a connection are probably all outdated, so the write takes the place of them all.
+        is_one_of_many = variant and (variant.depends_on == "attributes" or if_absent or if_version is not None)
+        name = await self._name_of_result(key) if is_one_of_many else encode_key(key)
+        body = given(key=name, if_absent=if_absent or None, if_version=if_version) | (
+            marked(item, key) if name == encode_key(key) else item
+        )
         with self._writing([name]):
-            return str((await self._transport.call("POST", "set", body | item_options(ttl, stale_ttl, tags)))["version"])
+            return str((await self._transport.call("POST", "set", body))["version"])
 
     async def delete(self, key: Key, *, if_version: str | None = None) -> bool:
         """Deletes a key, and returns whether it existed."""
-        name, headers = encode_key(key), {} if if_version is None else {"If-Match": f'"{if_version}"'}
+        name = encode_key(key) if if_version is None else await self._name_of_result(key)
+        headers = {} if if_version is None else {"If-Match": f'"{if_version}"'}
         with self._writing([name]):
             return bool((await self._transport.call("DELETE", key_path("delete", name), headers=headers))["found"])
 
     async def touch(self, key: Key, ttl: int) -> bool:
         """Gives a key a new TTL, and returns whether it exists."""
-        name = encode_key(key)
+        name = await self._name_of_result(key)
         with self._writing([name]):
             return bool((await self._transport.call("POST", key_path("touch", name), {"ttl": ttl}))["found"])
 
@@ -99,13 +107,23 @@ class Items:
 
     async def get_many(self, keys: Iterable[K]) -> dict[K, Any]:
         """Returns the values of the keys that exist. Raises `BatchError` if some keys fail."""
-        results = await self._batch("get-batch", {key: encode_key(key) for key in _key_list(keys)})
+        keys = list(_key_list(keys))
+        results = await self._batch("get-batch", {key: encode_key(key) for key in keys})
+        variants = {key: variant for key in keys if (variant := variant_of(key))}
+        # A dictionary has one entry for equal keys, which must not be the result of only one of their variants.
+        for key in {key for key in keys if key in variants and variant_of(key) != variants[key]}:
+            results[key] = _MISS
+        for key, variant in variants.items():
+            if results[key]["found"] and not variant.owns(results[key]["cache_item"]):
+                results[key] = (await self._find(key, self._read_remote))[1]
         return {key: item.value for key, result in results.items() if (item := decode_item(result))}
 
     async def set_many(self, values: Mapping[K, object], *, ttl: int | None = None, stale_ttl: int = 0, tags: Iterable[str] = ()) -> None:
         """Stores many values, each on its own. Raises `BatchError` if some keys fail."""
         options = item_options(ttl, stale_ttl, tags)
-        entries = {key: {"key": encode_key(key)} | encode_value(value) | options for key, value in values.items()}
+        entries = {
+            key: self._marked_in_batch({"key": encode_key(key)} | encode_value(value) | options, key) for key, value in values.items()
+        }
         with self._writing([entry["key"] for entry in entries.values()]):
             await self._batch("set-batch", entries)
 
@@ -122,6 +140,9 @@ class Items:
         with self._writing(written):
             response = await self._transport.call("POST", "transaction", operations, repeatable=not written)
         results = [(operation["op"], entry["result"]) for operation, entry in zip(operations, response["results"], strict=True)]
+        for at, variant in transaction._variants.items():
+            if (result := results[at][1])["found"] and not variant.owns(result["cache_item"]):
+                results[at] = ("get", _MISS)
         return [decode_item(result) if op == "get" else result[_RESULT_FIELDS[op]] for op, result in results]
 
     async def invalidate(self, *, tags: Iterable[str] = (), pattern: str | None = None) -> int:
@@ -151,6 +172,35 @@ class Items:
         If no router can serve the stream, it raises `UnavailableError`, or with `reconnect` keeps trying.
         """
         return follow(self._transport, given(pattern=pattern, kinds=",".join(tag_list(kinds)) or None), reconnect)
+
+    async def _find(self, key: Key, read: Callable[[str], Awaitable[Any]]) -> tuple[str, Any]:
+        """Returns the name under which a key's value belongs, and the response of `get`. The result of another variant is a miss."""
+        response = await read(name := encode_key(key))
+        if not (variant := variant_of(key)) or not response["found"] or variant.owns(response["cache_item"]):
+            return name, response
+        second_key = variant.second_key(name, response["cache_item"])
+        return (second_key, await read(second_key)) if second_key else (name, _MISS)
+
+    async def _name_of_result(self, key: Key) -> str:
+        """Costs a read only for a key with a variant. A credential that may not read takes the first item's place."""
+        try:
+            return (await self._find(key, self._read_remote))[0] if variant_of(key) else encode_key(key)
+        except RingholdError as error:
+            if error.status != 403:
+                raise
+            return encode_key(key)
+
+    def _marked_in_batch(self, item: dict[str, Any], key: Key) -> dict[str, Any]:
+        """The caller's dictionary may have merged the equal keys of two objects, and kept one's key with the other's value."""
+        if (variant := variant_of(key)) and variant.depends_on != "code":
+            self._transport.warn(
+                "set_many", "A cached function ignores what set_many stores under a key that several objects share. Use set"
+            )
+            return item
+        return marked(item, key)
+
+    async def _read_remote(self, name: str) -> Any:
+        return await self._transport.call("GET", key_path("get", name))
 
     async def _read(self, name: str, **options: Any) -> Any:
         """Returns the response of `get`, from the in-process cache if it is there."""

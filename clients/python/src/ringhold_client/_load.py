@@ -2,8 +2,6 @@
 
 import contextvars
 import functools
-import hashlib
-import secrets
 from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
@@ -12,8 +10,9 @@ from ._encoding import decode_json, decode_value, encode_json, encode_value, giv
 from ._obstacles import Obstacle, response_states
 from ._results.codecs import Codec, Misfit
 from ._results.unset_fields import restore_unset
+from ._variants import Variant
 
-_FORMAT, _UNSET, _VARIANT, _GENERATION = "ringhold_format", "ringhold_unset", "ringhold_variant", "ringhold_generation"
+_FORMAT, _UNSET = "ringhold_format", "ringhold_unset"
 _enclosing = contextvars.ContextVar[tuple["Load", ...]]("ringhold_loads", default=())
 """The loads whose loaders have led to the code that is running."""
 
@@ -28,28 +27,11 @@ class ForeignItem(Exception):
 
 
 class OtherVariant(ForeignItem):
-    """The key holds the result of another variant. `load` keeps this call's result under a second key, so that neither evicts the other.
-
-    The second key is derived from the item's *generation*, which is random for each load. Once the item is deleted, nobody can derive that key
-    again, so deleting one key invalidates all variants.
-    """
+    """The key holds the result of another variant. `load` keeps this call's result under a second key, so that neither evicts the other."""
 
     def __init__(self, load: "Load", item: Mapping[str, Any]) -> None:
         super().__init__("it was loaded for another variant of the call", item)
         self.load = load
-
-
-class Variant(NamedTuple):
-    """Tells apart the calls that have the same key and may have different results."""
-
-    mark: str
-    is_required: bool
-    """Whether an item without any mark is a miss."""
-
-    def second_key(self, key: str, generation: str) -> str:
-        """Replaces the hash of a default key, so that the result fits the same key patterns and length limit."""
-        function, _, digest = key.rpartition(":")
-        return f"{function}:{hashlib.sha256(f'{digest}{generation}{self.mark}'.encode()).hexdigest()[: len(digest)]}"
 
 
 @dataclass(slots=True)
@@ -126,7 +108,7 @@ class Load:
         item: dict[str, Any] = {"key": self.name} | encode_value(data) | item_options(self.settings.ttl, self.settings.stale_ttl, self.tags)
         marks = given(**{_FORMAT: form, _UNSET: self.settings.codec.unset_fields(value, form)})
         if self.variant:
-            marks |= {_VARIANT: self.variant.mark, _GENERATION: secrets.token_hex(8)}
+            marks |= self.variant.metadata()
         if marks:
             item["metadata"] = item.get("metadata", {}) | marks
         # The cache refuses a lone surrogate, but the caller still gets the result.
@@ -141,14 +123,12 @@ class Load:
 
     def result(self, item: Mapping[str, Any]) -> Any:
         """Decodes an item that another call has loaded. Raises `ForeignItem`."""
-        marks = item.get("metadata") or {}
-        if self.variant and marks.get(_VARIANT) != self.variant.mark:
-            if generation := marks.get(_GENERATION):
-                raise OtherVariant(replace(self, name=self.variant.second_key(self.name, generation), variant=None), item)
-            if _VARIANT in marks or self.variant.is_required:
-                raise ForeignItem("it may have been loaded for another variant of the call", item)
+        if self.variant and not self.variant.owns(item):
+            if second_key := self.variant.second_key(self.name, item):
+                raise OtherVariant(replace(self, name=second_key, variant=None), item)
+            raise ForeignItem("it may have been loaded for another variant of the call", item)
         try:
-            return self._decode(item, marks)
+            return self._decode(item, item.get("metadata") or {})
         except Exception as error:
             # The messages of serializers and validators may quote the value, which does not belong in a log.
             raise ForeignItem(f"it has another format or type ({type(error).__name__})", item) from error

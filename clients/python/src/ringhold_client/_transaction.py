@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from typing import Any, Self
 
 from ._encoding import Key, encode_key, encode_value, given, item_options
+from ._variants import Variant, marked, variant_of
 
 
 class Transaction:
@@ -11,9 +12,12 @@ class Transaction:
 
     def __init__(self) -> None:
         self.operations: list[dict[str, Any]] = []
+        self._variants: dict[int, Variant] = {}
 
     def get(self, key: Key, *, if_absent: bool = False, if_version: str | None = None) -> Self:
         """Reads an item, or guards the transaction with a condition. The result is an `Item` or None."""
+        if variant := variant_of(key):
+            self._variants[len(self.operations)] = variant
         return self._add("get", key, if_absent, if_version, {})
 
     def set(
@@ -28,7 +32,7 @@ class Transaction:
         if_version: str | None = None,
     ) -> Self:
         """Stores a value. The result is its version."""
-        return self._add("set", key, if_absent, if_version, encode_value(value) | item_options(ttl, stale_ttl, tags))
+        return self._add("set", key, if_absent, if_version, marked(encode_value(value) | item_options(ttl, stale_ttl, tags), key))
 
     def delete(self, key: Key, *, if_version: str | None = None) -> Self:
         """Deletes an item. The result says whether it existed."""

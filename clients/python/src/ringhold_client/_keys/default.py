@@ -9,9 +9,9 @@ import uuid
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from .._load import Variant
 from .._obstacles import Obstacle
 from .._outage import log
+from .._variants import Variant, with_variant
 from .description import PLAIN_TYPES, Description, OpaqueOwner, Undescribable
 from .earlier import describe_as_0_2, describe_as_0_3
 from .names import Name, signature_of
@@ -43,7 +43,7 @@ class DefaultKey:
         self._arity = len(fields) if is_positional and self._owner is None else None
 
     def __call__(self, /, *args: Any, **kwargs: Any) -> str:
-        return self.derive(args, kwargs)[0]
+        return with_variant(*self.derive(args, kwargs))
 
     def derive(self, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> tuple[str, Variant | None]:
         """Returns the key, and the variant if the key alone does not identify the call."""
@@ -83,7 +83,7 @@ class DefaultKey:
         origin = self._name.origin
         if origin.is_ambiguous:
             _warn_once(self._name.text, "another function has the same name")
-        return Variant(_hash(origin.exact), is_required=True) if origin.exact else None
+        return Variant(_hash(origin.exact), True, "identity" if origin.is_ambiguous else "code") if origin.exact else None
 
     def _variant(self, inputs: object) -> Variant:
         description = VariantDescription()
@@ -92,10 +92,13 @@ class DefaultKey:
         except RuntimeError:
             # An attribute is nested too deeply, or another thread is changing it. No stored result is known to fit.
             _warn_once(self._name.text, "an attribute of its object or arguments cannot be compared")
-            return Variant(uuid.uuid4().hex, is_required=True)
+            return Variant(uuid.uuid4().hex, True, "identity")
         if description.opaque_type:
             _warn_once(self._name.text, f"they may depend on a {description.opaque_type}, which cannot be compared by value")
-        return Variant(_hash(self._name.origin.exact + text), is_required=bool(self._function_variant) or description.has_state)
+        mark = _hash(self._name.origin.exact + text)
+        if description.has_state:
+            return Variant(mark, True, "identity" if description.opaque_type else "attributes")
+        return self._function_variant._replace(mark=mark) if self._function_variant else Variant(mark, is_required=False)
 
 
 def _owner_of(function: Callable[..., Any]) -> object:

@@ -12,9 +12,10 @@ import uuid
 import zoneinfo
 from typing import Any
 
+from .._variants import VariantKey
 from .names import Origin, locate
 
-PLAIN_TYPES = {type(None), bool, int, float, str, bytes}
+PLAIN_TYPES = {type(None), bool, int, float, str, bytes, VariantKey}
 # A subclass comes before its base class.
 SCALARS = (int, float, str, bytes, uuid.UUID, decimal.Decimal, datetime.datetime, datetime.date, datetime.timedelta, pathlib.PurePath)
 _PATHS = {pathlib.PosixPath, pathlib.WindowsPath, pathlib.PurePosixPath, pathlib.PureWindowsPath}
