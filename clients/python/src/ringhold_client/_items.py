@@ -3,7 +3,7 @@
 import itertools
 import math
 import time
-from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Iterator, Mapping
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any, TypeVar
 
@@ -26,6 +26,7 @@ from ._errors import BatchError, RingholdError, api_error, may_retry
 from ._events import Event, follow
 from ._http.messages import PROGRESS
 from ._local import LocalStore
+from ._parts import TAGS_MAX, chunks, in_parts, is_impossible
 from ._process import PerProcess
 from ._transaction import Transaction
 from ._transport import Transport, decode_response
@@ -34,9 +35,6 @@ from ._variants import marked, variant_of
 K = TypeVar("K", bound=Key)
 
 PAGE_SIZE = 1000
-# A batch is split to stay within the routers' default limits.
-_BATCH_ITEMS = 1000
-_BATCH_BYTES = 4 << 20
 _RESULT_FIELDS = {"set": "version", "delete": "found", "incr": "value"}
 _MISS = {"found": False}
 
@@ -147,7 +145,16 @@ class Items:
 
     async def invalidate(self, *, tags: Iterable[str] = (), pattern: str | None = None) -> int:
         """Deletes the items that have any of the tags or match the glob, and returns their number."""
-        return await self._delete_all("invalidate", given(tags=tag_list(tags) or None, pattern=pattern))
+        names = tag_list(tags)
+        possible = [name for name in names if not is_impossible(name)]
+        if names and not possible and pattern is None:
+            return 0
+
+        async def send(part: Sequence[str]) -> list[int]:
+            is_first = not part or part[0] is possible[0]
+            return [await self._delete_all("invalidate", given(tags=part or None, pattern=pattern if is_first else None))]
+
+        return sum(await in_parts(possible, send, TAGS_MAX))
 
     async def clear(self) -> int:
         """Deletes all items of the namespace, and returns about how many there were."""
@@ -242,17 +249,21 @@ class Items:
         """Returns the result of each key. Keys that fail alone are retried under the same rules as requests."""
         pending, is_read = {key: encode_json(entry) for key, entry in entries.items()}, path == "get-batch"
         results, errors = dict[K, Any](), dict[Key, RingholdError]()
+
+        async def send(keys: Sequence[K]) -> list[Any]:
+            content = b"[" + b",".join(pending[key] for key in keys) + b"]"
+            return list(decode_response(await self._transport.send("POST", path, content, repeatable=is_read))["results"])
+
         for attempt in itertools.count():
-            for keys in _chunks(pending):
-                content = b"[" + b",".join(pending[key] for key in keys) + b"]"
+            for keys in chunks(pending):
                 try:
-                    response = await self._transport.send("POST", path, content, repeatable=is_read)
+                    responses = await (in_parts(keys, send) if path == "delete-batch" else send(keys))
                 except RingholdError as error:
                     if (results or errors) and error.outcome == "not_applied":
                         # That holds only for this part of the batch.
                         error.outcome = "unknown"
                     raise
-                for key, entry in zip(keys, decode_response(response)["results"], strict=True):
+                for key, entry in zip(keys, responses, strict=True):
                     if entry["success"]:
                         results[key] = entry["result"]
                         errors.pop(key, None)
@@ -274,15 +285,3 @@ def _key_list(keys: Iterable[K]) -> Iterable[K]:
     if isinstance(keys, str | bytes):
         raise TypeError("expected a collection of keys, not one key")
     return keys
-
-
-def _chunks(entries: Mapping[K, bytes]) -> Iterator[list[K]]:
-    keys, size = list[K](), 0
-    for key, entry in entries.items():
-        if keys and (len(keys) == _BATCH_ITEMS or size + len(entry) > _BATCH_BYTES):
-            yield keys
-            keys, size = [], 0
-        keys.append(key)
-        size += len(entry)
-    if keys:
-        yield keys

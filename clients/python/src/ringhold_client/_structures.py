@@ -1,12 +1,13 @@
 """The calls for hashes, sets, sorted sets and lists, which Redis clients can use too."""
 
 import math
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, Literal
 
 from ._encoding import Key, decode_text, encode_key, encode_member, given, key_path
 from ._errors import api_error
 from ._items import PAGE_SIZE, Items, K
+from ._parts import in_parts
 
 Side = Literal["left", "right"]
 
@@ -14,7 +15,7 @@ Side = Literal["left", "right"]
 class Structures(Items):
     """Each change is atomic, and takes up to 1,000 members. Its `ttl` is that of the whole structure, which otherwise keeps its own.
 
-    A read of more than 1,000 members takes several requests, so it is not a snapshot.
+    A read or a removal of more members takes several requests, so it is not atomic.
     """
 
     async def hset(self, key: Key, fields: Mapping[K, Key], *, ttl: int | None = None) -> int:
@@ -32,7 +33,7 @@ class Structures(Items):
 
     async def hdel(self, key: Key, *fields: Key) -> int:
         """Removes fields, and returns how many existed."""
-        return sum(await self._change(key, "hash", [{"op": "remove", "field": encode_member(field)} for field in fields]))
+        return await self._remove(key, "hash", "field", fields)
 
     async def hincr(self, key: Key, field: Key, by: float = 1, *, ttl: int | None = None) -> float:
         """Adds to a field, and returns the sum, which is an `int` if it has no fraction."""
@@ -45,7 +46,7 @@ class Structures(Items):
 
     async def srem(self, key: Key, *members: Key) -> int:
         """Removes members from a set, and returns how many existed."""
-        return sum(await self._change(key, "set", [{"op": "remove", "member": encode_member(member)} for member in members]))
+        return await self._remove(key, "set", "member", members)
 
     async def sismember(self, key: Key, member: Key) -> bool:
         """Returns whether a set has a member."""
@@ -66,7 +67,7 @@ class Structures(Items):
 
     async def zrem(self, key: Key, *members: Key) -> int:
         """Removes members from a sorted set, and returns how many existed."""
-        return sum(await self._change(key, "sorted_set", [{"op": "remove", "member": encode_member(member)} for member in members]))
+        return await self._remove(key, "sorted_set", "member", members)
 
     async def zscore(self, key: Key, member: Key) -> float | None:
         """Returns a member's score, or None."""
@@ -96,7 +97,11 @@ class Structures(Items):
         """Returns the number of members of any structure."""
         return int((await self._transport.call("GET", key_path("members", encode_key(key)), params={"limit": 1}))["size"])
 
-    async def _change(self, key: Key, kind: str, changes: list[dict[str, Any]], ttl: int | None = None) -> list[Any]:
+    async def _remove(self, key: Key, kind: str, field: str, members: Sequence[Key]) -> int:
+        changes = [{"op": "remove", field: encode_member(member)} for member in members]
+        return sum(await in_parts(changes, lambda part: self._change(key, kind, part)))
+
+    async def _change(self, key: Key, kind: str, changes: Sequence[dict[str, Any]], ttl: int | None = None) -> list[Any]:
         name = encode_key(key)
         with self._writing([name]):
             return list(
