@@ -6,8 +6,9 @@ from typing import Any, Concatenate, ParamSpec, Protocol, Self, TypedDict, TypeV
 
 import httpx
 
+from ._credential import ApiKey, Credential
 from ._decorator import Cached, Tags, decorator
-from ._encoding import Key, encode_key, given, tag_list
+from ._encoding import Key, encode_key, tag_list
 from ._http.choice import asyncio_http, blocking_http
 from ._load import Load, Settings
 from ._loading import Loading
@@ -29,8 +30,8 @@ _DEFAULT_URL = "http://localhost:8000"
 class Options(TypedDict, total=False):
     """The keyword arguments of both clients."""
 
-    api_key: str | None
-    """An API key or a JSON Web Token."""
+    api_key: ApiKey | None
+    """An API key, a JSON Web Token, or a function that returns the current one before each request. With `AsyncClient`, it may be async."""
     namespace: str | None
     timeout: float
     """The seconds that one attempt may take, 10 by default. It is also the longest `Retry-After` that is waited for."""
@@ -50,17 +51,15 @@ class _Core(Structures, Loading):
         urls = [url.strip() for url in urls.split(",")] if isinstance(urls, str) else urls
         if not urls or not all(url.startswith(("http://", "https://")) for url in urls):
             raise ValueError("give the URL of at least one router, starting with http:// or https://")
-        headers = given(**{"X-API-Key": options.get("api_key"), "X-Cache-Namespace": options.get("namespace")})
-        # The HTTP library would repeat the value in its error, and so put the API key into logs.
-        if not all(value.isascii() and value.isprintable() and value == value.strip() for value in headers.values()):
-            raise ValueError("the API key and the namespace must be printable ASCII, without spaces or line breaks around them")
+        timeout = options.get("timeout", 10)
+        credential = Credential(options.get("api_key"), options.get("namespace"), timeout, is_async=is_async)
         parsed, http_options = [httpx.URL(url) for url in urls], options.get("http_options")
 
         def connect() -> tuple[Transport, LocalStore | None]:
             runtime = (
                 AsyncioRuntime(asyncio_http(parsed, http_options)) if is_async else BlockingRuntime(blocking_http(parsed, http_options))
             )
-            transport = Transport(runtime, parsed, headers, options.get("timeout", 10), options.get("retries", 2))
+            transport = Transport(runtime, parsed, credential, timeout, options.get("retries", 2))
             settings = options.get("local_cache")
             return transport, LocalStore(settings, transport) if settings else None
 

@@ -10,7 +10,7 @@ class RingholdError(Exception):
     """A request has failed."""
 
     code: str = "unknown"
-    """The API's error code, or `unreachable` if no response arrived."""
+    """The API's error code, `unreachable` if no response arrived, or `no_token` if the function in `api_key` has failed."""
     status: int | None = None
     """The HTTP status, if the whole request has failed with one."""
     outcome: str | None = None
@@ -38,7 +38,7 @@ class BatchError(RingholdError):
 
 
 _CONFLICTS = {"condition_not_met", "wrong_type"}
-_TRANSIENT = {"unreachable", "unavailable", "outcome_unknown", "incomplete", "deadline_passed"}
+_TRANSIENT = {"unreachable", "unavailable", "outcome_unknown", "incomplete", "deadline_passed", "no_token"}
 
 
 def api_error(body: Mapping[str, Any], status: int | None = None, retry_after: float = 0) -> RingholdError:

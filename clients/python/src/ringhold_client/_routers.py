@@ -12,11 +12,12 @@ import json
 import math
 import random
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import Any
 
 import httpx
 
+from ._credential import Credential
 from ._http.messages import Failure, Origin, Request, Response
 from ._runtime import Runtime
 
@@ -42,8 +43,8 @@ class Router:
 
 
 class Routers:
-    def __init__(self, runtime: Runtime, urls: Sequence[httpx.URL], headers: Mapping[str, str], timeout: float) -> None:
-        self._runtime, self._headers, self._timeout = runtime, headers, timeout
+    def __init__(self, runtime: Runtime, urls: Sequence[httpx.URL], credential: Credential, timeout: float) -> None:
+        self._runtime, self._credential, self._timeout = runtime, credential, timeout
         self._all = [Router(url) for url in urls]
         self._turn = itertools.count(random.randrange(len(urls)))
         self.served_at = self.recovered_at = self.down_at = -math.inf
@@ -118,7 +119,8 @@ class Routers:
     async def _get(self, router: Router, path: str, timeout: float) -> Response | None:
         # Besides `NoResponse`, this hides the errors of a closed client and of the hooks in `http_options`, which no caller could handle.
         with contextlib.suppress(Exception):
-            return await self._runtime.send(Request("GET", router.origin, router.root + path, self._headers, timeout, is_urgent=True))
+            headers = await self._credential.headers()
+            return await self._runtime.send(Request("GET", router.origin, router.root + path, headers, timeout, is_urgent=True))
         return None
 
 

@@ -13,6 +13,7 @@ from urllib.parse import quote
 
 import httpx
 
+from ._credential import NO_TOKEN, Credential
 from ._encoding import decode_json, encode_json
 from ._errors import RingholdError, api_error, may_retry
 from ._http.messages import Failure, Headers, NoResponse, Request, Response, Stream
@@ -25,12 +26,12 @@ _API = "/api/cache/"
 
 
 class Transport:
-    def __init__(self, runtime: Runtime, urls: Sequence[httpx.URL], headers: Mapping[str, str], timeout: float, retries: int) -> None:
+    def __init__(self, runtime: Runtime, urls: Sequence[httpx.URL], credential: Credential, timeout: float, retries: int) -> None:
         self.runtime, self.timeout, self.retries = runtime, timeout, retries
-        self.keyspace = (frozenset(map(str, urls)), headers.get("X-Cache-Namespace"))
+        self.keyspace = (frozenset(map(str, urls)), credential.namespace)
         """Is equal for clients that see the same keys."""
-        self._headers = headers
-        self._routers = Routers(runtime, urls, headers, timeout)
+        self.credential = credential
+        self._routers = Routers(runtime, urls, credential, timeout)
         log = OutageLog(self._routers)
         self.report, self.warn = log.report, log.warn
 
@@ -57,7 +58,7 @@ class Transport:
         and it leaves out the routers that are down. `timeout` is for requests that the router may hold on purpose.
         """
         repeatable, target = repeatable or method == "GET", _API + path + _query(params) if params else _API + path
-        headers = {**self._headers, **({"Content-Type": "application/json"} if content else {}), **(headers or {})}
+        headers = {**({"Content-Type": "application/json"} if content else {}), **(headers or {})}
         error, is_repeat = None, False
         for attempt in itertools.count():
             retry_after = 0.0
@@ -66,7 +67,7 @@ class Transport:
                 if fail_fast and not timeout:
                     request.is_futile = functools.partial(self._routers.is_futile, router)
                 try:
-                    response = await self._send_to(router, request, repeatable)
+                    response = await self._send_with_credential(router, request, repeatable)
                 except RingholdError as failure:
                     if not may_retry(failure, repeatable):
                         raise
@@ -75,8 +76,8 @@ class Transport:
                 else:
                     response.is_repeat |= is_repeat
                     return response
-                # Rate limits hold for the whole cluster, so another router would refuse the request too.
-                if error.status == 429:
+                # Rate limits hold for the whole cluster, and a token is needed everywhere, so another router would not help.
+                if error.status == 429 or error.code == NO_TOKEN:
                     break
             if fail_fast or attempt >= self.retries or retry_after > self.timeout:
                 break
@@ -87,6 +88,18 @@ class Transport:
         """Waits for `retry_after`, and for an exponential backoff with jitter."""
         backoff = min(FIRST_PAUSE * 2 ** min(attempt, 10), self.timeout)
         await self.runtime.sleep(retry_after + backoff * random.uniform(0.5, 1))
+
+    async def _send_with_credential(self, router: Router, request: Request, may_repeat: bool) -> Response:
+        """A token may expire on the way, so a refused request is sent once more if there is a newer one."""
+        own, used = request.headers, await self.credential.headers()
+        request.headers = {**used, **own}
+        try:
+            return await self._send_to(router, request, may_repeat)
+        except RingholdError as error:
+            if error.status != 401 or (current := await self.credential.headers()) == used:
+                raise
+        request.headers = {**current, **own}
+        return await self._send_to(router, request, may_repeat)
 
     async def _send_to(self, router: Router, request: Request, may_repeat: bool) -> Response:
         started_at = time.monotonic()
