@@ -61,7 +61,7 @@ class Relay:
                 continue
             if client in self.forgotten:
                 return
-            if data.startswith((b"GET ", b"POST ", b"DELETE ")):
+            if data.startswith((b"GET ", b"POST ", b"PUT ", b"DELETE ")):
                 self.requests.append(request := data.partition(b" HTTP/")[0].decode())
                 if (parts := self.respond(request)) is not None:
                     for part in parts:

@@ -6,6 +6,7 @@ from ._encoding import Item, Key
 from ._errors import BatchError, ConflictError, RingholdError, UnavailableError
 from ._events import Event
 from ._local import LocalCache
+from ._raw import RawItem
 from ._results.codecs import Serializer
 from ._transaction import Transaction
 
@@ -19,6 +20,7 @@ __all__ = [
     "Item",
     "Key",
     "LocalCache",
+    "RawItem",
     "RingholdError",
     "Serializer",
     "Transaction",

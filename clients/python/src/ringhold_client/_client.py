@@ -15,6 +15,7 @@ from ._loading import Loading
 from ._local import LocalCache, LocalStore
 from ._obstacles import Obstacle, in_key
 from ._process import PerProcess
+from ._raw import Raw
 from ._results.codecs import PLAIN, Codec, Serializer, SerializerCodec
 from ._runtime import AsyncioRuntime, BlockingRuntime, iterate, run
 from ._structures import Structures
@@ -42,7 +43,7 @@ class Options(TypedDict, total=False):
     """Arguments for an httpx client, such as `verify` or `limits`. With them, requests go through httpx, which costs more CPU time."""
 
 
-class _Core(Structures, Loading):
+class _Core(Structures, Raw, Loading):
     def __init__(self, is_async: bool, urls: str | Sequence[str], options: Options) -> None:
         super().__init__()
         self._is_async = is_async
@@ -222,6 +223,8 @@ class Client:
     get = _blocking(_Core.get)
     get_item = _blocking(_Core.get_item)
     set = _blocking(_Core.set)
+    get_raw = _blocking(_Core.get_raw)
+    set_raw = _blocking(_Core.set_raw)
     delete = _blocking(_Core.delete)
     touch = _blocking(_Core.touch)
     incr = _blocking(_Core.incr)

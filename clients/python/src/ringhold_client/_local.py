@@ -16,7 +16,7 @@ from ._transport import Transport
 
 @dataclass(frozen=True, kw_only=True)
 class LocalCache:
-    """The settings of the in-process cache, which serves `get` and `get_or_load`."""
+    """The settings of the in-process cache, which serves `get`, `get_raw` and `get_or_load`."""
 
     max_items: int = 10_000
     max_bytes: int = 32 << 20
@@ -32,7 +32,8 @@ class LocalStore:
     def __init__(self, settings: LocalCache, transport: Transport) -> None:
         self._settings, self._transport = settings, transport
         self._lock = threading.RLock()
-        self._entries = OrderedDict[str, tuple[bytes, float]]()
+        self._entries = OrderedDict[str, tuple[bytes, float, bool]]()
+        """For each key, the response, its expiry, and whether it is that of `get_raw`. A key has only the form that was read last."""
         self._bytes = 0
         self._tickets: dict[str, object] = {}
         self._trusted_until = 0.0
@@ -41,15 +42,15 @@ class LocalStore:
         self._is_listening: Callable[[], bool] = lambda: False
         self._is_closed = False
 
-    def get(self, key: str) -> bytes | None:
+    def get(self, key: str, *, is_raw: bool = False) -> bytes | None:
         with self._lock:
             if not self._is_listening() and not self._is_closed:
                 self._distrust()
                 self._listener = listener = object()
                 self._is_listening = self._transport.runtime.spawn(self._listen(listener), daemon=True)
-            content, expires_at = self._entries.get(key, (None, 0))
+            content, expires_at, was_raw = self._entries.get(key, (None, 0, is_raw))
             # The listener's own timeout is not enough, because the listener may not get to run.
-            if time.monotonic() >= min(expires_at, self._trusted_until):
+            if was_raw != is_raw or time.monotonic() >= min(expires_at, self._trusted_until):
                 self._remove(key)
                 return None
             self._entries.move_to_end(key)
@@ -61,7 +62,7 @@ class LocalStore:
             is_kept = time.monotonic() < self._trusted_until and key.startswith(self._settings.prefix)
             return self._tickets.setdefault(key, object()) if is_kept else object()
 
-    def end_read(self, key: str, ticket: object, content: bytes | None, expires_at: float) -> None:
+    def end_read(self, key: str, ticket: object, content: bytes | None, expires_at: float, *, is_raw: bool = False) -> None:
         with self._lock:
             if self._tickets.get(key) is not ticket:
                 return
@@ -69,7 +70,7 @@ class LocalStore:
             self._remove(key)
             if content is None or len(content) > self._settings.max_bytes:
                 return
-            self._entries[key] = (content, min(expires_at, time.monotonic() + self._settings.max_age))
+            self._entries[key] = (content, min(expires_at, time.monotonic() + self._settings.max_age), is_raw)
             self._bytes += len(content)
             while len(self._entries) > self._settings.max_items or self._bytes > self._settings.max_bytes:
                 self._remove(next(iter(self._entries)))

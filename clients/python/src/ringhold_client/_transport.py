@@ -113,7 +113,7 @@ class Transport:
                 raise _unreachable(router, problem) from problem.__cause__
         else:
             self._routers.record_response(router, response.status, started_at)
-            if 200 <= response.status < 300:
+            if 200 <= response.status < 300 or response.is_miss:
                 return response
             raise api_error(_error_body(response), response.status, _seconds_to_wait(response.headers.get("Retry-After", "")))
         try:
@@ -148,8 +148,9 @@ def decode_response(response: Response) -> Any:
 
 
 def _query(params: Mapping[str, object]) -> str:
-    texts = {name: str(value).lower() if isinstance(value, int) else quote(_text(value), safe="") for name, value in params.items()}
-    return "?" + "&".join(f"{name}={text}" for name, text in texts.items())
+    """A list repeats its parameter."""
+    pairs = ((name, one) for name, value in params.items() for one in (value if isinstance(value, list) else [value]))
+    return "?" + "&".join(f"{name}={str(one).lower() if isinstance(one, int) else quote(_text(one), safe='')}" for name, one in pairs)
 
 
 def _text(value: object) -> str:

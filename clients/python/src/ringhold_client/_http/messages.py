@@ -71,6 +71,11 @@ class Response:
     is_repeat: bool = False
     """An earlier attempt at the same request may have been applied."""
 
+    @property
+    def is_miss(self) -> bool:
+        """Tells the 404 for a missing raw value from that of a proxy or of a router without the route."""
+        return self.status == 404 and "Ringhold; fwd=miss" in self.headers.get("Cache-Status", "")
+
 
 class Failure(enum.Enum):
     BUSY = enum.auto()
