@@ -1,9 +1,9 @@
-"""Removals that exceed a limit of the routers."""
+"""Removals that exceed a limit of the routers, or leave items in another backend."""
 
 from collections.abc import Iterator
 
 import pytest
-from harness import Connect, Router
+from harness import Connect, Router, api
 from relay import Relay, response
 
 from ringhold_client import Client, RingholdError, UnavailableError
@@ -51,3 +51,12 @@ def test_a_removal_that_fails_halfway_may_have_been_applied(connect: Connect, re
     with pytest.raises(UnavailableError) as raised:
         connect(relay.url, retries=0).invalidate(tags=map(str, range(200)))
     assert raised.value.outcome == "unknown"
+
+
+def test_a_removal_warns_once_of_items_in_another_backend(cache: Client, namespace: str, caplog: pytest.LogCaptureFixture) -> None:
+    assert (cache.delete("k"), cache.delete_many(["k"]), cache.clear(), caplog.messages) == (False, 0, 0, [])
+    api("POST", "cache/set", {"key": "k", "value": 1, "backend": "file"}, namespace)
+    for _ in range(2):
+        assert (cache.delete("k"), cache.delete_many(["k"]), cache.clear()) == (False, 0, 0)
+    assert [message.split()[0] for message in caplog.messages if "items in: file" in message] == ["delete", "delete_many", "clear"]
+    assert cache.invalidate(pattern="k") == 1

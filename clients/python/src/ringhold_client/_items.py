@@ -89,7 +89,9 @@ class Items:
         name = encode_key(key) if if_version is None else await self._name_of_result(key)
         headers = {} if if_version is None else {"If-Match": f'"{if_version}"'}
         with self._writing([name]):
-            return bool((await self._transport.call("DELETE", key_path("delete", name), headers=headers))["found"])
+            response = await self._transport.call("DELETE", key_path("delete", name), headers=headers)
+        self._warn_of_other_backends("delete", [response])
+        return bool(response["found"])
 
     async def touch(self, key: Key, ttl: int) -> bool:
         """Gives a key a new TTL, and returns whether it exists."""
@@ -129,7 +131,9 @@ class Items:
         """Deletes many keys, and returns how many existed. Raises `BatchError` if some keys fail."""
         entries = {key: encode_key(key) for key in _key_list(keys)}
         with self._writing(entries.values()):
-            return sum(result["found"] for result in (await self._batch("delete-batch", entries)).values())
+            results = (await self._batch("delete-batch", entries)).values()
+        self._warn_of_other_backends("delete_many", results)
+        return sum(result["found"] for result in results)
 
     async def transact(self, transaction: Transaction) -> list[Any]:
         """Applies all operations or none, and returns the result of each."""
@@ -157,7 +161,7 @@ class Items:
         return sum(await in_parts(possible, send, TAGS_MAX))
 
     async def clear(self) -> int:
-        """Deletes all items of the namespace, and returns about how many there were."""
+        """Deletes all items of the namespace in the default backend, and returns about how many there were."""
         return await self._delete_all("clear", None)
 
     async def keys(self, pattern: str | None = None, *, tag: str | None = None) -> AsyncGenerator[Key, None]:
@@ -240,10 +244,17 @@ class Items:
     async def _delete_all(self, path: str, body: object) -> int:
         headers = {"Accept": f"application/json, {PROGRESS}"}
         try:
-            return int((await self._transport.call("POST", path, body, headers=headers, repeatable=True))["deleted_count"])
+            response = await self._transport.call("POST", path, body, headers=headers, repeatable=True)
+            self._warn_of_other_backends(path, [response])
+            return int(response["deleted_count"])
         finally:
             if self._local:
                 self._local.clear()
+
+    def _warn_of_other_backends(self, method: str, results: Iterable[Mapping[str, Any]]) -> None:
+        if backends := ", ".join(sorted({name for result in results for name in result.get("other_backends") or ()})):
+            message = f"{method} covers only the default backend, and has left items in: {backends}. invalidate covers all backends"
+            self._transport.warn((method, backends), message)
 
     async def _batch(self, path: str, entries: Mapping[K, object]) -> dict[K, Any]:
         """Returns the result of each key. Keys that fail alone are retried under the same rules as requests."""
