@@ -103,7 +103,9 @@ const serializer = is(
 const conditions = { ifAbsent: flag, ifVersion: text };
 // The options of `getOrLoad` extend those of an item, so a program may pass one object to both.
 const item = { ttl: finite, staleTtl: finite, tags, lease: any };
-const load = { ttl: any, staleTtl: any, tags, lease: any, serializer };
+// The tags of a load often come from data, so one that is not a string only keeps its result from being cached.
+const loadTags = is('an array of strings', (value) => isText(value) || Array.isArray(value));
+const load = { ttl: any, staleTtl: any, tags: loadTags, lease: any, serializer };
 const change = some({ ttl: finite });
 const range = some({ limit: number, reverse: flag }, forOneKey);
 const amount = optional(number);

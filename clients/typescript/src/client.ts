@@ -2,9 +2,10 @@
 
 import { checkArguments, clientOptions } from './arguments.js';
 import type { Key } from './encoding.js';
-import type { LoadOptions } from './load.js';
+import { Load, type LoadOptions } from './load.js';
 import { Loading } from './loading.js';
 import { type LocalCacheOptions, LocalStore } from './local.js';
+import { inKey, inRefusal } from './obstacles.js';
 import { within } from './time.js';
 import { Transport } from './transport.js';
 import { warnOnce } from './warnings.js';
@@ -92,11 +93,28 @@ export class Client extends Loading {
     const client = this;
     async function call(this: unknown, ...args: A): Promise<T> {
       const object = this as This;
-      const ownTags = typeof tags === 'function' ? tags.apply(object, args) : tags;
-      return client.getOrLoad(key.apply(object, args), () => loader.apply(object, args), { ...options, tags: ownTags });
+      const ownTags = typeof tags === 'function' ? [tags.apply(object, args) ?? []].flat() : tags;
+      const ownKey = key.apply(object, args);
+      const load = Object.assign(() => loader.apply(object, args), { original: loader });
+      const settings = { ...options, tags: ownTags };
+      if (typeof ownKey === 'string' || ownKey instanceof Uint8Array) return client.getOrLoad(ownKey, load, settings);
+      // `getOrLoad` would throw for a key of the wrong type, but this one comes from the call's data.
+      return (await new Load('', ownKey, load, settings, client.transport.warn).run<T>()).result;
     }
     async function invalidate(this: unknown, ...args: A): Promise<boolean> {
-      return client.delete(key.apply((this === call || this === undefined ? MISSING_OBJECT : this) as This, args));
+      const ownKey = key.apply((this === call || this === undefined ? MISSING_OBJECT : this) as This, args);
+      const obstacle = inKey(ownKey);
+      if (obstacle?.kind === 'keyType')
+        client.transport.warn(
+          `invalidate ${key}`,
+          `No result of ${loader.name || 'a cached function'} can be invalidated, because ${obstacle.cause}`,
+        );
+      // No call has stored a result under a key that cannot be sent, or that the cache refuses.
+      if (obstacle) return false;
+      return client.delete(ownKey).catch((error) => {
+        if (error.status === 422 && inRefusal(error)) return false;
+        throw error;
+      });
     }
     return Object.assign(call, { invalidate });
   }

@@ -3,13 +3,24 @@
 /** Is told where a value has an object that JSON stores as a string or a number, such as a Date. */
 export type OnConversion = (place: string, what: string) => void;
 
+/** A part of a value would be lost. */
+export class NotJson extends TypeError {
+  constructor(
+    /** Says which part, without quoting it. */
+    readonly problem: string,
+    advice: string,
+  ) {
+    super(`A value must be JSON or a Uint8Array, but ${problem}; ${advice}`);
+  }
+}
+
 /** Throws a `TypeError` that names the part of the value that would be lost. A property that is undefined counts as absent. */
 export function checkJson(value: unknown, onConversion?: OnConversion): void {
   const path: (string | number)[] = [];
   const ancestors = new Set<object>();
   const place = () => `value${path.map((step) => (typeof step === 'number' ? `[${step}]` : `.${step}`)).join('')}`;
   const refuse = (what: string, advice = 'convert it, or give getOrLoad or cached a serializer'): never => {
-    throw new TypeError(`A value must be JSON or a Uint8Array, but ${place()} is ${what}; ${advice}`);
+    throw new NotJson(`${place()} is ${what}`, advice);
   };
 
   function visit(given: unknown): void {

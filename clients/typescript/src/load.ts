@@ -5,7 +5,9 @@
  * items under the same keys, and must not take them for results.
  */
 
-import { decodeValue, type EncodedItem, encodeItem, type ItemOptions } from './encoding.js';
+import { decodeValue, type EncodedItem, encodeItem, encodeKey, type ItemOptions, type Key } from './encoding.js';
+import { NotJson } from './json.js';
+import { inKey, type Obstacle, warnUncached } from './obstacles.js';
 import type { Warn } from './warnings.js';
 
 /** Converts the results that JSON cannot hold. */
@@ -21,6 +23,16 @@ export interface LoadOptions extends ItemOptions {
   /** The seconds that the loader may take before another caller takes over, 30 by default. */
   lease?: number;
   serializer?: Serializer;
+}
+
+/** `cached` names the application's function as the `original` of its own loader, so that warnings are about that function. */
+export type Loader<T = unknown> = (() => T | Promise<T>) & { original?: { name: string } };
+
+export interface Loaded<T> {
+  /** What later callers get too, such as a string in place of a Date. A result that cannot be encoded is left as it is. */
+  result: T;
+  /** The body of `set`, if the result can be encoded. */
+  text?: string;
 }
 
 /** An item is not a result of this call, although it has its key. It has no version if it was never stored. */
@@ -49,6 +61,9 @@ async function importContext(): Promise<void> {
 }
 
 export class Load {
+  readonly name: string;
+  /** Why the call has no usable key, and therefore no name. */
+  readonly obstacle: Obstacle | undefined;
   readonly ttl: number;
   readonly staleTtl: number;
   readonly lease: number;
@@ -56,8 +71,8 @@ export class Load {
 
   constructor(
     readonly keyspace: string,
-    readonly name: string,
-    private readonly loader: () => unknown,
+    private readonly key: Key,
+    private readonly loader: Loader,
     private readonly options: LoadOptions,
     private readonly warn: Warn,
   ) {
@@ -66,6 +81,8 @@ export class Load {
       throw new RangeError('ttl and staleTtl must be whole seconds from 0, and lease from 1 to 3600');
     }
     [this.ttl, this.staleTtl, this.lease] = [ttl, staleTtl, lease];
+    this.obstacle = inKey(key);
+    this.name = this.obstacle ? '' : encodeKey(key);
   }
 
   /** Whether the call comes from a loader of its own key, whose lease it would wait for in vain. */
@@ -74,21 +91,27 @@ export class Load {
     return loads.some((load) => load.#isRunning && load.name === this.name && load.keyspace === this.keyspace);
   }
 
-  /** Calls the loader, and returns the body of `set`. */
-  async run(): Promise<string> {
-    const { serializer } = this.options;
-    const value = await this.#callLoader();
-    const item = serializer
-      ? encodeItem(this.name, serializer.stringify(value), this.options)
-      : encodeItem(this.name, value, this.options, (place, what) => this.#warnOfConversion(place, what));
-    return JSON.stringify(
-      serializer ? { ...item, metadata: { ...item.metadata, ringhold_format: 'serializer' } } : item,
-    );
+  /** Calls the loader, and encodes its result. Only the loader's own errors are thrown. */
+  async run<T>(): Promise<Loaded<T>> {
+    const result = (await this.#callLoader()) as T;
+    let { obstacle } = this;
+    if ([this.options.tags ?? []].flat().some((tag) => typeof tag !== 'string'))
+      obstacle ??= { kind: 'tags', cause: 'one of its tags is not a string' };
+    try {
+      if (!obstacle) return this.#encode(result);
+    } catch (error) {
+      // The message of a serializer may quote the value.
+      obstacle = {
+        kind: 'type',
+        cause: error instanceof NotJson ? error.problem : `it cannot be encoded (${Object(error).name})`,
+      };
+    }
+    this.warnUncached(obstacle);
+    return { result };
   }
 
-  /** Decodes what `run` has returned, so that the first caller gets what later ones get, such as a string in place of a Date. */
-  ownResult<T>(text: string): T {
-    return this.#decode(JSON.parse(text));
+  warnUncached(obstacle: Obstacle): void {
+    warnUncached(this.warn, this.loader.original ?? this.loader, this.key, obstacle);
   }
 
   /** Decodes an item that another call has loaded. Throws `ForeignItem`. */
@@ -100,6 +123,21 @@ export class Load {
     } catch {
       throw new ForeignItem(item.version);
     }
+  }
+
+  #encode<T>(value: unknown): Loaded<T> {
+    const { serializer } = this.options;
+    const conversions = new Map<string, string>();
+    const item = serializer
+      ? encodeItem(this.name, serializer.stringify(value), this.options)
+      : encodeItem(this.name, value, this.options, (place, what) =>
+          conversions.set(what, conversions.get(what) ?? place),
+        );
+    const text = JSON.stringify(
+      serializer ? { ...item, metadata: { ...item.metadata, ringhold_format: 'serializer' } } : item,
+    );
+    for (const [what, place] of conversions) this.#warnOfConversion(place, what);
+    return { result: this.#decode(JSON.parse(text)), text };
   }
 
   #warnOfConversion(place: string, what: string): void {

@@ -6,9 +6,10 @@
  * was loaded.
  */
 
-import { type EncodedItem, encodeKey, type GetResponse, type Key, keyPath } from './encoding.js';
+import { type EncodedItem, type GetResponse, type Key, keyPath } from './encoding.js';
 import { ConflictError, RingholdError, UnavailableError } from './errors.js';
-import { ForeignItem, Load, type LoadOptions } from './load.js';
+import { ForeignItem, Load, type Loaded, type LoadOptions } from './load.js';
+import { inRefusal } from './obstacles.js';
 import { Structures } from './structures.js';
 import { now, within } from './time.js';
 import { decodeReply, type Transport } from './transport.js';
@@ -17,8 +18,8 @@ import { decodeReply, type Transport } from './transport.js';
 const REFRESHES_MAX = 16;
 const WAIT_SECONDS_MAX = 5;
 
-/** The item that a flight has found or loaded, as JSON text. Other callers may use it only if the cache could not take it. */
-type Landing = { text: string; isFound?: boolean; isShared?: boolean };
+/** The item that a flight has found, or what it has loaded. Other callers may use the text only if the cache could not take it. */
+type Landing = { found: EncodedItem } | (Loaded<unknown> & { isShared: boolean });
 
 /** The right to load one key. Whoever asks for it must call `release`. */
 class Lease {
@@ -93,12 +94,12 @@ export class Loading extends Structures {
    * Returns the cached value. On a miss, one caller in all processes runs `loader` while the others wait for up to `lease` seconds.
    *
    * For `staleTtl` seconds after the value has expired, callers still get it while it is refreshed in the background. If the cache is
-   * down, the loader's result is returned. That result must be a Uint8Array or a JSON value, and is returned as JSON would restore it.
-   * Any other result needs a `serializer`.
+   * down, the loader's result is returned. A Uint8Array or a JSON value is cached, and is returned as JSON would restore it. Other
+   * results need a `serializer`. A result whose type, size, key or tags cannot be stored is returned uncached, with one warning.
    */
   async getOrLoad<T>(key: Key, loader: () => T | Promise<T>, options: LoadOptions): Promise<T> {
-    const load = new Load(this.transport.keyspace, encodeKey(key), loader, options, this.transport.warn);
-    for (let attempt = 0; attempt < 2 && !load.isNested(); attempt++) {
+    const load = new Load(this.transport.keyspace, key, loader, options, this.transport.warn);
+    for (let attempt = 0; attempt < 2 && !load.obstacle && !load.isNested(); attempt++) {
       try {
         return await this.#findOrLoad(load);
       } catch (error) {
@@ -106,7 +107,7 @@ export class Loading extends Structures {
         if (error.version) await this.#discard(load, error.version);
       }
     }
-    return load.ownResult(await load.run());
+    return (await load.run<T>()).result;
   }
 
   /** Makes room for this call's result, unless the item has been replaced meanwhile. */
@@ -115,10 +116,10 @@ export class Loading extends Structures {
     try {
       await this.writing([load.name], this.transport.send('DELETE', keyPath('delete', load.name), options));
     } catch (error) {
-      if (!(error instanceof ConflictError)) return this.#tolerate(error);
+      if (!(error instanceof ConflictError)) return this.#tolerate(error, load);
       // A stale item matches no version. Releasing its lease deletes it.
       const lease = new Lease(this.transport, load);
-      await lease.acquire(0).catch((error) => this.#tolerate(error));
+      await lease.acquire(0).catch((error) => this.#tolerate(error, load));
       await this.#release(lease);
     }
   }
@@ -129,7 +130,7 @@ export class Loading extends Structures {
     const deadline = now() + lease + 1;
     while (now() < deadline) {
       const response = await this.read(name, { params: { stale: staleTtl > 0 }, failFast: true }).catch((error) =>
-        this.#tolerate(error),
+        this.#tolerate(error, load),
       );
       if (response?.found) {
         const value = load.result<T>(response.cache_item);
@@ -140,13 +141,16 @@ export class Loading extends Structures {
       if (!running) {
         const flight = this.#lead(load, response ? deadline : 0).finally(() => this.#flights.delete(name));
         this.#flights.set(name, flight);
-        const { text, isFound } = await flight;
-        return isFound ? load.result(JSON.parse(text)) : load.ownResult(text);
+        const landing = await flight;
+        return 'found' in landing ? load.result(landing.found) : (landing.result as T);
       }
       const landing = await within(deadline - now(), running);
-      if (landing?.isShared) return load.result(JSON.parse(landing.text));
+      if (!landing || 'found' in landing) continue;
+      // A result that has no encoded form cannot be copied, so every caller loads its own.
+      if (landing.text === undefined) break;
+      if (landing.isShared) return load.result(JSON.parse(landing.text));
     }
-    return load.ownResult(await load.run());
+    return (await load.run<T>()).result;
   }
 
   /** Waits for the value or the lease until the deadline. Then it loads, with or without the lease. */
@@ -155,12 +159,12 @@ export class Loading extends Structures {
     try {
       while (!lease.token && !lease.mayBeLost && now() < deadline) {
         const wait = Math.max(0, Math.min(deadline - now(), WAIT_SECONDS_MAX));
-        const response = await lease.acquire(wait).catch((error) => this.#tolerate(error));
+        const response = await lease.acquire(wait).catch((error) => this.#tolerate(error, load));
         if (!response) break;
-        if (response.found && !lease.token) return { text: JSON.stringify(response.cache_item), isFound: true };
+        if (response.found && !lease.token) return { found: response.cache_item };
       }
-      const text = await load.run();
-      return { text, isShared: !lease.token || !(await this.#store(load, lease, text)) };
+      const { result, text } = await load.run();
+      return { result, text, isShared: text === undefined || !lease.token || !(await this.#store(load, lease, text)) };
     } finally {
       await this.#release(lease);
     }
@@ -173,9 +177,11 @@ export class Loading extends Structures {
     } catch (error) {
       // A conflict means that the key was written or invalidated during the load, so the value may be outdated.
       if (error instanceof ConflictError) return true;
+      const obstacle = inRefusal(error);
+      if (obstacle) load.warnUncached(obstacle);
       // Invalid options, such as a `staleTtl` where a backend keeps the item, would prevent caching for ever.
-      if (error instanceof RingholdError && error.status === 422 && !isAboutTheValue(error)) throw error;
-      this.transport.report(error);
+      else if (error instanceof RingholdError && error.status === 422) throw error;
+      else this.transport.report(error);
       return false;
     }
     return true;
@@ -206,7 +212,8 @@ export class Loading extends Structures {
     const response = await lease.acquire(0);
     if (!lease.token) return;
     try {
-      await this.#store(load, lease, await load.run());
+      const { text } = await load.run();
+      if (text !== undefined) await this.#store(load, lease, text);
     } catch (error) {
       this.transport.report(error);
       // A release would delete the stale value, which is needed most when the loader fails.
@@ -217,7 +224,12 @@ export class Loading extends Structures {
   }
 
   /** Throws an error that the application must fix, such as a wrong API key. After any other, the loader stands in for the cache. */
-  #tolerate(error: unknown): undefined {
+  #tolerate(error: unknown, load: Load): undefined {
+    const obstacle = inRefusal(error);
+    if (obstacle) {
+      load.warnUncached(obstacle);
+      return undefined;
+    }
     if (error instanceof RingholdError && [401, 403, 422].includes(error.status ?? 0)) {
       const { detail } = error.body;
       const isUpgrading = Array.isArray(detail) && detail.every(({ type }) => type === 'not_available');
@@ -226,8 +238,4 @@ export class Loading extends Structures {
     this.transport.report(error);
     return undefined;
   }
-}
-
-function isAboutTheValue({ body: { detail } }: RingholdError): boolean {
-  return Array.isArray(detail) && detail.every(({ loc }) => loc[0] === 'body' && loc[1] === 'value');
 }

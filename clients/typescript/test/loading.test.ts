@@ -49,15 +49,10 @@ clusterTest('null and bytes are cached', async ({ cache }) => {
   }
 });
 
-for (const [what, loader, error] of [
-  ['fails', fail, RangeError],
-  ['returns no JSON', () => undefined, TypeError],
-] as const) {
-  clusterTest(`a load that ${what} releases its lease`, async (fixture) => {
-    await rejects(fixture.cache.getOrLoad('k', loader, { ttl }), error);
-    ok(await takeLease(fixture));
-  });
-}
+clusterTest('a load that fails releases its lease', async (fixture) => {
+  await rejects(fixture.cache.getOrLoad('k', fail, { ttl }), RangeError);
+  ok(await takeLease(fixture));
+});
 
 clusterTest('a release that fails is retried', async (fixture) => {
   const failures = [new Error('lost')];
@@ -79,11 +74,6 @@ clusterTest('with a backend, values are cached and a staleTtl is an error', asyn
     { status: 422, message: /write_through/ },
   );
   ok(await takeLease(fixture));
-});
-
-clusterTest('a value that is too large is returned', async (fixture) => {
-  equal((await fixture.cache.getOrLoad('k', () => 'x'.repeat(1_100_000), { ttl })).length, 1_100_000);
-  ok((await takeLease(fixture)) && `${fixture.errors}`.includes('too_large'));
 });
 
 clusterTest('a value that was invalidated during its load reaches no later caller', async (fixture) => {

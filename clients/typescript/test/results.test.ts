@@ -40,10 +40,7 @@ clusterTest('a value that JSON would empty or lose is refused at any depth', asy
     await rejects(cache.set('k', value), error);
     await rejects(cache.setMany([['k', value]]), error);
     await rejects(cache.transact([{ op: 'set', key: 'k', value }]), error);
-    await rejects(
-      cache.getOrLoad('k', () => value, { ttl }),
-      error,
-    );
+    equal(await cache.getOrLoad('k', () => value, { ttl }), value);
   }
 });
 
