@@ -16,13 +16,11 @@ import { apiError, BatchError, type ErrorBody, mayRetry, RingholdError } from '.
 import { type CacheEvent, type EventOptions, follow } from './events.js';
 import { PROGRESS } from './http.js';
 import type { LocalStore } from './local.js';
+import { chunks, inParts, isImpossible, TAGS_MAX } from './parts.js';
 import { now } from './time.js';
 import { decodeReply, type RequestOptions, type Transport } from './transport.js';
 
 export const PAGE_SIZE = 1000;
-// A batch is split to stay within the routers' default limits. A character takes up to three bytes.
-const BATCH_ITEMS = 1000;
-const BATCH_CHARACTERS = 2 << 20;
 
 /** If a condition does not hold, the call throws a `ConflictError`. */
 export interface Conditions {
@@ -124,7 +122,14 @@ export class Items {
 
   /** Deletes the items that have any of the tags or match the glob, and returns their number. */
   async invalidate({ tags, pattern }: { tags?: readonly string[]; pattern?: string }): Promise<number> {
-    return this.#deleteAll('invalidate', { tags: tags?.length ? distinctTags(tags) : undefined, pattern });
+    const names = tags?.length ? distinctTags(tags) : [];
+    const possible = names.filter((name) => !isImpossible(name));
+    if (names.length > 0 && possible.length === 0 && pattern === undefined) return 0;
+    const send = async (part: string[]) => {
+      const body = { tags: part.length > 0 ? part : undefined, pattern: part[0] === possible[0] ? pattern : undefined };
+      return [await this.#deleteAll('invalidate', body)];
+    };
+    return (await inParts(possible, send, TAGS_MAX)).reduce((sum, count) => sum + count);
   }
 
   /** Deletes all items of the namespace, and returns about how many there were. */
@@ -200,17 +205,20 @@ export class Items {
     const repeatable = path === 'get-batch';
     const results: Result[] = [];
     const errors = new Map<number, RingholdError>();
+    const send = async (part: number[]) => {
+      const body = `[${part.map((at) => texts[at]).join(',')}]`;
+      return decodeReply<Results>(await this.transport.send('POST', path, { body, repeatable })).results;
+    };
     let pending = [...texts.keys()];
     for (let attempt = 0; ; attempt++) {
       for (const chunk of chunks(pending, texts)) {
-        const body = `[${chunk.map((at) => texts[at]).join(',')}]`;
-        const reply = await this.transport.send('POST', path, { body, repeatable }).catch((error) => {
+        const responses = await (path === 'delete-batch' ? inParts(chunk, send) : send(chunk)).catch((error) => {
           // "Not applied" holds only for this part of the batch.
           if (results.length + errors.size > 0 && error instanceof RingholdError && error.outcome)
             error.outcome = 'unknown';
           throw error;
         });
-        for (const [place, { result, error }] of decodeReply<Results>(reply).results.entries()) {
+        for (const [place, { result, error }] of responses.entries()) {
           errors.delete(chunk[place]);
           if (error) errors.set(chunk[place], apiError(error));
           else results[chunk[place]] = result;
@@ -237,19 +245,4 @@ function encodeOperation(operation: Operation) {
   const head = { op: operation.op, key: encodeKey(operation.key), ...encodeConditions(operation) };
   if (operation.op === 'set') return { ...head, ...encodeItem(head.key, operation.value, operation) };
   return operation.op === 'incr' ? { ...head, by: checkedAmount(operation.by ?? 1), ttl: operation.ttl } : head;
-}
-
-function* chunks(places: readonly number[], texts: readonly string[]): Generator<number[]> {
-  let chunk: number[] = [];
-  let length = 0;
-  for (const at of places) {
-    if (chunk.length === BATCH_ITEMS || (chunk.length > 0 && length + texts[at].length > BATCH_CHARACTERS)) {
-      yield chunk;
-      chunk = [];
-      length = 0;
-    }
-    chunk.push(at);
-    length += texts[at].length;
-  }
-  if (chunk.length > 0) yield chunk;
 }

@@ -3,6 +3,7 @@
 import { decodeText, encodeKey, encodeMember, type Key, keyPath } from './encoding.js';
 import { apiError } from './errors.js';
 import { Items, PAGE_SIZE } from './items.js';
+import { inParts } from './parts.js';
 
 export type Side = 'left' | 'right';
 
@@ -29,7 +30,7 @@ const encodeScore = (score: number) => (score === Infinity ? 'inf' : score === -
 const decodeScore = (score: Score) => (score === 'inf' ? Infinity : score === '-inf' ? -Infinity : score);
 const named = (op: string, members: readonly Key[]) => members.map((member) => ({ op, member: encodeMember(member) }));
 
-/** Each change is atomic, and takes up to 1,000 members. A read of more takes several requests, so it is not a snapshot. */
+/** Each change is atomic, and takes up to 1,000 members. A read or a removal of more takes several requests, so it is not atomic. */
 export class Structures extends Items {
   /** Stores fields of a hash, and returns how many are new. */
   async hset(key: Key, fields: Pairs<Key>, options?: ChangeOptions): Promise<number> {
@@ -54,7 +55,7 @@ export class Structures extends Items {
   /** Removes fields, and returns how many existed. */
   async hdel(key: Key, fields: readonly Key[]): Promise<number> {
     const changes = fields.map((field) => ({ op: 'remove', field: encodeMember(field) }));
-    return this.#count(key, 'hash', changes);
+    return this.#remove(key, 'hash', changes);
   }
 
   /** Adds to a field, and returns the sum. */
@@ -69,7 +70,7 @@ export class Structures extends Items {
 
   /** Removes members from a set, and returns how many existed. */
   async srem(key: Key, members: readonly Key[]): Promise<number> {
-    return this.#count(key, 'set', named('remove', members));
+    return this.#remove(key, 'set', named('remove', members));
   }
 
   async sismember(key: Key, member: Key): Promise<boolean> {
@@ -103,7 +104,7 @@ export class Structures extends Items {
 
   /** Removes members from a sorted set, and returns how many existed. */
   async zrem(key: Key, members: readonly Key[]): Promise<number> {
-    return this.#count(key, 'sorted_set', named('remove', members));
+    return this.#remove(key, 'sorted_set', named('remove', members));
   }
 
   async zscore(key: Key, member: Key): Promise<number | undefined> {
@@ -152,6 +153,10 @@ export class Structures extends Items {
 
   async #count(key: Key, type: string, changes: object[], options?: ChangeOptions): Promise<number> {
     return (await this.#change<boolean>(key, type, changes, options)).filter(Boolean).length;
+  }
+
+  async #remove(key: Key, type: string, changes: object[]): Promise<number> {
+    return (await inParts(changes, (part) => this.#change<boolean>(key, type, part))).filter(Boolean).length;
   }
 
   async #members(

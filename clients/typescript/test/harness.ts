@@ -70,7 +70,7 @@ export class Fixture {
   }
 
   /** Starts one more router. With `nodes`, it looks for the cluster there, and is returned before it is ready. */
-  async router(nodes?: string, timeoutMs = 100) {
+  async router(nodes?: string, timeoutMs = 100, settings: Record<string, string> = {}) {
     const cluster: { nodes: { addresses: { rpc: string } }[] } = await this.api('GET', 'cluster');
     const args = [
       'router',
@@ -84,6 +84,7 @@ export class Fixture {
     const env = {
       CACHE_AUTH_ENABLED: 'true',
       CACHE_API_KEY: API_KEY,
+      ...settings,
       ...(nodes && { CACHE_REQUEST_TIMEOUT_MS: `${timeoutMs}` }),
     };
     const { child, kill, output } = this.#start(args, env);
@@ -96,6 +97,11 @@ export class Fixture {
       await until(() => readFileSync(`/proc/${child.pid}/stat`, 'utf8').includes(') T '));
     };
     return { url, kill, pause, signal: (name: string) => child.kill(name) };
+  }
+
+  /** Starts one more router with these settings, and returns its URL. */
+  async routerWith(settings: Record<string, string>): Promise<string> {
+    return (await this.router(undefined, undefined, settings)).url;
   }
 
   /** Starts a cluster of one node, which a test may stop without harm to the other tests. */
