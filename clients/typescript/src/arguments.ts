@@ -133,7 +133,7 @@ const localCache = options({ maxItems: setting, maxBytes: setting, maxAge: setti
 
 export const clientOptions = some(
   {
-    apiKey: text,
+    apiKey: is('a string or a function', (value) => isText(value) || typeof value === 'function'),
     namespace: (value, name, context) => (typeof value === 'number' ? `${value}` : text(value, name, context)),
     timeout: setting,
     retries: setting,

@@ -1,6 +1,7 @@
 /** The public client. */
 
 import { checkArguments, clientOptions } from './arguments.js';
+import { type ApiKey, Credential } from './credential.js';
 import type { Key } from './encoding.js';
 import { Load, type LoadOptions } from './load.js';
 import { Loading } from './loading.js';
@@ -11,8 +12,8 @@ import { Transport } from './transport.js';
 import { warnOnce } from './warnings.js';
 
 export interface ClientOptions {
-  /** An API key or a JSON Web Token. */
-  apiKey?: string;
+  /** An API key, a JSON Web Token, or a function that returns the current one before each request. */
+  apiKey?: ApiKey;
   namespace?: string;
   /** The seconds that one attempt may take, 10 by default. It is also the longest `Retry-After` that is waited for. */
   timeout?: number;
@@ -68,14 +69,8 @@ export class Client extends Loading {
         'Give the URL of at least one router, starting with http:// or https:// and without a user name',
       );
     }
-    // fetch would repeat the value in its error, and so put the API key into logs.
-    if (/[^ -~]/.test(`${apiKey}${namespace}`))
-      throw new TypeError('The API key and the namespace must be printable ASCII');
-    const headers: Record<string, string> = {};
-    if (apiKey !== undefined) headers['X-API-Key'] = apiKey;
-    if (namespace !== undefined) headers['X-Cache-Namespace'] = namespace;
     const transport = new Transport(list, {
-      headers,
+      credential: new Credential(typeof apiKey === 'function' ? apiKey.bind(given) : apiKey, namespace, timeout),
       timeout,
       retries,
       fetch: options.fetch ?? ((...args) => fetch(...args)),

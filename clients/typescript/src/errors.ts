@@ -15,7 +15,7 @@ export interface ErrorBody {
 /** A request has failed. */
 export class RingholdError extends Error {
   override name = 'RingholdError';
-  /** The API's error code, or `unreachable` if no response arrived. */
+  /** The API's error code, `unreachable` if no response arrived, or `no_token` if the function in `apiKey` has failed. */
   readonly code: string;
   /** `unknown` if a write may have been applied, and `not_applied` if it is safe to repeat. */
   outcome?: 'not_applied' | 'unknown';
@@ -56,7 +56,7 @@ export class BatchError extends RingholdError {
   }
 }
 
-const TRANSIENT = ['unreachable', 'unavailable', 'outcome_unknown', 'incomplete', 'deadline_passed'];
+const TRANSIENT = ['unreachable', 'unavailable', 'outcome_unknown', 'incomplete', 'deadline_passed', 'no_token'];
 
 /** Converts an error response, or the error of one key of a batch. */
 export function apiError(body: ErrorBody, status?: number, retryAfter = 0): RingholdError {

@@ -50,17 +50,13 @@ export class NoResponse extends Error {
 }
 
 export class Http {
-  constructor(
-    private readonly fetch: typeof globalThis.fetch,
-    private readonly headers: Record<string, string>,
-  ) {}
+  constructor(private readonly fetch: typeof globalThis.fetch) {}
 
   /** Sends a request once. Throws `NoResponse`, or the reason of the request's signal. */
   async send({ method, url, timeout, body, headers, signal, isStream, isFutile }: HttpRequest): Promise<Reply> {
     if (signal?.aborted) throw signal.reason;
     // Invalid headers must fail here, where that is not mistaken for a network error.
     const allHeaders = new Headers({
-      ...this.headers,
       ...(body && { 'Content-Type': 'application/json' }),
       ...headers,
     });

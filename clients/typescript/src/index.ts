@@ -1,6 +1,7 @@
 /** A client for Ringhold, the distributed cache. */
 
 export { type CachedFunction, type CachedOptions, Client, type ClientOptions } from './client.js';
+export type { ApiKey } from './credential.js';
 export type { Item, ItemOptions, Key } from './encoding.js';
 export { BatchError, ConflictError, type ErrorBody, RingholdError, UnavailableError } from './errors.js';
 export type { CacheEvent, EventOptions } from './events.js';

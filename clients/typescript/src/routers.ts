@@ -5,6 +5,7 @@
  * serves nothing else meanwhile. Requests prefer the others, and those of `getOrLoad` skip it. Probes in the background find out when it is back.
  */
 
+import type { Credential } from './credential.js';
 import type { Failure, Http, Reply } from './http.js';
 import { now, within } from './time.js';
 
@@ -37,6 +38,7 @@ export class Routers {
   constructor(
     urls: readonly string[],
     private readonly http: Http,
+    private readonly credential: Credential,
     private readonly timeout: number,
   ) {
     this.#all = urls.map((url) => new Router(url.replace(/\/+$/, '')));
@@ -104,7 +106,10 @@ export class Routers {
   async #probe(router: Router, read: string | undefined, signal: AbortSignal): Promise<void> {
     const [wasDown, startedAt] = [router.isDown, now()];
     const get = (path: string, timeout: number) =>
-      this.http.send({ method: 'GET', url: router.url + path, timeout, signal }).catch(() => undefined);
+      this.credential
+        .headers()
+        .then((headers) => this.http.send({ method: 'GET', url: router.url + path, headers, timeout, signal }))
+        .catch(() => undefined);
     const readiness = await get('/readyz?verbose', Math.min(this.timeout, READINESS_TIMEOUT));
     if (readiness && hasNoCluster(readiness)) {
       // Primaries go on serving during a short election.

@@ -1,5 +1,6 @@
 /** Sends requests to the routers, with failover and retries. */
 
+import { type Credential, NO_TOKEN } from './credential.js';
 import { apiError, type ErrorBody, mayRetry, RingholdError } from './errors.js';
 import { Http, type HttpRequest, NoResponse, type Reply } from './http.js';
 import { reporter } from './outage.js';
@@ -11,7 +12,7 @@ const FIRST_PAUSE = 0.1;
 const API = '/api/cache/';
 
 export interface TransportOptions {
-  headers: Record<string, string>;
+  credential: Credential;
   timeout: number;
   retries: number;
   fetch: typeof fetch;
@@ -43,11 +44,11 @@ export class Transport {
     urls: readonly string[],
     readonly options: TransportOptions,
   ) {
-    this.#http = new Http(options.fetch, options.headers);
-    this.routers = new Routers(urls, this.#http, options.timeout);
+    this.#http = new Http(options.fetch);
+    this.routers = new Routers(urls, this.#http, options.credential, options.timeout);
     this.report = reporter(this.routers, options.onError);
     this.warn = options.warn;
-    this.namespace = options.headers['X-Cache-Namespace'];
+    this.namespace = options.credential.namespace;
     this.keyspace = `${[...urls].sort()} ${this.namespace}`;
   }
 
@@ -69,7 +70,7 @@ export class Transport {
       for (const router of await this.routers.order(failFast, failFast && method === 'GET' ? API + path : undefined)) {
         const isFutile = failFast && !wait ? () => this.routers.isFutile(router) : undefined;
         try {
-          const reply = await this.#sendTo(
+          const reply = await this.#sendWithCredential(
             router,
             { ...rest, method, url: router.url + target, timeout, isFutile },
             repeatable,
@@ -82,8 +83,8 @@ export class Transport {
           retryAfter = Math.max(retryAfter, failure.retryAfter);
           isRepeat ||= failure.outcome === 'unknown';
         }
-        // Rate limits hold for the whole cluster, so another router would refuse the request too.
-        if (error.status === 429) break;
+        // Rate limits hold for the whole cluster, and a token is needed everywhere, so another router would not help.
+        if (error.status === 429 || error.code === NO_TOKEN) break;
       }
       if (failFast || attempt >= this.options.retries || retryAfter > this.options.timeout) break;
       await this.pause(attempt, retryAfter, options.signal);
@@ -106,6 +107,21 @@ export class Transport {
       const timer = setTimeout(end, signal?.aborted ? 0 : (retryAfter + backoff) * 1000);
       signal?.addEventListener('abort', end);
     });
+  }
+
+  /** A token may expire on the way, so a refused request is sent once more if there is a newer one. */
+  async #sendWithCredential(router: Router, request: HttpRequest, mayRepeat: boolean): Promise<Reply> {
+    const send = (headers: Record<string, string>) =>
+      this.#sendTo(router, { ...request, headers: { ...headers, ...request.headers } }, mayRepeat);
+    const used = await this.options.credential.headers();
+    try {
+      return await send(used);
+    } catch (error) {
+      if (!(error instanceof RingholdError) || error.status !== 401) throw error;
+      const current = await this.options.credential.headers();
+      if (current['X-API-Key'] === used['X-API-Key']) throw error;
+      return send(current);
+    }
   }
 
   async #sendTo(router: Router, request: HttpRequest, mayRepeat: boolean): Promise<Reply> {
