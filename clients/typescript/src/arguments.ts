@@ -44,6 +44,10 @@ const callable = is('a function', (value) => typeof value === 'function');
 const key = is('a string or a Uint8Array', (value) => isText(value) || value instanceof Uint8Array);
 const keys = is('an array', Array.isArray);
 const tags = is('an array of strings', isTags);
+const bytes = is('a Uint8Array', (value) => value instanceof Uint8Array);
+const contentType = is('a media type in ASCII', (value) => typeof value === 'string' && !/[^ -~]/.test(value));
+/** A query would turn half of a surrogate pair into another character. */
+const queryTags = is('an array of well-formed strings', (value) => isTags(value) && !/\p{Surrogate}/u.test(`${value}`));
 const side = is("'left' or 'right'", (value) => value === 'left' || value === 'right');
 /** A setting of the client, which may come from an environment variable. */
 const setting: Check = (value, name) => {
@@ -150,6 +154,8 @@ const ASYNC_METHODS: Record<string, Check[]> = {
   get: [key],
   getItem: [key],
   set: [key, any, some({ ...item, ...conditions })],
+  getRaw: [key],
+  setRaw: [key, bytes, some({ contentType, ttl: finite, tags: queryTags, ...conditions })],
   delete: [key, some({ ifVersion: text }, forOneKey)],
   touch: [key, optional(finite)],
   incr: [key, any, change],

@@ -15,6 +15,14 @@ export interface Item<T = unknown> {
   tags: string[];
 }
 
+/** A value as bytes, with its properties. */
+export interface RawItem {
+  content: Uint8Array;
+  contentType: string;
+  /** Changes with every write. Pass it as `ifVersion` to write only if nobody else has. */
+  version: string;
+}
+
 export interface ItemOptions {
   /** In seconds; 0 means that the item never expires. The default is the cluster's. */
   ttl?: number;

@@ -18,12 +18,14 @@ export interface HttpRequest {
   url: string;
   /** The seconds for the whole attempt, or for a stream until its headers have arrived. Progress renews them. */
   timeout: number;
-  /** JSON text. */
-  body?: string;
+  /** JSON text, unless `headers` names another type. */
+  body?: string | Uint8Array;
   headers?: Record<string, string>;
   signal?: AbortSignal;
   /** The body of a successful response is left for `Reply.stream`. */
   isStream?: boolean;
+  /** The body of a successful response is returned as `Reply.bytes`, whatever its type. */
+  isRaw?: boolean;
   /** Is asked while the response is late, and ends the attempt by returning true. */
   isFutile?: () => boolean;
 }
@@ -32,10 +34,15 @@ export interface Reply {
   status: number;
   headers: Headers;
   text: string;
+  bytes?: Uint8Array;
   stream?: ReadableStreamDefaultReader<Uint8Array>;
   /** An earlier attempt at the same request may have been applied. */
   isRepeat?: boolean;
 }
+
+/** Tells the 404 for a missing raw value from that of a proxy or of a router without the route. */
+export const isMiss = ({ status, headers }: Reply) =>
+  status === 404 && (headers.get('Cache-Status') ?? '').includes('Ringhold; fwd=miss');
 
 /** With `unreachable`, nothing was sent. With `broken`, the connection ended before the response did. */
 export type Failure = 'unreachable' | 'broken' | 'timed out';
@@ -53,7 +60,7 @@ export class Http {
   constructor(private readonly fetch: typeof globalThis.fetch) {}
 
   /** Sends a request once. Throws `NoResponse`, or the reason of the request's signal. */
-  async send({ method, url, timeout, body, headers, signal, isStream, isFutile }: HttpRequest): Promise<Reply> {
+  async send({ method, url, timeout, body, headers, signal, isStream, isRaw, isFutile }: HttpRequest): Promise<Reply> {
     if (signal?.aborted) throw signal.reason;
     // Invalid headers must fail here, where that is not mistaken for a network error.
     const allHeaders = new Headers({
@@ -70,12 +77,16 @@ export class Http {
       // A redirect would take the API key elsewhere.
       const response = await fetch(url, {
         method,
-        body,
+        body: body as BodyInit | undefined,
         headers: allHeaders,
         signal: controller.signal,
         redirect: 'manual',
       });
       clearInterval(poll);
+      if (isRaw && response.ok) {
+        const bytes = new Uint8Array(await response.arrayBuffer());
+        return { status: response.status, headers: response.headers, text: '', bytes };
+      }
       if (response.body && response.headers.get('Content-Type') === PROGRESS) {
         return await afterProgress(response.body, response.headers, () => {
           clearTimeout(timer);

@@ -163,8 +163,9 @@ export class Items {
   protected async read(name: string, options: RequestOptions = {}): Promise<GetResponse> {
     const { local } = this;
     if (!local) return this.transport.call('GET', keyPath('get', name), undefined, options);
-    let kept = local.get(name);
-    if (kept !== undefined) return JSON.parse(kept);
+    const content = local.get(name);
+    if (typeof content === 'string') return JSON.parse(content);
+    let kept: string | undefined;
     const ticket = local.beginRead(name);
     let expiresAt = now();
     try {

@@ -1,11 +1,12 @@
 /** The in-process cache. It holds items only while the event stream reports every change of them. */
 
+import type { RawItem } from './encoding.js';
 import { RingholdError } from './errors.js';
 import { pauseStream, readStream, silence } from './events.js';
 import { now } from './time.js';
 import type { Transport } from './transport.js';
 
-/** The settings of the in-process cache, which serves `get` and `getOrLoad`. */
+/** The settings of the in-process cache, which serves `get`, `getRaw` and `getOrLoad`. */
 export interface LocalCacheOptions {
   /** 10,000 by default. */
   maxItems?: number;
@@ -17,10 +18,15 @@ export interface LocalCacheOptions {
   prefix?: string;
 }
 
+/** The text of a response of `get`, or the result of `getRaw`. A key has only the form that was read last. */
+type Content = string | RawItem;
+
+const sizeOf = (content: Content) => (typeof content === 'string' ? 2 * content.length : content.content.length);
+
 /** An LRU cache of encoded responses. Each hit is decoded anew, so callers never share a mutable value. */
 export class LocalStore {
   readonly #settings: Required<LocalCacheOptions>;
-  readonly #entries = new Map<string, { text: string; expiresAt: number }>();
+  readonly #entries = new Map<string, { content: Content; expiresAt: number }>();
   readonly #tickets = new Map<string, object>();
   readonly #closing = new AbortController();
   #listener?: Promise<void>;
@@ -34,7 +40,7 @@ export class LocalStore {
     this.#settings = { maxItems, maxBytes, maxAge, prefix };
   }
 
-  get(key: string): string | undefined {
+  get(key: string): Content | undefined {
     this.#listener ??= this.#listen();
     const entry = this.#entries.get(key);
     // The listener's own timeout is not enough, because the listener may not get to run.
@@ -44,7 +50,7 @@ export class LocalStore {
     }
     this.#entries.delete(key);
     this.#entries.set(key, entry);
-    return entry.text;
+    return entry.content;
   }
 
   /** Returns a ticket for `endRead`. An invalidation voids it, because the response may have been made before the change. */
@@ -54,13 +60,13 @@ export class LocalStore {
     return ticket;
   }
 
-  endRead(key: string, ticket: object, text: string | undefined, expiresAt: number): void {
+  endRead(key: string, ticket: object, content: Content | undefined, expiresAt: number): void {
     if (this.#tickets.get(key) !== ticket) return;
     this.invalidate(key);
     const { maxItems, maxBytes, maxAge } = this.#settings;
-    if (text === undefined || 2 * text.length > maxBytes) return;
-    this.#entries.set(key, { text, expiresAt: Math.min(expiresAt, now() + maxAge) });
-    this.#bytes += 2 * text.length;
+    if (content === undefined || sizeOf(content) > maxBytes) return;
+    this.#entries.set(key, { content, expiresAt: Math.min(expiresAt, now() + maxAge) });
+    this.#bytes += sizeOf(content);
     for (const oldest of this.#entries.keys()) {
       if (this.#entries.size <= maxItems && this.#bytes <= maxBytes) break;
       this.#remove(oldest);
@@ -84,7 +90,7 @@ export class LocalStore {
   }
 
   #remove(key: string): void {
-    this.#bytes -= 2 * (this.#entries.get(key)?.text.length ?? 0);
+    this.#bytes -= sizeOf(this.#entries.get(key)?.content ?? '');
     this.#entries.delete(key);
   }
 

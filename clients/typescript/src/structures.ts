@@ -2,8 +2,9 @@
 
 import { decodeText, encodeKey, encodeMember, type Key, keyPath } from './encoding.js';
 import { apiError } from './errors.js';
-import { Items, PAGE_SIZE } from './items.js';
+import { PAGE_SIZE } from './items.js';
 import { inParts } from './parts.js';
+import { Raw } from './raw.js';
 
 export type Side = 'left' | 'right';
 
@@ -31,7 +32,7 @@ const decodeScore = (score: Score) => (score === 'inf' ? Infinity : score === '-
 const named = (op: string, members: readonly Key[]) => members.map((member) => ({ op, member: encodeMember(member) }));
 
 /** Each change is atomic, and takes up to 1,000 members. A read or a removal of more takes several requests, so it is not atomic. */
-export class Structures extends Items {
+export class Structures extends Raw {
   /** Stores fields of a hash, and returns how many are new. */
   async hset(key: Key, fields: Pairs<Key>, options?: ChangeOptions): Promise<number> {
     const changes = pairs(fields).map(([field, value]) => ({

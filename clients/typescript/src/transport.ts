@@ -2,7 +2,7 @@
 
 import { type Credential, NO_TOKEN } from './credential.js';
 import { apiError, type ErrorBody, mayRetry, RingholdError } from './errors.js';
-import { Http, type HttpRequest, NoResponse, type Reply } from './http.js';
+import { Http, type HttpRequest, isMiss, NoResponse, type Reply } from './http.js';
 import { reporter } from './outage.js';
 import { type Router, Routers } from './routers.js';
 import { now } from './time.js';
@@ -20,8 +20,9 @@ export interface TransportOptions {
   warn: Warn;
 }
 
-export interface RequestOptions extends Pick<HttpRequest, 'body' | 'headers' | 'signal' | 'isStream'> {
-  params?: Record<string, string | number | boolean | undefined>;
+export interface RequestOptions extends Pick<HttpRequest, 'body' | 'headers' | 'signal' | 'isStream' | 'isRaw'> {
+  /** An array repeats its parameter. */
+  params?: Record<string, string | number | boolean | string[] | undefined>;
   /** The request does no harm if it is applied twice. That holds for every GET. */
   repeatable?: boolean;
   /** There is only one round, and it leaves out the routers that are down. */
@@ -136,7 +137,7 @@ export class Transport {
       throw unreachable(router, problem);
     }
     this.routers.recordResponse(router, reply.status, startedAt);
-    if (reply.status >= 200 && reply.status < 300) return reply;
+    if ((reply.status >= 200 && reply.status < 300) || isMiss(reply)) return reply;
     throw apiError(errorBody(reply), reply.status, secondsToWait(reply.headers.get('Retry-After') ?? ''));
   }
 
@@ -161,8 +162,8 @@ export function decodeReply<T>({ text, status }: Reply): T {
 }
 
 function query(params: RequestOptions['params'] = {}): string {
-  const given = Object.entries(params).filter(([, value]) => value !== undefined);
-  return given.length ? `?${new URLSearchParams(given.map(([name, value]) => [name, `${value}`]))}` : '';
+  const pairs = Object.entries(params).flatMap(([name, value]) => [value ?? []].flat().map((one) => [name, `${one}`]));
+  return pairs.length ? `?${new URLSearchParams(pairs)}` : '';
 }
 
 function unreachable(router: Router, { failure, message, cause }: NoResponse): RingholdError {

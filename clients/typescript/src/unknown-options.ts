@@ -22,6 +22,7 @@ const SYNONYMS: Record<string, RegExp> = {
   ttl: /^([ep]x(at)?|exp|expir.*|keepttl|pttl|maxage|lifetime|timetolive|seconds)$/,
   staleTtl: /^(stale(time|for|whilerevalidate)?|swr)$/,
   serializer: /^(de)?seriali[sz]e$/,
+  contentType: /^((mime|media)?type|mime)$/,
   by: /^(amount|delta|increment|step|value)$/,
   side: /^(left|right|direction)$/,
   apiKey: /^(key|(api|auth|access)?token)$/,
