@@ -42,7 +42,8 @@ export type OperationResult<O> = O extends Operation
   ? { get: Item | undefined; set: string; delete: boolean; incr: number }[O['op']]
   : never;
 
-type Result = GetResponse & { version: string; value: number };
+type Removal = { other_backends?: string[] };
+type Result = GetResponse & Removal & { version: string; value: number };
 type Results = { results: { result: Result; error?: ErrorBody }[] };
 type KeysPage = { keys: { key: string }[]; next_cursor: string | null; complete: boolean };
 
@@ -72,9 +73,10 @@ export class Items {
   async delete(key: Key, { ifVersion }: { ifVersion?: string } = {}): Promise<boolean> {
     const name = encodeKey(key);
     const headers = ifVersion === undefined ? undefined : { 'If-Match': `"${ifVersion}"` };
-    return (
-      await this.writing([name], this.transport.call<Result>('DELETE', keyPath('delete', name), undefined, { headers }))
-    ).found;
+    const request = this.transport.call<Result>('DELETE', keyPath('delete', name), undefined, { headers });
+    const result = await this.writing([name], request);
+    this.#warnOfOtherBackends('delete', [result]);
+    return result.found;
   }
 
   /** Gives a key a new TTL, and returns whether it exists. */
@@ -103,7 +105,9 @@ export class Items {
   /** Deletes many keys, and returns how many existed. Throws a `BatchError` if some keys fail. */
   async deleteMany(keys: readonly Key[]): Promise<number> {
     const names = keys.map(encodeKey);
-    return (await this.writing(names, this.#batch('delete-batch', keys, names))).filter(({ found }) => found).length;
+    const results = await this.writing(names, this.#batch('delete-batch', keys, names));
+    this.#warnOfOtherBackends('deleteMany', results);
+    return results.filter(({ found }) => found).length;
   }
 
   /** Applies all operations or none, and returns the result of each. */
@@ -132,7 +136,7 @@ export class Items {
     return (await inParts(possible, send, TAGS_MAX)).reduce((sum, count) => sum + count);
   }
 
-  /** Deletes all items of the namespace, and returns about how many there were. */
+  /** Deletes all items of the namespace in the default backend, and returns about how many there were. */
   async clear(): Promise<number> {
     return this.#deleteAll('clear', undefined);
   }
@@ -196,8 +200,20 @@ export class Items {
 
   async #deleteAll(path: string, body: unknown): Promise<number> {
     const headers = { Accept: `application/json, ${PROGRESS}` };
-    const request = this.transport.call<{ deleted_count: number }>('POST', path, body, { headers, repeatable: true });
-    return (await request.finally(() => this.local?.clear())).deleted_count;
+    const request = this.transport.call<Removal & { deleted_count: number }>('POST', path, body, {
+      headers,
+      repeatable: true,
+    });
+    const result = await request.finally(() => this.local?.clear());
+    this.#warnOfOtherBackends(path, [result]);
+    return result.deleted_count;
+  }
+
+  #warnOfOtherBackends(method: string, results: readonly Removal[]): void {
+    const backends = [...new Set(results.flatMap((result) => result.other_backends ?? []))].sort().join(', ');
+    if (!backends) return;
+    const message = `${method} covers only the default backend, and has left items in: ${backends}. invalidate covers all backends.`;
+    this.transport.warn(message, message);
   }
 
   /** Returns the result of each key. Keys that fail alone are retried under the same rules as requests. */

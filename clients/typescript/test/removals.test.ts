@@ -1,4 +1,4 @@
-/** Removals that exceed a limit of the routers. */
+/** Removals that exceed a limit of the routers, or leave items in another backend. */
 
 import { deepEqual, equal, rejects } from 'node:assert/strict';
 import { clusterTest } from './harness.js';
@@ -48,4 +48,20 @@ clusterTest('a removal that fails halfway may have been applied', async (fixture
     fetch: async (url, init) => (requests++ ? refusal() : fetch(url, init)),
   });
   await rejects(cache.invalidate({ tags: numbers(200) }), { status: 429, outcome: 'unknown' });
+});
+
+clusterTest('a removal warns once of items in another backend', async (fixture) => {
+  const { cache, errors } = fixture;
+  const remove = async () =>
+    deepEqual([await cache.delete('k'), await cache.deleteMany(['k']), await cache.clear()], [false, 0, 0]);
+  await remove();
+  equal(errors.length, 0);
+  await fixture.api('POST', 'cache/set', { key: 'k', value: 1, backend: 'file' });
+  await remove();
+  await remove();
+  deepEqual(
+    errors.map((error) => /^Warning: (\w+) .*items in: file/.exec(`${error}`)?.[1]),
+    ['delete', 'deleteMany', 'clear'],
+  );
+  equal(await cache.invalidate({ pattern: 'k' }), 1);
 });
