@@ -75,14 +75,14 @@ func main() {
 }
 "#;
 
-/// Writes the helper functions in `docs/reference/recipes.md` as programs, and returns the commands that run them.
+/// Writes the helper functions in `docs/recipes` as programs, and returns the commands that run them.
 fn helpers(folder: &Path, url: &str) -> [Vec<&'static str>; 3] {
-    let page = include_str!("../../docs/reference/recipes.md").replace("http://localhost:8000", url);
-    let block = |language| blocks(&page, language).next().expect("there is such a helper").to_owned();
+    let helper = |text: &str| text.replace("http://localhost:8000", url);
     let write = |name: &str, text: String| fs::write(folder.join(name), text).expect("the file can be written");
-    write("load.py", block("python") + PYTHON);
-    write("load.mjs", block("javascript") + JAVASCRIPT);
-    write("helper.go", block("go").replace("package cache", "package main"));
+    write("load.py", helper(include_str!("../../docs/recipes/get_or_load.py")) + PYTHON);
+    write("load.mjs", helper(include_str!("../../docs/recipes/get_or_load.js")) + JAVASCRIPT);
+    let go = helper(include_str!("../../docs/recipes/get_or_load.go"));
+    write("helper.go", go.replace("package cache", "package main"));
     write("main.go", GO.to_owned());
     let build = ["build", "-o", "load", "main.go", "helper.go"];
     assert!(Command::new("go").args(build).current_dir(folder).status().expect("Go is installed").success());
