@@ -1,6 +1,7 @@
 """FastAPI routes give the same response with and without `@cached`, and the example of the manual works."""
 
 import asyncio
+import collections
 import dataclasses
 import datetime
 import decimal
@@ -63,6 +64,11 @@ def row_for_a_model() -> Lamp:
     return result  # type: ignore[no-any-return]
 
 
+def named_tuples_for_models() -> list[Lamp]:
+    result: Any = [collections.namedtuple("Row", "name")("a")]
+    return result  # type: ignore[no-any-return]
+
+
 def length(q: str) -> int:
     return len(q)
 
@@ -108,6 +114,7 @@ ROUTES: dict[str, tuple[Callable[..., Any], dict[str, Any], dict[str, Any], bool
     "dictionary for a model": (dictionary_for_a_model, {}, {}, True),
     "header from a dependency": (with_unchanged_response, {}, FIXED, True),
     "row for a model": (row_for_a_model, {}, {}, False),
+    "named tuples for models": (named_tuples_for_models, {}, {}, False),
     "response_model": (lambda: lamp(), {"response_model": Lamp}, FIXED, False),
     "types in a dictionary": (lambda: {"day": DAY, "price": decimal.Decimal("1.5"), "color": Color.RED}, {}, FIXED, False),
     "response": (lambda: JSONResponse([1], 202), {}, FIXED, False),

@@ -82,7 +82,8 @@ class _ModelCodec(Codec):
             return self._dump(value), "model"
         except TypeError:
             # A function may return plain JSON in spite of its annotation, such as a dictionary that a web framework converts later.
-            if _is_plain(value):
+            # A framework reads a named tuple by its attributes, which a list lacks.
+            if _is_plain(value) and not _has_named_tuple(value):
                 return value, self._best_format(value, "json", "keys")
             raise
 
@@ -177,6 +178,12 @@ def _is_plain(value: object) -> bool:
     except TypeError:
         return False
     return True
+
+
+def _has_named_tuple(value: object) -> bool:
+    if isinstance(value, dict):
+        return any(map(_has_named_tuple, value.values()))
+    return isinstance(value, list | tuple) and (hasattr(value, "_fields") or any(map(_has_named_tuple, value)))
 
 
 def _expect(form: str | None, *known: str | None) -> None:
