@@ -133,6 +133,14 @@ def test_waiting_callers_load_their_own_results_at_the_same_time(connect: Connec
     assert len({call.result() for call in calls}) == 4
 
 
+def test_a_key_whose_result_could_not_be_encoded_waits_for_no_lease(cache: Client, namespace: str) -> None:
+    cache.get_or_load("k", object, ttl=60)
+    assert api("GET", "cache/get/k?lease=3600", namespace=namespace)["token"]
+    assert type(cache.get_or_load("k", object, ttl=60, lease=3600)) is object
+    cache.delete("k")
+    assert cache.get_or_load("k", lambda: 1, ttl=60) == cache.get("k") == 1
+
+
 def test_a_refresh_that_cannot_be_stored_removes_the_stale_result(cache: Client, namespace: str) -> None:
     cache.get_or_load("k", lambda: "old", ttl=1, stale_ttl=600)
     until(lambda: cache.get("k") is None)

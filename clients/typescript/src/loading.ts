@@ -17,6 +17,8 @@ import { decodeReply, type Transport } from './transport.js';
 /** The most background refreshes at a time. Other stale values are served as they are. */
 const REFRESHES_MAX = 16;
 const WAIT_SECONDS_MAX = 5;
+/** The most keys that are remembered for a result that could not be encoded. */
+const UNENCODABLE_MAX = 1000;
 
 /** The item that a flight has found, or what it has loaded. Other callers may use the text only if the cache could not take it. */
 type Landing = { found: EncodedItem } | (Loaded<unknown> & { isShared: boolean });
@@ -87,6 +89,8 @@ class Lease {
 export class Loading extends Structures {
   readonly #flights = new Map<string, Promise<Landing>>();
   readonly #refreshes = new Set<string>();
+  /** The keys whose last result could not be encoded. Their callers wait for nobody, because they would have to load anyway. */
+  readonly #unencodable = new Set<string>();
   /** The refreshes and releases that no caller waits for. */
   protected readonly background = new Set<Promise<void>>();
 
@@ -138,9 +142,13 @@ export class Loading extends Structures {
         return value;
       }
       const running = this.#flights.get(name);
-      if (!running) {
-        const flight = this.#lead(load, response ? deadline : 0).finally(() => this.#flights.delete(name));
-        this.#flights.set(name, flight);
+      const mayWait = !this.#unencodable.has(name);
+      if (!running || !mayWait) {
+        let flight = this.#lead(load, response ? deadline : 0, mayWait);
+        if (mayWait) {
+          flight = flight.finally(() => this.#flights.delete(name));
+          this.#flights.set(name, flight);
+        }
         const landing = await flight;
         return 'found' in landing ? load.result(landing.found) : (landing.result as T);
       }
@@ -154,16 +162,20 @@ export class Loading extends Structures {
   }
 
   /** Waits for the value or the lease until the deadline. Then it loads, with or without the lease. */
-  async #lead(load: Load, deadline: number): Promise<Landing> {
+  async #lead(load: Load, deadline: number, mayWait: boolean): Promise<Landing> {
     const lease = new Lease(this.transport, load);
     try {
       while (!lease.token && !lease.mayBeLost && now() < deadline) {
-        const wait = Math.max(0, Math.min(deadline - now(), WAIT_SECONDS_MAX));
+        const wait = mayWait ? Math.max(0, Math.min(deadline - now(), WAIT_SECONDS_MAX)) : 0;
         const response = await lease.acquire(wait).catch((error) => this.#tolerate(error, load));
         if (!response) break;
         if (response.found && !lease.token) return { found: response.cache_item };
+        if (!mayWait) break;
       }
       const { result, text } = await load.run();
+      if (this.#unencodable.size >= UNENCODABLE_MAX) this.#unencodable.clear();
+      if (text === undefined) this.#unencodable.add(load.name);
+      else this.#unencodable.delete(load.name);
       return { result, text, isShared: text === undefined || !lease.token || !(await this.#store(load, lease, text)) };
     } finally {
       await this.#release(lease);

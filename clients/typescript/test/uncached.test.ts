@@ -102,6 +102,15 @@ clusterTest('waiting callers load their own results at the same time', async (fi
   equal(new Set(results).size, 4);
 });
 
+clusterTest('a key whose result could not be encoded waits for no lease', async (fixture) => {
+  const { cache } = fixture;
+  await cache.getOrLoad('k', () => undefined, { ttl });
+  ok((await fixture.api('GET', 'cache/get/k?lease=3600')).token);
+  equal(await cache.getOrLoad('k', () => undefined, { ttl, lease: 3600 }), undefined);
+  await cache.delete('k');
+  deepEqual([await cache.getOrLoad('k', () => 1, { ttl }), await cache.get('k')], [1, 1]);
+});
+
 clusterTest('a refresh that cannot be stored removes the stale result', async (fixture) => {
   const { cache } = fixture;
   const options = { ttl: 1, staleTtl: 600 };

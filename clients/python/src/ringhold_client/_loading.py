@@ -24,6 +24,8 @@ REFRESHES_MAX = 16
 """The most background refreshes at a time. Other stale values are served as they are."""
 _LOOKUPS_MAX = 3
 """Allows for one foreign item and one item of another variant. After that, the loader runs without the cache."""
+_UNENCODABLE_MAX = 1000
+"""The most keys that are remembered for a result that could not be encoded."""
 _WAIT_SECONDS_MAX = 2
 """The longest wait of one request, which also bounds how long a cancelled caller's request goes on."""
 
@@ -107,6 +109,16 @@ class _RunningLoads:
         self.flights: dict[Hashable, _Flight] = {}
         self.refreshes: dict[str, Callable[[], bool]] = {}
         """For each key, the function that says whether its refresh still runs."""
+        self.unencodable: set[str] = set()
+        """The keys whose last result could not be encoded. Their callers wait for nobody, because they would have to load anyway."""
+
+    def record(self, name: str, *, is_encoded: bool) -> None:
+        if is_encoded:
+            self.unencodable.discard(name)
+            return
+        if len(self.unencodable) >= _UNENCODABLE_MAX:
+            self.unencodable.clear()
+        self.unencodable.add(name)
 
 
 class Loading(Items):
@@ -129,6 +141,7 @@ class Loading(Items):
 
     async def _run(self, load: Load) -> Loaded:
         loaded = await load.run()
+        self._running.get().record(load.name, is_encoded=not loaded.obstacle)
         if loaded.obstacle:
             self._warn_uncached(load, loaded.obstacle)
         return loaded
@@ -169,6 +182,8 @@ class Loading(Items):
             if response and response["found"]:
                 return self._serve(load, response)
             running = self._running.get()
+            if load.name in running.unencodable:
+                return await self._lead(load, _Flight(None), deadline if response else 0, may_wait=False)
             own, place = _Flight(self._transport.runtime.signal()), (self._transport.runtime.scope(), load.name, load.variant)
             with running.lock:
                 flight = running.flights.setdefault(place, own)
@@ -191,15 +206,17 @@ class Loading(Items):
                 break
         return (await self._run(load)).result
 
-    async def _lead(self, load: Load, flight: _Flight, deadline: float) -> Any:
+    async def _lead(self, load: Load, flight: _Flight, deadline: float, *, may_wait: bool = True) -> Any:
         """Waits for the value or the lease until the deadline. Then it loads, with or without the lease."""
         lease, shield = _Lease(self._transport, load), self._transport.runtime.shield
         try:
             try:
                 while not lease.token and not lease.may_be_lost and (remaining := deadline - time.monotonic()) > 0:
-                    response = await shield(lease.acquire(min(remaining, _WAIT_SECONDS_MAX)))
+                    response = await shield(lease.acquire(min(remaining, _WAIT_SECONDS_MAX) if may_wait else 0))
                     if response["found"] and not lease.token:
                         return load.result(response["cache_item"])
+                    if not may_wait:
+                        break
             except RingholdError as error:
                 self._tolerate(error, load)
             result, content, _ = await self._run(load)
