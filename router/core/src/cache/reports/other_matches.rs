@@ -35,8 +35,7 @@ impl Cache {
     async fn other_backends_in_use(&self, filter: Filter<'_>) -> BTreeSet<Backend> {
         let (deadline, request) = (Deadline::after(STEP_TIMEOUT), &StatsRequest { namespace: Some(filter.namespace) });
         // A node without primaries may have been down for long, and would delay every request.
-        let primaries: BTreeSet<_> =
-            self.dispatcher.view.load().state.ranges.iter().filter_map(|range| range.primary).collect();
+        let primaries: Vec<_> = self.dispatcher.view.load().primaries().keys().copied().collect();
         let ask = async |node| {
             let frame = self.dispatcher.call(node, Method::Stats, request, deadline).await.ok()?;
             decode::<StatsReply>(&frame).ok()
