@@ -1,6 +1,6 @@
 //! Grey failures: slow, full and one-way links, stalled disks and slow name servers. The cluster must keep serving.
 //!
-//! Each fault prints a row of the table in `docs/reference/correctness.md`. The bounds are asserted only after a test
+//! Each fault prints a row of the table in `docs/internals/testing.md`. The bounds are asserted only after a test
 //! has printed all of its rows.
 
 mod deaf;
