@@ -1,6 +1,6 @@
 //! Collects the commands that the leader should propose, in order of urgency.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
 use ringhold_model::{
     NodeId,
@@ -11,6 +11,7 @@ use super::{
     bursts::Bursts, contact::Contact, countdowns::Countdowns, evacuation, facts::Facts, flapping::Flapping, loss, plan,
     primaries, replicas, silences::Silences,
 };
+use crate::lease::LeaseBook;
 
 /// The most range changes in one command. At about 30 bytes each, the command stays well below the 64 KiB limit of a
 /// log entry.
@@ -41,6 +42,13 @@ impl Duties {
     /// is applied.
     pub fn due(&mut self, facts: &Facts<'_>) -> Vec<Command> {
         self.due_with(facts, &Contact::default())
+    }
+
+    /// Like [`Self::due`], for a simulated leader that sends no probes. The nodes that ask for a lease count as responding.
+    #[doc(hidden)]
+    pub fn due_without_probes(&mut self, facts: &Facts<'_>, book: &LeaseBook) -> Vec<Command> {
+        let silences = book.asking(facts.now_ms).map(|node| (node, Duration::ZERO)).collect();
+        self.due_with(facts, &Contact { silences, ..Contact::default() })
     }
 
     /// Returns the flapping nodes that should get no new lease.

@@ -55,7 +55,7 @@ fn due(authority: &Authority, nodes: &Callers) -> (u64, Vec<Command>) {
     }
     let leases = leadership.book.leases(clock);
     let facts = Facts { state: &state, leases: &leases, now_ms: clock, may_plan: true };
-    let others = leadership.duties.due(&facts);
+    let others = leadership.duties.due_without_probes(&facts, &leadership.book);
     let due = urgent(&facts).into_iter().chain(others).collect();
     let connect = |id| Some(nodes.to(&state.nodes.get(&id)?.addresses.rpc, Channel::Control, Some(id)));
     (leadership.term, leadership.handovers.admit(due, &facts, connect))
