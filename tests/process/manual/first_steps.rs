@@ -102,12 +102,16 @@ async fn the_commands_of_the_readme_work_and_print_what_it_shows() {
 #[cfg_attr(not(has_redis), ignore = "Redis is not installed")]
 async fn the_shell_examples_of_the_guides_work() {
     let terminal = Terminal::open().await;
-    let script: String = blocks(REST, "sh").collect();
+    // The responses of the raw route are not JSON.
+    let raw = example(REST, "/raw/");
+    let script: String = blocks(REST, "sh").filter(|block| *block != raw).collect();
     let printed = terminal.run(&script);
     let responses: Vec<Value> =
         serde_json::Deserializer::from_str(&printed).into_iter().map_while(Result::ok).collect();
     assert_eq!(responses.len(), script.matches("curl ").count(), "{printed}");
     assert_as_shown(&responses[1], REST);
+    let printed = terminal.run(&format!("{}{raw}", example(REST, "url=")));
+    assert!(printed.contains("211   P   N   G\n"), "{printed}");
 
     let (_start, commands) = example(REDIS, "redis-cli").split_once('\n').expect("its first line starts the cluster");
     assert_eq!(terminal.run(commands), "OK\nhello\n");
