@@ -19,7 +19,7 @@ use tokio::{
 };
 use tokio_util::task::TaskTracker;
 
-use crate::support::{ECHO, NODE, Net, Server, TestService, ZEROS, hello};
+use crate::support::{ECHO, NODE, Net, SHEDDABLE_ZEROS, Server, TestService, hello};
 
 const BYTES: usize = 100_000;
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -133,7 +133,7 @@ async fn an_interruption_sheds_nothing() {
 async fn a_server_sheds_requests_whose_responses_would_come_too_late() {
     let (fixture, mut calls) = (Fixture::start().await, Vec::new());
     for _ in 0..500 {
-        calls.push(fixture.call(ZEROS, &(BYTES as u64).to_le_bytes(), false));
+        calls.push(fixture.call(SHEDDABLE_ZEROS, &(BYTES as u64).to_le_bytes(), false));
         sleep(Duration::from_millis(20)).await;
     }
     let errors: Vec<_> = join_all(calls).await.into_iter().filter_map(Result::err).collect();

@@ -42,6 +42,8 @@ pub(crate) const GATED_WRITE: Method = Method::PointWait;
 pub(crate) const FAILS: Method = Method::Stats;
 /// The method that responds with N zero bytes, where N is its body as a little-endian u64.
 pub(crate) const ZEROS: Method = Method::Scan;
+/// Like `ZEROS`, but the server may shed it when it has waited too long for a full link.
+pub(crate) const SHEDDABLE_ZEROS: Method = Method::Count;
 /// The method that never responds. [`TestService::dropped`] counts how often its future is dropped.
 pub(crate) const NEVER: Method = Method::Purge;
 
@@ -91,7 +93,7 @@ impl Service for TestService {
     }
 
     fn may_shed(&self, method: Method, _: &[u8]) -> bool {
-        method == ZEROS
+        method == SHEDDABLE_ZEROS
     }
 
     fn call(&self, call: Call<'_>) -> Handled {
@@ -99,7 +101,9 @@ impl Service for TestService {
         self.seen.lock().insert(call.body.clone());
         match call.method {
             ECHO => call.reply.extend_from_slice(&call.body),
-            ZEROS => call.reply.extend(std::iter::repeat_n(0, usize::try_from(number(&call.body)).unwrap())),
+            ZEROS | SHEDDABLE_ZEROS => {
+                call.reply.extend(std::iter::repeat_n(0, usize::try_from(number(&call.body)).unwrap()))
+            }
             FAILS => {
                 // This partial response must not reach the caller.
                 call.reply.extend_from_slice(b"half a reply");
