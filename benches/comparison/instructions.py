@@ -62,12 +62,12 @@ ROWS = [
     Row("REST get-batch of 100", [post("get-batch", json.dumps(keys).encode()) for keys in BATCHES] * 10, 0, 885_000),
 ]
 INVALIDATIONS = [
-    Row("REST invalidate of an unused tag", [by_tag(group) for group in range(200)], 0, 1_000_000),
+    Row("REST invalidate of an unused tag", [by_tag(group) for group in range(200)], 0, 1_100_000),
     Row(
         "REST set-batch of five and invalidate, on average",
         [send(group) for group in range(100) for send in (store_group, by_tag)],
         0,
-        1_000_000,
+        880_000,
     ),
 ]
 
