@@ -86,7 +86,13 @@ async fn upgrade(commit: &str, level: FeatureLevel) -> Ground {
     })
     .await;
     looked_at(&ground, &load, "an old router in front of new nodes").await;
+    // The browser takes most of a small machine, and invalidations on top of that would overload the old router.
+    let paused = match &redis {
+        Some(redis) => Some(redis.pause_invalidations().await),
+        None => None,
+    };
     browse(&ground).await;
+    drop(paused);
     replace_router(&mut ground, &load, redis.as_mut(), 1).await;
     load.requests_of(while_nothing_happens()).await;
     load.stop().await;

@@ -1,11 +1,14 @@
 //! Redis clients that use every feature of the older release during an upgrade, check each reply, and never retry.
 
-use std::{net::SocketAddr, time::Duration};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use redis::aio::MultiplexedConnection;
 use ringhold_harness::{client::Api, fleet::Router, redis_library::connect_async};
 use ringhold_model::FeatureLevel;
-use tokio::{sync::watch, task::JoinSet};
+use tokio::{
+    sync::{OwnedRwLockWriteGuard, RwLock, watch},
+    task::JoinSet,
+};
 
 use super::{invalidations, listener::Listener, queue, transfers};
 
@@ -19,6 +22,8 @@ pub(super) struct RedisLoad {
     /// For each client, the index of its router and the address through which it completed its latest round.
     reached: Vec<(usize, watch::Receiver<Option<Route>>)>,
     clients: JoinSet<Client>,
+    /// Each round of invalidations holds this for reading.
+    invalidating: Arc<RwLock<()>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,13 +68,14 @@ impl RedisLoad {
             }
             _ => &[Workload::Items, Workload::Transfers, Workload::Queue, Workload::Listener, Workload::Invalidations],
         };
-        let mut load = Self { routes: Vec::new(), reached: Vec::new(), clients: JoinSet::new() };
+        let mut load =
+            Self { routes: Vec::new(), reached: Vec::new(), clients: JoinSet::new(), invalidating: Arc::default() };
         for (number, router) in routers.iter().enumerate() {
             let route = watch::Sender::new(Some(Route::of(router)));
             for &workload in workloads {
                 let (done, reached) = watch::channel(None);
                 let client = Client { workload, number, rounds: 0, popped: Vec::new() };
-                load.clients.spawn(client.run(route.subscribe(), done));
+                load.clients.spawn(client.run(route.subscribe(), done, load.invalidating.clone()));
                 load.reached.push((number, reached));
             }
             load.routes.push(route);
@@ -85,6 +91,11 @@ impl RedisLoad {
             let moved = reached.wait_for(|reached| *reached == Some(router)).await;
             assert!(moved.is_ok(), "a Redis client of router {number} failed; see above");
         }
+    }
+
+    /// Pauses the invalidations until the guard is dropped.
+    pub(super) async fn pause_invalidations(&self) -> OwnedRwLockWriteGuard<()> {
+        self.invalidating.clone().write_owned().await
     }
 
     /// Stops the clients. Panics if any of them got an error or a wrong reply.
@@ -108,7 +119,12 @@ impl RedisLoad {
 }
 
 impl Client {
-    async fn run(mut self, route: watch::Receiver<Option<Route>>, reached: watch::Sender<Option<Route>>) -> Self {
+    async fn run(
+        mut self,
+        route: watch::Receiver<Option<Route>>,
+        reached: watch::Sender<Option<Route>>,
+        invalidating: Arc<RwLock<()>>,
+    ) -> Self {
         loop {
             let Some(router) = *route.borrow() else { return self };
             let (mut connection, mut second) = (connect(router.redis).await, connect(router.redis).await);
@@ -118,7 +134,10 @@ impl Client {
                 let (number, round) = (self.number, self.rounds);
                 match self.workload {
                     Workload::Items => write_items(&mut connection, number, round).await,
-                    Workload::Invalidations => invalidations::round(&api, number, round).await,
+                    Workload::Invalidations => {
+                        let _running = invalidating.read().await;
+                        invalidations::round(&api, number, round).await;
+                    }
                     Workload::Transfers => transfers::round(&mut connection, number, round).await,
                     Workload::Queue => {
                         self.popped.push(queue::round(&mut connection, &mut second, number, round).await)
