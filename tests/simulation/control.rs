@@ -267,6 +267,7 @@ fn delays(scenario: &Scenario) -> Delays {
     Delays {
         lease_ms: scenario.lease_ms,
         commit_ms: scenario.commit_ms,
+        hears_responders: scenario.spares_responders,
         round_ms: scenario.round_ms.unwrap_or((1, (scenario.lease_ms / 12).max(3))),
         delivery_ms,
     }

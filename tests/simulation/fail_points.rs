@@ -192,7 +192,11 @@ fn of_leases(point: FailPoint, scenario: &mut Scenario) -> &'static [Trouble] {
             scenario.chaos_ms = 30_000;
             return &[Isolate, LeaderChange];
         }
-        IgnoreStandstill => return &[Standstill],
+        // Sparing the nodes that respond would prevent the damage, so it is turned off, in the control run too.
+        IgnoreStandstill => {
+            scenario.spares_responders = false;
+            return &[Standstill];
+        }
         RenewWhileTaking => scenario.commit_ms = (200, 600),
         // The leader confirms its leadership slowly, so that responses to lease renewals can arrive out of order.
         CountLastAnswer => (scenario.lease_ms, scenario.round_ms) = (1_500, Some((5, 600))),

@@ -163,6 +163,8 @@ pub(crate) struct Scenario {
     pub(crate) outage_max_ms: Option<u64>,
     /// Whether the leader must stay the same throughout, because it always reaches a majority.
     pub(crate) keeps_leader: bool,
+    /// Whether the leader spares the ranges of a node that still responds to it.
+    pub(crate) spares_responders: bool,
     /// The duration of the phase in which faults are injected.
     pub(crate) chaos_ms: u64,
     /// The maximum number of records per node, or 0 for no limit.
@@ -265,6 +267,7 @@ impl Scenario {
             is_one_by_one: false,
             outage_max_ms: None,
             keeps_leader: false,
+            spares_responders: true,
             chaos_ms: random.random_range(6_000..=12_000),
             max_items: if random.random_bool(0.12) { 4 } else { 0 },
             fill_rate: *choose(&mut random, &[0, 0, 2_000, 20_000]),

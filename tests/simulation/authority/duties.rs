@@ -49,13 +49,18 @@ fn due(authority: &Authority, nodes: &Callers) -> (u64, Vec<Command>) {
     core.tick();
     let (_, state) = core.leadership.seen(&core.state);
     let clock = lease_clock_ms();
+    let hears_responders = core.delays.hears_responders;
     let leadership = &mut core.leadership;
     if !leadership.book.is_caught_up() || !state.is_formed() {
         return (leadership.term, Vec::new());
     }
     let leases = leadership.book.leases(clock);
     let facts = Facts { state: &state, leases: &leases, now_ms: clock, may_plan: true };
-    let others = leadership.duties.due_without_probes(&facts, &leadership.book);
+    let others = if hears_responders {
+        leadership.duties.due_without_probes(&facts, &leadership.book)
+    } else {
+        leadership.duties.due(&facts)
+    };
     let due = urgent(&facts).into_iter().chain(others).collect();
     let connect = |id| Some(nodes.to(&state.nodes.get(&id)?.addresses.rpc, Channel::Control, Some(id)));
     (leadership.term, leadership.handovers.admit(due, &facts, connect))

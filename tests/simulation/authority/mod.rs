@@ -48,6 +48,8 @@ pub(crate) struct Delays {
     pub(crate) lease_ms: u64,
     /// The time from proposing an entry to committing it.
     pub(crate) commit_ms: (u64, u64),
+    /// Whether the leader learns which nodes respond. Otherwise it judges by their leases alone.
+    pub(crate) hears_responders: bool,
     /// The duration of a heartbeat round that confirms the leadership.
     pub(crate) round_ms: (u64, u64),
     /// The delay with which each node receives a new state.
