@@ -17,7 +17,8 @@ use crate::{
 const COPIES: usize = 2;
 /// The maximum number of bytes to preallocate for a body, because `Content-Length` cannot be trusted.
 const RESERVE_MAX: usize = 256 * 1024;
-/// The same for a raw value. It covers the default limit of a value, so that the buffer is not copied as it grows.
+/// The maximum number of bytes to preallocate for a raw value. It covers the default limit of a value, so that the
+/// buffer is not copied as it grows.
 const VALUE_RESERVE_MAX: usize = 1024 * 1024;
 
 /// A request body that may still be arriving, from either the fast path or hyper.
