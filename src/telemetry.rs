@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_higher_level_never_shows_more_than_the_default() {
+    fn log_level_warn_hides_what_info_hides() {
         let filter = |filter: &str, is_given, role| {
             let settings = LogSettings { filter: filter.to_owned(), is_given, format: LogFormat::Auto };
             let quieted = quieted(&settings, role).to_owned();

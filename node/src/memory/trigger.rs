@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn freed_records_start_one_when_no_more_are_freed() {
+    fn compaction_starts_after_freeing_stops() {
         let charged = [400, 350, 300, 250, 200, 200, 200, 200];
         assert_eq!(compactions(charged.map(|mib| (410, mib)), true), [(6, Cause::Freed), (7, Cause::Retry)]);
     }

@@ -19,7 +19,7 @@ pub(super) fn register(registry: &mut Registry, node: &Node) {
     let help = "Resident memory divided by the limit in force";
     registry.register("ringhold_node_resident_memory_ratio", help, ConstGauge::new(ratio));
     let counter = |count: Option<&AtomicU64>| ConstCounter::new(count.map_or(0, |count| count.load(Relaxed)));
-    let help = "Searches for memory that compaction can free";
+    let help = "Compaction passes started";
     registry.register("ringhold_node_compactions", help, counter(memory.map(|memory| &memory.compactions)));
     let moved = counter(memory.map(|memory| &memory.compacted_bytes));
     registry.register_with_unit("ringhold_node_compacted_size", "Bytes copied out of sparse pages", Unit::Bytes, moved);
