@@ -9,15 +9,16 @@ use std::borrow::Cow;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde::{Deserialize, Serialize};
 
+use self::position::Position;
 use crate::{
     FeatureLevel,
     config::DataType,
     ids::Version,
     members::{Member, Score},
-    structure::Position,
 };
 
-mod structure;
+pub(crate) mod position;
+pub(crate) mod structure;
 
 pub use structure::{StructureFault, append_field_ttls, field_ttls_to_json};
 

@@ -3,12 +3,11 @@
 //! Members are looked up by name. They are ordered by their *place*, a hash of the name, so a scan cursor stays valid
 //! while other members change. A sorted set is also ordered by score, and a list only by its [positions](Position).
 //!
-//! Reading order: `tree` → this file → `packed` → `position`, `bulk`, `deadlines`, `relocation`.
+//! Reading order: `tree` → this file → `packed` → `bulk`, `deadlines`, `relocation`.
 
 mod bulk;
 mod deadlines;
 mod packed;
-mod position;
 mod relocation;
 mod size_class;
 mod tree;
@@ -19,18 +18,15 @@ use self::tree::{Entry, Key, Tree};
 pub use self::{
     deadlines::DeadlineChange,
     packed::{Contents, ContentsRef},
-    position::Position,
     relocation::Relocator,
     size_class::size_class,
 };
+pub use crate::value::{position::Position, structure::STRUCTURE_BYTES_MAX};
 use crate::{
     members::{self, Member, place},
     value::Kind,
     wire::{Bound, Edit, Found, Pick, Span},
 };
-
-/// The maximum encoded size of a structure, in bytes. A whole structure must fit into one message between nodes.
-pub const STRUCTURE_BYTES_MAX: u64 = 32 << 20;
 
 /// A hash, set, sorted set or list. Cloning is cheap, and changes do not affect clones.
 #[derive(Clone, Debug, Default)]

@@ -11,11 +11,11 @@ use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, percent_encode};
 use serde::de::{Deserializer as _, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::{Value, value::RawValue};
 
-use super::Kind;
-use crate::{
-    members::{Deadline, Member, Score, append, append_deadlines, members},
-    structure::{Position, STRUCTURE_BYTES_MAX},
-};
+use super::{Kind, position::Position};
+use crate::members::{Deadline, Member, Score, append, append_deadlines, members};
+
+/// The maximum encoded size of a structure, in bytes. A whole structure must fit into one message between nodes.
+pub const STRUCTURE_BYTES_MAX: u64 = 32 << 20;
 
 /// The first character of an escaped name or value. The bytes follow, percent-encoded. Keys use the same scheme.
 const ESCAPE: char = '\u{10}';
