@@ -22,7 +22,7 @@
 //!
 //! Reading order: `ringhold_backends` → `form` → `budget` → `write_health` → `setbacks` →
 //! `store` → `stores` → `state` → `folder` → `keys` → `removals` →
-//! `index_rebuild` → `cleaner` → `local` → `behind` → `requests`.
+//! `row_record` → `local` → `index_rebuild` → `cleaner` → `behind` → `requests`.
 
 pub(crate) mod behind;
 mod budget;
@@ -36,6 +36,7 @@ pub(crate) mod local;
 mod own_operations;
 pub(crate) mod removals;
 pub(crate) mod requests;
+mod row_record;
 mod setbacks;
 mod state;
 mod store;

@@ -9,13 +9,13 @@ use ringhold_engine::{Executed, Now, Outcome, PLACEHOLDER_TAG, RecordLocation};
 use ringhold_model::{
     FeatureLevel, MembershipId, NamespaceId, Version,
     config::{Backend, Strategy},
-    value::{Form, Kind, Stub, Tier},
-    wire::{Action, Condition, Fault, History, NewRecord, PointOp, Ttl},
+    value::{Kind, Stub, Tier},
+    wire::{Action, Condition, Fault, NewRecord, PointOp, Ttl},
 };
 use ringhold_rpc::Deadline;
 
 use super::{IncompleteRanges, Index};
-use crate::tiering::{form::is_corrupt, stores::fault_of};
+use crate::tiering::{form::is_corrupt, row_record::record_of, stores::fault_of};
 
 /// A key with its hash.
 pub(crate) type Key<'a> = (u64, &'a str);
@@ -202,25 +202,5 @@ fn placeholder(stub: Stub, when: Vec<Condition>) -> NewRecord<'static> {
         ttl: Ttl::Never,
         when,
         ..NewRecord::new(&[], Kind::Json)
-    }
-}
-
-/// Builds the record for a row. `value` is the part of the value that is kept in memory, which is empty for a plain
-/// stub.
-pub(crate) fn record_of<'a>(
-    row: &'a Envelope<'_>,
-    (form, value): (Form, &'a [u8]),
-    when: Vec<Condition>,
-    now: Now,
-) -> NewRecord<'a> {
-    NewRecord {
-        metadata: row.metadata.map(|text| text.get().as_bytes()),
-        tags: row.tags.iter().map(AsRef::as_ref).collect(),
-        form,
-        strategy: row.strategy,
-        ttl: row.expires_at_ms.map_or(Ttl::Never, |at| Ttl::Millis(at.saturating_sub(now.wall_ms))),
-        history: Some(History { created_at_ms: row.created_at_ms, accessed_at_ms: now.wall_ms, access_count: 0 }),
-        when,
-        ..NewRecord::new(value, row.data_type)
     }
 }

@@ -30,7 +30,6 @@ use ringhold_model::{
 };
 use ringhold_rpc::Deadline;
 
-pub(crate) use self::adopt::record_of;
 pub(crate) use self::scan::record_tiers;
 
 use super::{Tiering, store::Store};

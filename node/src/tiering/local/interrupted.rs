@@ -9,7 +9,7 @@ use ringhold_model::{
 };
 
 use super::{LocalKey, key::committed};
-use crate::tiering::index_rebuild::record_of;
+use crate::tiering::row_record::record_of;
 
 impl LocalKey<'_> {
     /// Returns whether a row holds a later write than `stub`.

@@ -23,7 +23,7 @@ use super::ledger::{Ledger, had_tiers};
 use crate::tiering::{
     Store, Stores, Tiering,
     form::{is_corrupt, row_fingerprint},
-    index_rebuild::record_of,
+    row_record::record_of,
 };
 
 /// Number of rows that are read or restored in one batch.
