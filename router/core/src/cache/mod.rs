@@ -13,7 +13,8 @@
 //!
 //! | module | contents |
 //! | --- | --- |
-//! | `request` | the [`Cache`] itself, single-key operations and their outcomes |
+//! | `operations`, `other_backends` | single-key operations and their outcomes |
+//! | `request` | the [`Cache`] itself, and how it runs those operations |
 //! | `admission` | authentication |
 //! | `rate_limit` | rate limits and operations quotas |
 //! | `cluster` | following the cluster state, proposals and namespaces |
@@ -31,6 +32,8 @@ mod capacity;
 mod changes;
 mod cluster;
 mod dispatch;
+mod operations;
+mod other_backends;
 mod pubsub;
 mod rate_limit;
 mod reports;
@@ -52,13 +55,15 @@ pub use dispatch::mock_cluster;
 pub use dispatch::{
     Afterwards, Counters, Coverage, Entry, Filter, Observer, OwnWrites, Page, PageRequest, Progress, Reads, Tagged,
 };
+pub use operations::{
+    Access, Independent, Item, One, Operation, Operations, Outcome, OwnedOutcome, Sink, StringReads, Subject, WhenHeld,
+    held,
+};
+pub use other_backends::OtherBackends;
 pub use pubsub::{Feed, Mailbox, MessageId};
 pub use rate_limit::Demand;
 pub use reports::{Findings, ReadSums};
-pub use request::{
-    Access, Cache, Call, Independent, Item, Loading, One, Operation, Operations, OtherBackends, Outcome, OwnedOutcome,
-    Sink, StringReads, Subject, WhenHeld, held,
-};
+pub use request::{Cache, Call, Loading};
 pub use transaction::{
     Abort, Attempt, Command, CommandProgram, ISOLATED_KEYS_MAX, Isolation, KeyIndex, Terms, Transaction, Watched,
 };

@@ -27,7 +27,7 @@ use super::{
     run::RetryLoop,
 };
 use crate::{
-    cache::request::{Access, Operations, Sink, WhenHeld},
+    cache::operations::{Access, Operations, Sink, WhenHeld},
     view::View,
 };
 

@@ -12,7 +12,7 @@ use ringhold_rpc::{CallError, Deadline};
 use tokio::time::sleep;
 
 use super::dispatcher::Dispatcher;
-use crate::{cache::Cache, view::View};
+use crate::view::View;
 
 /// The maximum number of calls with which one worker waits at a node below feature level 4. Such a node allows 1,024 open
 /// calls on a connection, which also carries the waits for claims. For newer nodes, only the memory budget limits the waits.
@@ -33,23 +33,21 @@ enum Waited {
     NoSlot,
 }
 
-impl Cache {
-    /// Waits until a key may contain a structure of this kind. The caller must then check the key, because another
-    /// client may have emptied it first. If the nodes cannot wait for the key, this function only sleeps for
-    /// `POLL_INTERVAL`. It has no deadline; drop the future to cancel it.
-    pub async fn await_key(&self, namespace: &str, key: &str, kind: Kind) {
-        let dispatcher = &self.dispatcher;
-        while self.runs_programs(namespace) {
-            let view = dispatcher.view.load_full();
+impl Dispatcher {
+    /// Waits until a key may contain a structure of this kind. Once `can_wait` denies that the nodes can wait for the
+    /// key, it only sleeps for `POLL_INTERVAL`.
+    pub(crate) async fn await_key(&self, namespace: &str, key: &str, kind: Kind, can_wait: impl Fn() -> bool) {
+        while can_wait() {
+            let view = self.view.load_full();
             let Some(id) = view.namespace(namespace) else {
-                dispatcher.view.newer_than(view.index()).await;
+                self.view.newer_than(view.index()).await;
                 continue;
             };
             let hash = view.hash(id, key);
             let request =
                 KeyWaitRequest { view: view.index(), namespace: id, hash, epoch: view.route(hash).epoch, key, kind };
             let asked = async {
-                let waited = dispatcher.wait_at_primary(&view, &request).await;
+                let waited = self.wait_at_primary(&view, &request).await;
                 if waited.is_err() {
                     sleep(RETRY_PAUSE).await;
                 }
@@ -61,14 +59,12 @@ impl Cache {
                     Ok(Waited::NoSlot) => break,
                     Ok(Waited::NotYet) | Err(_) => {}
                 },
-                () = dispatcher.rerouted(namespace, &request) => {}
+                () = self.rerouted(namespace, &request) => {}
             }
         }
         sleep(POLL_INTERVAL).await;
     }
-}
 
-impl Dispatcher {
     async fn wait_at_primary(&self, view: &View, request: &KeyWaitRequest<'_>) -> Result<Waited, CallError> {
         let primary = view.route(request.hash).primary.ok_or(CallError::Lost)?;
         let connection = self.nodes.connection(view, primary)?;

@@ -33,7 +33,7 @@ use super::{
 use crate::{
     cache::{
         Failure,
-        request::{Access, Item, OwnedOutcome, Sink, WhenHeld},
+        operations::{Access, Item, OwnedOutcome, Sink, WhenHeld},
     },
     view::View,
 };

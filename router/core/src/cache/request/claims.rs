@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     cache::{
         Access, Cache, Call, Coverage, Failure, Item, Operations, Outcome, OwnedOutcome, Reason, Subject,
-        request::{Selected, held},
+        operations::{Selected, held},
     },
     usage,
 };

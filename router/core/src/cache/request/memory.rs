@@ -3,8 +3,8 @@
 
 use ringhold_model::wire::Action;
 
-use super::{Operations, Outcome};
 use crate::{
+    cache::operations::{Operations, Outcome},
     failure::{Failure, OutOfMemory, Reason},
     usage,
 };

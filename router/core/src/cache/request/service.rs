@@ -18,7 +18,7 @@ use crate::{
         admission::Admission,
         changes::SharedFeeds,
         dispatch::{Counters, Coverage, Dispatcher, Nodes, OwnWrites, Reads, Scope},
-        request::{Access, Item, One, Operations, Outcome, OwnedOutcome, Selected, Sink, held},
+        operations::{Access, Item, One, Operations, Outcome, OwnedOutcome, Selected, Sink, held},
     },
     identity::Caller,
     usage,

@@ -16,7 +16,7 @@ impl OtherBackends {
         self.0.lock().get(key).into_iter().flatten().copied().collect()
     }
 
-    pub(in crate::cache) fn note(&self, key: &str, backend: Backend) {
+    pub(super) fn note(&self, key: &str, backend: Backend) {
         self.0.lock().entry(key.to_owned()).or_default().insert(backend);
     }
 }

@@ -9,7 +9,7 @@ use ringhold_model::{
     wire::{self, Action, ItemRef, PointOptions},
 };
 
-use super::OtherBackends;
+use super::other_backends::OtherBackends;
 use crate::cache::Failure;
 
 /// The outcome of an operation. Its item borrows from the node's response.
@@ -274,9 +274,9 @@ impl Operation for One<'_> {
 
 /// A subset of a batch that keeps the original indexes. An operation is skipped unless `has` returns `true` for its
 /// index and key.
-pub(in crate::cache) struct Selected<'a> {
-    pub(in crate::cache) ops: &'a dyn Operations,
-    pub(in crate::cache) has: &'a (dyn Fn(usize, &str) -> bool + Sync),
+pub(super) struct Selected<'a> {
+    pub(super) ops: &'a dyn Operations,
+    pub(super) has: &'a (dyn Fn(usize, &str) -> bool + Sync),
 }
 
 impl Operations for Selected<'_> {
