@@ -33,8 +33,9 @@ pub(super) use self::{
     run::{bulk_header, finish, run},
 };
 use crate::{
-    commands::{self, Known, ScriptProgram, WriteReply},
+    commands::{self, ScriptProgram, WriteReply},
     context::{Context, cache_key},
+    known::{Known, is_eval},
     request::Request,
 };
 
@@ -128,7 +129,7 @@ impl<'r> BatchCommand<'r> {
         let mut runs_programs = || *runs_programs.get_or_insert_with(|| cx.cache.runs_programs(cx.session.namespace()));
         let route = match (commands::direct(known, args), known.spec()) {
             (Some((action, write_reply)), _) => Route::Direct(cache_key(&args[0]).ok()?, action, write_reply),
-            (None, None) if commands::is_eval(known.name) && runs_programs() => {
+            (None, None) if is_eval(known.name) && runs_programs() => {
                 let (key, program) = ScriptProgram::of(cx, known.name, args)?;
                 Route::Script(key, program)
             }

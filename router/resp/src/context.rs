@@ -19,8 +19,8 @@ use ringhold_script::Sha1;
 use tokio::time::Instant;
 
 use crate::{
-    commands::{Known, is_eval},
     front::Redis,
+    known::{Known, is_eval},
     request::Request,
     session::Session,
 };

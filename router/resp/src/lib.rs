@@ -10,7 +10,7 @@
 //! replies to commands by counting.
 //!
 //! Reading order: `front` with `clients` and `settable` → `connection` → `request` → `session` → `pipeline` → `batch` →
-//! `context` → `commands` → `blocking` → `pubsub` → `changes`.
+//! `context` → `known` → `commands` → `blocking` with `lock_signal` → `subscriptions` → `pubsub` → `changes`.
 
 #[doc(hidden)]
 pub mod any_bytes;
@@ -23,6 +23,8 @@ mod connection;
 mod context;
 mod errors;
 mod front;
+mod known;
+mod lock_signal;
 mod pipeline;
 mod pubsub;
 mod request;
@@ -30,6 +32,7 @@ mod session;
 mod settable;
 #[doc(hidden)]
 pub mod simulated;
+mod subscriptions;
 #[cfg(test)]
 mod tests;
 mod watches;

@@ -11,9 +11,9 @@ use tokio::time::Instant;
 use crate::{
     batch::{self, BatchCommand},
     blocking,
-    changes::note_request,
-    commands::{self, Known},
+    commands::{self, note_request},
     context::Context,
+    known::Known,
     request::Request,
     session::{Backlog, Session},
 };

@@ -13,7 +13,7 @@ use ringhold_router_core::{
     usage::Reservation,
 };
 
-use super::{pubsub::Subscriptions, request::Request};
+use super::{request::Request, subscriptions::Subscriptions};
 use crate::{
     blocking::Blocked,
     changes::{InvalidationQueue, Tracking, check_notification_channel},

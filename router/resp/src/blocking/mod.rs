@@ -5,9 +5,8 @@
 //! out elements, so a wait can be cancelled at any time. An attempt cannot: it always runs to its end, and starts only
 //! while the client is still connected.
 //!
-//! Reading order: this file → `queues` → `lock_signal`.
+//! Reading order: this file → `queues`.
 
-mod lock_signal;
 mod queues;
 
 use std::{
@@ -18,7 +17,6 @@ use std::{
 };
 
 use futures_util::{StreamExt, stream};
-pub(crate) use lock_signal::{only_polls_lock, opens_only_lock};
 pub(crate) use queues::Queues;
 use ringhold_commands::{Blocking, CommandSpec, Error, MemoryKeyspace, Reply};
 use ringhold_model::value::Kind;
@@ -31,8 +29,10 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use self::queues::Awaited;
 use crate::{
-    commands::{self, Known, data},
+    commands::{self, data},
     context::{Context, cache_key},
+    known::Known,
+    lock_signal::{self, only_polls_lock},
     request::Request,
 };
 

@@ -23,5 +23,5 @@ pub(crate) use self::{
     listener::Listeners,
     notifications::{Notifications, check_notification_channel},
     tracked::{Mode, TrackingOptions},
-    tracking::{Tracking, note_request},
+    tracking::Tracking,
 };

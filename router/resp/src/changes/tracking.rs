@@ -11,10 +11,6 @@ use ringhold_router_core::cache::{Caller, OwnWrites, Permission, Reach, Scope};
 use ringhold_rpc::Deadline;
 
 use super::{InvalidationQueue, Listeners, Mode, TrackingOptions, listener::Listener, tracked::Tracker};
-use crate::{
-    commands::{Known, data, is_eval},
-    context::Context,
-};
 
 /// How long a tracking connection's first read in a newly selected database waits for that database's change feed to
 /// start.
@@ -84,7 +80,12 @@ impl Tracking {
     }
 
     /// Tracks the keys that the connection is about to read.
-    async fn note_reads<'k>(&mut self, listeners: &Listeners, namespace: &str, keys: impl Iterator<Item = &'k Bytes>) {
+    pub(crate) async fn note_reads<'k>(
+        &mut self,
+        listeners: &Listeners,
+        namespace: &str,
+        keys: impl Iterator<Item = &'k Bytes>,
+    ) {
         let mode = self.options().mode;
         if (mode == Mode::OptIn && !self.is_flagged) || (mode == Mode::OptOut && self.is_flagged) {
             return;
@@ -107,7 +108,7 @@ impl Tracking {
 
     /// Queues invalidations for the keys that this connection writes, so that it receives them together with the
     /// write's reply, as in Redis. Through the change feed they would arrive a moment later.
-    fn note_writes<'k>(&self, namespace: &str, keys: impl Iterator<Item = &'k Bytes>) {
+    pub(crate) fn note_writes<'k>(&self, namespace: &str, keys: impl Iterator<Item = &'k Bytes>) {
         if let Some(listener) = self.listeners.get(namespace).filter(|_| self.options().own_writes.is_none()) {
             let mut tracked = listener.state.tracked.lock();
             keys.for_each(|key| tracked.invalidate_for(self.id, &key_text(key)));
@@ -118,22 +119,5 @@ impl Tracking {
 impl Drop for Tracking {
     fn drop(&mut self) {
         self.listeners.values().for_each(|listener| listener.state.tracked.lock().remove(self.id));
-    }
-}
-
-/// Updates the tracking table for a checked command that a tracking connection is about to run. A script is not tracked
-/// itself, but its commands are.
-pub(crate) async fn note_request(cx: &mut Context<'_>, database: usize, known: &Known, args: &[Bytes]) {
-    let Some(namespace) = cx.session.namespace_of(database).map(str::to_owned) else { return };
-    let copied_to = known.spec().and_then(|spec| data::command(cx.session, database, spec, args).copy_namespace);
-    let copied_to = copied_to.map(str::to_owned);
-    let (caller, Some(tracking)) = (&cx.session.caller, &mut cx.session.tracking) else { return };
-    let keys = || known.keys().of(args).filter(|key| caller.check_key(&key_text(key)).is_ok());
-    let may_read = caller.check(Permission::Granted(Scope::Read, Reach::Keys), Some(&namespace)).is_ok();
-    if known.spec().is_some_and(|spec| spec.is_write()) {
-        tracking.note_writes(&namespace, keys());
-        copied_to.iter().for_each(|namespace| tracking.note_writes(namespace, keys().skip(1)));
-    } else if may_read && known.name != "watch" && !is_eval(known.name) && keys().next().is_some() {
-        tracking.note_reads(&cx.front.listeners, &namespace, keys()).await;
     }
 }

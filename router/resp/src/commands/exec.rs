@@ -18,11 +18,12 @@ use super::{
     scripts::{self, Ending, Eval, Item},
     table::{Family, Handler, Known, READ, find},
     tracking,
+    tracking::note_request,
 };
 use crate::{
-    changes::note_request,
     context::Context,
     errors::REPLY_TOO_LARGE,
+    known::is_eval,
     pipeline,
     request::Request,
     session::{Queue, Session},
@@ -46,7 +47,7 @@ impl Queued<'_> {
 
     /// Returns whether the command runs inside a transaction with its neighbours in the queue, instead of on its own.
     fn is_isolated(&self, isolates_scripts: bool) -> bool {
-        self.known.spec().is_some() || (isolates_scripts && scripts::is_eval(self.known.name))
+        self.known.spec().is_some() || (isolates_scripts && is_eval(self.known.name))
     }
 
     /// Returns the database that is selected after this command.
@@ -168,7 +169,7 @@ async fn transact(
     watched: &[Watched],
     replies: &mut Reply,
 ) -> Result<Ending, Error> {
-    if isolates_scripts && section.iter().any(|queued| scripts::is_eval(queued.known.name)) {
+    if isolates_scripts && section.iter().any(|queued| is_eval(queued.known.name)) {
         let items = items(cx, section).await?;
         return Box::pin(scripts::transact(cx, &items, watched, replies)).await;
     }
@@ -201,7 +202,7 @@ async fn items<'q>(cx: &Context<'_>, section: &[Queued<'q>]) -> Result<Vec<Item<
                 data::check(cx.session, namespace, spec, args)?;
                 items.push(Item::Command { database, spec, args });
             }
-            Handler::Router(_, command) if scripts::is_eval(known.name) => {
+            Handler::Router(_, command) if is_eval(known.name) => {
                 cx.session.caller.check(command.permission, Some(namespace))?;
                 let eval = Eval::resolve(cx, known.name, args).await;
                 items.push(eval.map_or_else(Item::Refused, |eval| Item::Script { database, eval }));

@@ -33,12 +33,13 @@ pub(super) use direct::WriteReply;
 pub(super) use pubsub::{check_channel, publish};
 use ringhold_commands::{Error, Protocol, Reply};
 use ringhold_model::wire::Action;
-pub(super) use scripts::{ScriptProgram, Scripts, is_eval};
-use table::{Family, Handler};
-pub(super) use table::{Known, find};
+pub(super) use scripts::{ScriptProgram, Scripts};
+pub(super) use table::find;
+use table::{Family, Handler, Known};
+pub(super) use tracking::note_request;
 pub(super) use transactions::{end_refused, queue, runs_immediately};
 
-use crate::{blocking::only_polls_lock, context::Context, request::Request};
+use crate::{context::Context, lock_signal::only_polls_lock, request::Request};
 
 /// The largest reply of a data command or a transaction, in bytes.
 pub(super) const REPLY_BYTES_MAX: usize = 256 * 1024 * 1024;

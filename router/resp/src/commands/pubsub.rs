@@ -15,7 +15,7 @@ use super::table::{Command, NO_KEYS, READ, WRITE, command};
 use crate::{
     changes::{Notifications, check_notification_channel},
     context::Context,
-    pubsub::Subscriptions,
+    subscriptions::Subscriptions,
 };
 
 /// The command table rows of this module.

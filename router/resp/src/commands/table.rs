@@ -2,36 +2,12 @@
 
 use std::sync::LazyLock;
 
-use ringhold_commands::{CommandSpec, Keys};
+use ringhold_commands::Keys;
 use ringhold_router_core::cache::{Permission, Reach, Scope};
 use rustc_hash::FxHashMap;
 
 use super::{client, connection, describe, keyspace, loads, pubsub, scripts, server, transactions};
-
-/// A command that the router implements itself.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Command {
-    /// The name in lower case.
-    name: &'static str,
-    /// The number of arguments including the name; a negative number is a minimum.
-    arity: i16,
-    pub(crate) permission: Permission,
-    keys: Keys,
-}
-
-/// The module that implements a router command.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Family {
-    Client,
-    Connection,
-    Describe,
-    PubSub,
-    Keyspace,
-    Loads,
-    Scripts,
-    Server,
-    Transactions,
-}
+pub(super) use crate::known::{Command, Family, Handler, Known};
 
 const FAMILIES: [(Family, &[Command]); 9] = [
     (Family::Client, client::COMMANDS),
@@ -59,25 +35,6 @@ pub(super) const fn command(name: &'static str, arity: i16, permission: Permissi
     Command { name, arity, permission, keys }
 }
 
-/// The implementation of a command.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Handler {
-    Data(&'static CommandSpec),
-    Router(Family, &'static Command),
-}
-
-/// An entry of the command table: either a data command or a router command.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Known {
-    /// The name in lower case.
-    pub(crate) name: &'static str,
-    /// The number of arguments including the name; a negative number is a minimum.
-    pub(crate) arity: i16,
-    /// The index in [`ALL_COMMANDS`], which identifies the command in the metrics.
-    pub(crate) number: usize,
-    pub(crate) handler: Handler,
-}
-
 /// All commands, ordered by name.
 pub(super) static ALL_COMMANDS: LazyLock<Vec<Known>> = LazyLock::new(|| {
     let data = ringhold_commands::all().map(|spec| (spec.name, spec.arity, Handler::Data(spec)));
@@ -102,41 +59,6 @@ pub(crate) fn find(name: &[u8]) -> Option<&'static Known> {
     lower.copy_from_slice(name);
     lower.make_ascii_lowercase();
     BY_NAME.get(&*lower).copied()
-}
-
-impl Known {
-    /// Returns the command's row in the `commands` crate, if it is a data command.
-    pub(crate) const fn spec(&self) -> Option<&'static CommandSpec> {
-        if let Handler::Data(spec) = self.handler { Some(spec) } else { None }
-    }
-
-    /// Returns whether the command may block when it runs outside a transaction.
-    pub(crate) const fn is_blocking(&self) -> bool {
-        matches!(self.handler, Handler::Data(spec) if spec.blocking.is_some())
-    }
-
-    /// Returns the positions of the command's keys.
-    pub(crate) const fn keys(&self) -> Keys {
-        match self.handler {
-            Handler::Data(spec) => spec.keys,
-            Handler::Router(_, command) => command.keys,
-        }
-    }
-
-    /// Returns whether the command may change data.
-    pub(crate) const fn is_write(&self) -> bool {
-        match self.handler {
-            Handler::Data(spec) => spec.is_write(),
-            Handler::Router(_, command) => {
-                matches!(command.permission, Permission::Granted(Scope::Write | Scope::ReadWrite | Scope::Admin, _))
-            }
-        }
-    }
-
-    /// Returns whether the command accepts this many arguments, including its name.
-    pub(crate) const fn takes(&self, args: usize) -> bool {
-        if self.arity < 0 { args >= self.arity.unsigned_abs() as usize } else { args == self.arity as usize }
-    }
 }
 
 #[cfg(test)]

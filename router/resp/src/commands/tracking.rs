@@ -1,19 +1,38 @@
-//! `CLIENT TRACKING` and its related subcommands `CACHING`, `GETREDIR` and `TRACKINGINFO`.
+//! `CLIENT TRACKING` and its related subcommands `CACHING`, `GETREDIR` and `TRACKINGINFO`, and the choice of the keys
+//! that a command tracks.
 
 use bytes::Bytes;
 use ringhold_commands::{Error, Reply, number};
-use ringhold_model::FeatureLevel;
+use ringhold_model::{FeatureLevel, key::key_text};
 
-use super::table::READ;
+use super::{data, table::READ};
 use crate::{
     changes::{Mode, Tracking, TrackingOptions},
     context::Context,
+    known::{Known, is_eval},
 };
 
 /// The maximum number of `BCAST` prefixes per connection, and their maximum length. Every change in the namespace is
 /// compared with each prefix.
 const PREFIXES_MAX: usize = 64;
 const PREFIX_BYTES_MAX: usize = 4_096;
+
+/// Updates the tracking table for a checked command that a tracking connection is about to run. A script is not tracked
+/// itself, but its commands are.
+pub(crate) async fn note_request(cx: &mut Context<'_>, database: usize, known: &Known, args: &[Bytes]) {
+    let Some(namespace) = cx.session.namespace_of(database).map(str::to_owned) else { return };
+    let copied_to = known.spec().and_then(|spec| data::command(cx.session, database, spec, args).copy_namespace);
+    let copied_to = copied_to.map(str::to_owned);
+    let (caller, Some(tracking)) = (&cx.session.caller, &mut cx.session.tracking) else { return };
+    let keys = || known.keys().of(args).filter(|key| caller.check_key(&key_text(key)).is_ok());
+    let may_read = caller.check(READ, Some(&namespace)).is_ok();
+    if known.spec().is_some_and(|spec| spec.is_write()) {
+        tracking.note_writes(&namespace, keys());
+        copied_to.iter().for_each(|namespace| tracking.note_writes(namespace, keys().skip(1)));
+    } else if may_read && known.name != "watch" && !is_eval(known.name) && keys().next().is_some() {
+        tracking.note_reads(&cx.front.listeners, &namespace, keys()).await;
+    }
+}
 
 /// Implements `CLIENT TRACKING ON|OFF [REDIRECT id] [PREFIX prefix ...] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]`.
 pub(super) async fn switch(cx: &mut Context<'_>, state: &[u8], args: &[Bytes]) -> Result<(), Error> {

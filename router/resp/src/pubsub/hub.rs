@@ -94,7 +94,7 @@ impl Hub {
     }
 
     /// Adds a subscription of a connection. Returns the sequence number of the change.
-    pub(super) fn subscribe(&self, id: u64, outbox: &Outbox, topic: &Topic) -> u64 {
+    pub(crate) fn subscribe(&self, id: u64, outbox: &Outbox, topic: &Topic) -> u64 {
         let state = &mut *self.state.lock();
         let own = state.namespaces.entry(topic.namespace.clone()).or_default();
         own.outboxes.entry(id).or_insert_with(|| outbox.clone());
@@ -112,7 +112,7 @@ impl Hub {
 
     /// Removes a subscription, and the connection's outbox if it was its last one. Returns the sequence number of the
     /// change.
-    pub(super) fn unsubscribe(&self, id: u64, topic: &Topic, is_last: bool) -> u64 {
+    pub(crate) fn unsubscribe(&self, id: u64, topic: &Topic, is_last: bool) -> u64 {
         let state = &mut *self.state.lock();
         if let (Some(subscribers), Some(own)) =
             (state.topics.get_mut(topic), state.namespaces.get_mut(&topic.namespace))
@@ -142,7 +142,7 @@ impl Hub {
 
     /// Waits until a subscription change is in effect for publishes through any router. Returns false if the deadline
     /// passes first.
-    pub(super) async fn confirmed(&self, change: u64, deadline: Deadline) -> bool {
+    pub(crate) async fn confirmed(&self, change: u64, deadline: Deadline) -> bool {
         let mut confirmed = self.confirmed.subscribe();
         let waited = tokio::time::timeout(deadline.remaining(), confirmed.wait_for(|known| *known >= change)).await;
         waited.is_ok_and(|known| known.is_ok())

@@ -8,16 +8,14 @@
 //! when the mailbox is lost, or when the client reads too slowly. Subscriptions, buffered messages and messages in
 //! flight are limited per namespace, so that a flood affects only the namespace that causes it.
 //!
-//! Reading order: `subscriptions` → `hub` → `outbox` → `mailbox` → `recent` → `throttle`.
+//! Reading order: `hub` → `outbox` → `mailbox` → `recent` → `throttle`.
 
 mod hub;
 mod mailbox;
 mod outbox;
 mod recent;
-mod subscriptions;
 mod throttle;
 
 pub(super) use hub::Hub;
-pub(super) use outbox::Closed;
-pub(super) use subscriptions::Subscriptions;
+pub(super) use outbox::{Closed, Outbox};
 pub(super) use throttle::Throttle;

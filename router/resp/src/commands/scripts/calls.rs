@@ -10,10 +10,10 @@ use ringhold_rpc::Deadline;
 
 use super::{Eval, driver::Stalls, runner::Stop};
 use crate::{
-    changes::note_request,
     commands::{
         self, data, pubsub, server,
         table::{Family, Handler, Known, find},
+        tracking::note_request,
     },
     context::{Context, cache_key},
 };

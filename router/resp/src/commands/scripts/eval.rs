@@ -16,17 +16,12 @@ use ringhold_script::{Script, Sha1};
 
 use super::{builtin, check_enabled, imitations, store, tenant};
 use crate::{
-    blocking::opens_only_lock,
     commands::table::READ_WRITE,
     context::{Context, cache_key},
+    lock_signal::opens_only_lock,
 };
 
 const NO_SCRIPT: Error = Error::of("NOSCRIPT No matching script. Please use EVAL.");
-
-/// Returns whether a command is `EVAL`, `EVALSHA` or one of their read-only forms.
-pub(crate) fn is_eval(name: &str) -> bool {
-    name.starts_with("eval")
-}
 
 /// A script with its keys and arguments.
 #[derive(Debug)]

@@ -21,7 +21,7 @@ use ringhold_router_core::cache::Permission;
 use ringhold_script::{Pool, Sha1};
 use xxhash_rust::xxh3::xxh3_64;
 
-pub(crate) use self::eval::{Eval, ScriptProgram, is_eval};
+pub(crate) use self::eval::{Eval, ScriptProgram};
 pub(super) use self::runner::{Ending, Item, transact};
 use super::table::{Command, NO_KEYS, READ, READ_WRITE, WRITE, command};
 use crate::context::Context;

@@ -1,12 +1,14 @@
-//! The pub/sub subscriptions of one connection.
+//! One connection's subscriptions to pub/sub topics and keyspace notifications.
 
 use std::{collections::BTreeSet, sync::Arc};
 
 use ringhold_model::wire::Topic;
 use ringhold_rpc::Deadline;
 
-use super::{hub::Hub, outbox::Outbox};
-use crate::changes::Notifications;
+use crate::{
+    changes::Notifications,
+    pubsub::{Hub, Outbox},
+};
 
 /// One connection's subscriptions. Dropping it unsubscribes from all of them.
 #[derive(Debug)]

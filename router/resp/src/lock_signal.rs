@@ -24,7 +24,7 @@ use crate::context::cache_key;
 const PAUSES: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(200));
 
 /// Returns the key of the lock that a command waits for, if the command is python-redis-lock's `BLPOP`.
-pub(super) fn lock_of(name: &str, args: &[Bytes]) -> Option<String> {
+pub(crate) fn lock_of(name: &str, args: &[Bytes]) -> Option<String> {
     let ("blpop", [signal, _]) = (name, args) else { return None };
     lock_of_signal(signal)
 }
@@ -47,7 +47,7 @@ pub(crate) fn only_polls_lock(caller: &Caller, name: &str, args: &[Bytes]) -> bo
 }
 
 /// Polls the lock until its key no longer exists.
-pub(super) async fn freed(cache: &Cache, caller: &Caller, namespace: &str, lock: &str, timeout: Duration) {
+pub(crate) async fn freed(cache: &Cache, caller: &Caller, namespace: &str, lock: &str, timeout: Duration) {
     let (probe, mut pause) = (One { key: lock, backend: None, action: Action::Pick(Pick::Nothing) }, PAUSES.0);
     loop {
         let _step = usage::scope();
@@ -61,7 +61,7 @@ pub(super) async fn freed(cache: &Cache, caller: &Caller, namespace: &str, lock:
 }
 
 /// Appends the reply that makes the client try to take the lock.
-pub(super) fn signal(key: &[u8], reply: &mut Reply) {
+pub(crate) fn signal(key: &[u8], reply: &mut Reply) {
     reply.array(2);
     reply.bulk(key);
     reply.bulk(b"1");
