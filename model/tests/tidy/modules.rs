@@ -19,7 +19,7 @@ const ENGINE: Layers = &[
     &["operations"],
     &["walks"],
     &["tiers"],
-    &["accounting", "adviser", "changes", "compaction", "compression", "diagnosis"],
+    &["accounting", "adviser", "changes", "compaction", "compression", "diagnosis", "trimming"],
     &["apply"],
     &["maintenance", "saved"],
 ];

@@ -27,10 +27,10 @@ impl Engine {
     /// other thread may use the engine meanwhile.
     pub fn accounting_mismatches(&self) -> Vec<String> {
         let mut recount = Recount { total: &self.shared.total, usage: BTreeMap::new() };
-        for charge in self.dictionary_charges.lock().values() {
+        self.jobs.dictionary_charges.for_each(|charge| {
             recount.add_to_pool(&charge.pool, (0, charge.bytes));
             charge.quota.iter().for_each(|(allowance, bytes)| recount.add(&allowance.led, (0, *bytes)));
-        }
+        });
         self.shards.iter().for_each(|shard| self.recount_shard(&shard.lock(), &mut recount));
         let mismatch = |(name, budget): (&str, &Budget)| {
             let (counted, underflows) = ((budget.items(), budget.bytes()), budget.underflows());

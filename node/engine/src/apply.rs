@@ -7,7 +7,10 @@ use std::sync::{
 
 use ringhold_model::{FeatureLevel, NodeId, cluster::ClusterState, key::range_of};
 
-use super::table::{Engine, Now, SpaceInfo, Wakeups};
+use super::{
+    eviction::Switcher,
+    table::{Engine, Now, SpaceInfo, Wakeups},
+};
 
 /// The most records that are moved between eviction lists while one cluster state is applied. Requests that need
 /// the new state wait meanwhile.
@@ -30,7 +33,7 @@ impl Engine {
             return;
         }
         self.shared.dirty.set_time(now.mono_ms);
-        self.shared.tick_history.lock().note(&self.shared.ticks, now.wall_ms);
+        self.shared.relisting.sample_ticks(&self.shared.ticks, now.wall_ms);
         // From here on, outgoing messages may reflect the new state, so they must carry its index.
         self.applying_index.fetch_max(state.applied, SeqCst);
         let new = registry.next_view(state, me, &old, &self.shared);
@@ -177,7 +180,8 @@ impl Engine {
         }
         let order = |info: &SpaceInfo| (info.config.strategy, info.config.lfu_aging);
         if moves || order(known) != order(info) {
-            self.switch(known, info, may_move);
+            let aging_changed = known.config.lfu_aging != info.config.lfu_aging;
+            Switcher { engine: self, info, aging_changed }.start(may_move);
         }
     }
 }

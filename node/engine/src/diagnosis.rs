@@ -67,8 +67,7 @@ impl Engine {
     pub fn space_reads(&self, namespace: Option<NamespaceId>, now: Now) -> Vec<SpaceReads> {
         let view = self.view.load();
         let is_wanted = |own: NamespaceId| namespace.map_or(own != OWN_NAMESPACE, |wanted| own == wanted);
-        let mut times = self.timelines.lock();
-        self.update_timelines(&mut times, now);
+        let times = self.jobs.usage_history.up_to_date(&self.view, &self.shards, now);
         let mut spaces = Vec::new();
         for (namespace, backend) in view.spaces.iter().map(|info| info.key()).filter(|key| is_wanted(key.0)) {
             let (mut recent, mut earlier) = ((0, 0), (0, 0));

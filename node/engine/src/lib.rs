@@ -28,7 +28,8 @@
 //!
 //! `ARCHITECTURE.md` describes the folders. Each depends only on those before it, which is also the reading order:
 //! `records`, `policy`, `simulation`, `table`, `eviction`, `replication`, `operations`, `walks`, `tiers`. The modules
-//! `adviser`, `apply`, `changes`, `compaction`, `compression`, `diagnosis`, `maintenance` and `saved` drive them all.
+//! `adviser`, `apply`, `changes`, `compaction`, `compression`, `diagnosis`, `maintenance`, `saved` and `trimming` drive
+//! them all.
 
 mod accounting;
 mod adviser;
@@ -49,6 +50,7 @@ pub mod seal;
 mod simulation;
 mod table;
 mod tiers;
+mod trimming;
 mod walks;
 
 #[cfg(test)]

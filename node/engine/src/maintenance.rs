@@ -1,12 +1,15 @@
 //! Background work in bounded steps: frees expired, cleared and wiped records, evicts down to limits that have been
 //! lowered, builds prefix indexes, and advances the simulations.
 
-use std::sync::{Arc, atomic::Ordering::Relaxed};
+use std::sync::Arc;
 
 use super::{
+    adviser::Simulator,
+    compression::charge_dictionaries,
     eviction::{FullLimit, headroom},
-    policy::Pool,
     table::{Engine, Now, Shard, Shared, SpaceInfo},
+    trimming::Trimmer,
+    walks::indexing::Indexer,
 };
 
 /// The most slots that are examined per acquisition of a shard's lock. The goal is to hold it for at most 200
@@ -14,33 +17,12 @@ use super::{
 const SLOTS_PER_LOCK: u32 = 160;
 /// The most slots that one call of [`Engine::step`] examines.
 const SLOTS_PER_STEP: u32 = 4_096;
-/// The most slices in which one call of [`Engine::step`] moves records after a change of primary, or frees
-/// retained ones.
+/// The most slices in which one call of [`Engine::step`] moves records after a change of primary.
 const SLICES_PER_STEP: usize = 16;
 /// The most expired fields of hashes that one call of [`Engine::step`] removes.
 const FIELDS_PER_STEP: u32 = 1_024;
-/// The most evictions per pool in one call of [`Engine::step`].
-const TRIMS_PER_STEP: usize = 1_024;
-/// Evictions for a lowered limit slow down while this many effects are uncommitted, because clients' writes queue behind
-/// them.
-const BACKLOG_MAX: u64 = 1_024;
-/// The most evictions per pool in such a slower step. It is not zero, because the backlog may be that of other work.
-const TRIMS_PER_SLOW_STEP: usize = 32;
-/// The most records of average size that another primary is asked to evict at once.
-const ASKED_MAX: u64 = 4_096;
 /// A router that has sent no write for this long is forgotten. It is far longer than any request timeout.
 const ROUTER_SILENT_MS: u64 = 600_000;
-
-/// Sums over a node's ranges.
-#[derive(Clone, Copy, Debug, Default)]
-struct RangeTotals {
-    /// The records in the ranges that the node leads.
-    led: u64,
-    /// The records in all its ranges.
-    held: u64,
-    /// The uncommitted effects in the ranges that it leads.
-    backlog: u64,
-}
 
 impl Engine {
     /// Does a bounded amount of background work. Returns `true` if more work is waiting and it should be called again
@@ -49,8 +31,8 @@ impl Engine {
     /// Otherwise it should be called about every second, and at least once per `cleanup_interval`.
     pub fn step(&self, now: Now) -> bool {
         self.shared.dirty.set_time(now.mono_ms);
-        self.shared.tick_history.lock().note(&self.shared.ticks, now.wall_ms);
-        self.note_times(now);
+        self.shared.relisting.sample_ticks(&self.shared.ticks, now.wall_ms);
+        self.jobs.usage_history.sample_if_due(&self.view, &self.shards, now);
         self.shared.ranges.feed.drop_unread_logs(now.mono_ms);
         let mut budget = SLOTS_PER_STEP;
         self.expire_some(now.mono_ms, &mut budget);
@@ -78,28 +60,28 @@ impl Engine {
         self.shared.invalidations.trim();
         self.maintain_fills(now);
         self.shared.fences.expire(now.mono_ms);
-        let is_indexing = self.maintain_prefix_indexes(now);
-        self.charge_dictionaries(now);
+        let is_indexing = Indexer::new(self).step(now);
+        charge_dictionaries(self, now);
         self.retire_spaces();
         // The best victims are known only once all records are in the eviction lists.
-        let has_excess = !is_relisting && self.trim_part(now);
+        let has_excess = !is_relisting && Trimmer::new(self).step(now);
         if self.is_filled_by_large_records() {
             self.ask_for_room(&self.view.load().pools[0], FullLimit::Total, (0, headroom(&self.shared.total)), now);
         }
-        let has_events = self.simulate(now);
+        let has_events = Simulator::new(self).step(now);
         budget == 0 || fields_left == 0 || has_excess || has_events || is_relisting || is_indexing
     }
 
     /// Whether [`Engine::step`] is working through a change of primary, a lowered limit or a new prefix index. No request
     /// depends on that work, so the caller should pause between steps, and leave the locks and the CPU to requests.
     pub fn has_bulk_work(&self) -> bool {
-        self.is_relisting() || self.is_indexing.load(Relaxed) || !self.over().is_empty()
+        self.is_relisting() || self.jobs.pacing.is_indexing() || !self.over().is_empty()
     }
 
     /// Whether the last [`Engine::step`] put off evictions for a lowered limit until the replicas have caught up. The
     /// next step should then follow within a few milliseconds.
     pub fn is_waiting_to_evict(&self) -> bool {
-        self.is_waiting_to_evict.load(Relaxed)
+        self.jobs.pacing.is_waiting_to_evict()
     }
 
     /// Drops the stored results of routers that have sent no write for ten minutes.
@@ -111,69 +93,6 @@ impl Engine {
             }
         }
         self.shared.stored_replies.forget_old(since);
-    }
-
-    /// Evicts a part of this node's share of the excess over each limit that has been lowered. The other primaries evict
-    /// their own shares. Returns whether more can be evicted at once.
-    fn trim_part(&self, now: Now) -> bool {
-        let (mut has_more, mut is_waiting) = (false, false);
-        let over = self.over();
-        if over.is_empty() {
-            self.shared.dirty.is_overdrawn.store(false, Relaxed);
-        }
-        for (pool, short) in over {
-            let is_freed = |_| self.budget(&pool, short).is_over() && self.free_retained(short.own_pool(&pool));
-            if (0..SLICES_PER_STEP).all(is_freed) {
-                has_more = true;
-                continue;
-            }
-            let totals = self.range_totals();
-            let is_cut_short = |max| self.trim_one(&pool, short, totals, max, now) == max;
-            if totals.backlog < BACKLOG_MAX {
-                has_more |= is_cut_short(TRIMS_PER_STEP);
-            } else {
-                is_waiting |= is_cut_short(TRIMS_PER_SLOW_STEP);
-            }
-        }
-        self.is_waiting_to_evict.store(is_waiting, Relaxed);
-        has_more
-    }
-
-    /// Evicts at most `max` records for one limit, and returns their number.
-    fn trim_one(&self, pool: &Arc<Pool>, short: FullLimit, totals: RangeTotals, max: usize, now: Now) -> usize {
-        let (budget, RangeTotals { led, held, .. }) = (self.budget(pool, short), totals);
-        // The other primaries' share is rounded down, so that a node that leads any record evicts at least one.
-        let of_others = |excess: u64| (u128::from(excess) * u128::from(held - led) / u128::from(held.max(1))) as u64;
-        let (items, bytes) = budget.short(0, 0);
-        let goal = (of_others(items), of_others(bytes));
-        let is_too_much = || {
-            let (items, bytes) = budget.short(0, 0);
-            items > goal.0 || bytes > goal.1
-        };
-        let trimmed = (0..max).take_while(|_| is_too_much() && self.make_room(pool, short, None, now)).count();
-        budget.lower_ceilings();
-        let (items, bytes) = budget.short(0, 0);
-        if trimmed == 0 && (items, bytes) != (0, 0) {
-            // Only replicated records are left, and their primaries may be within their own limits. Half of the excess
-            // is requested at a time, because other primaries may be evicting already.
-            let bytes_max = ASKED_MAX * (budget.bytes() / budget.items().max(1));
-            self.ask_for_room(pool, short, (items.div_ceil(2).min(ASKED_MAX), bytes.div_ceil(2).min(bytes_max)), now);
-        }
-        trimmed
-    }
-
-    fn range_totals(&self) -> RangeTotals {
-        let mut totals = RangeTotals::default();
-        for shard in &self.shards {
-            for range in shard.lock().parts.iter().map(|part| &part.range) {
-                totals.held += range.records();
-                if range.is_primary() {
-                    totals.led += range.records();
-                    totals.backlog += range.applied().saturating_sub(range.committed());
-                }
-            }
-        }
-        totals
     }
 
     fn retire_spaces(&self) {

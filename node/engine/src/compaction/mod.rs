@@ -70,8 +70,10 @@ impl<'a> Compaction<'a> {
         let mut shard = cursor.engine.shards[cursor.shard].lock();
         let has_more = match self.phase {
             // A change of policy holds slot numbers of all shards.
-            Phase::Shrinking => !cursor.engine.moving.is_locked() && !shard.is_pinning_slots() && shard.shrink(),
-            Phase::Counting | Phase::Moving => shard.relocate(&mut cursor, &mut self.pages),
+            Phase::Shrinking => {
+                !cursor.engine.jobs.switches.is_draining() && !shard.is_pinning_slots() && shrink(&mut shard)
+            }
+            Phase::Counting | Phase::Moving => cursor.relocate(&mut shard, &mut self.pages),
         };
         MutexGuard::unlock_fair(shard);
         self.cursors.extend(has_more.then_some(cursor));
@@ -100,43 +102,43 @@ fn cursors<'a>(engines: &[&'a Engine]) -> VecDeque<Cursor<'a>> {
     engines.iter().copied().flat_map(of).collect()
 }
 
-impl Shard {
-    /// Frees one chunk of slots. Returns `false` if the records need them all.
-    fn shrink(&mut self) -> bool {
-        let freed = self.slots.shrink(|slots, from, to| {
-            let space = self.spaces[usize::from(slots.get(to).space)].as_mut().expect("a used slot's space is there");
-            space.index.remove(slots, from);
-            space.index.insert(slots, to);
-            space.tags.remove(from, slots.get(to).block());
-            space.tags.insert(to, slots.get(to).block());
-            if let Some(prefixes) = &mut space.prefixes {
-                prefixes.remove(slots.get(to), from);
-                prefixes.insert(slots, to);
-            }
-            self.wheel.renumber(slots, to);
-            self.field_schedule.renumber(from, to);
-            if slots.get(to).is_listed() {
-                let pool = space.pool_of(slots.get(to));
-                self.lists.renumber(slots, pool, from, to);
-            }
-        });
-        self.lists.shrink(self.slots.capacity());
-        freed.is_some()
-    }
+/// Frees one chunk of slots. Returns `false` if the records need them all.
+fn shrink(shard: &mut Shard) -> bool {
+    let freed = shard.slots.shrink(|slots, from, to| {
+        let space = shard.spaces[usize::from(slots.get(to).space)].as_mut().expect("a used slot's space is there");
+        space.index.remove(slots, from);
+        space.index.insert(slots, to);
+        space.tags.remove(from, slots.get(to).block());
+        space.tags.insert(to, slots.get(to).block());
+        if let Some(prefixes) = &mut space.prefixes {
+            prefixes.remove(slots.get(to), from);
+            prefixes.insert(slots, to);
+        }
+        shard.wheel.renumber(slots, to);
+        shard.field_schedule.renumber(from, to);
+        if slots.get(to).is_listed() {
+            let pool = space.pool_of(slots.get(to));
+            shard.lists.renumber(slots, pool, from, to);
+        }
+    });
+    shard.lists.shrink(shard.slots.capacity());
+    freed.is_some()
+}
 
+impl Cursor<'_> {
     /// Offers the next records to `pages`. Returns `false` after the last one.
-    fn relocate(&mut self, cursor: &mut Cursor<'_>, pages: &mut Pages) -> bool {
+    fn relocate(&mut self, shard: &mut Shard, pages: &mut Pages) -> bool {
         pages.begin_slice();
-        let end = (cursor.slot + SLOTS_PER_LOCK).min(self.slots.capacity() as u32);
-        while cursor.slot < end && !pages.is_spent() {
-            if let Some(ahead) = self.slots.live(cursor.slot + PREFETCH_SLOTS) {
+        let end = (self.slot + SLOTS_PER_LOCK).min(shard.slots.capacity() as u32);
+        while self.slot < end && !pages.is_spent() {
+            if let Some(ahead) = shard.slots.live(self.slot + PREFETCH_SLOTS) {
                 prefetch_lines(ahead.block().address(), 1);
             }
-            match self.slots.relocate(cursor.slot, cursor.member, pages) {
-                Some(member) => cursor.member = member,
-                None => (cursor.slot, cursor.member) = (cursor.slot + 1, 0),
+            match shard.slots.relocate(self.slot, self.member, pages) {
+                Some(member) => self.member = member,
+                None => (self.slot, self.member) = (self.slot + 1, 0),
             }
         }
-        self.slots.has(cursor.slot)
+        shard.slots.has(self.slot)
     }
 }

@@ -14,30 +14,35 @@ mod report;
 mod sample;
 mod training;
 
+pub(crate) use self::charges::charge_dictionaries;
 pub use self::training::Trained;
+use self::{pass::Recompressor, training::Trainer};
 use crate::table::{Engine, Now};
 
 impl Engine {
     /// Returns whether [`Engine::compress_some`] has anything to do. It is cheap.
     pub fn has_compression_work(&self, now: Now) -> bool {
         let view = self.view.load();
-        view.with_dictionary.iter().any(|info| self.is_training_due(&view, info, now) || self.is_pass_due(info, now))
+        view.with_dictionary.iter().any(|info| {
+            Trainer { engine: self, info }.is_due(&view, now) || Recompressor { engine: self, info }.is_due(now)
+        })
     }
 
     /// Trains one dictionary, or else compresses a few thousand stored values. That can take a few tenths of a second, but
     /// no lock is held for long. Only one thread may call this at a time.
     pub fn compress_some(&self, now: Now) -> Option<Trained> {
         let view = self.view.load_full();
-        let due = view.with_dictionary.iter().filter(|info| self.is_training_due(&view, info, now));
+        let trainers = view.with_dictionary.iter().map(|info| Trainer { engine: self, info });
         // A first dictionary gains more than a better one.
-        if let Some(info) =
-            due.min_by_key(|info| info.sealing.dictionary.as_ref().and_then(|current| current.label()).is_some())
+        if let Some(trainer) = trainers.filter(|trainer| trainer.is_due(&view, now)).min_by_key(Trainer::has_dictionary)
         {
-            return self.train_dictionary(&view, info, now);
+            return trainer.step(&view, now);
         }
-        let passes = view.with_dictionary.iter().filter(|info| self.is_pass_due(info, now));
+        let passes = view.with_dictionary.iter().map(|info| Recompressor { engine: self, info });
         // The least advanced pass goes next, so that a large space does not hold up a small one.
-        passes.min_by_key(|info| pass::position(info)).into_iter().for_each(|info| self.continue_pass(info, now));
+        if let Some(pass) = passes.filter(|pass| pass.is_due(now)).min_by_key(Recompressor::position) {
+            pass.step(now);
+        }
         None
     }
 }

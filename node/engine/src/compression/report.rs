@@ -5,8 +5,8 @@ use ringhold_model::{
     wire::{CompressionReply, CompressionRequest},
 };
 
-use super::sample::VALUES_MIN;
-use crate::table::{Engine, SpaceInfo};
+use super::training::Trainer;
+use crate::table::Engine;
 
 impl Engine {
     /// Returns this node's report, or `None` if the namespace does not exist. An estimate takes as long as a training.
@@ -25,19 +25,8 @@ impl Engine {
         reply.dictionaries = self.shared.dictionaries.of(request.namespace).len() as u64;
         reply.dictionary_bytes = info.dictionary_bytes(&self.shared.dictionaries);
         if request.with_estimate && !info.sealing.wants.encryption {
-            reply.estimated_bytes = self.estimate(info, reply.bytes);
+            reply.estimated_bytes = Trainer { engine: self, info }.estimate(reply.bytes);
         }
         Some(reply)
-    }
-
-    /// Returns the memory that a space's records, which take `bytes` now, would take together with a new dictionary.
-    fn estimate(&self, info: &SpaceInfo, bytes: u64) -> Option<u64> {
-        let sample = Some(self.sample_values(info)).filter(|sample| sample.suitable.len() >= VALUES_MIN)?;
-        let trial = self.try_dictionary(info, &sample, 0)?;
-        let suitable = sample.suitable.iter().map(self.shared.charge).sum::<u64>() as f64;
-        let (other, shrinkage) =
-            (sample.other_bytes as f64, trial.after.charge as f64 / trial.before.charge.max(1) as f64);
-        let records = bytes as f64 * (suitable * shrinkage + other) / (suitable + other);
-        Some(records as u64 + trial.compressor.memory() + trial.compressor.dictionary.memory())
     }
 }

@@ -30,7 +30,7 @@ impl View {
         let (changes, known) = (self.occupied.changes(), self.shortlist.load());
         let searched = known.idle.searched.fetch_add(known.pools.len() + known.reserved.len(), Relaxed);
         let is_due = searched >= SEARCHES_PER_SURVEY * known.idle.watches.len()
-            || known.idle.listed_ranges != shared.listed_ranges.load(Relaxed);
+            || known.idle.listed_ranges != shared.relisting.listed_ranges();
         if !is_due && known.changes == changes {
             return known;
         }
@@ -78,7 +78,7 @@ impl View {
 
     #[cold]
     fn survey(&self, shared: &Shared) -> IdlePools {
-        let mut idle = IdlePools { listed_ranges: shared.listed_ranges.load(Relaxed), ..IdlePools::default() };
+        let mut idle = IdlePools { listed_ranges: shared.relisting.listed_ranges(), ..IdlePools::default() };
         let is_lru = self.pools[0].list() == list_of(Strategy::Lru);
         for pool in &self.pools {
             let watch = pool.budget.as_ref().and_then(|_| pool.watch()).filter(|_| {

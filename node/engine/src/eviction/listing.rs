@@ -8,7 +8,7 @@
 //!
 //! Requests never wait for a pass. They use a record whether or not it is listed, and `sample` finds their victims.
 
-use std::{cmp::Reverse, collections::BinaryHeap, sync::atomic::Ordering::Relaxed};
+use std::{cmp::Reverse, collections::BinaryHeap};
 
 use crate::{
     policy::{PoolCharge, entry_order},
@@ -25,12 +25,12 @@ impl Engine {
     /// Whether the eviction lists of any shard lag behind a change of primary.
     #[inline]
     pub(crate) fn is_relisting(&self) -> bool {
-        self.shared.relisting_shards.load(Relaxed) != 0
+        self.shared.relisting.lagging_shards() != 0
     }
 
     /// Does one slice of a pass. Returns false if all shards are up to date.
     pub(crate) fn relist_one(&self) -> bool {
-        let number = self.shared.relisting_shards.load(Relaxed).trailing_zeros() as usize;
+        let number = self.shared.relisting.lagging_shards().trailing_zeros() as usize;
         let Some(shard) = self.shards.get(number) else { return false };
         shard.lock().continue_pass(&self.shared, SLOTS_PER_LOCK);
         true
@@ -57,7 +57,7 @@ impl Shard {
             return self.set_listed(shared, part, range.may_order(), Relisting::Done);
         }
         self.set_listed(shared, part, range.may_order(), Relisting::Waiting);
-        shared.relisting_shards.fetch_or(1 << self.number(), Relaxed);
+        shared.relisting.mark_lagging(self.number());
         if self.slots.len() <= AT_ONCE_MAX {
             // One slice examines the slots, and another merges the records.
             self.continue_pass(shared, 2 * SLOTS_PER_LOCK);
@@ -79,7 +79,7 @@ impl Shard {
         {
             budget -= 1;
             let tick = self.entrant(shared, entrant.at).map(|current| match current == entrant {
-                true => shared.tick_history.lock().tick_at(entrant.order.0),
+                true => shared.relisting.tick_at(entrant.order.0),
                 // The record was used after its slot was examined.
                 false => shared.tick(),
             });
@@ -112,7 +112,7 @@ impl Shard {
             }
         }
         if self.parts.iter().all(|part| part.relisting == Relisting::Done) {
-            shared.relisting_shards.fetch_and(!(1 << self.number()), Relaxed);
+            shared.relisting.mark_caught_up(self.number());
         }
     }
 

@@ -34,5 +34,6 @@ pub(crate) use self::{
     large::{LargeInUse, headroom},
     room::FullLimit,
     sample::SAMPLE,
+    switch::Switcher,
     victim::{fullest_list, in_eviction_order, ranks_comparable},
 };

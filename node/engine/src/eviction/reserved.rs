@@ -9,8 +9,6 @@
 //! slack. That half is divided in proportion to their reservations. While they use more, the namespace that is furthest
 //! over its portion loses its protection.
 
-use std::sync::atomic::Ordering::Relaxed;
-
 use ringhold_model::cluster::Reservation;
 
 use crate::{
@@ -148,7 +146,7 @@ impl Protection<'_> {
 /// Whether a namespace's records in the ranges that this node leads fit into the node's share of its reservation,
 /// allowing for some slack.
 pub(super) fn is_within_share(reserved: &Reserved, shared: &Shared) -> bool {
-    let ranges = u128::from(shared.listed_ranges.load(Relaxed));
+    let ranges = u128::from(shared.relisting.listed_ranges());
     // `whole` is the cluster-wide reservation, and `led` is the amount that this node leads. `led` varies because keys
     // spread over the nodes at random. The sum of the records' squared sizes is an upper bound on that variance; for
     // the item limit, each size is 1.

@@ -4,7 +4,7 @@
 //! eviction in that time first lists the oldest record of a small sample, which then competes with the listed ones.
 //! That is skipped where most records are listed already, as when a full node takes over a few more ranges.
 
-use std::sync::{Arc, atomic::Ordering::Relaxed};
+use std::sync::Arc;
 
 use crate::{
     policy::Pool,
@@ -24,7 +24,7 @@ impl Engine {
     pub(crate) fn list_a_victim(&self, only: Option<&Arc<Pool>>) {
         let (shared, view) = (&self.shared, self.view.load());
         let dice = (shared.tick().wrapping_mul(0xbf58_476d_1ce4_e5b9) >> 32) as usize;
-        let waiting = shared.relisting_shards.load(Relaxed);
+        let waiting = shared.relisting.lagging_shards();
         let Some(number) = draw((0..self.shards.len()).filter(|number| waiting >> number & 1 == 1), dice) else {
             return;
         };
@@ -42,7 +42,7 @@ impl Engine {
         let sample =
             shard.sample(shared, part, |space| shard.space_at(space).is_some_and(|space| is_wanted(&space.pool)));
         if let Some(&at) = sample.iter().find(|at| !shard.slots.get(**at).is_listed()) {
-            let tick = shared.tick_history.lock().tick_at(shard.entry_order(at).0);
+            let tick = shared.relisting.tick_at(shard.entry_order(at).0);
             // A record whose position takes a search is not needed, because its list has an older one.
             shard.merge(shared, at, tick, &mut 0);
         }

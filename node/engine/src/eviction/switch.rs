@@ -22,7 +22,7 @@ use ringhold_model::config::Strategy;
 use crate::{
     policy::{LISTS, entry_order, list_of},
     records::{Slot, charge},
-    table::{Engine, Shard, Shared, Space, SpaceInfo, Switch},
+    table::{Drain, Engine, Shard, Shared, Space, SpaceInfo, Switch},
 };
 
 /// The maximum number of records that are moved or passed per acquisition of a shard's lock.
@@ -49,112 +49,106 @@ pub(crate) struct Move {
     changes_list: bool,
 }
 
-/// The config to which a space's records are moved.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Target<'a> {
-    pub info: &'a SpaceInfo,
+/// Moves the records of one space to the lists and the pool of its new config.
+pub(crate) struct Switcher<'a> {
+    pub engine: &'a Engine,
+    pub info: &'a Arc<SpaceInfo>,
     /// Whether the LFU aging mode has changed, so that LFU priorities must be recomputed.
     pub aging_changed: bool,
 }
 
 impl Engine {
-    /// Switches a space to its new config. If the space and its new eviction list have at most `may_move` records, the
-    /// space's can move at once, and that number is deducted from `may_move`. Otherwise they are left to
-    /// [`Engine::finish_switches`].
-    pub(crate) fn switch(&self, known: &SpaceInfo, info: &Arc<SpaceInfo>, may_move: &mut u64) {
-        let policy = self.shared.auto_policy.resolve(info.config.strategy);
-        for shard in &self.shards {
-            if let Some(space) = shard.lock().space_to_change(info) {
-                space.strategy = policy;
-            }
-        }
-        let mut switches = self.switches.lock();
-        let is_alone = switches.is_empty();
-        switches
-            .push_back(Switch { info: info.clone(), aging_changed: known.config.lfu_aging != info.config.lfu_aging });
-        drop(switches);
-        let records = match self.records_of(info) {
-            0 => 0,
-            _ if self.is_relisting() => return,
-            own => own + info.pool.items_of(list_of(policy)),
-        };
-        if is_alone
-            && records <= *may_move
-            && let Some(_alone) = self.moving.try_lock()
-        {
-            *may_move -= records;
-            self.move_pending();
-        }
-    }
-
     /// Whether any records are waiting to be moved to the lists of a new config.
     pub fn is_switching(&self) -> bool {
-        !self.switches.lock().is_empty()
+        !self.jobs.switches.is_empty()
     }
 
     /// Moves all records that are waiting after config changes. With millions of records this takes seconds.
     pub fn finish_switches(&self) {
-        let _alone = self.moving.lock();
-        self.move_pending();
+        move_pending(self, self.jobs.switches.drain());
     }
+}
 
-    /// Applies the pending switches in arrival order, so that the latest config wins.
-    fn move_pending(&self) {
-        loop {
-            let next = self.switches.lock().pop_front();
-            let Some(switch) = next else { return };
-            // Skip a space that has been removed, because its number may now belong to another space.
-            if !switch.info.is_removed() {
-                self.move_records(&switch);
+fn move_pending(engine: &Engine, pending: Drain<'_>) {
+    for Switch { info, aging_changed } in pending {
+        // Skip a space that has been removed, because its number may now belong to another space.
+        if !info.is_removed() {
+            Switcher { engine, info: &info, aging_changed }.move_records();
+        }
+    }
+}
+
+impl Switcher<'_> {
+    /// Switches the space to its new config. If the space and its new eviction list have at most `may_move` records, the
+    /// space's can move at once, and that number is deducted from `may_move`. Otherwise they are left to
+    /// [`Engine::finish_switches`].
+    pub(crate) fn start(&self, may_move: &mut u64) {
+        let Self { engine, info, aging_changed } = *self;
+        let policy = engine.shared.auto_policy.resolve(info.config.strategy);
+        for shard in &engine.shards {
+            if let Some(space) = shard.lock().space_to_change(info) {
+                space.strategy = policy;
             }
         }
-    }
-
-    fn records_of(&self, info: &SpaceInfo) -> u64 {
-        let of = |shard: &Shard| shard.space_at(info.number).map(|space| space.index.len() as u64);
-        self.shards.iter().filter_map(|shard| of(&shard.lock())).sum()
-    }
-
-    /// Moves all records of a space. The caller must hold no lock.
-    fn move_records(&self, switch: &Switch) {
-        let target = Target { info: &switch.info, aging_changed: switch.aging_changed };
-        let records = self.records_of(target.info);
-        let together = if records <= TOGETHER_MAX { self.shards.len() } else { 1 };
-        for first in (0..self.shards.len()).step_by(together) {
-            let shards = first..first + together;
-            let moves = self.collect_all(shards.clone(), target);
-            self.move_collected(shards, &moves, target);
+        let is_alone = engine.jobs.switches.push(Switch { info: info.clone(), aging_changed });
+        let records = match self.count_records() {
+            0 => 0,
+            _ if engine.is_relisting() => return,
+            own => own + info.pool.items_of(list_of(policy)),
+        };
+        if is_alone
+            && records <= *may_move
+            && let Some(pending) = engine.jobs.switches.try_drain()
+        {
+            *may_move -= records;
+            move_pending(engine, pending);
         }
-        if let Some(former) = &switch.info.former {
+    }
+
+    fn count_records(&self) -> u64 {
+        let of = |shard: &Shard| shard.space_at(self.info.number).map(|space| space.index.len() as u64);
+        self.engine.shards.iter().filter_map(|shard| of(&shard.lock())).sum()
+    }
+
+    /// Moves all records of the space. The caller must hold no shard's lock.
+    fn move_records(&self) {
+        let count = self.engine.shards.len();
+        let together = if self.count_records() <= TOGETHER_MAX { count } else { 1 };
+        for first in (0..count).step_by(together) {
+            let shards = first..first + together;
+            let moves = self.collect_all(shards.clone());
+            self.move_collected(shards, &moves);
+        }
+        if let Some(former) = &self.info.former {
             former.is_left.store(true, Relaxed);
         }
     }
 
     /// Collects the records in `shards` that have to change their eviction list or pool, in the order in which they
     /// will move.
-    pub(crate) fn collect_all(&self, shards: Range<usize>, target: Target<'_>) -> Vec<Move> {
-        let mut moves: Vec<Move> = shards.flat_map(|shard| self.collect_moves(shard, target)).collect();
+    pub(crate) fn collect_all(&self, shards: Range<usize>) -> Vec<Move> {
+        let mut moves: Vec<Move> = shards.flat_map(|shard| self.collect_moves(shard)).collect();
         assign_ranks(&mut moves);
         moves
     }
 
     /// Moves the records that were collected from `shards`.
-    pub(crate) fn move_collected(&self, shards: Range<usize>, moves: &[Move], target: Target<'_>) {
+    pub(crate) fn move_collected(&self, shards: Range<usize>, moves: &[Move]) {
         for shard in shards {
             let mine = moves.iter().filter(|record| record.shard == shard);
-            self.move_all(shard, mine.copied().collect(), target);
+            self.move_all(shard, mine.copied().collect());
         }
     }
 
     /// Collects the records of one shard that have to move.
-    fn collect_moves(&self, number: usize, target: Target<'_>) -> Vec<Move> {
+    fn collect_moves(&self, number: usize) -> Vec<Move> {
         let (mut moves, mut from) = (Vec::new(), None);
         loop {
             // Growing copies all entries, so do it before locking.
             moves.reserve(2 * SLOTS_PER_LOCK);
-            let mut shard = self.shards[number].lock();
-            let start = from.unwrap_or_else(|| shard.first_hash(&self.shared));
-            match shard.collect_moves((number, start), target, &mut moves) {
+            let mut shard = self.engine.shards[number].lock();
+            let start = from.unwrap_or_else(|| shard.first_hash(&self.engine.shared));
+            match self.collect_some(&mut shard, (number, start), &mut moves) {
                 Some(next) => from = Some(next),
                 None => return moves,
             }
@@ -163,23 +157,119 @@ impl Engine {
 
     /// Moves one shard's records in rank order. Records that were accessed since they were collected move last, as the
     /// most recently used.
-    fn move_all(&self, number: usize, moves: Vec<Move>, target: Target<'_>) {
+    fn move_all(&self, number: usize, moves: Vec<Move>) {
         let (mut rest, mut late) = (&moves[..], Vec::new());
         while !rest.is_empty() {
             late.reserve(MOVES_PER_LOCK);
-            self.shards[number].lock().move_some(&self.shared, &mut rest, target, &mut late);
+            self.move_some(&mut self.engine.shards[number].lock(), &mut rest, &mut late);
         }
         late.sort_unstable_by_key(|record| record.rank);
         for chunk in late.chunks(MOVES_PER_LOCK) {
-            let mut shard = self.shards[number].lock();
+            let mut shard = self.engine.shards[number].lock();
             for record in chunk {
-                if let Some(list) = shard.target_of(&self.shared, record, target) {
-                    shard.move_to(&self.shared, record.at, (list, self.shared.tick()));
+                if let Some(list) = self.target_of(&mut shard, record) {
+                    shard.move_to(&self.engine.shared, record.at, (list, self.engine.shared.tick()));
                 }
             }
             #[cfg(test)]
             shard.note_examined(chunk.len() as u32);
         }
+    }
+
+    /// Collects a bounded number of records, starting at the hash `from`. Returns the hash at which to continue.
+    fn collect_some(&self, shard: &mut Shard, (number, from): (usize, u64), moves: &mut Vec<Move>) -> Option<u64> {
+        // Stop if the space has been removed, because its number may now belong to another space.
+        if self.info.is_removed() {
+            return None;
+        }
+        let space = shard.space_at(self.info.number)?;
+        let (mut next, mut examined) = (Some(from), 0);
+        while let Some(hash) = next.filter(|_| examined < SLOTS_PER_LOCK) {
+            let bucket = space.index.bucket_of(hash);
+            examined += 1;
+            for at in space.index.chain(&shard.slots, bucket) {
+                let slot = shard.slots.get(at);
+                examined += 1;
+                let (list, hash) = (space.list_of(slot), slot.hash);
+                let pool_change =
+                    Move { shard: number, at, hash, list, order: LAST, rank: u64::MAX, changes_list: false };
+                if !slot.is_listed() {
+                    // This node only replicates the record and cannot evict it. Move it to the new pool last, so that
+                    // such records do not fill that pool's limit before the evictable ones arrive.
+                    moves.extend(space.is_in_former_pool(slot).then_some(pool_change));
+                } else if self.must_move(space, slot) {
+                    let (order, rank) = (entry_order(list, &shard.slots, at), shard.slots.rank(at));
+                    moves.push(Move { order, rank, changes_list: list != slot.list(), ..pool_change });
+                }
+            }
+            next = space.index.bucket_end(hash, bucket);
+        }
+        #[cfg(test)]
+        shard.note_examined(examined as u32);
+        next
+    }
+
+    /// Takes a bounded number of records from the front of `rest`, and moves those that still have to move. Records that
+    /// were accessed or changed since they were collected are added to `late` instead.
+    pub(crate) fn move_some(&self, shard: &mut Shard, rest: &mut &[Move], late: &mut Vec<Move>) {
+        let mut budget = MOVES_PER_LOCK as u32;
+        // A list remembers only one search, so a switch and a pass would undo each other's progress.
+        if shard.relisting_pass.is_some() {
+            return shard.continue_pass(&self.engine.shared, budget);
+        }
+        while budget > 0
+            && let Some((record, others)) = rest.split_first()
+        {
+            budget -= 1;
+            match self.target_of(shard, record) {
+                Some(list) if record.is_as_collected(shard, list) => {
+                    let space = shard.spaces[usize::from(self.info.number)].as_ref();
+                    let pool = &space.expect("a used slot's space is there").pool;
+                    if !shard.lists.seek(&shard.slots, pool, record.at, (list, record.rank), &mut budget) {
+                        break;
+                    }
+                    shard.move_to(&self.engine.shared, record.at, (list, record.rank));
+                }
+                Some(_) => late.push(Move { rank: shard.slots.rank(record.at), ..*record }),
+                None => {}
+            }
+            *rest = others;
+        }
+        #[cfg(test)]
+        shard.note_examined(MOVES_PER_LOCK as u32 - budget);
+    }
+
+    /// Returns a record's target list, or `None` if it has been removed or is already in place. For a record that is in
+    /// no eviction list, it transfers the charge to the new pool and returns `None`.
+    fn target_of(&self, shard: &mut Shard, record: &Move) -> Option<usize> {
+        let slot = shard.slots.live(record.at)?;
+        if slot.hash != record.hash || slot.space != self.info.number || self.info.is_removed() {
+            return None;
+        }
+        if !slot.is_listed() {
+            shard.follow_space(&self.engine.shared, record.at);
+            return None;
+        }
+        let space = shard.spaces[usize::from(slot.space)].as_ref().expect("a used slot's space is there");
+        self.must_move(space, slot).then(|| space.list_of(slot))
+    }
+
+    /// Whether a record in an eviction list has to be reinserted, because its list, pool or LFU aging mode changes.
+    fn must_move(&self, space: &Space, slot: &Slot) -> bool {
+        let list = space.list_of(slot);
+        let is_lfu = list == list_of(Strategy::Lfu);
+        list != slot.list() || space.is_in_former_pool(slot) || (self.aging_changed && is_lfu)
+    }
+}
+
+impl Move {
+    /// Whether the record's planned position still holds, now that its target is `list`.
+    fn is_as_collected(&self, shard: &Shard, list: usize) -> bool {
+        // Decide whether an access since the record was collected makes its planned position obsolete. It does if the
+        // target list is sorted by last access, or if the record only changes pools and so keeps its place in the list.
+        let is_ordered = LISTS[list].enters_by_use || list == shard.slots.get(self.at).list();
+        let is_collected = list == self.list && self.order != LAST;
+        is_collected && (!is_ordered || entry_order(list, &shard.slots, self.at) == self.order)
     }
 }
 
@@ -194,15 +284,6 @@ fn assign_ranks(moves: &mut [Move]) {
         record.rank = rank;
     }
     moves.sort_unstable_by_key(|record| record.rank);
-}
-
-impl Target<'_> {
-    /// Whether a record in an eviction list has to be reinserted, because its list, pool or LFU aging mode changes.
-    fn must_move(self, space: &Space, slot: &Slot) -> bool {
-        let list = space.list_of(slot);
-        let is_lfu = list == list_of(Strategy::Lfu);
-        list != slot.list() || space.is_in_former_pool(slot) || (self.aging_changed && is_lfu)
-    }
 }
 
 impl Shard {
@@ -230,98 +311,6 @@ impl Shard {
         if let Some(own) = &space.pool_of(slot).budget {
             own.admit(items, bytes);
         }
-    }
-
-    /// Collects a bounded number of records, starting at the hash `from`. Returns the hash at which to continue.
-    fn collect_moves(
-        &mut self,
-        (number, from): (usize, u64),
-        target: Target<'_>,
-        moves: &mut Vec<Move>,
-    ) -> Option<u64> {
-        // Stop if the space has been removed, because its number may now belong to another space.
-        if target.info.is_removed() {
-            return None;
-        }
-        let space = self.space_at(target.info.number)?;
-        let (mut next, mut examined) = (Some(from), 0);
-        while let Some(hash) = next.filter(|_| examined < SLOTS_PER_LOCK) {
-            let bucket = space.index.bucket_of(hash);
-            examined += 1;
-            for at in space.index.chain(&self.slots, bucket) {
-                let slot = self.slots.get(at);
-                examined += 1;
-                let (list, hash) = (space.list_of(slot), slot.hash);
-                let pool_change =
-                    Move { shard: number, at, hash, list, order: LAST, rank: u64::MAX, changes_list: false };
-                if !slot.is_listed() {
-                    // This node only replicates the record and cannot evict it. Move it to the new pool last, so that
-                    // such records do not fill that pool's limit before the evictable ones arrive.
-                    moves.extend(space.is_in_former_pool(slot).then_some(pool_change));
-                } else if target.must_move(space, slot) {
-                    let (order, rank) = (entry_order(list, &self.slots, at), self.slots.rank(at));
-                    moves.push(Move { order, rank, changes_list: list != slot.list(), ..pool_change });
-                }
-            }
-            next = space.index.bucket_end(hash, bucket);
-        }
-        #[cfg(test)]
-        self.note_examined(examined as u32);
-        next
-    }
-
-    /// Takes a bounded number of records from the front of `rest`, and moves those that still have to move. Records that
-    /// were accessed or changed since they were collected are added to `late` instead.
-    pub(crate) fn move_some(&mut self, shared: &Shared, rest: &mut &[Move], target: Target<'_>, late: &mut Vec<Move>) {
-        let mut budget = MOVES_PER_LOCK as u32;
-        // A list remembers only one search, so a switch and a pass would undo each other's progress.
-        if self.relisting_pass.is_some() {
-            return self.continue_pass(shared, budget);
-        }
-        while budget > 0
-            && let Some((record, others)) = rest.split_first()
-        {
-            budget -= 1;
-            match self.target_of(shared, record, target) {
-                Some(list) if self.is_as_collected(record, list) => {
-                    let space = self.spaces[usize::from(target.info.number)].as_ref();
-                    let pool = &space.expect("a used slot's space is there").pool;
-                    if !self.lists.seek(&self.slots, pool, record.at, (list, record.rank), &mut budget) {
-                        break;
-                    }
-                    self.move_to(shared, record.at, (list, record.rank));
-                }
-                Some(_) => late.push(Move { rank: self.slots.rank(record.at), ..*record }),
-                None => {}
-            }
-            *rest = others;
-        }
-        #[cfg(test)]
-        self.note_examined(MOVES_PER_LOCK as u32 - budget);
-    }
-
-    /// Whether a record's planned position still holds, now that its target is `list`.
-    fn is_as_collected(&self, record: &Move, list: usize) -> bool {
-        // Decide whether an access since the record was collected makes its planned position obsolete. It does if the
-        // target list is sorted by last access, or if the record only changes pools and so keeps its place in the list.
-        let is_ordered = LISTS[list].enters_by_use || list == self.slots.get(record.at).list();
-        let is_collected = list == record.list && record.order != LAST;
-        is_collected && (!is_ordered || entry_order(list, &self.slots, record.at) == record.order)
-    }
-
-    /// Returns a record's target list, or `None` if it has been removed or is already in place. For a record that is in
-    /// no eviction list, it transfers the charge to the new pool and returns `None`.
-    fn target_of(&mut self, shared: &Shared, record: &Move, target: Target<'_>) -> Option<usize> {
-        let slot = self.slots.live(record.at)?;
-        if slot.hash != record.hash || slot.space != target.info.number || target.info.is_removed() {
-            return None;
-        }
-        if !slot.is_listed() {
-            self.follow_space(shared, record.at);
-            return None;
-        }
-        let space = self.spaces[usize::from(slot.space)].as_ref().expect("a used slot's space is there");
-        target.must_move(space, slot).then(|| space.list_of(slot))
     }
 
     /// Moves a record into `list`, and into its space's new pool if it has one. If another config change is already

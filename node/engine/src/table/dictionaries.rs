@@ -2,23 +2,20 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{
-        Arc, Weak,
-        atomic::{AtomicU64, Ordering::Relaxed},
-    },
+    sync::{Arc, Weak},
 };
 
 use arc_swap::ArcSwapOption;
 use parking_lot::{Mutex, RwLock};
 use ringhold_model::{Generation, Incarnation, NamespaceId, NodeId};
 
+use super::jobs::dictionary_schedule::DictionarySchedule;
 use crate::seal::{Compressor, Dictionary, DictionaryId, DictionaryLabel};
 
 /// A received dictionary that is not adopted is kept for this long, so that the records that need it can follow.
 const PINNED_MS: u64 = 3_000;
 
-/// Finds the node's dictionaries by their ids. Records and spaces keep them alive, and this registry does not. Its locks
-/// may be taken under a shard's lock.
+/// Finds the node's dictionaries by their ids. Records and spaces keep them alive, and this registry does not.
 #[derive(Debug, Default)]
 pub(crate) struct Dictionaries {
     known: RwLock<BTreeMap<DictionaryId, Weak<Dictionary>>>,
@@ -37,28 +34,7 @@ pub(crate) struct CurrentDictionary {
     pub compressor: ArcSwapOption<Compressor>,
     /// Whether the space has stopped using dictionaries, or was cleared. `compressor` changes only under this lock.
     is_retired: Mutex<bool>,
-    /// The number of suitable values that this node has written as their primary. It is a hint for the training.
-    pub writes: AtomicU64,
-    pub schedule: Mutex<Schedule>,
-}
-
-/// The progress of the background work for one space.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Schedule {
-    /// The value of [`CurrentDictionary::writes`] when the space was last sampled, and the monotonic time.
-    pub sampled: Option<(u64, u64)>,
-    /// The number of trainings in a row that gave no better dictionary, or `None` before the first training.
-    pub fruitless: Option<u32>,
-    /// The dictionary with which the last pass over the records began.
-    pub pass_with: Option<DictionaryId>,
-    /// The hash at which the present pass continues.
-    pub pass_from: Option<u64>,
-    /// The number of passes that have been scheduled again with that dictionary.
-    pub repeats: u32,
-    /// Whether the present pass must be followed by another.
-    pub needs_repeat: bool,
-    /// The monotonic time at which the next pass is due, if one is needed.
-    pub next_pass_ms: Option<u64>,
+    pub schedule: DictionarySchedule,
 }
 
 impl Dictionaries {
@@ -102,9 +78,7 @@ impl CurrentDictionary {
             generation,
             compressor: ArcSwapOption::empty(),
             is_retired: Mutex::new(false),
-            writes: AtomicU64::new(0),
-            // A dictionary from before a clear may have to be released even if no new one is ever trained.
-            schedule: Mutex::new(Schedule { next_pass_ms: Some(0), ..Schedule::default() }),
+            schedule: DictionarySchedule::new(),
         }
     }
 
@@ -134,6 +108,6 @@ impl CurrentDictionary {
     }
 
     pub(crate) fn count_write(&self) {
-        self.writes.fetch_add(1, Relaxed);
+        self.schedule.count_write();
     }
 }

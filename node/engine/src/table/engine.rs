@@ -1,7 +1,6 @@
 //! The [`Engine`] type, which owns the shards and the node-wide state, and its options.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicU64, Ordering::Acquire},
@@ -11,28 +10,25 @@ use std::{
 
 use arc_swap::ArcSwap;
 use parking_lot::{Mutex, MutexGuard};
-use ringhold_model::{Incarnation, NamespaceId, RangeId, config::Backend, key::range_start};
+use ringhold_model::{Incarnation, RangeId, config::Backend, key::range_start};
 
 use super::{
     dictionaries::Dictionaries,
     fences::Fences,
     invalidations::Invalidations,
-    key_stats::times::Times,
+    jobs::{Jobs, relisting::RelistingProgress},
     lease::{Always, Lease},
     memory_cap::MemoryCap,
-    quota::Allowance,
     range::state::Ranges,
     shard::{Shard, Shared},
-    space::SpaceInfo,
     stored_replies::StoredReplies,
     tick_history::FIRST_TICK,
     view::{Registry, View},
 };
 use crate::{
-    policy::Pool,
     records::{Actors, Budget, Dirty, Dropped, Loads, Local, NextDue, RecordLocation, charge},
     seal::Sealer,
-    simulation::{AutoPolicy, Sampler, Simulations},
+    simulation::{AutoPolicy, Sampler},
 };
 
 /// The most shards. More shards reduce lock contention, but make the search for an eviction victim longer.
@@ -99,49 +95,11 @@ pub struct Engine {
     /// The applied index of the newest cluster state that any range may reflect. It is ahead of `applied` while a state
     /// is being applied.
     pub(crate) applying_index: AtomicU64,
-    /// The spaces whose records still have to move to the lists of a new policy or pool. This lock is taken before any
-    /// shard's lock, never after.
-    pub(crate) switches: Mutex<VecDeque<Switch>>,
-    /// Held by the thread that works through `switches`.
-    pub(crate) moving: Mutex<()>,
     /// Whether a member's promise for a takeover was put off, because it arrived while a cluster state was being
     /// applied. The promise must then be requested again. Relaxed ordering is enough, because the next timer tick
     /// (`Engine::nudge`) repeats the request even if this flag is missed.
     pub(crate) has_early_promise: AtomicBool,
-    /// See [`Engine::is_waiting_to_evict`]. Only the maintenance step writes it.
-    pub(crate) is_waiting_to_evict: AtomicBool,
-    /// Whether a prefix index is being built. Only the maintenance step writes it.
-    pub(crate) is_indexing: AtomicBool,
-    /// The usage history. This lock is taken before any shard's lock, never after.
-    pub(crate) timelines: Mutex<Times>,
-    /// The simulations, if they are enabled. This lock is taken before all others.
-    pub(crate) adviser: Mutex<Option<Box<Adviser>>>,
-    /// The room that each namespace's dictionaries have taken. This lock is taken before any shard's lock, never after.
-    pub(crate) dictionary_charges: Mutex<BTreeMap<NamespaceId, DictionaryCharge>>,
-}
-
-/// The room that one namespace's dictionaries have taken.
-#[derive(Debug)]
-pub(crate) struct DictionaryCharge {
-    pub pool: Arc<Pool>,
-    pub bytes: u64,
-    /// The namespace's quota, with the bytes that are counted against it.
-    pub quota: Option<(Arc<Allowance>, u64)>,
-}
-
-/// The simulations, with the applied index of the last view that they have followed.
-#[derive(Debug)]
-pub(crate) struct Adviser {
-    pub simulations: Simulations,
-    pub view_index: u64,
-}
-
-/// A pending move of a space's records to the lists of a new policy or pool.
-#[derive(Debug)]
-pub(crate) struct Switch {
-    pub info: Arc<SpaceInfo>,
-    /// Whether the LFU priorities must be recomputed.
-    pub aging_changed: bool,
+    pub(crate) jobs: Jobs,
 }
 
 impl Engine {
@@ -163,12 +121,10 @@ impl Engine {
             total: Budget::default(),
             memory_cap: None,
             ticks: AtomicU64::new(FIRST_TICK),
-            tick_history: Mutex::default(),
-            relisting_shards: AtomicU64::new(0),
+            relisting: RelistingProgress::default(),
             next_due: NextDue::default(),
             next_field_due: NextDue::default(),
             ranges: Ranges::default(),
-            listed_ranges: AtomicU64::new(0),
             dropped: Dropped::default(),
             local: Local::new(&options.local, &options.local_tiers, options.run),
             dirty: Dirty::default(),
@@ -194,14 +150,8 @@ impl Engine {
             applied: AtomicU64::new(0),
             registry: Mutex::new(registry),
             applying_index: AtomicU64::new(0),
-            switches: Mutex::default(),
-            moving: Mutex::default(),
             has_early_promise: AtomicBool::new(false),
-            is_waiting_to_evict: AtomicBool::new(false),
-            is_indexing: AtomicBool::new(false),
-            timelines: Mutex::default(),
-            adviser: Mutex::default(),
-            dictionary_charges: Mutex::default(),
+            jobs: Jobs::default(),
         }
     }
 

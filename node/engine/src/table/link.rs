@@ -4,8 +4,8 @@
 //! primary.
 
 use super::{
+    jobs::relisting::Relisting,
     range::{record::Record, sums::Counted},
-    relisting::Relisting,
     shard::{Shard, Shared},
     space::SpaceInfo,
 };

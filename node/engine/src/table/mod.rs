@@ -6,9 +6,8 @@
 //! - S6, O3: operations wait for held keys (`holds`), and fenced items cannot be held (`fences`).
 //! - F1: a change reaches the change feed only after it is committed (`report`, `feed`).
 //!
-//! Records, eviction lists and indexes are protected by their shard's lock, and no thread holds two shards' locks. Each
-//! node-wide lock documents its order relative to the shard locks. The view is replaced atomically, and three kinds of
-//! state are lock-free:
+//! Records, eviction lists and indexes are protected by their shard's lock. The view is replaced atomically, and
+//! three kinds of state are lock-free:
 //! - The limits, which are reserved by compare-and-swap before a record is linked (`records/budget`).
 //! - The earliest expiry, which inserts lower and sweeps raise (`records/due`).
 //! - Eviction hints: the published ranks, counts and ages of lists. They are rechecked under the lock, so an
@@ -16,6 +15,20 @@
 //!
 //! Reading order: `engine` → `view` → `shard` → `space` → `link` → `order` → `range` → `expiry`. The other files can be
 //! read independently.
+//!
+//! # Lock order
+//!
+//! A thread that holds one of these locks may take only those further down the list:
+//!
+//! 1. `Jobs::adviser`.
+//! 2. `Engine::registry`, which is held while a cluster state is applied.
+//! 3. One of `Jobs::usage_history`, `Jobs::dictionary_charges` and the [`Drain`] of `Jobs::switches`. A drain can last
+//!    for seconds, so the holder of the registry only tries to get it.
+//! 4. One shard. No thread holds the locks of two shards.
+//! 5. All other locks, such as those within [`Shared`], a pool or a space. They are held only briefly.
+//!
+//! The locks of the last group may nest, as the outbox's do. But none is taken under the tick history, the sampler's queue,
+//! S3-FIFO's ghosts, the pending switches or a dictionary's schedule.
 
 pub(super) mod accesses;
 pub(super) mod by_shard;
@@ -28,6 +41,7 @@ pub(super) mod fences;
 pub(super) mod field_expiry;
 pub(super) mod holds;
 pub(super) mod invalidations;
+mod jobs;
 pub(super) mod key_stats;
 pub(super) mod key_waits;
 pub(super) mod lease;
@@ -43,7 +57,6 @@ pub(super) mod quota;
 pub(super) mod quota_usage;
 pub(super) mod range;
 pub(super) mod read_notes;
-pub(super) mod relisting;
 pub(super) mod report;
 pub(super) mod rows;
 pub(super) mod sampling;
@@ -61,11 +74,15 @@ pub(crate) use self::{
     claims::*,
     dictionaries::{CurrentDictionary, Dictionaries},
     holds::{Hold, Reservation, TURN_MS},
-    key_stats::{prefix::*, timeline::*, times::*},
+    jobs::{
+        adviser::AdviserState,
+        relisting::*,
+        switch_queue::{Drain, Switch},
+    },
+    key_stats::prefix::*,
     link::*,
     prefetch::*,
     prefix_index::{INDEXED_RECORDS_MIN, PrefixIndex},
-    relisting::*,
     shard::*,
     space::*,
     staged::*,

@@ -11,7 +11,6 @@ use std::sync::{
     atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
 };
 
-use parking_lot::Mutex;
 use ringhold_model::{Generation, RangeId};
 
 use super::{
@@ -19,16 +18,15 @@ use super::{
     fences::Fences,
     holds::Holds,
     invalidations::Invalidations,
+    jobs::relisting::{Relisting, RelistingPass, RelistingProgress},
     key_waits::KeyWaits,
     lease::Lease,
     memory_cap::MemoryCap,
     prefix_index::PrefixIndex,
     range::state::{RangeState, Ranges},
     read_notes::ReadNotes,
-    relisting::{Relisting, RelistingPass},
     space::{Space, SpaceInfo},
     stored_replies::StoredReplies,
-    tick_history::TickHistory,
 };
 use crate::{
     policy::Lists,
@@ -63,19 +61,12 @@ pub(crate) struct Shared {
     pub memory_cap: Option<MemoryCap>,
     /// The logical clock that orders all accesses; see [`Shared::tick`].
     pub ticks: AtomicU64,
-    /// The past values of `ticks`. No other lock may be taken while this one is held.
-    pub tick_history: Mutex<TickHistory>,
-    /// One bit for each shard whose eviction lists lag behind a change of primary. It is changed under that shard's
-    /// lock and read as a hint, with relaxed ordering.
-    pub relisting_shards: AtomicU64,
+    pub relisting: RelistingProgress,
     /// A lower bound on the node's earliest expiry. Inserts lower it, and sweeps raise it.
     pub next_due: NextDue,
     /// Like `next_due`, for the fields of hashes, as a Unix time.
     pub next_field_due: NextDue,
     pub ranges: Ranges,
-    /// The number of ranges whose records are in the eviction lists. It is changed under the shards' locks and read as
-    /// a hint, with relaxed ordering.
-    pub listed_ranges: AtomicU64,
     pub dropped: Dropped,
     pub local: Local,
     pub dirty: Dirty,
@@ -344,11 +335,7 @@ impl Shard {
         let part = &mut self.parts[part];
         let was_counted = part.may_be_in_lists();
         (part.is_listed, part.relisting) = (is_listed, relisting);
-        match (was_counted, part.may_be_in_lists()) {
-            (false, true) => _ = shared.listed_ranges.fetch_add(1, Relaxed),
-            (true, false) => _ = shared.listed_ranges.fetch_sub(1, Relaxed),
-            _ => {}
-        }
+        shared.relisting.recount_range(was_counted, part.may_be_in_lists());
     }
 
     /// Returns the shard's index in the engine.

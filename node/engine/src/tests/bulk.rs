@@ -10,7 +10,7 @@ use super::{
     rig::{DEFAULT, LISTS, New, OTHER, Rig, unlimited},
     tiers::written,
 };
-use crate::{Options, eviction::switch::Target, records::visits};
+use crate::{Options, eviction::Switcher, records::visits};
 
 /// The numbers of records. Even the smaller one takes several background steps.
 const SIZES: [u64; 2] = [8_000, 32_000];
@@ -133,15 +133,15 @@ fn a_switch_merges_few_records_into_a_long_list_in_slices() {
         rig.state.configs.get_mut(&(DEFAULT, Backend::Memory)).unwrap().config.strategy = strategy;
         assert!(visits::count(|| rig.begin()) <= REQUEST_VISITS_MAX);
         let (engine, view) = (&rig.engine, rig.engine.view.load());
-        let target = Target { info: view.default_space().unwrap(), aging_changed: false };
-        let moves = engine.collect_all(0..1, target);
+        let switcher = Switcher { engine, info: view.default_space().unwrap(), aging_changed: false };
+        let moves = switcher.collect_all(0..1);
         let mut rest = &moves[..];
         while !rest.is_empty() {
-            let hold = || engine.shards[0].lock().move_some(&engine.shared, &mut rest, target, &mut Vec::new());
+            let hold = || switcher.move_some(&mut engine.shards[0].lock(), &mut rest, &mut Vec::new());
             let visits = visits::count(hold);
             assert!(visits <= REQUEST_VISITS_MAX, "{strategy}: {visits}");
         }
-        assert_eq!((moves.len(), engine.collect_all(0..1, target).len()), (8, 0));
+        assert_eq!((moves.len(), switcher.collect_all(0..1).len()), (8, 0));
     }
 }
 

@@ -92,7 +92,7 @@ fn a_change_of_primary_misses_no_record_beside_a_compaction() {
 #[test]
 fn records_stay_in_their_slots_during_a_change_of_policy() {
     let rig = sparse(Strategy::Lru);
-    let _moving = rig.engine.moving.lock();
+    let _moving = rig.engine.jobs.switches.drain();
     assert!(compact(&rig) >= WRITTEN as usize);
 }
 

@@ -9,7 +9,7 @@ use super::{
     policies::check_lists,
     rig::{LISTS, New, OTHER, Rig, unlimited, value_only},
 };
-use crate::{Options, eviction::switch::Target};
+use crate::{Options, eviction::Switcher};
 
 const RECORDS: u64 = 1_800;
 
@@ -98,12 +98,12 @@ fn records_used_during_a_pool_change_move_too_and_are_evicted_last() {
             rig.begin();
             let view = rig.engine.view.load_full();
             let info = view.space(OTHER, Backend::Memory).expect("the namespace is there");
-            let (target, shards) = (Target { info, aging_changed: false }, 0..rig.engine.shards.len());
-            let moves = rig.engine.collect_all(shards.clone(), target);
+            let shards = 0..rig.engine.shards.len();
+            let moves = Switcher { engine: &rig.engine, info, aging_changed: false }.collect_all(shards.clone());
             rig.put("k0", b"2");
             rig.put("k1", b"2");
             rig.set("k2", &New { strategy: Some(Strategy::Lfu), ..New::value(b"2") });
-            rig.engine.move_collected(shards, &moves, target);
+            Switcher { engine: &rig.engine, info, aging_changed: false }.move_collected(shards, &moves);
             assert_eq!(own_items(&rig), RECORDS, "{before} to {after}");
             check_lists(&rig);
             (0..2).for_each(|n| rig.put(&format!("new{n}"), b"1"));

@@ -8,7 +8,7 @@ use ringhold_model::{
     wire::{EvictionCauses, HotKey, HotKeys, KeyUse, Prefixes, Usage},
 };
 
-use crate::table::{Engine, Now, Shard, Space, SpaceInfo, Times, Totals};
+use crate::table::{Engine, Now, Shard, Space};
 
 /// The maximum number of key prefixes that a node reports for one space, after merging those of all its shards.
 const ROWS_MAX: usize = 256;
@@ -24,8 +24,7 @@ impl Engine {
     pub fn usage(&self, namespace: NamespaceId, backend: Backend, hot_keys_max: usize, now: Now) -> Option<Usage> {
         let view = self.view.load();
         let info = view.space(namespace, backend)?;
-        let mut times = self.timelines.lock();
-        self.update_timelines(&mut times, now);
+        let times = self.jobs.usage_history.up_to_date(&self.view, &self.shards, now);
         let mut usage = Usage {
             minutes: times.lines.minutes(info.key(), now),
             recent: times.lines.recent(info.key(), now),
@@ -78,32 +77,5 @@ impl Engine {
             Some(HotKey { key: name(hash)?, count: least, error: most - least })
         });
         HotKeys { window_ms: 0, keys: listed.collect(), unlisted_max: space.key_stats.unlisted_max() }
-    }
-
-    /// Samples the usage counters into the timelines if the current interval has ended. Otherwise it is nearly free.
-    pub(crate) fn note_times(&self, now: Now) {
-        // If another thread holds the lock, it is already updating the timelines, so there is no need to wait.
-        let Some(mut times) = self.timelines.try_lock() else { return };
-        if times.lines.is_over(now) {
-            self.update_timelines(&mut times, now);
-        }
-    }
-
-    pub(crate) fn update_timelines(&self, times: &mut Times, now: Now) {
-        let is_new_window = times.start_window(now);
-        let view = self.view.load();
-        let mut totals = vec![Totals::default(); view.spaces.len()];
-        for shard in &self.shards {
-            let mut shard = shard.lock();
-            for (totals, info) in totals.iter_mut().zip(&view.spaces) {
-                let Some(Some(space)) = shard.spaces.get_mut(usize::from(info.number)) else { continue };
-                totals.add(space.tally.totals());
-                if is_new_window {
-                    space.key_stats.start_window();
-                }
-            }
-        }
-        let keys = view.spaces.iter().map(|info: &std::sync::Arc<SpaceInfo>| info.key());
-        times.lines.sample(now, keys.zip(totals));
     }
 }

@@ -3,7 +3,7 @@
 //! A write reserves no room for the index. Instead, each maintenance step reserves the growth since the last one, and
 //! evicts for it as a write would. A write can therefore never fail because of the index.
 
-use std::sync::{Arc, atomic::Ordering::Relaxed};
+use std::sync::Arc;
 
 use parking_lot::{Mutex, MutexGuard};
 
@@ -39,24 +39,35 @@ impl Engine {
         };
         self.shards.iter().map(of_shard).sum()
     }
+}
+
+/// Builds, charges and drops the prefix indexes. Each index keeps its own progress.
+pub(crate) struct Indexer<'a> {
+    engine: &'a Engine,
+}
+
+impl<'a> Indexer<'a> {
+    pub(crate) const fn new(engine: &'a Engine) -> Self {
+        Self { engine }
+    }
 
     /// Does a bounded amount of work on the prefix indexes. Returns whether more may be waiting.
-    pub(crate) fn maintain_prefix_indexes(&self, now: Now) -> bool {
+    pub(crate) fn step(&self, now: Now) -> bool {
         let mut slices = SLICES_PER_STEP;
-        for shard in &self.shards {
+        for shard in &self.engine.shards {
             let spaces = shard.lock().indexed_spaces.clone();
             for space in spaces {
-                while slices > 0 && self.maintain_prefix_index(shard, space, now) {
+                while slices > 0 && self.maintain_index(shard, space, now) {
                     slices -= 1;
                 }
             }
         }
-        self.is_indexing.store(slices == 0, Relaxed);
+        self.engine.jobs.pacing.set_indexing(slices == 0);
         slices == 0
     }
 
     /// Settles an index's charge, and then does one slice of work on it. Returns false if there was none to do.
-    fn maintain_prefix_index(&self, lock: &Mutex<Shard>, number: u16, now: Now) -> bool {
+    fn maintain_index(&self, lock: &Mutex<Shard>, number: u16, now: Now) -> bool {
         let mut guard = lock.lock();
         let shard = &mut *guard;
         let Some(space) = shard.spaces[usize::from(number)].as_deref_mut() else { return false };
@@ -64,26 +75,26 @@ impl Engine {
         let is_needed =
             space.index.len() >= INDEXED_RECORDS_MIN / 2 && now.mono_ms < index.wanted_at_ms + UNUSED_MS_MAX;
         if !is_needed || !Arc::ptr_eq(&index.pool, &space.pool) {
-            self.drop_prefix_index(guard, number);
+            self.drop_index(guard, number);
             return true;
         }
         let (used, spare) = (index.tree.bytes(), index.tree.bytes() / SPARE_SHARE);
         let bytes = if (used..=used + 2 * spare).contains(&index.charged) { index.charged } else { used + spare };
         if bytes < index.charged {
-            index.pool.release(&self.shared.total, 0, index.charged - bytes);
-        } else if self.reserve(&index.pool, 0, bytes - index.charged, Margin::Replicas).is_err() {
+            index.pool.release(&self.engine.shared.total, 0, index.charged - bytes);
+        } else if self.engine.reserve(&index.pool, 0, bytes - index.charged, Margin::Replicas).is_err() {
             let (pool, lacking) = (index.pool.clone(), bytes - index.charged);
             drop(guard);
             let slice = lacking.min(BYTES_PER_SLICE);
             if !self.evict_for_index(&pool, slice, now) {
                 if lacking > bytes / UNCHARGED_SHARE_MAX {
-                    self.drop_prefix_index(lock.lock(), number);
+                    self.drop_index(lock.lock(), number);
                 }
                 return false;
             }
             match lock.lock().prefix_index(number).filter(|(index, _)| Arc::ptr_eq(&index.pool, &pool)) {
                 Some((index, _)) => index.charged += slice,
-                None => pool.release(&self.shared.total, 0, slice),
+                None => pool.release(&self.engine.shared.total, 0, slice),
             }
             return true;
         }
@@ -98,11 +109,11 @@ impl Engine {
     fn evict_for_index(&self, pool: &Arc<Pool>, bytes: u64, now: Now) -> bool {
         // As for a write, the first attempt keeps the replicas' margin. Both the pool and the node may be full.
         [Margin::Replicas, Margin::None, Margin::None].into_iter().any(|margin| {
-            let Err(short) = self.reserve(pool, 0, bytes, margin) else { return true };
-            let budget = self.budget(pool, short);
+            let Err(short) = self.engine.reserve(pool, 0, bytes, margin) else { return true };
+            let budget = self.engine.budget(pool, short);
             let goal = budget.bytes().saturating_sub(bytes);
             for _ in 0..EVICTIONS_PER_SLICE {
-                if budget.bytes() <= goal || !self.make_room(pool, short, None, now) {
+                if budget.bytes() <= goal || !self.engine.make_room(pool, short, None, now) {
                     break;
                 }
             }
@@ -110,11 +121,11 @@ impl Engine {
         })
     }
 
-    fn drop_prefix_index(&self, mut shard: MutexGuard<'_, Shard>, number: u16) {
+    fn drop_index(&self, mut shard: MutexGuard<'_, Shard>, number: u16) {
         shard.indexed_spaces.retain(|space| *space != number);
         let index = shard.spaces[usize::from(number)].as_mut().and_then(|space| space.prefixes.take());
         // Freeing the leaves takes too long to do under the lock.
         drop(shard);
-        index.into_iter().for_each(|index| index.pool.release(&self.shared.total, 0, index.charged));
+        index.into_iter().for_each(|index| index.pool.release(&self.engine.shared.total, 0, index.charged));
     }
 }

@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     replica::{Output, Range, Submitted},
-    table::{feed::Feed, relisting::Relisting},
+    table::{feed::Feed, jobs::relisting::Relisting},
 };
 
 thread_local! {
