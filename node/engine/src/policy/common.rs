@@ -19,7 +19,7 @@ pub(crate) struct Common {
     pub small_items: AtomicU64,
     /// S3-FIFO: the number of items in the main queue, over all shards.
     pub main_items: AtomicU64,
-    /// S3-FIFO: the hashes recently evicted from the small queue. No other lock may be taken while this one is held.
+    /// S3-FIFO: the hashes recently evicted from the small queue.
     pub ghosts: Mutex<Ghosts>,
     /// S3-FIFO: whether anything has been evicted yet.
     pub has_evicted: AtomicBool,

@@ -25,7 +25,7 @@ const TEXT_BYTES_MAX: usize = 256;
 /// The most tags that are kept of one invalidation.
 const TAGS_KEPT: usize = 8;
 
-/// The recent actors of a node. Their lock may be taken under a shard's lock, but not the other way round.
+/// The recent actors of a node.
 #[derive(Debug, Default)]
 pub(crate) struct Actors(Mutex<Known>);
 

@@ -59,7 +59,6 @@ impl EventKind {
 pub(crate) struct Sampler {
     /// It is relaxed, because the simulations ignore events for keys that have left the sample.
     threshold: AtomicU64,
-    /// No other lock is taken while this one is held.
     queue: Mutex<Queue>,
 }
 

@@ -21,7 +21,7 @@ use crate::records::Block;
 /// The most fences of one namespace. Each belongs to a clear or to some invalidations in progress.
 const NAMESPACE_FENCES_MAX: usize = 1_024;
 
-/// The fences of all namespaces. The lock may be taken while a shard is locked, but not the other way round.
+/// The fences of all namespaces.
 #[derive(Debug, Default)]
 pub(crate) struct Fences(RwLock<BTreeMap<NamespaceId, Vec<Arc<Fence>>>>);
 

@@ -18,7 +18,7 @@ const OFFSET_MASK: u64 = SEGMENT_TAGS as u64 - 1;
 /// The most full segments on a node. They hold two million tags in 16 MiB.
 const FULL_SEGMENTS_MAX: usize = 512;
 
-/// The logs of a node. The lock may be taken while a shard is locked.
+/// The logs of a node.
 #[derive(Debug, Default)]
 pub(crate) struct Invalidations(Mutex<Logs>);
 

@@ -30,8 +30,7 @@ const ABANDONED_AFTER_MS: u64 = 10_000;
 /// The number of entry counts. Router workers have random ids, and two that share a count only take the lock more often.
 const COUNTS: usize = 1_024;
 
-/// The records and replies that are stored for retries. The lock may be taken under a shard's lock, and is held only
-/// briefly.
+/// The records and replies that are stored for retries.
 #[derive(Debug, Default)]
 pub(crate) struct StoredReplies {
     table: Mutex<Table>,

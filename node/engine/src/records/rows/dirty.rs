@@ -9,8 +9,7 @@ use parking_lot::Mutex;
 
 use super::RecordLocation;
 
-/// The locations of dirty records, each with the monotonic time in milliseconds at which it became dirty. The lock may
-/// be taken while a shard is locked.
+/// The locations of dirty records, each with the monotonic time in milliseconds at which it became dirty.
 #[derive(Debug, Default)]
 pub(crate) struct Dirty {
     pub locations: Mutex<BTreeMap<RecordLocation, u64>>,

@@ -23,7 +23,7 @@ pub struct WantedRow {
     pub block: Block,
 }
 
-/// The disk reads in progress for fills. The lock may be taken while a shard is locked.
+/// The disk reads in progress for fills.
 #[derive(Debug, Default)]
 pub(crate) struct Loads(Mutex<InProgress>);
 

@@ -23,10 +23,9 @@ pub(crate) struct Local {
     /// because the stamps of one key are assigned and compared under its shard's lock.
     last_row: AtomicU64,
     /// The locations of records that arrived with their value and have not been written to disk yet. There is at most
-    /// one entry per record. The lock may be taken while a shard is locked.
+    /// one entry per record.
     pub unwritten: Mutex<BTreeSet<RecordLocation>>,
     /// The locations of write-through records that arrived without their value, because their primary had no room for it.
-    /// The lock may be taken while a shard is locked.
     pub valueless: Mutex<BTreeSet<RecordLocation>>,
     /// Whether any namespace has ever had `write_behind_ack=memory`. It is set before that view is published.
     pub has_deferred: AtomicBool,

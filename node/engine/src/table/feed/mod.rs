@@ -8,7 +8,7 @@
 //! Only committed changes are logged (rule F1). If changes may have been lost, the logs are dropped, so that routers
 //! reset their listeners (rule F3).
 //!
-//! The feed's lock may be taken under a shard's lock, but not the other way round. Reading order: this file → `log`.
+//! Reading order: this file → `log`.
 
 mod log;
 

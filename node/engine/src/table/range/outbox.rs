@@ -1,8 +1,7 @@
 //! Tracks which ranges have messages for which peer, and wakes the peer's sender.
 //!
 //! Each peer has three queues of ranges: for messages to send at once, for commit notices, which may be delayed, and for
-//! chunks, which yield to both. A range is in each queue at most once. The queues' own locks are held only briefly, and
-//! may be taken under a shard's lock.
+//! chunks, which yield to both. A range is in each queue at most once.
 
 use std::{
     collections::{BTreeSet, VecDeque},
