@@ -47,6 +47,17 @@ pub(super) fn needs<'a>(modules: &'a Modules, receivers: &[&str]) -> Needs<'a> {
     needs
 }
 
+/// Returns the child of `parent` from which `parent` imports or re-exports an item that `path` names.
+pub(super) fn origin(modules: &Modules, parent: &str, path: &str) -> Option<String> {
+    let mut imports = Vec::new();
+    for (tree, _) in modules[parent].split("use ").skip(1).filter_map(|after| after.split_once(';')) {
+        expand(tree, "", &mut imports);
+    }
+    let is_named = |import: &&String| path.split([':', ' ']).any(|name| import.rsplit([':', ' ']).next() == Some(name));
+    let import = imports.iter().find(is_named)?;
+    import.split("::").find(|segment| *segment != "self").map(str::to_owned)
+}
+
 /// Returns all paths that begin with `crate` or `super`, whether in imports, re-exports, types or expressions.
 fn paths(code: &str) -> Vec<String> {
     let is_in_name = |c: char| c.is_alphanumeric() || c == '_';
