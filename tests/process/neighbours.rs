@@ -80,18 +80,23 @@ async fn slow_clients_leave_honest_ones_alone_and_are_closed_in_time() {
 async fn a_quota_of_a_greedy_tenant_helps_its_neighbours() {
     let dev = Dev::start(&["--nodes", "1"]).await;
     let address = address(&dev);
-    for quota in [None, Some(json!({"max_operations_per_second": 1_000, "max_items": 2_000}))] {
-        let name = if quota.is_some() { "a greedy tenant with a quota" } else { "a greedy tenant without one" };
+    // The quota comes first, because the tenant leaves the node full without it.
+    for quota in [Some(json!({"max_operations_per_second": 1_000, "max_items": 2_000})), None] {
+        let has_quota = quota.is_some();
+        let name = if has_quota { "a greedy tenant with a quota" } else { "a greedy tenant without one" };
         let body = quota.unwrap_or_else(|| json!({})).to_string();
         call(address, &with_json("PUT", "/api/namespaces/greedy/quota", &body)).await;
         let rounds = measured(async |with| {
             let mut greedy = JoinSet::new();
-            (0..if with { 16 } else { 0 }).for_each(|number| drop(greedy.spawn(take_all(address, number))));
+            (0..if with { 16 } else { 0 }).for_each(|number| drop(greedy.spawn(take_all(address, number, usize::MAX))));
             honest(address, &dev).await
         });
         tell(name, rounds.await);
+        // However little the rounds wrote, this offers twice the 10,000 items that the node may hold.
+        take_all(address, 16, 200).await;
         let stats = dev.api().get("/api/cache/stats").await.ok();
-        println!("  the neighbour has lost {} items to it so far", stats["raw_stats"]["evictions"]);
+        let evictions = stats["raw_stats"]["evictions"].as_u64().expect("a count");
+        assert_eq!(evictions == 0, has_quota, "the neighbour lost {evictions} items to {name}");
     }
 }
 
@@ -163,10 +168,10 @@ fn cpu_us(dev: &Dev) -> u64 {
     fields.skip(11).take(2).map(|ticks| ticks.parse::<u64>().expect("a number") * 10_000).sum()
 }
 
-/// Writes large batches as fast as the server allows.
-async fn take_all(address: SocketAddr, number: usize) {
+/// Writes batches of 100 items as fast as the server allows.
+async fn take_all(address: SocketAddr, number: usize, batches: usize) {
     let mut connection = Connection::open(address).await.expect("connected");
-    for turn in 0_usize.. {
+    for turn in 0..batches {
         let item = |n: usize| json!({"key": format!("{number}:{}", turn * 100 + n), "value": "x".repeat(1_000)});
         let body = json!((0..100).map(item).collect::<Vec<_>>()).to_string();
         let head = "POST /api/cache/set-batch HTTP/1.1\r\nHost: x\r\nX-Cache-Namespace: greedy\r\nContent-Type: application/json";
