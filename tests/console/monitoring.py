@@ -95,7 +95,8 @@ def the_ring_shows_who_holds_what_and_what_moves(page: Page, api: Api) -> None:
         assert abs(length / sum(lengths) - node["share"]) < 0.01, (node, lengths)
     assert len(page.texts("#ring .replica")) == len(cluster["placement"])
     page.wait_texts("table.nodes [data-name=Items]", [f"{node['usage']['items']:,}" for node in nodes])
-    assert all(text.endswith("ops/s") for text in page.texts("table.nodes [data-name=Load]"))
+    loads = page.texts("table.nodes [data-name=Load]")
+    assert len(loads) == len(nodes) and all(text.endswith("ops/s") for text in loads), loads
     page.wait_text("of 100\u00a0MiB", "table.nodes")
     page.wait_text(nodes[0]["release"], "#membership")
     page.wait("document.querySelector('#round-trips tbody')?.textContent.includes(' ms')")

@@ -60,7 +60,9 @@ async fn what_is_warmed_lives_where_and_as_long_as_the_query_says() {
     let warmed = api.post("/api/cache/warm?ttl=60&backend=memory&_=1", &json!({"a": 1, "b": 2})).await.ok();
     assert_eq!(warmed["results"][1]["result"]["backend"], "memory");
     let ttl = async |key: &str| api.get(&format!("/api/cache/get/{key}")).await.ok()["cache_item"]["ttl"].clone();
-    assert!(ttl("a").await.as_u64() <= Some(60) && ttl("b").await.as_u64() > Some(0));
+    for key in ["a", "b"] {
+        assert!(matches!(ttl(key).await.as_u64(), Some(1..=60)), "{key}");
+    }
     api.post("/api/cache/warm?ttl=0", &json!({"a": 1})).await.ok();
     assert_eq!(ttl("a").await, Value::Null, "for ever");
     for (query, fault) in [

@@ -47,7 +47,8 @@ async fn nodes_tell_their_health_on_a_port_of_their_own() {
         assert_eq!(node.get("/livez").await.status, 200);
         assert_eq!(node.get("/readyz").await.status, 200);
         let verbose = node.get("/readyz?verbose").await.ok();
-        assert!(verbose.as_array().is_some_and(|checks| checks.iter().all(|check| check["ok"] == true)), "{verbose}");
+        let checks = verbose.as_array().expect("a list");
+        assert!(!checks.is_empty() && checks.iter().all(|check| check["ok"] == true), "{verbose}");
         let health = node.get("/health").await.ok();
         assert_eq!(health["status"], "healthy");
         for name in ["node", "leader", "term", "applied", "primary_ranges"] {

@@ -138,7 +138,8 @@ async fn a_plan_tells_what_a_change_would_move_and_changes_nothing() {
     let more = api.post("/api/cluster/plan", &json!({"replication_factor": 2})).await.ok();
     let plan = &more["plan"];
     assert_eq!((&plan["ranges"], &plan["is_reached"]), (&json!(RANGES), &json!(false)), "{more}");
-    assert!(plan["moves"].as_array().is_some_and(|moves| moves.iter().all(|flow| flow["from"].is_null())), "{more}");
+    let moves = plan["moves"].as_array().expect("a list");
+    assert!(!moves.is_empty() && moves.iter().all(|flow| flow["from"].is_null()), "{more}");
     let keys = plan["keys"].as_u64().expect("a number");
     assert!((300..=400).contains(&keys), "about the 400 keys that are there: {keys}");
     assert!(plan["bytes"].as_u64() > Some(keys) && plan["seconds_at_least"] == 1, "{more}");
@@ -148,7 +149,7 @@ async fn a_plan_tells_what_a_change_would_move_and_changes_nothing() {
     let drained = api.post("/api/cluster/plan", &json!({"drain": [id]})).await.ok();
     assert_eq!(drained["plan"]["ranges"], held, "{drained}");
     let moves = drained["plan"]["moves"].as_array().expect("a list");
-    assert!(moves.iter().all(|flow| flow["from"] == id && flow["to"] != id), "{drained}");
+    assert!(!moves.is_empty() && moves.iter().all(|flow| flow["from"] == id && flow["to"] != id), "{drained}");
     let share = drained["plan"]["nodes"].as_array().expect("a list").iter().find(|row| row["id"] == id);
     assert_eq!(share.expect("its row")["planned_ranges"], 0);
 
@@ -310,12 +311,14 @@ async fn every_node_is_shown_with_its_lease() {
         Some(status(&api).await).filter(|status| status["complete"] == true)
     })
     .await;
-    for node in status["nodes"].as_array().expect("a list") {
+    let nodes = status["nodes"].as_array().expect("a list");
+    assert_eq!(nodes.len(), shared::calm().nodes.len(), "{status}");
+    for node in nodes {
         assert_eq!(
             (&node["is_alive"], &node["has_lease"], &node["is_stopping"]),
             (&json!(true), &json!(true), &json!(false))
         );
-        assert!(node["since_ms"].as_u64() < Some(2_200) && node["uptime_seconds"].is_u64(), "{node}");
+        assert!(matches!(node["since_ms"].as_u64(), Some(..2_200)) && node["uptime_seconds"].is_u64(), "{node}");
         assert!(node["single_copy_writes"].is_u64(), "{node}");
     }
 }

@@ -64,6 +64,7 @@ async fn each_result_of_a_batch_names_its_own_backends_also_for_a_caller_with_ke
         store(&admin(&cluster), key, "file").await;
     }
     let deleted = api.post("/api/cache/delete-batch", &json!(keys)).await.ok();
+    assert_eq!(deleted["results"].as_array().map(Vec::len), Some(keys.len()), "{deleted}");
     for (at, result) in deleted["results"].as_array().expect("results").iter().enumerate() {
         let expected = if at % 3 == 0 && at < 30 { json!(["file"]) } else { Value::Null };
         assert_eq!(result["result"]["other_backends"], expected, "{result}");
@@ -84,6 +85,7 @@ async fn a_delete_that_is_retried_at_a_new_primary_names_them_too() {
             .filter(|deleted| deleted["failed_count"] == 0)
     })
     .await;
+    assert_eq!(deleted["results"].as_array().map(Vec::len), Some(keys.len()), "{deleted}");
     for result in deleted["results"].as_array().expect("results") {
         assert_eq!(result["result"]["other_backends"], json!(["file"]), "{result}");
     }

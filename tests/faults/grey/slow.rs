@@ -131,11 +131,13 @@ async fn a_node_too_far_away_for_a_lease_holds_up_nothing_and_nobody_is_lied_to(
     // Track when the leader and the node last agreed about the lease, their longest disagreement, and the most ranges
     // that were unavailable but reported as serving.
     let (mut agreed, mut longest, mut unsaid) = (Duration::ZERO, Duration::ZERO, 0);
+    let mut samples = 0;
     while grey.elapsed() < lasting() * 2 {
         let cluster = grey.ground.cluster().await;
         let ready = grey.ground.fleet.get_from_node(follower, "/readyz?verbose").await;
         let standing = grey.load.unavailable_ranges(Class::Strict, STANDS) as u64;
         let (Some(cluster), Some(ready)) = (cluster, ready) else { continue };
+        samples += 1;
         let now = grey.elapsed();
         if has_lease(&cluster, id) == Some(is_good(&ready.json(), "lease")) {
             agreed = now;
@@ -148,6 +150,7 @@ async fn a_node_too_far_away_for_a_lease_holds_up_nothing_and_nobody_is_lied_to(
     println!(
         "a follower is 350 ms away: leader and node differed on its lease for {longest:?}, {unsaid} ranges stood unsaid"
     );
+    grey.expect(samples > 0, || "the router and the node never both responded".to_owned());
     grey.expect(longest <= bound(LIE_MAX), || format!("leader and node differed on the node's lease for {longest:?}"));
     grey.expect(unsaid == 0, || format!("{unsaid} ranges stood and were said to be served"));
     grey.end("a follower is 350 ms away", INTERRUPTED).await;

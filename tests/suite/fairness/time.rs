@@ -75,8 +75,10 @@ async fn waiters_on_many_keys_use_none_of_the_quota_and_are_woken() {
     let mut root = Client::admin(&cluster).await;
     let blocked = async { while !root.call("INFO clients").await.contains("blocked_clients:3") {} };
     tokio::time::timeout(wait::TIMEOUT, blocked).await.expect("the three clients block");
-    let misses =
-        async || admin(&cluster).in_namespace("team").get("/api/cache/stats").await.ok()["total_misses"].clone();
+    let misses = async || {
+        let stats = admin(&cluster).in_namespace("team").get("/api/cache/stats").await.ok();
+        stats["raw_stats"]["misses"].as_u64().expect("a count")
+    };
     let before = (figures(&cluster, ["reserved_bytes_total"]).await, misses().await);
     // This wait lasts for five of the intervals at which a waiter would poll.
     assert_eq!(root.call("BLPOP nothing 1").await, "nil");

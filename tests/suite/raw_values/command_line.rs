@@ -31,7 +31,7 @@ async fn the_command_line_stores_and_reads_bytes() {
     assert!(run("get a/b?c --raw", 0) == value);
     let item = store.json().get("/api/cache/get/a/b%3Fc").await.ok()["cache_item"].clone();
     assert_eq!(item["metadata"], json!({"content_type": "image/png", "tags": ["x", "y&z"]}));
-    assert!(item["ttl"].as_u64() <= Some(600) && item["version"] == stored["version"], "{stored}");
+    assert!(matches!(item["ttl"].as_u64(), Some(1..=600)) && item["version"] == stored["version"], "{stored}");
 
     run("set a/b?c other --raw --if-absent", 1);
     run("set a/b?c other --raw --if-version 1-1", 1);

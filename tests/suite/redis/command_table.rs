@@ -33,9 +33,9 @@ async fn commands(client: &mut Client) -> Vec<(String, String, bool)> {
         let info = client.call(&format!("COMMAND INFO {name}")).await;
         let arity: i32 = info.split(' ').nth(1).and_then(|arity| arity.parse().ok()).expect("an arity");
         let call = name.to_owned() + &" 1".repeat(arity.unsigned_abs() as usize - 1);
-        commands.push((name.to_owned(), call, info.contains("[write]")));
+        commands.push((name.to_owned(), call, info.contains("[write")));
     }
-    assert!(commands.len() > 150);
+    assert!(commands.len() > 150 && commands.iter().any(|(.., is_write)| *is_write));
     commands.retain(|(name, ..)| !PUBLIC.contains(&&**name));
     commands
 }

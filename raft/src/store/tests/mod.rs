@@ -9,7 +9,7 @@ mod trace;
 
 use std::{collections::BTreeMap, path::Path, sync::Arc};
 
-use openraft::{CommittedLeaderId, EntryPayload, Membership, storage::RaftLogStorageExt};
+use openraft::{CommittedLeaderId, EntryPayload, Membership, RaftLogReader, storage::RaftLogStorageExt};
 use ringhold_model::cluster::{Command, Proposal, RequestId};
 
 use super::{LogStore, OnFatal, StoreError, StoreKind, open};
@@ -61,5 +61,10 @@ fn a_membership_of_a_thousand_nodes_is_kept() {
         let entries =
             (1..=20).map(|at| Entry { log_id: log_id(at), payload: EntryPayload::Membership(membership.clone()) });
         block_on(append(&mut store, entries)).unwrap();
+        let kept = block_on(store.try_get_log_entries(..)).unwrap();
+        assert_eq!(kept.len(), 20, "{kind:?}");
+        assert!(
+            kept.iter().all(|entry| matches!(&entry.payload, EntryPayload::Membership(read) if *read == membership))
+        );
     }
 }

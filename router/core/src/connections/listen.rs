@@ -79,7 +79,10 @@ mod tests {
         let has = |ip: IpAddr| TcpListener::bind((ip, 0)).is_ok();
         let (v4, v6) = (IpAddr::V4(Ipv4Addr::LOCALHOST), IpAddr::V6(Ipv6Addr::LOCALHOST));
         for (first, second) in [(v4, v6), (v6, v4)] {
-            let Ok((_first, address)) = listen(SocketAddr::new(first, 0), 1) else { continue };
+            if !has(first) {
+                continue;
+            }
+            let (_first, address) = listen(SocketAddr::new(first, 0), 1).unwrap();
             let beside = listen_beside(address, 2);
             assert_eq!(beside.len(), if has(second) { 2 } else { 0 });
             for listener in &beside {
