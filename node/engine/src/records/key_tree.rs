@@ -1,30 +1,22 @@
 //! A B+ tree of slot numbers in the order of their keys (decision 35).
 //!
 //! ```text
-//! root ── groups ── leaves: up to 64 slot numbers each, unsorted
+//! root ── groups ── leaves: up to 64 slot numbers each
 //! ```
 //!
-//! The tree stores no keys, only the bounds between its leaves. Because a leaf is unsorted, an insertion or a removal
-//! reads no other record. Only a split does, and it prefetches them all at once. Insertions are batched, so that their
-//! CPU cache misses overlap too.
+//! The tree stores no keys, only the bounds between its leaves. Because a leaf need not be sorted, an insertion or a
+//! removal reads no other record. Only a split does, and it prefetches them all at once. Insertions are batched, so that
+//! their CPU cache misses overlap too.
 
-use super::{
-    charge::size_class,
-    directory::{Directory, common_length, head},
-    prefetch::{prefetch, prefetch_line},
-    slab::Slab,
-};
+use super::{charge::size_class, directory::Directory, key_leaf::Leaf, prefetch::prefetch, slab::Slab};
 
-/// The most slots in a leaf. A search reads a whole leaf in each shard, however few keys match.
+/// The most slots in a leaf. A search reads a whole leaf in each shard that has a match.
 const LEAF_SLOTS_MAX: usize = 64;
-/// A leaf's allocation grows and shrinks by this many slots.
-const LEAF_GROWTH: usize = 16;
 /// The most leaves in a group. Tests use few, so that groups are split and merged too.
 const GROUP_LEAVES_MAX: usize = if cfg!(test) { 8 } else { 64 };
 /// The number of insertions that are applied together.
 const BATCH_SLOTS: usize = 32;
 
-type Leaf = Vec<u32>;
 type Group = Directory<Leaf>;
 
 /// The slots of one space in one shard, by their keys as stored.
@@ -39,8 +31,8 @@ pub(crate) struct KeyTree {
 impl KeyTree {
     pub(crate) fn new() -> Self {
         let batch = Vec::with_capacity(BATCH_SLOTS);
-        let bytes = group_bytes(&[]) + entry_bytes(&[]) + leaf_bytes(&batch);
-        Self { root: Directory::new(Group::new(Leaf::new())), batch, bytes }
+        let bytes = group_bytes(&[]) + entry_bytes(&[]) + size_of::<[u32; BATCH_SLOTS]>() as u64;
+        Self { root: Directory::new(Group::new(Leaf::default())), batch, bytes }
     }
 
     /// Returns the memory that the tree takes.
@@ -58,6 +50,9 @@ impl KeyTree {
 
     /// Moves the batch into the leaves. Each stage prefetches the memory for the next.
     pub(crate) fn flush(&mut self, slots: &Slab) {
+        if self.batch.is_empty() {
+            return;
+        }
         let mut batch = std::mem::take(&mut self.batch);
         let key = |at: &u32| slots.get(*at).block().key_bytes();
         let places = &mut [(0, 0); BATCH_SLOTS][..batch.len()];
@@ -71,18 +66,13 @@ impl KeyTree {
             *place = self.root.child(*group).position(key(at));
             prefetch(self.root.child(*group).child(*place));
         }
-        places
-            .iter()
-            .for_each(|(group, place)| prefetch_line(self.root.child(*group).child(*place).as_ptr_range().end));
+        places.iter().for_each(|(group, place)| self.root.child(*group).child(*place).prefetch_end());
         let mut overfull = Vec::new();
         for (&(group, place), at) in places.iter().zip(batch.drain(..)) {
             let leaf = self.root.child_mut(group).child_mut(place);
-            if leaf.len() == leaf.capacity() {
-                self.bytes -= leaf_bytes(leaf);
-                leaf.reserve_exact(LEAF_GROWTH);
-                self.bytes += leaf_bytes(leaf);
-            }
+            self.bytes -= leaf.bytes();
             leaf.push(at);
+            self.bytes += leaf.bytes();
             overfull.extend((leaf.len() == LEAF_SLOTS_MAX).then_some(at));
         }
         // The splits come last, because they change the positions.
@@ -98,13 +88,9 @@ impl KeyTree {
         }
         let (group, place) = self.locate(key);
         let leaf = self.root.child_mut(group).child_mut(place);
-        let position = leaf.iter().position(|own| *own == at).expect("a slot is in the leaf for its key");
-        leaf.swap_remove(position);
-        if leaf.capacity() - leaf.len() > LEAF_GROWTH * 3 / 2 {
-            self.bytes -= leaf_bytes(leaf);
-            *leaf = leaf_of(leaf);
-            self.bytes += leaf_bytes(leaf);
-        }
+        self.bytes -= leaf.bytes();
+        leaf.remove(at);
+        self.bytes += leaf.bytes();
         if let Some(first) = self.root.child(group).pair_to_merge(place, LEAF_SLOTS_MAX, Leaf::len) {
             self.merge_leaves(group, first);
         }
@@ -114,8 +100,20 @@ impl KeyTree {
     /// have been flushed.
     pub(crate) fn leaf_at(&self, key: &[u8]) -> (&[u32], Option<&[u8]>) {
         let (group, place) = self.locate(key);
-        let leaves = self.root.child(group);
-        (leaves.child(place), leaves.bound(place + 1).or_else(|| self.root.bound(group + 1)))
+        (self.root.child(group).child(place).slots(), self.next_bound(group, place))
+    }
+
+    /// Returns false if no key begins with `prefix`. It reads at most one leaf, so true is not certain.
+    pub(crate) fn may_have_prefix(&mut self, slots: &Slab, prefix: &[u8]) -> bool {
+        self.flush(slots);
+        let (group, place) = self.locate(prefix);
+        self.next_bound(group, place).is_some_and(|bound| bound.starts_with(prefix))
+            || self.root.child_mut(group).child_mut(place).has_prefix(slots, prefix)
+    }
+
+    /// Returns the bound of the leaf that follows the one at these positions.
+    fn next_bound(&self, group: usize, place: usize) -> Option<&[u8]> {
+        self.root.child(group).bound(place + 1).or_else(|| self.root.bound(group + 1))
     }
 
     /// Estimates the number of slots in the leaves that may hold keys with a prefix.
@@ -139,20 +137,9 @@ impl KeyTree {
         let (group, place) = self.locate(key);
         let leaves = self.root.child_mut(group);
         let leaf = leaves.child_mut(place);
-        leaf.iter().for_each(|at| slots.prefetch_slot(*at));
-        leaf.iter().for_each(|at| slots.get(*at).prefetch_key());
-        let mut order: Vec<_> = leaf.iter().map(|at| (0, slots.get(*at).block().key_bytes(), *at)).collect();
-        let skipped = order.iter().fold(key.len(), |length, (_, other, _)| common_length(&key[..length], other));
-        order.iter_mut().for_each(|(own, key, _)| *own = head(&key[skipped..]));
-        let half = leaf.len() / 2;
-        let (lower, (_, median, _), _) = order.select_nth_unstable(half);
-        let below = lower.iter().max().map_or(&[][..], |(_, key, _)| key);
-        // The shortest text that separates the halves.
-        let bound: Box<[u8]> = median[..=common_length(below, median)].into();
-        leaf.iter_mut().zip(order).for_each(|(own, (.., at))| *own = at);
-        let (lower, upper) = (leaf_of(&leaf[..half]), leaf_of(&leaf[half..]));
-        self.bytes = self.bytes + leaf_bytes(&lower) + leaf_bytes(&upper) + entry_bytes(&bound) - leaf_bytes(leaf);
-        *leaf = lower;
+        self.bytes -= leaf.bytes();
+        let (bound, upper) = leaf.split(slots);
+        self.bytes += leaf.bytes() + upper.bytes() + entry_bytes(&bound);
         leaves.insert_after(place, bound, upper);
         if leaves.len() >= GROUP_LEAVES_MAX {
             let (bound, upper) = leaves.split();
@@ -165,9 +152,9 @@ impl KeyTree {
         let leaves = self.root.child_mut(group);
         let (bound, next) = leaves.remove_after(first);
         let leaf = leaves.child_mut(first);
-        let merged = leaf_of(&[&leaf[..], &next].concat());
-        self.bytes = self.bytes + leaf_bytes(&merged) - leaf_bytes(leaf) - leaf_bytes(&next) - entry_bytes(&bound);
-        *leaf = merged;
+        self.bytes -= leaf.bytes() + next.bytes() + entry_bytes(&bound);
+        leaf.append(&next);
+        self.bytes += leaf.bytes();
         // A group with one leaf counts as empty, because that leaf has no neighbour to be merged with.
         if let Some(first) = self.root.pair_to_merge(group, GROUP_LEAVES_MAX, |leaves| leaves.len() - 1) {
             let (bound, next) = self.root.remove_after(first);
@@ -175,16 +162,6 @@ impl KeyTree {
             self.root.child_mut(first).append(next);
         }
     }
-}
-
-fn leaf_of(slots: &[u32]) -> Leaf {
-    let mut leaf = Leaf::with_capacity((slots.len() + 1).next_multiple_of(LEAF_GROWTH));
-    leaf.extend(slots);
-    leaf
-}
-
-fn leaf_bytes(leaf: &Leaf) -> u64 {
-    (leaf.capacity() * size_of::<u32>()) as u64
 }
 
 /// Returns the bytes that a leaf takes in its group.

@@ -10,7 +10,7 @@
 //!
 //! Reading order: `block` (with `head` and `allocation`), `slab`, `index`, `charge`, `budget`, then `wheel`, `due` and
 //! `field_schedule` for expiry. `stub`, `held` and `rows` cover values that a backend stores. `tags` and `key_tree`
-//! (with `directory`) find records by tag and by prefix.
+//! (with `directory` and `key_leaf`) find records by tag and by prefix.
 
 mod actors;
 mod allocation;
@@ -23,6 +23,7 @@ mod field_schedule;
 mod head;
 mod held;
 pub(super) mod index;
+mod key_leaf;
 mod key_tree;
 pub(super) mod prefetch;
 pub(super) mod reason;

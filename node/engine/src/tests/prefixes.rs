@@ -143,6 +143,51 @@ fn a_prefix_costs_what_it_matches_once_its_index_is_built_beside_writes() {
 }
 
 #[test]
+fn a_shard_without_a_match_costs_a_binary_search() {
+    const SHARDS: usize = 8;
+    let rig = users(SHARDS, 8_000);
+    build_index(&rig);
+    // The first search sorts the leaves.
+    assert_eq!(count(&rig, "user:77:x*"), 0);
+    let costs = [
+        visits::count(|| assert_eq!(count(&rig, "user:77:x*"), 0)),
+        visits::count(|| assert_eq!(first(&rig, "user:77:x*", 5, true).total, 0)),
+        visits::count(|| assert_eq!(rig.remove(Some("user:77:x*"), &[]), 0)),
+    ];
+    assert!(costs.iter().all(|cost| *cost as usize <= 12 * SHARDS), "{costs:?}");
+}
+
+#[test]
+fn each_key_is_found_while_writes_and_searches_alternate_in_its_leaf() {
+    const KEYS: usize = 1_201;
+    let mut rig = users(1, 600);
+    build_index(&rig);
+    let mut stored: BTreeSet<usize> = (0..600).collect();
+    for n in (0..3 * KEYS).map(|step| step * 389 % KEYS) {
+        assert_eq!(count(&rig, &format!("{}*", user(n))), u64::from(stored.contains(&n)), "{n}");
+        if stored.insert(n) {
+            rig.put(&user(n), b"1");
+            assert_eq!(count(&rig, &user(n)), 1, "{n}");
+        } else {
+            assert!(stored.remove(&n) && rig.delete(&user(n)));
+        }
+    }
+}
+
+#[test]
+fn searches_without_a_match_keep_the_index() {
+    let mut rig = users(1, 1_000);
+    build_index(&rig);
+    for _ in 0..3 {
+        rig.advance(UNUSED_MS_MAX / 2);
+        (0..1_000).for_each(|n| rig.put(&user(n), b"1"));
+        assert_eq!(count(&rig, "nothing*"), 0);
+        rig.settle();
+        assert!(rig.engine.prefix_index_bytes() > 0);
+    }
+}
+
+#[test]
 fn a_key_is_counted_once_although_leaves_are_merged_during_the_search() {
     let rig = users(1, 6_000);
     build_index(&rig);

@@ -175,6 +175,9 @@ impl Engine {
     ) -> Result<FirstKeys, Fault> {
         let mut selected = self.select_within(&request.selection, limits)?;
         self.first_of(&mut selected, request.keys_max, |number, selected, first| {
+            if self.skip_without_matches(number, selected, now) {
+                return ControlFlow::Continue(());
+            }
             // If the matches need not be counted one by one, the prefix index can skip all but the first.
             let known = if is_counted { self.count_by_sums(number, selected, now) } else { Some(0) };
             let source = self.source_for(number, selected, known.map_or(Demand::All, |_| Demand::FirstKeys), now);

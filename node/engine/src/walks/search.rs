@@ -116,6 +116,16 @@ impl Engine {
         }
     }
 
+    /// Returns whether the prefix index shows that a shard has no match. The shard then counts as searched.
+    pub(crate) fn skip_without_matches(&self, number: usize, selected: &mut Selected<'_>, now: Now) -> bool {
+        let mut shard = self.shards[number].lock();
+        let is_skipped = selected.keys.is_ruled_out(&mut shard, selected.info.number, now);
+        if is_skipped {
+            selected.note_skipped(&mut shard);
+        }
+        is_skipped
+    }
+
     /// Passes all matches of a shard to `found`. Returns `Break` if that or a stop has ended the search.
     pub(crate) fn search_all(
         &self,
@@ -124,6 +134,9 @@ impl Engine {
         now: Now,
         found: &mut Found<'_>,
     ) -> ControlFlow<()> {
+        if self.skip_without_matches(number, selected, now) {
+            return ControlFlow::Continue(());
+        }
         let source = self.source_for(number, selected, Demand::All, now);
         self.search_in(number, source, selected, &mut Interest::everything(), now, found)
     }

@@ -70,6 +70,8 @@ pub(crate) struct Selected<'a> {
     pub stopped_at: Option<u64>,
     /// The number of lock acquisitions so far.
     locks: u32,
+    /// Whether the result depends on any records so far.
+    has_read: bool,
     pub info: Arc<SpaceInfo>,
     pub keys: KeyFilter,
     /// A tag that the records must carry too.
@@ -125,6 +127,7 @@ impl Engine {
             examined: 0,
             stopped_at: None,
             locks: 0,
+            has_read: false,
             info: info.clone(),
             keys,
             tag: None,
@@ -402,8 +405,16 @@ impl Selected<'_> {
     pub(crate) fn begin_lock_if(&mut self, may_stop: bool, from_hash: u64) -> ControlFlow<()> {
         let flow = if may_stop && self.locks > 0 { self.check_stop() } else { ControlFlow::Continue(()) };
         self.stopped_at = flow.is_break().then_some(from_hash);
+        self.has_read = true;
         self.locks = self.locks.wrapping_add(u32::from(flow.is_continue()));
         flow
+    }
+
+    /// Notes that a locked shard has no match. That is a read of its records, so it holds only for the ranges that are
+    /// served now.
+    pub(crate) fn note_skipped(&mut self, shard: &mut Shard) {
+        self.has_read = true;
+        self.serve(shard);
     }
 
     /// Hands the lock directly to a waiting thread. After a normal unlock, the walk could relock at once and keep that
@@ -459,8 +470,8 @@ impl Selected<'_> {
             let range = &mut part.range;
             let is_served = match self.replicas_min {
                 // A primary may serve a read-only walk while it is still taking over. During a clear that is unsafe, so
-                // it is then allowed only if the walk has read no records (`locks` is 0), as in a purge.
-                0 if !self.info.is_primary_only || self.locks == 0 => range.shows_all(wanted.epoch),
+                // it is then allowed only if the walk has read no records, as in a purge.
+                0 if !self.info.is_primary_only || !self.has_read => range.shows_all(wanted.epoch),
                 replicas_min => range.serves(wanted.epoch) && range.answering() >= replicas_min,
             };
             if !is_served && self.replicas_min > 0 {

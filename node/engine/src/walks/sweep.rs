@@ -56,6 +56,8 @@ pub(super) struct Sweep<'a> {
     leaves: u32,
     /// Whether the current shard has a record with one of the tags.
     has_tagged: bool,
+    /// Whether the current shard may have a key that matches the pattern.
+    may_have_matching: bool,
     /// Whether the sweep has left a shared removal.
     pub has_given_up: bool,
     /// The ranges in which records were skipped, because too many effects were waiting to be replicated or too many
@@ -87,6 +89,7 @@ impl Engine {
             rows: 0,
             leaves: 0,
             has_tagged: false,
+            may_have_matching: false,
             has_given_up: false,
             full: BTreeSet::new(),
             without_lease: BTreeSet::new(),
@@ -116,13 +119,13 @@ impl Engine {
         now: Now,
     ) -> ControlFlow<()> {
         selected.check_stop()?;
-        self.begin_sweeps(&mut self.shards[number].lock(), selected.info.number, sweeps);
+        self.begin_sweeps(&mut self.shards[number].lock(), selected, sweeps, now);
         for sweep in sweeps.iter_mut().filter(|sweep| !sweep.has_given_up) {
             let mut flow = ControlFlow::Continue(());
             if sweep.has_tagged {
                 flow = self.remove_tagged(number, selected, sweep, now);
             }
-            if flow.is_continue() && sweep.selector.pattern.is_some() {
+            if flow.is_continue() && sweep.may_have_matching {
                 mem::swap(&mut selected.keys, &mut sweep.keys);
                 flow = self.remove_matching(number, selected, sweep, now);
                 mem::swap(&mut selected.keys, &mut sweep.keys);
@@ -135,16 +138,24 @@ impl Engine {
         ControlFlow::Continue(())
     }
 
-    /// Ends the claims and holds that the sweeps cover, and notes which of them have tagged records in the shard.
-    fn begin_sweeps(&self, shard: &mut Shard, space: u16, sweeps: &mut [Sweep<'_>]) {
+    /// Ends the claims and holds that the sweeps cover, and notes which of them may find records in the shard.
+    fn begin_sweeps(&self, shard: &mut Shard, selected: &mut Selected<'_>, sweeps: &mut [Sweep<'_>], now: Now) {
+        let space = selected.info.number;
         if sweeps.iter().any(|sweep| sweep.selector.pattern.is_some()) {
             shard.claims.invalidate(space, |key| sweeps.iter().any(|sweep| sweep.matches_key(key)));
         }
+        let mut is_any_skipped = false;
         for sweep in sweeps {
             shard.holds.invalidate(space, &sweep.tags, |key| sweep.matches_key(key));
             let index = shard.space_at(space).map(|space| &space.tags);
             sweep.has_tagged =
                 index.is_some_and(|index| sweep.tags.iter().any(|tag| index.slots(tag, 0).next().is_some()));
+            let is_skipped = sweep.keys.is_ruled_out(shard, space, now);
+            sweep.may_have_matching = sweep.selector.pattern.is_some() && !is_skipped;
+            is_any_skipped |= is_skipped;
+        }
+        if is_any_skipped {
+            selected.note_skipped(shard);
         }
     }
 
