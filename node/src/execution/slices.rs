@@ -13,7 +13,7 @@ use super::{Executor, threads::off_worker};
 use crate::base::Base;
 
 /// The time after which a request lets others use the worker.
-const WORKER_SLICE: Duration = Duration::from_micros(500);
+pub(crate) const WORKER_SLICE: Duration = Duration::from_micros(500);
 /// The time after which a request lets others use the blocking thread.
 const THREAD_SLICE: Duration = Duration::from_millis(5);
 

@@ -1,11 +1,17 @@
 //! The time limits that end a walk over many records early.
 
-use std::{cell::OnceCell, time::Duration};
+use std::{
+    cell::{Cell, OnceCell},
+    time::Duration,
+};
 
 use ringhold_engine::{Stop, WalkLimits};
 use ringhold_model::wire::Method;
-use ringhold_rpc::Deadline;
+use ringhold_rpc::{Deadline, fair::Share};
+use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
+
+use crate::execution::slices::WORKER_SLICE;
 
 /// Time limit of a survey. The records not seen by then are extrapolated from those that were.
 const SURVEY_MAX: Duration = Duration::from_millis(1_500);
@@ -13,6 +19,8 @@ const SURVEY_MAX: Duration = Duration::from_millis(1_500);
 const PAGE_MAX: Duration = Duration::from_millis(50);
 /// The time after which a step of a listing, count or removal begins no further shard.
 const STEP_MAX: Duration = Duration::from_millis(25);
+/// The most groups of records that a walk on a worker reads. Each shard with a match takes at least one.
+const WORKER_READS_MAX: u32 = 24;
 
 /// The limits at which a walk stops and returns a partial result.
 #[derive(Clone, Copy, Debug)]
@@ -61,6 +69,17 @@ pub(super) fn within_limits<T>(is_step: bool, stop: Stop<'_>, walk: impl FnOnce(
     if is_step { walk(WalkLimits::step(stop, &|| end.has_passed())) } else { walk(WalkLimits::whole(stop)) }
 }
 
+/// Runs a walk on the worker if it is the namespace's turn, and asks it to stop unless it is short. Handing a short walk to
+/// another thread and back costs about as much as the walk.
+pub(super) fn on_worker<T>(share: Share, walk: impl FnOnce(Stop<'_>) -> T) -> Option<T> {
+    share.may_start().then(|| {
+        let (start, reads) = (Instant::now(), Cell::new(0));
+        let result = walk(&|| reads.replace(reads.get() + 1) >= WORKER_READS_MAX || start.elapsed() >= WORKER_SLICE);
+        share.charge(start.elapsed());
+        result
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use std::thread;
@@ -86,6 +105,16 @@ mod tests {
             drop(wanted);
             looking.join().expect("it ends");
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_walk_on_a_worker_is_bounded_by_its_reads_and_by_time() {
+        assert_eq!(on_worker(Share::NO_NAMESPACE, poll_until_stopped), Some(WORKER_READS_MAX.into()));
+        let slow = |stop: Stop<'_>| {
+            tokio::time::advance(WORKER_SLICE).now_or_never();
+            stop()
+        };
+        assert_eq!(on_worker(Share::NO_NAMESPACE, slow), Some(true));
     }
 
     #[test]

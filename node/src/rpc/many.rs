@@ -20,7 +20,7 @@ use serde::Deserialize;
 use tokio::time::Instant;
 
 use super::{
-    bounds::{Bounds, within_limits},
+    bounds::{Bounds, on_worker, within_limits},
     diagnosis, field_ttls,
     walk_result::{WalkResult, write},
 };
@@ -45,13 +45,14 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     let (node, method, body, deadline) = (node.clone(), call.method, call.body, call.deadline);
     let (start, level) = (Instant::now(), call.hello.level);
     Handled::later(async move {
-        let Some(Subject { view, key, operation, lookup }) = subject(method, &body)? else {
+        let Some(Subject { view, key, operation, lookup, may_be_short }) = subject(method, &body)? else {
             return blocking(&node.executor.clone(), move || serve_stats(&node, method, &body, deadline)).await;
         };
         let (namespace, backend) = key;
         let is_step = level >= FeatureLevel::WALK_STEPS;
         let mut outcome =
-            run(&node, Request { method, body, namespace, backend, lookup, is_step }, view, deadline).await;
+            run(&node, Request { method, body, namespace, backend, lookup, may_be_short, is_step }, view, deadline)
+                .await;
         if method == Method::Scan && level < FeatureLevel::FIELD_TTLS {
             outcome = outcome.and_then(field_ttls::page_without_deadlines).and_then(|page| for_level(&page, level));
         }
@@ -89,6 +90,7 @@ struct Request {
     namespace: NamespaceId,
     backend: Backend,
     lookup: Lookup,
+    may_be_short: bool,
     /// Whether the router continues a walk that ends before it has covered all its ranges.
     is_step: bool,
 }
@@ -108,6 +110,12 @@ async fn run(node: &Arc<Node>, request: Request, view: u64, deadline: Deadline) 
     if is_short {
         return respond(node, request, None, deadline).await;
     }
+    let whole = |stop: Stop<'_>| walk(&node.base, method, &request.body, stop, WalkLimits::whole(stop));
+    if request.may_be_short
+        && let Some(Ok(walked)) = on_worker(namespace.into(), whole)
+    {
+        return finish(node, request, walked, Bounds::of(method, deadline), deadline).await;
+    }
     if matches!(method, Method::FirstKeys | Method::UncountedKeys | Method::TaggedKeys | Method::Count) {
         let (shared, list) = (node.clone(), (method, request.body.clone()));
         let walk = async move |turn| respond(&shared, request, turn, deadline).await;
@@ -117,25 +125,32 @@ async fn run(node: &Arc<Node>, request: Request, view: u64, deadline: Deadline) 
     respond(node, request, turn, deadline).await
 }
 
-/// Walks the records while holding the permit `turn`. Then waits for the commits and backend calls that the result
-/// depends on, and encodes the response.
+/// Walks the records while holding the permit `turn`, and then finishes the call.
 async fn respond(
     node: &Arc<Node>,
     request: Request,
     turn: Option<ThreadPermit>,
     deadline: Deadline,
 ) -> Result<Vec<u8>, Fault> {
-    let Request { method, namespace, backend, is_step, .. } = request;
-    let body = request.body.clone();
-    let bounds = Bounds::of(method, deadline);
-    let walked = {
-        let body = body.clone();
-        run_walk(node, namespace, bounds, move |base, stop| {
-            within_limits(is_step, stop, |limits| walk(base, method, &body, stop, limits))
-        })
-        .await?
-    };
+    let Request { method, namespace, is_step, .. } = request;
+    let (body, bounds) = (request.body.clone(), Bounds::of(method, deadline));
+    let walked = run_walk(node, namespace, bounds, move |base, stop| {
+        within_limits(is_step, stop, |limits| walk(base, method, &body, stop, limits))
+    })
+    .await?;
     drop(turn);
+    finish(node, request, walked, bounds, deadline).await
+}
+
+/// Waits for the commits and backend calls that the result of a walk depends on, and encodes the response.
+async fn finish(
+    node: &Arc<Node>,
+    request: Request,
+    walked: Walked,
+    bounds: Bounds,
+    deadline: Deadline,
+) -> Result<Vec<u8>, Fault> {
+    let (namespace, backend, body) = (request.namespace, request.backend, request.body.clone());
     match walked {
         Walked::Done(reply) => Ok(reply),
         Walked::Waits { view, mut found, commit } => {
@@ -245,6 +260,8 @@ struct Subject {
     key: (NamespaceId, Backend),
     operation: Operation,
     lookup: Lookup,
+    /// Whether the call only reads, by a pattern that is literal text and a final `*`. It is then tried on the worker.
+    may_be_short: bool,
 }
 
 /// Decodes which space and operation a call addresses. Returns `None` for statistics calls.
@@ -273,7 +290,11 @@ fn subject(method: Method, body: &Bytes) -> Result<Option<Subject>, Fault> {
         (Method::Scan, _) if read_scan(body)?.1.is_some() => Lookup::Tags,
         (_, pattern) => pattern.map_or(Lookup::Scan, Lookup::of),
     };
-    Ok(Some(Subject { view: selection.view, key: (selection.namespace, selection.backend), operation, lookup }))
+    let prefix = selection.pattern.and_then(|pattern| pattern.strip_suffix('*'));
+    let may_be_short = matches!(method, Method::FirstKeys | Method::UncountedKeys | Method::Count)
+        && prefix.is_some_and(|prefix| !prefix.is_empty() && !prefix.contains(['*', '?', '[']));
+    let key = (selection.namespace, selection.backend);
+    Ok(Some(Subject { view: selection.view, key, operation, lookup, may_be_short }))
 }
 
 /// Serves a statistics call, which needs no walk.
