@@ -14,10 +14,11 @@
 //! failures and rate limits. Unreachable peers are reported to the control plane, whose leader reassigns their roles.
 //!
 //! Reading order: `state` → `run` → `peer` → `in_flight` → `wakes` → `reach` → `fill_window` → `bucket` →
-//! `backlog` → `read_notes`.
+//! `backlog` → `commit_notices` → `read_notes`.
 
 mod backlog;
 mod bucket;
+mod commit_notices;
 mod fill_window;
 mod in_flight;
 mod peer;

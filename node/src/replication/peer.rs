@@ -9,7 +9,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures_util::future::{Either, OptionFuture};
+use futures_util::future::{Either, FutureExt as _, OptionFuture};
 use ringhold_engine::{
     Batch, Engine, GatherLimits,
     replica::message::{Reply, Request},
@@ -26,6 +26,7 @@ use tokio::{
 
 use super::{
     backlog::Backlog,
+    commit_notices,
     fill_window::FillWindow,
     in_flight::{InFlight, Ranged},
     reach::{Failing, UNREACHABLE_AFTER},
@@ -40,12 +41,6 @@ const REQUEST_BYTES_MAX: usize = 128 << 10;
 /// Maximum bytes in flight to one peer, apart from chunks. Full-sized requests are pipelined up to this limit, so that
 /// distant peers get the same throughput as near ones.
 const IN_FLIGHT_BYTES_MAX: usize = 4 << 20;
-/// Minimum interval between messages that only tell a peer which writes are committed. Usually a range's next effect
-/// carries that notice instead.
-///
-/// A replica does not serve reads of a written key until the notice arrives. The notice for the last write is sent on
-/// the next tick of the replication timer.
-const COMMIT_NOTICE_INTERVAL: Duration = Duration::from_millis(10);
 /// Timeout of a replication request that keeps advancing on a slow link. If the oldest one does not advance for
 /// [`UNREACHABLE_AFTER`], all are sent again, whether or not they arrived.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(300);
@@ -157,7 +152,11 @@ impl Peer {
                     Ok(()) => self.on_new_target(),
                     Err(_) => break,
                 },
-                (sent, reply) = self.requests.next() => self.on_completed(sent, reply).await,
+                (sent, reply) = self.requests.next() => {
+                    self.on_completed(sent, reply).await;
+                    // The commit has woken this task for its notice, which the next `send` sees anyway.
+                    self.wake.notified().now_or_never();
+                }
                 () = &mut check, if !self.requests.is_empty() => {
                     let next = self.check_progress(check.deadline()).await;
                     check.as_mut().reset(next);
@@ -179,7 +178,7 @@ impl Peer {
             let limits = GatherLimits {
                 bytes_max: REQUEST_BYTES_MAX,
                 fill_bytes_max: 0,
-                tells: now - self.commit_notice_at >= COMMIT_NOTICE_INTERVAL,
+                tells: commit_notices::are_due(now - self.commit_notice_at, || engine.has_urgent_messages(self.id)),
             };
             let Some(mut batch) =
                 engine.gather_sharing(self.id, replication.base.clock.now(), limits, SHARED_BYTES_MIN)

@@ -61,6 +61,12 @@ impl Engine {
         builder.finish(self.applying_index.load(SeqCst))
     }
 
+    /// Returns whether any range has a message for a peer that may not be delayed.
+    #[doc(hidden)]
+    pub fn has_urgent_messages(&self, to: NodeId) -> bool {
+        self.shared.ranges.outbox.has_ranges(to)
+    }
+
     /// Estimates the bytes of the writes that clients are waiting for, and that have yet to be gathered for a peer. It visits
     /// every range.
     pub fn unsent_bytes(&self, to: NodeId) -> usize {

@@ -158,6 +158,10 @@ impl Outbox {
         self.with_queue(to, |queue| queue.fills.pop_front())
     }
 
+    pub(crate) fn has_ranges(&self, to: NodeId) -> bool {
+        self.with_queue(to, |queue| !queue.ranges.is_empty())
+    }
+
     pub(crate) fn has_fills(&self, to: NodeId) -> bool {
         self.with_queue(to, |queue| !queue.fills.is_empty())
     }
