@@ -10,7 +10,7 @@ import time
 import urllib.request
 from collections.abc import Callable
 from contextlib import ExitStack
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -36,6 +36,11 @@ class System:
     counted_replicas: int = 1
     # The port of the REST API, if it has one.
     rest_port: int = 0
+    # What a further node or router of Ringhold starts with.
+    seeds: str = ""
+    settings: dict[str, str] = field(default_factory=dict)
+    # The ports of its nodes' health checks and metrics.
+    health_ports: list[int] = field(default_factory=list)
 
     def shard_of(self, key: bytes) -> int:
         """The index of the port that serves a key."""
@@ -81,6 +86,7 @@ class Machine(ExitStack):
         self.launcher = [] if core is None else ["taskset", "-c", str(core)]
         # The log file of each process id.
         self.logs: dict[int, Path] = {}
+        self.processes: list[subprocess.Popen[bytes]] = []
         self.folder = Path(self.enter_context(tempfile.TemporaryDirectory()))
         # Below the range from which outgoing connections take their ports.
         self.candidates = iter(range(21_000, 32_000))
@@ -102,7 +108,16 @@ class Machine(ExitStack):
             process = self.enter_context(subprocess.Popen(launched, cwd=folder, env=environment, stdout=log, stderr=log))
         self.callback(process.kill)
         self.logs[process.pid] = folder / "log"
+        self.processes.append(process)
         return process.pid
+
+    def stop(self) -> None:
+        """Stops all processes gracefully. Raises `RuntimeError` if one has failed."""
+        for process in self.processes:
+            process.terminate()
+        for process in self.processes:
+            if status := process.wait(START_SECONDS):
+                raise RuntimeError(f"{process.args!r} has exited with {status}: {self.logs[process.pid].read_text()[-2_000:]}")
 
     def valkey(self, *flags: str | int) -> System:
         """One server without persistence."""
@@ -152,11 +167,18 @@ class Machine(ExitStack):
         addresses = [f"127.0.0.1:{self.free_port()}" for _ in range(nodes)]
         seeds, rest, port = ",".join(addresses), self.free_port(), self.free_port()
         pids = [self.spawn(binary, "router", "--nodes", seeds, "--port", rest, "--redis-port", port, settings=settings)]
+        system = System(name, [port], pids, counted_replicas=2, rest_port=rest, seeds=seeds, settings=settings)
         for address in addresses:
-            health = f"127.0.0.1:{self.free_port()}"
-            pids.append(self.spawn(binary, "node", "--listen", address, "--health-listen", health, "--seeds", seeds, settings=settings))
+            self.add_node(system, binary, address)
         wait_until("Ringhold", lambda: is_balanced(rest, nodes))
-        return System(name, [port], pids, counted_replicas=2, rest_port=rest)
+        return system
+
+    def add_node(self, system: System, binary: Path, address: str) -> None:
+        """Starts a node of Ringhold, without waiting for it. Unless it is a seed, it joins the running cluster."""
+        entry = "--seeds" if address in system.seeds.split(",") else "--join"
+        system.health_ports.append(self.free_port())
+        flags = ["--listen", address, "--health-listen", f"127.0.0.1:{system.health_ports[-1]}", entry, system.seeds]
+        system.pids.append(self.spawn(binary, "node", *flags, settings=system.settings))
 
 
 def wait_for_replicas(primaries: list[int]) -> None:
