@@ -21,12 +21,12 @@ jobs:
           persist-credentials: false
 
       - name: Install Rust
-        run: rustup toolchain install 1.94 --profile minimal --no-self-update && rustup default 1.94
+        run: rustup toolchain install 1.94 --profile minimal --component llvm-tools --no-self-update && rustup default 1.94
 
       # The dependencies' build scripts run here, before any step has the token.
       - name: Build the packages, and try them
         run: |
-          deploy/package
+          deploy/package --pgo
           .ci/packages target/x86_64-unknown-linux-gnu/dist/ringhold
 
       - name: Publish
