@@ -51,11 +51,39 @@ pub enum TokenRefusal {
     NoNamespace,
     /// The token's key is not known, and the next fetch of the provider's keys comes too late for this request.
     KeysPending,
-    /// The provider has the token's key, but the router does not use it. The message names the field that excludes it.
-    SkippedKey(&'static str),
+    /// The router skips the token's key because of its `kid`.
+    KeyId,
+    /// The router skips the token's key because of its `kty`.
+    KeyType,
+    /// The router skips the token's key because of its `crv`.
+    KeyCurve,
+    /// The router skips the token's key because of its `use`.
+    KeyPurpose,
+    /// The router skips the token's key because of its `key_ops`.
+    KeyOperations,
+    /// The router skips the token's key because of its `alg`.
+    KeyAlgorithm,
+    /// The router skips the token's key because of its `n`.
+    KeyModulus,
+    /// The router skips the token's key because of its `e`.
+    KeyExponent,
+    /// The router skips the token's key because of its `x`.
+    KeyX,
+    /// The router skips the token's key because of its `y`.
+    KeyY,
+}
+
+/// Builds the message for a token whose key the provider has, but the router does not use.
+macro_rules! skipped_key {
+    ($reason:literal) => {
+        concat!("The token's key in CACHE_JWT_JWKS is not used, because ", $reason)
+    };
 }
 
 impl TokenRefusal {
+    /// The text that precedes the reason in each message about a skipped key.
+    pub(crate) const SKIPPED_KEY: &str = skipped_key!("");
+
     /// Returns whether the same token may be accepted shortly, so that the client should retry.
     pub const fn is_retryable(self) -> bool {
         matches!(self, Self::KeysUnavailable | Self::KeysPending | Self::Busy)
@@ -77,7 +105,16 @@ impl TokenRefusal {
             Self::KeysUnavailable => {
                 "The token cannot be verified, because the router cannot fetch the keys of CACHE_JWT_JWKS; /health says why"
             }
-            Self::SkippedKey(text) => text,
+            Self::KeyId => skipped_key!("its `kid` is no string"),
+            Self::KeyType => skipped_key!("its `kty` is neither RSA nor EC"),
+            Self::KeyCurve => skipped_key!("its `crv` is not P-256"),
+            Self::KeyPurpose => skipped_key!("its `use` is not sig"),
+            Self::KeyOperations => skipped_key!("its `key_ops` is no list with verify"),
+            Self::KeyAlgorithm => skipped_key!("its `alg` is neither RS256 for an RSA key nor ES256 for an EC key"),
+            Self::KeyModulus => skipped_key!("its `n` is no modulus of 2,048 to 8,192 bits in base64url"),
+            Self::KeyExponent => skipped_key!("its `e` is no number in base64url"),
+            Self::KeyX => skipped_key!("its `x` is no coordinate of P-256 in base64url"),
+            Self::KeyY => skipped_key!("its `y` is no coordinate of P-256 in base64url"),
             Self::KeysPending => {
                 "The token's key (header `kid`) is not known yet; the router fetches the keys of CACHE_JWT_JWKS again within \
                  seconds, so try again"

@@ -11,26 +11,19 @@ pub(super) struct Exclusion {
     pub(super) refusal: TokenRefusal,
 }
 
-macro_rules! exclusions {
-    ($($name:ident = $reason:literal,)+) => {
-        impl Exclusion {
-            $(pub(super) const $name: Self = Self {
-                reason: $reason,
-                refusal: TokenRefusal::SkippedKey(concat!("The token's key in CACHE_JWT_JWKS is not used, because ", $reason)),
-            };)+
-        }
-    };
-}
+impl Exclusion {
+    pub(super) const ID: Self = Self::of(TokenRefusal::KeyId);
+    pub(super) const TYPE: Self = Self::of(TokenRefusal::KeyType);
+    pub(super) const CURVE: Self = Self::of(TokenRefusal::KeyCurve);
+    pub(super) const PURPOSE: Self = Self::of(TokenRefusal::KeyPurpose);
+    pub(super) const OPERATIONS: Self = Self::of(TokenRefusal::KeyOperations);
+    pub(super) const ALGORITHM: Self = Self::of(TokenRefusal::KeyAlgorithm);
+    pub(super) const MODULUS: Self = Self::of(TokenRefusal::KeyModulus);
+    pub(super) const EXPONENT: Self = Self::of(TokenRefusal::KeyExponent);
+    pub(super) const X: Self = Self::of(TokenRefusal::KeyX);
+    pub(super) const Y: Self = Self::of(TokenRefusal::KeyY);
 
-exclusions! {
-    ID = "its `kid` is no string",
-    TYPE = "its `kty` is neither RSA nor EC",
-    CURVE = "its `crv` is not P-256",
-    PURPOSE = "its `use` is not sig",
-    OPERATIONS = "its `key_ops` is no list with verify",
-    ALGORITHM = "its `alg` is neither RS256 for an RSA key nor ES256 for an EC key",
-    MODULUS = "its `n` is no modulus of 2,048 to 8,192 bits in base64url",
-    EXPONENT = "its `e` is no number in base64url",
-    X = "its `x` is no coordinate of P-256 in base64url",
-    Y = "its `y` is no coordinate of P-256 in base64url",
+    const fn of(refusal: TokenRefusal) -> Self {
+        Self { reason: refusal.text().split_at(TokenRefusal::SKIPPED_KEY.len()).1, refusal }
+    }
 }
