@@ -60,7 +60,7 @@ fn outage_start(world: &World, began_ms: u64) -> u64 {
 }
 
 const fn needs_primary(call: &Call) -> bool {
-    matches!(call, Call::Get { is_strict: true } | Call::Set { .. } | Call::Delete | Call::Increment)
+    matches!(call, Call::Get { is_strict: true } | Call::Set { .. } | Call::Delete | Call::Increment | Call::Claim)
 }
 
 /// Returns whether a response shows that the range is served. That includes `Overloaded` from a full node.

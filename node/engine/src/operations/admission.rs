@@ -133,7 +133,7 @@ impl RequestContext<'_> {
     /// unreachable member blocks the takeover, the fact that a request is waiting allows that member to be excluded, so
     /// this records it (rule L9).
     #[inline(always)]
-    fn check_taken_over(&self, range: &mut Range<Effect>, op: &PointOp<'_>) -> Result<(), Fault> {
+    pub(super) fn check_taken_over(&self, range: &mut Range<Effect>, op: &PointOp<'_>) -> Result<(), Fault> {
         let checked = range.check(op.epoch, self.view);
         if checked == Err(Fault::Busy) {
             range.want();

@@ -28,7 +28,7 @@ impl Engine {
             return Err(Fault::UnknownNamespace);
         }
         let part = shard.part_index(&self.shared, op.hash);
-        shard.parts[part].range.check(op.epoch, context.view)?;
+        context.check_taken_over(&mut shard.parts[part].range, op)?;
         if shard.holds.blocks(&self.shared.total, number, op.hash, now_ms) {
             return Err(Fault::Held);
         }

@@ -17,10 +17,13 @@ impl Engine {
         let view = self.view.load();
         let number = view.space(request.namespace, Backend::Memory).ok_or(Fault::UnknownNamespace)?.number;
         let mut shard = self.shard_of(request.hash).lock();
-        shard.parts[shard.part_index(&self.shared, request.hash)].range.check(request.epoch, view.index)?;
         let slot = shard.find(number, request.hash, request.key.as_bytes()).map(|at| shard.slots.get(at));
         let is_ready =
             slot.is_some_and(|slot| shard.is_live(slot, now.mono_ms) && slot.block().data_type() == request.kind);
-        Ok((!is_ready).then(|| shard.key_waits.add((number, request.hash))))
+        match shard.parts[shard.part_index(&self.shared, request.hash)].range.check(request.epoch, view.index) {
+            // A takeover may wait for an unreachable member until a write needs it to end (rule L9), as the caller's will.
+            Ok(()) | Err(Fault::Busy) if is_ready => Ok(None),
+            checked => checked.map(|()| Some(shard.key_waits.add((number, request.hash)))),
+        }
     }
 }

@@ -3,7 +3,7 @@
 use ringhold_model::{
     RangeId,
     cluster::{Change, Command, Move, SettingsPatch},
-    wire::{Action, Fault, Ttl},
+    wire::{Action, Fault, KeyWaitRequest, Ttl},
 };
 
 use super::{
@@ -91,6 +91,37 @@ fn a_new_primary_serves_reads_and_excludes_the_former_one_for_a_write() {
     world.apply_state_on_all();
     world.grant(0);
     assert!(matches!(world.get_at_replica(0, &key), Err(Fault::NotPrimary { .. })), "it is no member any more");
+}
+
+#[test]
+fn a_new_primary_excludes_the_former_one_for_a_claim() {
+    let mut world = World::calm();
+    let key = world.key_in(0, 0);
+    world.take_over(0, 1);
+    let claim = Action::Claim { n: world.n(), seen: None, lease_ms: 1_000 };
+    assert!(matches!(settled(world.execute(1, &key, claim.clone(), false)), Outcome::Failed(Fault::Busy)));
+    let changes = world.exclusions(1);
+    assert_eq!(changes.iter().map(|change| change.member.node).collect::<Vec<_>>(), [id(0)]);
+    world.log.propose(Command::Exclude { changes }).unwrap();
+    world.apply_state(1, world.log.now().applied);
+    assert!(matches!(settled(world.execute(1, &key, claim, false)), Outcome::Claimed { is_own: true, .. }));
+}
+
+#[test]
+fn a_blocked_client_learns_during_a_takeover_that_its_key_is_there() {
+    let mut world = World::calm();
+    let (key, missing) = (world.key_in(0, 0), world.key_in(0, 1));
+    world.put(0, &key, "1");
+    world.nudge_all();
+    world.take_over(0, 1);
+    let (namespace, kind) = (world.selection(1, 0).namespace, New::value(b"1").record().data_type);
+    let epoch = world.log.now().range(RangeId(0)).unwrap().epoch;
+    let is_there = |key| {
+        let request = KeyWaitRequest { view: 0, namespace, hash: world.hash(key), epoch, key, kind };
+        world.nodes[1].engine.key_wait(&request, world.now()).map(|wait| wait.is_none())
+    };
+    assert_eq!((is_there(&key), is_there(&missing)), (Ok(true), Err(Fault::Busy)));
+    assert_eq!(world.exclusions(1), [], "waiting for a missing key costs no replica");
 }
 
 #[test]
