@@ -17,6 +17,8 @@ from resp import connect
 from servers import Machine, System, http
 
 ROUNDS, ROUND_SECONDS = 7, 0.5
+# A burst of background work can dominate the counts of one round.
+COUNTED_ROUNDS = 3
 PACED_PER_SECOND = 500
 # A thread that was woken or preempted costs a context switch.
 EVENTS = {"sends": "syscalls:sys_enter_sendto", "system calls": "raw_syscalls:sys_enter", "context switches": "context-switches"}
@@ -73,9 +75,9 @@ def paced(system: System) -> Work:
 
 
 LOADS: dict[str, Callable[[System], Work]] = {
-    f"1 client, {PACED_PER_SECOND} per second": paced,
     "1 client": partial(unpaced, 1),
     "48 clients": partial(unpaced, 48),
+    f"1 client, {PACED_PER_SECOND} per second": paced,
 }
 
 
@@ -96,7 +98,8 @@ def main() -> None:
             # Counting slows the system calls down, so the CPU time has rounds of its own.
             rounds = [[cpu_us(*turn) for turn in turns] for _ in range(ROUNDS)]
             for (system, work), times in zip(turns, zip(*rounds, strict=True), strict=True):
-                cells = " | ".join(f"{count:.2f}" for count in counts(system, work))
+                counted = [counts(system, work) for _ in range(COUNTED_ROUNDS)]
+                cells = " | ".join(f"{statistics.median(column):.2f}" for column in zip(*counted, strict=True))
                 print(f"| {name} | {system.name} | {cells} | {statistics.median(times):.0f} |", flush=True)
 
 
