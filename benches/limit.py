@@ -257,7 +257,7 @@ def row(title: str, figures: dict[str, list[float]]) -> str:
 
 
 def main() -> None:
-    binary = os.path.abspath(os.path.join(BIN, "ringhold"))
+    binary = os.path.abspath(os.environ.get("RINGHOLD_BIN") or os.path.join(BIN, "ringhold"))
     works = ["GET", "SET", f"get-batch of {BATCH}", f"set-batch of {BATCH}"]
     works += [f"{work} of {values}" for values in ("mixed sizes", "1 kB") for work in ("SET", f"set-batch of {BATCH}")]
     with tempfile.TemporaryDirectory() as folder:
