@@ -1,4 +1,4 @@
-"""Fills a cluster until it evicts, and measures a checked load through changes and faults. See docs/reference/benchmarks.md."""
+"""Fills a cluster until it evicts, and measures a checked load through changes and faults. See benches/README.md."""
 
 import argparse
 import shutil

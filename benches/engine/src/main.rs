@@ -1,8 +1,7 @@
-//! Benchmarks the engine against other caches, and writes the table in `docs/internals/benchmarks.md`.
+//! Benchmarks the engine against other caches. `benches/README.md` explains the table.
 //!
-//! `cargo run --release --manifest-path benches/engine/Cargo.toml -- docs/internals/benchmarks.md` replaces the table
-//! between that file's markers; without a file, the table is printed. `--only NAME` measures one cache, `--row TEXT`
-//! only the rows that begin with that text, and `--runs N` sets the number of runs (5).
+//! The table is printed, or replaces the text between the markers of a file that is named. `--only NAME` measures one
+//! cache, `--row TEXT` only the rows that begin with that text, and `--runs N` sets the number of runs (5).
 //!
 //! Three options run other benchmarks instead:
 //! - `--background`: how much the expiry and scanning of a million items slow down reads.

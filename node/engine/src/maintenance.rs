@@ -13,7 +13,7 @@ use super::{
 };
 
 /// The most slots that are examined per acquisition of a shard's lock. The goal is to hold it for at most 200
-/// microseconds; `docs/internals/benchmarks.md` has measurements.
+/// microseconds. `benches/engine` measures the effect on reads.
 const SLOTS_PER_LOCK: u32 = 160;
 /// The most slots that one call of [`Engine::step`] examines.
 const SLOTS_PER_STEP: u32 = 4_096;

@@ -1,6 +1,6 @@
 //! Compares the misses of LFU with and without aging on generated traces.
 //!
-//! An independent heap-based implementation in Python gave the same numbers. `docs/reference/benchmarks.md` shows them
+//! An independent heap-based implementation in Python gave the same numbers. `docs/internals/eviction.md` shows them
 //! as hit ratios.
 
 use ringhold_model::config::{CacheConfig, LfuAging, Strategy};
