@@ -9,6 +9,7 @@ use ringhold_harness::{
     direct,
     oracle::{options::Options, probe::Probed, stats::Class},
     proxy::rule::{Party, Rule},
+    redis_library::connect_async,
     wait,
 };
 use rustix::process::Signal;
@@ -167,6 +168,32 @@ async fn a_paused_node_keeps_its_unchanged_ranges() {
     println!("one stood still, another was killed: {kept} keys are there, {lost} that were changed meanwhile are not");
     assert!(lost > 0, "some were changed where these two alone had them");
     ground.restart(dead).await;
+}
+
+/// The other nodes report their items at once, and take the paused node's ranges over while the router still waits.
+#[tokio::test]
+async fn a_count_that_spans_a_failover_is_exact_or_marked_as_partial() {
+    const ITEMS: usize = 300;
+    let ground = Ground::start(Plan { nodes: 3, routers: 1, replicas: 2, proxies: false }).await;
+    let (api, mut redis) = (ground.fleet.api(), connect_async(ground.fleet.routers()[0].redis(), 0).await);
+    let keys: Vec<String> = (0..ITEMS).map(|n| format!("key-{n}")).collect();
+    write(&api, 1, keys.iter()).await;
+    let mut size = async || redis::cmd("DBSIZE").query_async::<usize>(&mut redis).await;
+    let paused = (ground.leader().await + 1) % 3;
+    ground.fleet.process(paused).stall();
+
+    let (counted, stats, namespaces) = tokio::join!(size(), api.get("/api/cache/stats"), api.get("/api/namespaces"));
+    match counted {
+        Ok(count) => assert_eq!(count, ITEMS),
+        Err(error) => assert_eq!(error.code(), Some("LOADING"), "{error}"),
+    }
+    for (body, path) in [(stats.ok(), "/statistics/total_items"), (namespaces.ok(), "/namespaces/0/total_items")] {
+        let has_all_ranges = body["coverage"]["ranges"] == body["coverage"]["ranges_total"];
+        assert_eq!(has_all_ranges, body.pointer(path).expect("a count") == ITEMS, "{body}");
+    }
+    ground.wait_taken_over(&[paused]).await;
+    assert_eq!(size().await.expect("every range has a primary that responds"), ITEMS);
+    ground.fleet.process(paused).signal(Signal::CONT);
 }
 
 async fn write<'a>(api: &Api, value: u32, keys: impl Iterator<Item = &'a String>) {

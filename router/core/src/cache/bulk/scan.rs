@@ -104,9 +104,10 @@ impl Cache {
     /// Returns the number of records in the filter's space, ignoring its pattern. The count may include records that
     /// have just expired.
     pub async fn size(&self, filter: Filter<'_>, deadline: Deadline) -> Result<u64, Failure> {
+        let view = self.dispatcher.view.load_full();
         let nodes = self.node_stats(Some(filter.namespace), deadline).await;
         // Only primaries count items, so a node that is down matters only until its ranges have failed over.
-        let coverage = self.contributors(&nodes);
+        let coverage = Self::contributors_by(&view, &nodes);
         if coverage.ranges_done < coverage.ranges_total {
             return Err(Failure::not_applied(Reason::NoAnswer));
         }

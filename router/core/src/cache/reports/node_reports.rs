@@ -123,7 +123,8 @@ impl Cache {
         self.dispatcher.leases(deadline).await
     }
 
-    /// Returns the coverage of a set of per-node responses, using the current view.
+    /// Returns the coverage of a set of per-node responses, using the current view. That overstates it after a
+    /// failover during the request, so prefer [`Self::contributors_by`].
     pub fn contributors<T>(&self, nodes: &[(NodeId, Option<T>)]) -> Coverage {
         Self::contributors_by(&self.dispatcher.view.load(), nodes)
     }

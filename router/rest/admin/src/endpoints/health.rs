@@ -28,7 +28,7 @@ use ringhold_rest_core::{
     respond::{self, splice::time},
 };
 use ringhold_router_core::{
-    cache::{ADMIN, Permission, Reach, Scope, wall_ms},
+    cache::{ADMIN, Cache, Permission, Reach, Scope, wall_ms},
     metrics,
 };
 use ringhold_rpc::{
@@ -175,13 +175,14 @@ async fn health(api: Arc<ApiState>, input: Input) -> Result<Response, ApiError> 
     let mut checks = checks(&api);
     let (deadline, request) =
         (Deadline::after(HEALTH_WAIT), DiagnosisRequest { with_spaces: true, namespace: None, with_warnings: true });
+    let view = api.shared.view.load_full();
     let (nodes, findings) = join(api.cache.node_stats(None, deadline), api.cache.findings(request, deadline)).await;
     let detailed = backends(&nodes, true);
     let has_reasons = detailed.iter().any(|check| check.detail.contains(REFUSES_WRITES));
     let drop_note = news::drop_note(&findings);
     let shows_details = (has_reasons || drop_note.is_some()) && is_administrator(&api, &input.head).await;
     checks.extend(if has_reasons && !shows_details { backends(&nodes, false) } else { detailed });
-    let coverage = api.cache.contributors(&nodes);
+    let coverage = Cache::contributors_by(&view, &nodes);
     // A node that has lost its majority still reports its statistics, but serves no request.
     let has_no_lease = !findings.0.is_empty() && findings.0.iter().all(|(_, node)| !node.has_lease);
     let is_outage = coverage.nodes_done() == 0 || has_no_lease;

@@ -19,7 +19,7 @@ use ringhold_rest_core::{
     openapi::{example::COVERAGE, schema},
     parse,
 };
-use ringhold_router_core::cache::{ADMIN, Caller, Permission, Reach, Scope};
+use ringhold_router_core::cache::{ADMIN, Cache, Caller, Permission, Reach, Scope};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::json;
 use utoipa::ToSchema;
@@ -254,17 +254,17 @@ async fn list(api: Arc<ApiState>, input: Input<Nothing, ListQuery>) -> Result<Co
     api.catch_up(CallKind::Read, deadline).await?;
     let request = DiagnosisRequest { with_spaces: true, ..DiagnosisRequest::default() };
     let findings = (input.query.include_activity == Some(true)).then(|| api.cache.findings(request, deadline));
+    let view = api.shared.view.load_full();
     let (nodes, findings) = join(api.cache.node_stats(None, deadline), OptionFuture::from(findings)).await;
     let responded = || nodes.iter().filter_map(|(_, stats)| stats.as_ref());
     let mut activities = findings.map(|findings| activity::by_namespace(responded(), &findings));
-    let coverage = coverage_counts(&require_any_node(api.cache.contributors(&nodes))?);
+    let coverage = coverage_counts(&require_any_node(Cache::contributors_by(&view, &nodes))?);
     let mut sizes: BTreeMap<NamespaceId, (u64, u64)> = BTreeMap::new();
     for space in responded().flat_map(|stats| &stats.spaces) {
         let (items, bytes) = sizes.entry(space.namespace).or_default();
         *items += space.items;
         *bytes += space.bytes;
     }
-    let view = api.shared.view.load_full();
     let caller = input.head.extensions.get::<Caller>();
     let is_seen = |name: &str| caller.is_none_or(|caller| caller.sees(name));
     let seen = view.state.namespaces.iter().filter(|(_, namespace)| is_seen(&namespace.name));

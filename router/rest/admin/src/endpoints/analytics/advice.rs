@@ -19,7 +19,7 @@ use ringhold_rest_core::{
     error::{ApiError, CallKind},
     openapi::{example::COVERAGE, schema},
 };
-use ringhold_router_core::cache::{Permission, Reach, Scope};
+use ringhold_router_core::cache::{Cache, Permission, Reach, Scope};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -141,18 +141,18 @@ async fn advice(api: Arc<ApiState>, input: Input) -> Result<Covered<AdviceRespon
     let is_upgraded =
         api.to_api_error(api.cache.supports(FeatureLevel::ADVISER, input.deadline).await, CallKind::Read)?;
     let mut reads = BTreeMap::new();
+    let view = api.shared.view.load_full();
     let (nodes, coverage) = match is_upgraded {
         true => {
             let findings =
                 api.cache.findings(DiagnosisRequest { with_spaces: true, ..Default::default() }, input.deadline);
             let (nodes, findings) = join(api.cache.simulations(input.deadline), findings).await;
             reads = findings.reads();
-            let coverage = require_any_node(api.cache.contributors(&nodes))?;
+            let coverage = require_any_node(Cache::contributors_by(&view, &nodes))?;
             (nodes.into_iter().filter_map(|(_, node)| node).collect(), coverage)
         }
         false => (Vec::new(), api.full_coverage()),
     };
-    let view = api.shared.view.load_full();
     let mut situation = situation(&view.state, &nodes);
     reads.retain(|(namespace, backend), _| *backend == Backend::Memory && view.state.shares_memory(*namespace));
     reads.values().for_each(|sums| situation.misses.add(&sums.misses));

@@ -16,7 +16,7 @@ use ringhold_rest_core::{
     error::{ApiError, CallKind},
     openapi::{example::COVERAGE, schema},
 };
-use ringhold_router_core::cache::{Permission, Reach, Scope};
+use ringhold_router_core::cache::{Cache, Permission, Reach, Scope};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use utoipa::ToSchema;
@@ -171,15 +171,15 @@ async fn compression(
     let id = api.namespace(headers, deadline, CallKind::Read).await?.unwrap_or(NO_NAMESPACE);
     let is_upgraded =
         api.to_api_error(api.cache.supports(FeatureLevel::DICTIONARIES, deadline).await, CallKind::Read)?;
+    let view = api.shared.view.load_full();
     let (nodes, coverage) = match is_upgraded {
         true => {
             let nodes = api.cache.compression(CompressionRequest::new(id, input.query.estimate), deadline).await;
-            let coverage = require_any_node(api.cache.contributors(&nodes))?;
+            let coverage = require_any_node(Cache::contributors_by(&view, &nodes))?;
             (nodes.into_iter().filter_map(|(_, node)| node).collect(), coverage)
         }
         false => (Vec::new(), api.full_coverage()),
     };
-    let view = api.shared.view.load_full();
     let situation = Situation {
         namespace: namespace_name(headers)?,
         config: view.state.config_of(id, Backend::Memory).0,

@@ -28,7 +28,7 @@ use ringhold_rest_core::{
     openapi::{example::COVERAGE, schema},
     parse::{HOT_KEYS_DEFAULT, HOT_KEYS_MAX, PREFIXES_DEFAULT, PREFIXES_MAX},
 };
-use ringhold_router_core::cache::{Coverage, Filter, Permission, Reach, Scope, wall_ms};
+use ringhold_router_core::cache::{Cache, Coverage, Filter, Permission, Reach, Scope, wall_ms};
 use serde::Deserialize;
 use utoipa::openapi::schema::ObjectBuilder;
 
@@ -174,8 +174,9 @@ async fn ttl(api: Arc<ApiState>, input: Input<Nothing, BackendParam>) -> Result<
 async fn backends(api: Arc<ApiState>, input: Input) -> Result<Covered<BackendsResponse>, ApiError> {
     let deadline = input.deadline;
     let namespace = api.namespace(&input.head.headers, deadline, CallKind::Read).await?.unwrap_or(NO_NAMESPACE);
+    let view = api.shared.view.load_full();
     let nodes = api.cache.node_stats(Some(namespace), deadline).await;
-    let mut coverage = require_any_node(api.cache.contributors(&nodes))?;
+    let mut coverage = require_any_node(Cache::contributors_by(&view, &nodes))?;
     let mut rows = Vec::new();
     for &backend in Backend::ALL {
         let mut space = SpaceStats::empty(namespace, backend);
@@ -208,8 +209,9 @@ async fn usage_of<Q>(
     hot_keys_max: u32,
 ) -> Result<(Usage, Coverage), ApiError> {
     let request = AnalyticsRequest { namespace, backend, hot_keys_max };
+    let view = api.shared.view.load_full();
     let nodes = api.cache.node_usage(&request, input.deadline).await;
-    let coverage = require_any_node(api.cache.contributors(&nodes))?;
+    let coverage = require_any_node(Cache::contributors_by(&view, &nodes))?;
     let mut usage = Usage::default();
     nodes.iter().filter_map(|(_, report)| report.as_ref()).for_each(|report| usage.add(report));
     Ok((usage, coverage))

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use futures_util::future::join4;
 use ringhold_model::NodeId;
 use ringhold_rest_core::context::state::ApiState;
-use ringhold_router_core::cache::Coverage;
+use ringhold_router_core::cache::{Cache, Coverage};
 use ringhold_rpc::Deadline;
 
 use super::report::{Holdings, NodeReport, NodeReports};
@@ -16,7 +16,7 @@ pub(super) const NODES_WAIT: Duration = Duration::from_millis(1_000);
 /// responded.
 pub(super) async fn gather(api: &ApiState) -> (NodeReports, Coverage) {
     let deadline = Deadline::after(NODES_WAIT);
-    let cache = &api.cache;
+    let (cache, view) = (&api.cache, api.shared.view.load_full());
     let asked = join4(
         cache.node_stats(None, deadline),
         cache.progress(deadline),
@@ -24,7 +24,7 @@ pub(super) async fn gather(api: &ApiState) -> (NodeReports, Coverage) {
         cache.leases(deadline),
     );
     let (stats, progress, releases, leases) = asked.await;
-    let coverage = cache.contributors(&stats);
+    let coverage = Cache::contributors_by(&view, &stats);
     let mut nodes: BTreeMap<NodeId, NodeReport> = BTreeMap::new();
     for (node, stats) in stats {
         nodes.entry(node).or_default().holdings = stats.as_ref().map(Holdings::from);

@@ -23,7 +23,7 @@ use ringhold_rest_core::{
     error::{ApiError, CallKind},
     openapi::schema,
 };
-use ringhold_router_core::cache::{Permission, Reach, ReadSums, Scope};
+use ringhold_router_core::cache::{Cache, Permission, Reach, ReadSums, Scope};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -332,7 +332,7 @@ async fn stats(api: Arc<ApiState>, input: Input<Nothing, BackendParam>) -> Resul
     let (nodes, simulations, findings) =
         join3(api.cache.node_stats(Some(wanted), deadline), simulations, findings).await;
     let reads = (!findings.0.is_empty()).then(|| findings.reads().remove(&(wanted, backend)).unwrap_or_default());
-    let coverage = coverage_counts(&require_any_node(api.cache.contributors(&nodes))?);
+    let coverage = coverage_counts(&require_any_node(Cache::contributors_by(&view, &nodes))?);
     let mut warnings = api.cache.warnings(&nodes, namespace);
     warnings.extend(reads.as_ref().and_then(drop_sentence));
     let node_figures = |stats: wire::NodeStats| {
