@@ -26,8 +26,8 @@ impl Shard {
         self.evict_record(shared, at, cause, now_ms)
     }
 
-    /// Drops the record's cached value if a backend also holds it, and removes the record otherwise. Drop the returned
-    /// block after unlocking.
+    /// Drops the record's cached value if a backend also holds it, and removes the record otherwise. The record must not
+    /// be [pinned](Self::is_pinned). Drop the returned block after unlocking.
     pub(crate) fn evict_record(&mut self, shared: &Shared, at: u32, cause: Cause, now_ms: u64) -> Block {
         let slot = self.slots.get(at);
         let range = &self.parts[self.part_index(shared, slot.hash)].range;

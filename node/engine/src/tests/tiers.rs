@@ -11,6 +11,7 @@ use super::rig::{DEFAULT, New, OTHER, Rig, unlimited};
 use crate::{
     Item, Options, Outcome, RecordLocation, Rows, StubWrite,
     records::{reason::Reason, stub::to_bytes},
+    table::Shortage,
 };
 
 pub(super) const TEXT: &str = "\"a value that is longer than the stub that stands for it\"";
@@ -242,6 +243,23 @@ fn a_sweep_covers_the_orphans_that_overflowed_the_queue() {
     queue_orphan(Reason::Deleted);
     rig.engine.rows_swept(of, lost);
     assert!(rig.engine.are_rows_gone(of, kept.len() as u64) && !rig.engine.are_rows_gone(of, u64::MAX));
+}
+
+#[test]
+fn a_value_makes_room_for_a_replica_only_after_its_row_is_written() {
+    let mut rig = Rig::with(Options { local_tiers: vec![Backend::Memory], ..Options::new(5) }, unlimited());
+    rig.state.memory_acks.insert(DEFAULT);
+    rig.apply();
+    rig.put("k", written(1).as_bytes());
+    let makes_room =
+        || rig.engine.drop_cached_values_for_replicas(Shortage { space: None, items: 1, bytes: 0 }, rig.now);
+    assert!(!makes_room(), "this node has no other copy of the value");
+    let location = RecordLocation { namespace: DEFAULT, backend: Backend::Memory, hash: rig.hash("k") };
+    let record = rig.engine.unwritten(location, rig.now).pop().expect("the row is still to be written");
+    assert_eq!(record.block.value(), TEXT.as_bytes());
+    assert!(!makes_room(), "the disk may still reject the row");
+    assert!(rig.engine.settle(&record));
+    assert!(makes_room());
 }
 
 #[test]

@@ -176,11 +176,11 @@ impl Shard {
     /// unlocking.
     fn drop_some_cached_values(&mut self, shared: &Shared, pool: &Pool, now_ms: u64) -> Vec<Block> {
         let listed = self.lists.walk(&self.slots, pool, list_of(Strategy::Lru)).take(EXAMINED_MAX);
-        let is_cached = |at: &u32| {
-            let block = self.slots.get(*at).block();
-            block.is_cached() && !block.is_dirty()
+        let is_droppable = |at: &u32| {
+            let slot = self.slots.get(*at);
+            slot.block().is_cached() && !self.is_pinned(shared, slot)
         };
-        let cached: Vec<u32> = listed.map(|(_, at)| at).filter(is_cached).take(DROPPED_MAX).collect();
+        let cached: Vec<u32> = listed.map(|(_, at)| at).filter(is_droppable).take(DROPPED_MAX).collect();
         let mut to_drop = Vec::new();
         for at in cached {
             if self.may_remove(shared, self.slots.get(at).hash) {
