@@ -42,6 +42,34 @@ async fn a_journal_keeps_the_promises() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+async fn an_unfinished_invalidation_brings_back_no_older_value() {
+    let server = Server::redis().await;
+    let mut rig = Rig::start("redis", ["--redis-url", &format!("redis://{}", server.address)], "journal.db").await;
+    let is_flushed = async || rig.api.get("/api/cache/write-behind").await.ok()["waiting_items"] == 0;
+    wait::until("the flush", async || is_flushed().await.then_some(())).await;
+    rig.api.patch("/api/cache/config", &json!({"write_behind_ack": "memory"})).await.ok();
+    assert_eq!(server.ask("CONFIG SET min-replicas-to-write 1\r\n").unwrap(), "+OK\r\n");
+    rig.write_to_memory_alone("last").await;
+    let everything = json!({"pattern": "*"});
+    let syncing = async {
+        for key in rig.keys.concat() {
+            wait::until("the removal", async || rig.value(&key).await.is_null().then_some(())).await;
+        }
+        rig.stall(false);
+    };
+    let (response, ()) = tokio::join!(rig.api.post("/api/cache/invalidate", &everything), syncing);
+    assert_eq!(response.status, 503, "{}", response.text);
+    rig.fleet.kill(&ALL);
+    assert_eq!(server.ask("CONFIG SET min-replicas-to-write 0\r\n").unwrap(), "+OK\r\n");
+    rig.restart().await;
+    for key in rig.keys.concat() {
+        let value = rig.value(&key).await;
+        assert!(value.is_null() || value == "last", "{key} is {value}");
+    }
+}
+
+#[tokio::test]
 async fn writes_wait_while_the_disk_of_a_replica_is_full() {
     let rig = Rig::start("database", ["--database-url", "sqlite:///./slow-rows.db"], "slow-rows").await;
     rig.api.patch("/api/cache/config", &json!({"write_behind_ack": "memory"})).await.ok();

@@ -96,12 +96,20 @@ impl Shard {
             Some(stub) => (is_local || is_mine()).then_some(stub.stamp),
             None => is_local.then(|| shared.local.last_row()),
         };
+        // A delete removes the backend's row first, but an invalidation only queues it.
+        let lacks_journal = reason == Reason::Invalidated && block.is_dirty() && shared.local.is_unwritten(location);
+        if lacks_journal {
+            shared.local.invalidated.lock().insert(location, block.clone());
+        }
         if let Some(stamp) = stamp {
             shared.queue_orphan(backend.into(), location, (block, stamp), (reason, after));
         }
         // The journal's row is queued last, because it stays for as long as the backend's row is queued.
         if block.is_dirty() {
             self.drop_journal_row(shared, (number, hash), block);
+        }
+        if lacks_journal {
+            shared.local.add_unwritten(location);
         }
     }
 

@@ -290,6 +290,27 @@ fn the_row_in_the_journal_goes_last() {
 }
 
 #[test]
+fn an_invalidated_write_needs_the_journal_until_the_older_row_is_hidden_or_deleted() {
+    for is_backend_up in [false, true] {
+        let mut rig = Rig::new(unlimited());
+        rig.put("k", unwritten(1).as_bytes());
+        let request = RemoveRequest { selection: rig.selection(Some("*")), tags: Vec::new() };
+        assert_eq!(rig.engine.remove(&request, rig.now, &|| false).unwrap().removed, 1);
+        let location = RecordLocation { namespace: DEFAULT, backend: Backend::Memory, hash: rig.hash("k") };
+        let record = rig.engine.unwritten(location, rig.now).pop().expect("the journal lacks it");
+        assert!(record.is_dirty && record.has_expired());
+        if is_backend_up {
+            delete_rows(&rig);
+        } else {
+            rig.engine.settle(&record);
+            assert!(rig.engine.is_unwritten(location), "the writer must not take the new row for an orphan");
+        }
+        assert!(rig.engine.unwritten(location, rig.now).is_empty());
+        assert_eq!(rig.engine.unwritten_count(), 0);
+    }
+}
+
+#[test]
 fn nobody_waits_for_the_backend_after_pending_writes_were_cleared() {
     let mut rig = Rig::new(unlimited());
     rig.put("k", unwritten(1).as_bytes());

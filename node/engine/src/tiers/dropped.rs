@@ -54,6 +54,10 @@ impl Engine {
 
     /// Records that these rows have been deleted from the backend.
     pub fn rows_gone(&self, of: impl Into<Rows>, rows: &[DroppedRow]) {
+        // This comes first, so that no row is written to the journal after its deletion has begun.
+        for row in rows.iter().filter(|row| row.block.is_dirty()) {
+            self.shared.local.forget_invalidated(row.location, row.stamp);
+        }
         let mut queue = self.shared.dropped.of(of);
         for row in rows {
             queue.open.remove(&row.number);

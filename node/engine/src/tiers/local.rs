@@ -152,6 +152,16 @@ impl Engine {
             let (ttl_ms, in_tiers, is_dirty) = (slot.ttl_ms(now.mono_ms), named.is_some(), slot.block().is_dirty());
             found.push(Unwritten { location, block, ttl_ms, row, generation, since, in_tiers, is_dirty });
         }
+        let is_vacant = shard.at_hash(info.number, location.hash).next().is_none();
+        let invalidated = local.invalidated.lock().get(&location).filter(|_| is_vacant).cloned();
+        if let Some(block) = invalidated
+            && let (Some(Stub { stamp: row, .. }), Ok(block)) = (block.stub(), self.opened(info.key(), &block))
+        {
+            // An expired row of the journal stands for a deletion.
+            let ttl_ms = Some(0);
+            found.push(Unwritten { location, block, ttl_ms, row, generation, since, in_tiers: true, is_dirty: true });
+            stays_unwritten = true;
+        }
         if !stays_unwritten {
             local.needs_no_row(location);
         }
@@ -199,6 +209,9 @@ impl Engine {
     /// removed or overwritten, so that the row is an orphan.
     pub fn settle(&self, written: &Unwritten) -> bool {
         let Unwritten { location, block, row, .. } = written;
+        if written.is_dirty {
+            self.shared.local.forget_invalidated(*location, *row);
+        }
         if let Some(is_current) = self.settle_in_tiers(written) {
             return is_current;
         }

@@ -1,7 +1,7 @@
 //! Tracks which backends store their rows on this node's own disk, and which records have not been written there yet.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
 };
 
@@ -27,6 +27,9 @@ pub(crate) struct Local {
     pub unwritten: Mutex<BTreeSet<RecordLocation>>,
     /// The locations of write-through records that arrived without their value, because their primary had no room for it.
     pub valueless: Mutex<BTreeSet<RecordLocation>>,
+    /// The dirty records that were invalidated before they reached the journal. Each still needs its row there while the backend has
+    /// the key's older row, which a restart would otherwise restore.
+    pub invalidated: Mutex<BTreeMap<RecordLocation, Block>>,
     /// Whether any namespace has ever had `write_behind_ack=memory`. It is set before that view is published.
     pub has_deferred: AtomicBool,
 }
@@ -41,6 +44,7 @@ impl Local {
             last_row: AtomicU64::new(0),
             unwritten: Mutex::default(),
             valueless: Mutex::default(),
+            invalidated: Mutex::default(),
             has_deferred: AtomicBool::new(false),
         }
     }
@@ -76,6 +80,14 @@ impl Local {
     /// Removes a location from the records to be written.
     pub(crate) fn needs_no_row(&self, location: RecordLocation) {
         self.unwritten.lock().remove(&location);
+    }
+
+    /// Forgets an [invalidated](Self::invalidated) record, because the backend's rows up to `stamp` are hidden or deleted.
+    pub(crate) fn forget_invalidated(&self, location: RecordLocation, stamp: Version) {
+        let mut invalidated = self.invalidated.lock();
+        if invalidated.get(&location).and_then(Block::stub).is_some_and(|stub| stub.stamp <= stamp) {
+            invalidated.remove(&location);
+        }
     }
 
     /// Whether a record at this location may still have to be written to disk.
