@@ -3,7 +3,7 @@
 use ringhold_harness::{client::Api, fleet::Fleet, server::Server, wait};
 use serde_json::json;
 
-use crate::warm_restart::{start, store};
+use crate::warm_restart::{resume, start, store};
 
 const ITEMS_MAX: u64 = 4;
 
@@ -48,5 +48,27 @@ async fn full_nodes_do_not_wait_for_each_other() {
     for prefix in ["a", "b", "c"] {
         flood(&small, prefix).await;
         wait::slowly_until("the flush", async || pending(&small).await.filter(|items| *items == 0)).await;
+    }
+}
+
+#[tokio::test]
+#[cfg_attr(not(has_redis), ignore = "Redis is not installed")]
+async fn pending_items_above_the_limit_survive_a_crash_of_all_nodes() {
+    const ALL: [usize; 3] = [0, 1, 2];
+    let redis = Server::redis().await;
+    let (mut fleet, small) = start_small(&redis).await;
+    assert_eq!(redis.ask("CONFIG SET min-replicas-to-write 1\r\n").unwrap(), "+OK\r\n");
+    // A flood also takes nodes above their limit, but by an amount that depends on timing.
+    small.patch("/api/cache/config", &json!({"max_items": 0})).await.ok();
+    for n in 0..30 {
+        small.set(&format!("k{n}"), json!(n)).await;
+    }
+    small.patch("/api/cache/config", &json!({"max_items": ITEMS_MAX})).await.ok();
+    fleet.kill(&ALL);
+    assert_eq!(redis.ask("CONFIG SET min-replicas-to-write 0\r\n").unwrap(), "+OK\r\n");
+    resume(&mut fleet, &ALL).await;
+    wait::slowly_until("the flush", async || pending(&small).await.filter(|items| *items == 0)).await;
+    for n in 0..30 {
+        assert_eq!(small.strict_value(&format!("k{n}")).await, Some(json!(n)));
     }
 }

@@ -113,7 +113,7 @@ impl Engine {
         let pool = growth.pool(space);
         // Even without replicas, a first attempt leaves alone what the background eviction has freed. Otherwise busy
         // writers could keep a lowered limit from ever being reached.
-        let margin = if has_peers || margin == Margin::None { margin } else { Margin::Excess };
+        let margin = if has_peers || margin != Margin::Replicas { margin } else { Margin::Excess };
         Ok(self.reserve(pool, items, bytes, margin).map_err(|short| {
             pool.common.expect(hash);
             Shortfall { pool: pool.clone(), short, charge: bytes.max(1), needs: Some((keys, bytes)) }
@@ -159,7 +159,11 @@ impl Engine {
             // A node that dirty records have taken over its limit adds none of its own, so that the excess cannot build up.
             let adds_to_excess = self.shared.dirty.is_overdrawn.load(Relaxed) && is_dirty(context, op);
             margin = if adds_to_excess { Margin::Excess } else { Margin::None };
-            if !is_freed {
+            if !is_freed && context.is_restored && is_dirty(context, op) {
+                // A replica may have acknowledged this write beyond its limit, and only the journal has it.
+                self.shared.dirty.is_overdrawn.store(true, Relaxed);
+                margin = Margin::Overdraft;
+            } else if !is_freed {
                 // This node could evict nothing: the pool's records have their primary on another node, or are still
                 // being written. Retry a few times, and then ask the other nodes to evict.
                 let is_expensive = needs.is_some() || is_dirty(context, op);

@@ -38,13 +38,15 @@ pub(crate) enum Margin {
     Excess,
     /// The write leaves 2 % of the limit free.
     Replicas,
+    /// The write may exceed the limit.
+    Overdraft,
 }
 
 impl Margin {
     /// Returns the usable part of the limit `max`.
     pub(crate) const fn of(self, max: u64) -> u64 {
         match self {
-            Self::None | Self::Excess => max,
+            Self::None | Self::Excess | Self::Overdraft => max,
             Self::Replicas => max - max / 50,
         }
     }
@@ -155,6 +157,10 @@ impl Counter {
         let max = margin.of(self.max.load(Relaxed));
         if max == 0 {
             self.used.fetch_add(amount, Relaxed);
+            return true;
+        }
+        if margin == Margin::Overdraft {
+            self.admit(amount);
             return true;
         }
         let room = |used: u64| {

@@ -19,7 +19,7 @@ pub(crate) struct Dirty {
     /// Whether any record has ever been dirty on this node. Relaxed ordering is enough: a reader that misses the update
     /// behaves as if it had run just before that first write.
     pub is_used: AtomicBool,
-    /// Whether replicated dirty records may have taken this node over a limit. The background eviction resets it.
+    /// Whether replicated or restored dirty records may have taken this node over a limit. The background eviction resets it.
     pub is_overdrawn: AtomicBool,
 }
 
