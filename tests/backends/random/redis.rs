@@ -217,8 +217,12 @@ fn outcome(reply: &Value, read: Read) -> Outcome {
     }
 }
 
-/// Like [`outcome`], for a command that is atomic only for each of its keys. A quota may refuse just some of them.
+/// Like [`outcome`], for a command that is atomic only for each of its keys. A quota or an unavailable node may refuse
+/// just some of them.
 fn partial_outcome(reply: &Value, read: Read) -> Outcome {
+    if reply.is_error_with("other keys of this command may have been changed") && reply.is_error_with("try again") {
+        return Outcome::Unknown;
+    }
     match outcome(reply, read) {
         Outcome::OverQuota => Outcome::Unknown,
         outcome => outcome,
@@ -280,4 +284,17 @@ fn remaining_ttl(reply: &Value) -> Outcome {
         Value::Integer(seconds) => Outcome::Yielded(Fact::Ttl((*seconds).try_into().ok())),
         _ => Outcome::Unexpected,
     }
+}
+
+#[test]
+fn a_partly_applied_command_is_in_doubt_only_after_a_transient_failure() {
+    let outcome = |why: &str| {
+        let text = format!("ERR other keys of this command may have been changed; one key failed: {why}");
+        partial_outcome(&Value::Error(text.into()), done)
+    };
+    assert!(matches!(
+        outcome("the node that owns the key is overloaded; nothing was changed, try again"),
+        Outcome::Unknown
+    ));
+    assert!(matches!(outcome("syntax error"), Outcome::Unexpected));
 }
