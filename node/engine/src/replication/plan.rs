@@ -46,6 +46,9 @@ struct Planned<'a> {
     record: Option<Record>,
     /// Whether an invalidation has removed the key's record.
     is_invalidated: bool,
+    /// The last pending write that the plan both stores and invalidates. It never reaches the table, but its row in the
+    /// journal must still hide the value that it overwrote.
+    invalidated_write: Option<Block>,
     /// The record's charge after the changes so far, or `None` if the key has no record.
     charge: Option<Need>,
     /// The position of the key's last change among all changes of the plan, counting from 1. It is 0 if the key is
@@ -186,8 +189,13 @@ impl<'a> Plan<'a> {
         if current != Some(version) {
             return false;
         }
-        planned.record = None;
-        planned.is_invalidated |= reason == Reason::Invalidated;
+        let removed = planned.record.take();
+        if reason == Reason::Invalidated {
+            planned.is_invalidated = true;
+            if let Some(Record { block, .. }) = removed.filter(|record| record.block.is_dirty()) {
+                planned.invalidated_write = Some(block);
+            }
+        }
         self.charge(shard, at, None)
     }
 
@@ -309,6 +317,7 @@ impl<'a> Plan<'a> {
             existing,
             record: None,
             is_invalidated: false,
+            invalidated_write: None,
             charge,
             last: 0,
             before,
@@ -387,6 +396,10 @@ impl Planned<'_> {
                 &unlinked.record.block,
                 ((!is_cleared).then_some(reason), 0),
             );
+            if let Some(block) = self.invalidated_write.filter(|_| !is_cleared) {
+                shared.register_row(self.info, self.hash, &block, false);
+                shard.drop_row(shared, (unlinked.space, self.hash), &block, (Some(reason), 0));
+            }
             if is_cleared && let Some(space) = shard.spaces[usize::from(unlinked.space)].as_mut() {
                 space.purged(unlinked.generation, unlinked.record.deadline_ms, unlinked.part);
             }

@@ -1,11 +1,18 @@
 //! Tests the replication of two-tier and write-behind records.
 
-use ringhold_model::config::{Backend, CacheConfig};
+use ringhold_model::{
+    RangeId,
+    config::{Backend, CacheConfig},
+    wire::Action,
+};
 
 use super::world::World;
-use crate::tests::{
-    rig::unlimited,
-    tiers::{TEXT, unwritten, written},
+use crate::{
+    RecordLocation,
+    tests::{
+        rig::{DEFAULT, unlimited},
+        tiers::{TEXT, unwritten, written},
+    },
 };
 
 #[test]
@@ -60,4 +67,31 @@ fn replicas_learn_what_the_backend_has_and_know_what_it_lacks_after_a_takeover()
     world.deliver_all();
     assert_eq!((count(&world, 0), count(&world, 1)), (0, 0));
     world.check_accounts();
+}
+
+#[test]
+fn a_full_replica_journals_a_write_that_arrives_with_its_invalidation() {
+    let mut world = World::calm_with(CacheConfig { max_items: 1, ..unlimited() });
+    let (key, other, own) = (world.key_in(0, 0), world.key_in(0, 1), world.key_in(1, 0));
+    // The old value leaves memory, so that overwriting it needs room.
+    world.put(0, &key, &written(1));
+    world.put(0, &other, "1");
+    let n = world.n();
+    drop(world.execute(0, &other, Action::Delete { n, when: Vec::new() }, false));
+    world.deliver_all();
+    drop(world.set(1, &own, "1"));
+    assert_eq!(world.nodes[1].engine.shared.total.items(), 1);
+
+    drop(world.set(0, &key, &unwritten(2)));
+    assert_eq!(world.remove_all(0, &[RangeId(0)]).removed, 1);
+    world.exchange((0, 1));
+    let location = RecordLocation { namespace: DEFAULT, backend: Backend::Memory, hash: world.hash(&key) };
+    for (at, node) in world.nodes[..2].iter().enumerate() {
+        let engine = &node.engine;
+        let rows = engine.unwritten(location, world.now());
+        assert!(matches!(&rows[..], [row] if row.has_expired() && row.row.seq == 2), "node {at}");
+        engine.rows_gone(Backend::Memory, &engine.take_dropped(Backend::Memory, usize::MAX));
+        assert!(engine.unwritten(location, world.now()).is_empty());
+        assert_eq!((engine.dirty_count(), engine.unwritten_count()), (0, 0));
+    }
 }
