@@ -1,6 +1,8 @@
 """What the document cannot say in JSON Schema: how a cursor is made, what a body of lines is, limits in bytes."""
 
 import itertools
+import os
+import urllib.request
 
 import schemathesis
 from hypothesis import strategies
@@ -35,6 +37,7 @@ def filter_case(_context, case):
 
 
 MEMBERS = "/api/cache/members/{key}"
+RAW = "/api/cache/raw/{namespace}/{key}"
 
 # Keys under which nothing is stored yet.
 FRESH = (f"count:{number}" for number in itertools.count())
@@ -91,6 +94,10 @@ def before_call(_context, case, _kwargs):
     if case.path == "/api/cache/warm/{source}" and is_valid(ParameterLocation.PATH):
         # One that the cluster has, and that is not the target.
         case.path_parameters["source"] = "file"
+    if case.path == RAW and case.method.upper() in ("GET", "HEAD") and is_valid(ParameterLocation.PATH):
+        # A random key is rarely stored. Those of even length stay, so that misses are tested too.
+        if len(str(case.path_parameters["key"])) % 2:
+            case.path_parameters.update(store_raw_value(case.operation.base_url))
     # A body that is set anew, though the same, counts as another one.
     if is_valid(ParameterLocation.BODY) and (body := in_memory(case.body)) != case.body:
         case.body = body
@@ -141,6 +148,17 @@ def before_call(_context, case, _kwargs):
         body["remove"] = []
     if body.get("min_in_sync"):
         body["min_in_sync"] = 1
+
+
+def store_raw_value(base_url: str) -> dict[str, str]:
+    """Stores a raw value, which any earlier request may have removed, and returns its path parameters."""
+    parameters = {"namespace": "isolated", "key": "raw"}
+    headers = {"Content-Type": "application/octet-stream"}
+    if key := os.environ.get("API_KEY"):
+        headers["X-API-Key"] = key
+    request = urllib.request.Request(base_url.rstrip("/") + RAW.format(**parameters), bytes(range(256)), headers, method="PUT")
+    urllib.request.urlopen(request, timeout=30).close()
+    return parameters
 
 
 def is_tight(limit, least):
