@@ -47,6 +47,7 @@ mod strangers;
 mod tls;
 mod tokens;
 mod traces;
+mod transactions;
 mod warm_restart;
 mod watching;
 // These tests set clocks with `LD_PRELOAD`.

@@ -26,15 +26,6 @@ pub async fn results(api: &Api, operations: Value) -> Vec<Value> {
     body["results"].as_array().expect("a list").iter().map(|entry| entry["result"].clone()).collect()
 }
 
-fn sets(count: usize) -> Value {
-    (0..count).map(|n| json!({"op": "set", "key": format!("k{n}"), "value": n})).collect()
-}
-
-fn allow_large_batches(router: &mut ringhold_router::Options) {
-    router.limits.batch_items = 2_000;
-    router.request_timeout = ringhold_harness::wait::TIMEOUT;
-}
-
 async fn item(api: &Api, key: &str) -> Value {
     api.get(&format!("/api/cache/get/{key}?peek=true")).await.ok()["cache_item"].clone()
 }
@@ -125,12 +116,17 @@ async fn invalid_operations_are_listed_by_index() {
 
 #[tokio::test]
 async fn a_transaction_that_cannot_be_isolated_is_refused_with_the_reason() {
-    let cluster = Cluster::start_with(Options { router: allow_large_batches, ..with_files() }).await;
+    let router = |router: &mut ringhold_router::Options| {
+        router.limits.batch_items = 2_000;
+        router.request_timeout = ringhold_harness::wait::TIMEOUT;
+    };
+    let cluster = Cluster::start_with(Options { router, ..with_files() }).await;
     let config = CacheConfig { strategy: Strategy::WriteThrough, ..CacheConfig::default() };
     let tiered = Cluster::start_with(Options { config, ..with_files() }).await;
     let old = Cluster::start_with(Options { level: FeatureLevel::V2, ..with_files() }).await;
     let (api, set) = (cluster.api(), json!({"op": "set", "key": "k", "value": 1}));
     api.post("/api/cache/set", &json!({"key": "tiered", "value": 1, "strategy": "write_through"})).await.ok();
+    let sets = |count| (0..count).map(|n| json!({"op": "set", "key": format!("k{n}"), "value": n})).collect::<Value>();
     for (api, operations, reason) in [
         (&api, json!([set, {"op": "get", "key": "b", "backend": "file"}]), "`file`"),
         (&api, json!([set, {"op": "set", "key": "b", "value": 1, "strategy": "write_through"}]), "write_through"),
@@ -143,14 +139,6 @@ async fn a_transaction_that_cannot_be_isolated_is_refused_with_the_reason() {
         assert!(fault.contains("cannot be isolated") && fault.contains(reason), "{fault}");
         assert_eq!((api.value("k").await, api.value("k0").await), (None, None));
     }
-}
-
-/// On a busy machine, an unoptimised build cannot commit this many keys before their holds expire.
-#[tokio::test]
-#[ignore = "large: cargo test-large"]
-async fn a_transaction_may_have_a_thousand_keys() {
-    let cluster = Cluster::start_with(Options { router: allow_large_batches, ..Options::default() }).await;
-    assert_eq!(results(&cluster.api(), sets(1_000)).await.len(), 1_000);
 }
 
 #[tokio::test]
@@ -186,6 +174,7 @@ async fn a_quota_refuses_the_whole_transaction() {
     let limit = async |quota: Value| {
         api.send(api.request(reqwest::Method::PUT, "/api/namespaces/small/quota").json(&quota)).await.ok();
     };
+    let sets = |count| (0..count).map(|n| json!({"op": "set", "key": format!("k{n}"), "value": n})).collect::<Value>();
     limit(json!({"max_items": 3})).await;
     transact(&api, sets(4)).await.refused(507, "quota_exceeded");
     assert_eq!(api.get("/api/cache/keys").await.ok()["total_keys"], 0);
