@@ -8,7 +8,7 @@ use std::{
     time::Instant,
 };
 
-use ringhold_harness::{client::Api, fleet::Fleet, wait};
+use ringhold_harness::{client::Api, fleet::Fleet, process::stall, wait};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
@@ -37,11 +37,11 @@ async fn pending_writes_reach_the_backend_after_a_warm_restart() {
     let (memcached, url) = memcached();
     let mut fleet = start(&url, &["--persist", "true"]).await;
     let api = fleet.api();
-    signal(&memcached, Signal::STOP);
+    stall(&memcached.0, "memcached");
     let written = write(&api, "saved").await;
 
     fleet.terminate_together(&[0, 1, 2]);
-    signal(&memcached, Signal::CONT);
+    resume(&memcached);
     fleet.start_nodes(&[0, 1, 2]);
     fleet.wait_healthy().await;
 
@@ -57,28 +57,28 @@ async fn a_backend_gets_the_last_value_of_every_key_though_nodes_are_killed_befo
     let mut fleet = start(&url, &[]).await;
     let api = fleet.api();
 
-    signal(&memcached, Signal::STOP);
+    stall(&memcached.0, "memcached");
     let written = write(&api, "first").await;
     let victim = (fleet.leader().await + 1) % 3;
     fleet.kill(&[victim]);
-    signal(&memcached, Signal::CONT);
+    resume(&memcached);
     has_all(&api, &url, &written, "after a node was killed").await;
     fleet.start_nodes(&[victim]);
     fleet.wait_ready(victim).await;
     fleet.wait_settled().await;
 
-    signal(&memcached, Signal::STOP);
+    stall(&memcached.0, "memcached");
     let written = write(&api, "second").await;
     fleet.kill(&[0, 1, 2]);
-    signal(&memcached, Signal::CONT);
+    resume(&memcached);
     fleet.start_nodes(&[0, 1, 2]);
     fleet.wait_healthy().await;
     has_all(&api, &url, &written, "after all nodes were killed").await;
     assert_eq!(fleet.errors(), [""; 0]);
 }
 
-fn signal(server: &Killed, signal: Signal) {
-    kill_process(Pid::from_child(&server.0), signal).expect("it runs");
+fn resume(server: &Killed) {
+    kill_process(Pid::from_child(&server.0), Signal::CONT).expect("it runs");
 }
 
 /// Writes every key twice. Returns the last acknowledged value of each key.

@@ -102,9 +102,7 @@ impl Process {
 
     /// Pauses the process with SIGSTOP and waits until all of its threads have stopped. SIGCONT resumes it.
     pub fn stall(&self) {
-        self.signal(Signal::STOP);
-        let stopped = waitpid(Some(self.pid()), WaitOptions::UNTRACED).expect("the child can be waited for");
-        assert!(stopped.is_some_and(|(_, status)| status.stopped()), "{} does not stand still", self.name);
+        stall(&self.child, &self.name);
     }
 
     /// Kills the process with SIGKILL, to simulate a crash, and waits until it has exited.
@@ -199,4 +197,13 @@ fn is_free(address: SocketAddr) -> bool {
     let probe = TcpSocket::new_v4().expect("a socket");
     probe.set_reuseaddr(true).expect("it is an option");
     probe.bind(address).is_ok()
+}
+
+/// Pauses a running child with SIGSTOP and waits until all of its threads have stopped. The signal goes to one thread,
+/// and the others keep serving requests until that thread gets a core.
+pub fn stall(child: &Child, name: &str) {
+    let pid = Pid::from_child(child);
+    kill_process(pid, Signal::STOP).unwrap_or_else(|error| panic!("{name} cannot be signalled: {error}"));
+    let stopped = waitpid(Some(pid), WaitOptions::UNTRACED).expect("the child can be waited for");
+    assert!(stopped.is_some_and(|(_, status)| status.stopped()), "{name} exited instead of stopping");
 }

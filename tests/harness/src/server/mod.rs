@@ -19,7 +19,10 @@ use ringhold_node::backend::{
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
-use crate::{process::free_address, wait};
+use crate::{
+    process::{free_address, stall},
+    wait,
+};
 
 /// A server process, either running or killed. It can be restarted with the same address and folder.
 #[derive(Debug)]
@@ -158,8 +161,10 @@ impl Server {
         }
     }
 
-    /// Pauses the server with SIGSTOP. Its connections stay open.
+    /// Pauses the server with SIGSTOP, and waits until it can no longer respond. Its connections stay open.
     pub fn pause(&self) {
+        stall(self.child.as_ref().expect("it runs"), "the server");
+        // Forked children have only one thread, so the signal alone stops them.
         self.signal(Signal::STOP);
     }
 
