@@ -9,7 +9,7 @@ metadata:
   labels:
     app.kubernetes.io/name: ringhold
     app.kubernetes.io/instance: ringhold
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   podSelector:
@@ -40,7 +40,7 @@ metadata:
   labels:
     app.kubernetes.io/name: ringhold
     app.kubernetes.io/instance: ringhold
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   podSelector:
@@ -62,7 +62,7 @@ metadata:
   labels:
     app.kubernetes.io/name: ringhold
     app.kubernetes.io/instance: ringhold
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   maxUnavailable: 1
@@ -80,7 +80,7 @@ metadata:
   labels:
     app.kubernetes.io/name: ringhold
     app.kubernetes.io/instance: ringhold
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   maxUnavailable: 1
@@ -98,7 +98,7 @@ metadata:
   labels:
     app.kubernetes.io/name: ringhold
     app.kubernetes.io/instance: ringhold
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
 data:
   CACHE_MAX_ITEMS: "0"
@@ -114,7 +114,7 @@ metadata:
   labels:
     app.kubernetes.io/name: ringhold
     app.kubernetes.io/instance: ringhold
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: node
 spec:
@@ -137,7 +137,7 @@ metadata:
   labels:
     app.kubernetes.io/name: ringhold
     app.kubernetes.io/instance: ringhold
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: router
 spec:
@@ -158,7 +158,7 @@ metadata:
   labels:
     app.kubernetes.io/name: ringhold
     app.kubernetes.io/instance: ringhold
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: router
 spec:
@@ -175,7 +175,7 @@ spec:
       labels:
         app.kubernetes.io/name: ringhold
         app.kubernetes.io/instance: ringhold
-        app.kubernetes.io/version: "0.5.0"
+        app.kubernetes.io/version: "0.6.0"
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/component: router
       annotations:
@@ -213,7 +213,7 @@ spec:
               app.kubernetes.io/component: router
       containers:
         - name: router
-          image: ringhold:0.5.0
+          image: ringhold:0.6.0
           imagePullPolicy: IfNotPresent
           args: [router]
           envFrom:
@@ -261,11 +261,11 @@ metadata:
   labels:
     app.kubernetes.io/name: ringhold
     app.kubernetes.io/instance: ringhold
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: node
   annotations:
-    checksum/pod: f2390b675e4f887a07ba1a7275e250089da733cd5e7851eb81c560b4f1c0c6ec
+    checksum/pod: bc621e9ea76c728e7550bfba51947645eb4a5afc38db32577d51495e6da141f6
     ringhold/chart: ringhold
 spec:
   serviceName: ringhold-node
@@ -285,7 +285,7 @@ spec:
       labels:
         app.kubernetes.io/name: ringhold
         app.kubernetes.io/instance: ringhold
-        app.kubernetes.io/version: "0.5.0"
+        app.kubernetes.io/version: "0.6.0"
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/component: node
       annotations:
@@ -322,7 +322,7 @@ spec:
               app.kubernetes.io/component: node
       containers:
         - name: node
-          image: ringhold:0.5.0
+          image: ringhold:0.6.0
           imagePullPolicy: IfNotPresent
           args: [node]
           envFrom:

@@ -17,9 +17,11 @@ impl FeatureLevel {
     pub const V5: Self = Self(5);
     /// Level 6, the level of release 0.5.0.
     pub const V6: Self = Self(6);
+    /// Level 7, the level of release 0.6.0.
+    pub const V7: Self = Self(7);
     /// The level that this build supports and announces to its peers. It changes with each release, so a feature gate
     /// must compare with the level that introduced the feature, never with this constant.
-    pub const CURRENT: Self = Self::V6;
+    pub const CURRENT: Self = Self::V7;
 
     /// The former name of [`Self::V0`].
     #[deprecated(since = "0.2.0", note = "use `FeatureLevel::V0`")]
