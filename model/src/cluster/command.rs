@@ -379,6 +379,11 @@ pub enum Command {
         /// The log index of the latest reset. The command has no effect if there is a later one.
         latest: u64,
     },
+    /// Records that a node is about to write the first row to a shared backend (rule C11).
+    NoteBackendUse {
+        /// The backend that stores the row.
+        backend: Backend,
+    },
 }
 
 /// The state machine's result for a command that it accepted.

@@ -119,6 +119,7 @@ impl Command {
                 FeatureLevel::MAINTENANCE
             }
             Self::ForgetLoss { .. } => FeatureLevel::RECENT_LOSSES,
+            Self::NoteBackendUse { .. } => FeatureLevel::BACKEND_USES,
             // `RaiseLevel` must be allowed at level 0, or a cluster could never leave that level. This is safe, because
             // the leader proposes it only when all nodes can decode it.
             Self::RaiseLevel { .. } => FeatureLevel::BASELINE,

@@ -25,6 +25,7 @@ impl Command {
             | Self::CountMaintenance { .. }
             | Self::NoteSaving { .. }
             | Self::ForgetLoss { .. }
+            | Self::NoteBackendUse { .. }
             | Self::Exclude { .. } => true,
             Self::CreateNamespace { .. }
             | Self::RemoveNamespace { .. }

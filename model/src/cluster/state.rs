@@ -16,7 +16,7 @@ use super::{
     value_keys::ValueKeys,
 };
 use crate::{
-    config::{Backend, CacheConfig, CompressionMethod, ReadFrom, WriteBehindAck},
+    config::{Backend, CacheConfig, CompressionMethod, LfuAging, ReadFrom, WriteBehindAck},
     events::NotifyFlags,
     fail_point::FailPoint,
     ids::{ClusterId, Epoch, FeatureLevel, Generation, Incarnation, KeyId, MembershipId, NamespaceId, NodeId, RangeId},
@@ -276,6 +276,11 @@ pub struct ClusterState {
     pub memory_acks: BTreeSet<NamespaceId>,
     /// The namespaces with `compression_method=dictionary`.
     pub dictionary_namespaces: BTreeSet<NamespaceId>,
+    /// The backends whose shared servers have no rows of this cluster (rule C11). There are none in a cluster that was
+    /// formed before feature level 7, or recovered. Format version 6 omits this field and the following ones.
+    pub unused_backends: BTreeSet<Backend>,
+    /// The `lfu_aging` with which the cluster was formed, if that was at feature level 7 or later.
+    pub(super) default_lfu_aging: Option<LfuAging>,
 }
 
 /// Deserializes `range_bits` and rejects values above 16, because the input may be corrupt and the value is used as a
@@ -357,6 +362,8 @@ impl ClusterState {
             recent_loss: self.recent_loss,
             memory_acks: self.memory_acks.clone(),
             dictionary_namespaces: self.dictionary_namespaces.clone(),
+            unused_backends: self.unused_backends.clone(),
+            default_lfu_aging: self.default_lfu_aging,
         }
     }
 

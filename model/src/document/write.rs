@@ -54,9 +54,12 @@ pub fn export(state: &ClusterState, format: Format) -> String {
 fn namespace(state: &ClusterState, id: NamespaceId, is_default: bool) -> Item<'static> {
     let unless_empty = |key, entries: Entries<'static>| (!entries.is_empty()).then_some((key, Item::Map(entries)));
     let backend = |&backend: &Backend| {
-        let fields = |is_full| section(state, Owner::Space(id, backend), Section::Cache, is_full);
-        let is_full = is_default && (backend == Backend::Memory || !fields(false).is_empty());
-        unless_empty(backend.as_str(), fields(is_full))
+        let (config, _) = state.config_of(id, backend);
+        let is_changed = Section::Cache.fields().any(|field| field.in_config(&config) != state.default_of(field));
+        if is_default && backend != Backend::Memory && !is_changed {
+            return None;
+        }
+        unless_empty(backend.as_str(), section(state, Owner::Space(id, backend), Section::Cache, is_default))
     };
     let mut entries = section(state, Owner::Namespace(id), Section::Namespace, false);
     entries.extend(unless_empty("quota", section(state, Owner::Namespace(id), Section::Quota, false)));

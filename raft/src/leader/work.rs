@@ -169,9 +169,11 @@ fn may_plan(shared: &Shared, state: &ClusterState, since: Instant) -> bool {
         Formation::Alone | Formation::Join(_) => 1,
     };
     // The first plan opens a new cluster to clients, so it also waits until the feature level has been raised.
-    // Otherwise early requests that use newer features would be rejected.
+    // Otherwise early requests that use newer features would be rejected, and the cluster would count as an upgraded one.
     let (levels, level_max) = (shared.leasing.levels(), *shared.leasing.level_max.lock());
-    let active = state.nodes.iter().filter(|(id, node)| node.state == NodeState::Active && levels.contains_key(id));
-    (active.count() >= expected && level::rise(state, &levels, level_max).is_none())
+    let active = || state.nodes.iter().filter(|(_, node)| node.state == NodeState::Active);
+    let are_levels_known =
+        active().all(|(id, node)| levels.get(id).is_some_and(|(run, _)| node.incarnation == Some(*run)));
+    (active().count() >= expected && are_levels_known && level::rise(state, &levels, level_max).is_none())
         || since.elapsed() >= shared.settings.timings.first_plan_wait
 }

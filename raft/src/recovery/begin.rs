@@ -61,6 +61,8 @@ pub(super) fn begin(
     // The operator has chosen this folder, so it is the current one even if it was a copy.
     identity.boot = identity.boot.max(state.nodes.get(&node).map_or(0, |node| node.boot + 1));
     (identity.lineage, state.starts, state.maintenance) = Default::default();
+    // The entry that recorded a backend's first use may be among those that were lost.
+    state.unused_backends.clear();
     remove_other_nodes(&mut state, node, identity.boot)?;
     let cluster = ClusterId(rand::random::<u64>().max(1));
     state.cluster = cluster;

@@ -17,6 +17,7 @@ mod configs;
 mod configure;
 mod encryption;
 mod form;
+mod founding;
 mod level;
 mod loss;
 mod maintenance;
@@ -108,7 +109,7 @@ impl ClusterState {
             }
             Command::Access(command) => self.change_keys(index, command),
             Command::NoteValueKeys { node, birth, keys } => self.note_value_keys(*node, *birth, keys),
-            Command::RaiseLevel { level, nodes } => Ok(self.raise_level(*level, nodes)),
+            Command::RaiseLevel { level, nodes } => Ok(self.raise_level(index, *level, nodes)),
             Command::SetQuota { namespace, quota } => self.set_quota(*namespace, *quota),
             Command::SetQuotaAndReservation { namespace, quota, reserved_memory, reserved_items } => {
                 self.set_quota_and_reservation(*namespace, *quota, *reserved_memory, *reserved_items)
@@ -122,6 +123,7 @@ impl ClusterState {
             Command::CountMaintenance { since, seconds } => Ok(self.count_maintenance(index, *since, *seconds)),
             Command::NoteSaving { node, incarnation } => Ok(self.note_saving(*node, *incarnation)),
             Command::ForgetLoss { latest } => Ok(self.forget_loss(*latest)),
+            Command::NoteBackendUse { backend } => Ok(self.note_backend_use(*backend)),
         }
     }
 

@@ -144,6 +144,12 @@ impl Field {
         matches!(self, Self::MovesPaused)
     }
 
+    /// Returns whether a new cluster gives the field's founding value to all backends, configured or not.
+    #[doc(hidden)]
+    pub const fn is_founded_for_all_backends(self) -> bool {
+        matches!(self, Self::DefaultTtl | Self::Compression | Self::Encryption | Self::LfuAging)
+    }
+
     /// Returns whether the API shows the field next to each cache configuration, although it belongs to another section.
     pub const fn is_beside_cache_config(self) -> bool {
         matches!(self, Self::DefaultBackend | Self::ReadFrom | Self::WriteBehindAck | Self::CompressionMethod)

@@ -213,6 +213,26 @@ impl ClusterState {
         configuration
     }
 
+    /// Returns the value that a request gives to a field which it omits or unsets, unless the field is inherited. The
+    /// state machine knows only the built-in defaults, so routers must put this value into their commands.
+    #[doc(hidden)]
+    pub fn default_of(&self, field: Field) -> u64 {
+        let founded = self.default_lfu_aging.filter(|_| field == Field::LfuAging);
+        founded.map_or_else(|| field.built_in(), |aging| aging as u64)
+    }
+
+    /// Gives [this cluster's default](Self::default_of) to the settings that a document unsets, or with `prune` omits.
+    #[doc(hidden)]
+    pub fn fill_in_defaults(&self, desired: &mut Desired, prune: bool) {
+        for &backend in Backend::ALL {
+            let setting =
+                Setting { owner: Owner::Space(DEFAULT_NAMESPACE.to_owned(), backend), field: Field::LfuAging };
+            if desired.get(&setting).map_or(prune, Option::is_none) {
+                desired.insert(setting, Some(self.default_of(Field::LfuAging)));
+            }
+        }
+    }
+
     /// Returns the value that is set for a field, or `None` if it is unset.
     pub fn own_value(&self, owner: Owner<NamespaceId>, field: Field) -> Option<u64> {
         let value = match owner {

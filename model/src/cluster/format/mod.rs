@@ -20,7 +20,7 @@ use super::state::ClusterState;
 use crate::ids::FeatureLevel;
 
 /// The newest format version that this build writes.
-pub const FORMAT_VERSION: u8 = 6;
+pub const FORMAT_VERSION: u8 = 7;
 
 /// An error in encoding or decoding a cluster state.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -64,8 +64,11 @@ impl ClusterState {
             }
             _ if level < FeatureLevel::STATE_FORMAT_4 => prefixes::encode(self, prefixes::V3),
             // An older version is kept while it holds the whole state, so that earlier releases can still read backups.
-            _ if level >= FeatureLevel::STATE_FORMAT_6 && !prefixes::fits_version_5(self) => {
+            _ if level >= FeatureLevel::STATE_FORMAT_7 && !prefixes::fits_version_6(self) => {
                 postcard::to_extend(self, vec![FORMAT_VERSION])
+            }
+            _ if level >= FeatureLevel::STATE_FORMAT_6 && !prefixes::fits_version_5(self) => {
+                prefixes::encode(self, prefixes::V6)
             }
             _ if level < FeatureLevel::STATE_FORMAT_5 || prefixes::fits_version_4(self) => {
                 prefixes::encode(self, prefixes::V4)
@@ -80,7 +83,9 @@ impl ClusterState {
         match bytes.split_first() {
             None => Err(FormatFault::Empty),
             Some((&FORMAT_VERSION, body)) => decode_exact(body),
-            Some((&version @ (prefixes::V3..=prefixes::V5), body)) => decode_exact(&prefixes::upgrade(body, version)),
+            Some((&version @ (prefixes::V3..=prefixes::V6), body)) => {
+                decode_exact(&prefixes::upgrade(body, version).map_err(FormatFault::Damaged)?)
+            }
             Some((&v2::VERSION, body)) => decode_exact::<v2::ClusterState>(body).map(Self::from),
             Some((&v1::VERSION, body)) => decode_exact::<v1::ClusterState>(body).map(Self::from),
             Some((&found, _)) => Err(FormatFault::UnknownVersion { found }),

@@ -1,4 +1,4 @@
-//! Format versions 3 to 5: the current state without its last fields.
+//! Format versions 3 to 6: the current state without its last fields.
 //!
 //! Postcard writes a struct as its fields in order, so each of these versions is a prefix of the next. The golden tests
 //! fail if that stops being true.
@@ -11,6 +11,13 @@ pub(super) const V3: u8 = 3;
 pub(super) const V4: u8 = 4;
 /// The version for feature level 4, which ends before `starts`.
 pub(super) const V5: u8 = 5;
+/// The version for feature levels 5 and 6, which ends before `unused_backends`.
+pub(super) const V6: u8 = 6;
+
+/// Returns whether the fields that version 7 adds are empty.
+pub(super) fn fits_version_6(state: &ClusterState) -> bool {
+    state.unused_backends.is_empty() && state.default_lfu_aging.is_none()
+}
 
 /// Returns whether the fields that version 6 adds are empty.
 pub(super) fn fits_version_5(state: &ClusterState) -> bool {
@@ -28,28 +35,31 @@ pub(super) fn fits_version_4(state: &ClusterState) -> bool {
 
 /// Encodes `state` in one of these versions, with the version byte.
 pub(super) fn encode(state: &ClusterState, version: u8) -> postcard::Result<Vec<u8>> {
-    let mut newer = postcard::to_extend(
-        &(&state.starts, &state.maintenance, &state.recent_loss, &state.memory_acks, &state.dictionary_namespaces),
-        Vec::new(),
-    )?;
+    let mut bytes = postcard::to_extend(state, vec![version])?;
+    bytes.truncate(bytes.len() - omitted_len(state, version)?);
+    Ok(bytes)
+}
+
+/// Returns the encoded length of the fields that a version omits.
+fn omitted_len(state: &ClusterState, version: u8) -> postcard::Result<usize> {
+    let mut newer = postcard::to_extend(&(&state.unused_backends, &state.default_lfu_aging), Vec::new())?;
+    if version <= V5 {
+        newer = postcard::to_extend(
+            &(&state.starts, &state.maintenance, &state.recent_loss, &state.memory_acks, &state.dictionary_namespaces),
+            newer,
+        )?;
+    }
     if version <= V4 {
         newer = postcard::to_extend(&(&state.nearest_reads, &state.own_fields, &state.history), newer)?;
     }
     if version == V3 {
         newer = postcard::to_extend(&(&state.reservations, &state.notifications, &state.deposed_at), newer)?;
     }
-    let mut bytes = postcard::to_extend(state, vec![version])?;
-    bytes.truncate(bytes.len() - newer.len());
-    Ok(bytes)
+    Ok(newer.len())
 }
 
 /// Converts an encoded state of one of these versions, without its version byte, to the current encoding. The missing
 /// fields are all collections or options, and an empty one is encoded as one zero byte.
-pub(super) fn upgrade(body: &[u8], version: u8) -> Vec<u8> {
-    let empty_fields: &[u8] = match version {
-        V3 => &[0; 11],
-        V4 => &[0; 8],
-        _ => &[0; 5],
-    };
-    [body, empty_fields].concat()
+pub(super) fn upgrade(body: &[u8], version: u8) -> postcard::Result<Vec<u8>> {
+    Ok([body, &vec![0; omitted_len(&ClusterState::default(), version)?]].concat())
 }

@@ -8,8 +8,10 @@ use crate::cluster::state::ClusterState;
 impl ClusterState {
     /// Serializes this state as a backup, without the audit log, the history and the outcomes of recent proposals.
     pub fn to_saved(&self) -> Result<Vec<u8>, FormatFault> {
-        // These fields describe only the running cluster, and release 0.3.0 could not read a backup with them.
-        let mut bytes = Self { maintenance: None, recent_loss: None, ..self.without_memory() }.to_bytes()?;
+        // These fields describe only the running cluster, and earlier releases could not read a backup with them.
+        let mut state = self.without_memory();
+        (state.maintenance, state.recent_loss, state.unused_backends, state.default_lfu_aging) = Default::default();
+        let mut bytes = state.to_bytes()?;
         bytes.extend(xxh3_64(&bytes).to_le_bytes());
         Ok(bytes)
     }

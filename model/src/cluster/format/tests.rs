@@ -332,6 +332,19 @@ fn the_sixth_format_reaches_neither_backups_nor_older_programs() {
 }
 
 #[test]
+fn the_seventh_format_reaches_neither_backups_nor_older_programs() {
+    let mut state = ClusterState { level: FeatureLevel::V7, memory_acks: [NamespaceId(6)].into(), ..sample() };
+    let (sixth, backup) = (hex(&state.to_bytes().unwrap()), state.to_saved().unwrap());
+    state.unused_backends.insert(Backend::Redis);
+    state.default_lfu_aging = Some(crate::config::LfuAging::Dynamic);
+    assert_eq!((hex(&state.to_bytes_for(FeatureLevel::V6).unwrap()), &sixth[..2]), (sixth.clone(), "06"));
+    assert_eq!(state.to_saved().unwrap(), backup);
+    let golden = format!("07{}01010101", &sixth[2..]);
+    assert_eq!(hex(&state.to_bytes().unwrap()), golden);
+    assert_eq!(ClusterState::from_bytes(&unhex(&golden)), Ok(state));
+}
+
+#[test]
 fn memory_acks_reach_backups_but_not_older_routers() {
     let mut state = ClusterState { level: FeatureLevel::V5, ..sample() };
     let before = state.to_bytes_for(FeatureLevel::V4);

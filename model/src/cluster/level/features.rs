@@ -183,7 +183,7 @@ const HEADLINES: [&str; FeatureLevel::CURRENT.0 as usize] = [
     "warm restarts, field TTLs, the configuration history",
     "maintenance mode, faster listings without a total, catching up without a full fill, the full check for outdated data folders, warnings about lost items after a restart, 128 tags per item, write-behind from memory, dictionary compression",
     "the check for outdated data folders of nodes that are down during a change of configuration, keeping stored items when a node is late after a power cut, keeping track of rows whose encryption key is missing, cheaper invalidations, pipelined PUBLISH",
-    "exact hit rates with leases, memory analytics by pattern, warm-ups that respect invalidations and are admitted under every policy",
+    "exact hit rates with stale items, memory analytics by pattern on large nodes",
 ];
 
 impl FeatureLevel {
@@ -232,4 +232,21 @@ impl FeatureLevel {
     pub const SHARED_REMOVALS: Self = Self::V6;
     /// One call publishes several messages.
     pub const PUBLISH_BATCHES: Self = Self::V6;
+}
+
+/// The features of release 0.6.0.
+impl FeatureLevel {
+    /// A new cluster applies its settings for encryption, compression, the default TTL and LFU aging to all backends.
+    pub const FOUNDING_DEFAULTS: Self = Self::V7;
+    /// Nodes record the first use of a shared backend (rule C11).
+    pub const BACKEND_USES: Self = Self::V7;
+    /// The cluster state has format version 7, if version 6 cannot hold it.
+    pub const STATE_FORMAT_7: Self = Self::V7;
+    /// A stale item can be read without counting an access.
+    pub const STALE_PEEKS: Self = Self::V7;
+    /// A survey by pattern that ends early is extrapolated to the matching records.
+    pub const SAMPLED_PATTERNS: Self = Self::V7;
+    /// The response to a removal says when a warm-up last read from the namespace (rule O4). This depends on the caller's
+    /// release.
+    pub const WARM_UP_NOTICES: Self = Self::V7;
 }

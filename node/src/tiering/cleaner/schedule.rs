@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use ringhold_model::cluster::{Field, Owner};
 use ringhold_rpc::Backoff;
 use tokio::{
     sync::Notify,
@@ -74,7 +75,13 @@ async fn sweep_when_due(tiering: &Tiering, deleted: &Notify) {
 /// Returns the pause between two routine sweeps.
 fn interval(tiering: &Tiering) -> Duration {
     let state = tiering.base.control.state();
-    let seconds = state.configs.values().map(|record| record.config.cleanup_interval).min();
+    // A new cluster has a configuration for every backend. Their built-in interval must not override a longer one.
+    let is_chosen = |&(id, backend): &(_, _)| {
+        Some(backend) == state.default_backend
+            || state.own_value(Owner::Space(id, backend), Field::CleanupInterval).is_some()
+    };
+    let chosen = state.configs.iter().filter(|(space, _)| is_chosen(space));
+    let seconds = chosen.map(|(_, record)| record.config.cleanup_interval).min();
     Duration::from_secs(seconds.unwrap_or(300).clamp(1, u32::MAX.into()))
 }
 

@@ -4,6 +4,7 @@ mod access;
 mod audit;
 mod configs;
 mod encryption;
+mod founding;
 mod loss;
 mod members;
 mod nodes;
