@@ -21,13 +21,14 @@
 //! This module handles rows as JSON. `form` converts them to and from their stored encoding.
 //!
 //! Reading order: `ringhold_backends` → `form` → `budget` → `write_health` → `setbacks` →
-//! `store` → `stores` → `state` → `folder` → `keys` → `removals` →
+//! `store` → `stores` → `state` → `first_use` → `folder` → `keys` → `removals` →
 //! `row_record` → `local` → `index_rebuild` → `cleaner` → `behind` → `requests`.
 
 pub(crate) mod behind;
 mod budget;
 mod cleaner;
 mod deferred_ledger;
+mod first_use;
 mod folder;
 mod form;
 pub(crate) mod index_rebuild;

@@ -32,6 +32,8 @@ pub(crate) struct Tiering {
     /// Per-key locks that order the requests for a key. They are acquired before the key locks of `stores`, which
     /// background tasks also hold while they wait for a disk.
     pub(super) request_locks: KeyLocks,
+    /// Held while a backend's first use is proposed, so that concurrent writes share one log entry.
+    pub(super) first_use: tokio::sync::Mutex<()>,
     unsynced: [Mutex<Unsynced>; Backend::ALL.len()],
 }
 
@@ -48,8 +50,8 @@ impl Tiering {
             let base = base.clone();
             store.driver().set_clock(Arc::new(move || base.control.incarnation().map(|_| base.clock.now().wall_ms)));
         }
-        let (settle_calls, leftovers, renewed_changes, request_locks, unsynced) = Default::default();
-        Self { base, executor, stores, settle_calls, leftovers, renewed_changes, request_locks, unsynced }
+        let (settle_calls, leftovers, renewed_changes, request_locks, first_use, unsynced) = Default::default();
+        Self { base, executor, stores, settle_calls, leftovers, renewed_changes, request_locks, first_use, unsynced }
     }
 
     /// Returns a backend's writes that may have been acknowledged before the disks had them.

@@ -341,9 +341,14 @@ impl Store {
         self.call("scan", self.driver.scan(namespace, after, rows_max), deadline).await
     }
 
+    /// Checks that the backend responds.
+    pub(super) async fn ping(&self, deadline: Deadline) -> Result<(), Error> {
+        self.call("check", self.driver.check(), deadline).await
+    }
+
     /// Checks that reads and writes work, each within `timeout`, unless the circuit breaker is open.
     pub(super) async fn check(&self, timeout: Duration) {
-        let checked = self.call("check", self.driver.check(), Deadline::after(timeout)).await;
+        let checked = self.ping(Deadline::after(timeout)).await;
         self.setbacks.note_count(self.driver.setbacks());
         match checked {
             Ok(()) => self.set_refusal(None),

@@ -171,7 +171,7 @@ async fn write(
     rows: &[Row],
     deadline: Deadline,
 ) -> Result<(), Error> {
-    let (behind, puts) = (&tiering.stores.behind, store.put(rows, deadline).await?);
+    let (behind, puts) = (&tiering.stores.behind, tiering.put_items(store, rows, deadline).await?);
     let mut failure = None;
     for (record, put) in records.iter().zip(puts) {
         match put {

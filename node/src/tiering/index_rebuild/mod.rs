@@ -72,7 +72,13 @@ impl<'a> Index<'a> {
     }
 
     fn is_complete(&self) -> bool {
-        !self.is_ahead_of_engine(self.ranges()) && self.incomplete(self.ranges()).is_empty()
+        self.has_no_rows() || (!self.is_ahead_of_engine(self.ranges()) && self.incomplete(self.ranges()).is_empty())
+    }
+
+    /// Returns whether no node had written to the store as of `self.state`. A later row is either indexed by the primary
+    /// that writes it, or comes from a former primary, which cannot acknowledge it.
+    pub(super) fn has_no_rows(&self) -> bool {
+        self.store.is_unused(&self.state)
     }
 
     /// Returns whether the engine lags behind `self.state` and one of these ranges has ever been reset.

@@ -52,10 +52,10 @@ pub(super) async fn run(tiering: &Tiering, (backend, store): (Backend, &Store)) 
             continue;
         }
         let mut incomplete = index.incomplete(index.ranges());
-        if backend == Backend::Memory && !incomplete.is_empty() && !tiering.stores.may_lack_items() {
-            // No write-through or write-behind item of `memory` can be missing, so mark the ranges as complete without
-            // scanning the backend. Leave out ranges whose epoch the engine has not applied yet, because that is not
-            // known for them.
+        let lacks_nothing = index.has_no_rows() || (backend == Backend::Memory && !tiering.stores.may_lack_items());
+        if lacks_nothing && !incomplete.is_empty() {
+            // No item can be missing, so mark the ranges as complete without scanning the backend. Leave out ranges whose
+            // epoch the engine has not applied yet, because that is not known for them.
             incomplete.retain(|_, epoch| epoch.0 <= applied_index);
             index.mark_complete(&incomplete).await;
             continue;

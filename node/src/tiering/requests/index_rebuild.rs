@@ -27,7 +27,7 @@ impl Serving<'_> {
         let replicas_lack = is_memory && stores.replicas_lacking_since() != 0;
         let index =
             (primaries_lack || replicas_lack).then(|| Index::of(self.tiering, self.engine, self.request.backend));
-        let Some(index) = index.flatten() else { return Ok(Vec::new()) };
+        let Some(index) = index.flatten().filter(|index| !index.has_no_rows()) else { return Ok(Vec::new()) };
         let ranges = self.request.ops.iter().map(|op| index.range_of(op.hash));
         index.wait_for_engine(ranges.clone(), self.deadline).await?;
         let incomplete = if is_memory { index.incomplete_replicas(ranges.clone()) } else { IncompleteRanges::new() };

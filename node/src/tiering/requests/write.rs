@@ -157,7 +157,7 @@ impl Serving<'_> {
             return HashSet::new();
         }
         let failed = |error| Outcome::Failed(fault_of(self.store.backend(), error, true));
-        let puts = match self.store.put(&rows, self.deadline).await {
+        let puts = match self.tiering.put_items(self.store, &rows, self.deadline).await {
             Ok(puts) => puts,
             Err(error) => rows.iter().map(|_| Put::Refused(error.clone())).collect(),
         };
