@@ -5,8 +5,9 @@
 //! applies the same rules to individual keys and the nodes' current usage, for imports and large transactions.
 //!
 //! `evictions` counts the evictions during a bulk write. `item_limit_warnings` and `reservation_warnings` detect limits
-//! that cause unexpected evictions.
+//! that cause unexpected evictions, and `backend_findings` compares the backends' configurations.
 
+mod backend_findings;
 mod estimator;
 mod evictions;
 mod forecast;

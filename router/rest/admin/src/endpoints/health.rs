@@ -204,10 +204,13 @@ async fn health(api: Arc<ApiState>, input: Input) -> Result<Response, ApiError> 
         news::loss_warning(&findings, api.shared.view.load().state.recent_loss, coverage.ranges_total, wall_ms())
             .filter(|_| api.options().warns_of_losses),
     );
-    let notes = match shows_details {
+    let mut notes = match shows_details {
         true => news::named_drop_notes(&findings, &api.shared.view.load().state),
         false => drop_note.into_iter().collect(),
     };
+    let (backend_warnings, backend_notes) = api.cache.backend_findings(&nodes);
+    warnings.extend(backend_warnings);
+    notes.extend(backend_notes);
     let of_nodes = findings
         .0
         .into_iter()
