@@ -10,7 +10,7 @@ use clap::ValueEnum;
 use ringhold_model::{
     FeatureLevel,
     cluster::Field,
-    config::CacheConfig,
+    config::{CacheConfig, LfuAging},
     key::{KEY_BYTES_LIMIT, is_namespace},
 };
 use ringhold_node::{Founding, StoreKind, backend::Settings as Backends, seal::Settings as Sealing};
@@ -127,7 +127,7 @@ fn founding(reader: &mut Reader<'_>, limits: Limits, warnings: &mut Vec<String>)
         cleanup_interval: reader.seconds("CACHE_CLEANUP_INTERVAL", 1..=86_400),
         compression_enabled: reader.boolean("CACHE_COMPRESSION_ENABLED"),
         encryption_enabled: reader.boolean("CACHE_ENCRYPTION_ENABLED"),
-        ..CacheConfig::default()
+        lfu_aging: LfuAging::Dynamic,
     };
     let ranges = reader.parsed("RINGHOLD_RANGES", |text| small(text).filter(is_count_of_ranges));
     Founding { range_bits: ranges.ilog2() as u8, default_backend: config.backend, config }

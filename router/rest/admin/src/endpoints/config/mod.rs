@@ -1,5 +1,6 @@
 //! The endpoints that read and change the configuration of a namespace's backends.
 
+mod remarks;
 pub mod response;
 
 use std::{borrow::Cow, sync::Arc};
@@ -195,7 +196,7 @@ fn fields(has_defaults: bool) -> [Field; 10] {
         optional("compression_enabled", switch(compression)),
         optional("compression_method", response::compression_method()),
         optional("encryption_enabled", switch(encryption)),
-        optional("lfu_aging", lfu_aging().default(default(json!(base.lfu_aging.as_str())))),
+        optional("lfu_aging", lfu_aging()),
     ]
 }
 
@@ -264,9 +265,13 @@ fn sources(state: &ClusterState, namespace: NamespaceId, backend: Backend) -> So
 async fn replace(api: Arc<ApiState>, input: Input<Whole>) -> Changed {
     let (deadline, Whole(given)) = (input.deadline, &input.body);
     let backend = given.backend.unwrap_or(Backend::Memory);
-    let config = given.patch().applied_to(&CacheConfig { backend, ..CacheConfig::default() });
     let namespace = current_namespace(&api, &input.head.headers, deadline).await?;
     api.check_configured(backend, &["body", "backend"], deadline).await?;
+    let view = api.shared.view.load_full();
+    let lfu_aging = LfuAging::ALL[view.state.default_of(Setting::LfuAging) as usize];
+    let config = given.patch().applied_to(&CacheConfig { backend, lfu_aging, ..CacheConfig::default() });
+    let remarks = remarks::on_omitted(&given.patch(), &view.state.config_of(namespace, backend).0, &config)
+        + &remarks::on_backend(backend, view.default_backend());
     let command = match given.compression_method {
         None => Command::PutConfig { namespace, config },
         Some(method) => {
@@ -275,12 +280,16 @@ async fn replace(api: Arc<ApiState>, input: Input<Whole>) -> Changed {
             Command::patch(namespace, backend, &values)
         }
     };
-    change(&api, (namespace, backend), (input.audited(command), &input.head.headers), deadline).await
+    let mut changed =
+        change(&api, (namespace, backend), (input.audited(command), &input.head.headers), deadline).await?;
+    let Tagged(Covered(response, _), _) = &mut changed;
+    response.message += &remarks;
+    Ok(changed)
 }
 
 async fn patch(api: Arc<ApiState>, input: Input<Change, BackendParam>) -> Changed {
     let (deadline, Change(given)) = (input.deadline, &input.body);
-    let (values, default_backend) = (given.values(), given.default_backend);
+    let (mut values, default_backend) = (given.values(), given.default_backend);
     let (in_body, in_query) = (given.backend, input.query.backend);
     if values.is_empty() {
         return Err(input.invalid_body("Give at least one field to change"));
@@ -295,7 +304,18 @@ async fn patch(api: Arc<ApiState>, input: Input<Change, BackendParam>) -> Change
     }
     let namespace = current_namespace(&api, &input.head.headers, deadline).await?;
     let backend = api.backend_now(in_body.or(in_query));
-    api.check_configured(backend, &["body", "backend"], deadline).await?;
+    let view = api.shared.view.load_full();
+    let is_default = view.state.namespace_id(DEFAULT_NAMESPACE) == Some(namespace);
+    // A new cluster also sets some fields for the backends that its nodes lack, and it must be possible to undo that.
+    let is_founded = |(field, _): &(Setting, _)| {
+        field.is_founded_for_all_backends() && view.state.own_value(Owner::Space(namespace, backend), *field).is_some()
+    };
+    if !(is_default && values.iter().all(is_founded)) {
+        api.check_configured(backend, &["body", "backend"], deadline).await?;
+    }
+    for (field, value) in values.iter_mut().filter(|(_, value)| is_default && value.is_none()) {
+        *value = Some(view.state.default_of(*field)).filter(|default| *default != field.built_in());
+    }
     if let Some(backend) = default_backend {
         api.check_configured(backend, &["body", "default_backend"], deadline).await?;
     }

@@ -70,7 +70,7 @@ pub struct ConfigResponse {
 #[derive(Serialize, ToSchema)]
 pub struct ConfigChangeResponse {
     /// A human-readable message; its wording may change.
-    message: &'static str,
+    pub(super) message: String,
     config: ConfigBody,
     #[schema(schema_with = backend)]
     default_backend: &'static str,
@@ -103,7 +103,7 @@ pub fn config(config: &CacheConfig, default_backend: Backend, version: u64) -> C
 
 /// Builds the response to a configuration change that every serving node has applied.
 pub fn config_changed(config: &CacheConfig, default_backend: Backend, version: u64) -> ConfigChangeResponse {
-    let message = "The configuration is in force on every serving node";
+    let message = "The configuration is in force on every serving node".to_owned();
     let (default_backend, read_from) = (default_backend.as_str(), ReadFrom::Primary.as_str());
     ConfigChangeResponse {
         message,
@@ -127,7 +127,8 @@ fn strategy() -> Ref {
 
 pub(crate) fn lfu_aging() -> ObjectBuilder {
     let about = "Whether `lfu` forgets old accesses. With `none`, they count for ever. With `dynamic` (LFU-DA), an access also adds the \
-        priority of the last evicted item, so idle items age out.";
+        priority of the last evicted item, so idle items age out. The default is `dynamic`, or `none` in a cluster that was formed before \
+        release 0.6.0.";
     let words = LfuAging::ALL.iter().map(|word| word.as_str());
     ObjectBuilder::new().schema_type(Type::String).description(Some(about)).enum_values(Some(words))
 }

@@ -171,8 +171,9 @@ async fn submit(api: Arc<ApiState>, mut input: Input<Submission>, kind: CallKind
     let Submission { prune, revision, message, .. } = &input.body;
     let (prune, message) = (prune.unwrap_or(false), message.clone().unwrap_or_default());
     let parsed = proposal::in_background(move || Document::parse_with_warnings(&text, prune)).await?;
-    let (document, warnings) = parsed.map_err(invalid)?;
+    let (mut document, warnings) = parsed.map_err(invalid)?;
     api.catch_up(kind, input.deadline).await?;
+    api.shared.view.load().state.fill_in_defaults(&mut document.desired, prune);
     let request = Request { document, prune, pinned: *revision, purpose: Purpose::Apply, message };
     let Success(mut diff) = request.run(&api, &input, kind).await?;
     diff.warnings = warnings.iter().map(ToString::to_string).collect();

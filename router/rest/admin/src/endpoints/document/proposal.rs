@@ -150,6 +150,8 @@ impl Proposal {
                 ));
             }
             let backend = match setting.owner {
+                // The export of a new cluster has these even for the backends that its nodes lack.
+                Owner::Space(..) if !setting.inherits() && setting.field.is_founded_for_all_backends() => continue,
                 Owner::Space(_, backend) => backend,
                 _ if setting.field == Field::DefaultBackend => Backend::ALL[value as usize],
                 _ => continue,
