@@ -149,7 +149,7 @@ impl Metrics {
         let class = usize::from(class).clamp(1, CLASSES.len()) - 1;
         self.counters[route][class].inc();
         if let Some(duration) = duration {
-            self.durations[route].observe(duration.as_secs_f64());
+            self.durations[route].observe(crate::usage::without_wait(duration).as_secs_f64());
         }
     }
 
@@ -165,7 +165,7 @@ impl Metrics {
     /// Records the duration of one batch of Redis commands.
     #[inline]
     pub fn record_command_duration(&self, duration: Duration) {
-        self.command_durations.observe(duration.as_secs_f64());
+        self.command_durations.observe(crate::usage::without_wait(duration).as_secs_f64());
     }
 
     /// Returns the route label that matches a path, if any.

@@ -40,7 +40,7 @@ pub use requests::{
     Finished, Stopwatch, as_command, begin_http_request, begin_request, client_id, count_error, describe_client,
     finish_command, finish_http_request, note_forwarded,
 };
-pub(crate) use requests::{Origin, count_bytes, note_key, note_selector, note_wait, with_origin};
+pub(crate) use requests::{Origin, count_bytes, note_key, note_selector, note_wait, with_origin, without_wait};
 pub use reservation::Reservation;
 pub(crate) use slow_log::oldest_of_busiest_caller;
 pub use slow_log::{SLOW_ENTRIES_MAX, SlowEntry, SlowLogPatch, SlowLogSettings};

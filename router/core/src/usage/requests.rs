@@ -46,6 +46,8 @@ pub(super) struct CurrentRequest {
     bytes: (u64, u64),
     /// The time that the request has waited for other clients, as it asked to.
     waited: Option<Duration>,
+    /// The same for a request that has finished, until its latency is recorded.
+    finished_wait: Option<Duration>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -118,9 +120,20 @@ impl Stopwatch {
 
 impl CurrentRequest {
     pub(super) fn new(command: CommandName) -> Self {
-        let (namespace, forwarded, key, selector, bytes, waited) = Default::default();
+        let (namespace, forwarded, key, selector, bytes, waited, finished_wait) = Default::default();
         let key_state = KeyState::Unwanted;
-        Self { command, namespace, is_assigned: false, forwarded, key, key_state, selector, bytes, waited }
+        Self {
+            command,
+            namespace,
+            is_assigned: false,
+            forwarded,
+            key,
+            key_state,
+            selector,
+            bytes,
+            waited,
+            finished_wait,
+        }
     }
 }
 
@@ -191,9 +204,16 @@ pub(crate) fn note_selector(tags: &[&str], pattern: Option<&str>) {
 }
 
 /// Notes that the current request has waited for another client. That says nothing about the cluster, so it does not count
-/// in the slow log or in the durations of `top`.
+/// in the slow log, the latency histograms or the durations of `top`.
 pub(crate) fn note_wait(time: Duration) {
     with_meter(|meter| *meter.current.waited.get_or_insert_default() += time);
+}
+
+/// Deducts from the duration of the request that has just finished the time that it has waited for another client.
+#[inline]
+pub(crate) fn without_wait(duration: Duration) -> Duration {
+    let waited = with_meter(|meter| meter.current.finished_wait.take()).flatten();
+    waited.map_or(duration, |waited| duration.saturating_sub(waited))
 }
 
 /// Calls `read` with the origin of the current request. Returns `None` for work that has no client.
@@ -265,6 +285,7 @@ impl Meter {
     fn finish(&mut self, mut finished: Finished, details: impl FnOnce() -> (Option<String>, Option<String>)) {
         if let Some(waited) = self.current.waited.take() {
             finished.duration = finished.duration.saturating_sub(waited);
+            self.current.finished_wait = Some(waited);
         }
         let Finished { command, duration, received, sent, is_failed, .. } = finished;
         let duration_us = duration.as_secs() * 1_000_000 + u64::from(duration.subsec_micros());
