@@ -171,6 +171,18 @@ impl CommandSpec {
         }
     }
 
+    /// Returns whether the command counts as a hit or a miss: it is a read, or a write that is also a `GET` or `HMGET`.
+    #[doc(hidden)]
+    pub fn is_lookup(&self, args: &Args<'_>) -> bool {
+        match self.permission {
+            Permission::Read => self.is_access,
+            Permission::Write => {
+                self.name == "set" && args.iter().skip(2).any(|word| word.eq_ignore_ascii_case(b"get"))
+            }
+            Permission::ReadWrite => matches!(self.name, "getex" | "getdel" | "getset" | "hgetex" | "hgetdel"),
+        }
+    }
+
     /// Returns the group in which `COMMAND DOCS` lists the command.
     pub fn group(&self) -> &'static str {
         let has_it = |(_, rows): &&(&str, &[Self])| rows.iter().any(|row| row.name == self.name);

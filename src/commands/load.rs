@@ -24,11 +24,13 @@ pub(super) async fn get(arguments: &GetArgs, command: &str, client: &Client) -> 
         return Err(Failure::usage("the keys \".\" and \"..\" cannot stand in a URL; use `get` and `set` with them"));
     }
     let backend = arguments.target.backend.as_deref();
-    let path = Path::new("/api/cache/get").segment(&arguments.key).query("backend", backend);
     // Ask the router to wait for at most half the client's timeout, so that its response arrives in time.
-    let path =
-        path.query("lease", Some(arguments.lease)).query("wait", Some(client.timeout.as_millis().min(60_000) / 2));
+    let (wait, mut peek) = (client.timeout.as_millis().min(60_000) / 2, None);
     let token = loop {
+        let path = Path::new("/api/cache/get").segment(&arguments.key).query("backend", backend);
+        // Only the first request counts in the statistics.
+        let path =
+            path.query("lease", Some(arguments.lease)).query("wait", Some(wait)).query("peek", peek.replace(true));
         let response = client.call(Method::GET, &path).await?;
         if response.is_found()? {
             return show(arguments, &response.fields(), client.output);

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     config::{Backend, Strategy},
-    ids::{Epoch, NamespaceId, RouterId, Version},
+    ids::{Epoch, FeatureLevel, NamespaceId, RouterId, Version},
     value::{Form, Kind},
 };
 
@@ -165,6 +165,8 @@ pub enum Action<'a> {
         #[serde(borrow)]
         step: Box<Step<'a>>,
     },
+    /// Like `Latest`, without counting an access. It needs feature level 7.
+    PeekLatest,
 }
 
 impl Action<'_> {
@@ -176,7 +178,7 @@ impl Action<'_> {
     /// Returns the sequence number of the operation id, or `None` for a read.
     pub fn n_mut(&mut self) -> Option<&mut u64> {
         match self {
-            Self::Get | Self::Peek | Self::Pick(_) | Self::Latest | Self::Query(_) => None,
+            Self::Get | Self::Peek | Self::Pick(_) | Self::Latest | Self::PeekLatest | Self::Query(_) => None,
             Self::Set { n, .. }
             | Self::Delete { n, .. }
             | Self::Increment { n, .. }
@@ -196,6 +198,7 @@ impl Action<'_> {
             | Self::Peek
             | Self::Pick(_)
             | Self::Latest
+            | Self::PeekLatest
             | Self::Claim { .. }
             | Self::Query(_)
             | Self::Transact { .. } => None,
@@ -217,6 +220,17 @@ impl Action<'_> {
         }
     }
 
+    /// Makes a read count as no access, because it repeats one that has been counted. A `Pick` stays as it is.
+    #[doc(hidden)]
+    pub fn omit_access(&mut self, level: FeatureLevel) {
+        match self {
+            Self::Get => *self = Self::Peek,
+            Self::Latest if level >= FeatureLevel::STALE_PEEKS => *self = Self::PeekLatest,
+            Self::Query(program) => program.is_access = false,
+            _ => {}
+        }
+    }
+
     /// Returns whether the action may remove its key.
     #[inline]
     pub fn may_remove(&self) -> bool {
@@ -230,7 +244,7 @@ impl Action<'_> {
 
     /// Returns whether the action changes nothing except access statistics.
     pub const fn is_read(&self) -> bool {
-        matches!(self, Self::Get | Self::Peek | Self::Pick(_) | Self::Latest | Self::Query(_))
+        matches!(self, Self::Get | Self::Peek | Self::Pick(_) | Self::Latest | Self::PeekLatest | Self::Query(_))
     }
 }
 

@@ -29,6 +29,7 @@ impl Job {
                 | Action::Peek
                 | Action::Pick(_)
                 | Action::Latest
+                | Action::PeekLatest
                 | Action::Claim { .. }
                 | Action::Query(_) => Operation::Get,
                 Action::Set { .. } | Action::Edit { .. } | Action::Run { .. } => Operation::Set,

@@ -20,7 +20,9 @@ impl Engine {
         waits: &mut Waits<'_>,
     ) -> Result<Outcome, Fault> {
         match &op.action {
-            Action::Get | Action::Peek | Action::Pick(_) | Action::Latest | Action::Query(_) => self.read(context, op),
+            Action::Get | Action::Peek | Action::Pick(_) | Action::Latest | Action::PeekLatest | Action::Query(_) => {
+                self.read(context, op)
+            }
             Action::Set { n, record } => self.store(context, op, *n, record, WriteKind::Set, waits),
             Action::Swap { n, record } => self.store(context, op, *n, record, WriteKind::Swap, waits),
             Action::Increment { n, by, initial, record } => {

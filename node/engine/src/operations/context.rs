@@ -9,7 +9,7 @@ use ringhold_model::{
     wire::{Action, PointOp, PointRequest},
 };
 
-use super::{stub_write::StubWrite, work::Work};
+use super::{lookups::Lookups, stub_write::StubWrite, work::Work};
 use crate::{
     replica::{OpResult, message::OpRecord},
     table::{Now, RangeState, Shard, Shared, SpaceInfo, Tickets, Turn, View},
@@ -46,6 +46,8 @@ pub(crate) struct RequestContext<'a> {
     pub(crate) script_time: Cell<Duration>,
     /// The keyspace event names for the staged record that is being applied, as its program set them.
     pub(crate) event_names: Cell<EventNames>,
+    /// The lookups of the program that ran last.
+    pub(crate) lookups: Cell<Lookups>,
     /// The work of the current operation.
     pub(crate) work: Work,
 }
@@ -95,6 +97,7 @@ impl<'a> RequestContext<'a> {
             script_time: Cell::default(),
             event_names: Cell::default(),
             reply_bytes: Cell::new(0),
+            lookups: Cell::default(),
             work: Work::at(None),
         }
     }

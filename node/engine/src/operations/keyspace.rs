@@ -12,7 +12,7 @@ use ringhold_model::{
     },
 };
 
-use super::stage::Stage;
+use super::{lookups::Lookups, stage::Stage};
 use crate::records::Block;
 
 /// The maximum number of members that one read in a program may select. A larger read would hold the shard's lock for
@@ -25,6 +25,7 @@ impl Stage<'_> {
     /// A command's own errors are replies. A write that passes a limit or a quota fails the whole program, so that nothing of it is applied.
     pub(crate) fn run(self, program: &Program<'_>) -> Result<Vec<u8>, Fault> {
         let context = self.context;
+        context.lookups.set(Lookups::NONE);
         let protocol = if program.is_resp3 { Protocol::Resp3 } else { Protocol::Resp2 };
         let mut reply = Reply::new(protocol, PROGRAM_REPLY_BYTES_MAX);
         if context.reply_bytes.get() > REPLY_BYTES_MAX - PROGRAM_REPLY_BYTES_MAX {
@@ -87,6 +88,10 @@ impl OneKey<'_> {
         }
         if let Some(reason) = spec.refusal(self.stage.context.level) {
             return Err(Fault::Unsupported(reason.into()));
+        }
+        if spec.is_lookup(args) {
+            let is_hit = self.stage.staged.record.is_some();
+            self.stage.context.lookups.update(|lookups| spec.keys.of(args).fold(lookups, |sum, _| sum.and(is_hit)));
         }
         spec.run(self, environment, args, reply).map_err(|_| self.fault.take().unwrap_or(Fault::Malformed))?;
         if reply.is_full() { Err(Fault::RunInRouter) } else { Ok(()) }

@@ -6,7 +6,7 @@
 //!
 //! Invariants, by their numbers in docs/internals/safety-rules.md:
 //!
-//! - Only a node with a lease serves (L1), and a read checks the lease after it has read the value (L8).
+//! - Only a node with a lease serves (L1), and a read checks the lease under the lock that it reads under (L8).
 //! - A retried write is applied once and gets its original result (S4).
 //! - A write is evaluated against all earlier writes, but reads see only committed ones (S5).
 //! - Operations on a key that a transaction holds wait for the hold to end (S6).
@@ -30,6 +30,7 @@ mod finish;
 mod keep_ttl;
 mod key_wait;
 mod keyspace;
+mod lookups;
 mod members;
 mod naming;
 pub(super) mod point;

@@ -87,6 +87,7 @@ impl Engine {
             | Action::Peek
             | Action::Pick(_)
             | Action::Latest
+            | Action::PeekLatest
             | Action::Claim { .. }
             | Action::Query(_)
             | Action::Run { .. }

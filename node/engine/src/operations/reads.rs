@@ -8,7 +8,11 @@ use ringhold_model::{
     wire::{Action, Fault, PointOp},
 };
 
-use super::{context::RequestContext, deferred::Deferred};
+use super::{
+    context::RequestContext,
+    deferred::Deferred,
+    lookups::{Lookups, is_counted_later},
+};
 use crate::{
     records::Slot,
     simulation::EventKind,
@@ -44,15 +48,10 @@ impl Engine {
         let target = |at: usize| PrefetchTarget::key(Access::Read, context.info.number, ops[at].hash);
         for (shard, indexes) in self.prefetch_round(ops.len(), target).each() {
             let mut shard = self.shards[shard].lock();
+            let has_lease = self.has_lease();
             for at in indexes {
-                let outcome = self.read_in(context, &mut shard, &ops[at], first_tick + at as u64);
+                let outcome = self.read_in(context, &mut shard, &ops[at], first_tick + at as u64, has_lease);
                 outcomes[at] = outcome.unwrap_or_else(Outcome::Failed);
-            }
-            let may_respond = self.may_respond();
-            for at in indexes {
-                if !may_respond && !matches!(outcomes[at], Outcome::Failed(_)) {
-                    outcomes[at] = Outcome::Failed(Fault::NoLease);
-                }
             }
         }
     }
@@ -60,13 +59,12 @@ impl Engine {
     /// Reads one key.
     pub(crate) fn read(&self, context: &RequestContext<'_>, op: &PointOp<'_>) -> Result<Outcome, Fault> {
         let mut shard = self.shard_of(op.hash).lock();
-        let outcome = self.read_in(context, &mut shard, op, self.shared.tick())?;
-        if self.may_respond() { Ok(outcome) } else { Err(Fault::NoLease) }
+        self.read_in(context, &mut shard, op, self.shared.tick(), self.has_lease())
     }
 
-    /// Whether a value that was just read may be returned. Call it before unlocking: if the lease holds now, it held
-    /// during the read (rule L8).
-    fn may_respond(&self) -> bool {
+    /// Whether the records of a locked shard may be read (rule L8). No write changes them until it is unlocked, so a read
+    /// returns what was current at this check, however long the thread pauses afterwards.
+    fn has_lease(&self) -> bool {
         self.shared.lease.holds_now() || FailPoint::ReadWithoutLease.is_set()
     }
 
@@ -77,6 +75,7 @@ impl Engine {
         shard: &mut Shard,
         op: &PointOp<'_>,
         tick: u64,
+        has_lease: bool,
     ) -> Result<Outcome, Fault> {
         if context.info.is_removed() {
             return Err(Fault::UnknownNamespace);
@@ -86,11 +85,14 @@ impl Engine {
         match range.check(op.epoch, context.view) {
             Ok(()) => {
                 self.check_not_held(context, shard, part, op)?;
-                Ok(self.read_at_primary(context, shard, part, op, tick))
+                if has_lease { Ok(self.read_at_primary(context, shard, part, op, tick)) } else { Err(Fault::NoLease) }
             }
             // During its takeover, a new primary serves reads like a replica. This is safe because no client can have
             // seen a write that is newer than those that this node knows to be committed (rule L9).
             Err(fault) if range.is_in_sync() && (context.any_replica || fault == Fault::Busy) => {
+                if !has_lease {
+                    return Err(Fault::NoLease);
+                }
                 let shown = range.check_copy().and_then(|()| self.read_at_replica(context, shard, part, op));
                 shown.map_err(|not_yet| if context.any_replica { not_yet } else { fault })
             }
@@ -129,7 +131,7 @@ impl Engine {
         tick: u64,
     ) -> Outcome {
         let (shared, now, info, counts) = (&self.shared, context.now, context.info, op.action.is_access());
-        let takes_stale = matches!(op.action, Action::Latest);
+        let takes_stale = matches!(op.action, Action::Latest | Action::PeekLatest);
         let uncommitted = shard.parts[part].uncommitted(info.key(), op.hash, op.key.as_bytes());
         if let Some(effect) = uncommitted.filter(|_| !FailPoint::PrimaryShowsUncommitted.is_set()) {
             let generation = shard.generation(info);
@@ -138,18 +140,8 @@ impl Engine {
                 .as_ref()
                 .filter(|record| effect.generation == generation && !record.is_due(now, takes_stale));
             let shown = shown.and_then(|record| Item::from_record(record, op.hash, info, now).without_due_fields(now));
-            if counts {
-                shard.space(shared, info).count_read(op.hash, op.key.as_bytes(), shown.is_some(), now.mono_ms);
-                if shown.is_none() {
-                    shard.count_miss(shared, (info, op.hash), op.key.as_bytes(), now.mono_ms);
-                }
-                let found = shard.find(info.number, op.hash, op.key.as_bytes());
-                let kind = match (&shown, found) {
-                    (Some(_), Some(_)) => EventKind::Hit,
-                    (None, Some(_)) => EventKind::LateMiss,
-                    (_, None) => EventKind::Miss,
-                };
-                shard.sample_read(shared, (info, op.hash), kind, found, now.mono_ms);
+            if counts && !is_counted_later(&op.action, shown.as_ref().map(|item| &item.block)) {
+                shard.count_lookups(shared, (info, op), Lookups::NONE.and(shown.is_some()), now.mono_ms);
             }
             return shown.map_or(Outcome::Miss, Outcome::Hit);
         }
@@ -169,15 +161,16 @@ impl Engine {
         if !counts {
             return found.map_or(Outcome::Miss, |at| hit(context, shard.slots.get(at)));
         }
-        shard.space(shared, info).count_read(op.hash, op.key.as_bytes(), found.is_some(), now.mono_ms);
-        shard.sample_read(shared, (info, op.hash), EventKind::of_read(found), found, now.mono_ms);
-        let Some(at) = found else {
-            match stored {
-                Some(_) => shard.count_miss(shared, (info, op.hash), op.key.as_bytes(), now.mono_ms),
-                None => shard.count_absence(shared, (info, op.hash), now.mono_ms),
+        if !is_counted_later(&op.action, found.map(|at| shard.slots.get(at).block())) {
+            shard.space(shared, info).count_read(op.hash, op.key.as_bytes(), found.is_some(), now.mono_ms);
+            shard.sample_read(shared, (info, op.hash), EventKind::of_read(found), found, now.mono_ms);
+            match (found, stored) {
+                (Some(_), _) => {}
+                (None, Some(_)) => shard.count_miss(shared, (info, op.hash), op.key.as_bytes(), now.mono_ms),
+                (None, None) => shard.count_absence(shared, (info, op.hash), now.mono_ms),
             }
-            return Outcome::Miss;
-        };
+        }
+        let Some(at) = found else { return Outcome::Miss };
         shard.access_at_primary((info, part), at, tick, now.wall_ms);
         hit(context, shard.slots.get(at))
     }
@@ -196,7 +189,7 @@ impl Engine {
             return Err(Fault::NotCommitted);
         }
         let is_shown = |at: &u32| match op.action {
-            Action::Latest => shard.is_kept(shard.slots.get(*at), now.mono_ms),
+            Action::Latest | Action::PeekLatest => shard.is_kept(shard.slots.get(*at), now.mono_ms),
             _ => shard.is_live(shard.slots.get(*at), now.mono_ms),
         };
         let mut found = shard.find(info.number, op.hash, op.key.as_bytes()).filter(is_shown);
@@ -205,9 +198,11 @@ impl Engine {
             return Err(Fault::NotCommitted);
         }
         if op.action.is_access() {
-            shard.space(&self.shared, info).count_replica_read(op.key.as_bytes(), found.is_some(), now.mono_ms);
-            if found.is_none() {
-                shard.count_miss(&self.shared, (info, op.hash), op.key.as_bytes(), now.mono_ms);
+            if !is_counted_later(&op.action, found.map(|at| shard.slots.get(at).block())) {
+                shard.space(&self.shared, info).count_replica_read(op.key.as_bytes(), found.is_some(), now.mono_ms);
+                if found.is_none() {
+                    shard.count_miss(&self.shared, (info, op.hash), op.key.as_bytes(), now.mono_ms);
+                }
             }
             shard.access_at_replica((info, op.hash), found, now.wall_ms);
         }

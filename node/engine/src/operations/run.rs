@@ -37,7 +37,7 @@ fn identity(staged: &Staged) -> Option<(Version, u64)> {
 
 impl Engine {
     /// Runs a query's program on the record that was read, and replaces the outcome with the replies. Records are
-    /// immutable, so this needs no lock.
+    /// immutable, so the program runs without a lock.
     pub(crate) fn finish_query(
         &self,
         context: &RequestContext<'_>,
@@ -62,6 +62,10 @@ impl Engine {
         let replies = Stage { engine: self, context, op, staged: &mut Staged::of(record) }.run(program);
         if context.work.needs_thread() {
             return;
+        }
+        if replies.is_ok() && program.is_access {
+            let (lookups, now_ms) = (context.lookups.get(), context.now.mono_ms);
+            self.shard_of(op.hash).lock().count_lookups(&self.shared, (context.info, op), lookups, now_ms);
         }
         *outcome = replies
             .map_or_else(Outcome::Failed, |replies| Outcome::Ran { replies: replies.into(), has_written: false });
@@ -135,6 +139,7 @@ impl Engine {
                 return Ok(Err(shortfall));
             }
         }
+        shard.count_lookups(&self.shared, (context.info, op), context.lookups.get(), context.now.mono_ms);
         let result = OpResult::Ran { reply: self.keep_reply(context, id, &replies), has_written };
         self.apply_staged(context, shard, op, ReadyToApply { staged, existing, id, result }, waits)?;
         Ok(Ok(Outcome::Ran { replies: Bytes::from(replies), has_written }))

@@ -97,7 +97,8 @@ impl Engine {
         is_over: &dyn Fn() -> bool,
     ) -> Slice {
         self.shared.stored_replies.drop_received(request.router, request.lowest_open);
-        let is_plain_read = |op: &PointOp<'_>| matches!(op.action, Action::Get | Action::Peek | Action::Latest);
+        let is_plain_read =
+            |op: &PointOp<'_>| matches!(op.action, Action::Get | Action::Peek | Action::Latest | Action::PeekLatest);
         if request.ops.len() > 1 && request.ops.iter().all(is_plain_read) {
             execution.outcomes = self.read_all(context, &request.ops);
             return Slice { commit: None, next: None };
@@ -189,7 +190,7 @@ impl Engine {
 #[inline]
 fn is_cheap(action: &Action<'_>) -> bool {
     match action {
-        Action::Get | Action::Peek | Action::Latest => true,
+        Action::Get | Action::Peek | Action::Latest | Action::PeekLatest => true,
         Action::Set { record, .. } => record.value.len() <= CHEAP_VALUE_BYTES_MAX && !record.data_type.is_structure(),
         _ => false,
     }

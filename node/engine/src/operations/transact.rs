@@ -16,6 +16,7 @@ use super::{
     check::check_conditions,
     commit::ReadyToApply,
     context::{RequestContext, Waits},
+    lookups::Lookups,
     room::Shortfall,
     stage::Stage,
     stub_write::incremented_value,
@@ -23,7 +24,6 @@ use super::{
 use crate::{
     records::{Budget, Margin},
     replica::OpResult,
-    simulation::EventKind,
     table::{Difference, Engine, Hold, Outcome, Reservation, Shard, Shared, Staged},
 };
 
@@ -163,12 +163,13 @@ impl Engine {
             more = Some(Reservation { pool, allowance, items: growth.items, bytes: growth.bytes });
         } else if is_access(step.step) {
             existing.into_iter().for_each(|at| shard.touch(at, shared.tick()));
-            shard.space(shared, context.info).count_read(op.hash, op.key.as_bytes(), existing.is_some(), now_ms);
-            if existing.is_none() {
-                shard.count_miss(shared, (context.info, op.hash), op.key.as_bytes(), now_ms);
-            }
-            shard.sample_read(shared, (context.info, op.hash), EventKind::of_read(existing), existing, now_ms);
         }
+        let lookups = match step.step {
+            Step::Read { is_access: true, .. } => Lookups::NONE.and(staged.record.is_some()),
+            Step::Run(_) => context.lookups.get(),
+            _ => Lookups::NONE,
+        };
+        shard.count_lookups(shared, (context.info, op), lookups, now_ms);
         if step.acquires {
             let (owner, space) = ((step.id.router, step.transaction), context.info.number);
             let hold = Hold {

@@ -4,7 +4,7 @@ use std::fmt;
 
 /// The node's lease.
 ///
-/// It is checked under a shard's lock, after a value is read and before a write starts (rule L8). An implementation may
+/// It is checked under a shard's lock, when a value is read and before a write starts (rule L8). An implementation may
 /// therefore read a clock, but must not block.
 pub trait Lease: Send + Sync + fmt::Debug {
     /// Returns whether the lease is valid now, so that no other node can have taken over this node's ranges.

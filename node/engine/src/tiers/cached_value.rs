@@ -37,7 +37,12 @@ impl Engine {
         let may_have = self.has_tiers();
         let own = |record: &NewRecord<'_>| record.strategy.map(|strategy| strategy.is_in_tiers());
         request.ops.iter().any(|op| match &op.action {
-            Action::Get | Action::Peek | Action::Pick(_) | Action::Latest | Action::Claim { .. } => false,
+            Action::Get
+            | Action::Peek
+            | Action::Pick(_)
+            | Action::Latest
+            | Action::PeekLatest
+            | Action::Claim { .. } => false,
             // These actions never change a row, because the engine declines them for keys that are stored in a backend.
             Action::Query(_) | Action::Run { .. } | Action::Transact { .. } => false,
             Action::Set { record, .. } | Action::Swap { record, .. } | Action::Increment { record, .. } => {

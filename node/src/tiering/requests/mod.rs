@@ -75,9 +75,13 @@ enum Class {
 impl Class {
     fn of(action: &Action<'_>) -> Self {
         match action {
-            Action::Get | Action::Peek | Action::Pick(_) | Action::Latest | Action::Claim { .. } | Action::Query(_) => {
-                Self::Read
-            }
+            Action::Get
+            | Action::Peek
+            | Action::Pick(_)
+            | Action::Latest
+            | Action::PeekLatest
+            | Action::Claim { .. }
+            | Action::Query(_) => Self::Read,
             Action::Set { .. } | Action::Delete { .. } | Action::Edit { .. } => Self::Write,
             Action::Increment { .. } | Action::Swap { .. } | Action::Touch { .. } => Self::Change,
             Action::Run { .. } | Action::Transact { .. } => Self::Program,
@@ -112,7 +116,7 @@ pub(crate) async fn load(
     outcomes: &mut [Outcome],
     terms: Terms,
 ) -> Result<(), Fault> {
-    serving(tiering, engine, request, terms)?.load(&request.ops, outcomes).await;
+    serving(tiering, engine, request, terms)?.complete_reads(&request.ops, outcomes).await;
     Ok(())
 }
 

@@ -1,7 +1,7 @@
 //! Reads items from an external backend, and reconciles a stub with its row when their stamps differ.
 
 use ringhold_backends::RowKey;
-use ringhold_engine::{Item, Outcome};
+use ringhold_engine::{Engine, Item, Outcome};
 use ringhold_model::{
     value::Stub,
     wire::{Action, Fault, PointOp},
@@ -16,11 +16,25 @@ use crate::tiering::{fault_of, index_rebuild::Index, local::fetch_from_replicas}
 impl Serving<'_> {
     pub(super) async fn read(&self, ops: &[PointOp<'_>]) -> Vec<Outcome> {
         let mut outcomes = self.execute_in_turn(ops).await;
-        self.load(ops, &mut outcomes).await;
-        let stubs: Vec<(usize, Stub)> = stubs_of(&outcomes);
+        self.complete_reads(ops, &mut outcomes).await;
+        outcomes
+    }
+
+    /// Adds the values to the hits that have only a stub, and counts those reads by their final outcomes.
+    pub(super) async fn complete_reads(&self, ops: &[PointOp<'_>], outcomes: &mut [Outcome]) {
+        let uncounted = Engine::uncounted_reads(ops, outcomes);
+        self.load(ops, outcomes).await;
+        self.read_rows(ops, outcomes).await;
+        for at in uncounted {
+            self.engine.count_loaded(self.request, &ops[at], &outcomes[at], self.tiering.base.clock.now());
+        }
+    }
+
+    async fn read_rows(&self, ops: &[PointOp<'_>], outcomes: &mut [Outcome]) {
+        let stubs: Vec<(usize, Stub)> = stubs_of(outcomes);
         let keys: Vec<RowKey> = stubs.iter().map(|(at, _)| self.key(ops[*at].key, false)).collect();
         if keys.is_empty() {
-            return outcomes;
+            return;
         }
         let bodies = self.store.get_each(&keys, self.deadline).await;
         for ((at, stub), body) in stubs.into_iter().zip(bodies) {
@@ -32,7 +46,6 @@ impl Serving<'_> {
                 Err(error) => Outcome::Failed(fault_of(self.store.backend(), error, false)),
             };
         }
-        outcomes
     }
 
     async fn reread(&self, op: &PointOp<'_>) -> Result<Outcome, Fault> {

@@ -205,6 +205,7 @@ fn maker(router: RouterId, action: &Action<'_>) -> Option<Maker> {
         | Action::Peek
         | Action::Pick(_)
         | Action::Latest
+        | Action::PeekLatest
         | Action::Claim { .. }
         | Action::Query(_)
         | Action::Run { .. }

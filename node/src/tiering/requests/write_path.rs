@@ -70,7 +70,12 @@ impl Serving<'_> {
         let asks = |record: &NewRecord<'_>| record.strategy.filter(|strategy| strategy.is_in_tiers());
         let there = || self.engine.in_tiers(self.location(op), op.key, self.tiering.base.clock.now());
         let strategy = match &op.action {
-            Action::Get | Action::Peek | Action::Pick(_) | Action::Latest | Action::Claim { .. } => None,
+            Action::Get
+            | Action::Peek
+            | Action::Pick(_)
+            | Action::Latest
+            | Action::PeekLatest
+            | Action::Claim { .. } => None,
             Action::Query(_) => None,
             Action::Run { .. } | Action::Transact { .. } => return WritePath::Memory,
             Action::Set { record, .. } | Action::Swap { record, .. } => asks(record),

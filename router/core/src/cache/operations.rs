@@ -39,7 +39,9 @@ impl Access {
     /// Returns the kind of access that an action needs.
     pub const fn of(action: &Action<'_>) -> Self {
         match action {
-            Action::Get | Action::Peek | Action::Pick(_) | Action::Latest | Action::Query(_) => Self::Read,
+            Action::Get | Action::Peek | Action::Pick(_) | Action::Latest | Action::PeekLatest | Action::Query(_) => {
+                Self::Read
+            }
             // A program or transaction step may not store anything, so it does not create the namespace. If the
             // namespace does not exist, the router runs the program itself and creates the namespace only if needed.
             Action::Run { .. } | Action::Transact { .. } => Self::Change,

@@ -3,7 +3,7 @@
 use ringhold_model::{
     FeatureLevel,
     config::Backend,
-    wire::{Action, Method, PointFrame, PointOp, PointOptions, SHARED_BYTES_MIN, parts::append},
+    wire::{Method, PointFrame, PointOp, PointOptions, SHARED_BYTES_MIN, parts::append},
 };
 use ringhold_rpc::{CallError, PendingCall};
 use tokio::time::Instant;
@@ -102,11 +102,7 @@ impl Batch<'_> {
                 } else if is_in_flight {
                     // The first attempt at this read is still in flight and already counts as an access to the item, so
                     // the hedged attempt must not count again.
-                    match &mut op.action {
-                        Action::Get => op.action = Action::Peek,
-                        Action::Query(program) => program.is_access = false,
-                        _ => {}
-                    }
+                    op.action.omit_access(view.state.level);
                 }
                 op.write_with(out, |out, value| {
                     match (value.len() >= SHARED_BYTES_MIN).then(|| self.ops.shared_value(at)) {

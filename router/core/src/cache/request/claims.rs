@@ -55,6 +55,42 @@ impl Loading<'_> {
 /// Receives the outcome of each read, with the claim's token if this caller must load the item.
 pub(crate) type ClaimSink<'s> = dyn FnMut(usize, Outcome<'_>, Option<Version>) + Send + 's;
 
+/// One round of a batch's reads. Only the first round counts them, however often they are repeated.
+struct Round<'a> {
+    reads: &'a dyn Operations,
+    counting: Counting,
+}
+
+#[derive(Clone, Copy)]
+enum Counting {
+    AsRequested,
+    /// The reads create their namespace, and count even if they are peeks. A client peeks when it asks for the claim after a
+    /// miss, and that miss had no namespace to be counted in.
+    InNewNamespace,
+    Never(FeatureLevel),
+}
+
+impl Operations for Round<'_> {
+    fn places(&self) -> usize {
+        self.reads.places()
+    }
+
+    fn subject(&self, at: usize) -> Option<Subject<'_>> {
+        self.reads.subject(at)
+    }
+
+    fn action(&self, at: usize) -> Option<Action<'_>> {
+        let mut action = self.reads.action(at)?;
+        match (self.counting, &action) {
+            (Counting::InNewNamespace, Action::Peek) => action = Action::Get,
+            (Counting::InNewNamespace, Action::PeekLatest) => action = Action::Latest,
+            (Counting::Never(level), _) => action.omit_access(level),
+            _ => {}
+        }
+        Some(action)
+    }
+}
+
 /// The claim operations for some of a batch's reads.
 struct Claims<'a> {
     reads: &'a dyn Operations,
@@ -108,10 +144,12 @@ impl Cache {
             (0..reads.places()).map(|_| (OwnedOutcome::Miss, None)).collect();
         let mut open: Vec<usize> = (0..reads.places()).filter(|at| reads.subject(*at).is_some()).collect();
         let places = open.clone();
+        let mut counting = self.prepare_namespace(call, reads).await?;
         let coverage = loop {
             let call = Call { deadline: Deadline::after(timeout), reads: call.reads.primary_first(), ..call };
             let is_open = |at: usize, _: &str| open.binary_search(&at).is_ok();
-            let ops = Selected { ops: reads, has: &is_open };
+            let ops = Selected { ops: &Round { reads, counting }, has: &is_open };
+            counting = Counting::Never(self.dispatcher.view.load().state.level);
             let coverage = self.run(call, &ops, &mut |at, outcome| found[at].0 = held(&outcome)).await?;
             let wanted = open.iter().filter_map(|at| Some((*at, loading.wants(&found[*at].0)?)));
             let wanted: Vec<(usize, Option<Version>)> = wanted.collect();
@@ -143,6 +181,16 @@ impl Cache {
             on_outcome(at, outcome.map(Item::borrow, Failure::clone), *token);
         }
         Ok(coverage)
+    }
+
+    /// Creates a missing namespace before the reads instead of before the claims, so that the misses are counted.
+    async fn prepare_namespace(&self, call: Call<'_>, reads: &dyn Operations) -> Result<Counting, Failure> {
+        let may_claim = |at| reads.subject(at).is_some_and(|subject| call.caller.check_key(subject.key).is_ok());
+        if !(0..reads.places()).any(may_claim) || self.find_namespace(call.namespace, call.deadline).await?.is_some() {
+            return Ok(Counting::AsRequested);
+        }
+        self.confirm(call.caller)?;
+        Box::pin(self.make_namespace(call.namespace, call.deadline)).await.map(|_| Counting::InNewNamespace)
     }
 
     /// Waits until the other callers' claims have ended. Returns `false` on timeout or cancellation.

@@ -194,7 +194,13 @@ impl View<'_> {
     fn interrupt(&mut self, key: KeyIndex, need: Need) -> Error {
         let entry = self.entries.entry(key).or_default();
         let is_whole = entry.needs_whole || entry.fetched.len() >= PARTIAL_FETCHES_MAX;
-        let is_access = self.command.spec.is_access && entry.fetched.is_empty();
+        let (spec, args) = (self.command.spec, &self.command.args[..]);
+        // The sources of `COPY` or `SUNIONSTORE` are read, and nothing else would mark them as used.
+        let is_source = || {
+            let takes_data = spec.moves_data || spec.blocking.is_some() || spec.name.ends_with("pop");
+            spec.is_access && !takes_data && !matches!(need, Need::Meta) && spec.keys.of(args).nth(1).is_some()
+        };
+        let is_access = entry.fetched.is_empty() && (spec.is_lookup(args) || is_source());
         self.fetches.push(Fetch { key, need: if is_whole { Need::Value } else { need }, is_access });
         Error::INTERRUPTED
     }

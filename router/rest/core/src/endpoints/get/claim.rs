@@ -18,11 +18,14 @@ use crate::{
 };
 
 impl ApiState {
-    /// Parses the query of a read. `stale` is ignored below feature level 2, where stale items do not exist.
+    /// Parses the query of a read. `stale` is ignored below feature level 2, where stale items do not exist. Below
+    /// level 7, it overrides `peek`.
     pub(crate) async fn read_query(&self, query: Option<&str>) -> Result<ReadQuery, ApiError> {
         let query = query::read(query)?;
         let takes_stale = query.takes_stale && self.has_stale_items(CallKind::Read).await?;
-        Ok(ReadQuery { takes_stale, ..query })
+        let is_peek =
+            query.is_peek && (!takes_stale || self.shared.view.load().state.level >= FeatureLevel::STALE_PEEKS);
+        Ok(ReadQuery { takes_stale, is_peek, ..query })
     }
 
     /// Drops a write's `stale_ttl` below feature level 2, where some nodes cannot keep stale items.

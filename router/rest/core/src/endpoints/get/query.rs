@@ -38,6 +38,7 @@ impl ReadQuery {
     /// Returns the action to send to the node.
     pub const fn action(&self) -> Action<'static> {
         match self {
+            Self { takes_stale: true, is_peek: true, .. } => Action::PeekLatest,
             Self { takes_stale: true, .. } => Action::Latest,
             Self { is_peek: true, .. } => Action::Peek,
             _ => Action::Get,
