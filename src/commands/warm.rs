@@ -43,12 +43,14 @@ async fn store(file: &FilePath, arguments: &WarmArgs, client: &Client) -> Result
         .map_err(|error| Failure::failed(format!("{shown} is no JSON object of keys and values: {error}")))?;
     let path = Path::new("/api/cache/warm").query("backend", arguments.backend.as_deref()).query("ttl", arguments.ttl);
     let bar = progress::bytes("warm", Some(text.len() as u64));
-    let (mut stored, mut failed) = (0, 0);
+    let (mut stored, mut failed, mut evicted, mut evicted_by) = (0, 0, 0, None);
     for batch in batches(&items) {
         bar.inc(batch.len() as u64);
         let response = client.call_with(Method::POST, &path, batch).await?;
         stored += response.fields().number("successful_count").unwrap_or_default();
         failed += response.fields().number("failed_count").unwrap_or_default();
+        evicted += response.fields().number("evicted_count").unwrap_or_default();
+        evicted_by = evicted_by.or_else(|| response.fields().text("evicted_by"));
         let results = response.list("results").unwrap_or_default();
         for result in results.iter().filter(|result| is_failed(result)).take(FAILURES_SHOWN_MAX) {
             let key = result.get("key").map(cell).unwrap_or_default();
@@ -56,14 +58,22 @@ async fn store(file: &FilePath, arguments: &WarmArgs, client: &Client) -> Result
         }
     }
     bar.finish_and_clear();
+    warn_of_evictions(evicted, evicted_by.as_deref());
     match client.output {
         Output::Json => print_line(&format!(
-            "{{\"total_items\":{},\"successful_count\":{stored},\"failed_count\":{failed}}}",
-            items.0.len()
+            "{{\"total_items\":{},\"successful_count\":{stored},\"failed_count\":{failed},\"evicted_count\":{evicted},\"evicted_by\":{}}}",
+            items.0.len(),
+            serde_json::Value::from(evicted_by)
         ))?,
         Output::Table => print_line(&format!("{stored} of {} stored", items.0.len()))?,
     }
     if failed == 0 { Ok(()) } else { Err(Failure::failed(format!("{failed} items could not be stored"))) }
+}
+
+fn warn_of_evictions(count: u64, limit: Option<&str>) {
+    if let (1.., Some(limit)) = (count, limit) {
+        print_note(&format!("warning: {count} items were evicted meanwhile, because not all fit ({limit})"));
+    }
 }
 
 /// Returns whether the text is an export or another list of items, instead of an object that maps keys to values.

@@ -1,6 +1,6 @@
 //! The options of a [`Method::PointWith`](super::Method::PointWith) call.
 
-/// Flags that let a node skip work for a single-key call. With none set, the call equals `Method::Point`.
+/// Flags that tell a node more about a single-key call. With none set, the call equals `Method::Point`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PointOptions {
     /// An overloaded node may refuse the request before it begins, with `Fault::Overloaded`.
@@ -12,6 +12,9 @@ pub struct PointOptions {
     pub omits_members: bool,
     /// The request may be refused in the same way if it would wait too long for a full link.
     pub yields_to_full_links: bool,
+    /// The operations belong to a warm-up. Every eviction policy admits the items that they store, and their reads are
+    /// reported to invalidations (rule O4). Nodes before release 0.6.0 ignore it.
+    pub is_warm_up: bool,
 }
 
 impl PointOptions {
@@ -22,9 +25,10 @@ impl PointOptions {
             | (self.is_pipeline as u8) << 1
             | (self.omits_members as u8) << 2
             | (self.yields_to_full_links as u8) << 3
+            | (self.is_warm_up as u8) << 4
     }
 
-    /// Decodes the options. Unknown bits are ignored, because every option only permits something.
+    /// Decodes the options. Unknown bits are ignored, because no option changes what an operation does to its key.
     #[inline]
     pub const fn from_byte(byte: u8) -> Self {
         Self {
@@ -32,6 +36,7 @@ impl PointOptions {
             is_pipeline: byte & 2 != 0,
             omits_members: byte & 4 != 0,
             yields_to_full_links: byte & 8 != 0,
+            is_warm_up: byte & 16 != 0,
         }
     }
 }

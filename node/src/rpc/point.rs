@@ -52,7 +52,7 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     let Some(engine) = node.engine().filter(is_ready) else {
         return Handled::later(share.measure(serve(node.clone(), body.clone(), job, terms)));
     };
-    let mut slices = Slices::begin(&node.base, engine, &request, Execution::default(), start);
+    let mut slices = Slices::begin(&node.base, engine, &request, Execution::with(terms.options), start);
     let is_slow = !slices.is_done() || response::prepare(slices.outcomes(), terms.options);
     let handled = if is_slow {
         Handled::delayed(share.measure(finish(node.clone(), body.clone(), job, slices, terms)))
@@ -142,7 +142,7 @@ async fn serve(node: Arc<Node>, body: Bytes, job: Job, terms: Terms) -> Result<V
         return response::encode(&node, job, outcomes, terms.options).await;
     }
     let start = Instant::now();
-    let slices = Slices::begin(&node.base, engine, &request, Execution::default(), start);
+    let slices = Slices::begin(&node.base, engine, &request, Execution::with(terms.options), start);
     Share::from(request.namespace).charge(start.elapsed());
     finish_request((&node, engine), (&request, &body), job, slices, terms).await
 }

@@ -9,7 +9,6 @@ use crate::{
     failure::Failure,
     fields::Fields,
     output::print_line,
-    terminal::print_note,
 };
 
 pub(super) async fn copy(source: &str, arguments: &WarmArgs, client: &Client) -> Result<(), Failure> {
@@ -47,9 +46,7 @@ pub(super) async fn copy(source: &str, arguments: &WarmArgs, client: &Client) ->
         }
         None => return Err(Failure::failed("the response broke off; run the command again")),
     }
-    if let (evicted @ 1.., Some(limit)) = (count("evicted_count"), fields.text("evicted_by")) {
-        print_note(&format!("warning: {evicted} items were evicted meanwhile, because not all fit ({limit})"));
-    }
+    super::warn_of_evictions(count("evicted_count"), fields.text("evicted_by").as_deref());
     match client.output {
         Output::Json => print_line(text.trim_end())?,
         Output::Table => print_line(&format!(

@@ -29,6 +29,8 @@ pub(crate) struct RequestContext<'a> {
     pub(crate) is_restored: bool,
     /// Whether the items have been stored before, so that no quota may refuse them.
     pub(crate) ignores_quota: bool,
+    /// Whether the eviction policies must admit the items that the request stores.
+    pub(crate) is_warm_up: bool,
     pub(crate) retry: bool,
     pub(crate) any_replica: bool,
     /// The minimum number of in-sync replicas that a write needs.
@@ -88,6 +90,7 @@ impl<'a> RequestContext<'a> {
             stub_write: None,
             is_restored: false,
             ignores_quota: false,
+            is_warm_up: false,
             retry: request.retry,
             any_replica: request.any_copy,
             replicas_min: view.min_in_sync,

@@ -1,6 +1,6 @@
 //! The entry points that execute a whole request on single keys at once.
 
-use ringhold_model::wire::{Fault, PointRequest};
+use ringhold_model::wire::{Fault, PointOptions, PointRequest};
 
 use super::{context::RequestContext, slices::Execution, stub_write::StubWrite};
 use crate::table::{Engine, Executed, Now, Outcome, Turn};
@@ -12,6 +12,7 @@ struct Mode<'a> {
     stub_write: Option<&'a StubWrite<'a>>,
     is_restored: bool,
     ignores_quota: bool,
+    is_warm_up: bool,
     turn: Option<Turn>,
 }
 
@@ -22,6 +23,12 @@ impl Engine {
     /// locks.
     pub fn execute(&self, request: &PointRequest<'_>, now: Now) -> Executed {
         self.run(request, Mode::default(), now)
+    }
+
+    /// Like [`Engine::execute`], with the options that the request's router has sent.
+    #[doc(hidden)]
+    pub fn execute_with(&self, request: &PointRequest<'_>, options: PointOptions, now: Now) -> Executed {
+        self.run(request, Mode { is_warm_up: options.is_warm_up, ..Mode::default() }, now)
     }
 
     /// Like [`Engine::execute`], for a request that has waited for a held key. `turn` is its place in that key's queue.
@@ -55,7 +62,7 @@ impl Engine {
     }
 
     fn run(&self, request: &PointRequest<'_>, mode: Mode<'_>, now: Now) -> Executed {
-        let Mode { stub_write, is_restored, ignores_quota, turn } = mode;
+        let Mode { stub_write, is_restored, ignores_quota, is_warm_up, turn } = mode;
         let view = self.view.load();
         let Some(info) = view.space(request.namespace, request.backend) else {
             let outcomes = request.ops.iter().map(|_| Outcome::Failed(Fault::UnknownNamespace)).collect();
@@ -65,6 +72,7 @@ impl Engine {
             stub_write,
             is_restored,
             ignores_quota,
+            is_warm_up,
             turn,
             ..RequestContext::of(request, &view, info, now)
         };

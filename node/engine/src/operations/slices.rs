@@ -3,7 +3,7 @@
 //! A slice ends between two operations when its time is over, or before an operation that is too expensive for a worker.
 //! Each slice is atomic only per operation, like a whole request. Operations on one key stay in order across slices.
 
-use ringhold_model::wire::{Action, Fault, Pick, PointOp, PointRequest, Step};
+use ringhold_model::wire::{Action, Fault, Pick, PointOp, PointOptions, PointRequest, Step};
 
 use super::{
     context::{RequestContext, Waits},
@@ -27,6 +27,7 @@ pub struct Execution {
     is_unfinished: bool,
     /// The request's place in the queue of a held key, and the milliseconds that it has waited there.
     waited: Option<(Turn, u64)>,
+    is_warm_up: bool,
 }
 
 /// The result of one slice.
@@ -39,6 +40,13 @@ pub struct Slice {
 }
 
 impl Execution {
+    /// Starts a request with the options that its router has sent.
+    #[doc(hidden)]
+    #[inline]
+    pub fn with(options: PointOptions) -> Self {
+        Self { is_warm_up: options.is_warm_up, ..Self::default() }
+    }
+
     /// Starts a request that has waited for a held key. `turn` is its place in that key's queue, and the holds that it
     /// acquires end `waited_ms` earlier.
     pub fn after_wait(turn: Turn, waited_ms: u64) -> Self {
@@ -82,6 +90,7 @@ impl Engine {
         let context = RequestContext {
             turn,
             waited_ms,
+            is_warm_up: execution.is_warm_up,
             work: Work::at(Some(place)),
             ..RequestContext::of(request, &view, info, now)
         };

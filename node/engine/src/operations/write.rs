@@ -142,6 +142,11 @@ impl Engine {
         }
         let draft = write.draft.take().expect("a write that has room is done once");
         let (outcome, replaced) = self.put(context, &mut shard, op, (write, draft), (existing, tick), waits);
+        if context.is_warm_up
+            && let Some(at) = shard.find(context.info.number, op.hash, op.key.as_bytes())
+        {
+            shard.warm(at, tick);
+        }
         drop(shard);
         replaced.into_iter().for_each(Block::recycle);
         Ok(Ok(outcome))

@@ -98,6 +98,19 @@ impl Lists {
         }
     }
 
+    /// Favours a listed item; see [`Policy::warm`].
+    pub(crate) fn warm(&mut self, slots: &mut Slab, pool: &Pool, at: u32, tick: u64) {
+        let (shard, list) = (self.shard, slots.get(at).list());
+        let policy = self.policy_mut(pool, list);
+        policy.warm(slots, &pool.common, at, tick);
+        pool.publish_ranks(shard, list, policy);
+    }
+
+    /// Whether a listed item has the standing of a warmed one.
+    pub(crate) fn is_warm(&self, slots: &Slab, pool: &Pool, at: u32) -> bool {
+        self.policy(pool, slots.get(at).list()).is_some_and(|policy| policy.is_warm(slots, at))
+    }
+
     /// Prepares an item for a change of its deadline or of its eviction list. `next` is the list that the item will be
     /// in afterwards, and `pool_charge` holds the item's charge before the change. Call [`Lists::renew`] after the
     /// change.

@@ -9,8 +9,8 @@
 //! case another item becomes the first. State that spans shards is in [`Common`](common::Common).
 //!
 //! Lists are linked through the slots and need no other memory. The exceptions are `lfu` (4 bytes per item, 12 with
-//! aging) and `gdsf` (8 bytes). Those bytes are not charged to the item, because a charge that depended on the policy
-//! would let a policy change exceed the limit.
+//! aging), `gdsf` (8 bytes), and lists with `warmed` items (8 more). Those bytes are not charged to the item, because a
+//! charge that depended on the policy would let a policy change exceed the limit.
 //!
 //! Reading order: `order` (the `Policy` trait), `lru` (the simplest policy), `lists`, `pool`, then the other policies.
 
@@ -35,6 +35,7 @@ mod sketch;
 mod treap;
 mod ttl;
 mod w_tinylfu;
+mod warmed;
 
 pub(crate) use self::{
     common::Common,
@@ -51,7 +52,7 @@ use std::ops::Range;
 use ringhold_model::config::Strategy;
 
 use super::{
-    policy::order::Policy,
+    policy::{order::Policy, warmed::WithWarmed},
     records::{Block, LISTS_MAX, Slab, items},
 };
 
@@ -79,9 +80,9 @@ pub(crate) struct List {
 /// records whose value is only in a backend, and one for structures without a TTL.
 pub(crate) static LISTS: [List; POOL_LISTS] = [
     List { ranks_comparable: true, enters_by_use: true, ..list::<lru::Lru>(Strategy::Lru) },
-    List { ranks_comparable: true, enters_by_use: true, ..list::<lfu::Lfu>(Strategy::Lfu) },
+    List { ranks_comparable: true, enters_by_use: true, ..list::<WithWarmed<lfu::Lfu>>(Strategy::Lfu) },
     List { ranks_comparable: true, ..list::<fifo::Fifo>(Strategy::Fifo) },
-    List { ranks_comparable: true, is_tree: true, ..list::<ttl::Soonest>(Strategy::Ttl) },
+    List { ranks_comparable: true, is_tree: true, ..list::<WithWarmed<ttl::Soonest>>(Strategy::Ttl) },
     List { has_hand: true, ..list::<sieve::Sieve>(Strategy::Sieve) },
     List { queues: 2, next_queue: s3fifo::next_queue, ..list::<s3fifo::S3Fifo>(Strategy::S3Fifo) },
     List {
@@ -90,7 +91,7 @@ pub(crate) static LISTS: [List; POOL_LISTS] = [
         enters_by_use: true,
         ..list::<w_tinylfu::WTinyLfu>(Strategy::WTinyLfu)
     },
-    List { is_tree: true, enters_by_use: true, ..list::<gdsf::Gdsf>(Strategy::Gdsf) },
+    List { is_tree: true, enters_by_use: true, ..list::<WithWarmed<gdsf::Gdsf>>(Strategy::Gdsf) },
     List { ranks_comparable: true, enters_by_use: true, ..list::<lru::Lru>(Strategy::Lru) },
     List { ranks_comparable: true, enters_by_use: true, ..list::<lru::Lru>(Strategy::Lru) },
 ];

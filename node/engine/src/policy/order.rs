@@ -28,6 +28,15 @@ pub(crate) trait Policy: Send + std::fmt::Debug {
     /// node.
     fn insert(&mut self, slots: &mut Slab, common: &Common, at: u32, tick: u64);
 
+    /// Favours a listed item that a warm-up has just written, so that the following writes evict other items. The default
+    /// suits a policy that evicts the newest item last anyway.
+    fn warm(&mut self, _slots: &mut Slab, _common: &Common, _at: u32, _tick: u64) {}
+
+    /// Whether an item has the standing that [`Policy::warm`] gives.
+    fn is_warm(&self, _slots: &Slab, _at: u32) -> bool {
+        false
+    }
+
     /// Searches for the position of a past `tick`, so that a [`Policy::insert`] of the item takes no search. Each item
     /// that is passed is deducted from `budget`. Returns false if the budget ran out; the next call continues the
     /// search. The default suits a tree, which finds any position quickly.

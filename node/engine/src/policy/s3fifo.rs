@@ -48,6 +48,17 @@ impl Policy for S3Fifo {
         }
     }
 
+    fn warm(&mut self, slots: &mut Slab, common: &Common, at: u32, tick: u64) {
+        self.remove(slots, common, at);
+        slots.get_mut(at).set_mark(MAIN | USES);
+        self.main.push(slots, at, tick);
+        common.main_items.fetch_add(1, Relaxed);
+    }
+
+    fn is_warm(&self, slots: &Slab, at: u32) -> bool {
+        slots.get(at).mark() == MAIN | USES
+    }
+
     fn chain(&self, queue: usize) -> Option<&Chain> {
         [&self.small, &self.main].get(queue).copied()
     }

@@ -65,6 +65,14 @@ impl Policy for Sieve {
         }
     }
 
+    fn warm(&mut self, slots: &mut Slab, _: &Common, at: u32, _: u64) {
+        slots.get_mut(at).set_mark(VISITED);
+    }
+
+    fn is_warm(&self, slots: &Slab, at: u32) -> bool {
+        slots.get(at).mark() == VISITED
+    }
+
     fn seek(&mut self, slots: &Slab, _: &Common, _: u32, tick: u64, budget: &mut u32) -> bool {
         self.items.seek(slots, tick, budget)
     }

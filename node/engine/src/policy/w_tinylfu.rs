@@ -78,6 +78,16 @@ impl WTinyLfu {
         common.segments[queue].fetch_sub(1, Relaxed);
     }
 
+    /// Moves an item to the protected segment, which then puts its oldest item on probation if it is full.
+    fn protect(&mut self, slots: &mut Slab, common: &Common, at: u32, tick: u64) {
+        self.pop(slots, common, at);
+        self.push(slots, common, at, PROTECTED, tick);
+        let [_, probation, protected] = common.segment_items();
+        if protected > (probation + protected) * 4 / 5 {
+            self.shift(slots, common, PROTECTED, ON_PROBATION, tick);
+        }
+    }
+
     /// Grows the part that has recently evicted this hash, if one has.
     fn adapt(&mut self, common: &Common, hash: u64) {
         let [has_left_window, has_left_main] = self.departures.each_mut().map(|part| part.take(hash));
@@ -113,6 +123,14 @@ impl Policy for WTinyLfu {
         }
     }
 
+    fn warm(&mut self, slots: &mut Slab, common: &Common, at: u32, tick: u64) {
+        self.protect(slots, common, at, tick);
+    }
+
+    fn is_warm(&self, slots: &Slab, at: u32) -> bool {
+        slots.get(at).mark() == PROTECTED
+    }
+
     fn chain(&self, queue: usize) -> Option<&Chain> {
         self.queues.get(queue)
     }
@@ -141,12 +159,7 @@ impl Policy for WTinyLfu {
             self.queues[usize::from(slot.mark())].move_back(slots, at, tick);
             return true;
         }
-        self.pop(slots, common, at);
-        self.push(slots, common, at, PROTECTED, tick);
-        let [_, probation, protected] = common.segment_items();
-        if protected > (probation + protected) * 4 / 5 {
-            self.shift(slots, common, PROTECTED, ON_PROBATION, tick);
-        }
+        self.protect(slots, common, at, tick);
         true
     }
 

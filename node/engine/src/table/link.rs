@@ -161,6 +161,7 @@ impl Shard {
         let space = self.spaces[usize::from(number)].as_ref().expect("a used slot's space is there");
         let pool = space.pool_of(self.slots.get(at)).clone();
         let is_listed = self.slots.get(at).is_listed();
+        let is_warm = is_listed && self.lists.is_warm(&self.slots, &pool, at);
         if is_listed {
             self.lists.remove(&mut self.slots, PoolCharge { pool: &pool, bytes: before.charge }, at);
         }
@@ -170,6 +171,9 @@ impl Shard {
             let list = space.list_of(self.slots.get(at));
             let rank = self.lists.near_end(&self.slots, &pool, list, rank).unwrap_or_else(|| shared.tick());
             self.enlist_in(list, at, rank, new.charge);
+        }
+        if is_warm {
+            self.warm(at, shared.tick());
         }
         pool.release(&shared.total, items, before.charge.saturating_sub(new.charge));
         old
@@ -263,6 +267,16 @@ impl Shard {
         let space = self.spaces[usize::from(slot.space)].as_ref().expect("a used slot's space is there");
         let pool_charge = PoolCharge { pool: space.pool_of(slot), bytes: charge };
         self.lists.add(&mut self.slots, pool_charge, at, list, tick);
+    }
+
+    /// Tells a record's eviction policy that a warm-up has written it. Does nothing if it is in no list.
+    #[cold]
+    pub(crate) fn warm(&mut self, at: u32, tick: u64) {
+        let slot = self.slots.get(at);
+        let pool = self.spaces[usize::from(slot.space)].as_ref().expect("a used slot's space is there").pool_of(slot);
+        if slot.is_listed() {
+            self.lists.warm(&mut self.slots, pool, at, tick);
+        }
     }
 
     /// Cancels the expiry of a record and of its fields.

@@ -77,7 +77,11 @@ impl Serving<'_> {
         for op in needy {
             self.local_key(op).load_into_memory(self.store, self.deadline).await?;
         }
-        let executed = self.engine.execute(&self.request_with(ops.to_vec()), self.tiering.base.clock.now());
+        let executed = self.engine.execute_with(
+            &self.request_with(ops.to_vec()),
+            self.terms.options,
+            self.tiering.base.clock.now(),
+        );
         drop(locks);
         Ok(executed)
     }

@@ -264,13 +264,17 @@ impl Serving<'_> {
 
     /// Executes a request in the engine and waits until its writes are committed.
     async fn execute(&self, request: &PointRequest<'_>) -> Vec<Outcome> {
-        slices::execute(&self.tiering.executor, self.engine, request, Execution::default()).await.settled().await
+        slices::execute(&self.tiering.executor, self.engine, request, Execution::with(self.terms.options))
+            .await
+            .settled()
+            .await
     }
 
     /// Executes operations that may wait for held keys. The caller must not hold the keys' locks.
     async fn execute_in_turn(&self, ops: &[PointOp<'_>]) -> Vec<Outcome> {
         let request = self.request_with(ops.to_vec());
-        let executed = slices::execute(&self.tiering.executor, self.engine, &request, Execution::default()).await;
+        let executed =
+            slices::execute(&self.tiering.executor, self.engine, &request, Execution::with(self.terms.options)).await;
         self.tiering.executor.waiting.finish(&self.tiering.executor, self.engine, &request, executed, self.terms).await
     }
 

@@ -56,8 +56,8 @@ pub use dispatch::{
     Afterwards, Counters, Coverage, Entry, Filter, Observer, OwnWrites, Page, PageRequest, Progress, Reads, Tagged,
 };
 pub use operations::{
-    Access, Independent, Item, One, Operation, Operations, Outcome, OwnedOutcome, Sink, StringReads, Subject, WhenHeld,
-    held,
+    Access, Independent, Item, One, Operation, Operations, Outcome, OwnedOutcome, Sink, StringReads, Subject, WarmUp,
+    WhenHeld, held,
 };
 pub use other_backends::OtherBackends;
 pub use pubsub::{Feed, Mailbox, MessageId};

@@ -194,6 +194,28 @@ impl Operations for StringReads<'_> {
     }
 }
 
+/// Marks the operations of a warm-up; see [`PointOptions::is_warm_up`].
+#[doc(hidden)]
+pub struct WarmUp<'a>(pub &'a dyn Operations);
+
+impl Operations for WarmUp<'_> {
+    fn places(&self) -> usize {
+        self.0.places()
+    }
+
+    fn subject(&self, at: usize) -> Option<Subject<'_>> {
+        self.0.subject(at)
+    }
+
+    fn action(&self, at: usize) -> Option<Action<'_>> {
+        self.0.action(at)
+    }
+
+    fn options(&self) -> PointOptions {
+        PointOptions { is_warm_up: true, ..PointOptions::default() }
+    }
+}
+
 /// A single operation. A slice of these implements [`Operations`].
 pub trait Operation: Sync {
     /// Returns the operation's subject, or `None` if the operation is skipped.

@@ -3,10 +3,11 @@
 
 use std::collections::{BTreeMap, btree_map::Entry};
 
+use futures_util::future::join_all;
 use ringhold_model::{
     NamespaceId, NodeId,
     config::Backend,
-    wire::{AnalyticsRequest, EvictionCauses},
+    wire::{AnalyticsReply, AnalyticsRequest, EvictionCauses, Method, decode},
 };
 use ringhold_rpc::Deadline;
 
@@ -88,8 +89,13 @@ async fn counted(
     deadline: Deadline,
 ) -> BTreeMap<NodeId, EvictionCauses> {
     let request = AnalyticsRequest { namespace, backend, hot_keys_max: 0 };
-    let nodes = cache.node_usage(&request, deadline).await;
-    nodes.into_iter().filter_map(|(node, usage)| Some((node, usage?.evictions))).collect()
+    let (request, view) = (&request, cache.dispatcher.view.load_full());
+    let ask = |node: NodeId| async move {
+        let frame = cache.dispatcher.call(node, Method::Analytics, request, deadline).await.ok()?;
+        Some((node, decode::<AnalyticsReply>(&frame).ok()?.usage.evictions))
+    };
+    // Only primaries evict, so a node that hangs delays nothing once its ranges have failed over.
+    join_all(view.primaries().keys().copied().map(ask)).await.into_iter().flatten().collect()
 }
 
 #[cfg(test)]

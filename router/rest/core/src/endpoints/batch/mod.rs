@@ -34,6 +34,7 @@ use crate::{
         item_request::ItemRequest,
         state::{ApiState, coverage_counts},
     },
+    coverage::Coverage,
     error::{ApiError, CallKind},
     parse,
     respond::ItemResponse,
@@ -51,16 +52,18 @@ pub(crate) async fn set_batch(
     for set in items.iter_mut().flatten() {
         api.downgrade_stale_ttl(set).await?;
     }
-    store(api, caller, request.parsed.namespace()?, &items).await
+    let (results, coverage) = store(api, caller, request.parsed.namespace()?, &items, &&items[..]).await?;
+    Ok(ItemResponse::covered(coverage, results.into_writes(&coverage)))
 }
 
-/// Stores `items` in `namespace`, and builds a response with the result of each item.
+/// Runs `writes`, which store `items` in `namespace`, and returns the result of each item.
 pub(super) async fn store(
     api: &ApiState,
     caller: &Caller,
     namespace: &str,
     items: &[SetItem<'_>],
-) -> Result<ItemResponse, ApiError> {
+    writes: &dyn Operations,
+) -> Result<(Results, Coverage), ApiError> {
     let (mut writer, mut default) = (BatchWriter::new(items), None);
     let mut on_outcome = |at: usize, outcome: Outcome<'_>| {
         let Some(set) = writer.item(at) else { return };
@@ -73,9 +76,8 @@ pub(super) async fn store(
         }
     };
     let call = Call { caller, namespace, reads: Reads::Fresh, deadline: api.deadline() };
-    let coverage = api.to_api_error(api.cache.run(call, &items, &mut on_outcome).await, CallKind::Write)?;
-    let coverage = coverage_counts(&coverage);
-    Ok(ItemResponse::covered(coverage, writer.finish().into_writes(&coverage)))
+    let coverage = api.to_api_error(api.cache.run(call, writes, &mut on_outcome).await, CallKind::Write)?;
+    Ok((writer.finish(), coverage_counts(&coverage)))
 }
 
 /// Handles `get-batch`.

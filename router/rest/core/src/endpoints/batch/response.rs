@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use ringhold_model::{config::Backend, wire::ItemRef};
+use ringhold_router_core::cache::Evicted;
 
 use crate::{
     coverage::Coverage,
@@ -18,13 +19,19 @@ use crate::{
 
 /// The bytes reserved at the start of the buffer for the summary, whose counts are known only after all results are
 /// written.
-const HEAD_BYTES: usize = 320;
+const HEAD_BYTES: usize = 448;
 /// The estimated bytes of a result without an item, and of one with an item. Keys, values and metadata are not
 /// included.
 const RESULT_BYTES: usize = 256;
 const ITEM_BYTES: usize = 416;
 /// The maximum number of bytes to preallocate by extrapolating from the first result.
 const RESERVE_MAX: usize = 1024 * 1024;
+
+/// Returns the clause with which the message of a bulk write reports evictions.
+pub(crate) fn eviction_remark(Evicted { count, by, limit }: Evicted) -> String {
+    let limit = limit.map(|limit| format!(" is {limit} for each node")).unwrap_or_default();
+    format!("; {count} were evicted meanwhile, because the cache is full ({by}{limit})")
+}
 
 /// The response of a batch, written one result at a time.
 #[derive(Debug)]
@@ -93,14 +100,30 @@ impl Results {
 
     /// Finishes the response of `set-batch` or `warm`.
     pub fn into_writes(self, coverage: &Coverage) -> Bytes {
+        let head = self.write_summary("");
+        self.finish(head, coverage)
+    }
+
+    /// Finishes the response of `warm`.
+    pub(crate) fn into_warmed(self, evicted: Option<Evicted>, coverage: &Coverage) -> Bytes {
+        let mut head = self.write_summary(&evicted.map(eviction_remark).unwrap_or_default());
+        number(&mut head, ",\"evicted_count\":", evicted.map_or(0, |evicted| evicted.count));
+        optional_string(&mut head, ",\"evicted_by\":", evicted.map(|evicted| evicted.by));
+        self.finish(head, coverage)
+    }
+
+    /// Returns the summary of writes. `remark` continues its message, and must need no escaping.
+    fn write_summary(&self, remark: &str) -> Vec<u8> {
         let (total, successful) = (self.total as u64, self.successful as u64);
         let mut head = Vec::with_capacity(HEAD_BYTES);
         number(&mut head, "{\"success\":true,\"message\":\"Stored ", successful);
         number(&mut head, " of ", total);
-        number(&mut head, " items\",\"total_items\":", total);
+        raw(&mut head, " items");
+        raw(&mut head, remark);
+        number(&mut head, "\",\"total_items\":", total);
         number(&mut head, ",\"successful_count\":", successful);
         number(&mut head, ",\"failed_count\":", self.failed as u64);
-        self.finish(head, coverage)
+        head
     }
 
     /// Finishes the response of `get-batch`.
@@ -141,7 +164,7 @@ impl Results {
         self.out.push(b']');
         coverage.write_members(&mut self.out);
         self.out.push(b'}');
-        // The summary always fits, because `HEAD_BYTES` covers its text and six numbers of 20 digits.
+        // The summary always fits, because `HEAD_BYTES` covers its text and eight numbers of 20 digits.
         let start = HEAD_BYTES - head.len();
         self.out[start..HEAD_BYTES].copy_from_slice(&head);
         Bytes::from(self.out).slice(start..)

@@ -18,6 +18,7 @@ pub(in crate::endpoints) fn add(all: &mut Named, limits: &Limits) {
         keys(limits, "The keys to delete. An invalid key fails without affecting the others."),
     ));
     all.push(("SetBatchResponse", set_batch().into()));
+    all.push(("WarmResponse", warm().into()));
     all.push(("GetBatchResponse", get_batch().into()));
     all.push(("DeleteBatchResponse", delete_batch().into()));
 }
@@ -63,6 +64,14 @@ fn set_batch() -> ObjectBuilder {
             required("results", results("SetResponse")),
         ],
     )
+}
+
+/// The added fields are optional, because routers of earlier releases omit them.
+fn warm() -> ObjectBuilder {
+    let evicted = "The number of items evicted from the namespace meanwhile, also by other writers.";
+    let by =
+        "The cause of most evictions: `max_items`, `max_memory` or `room_for_copies`. Null if nothing was evicted.";
+    set_batch().property("evicted_count", count(evicted)).property("evicted_by", text_or_null(by))
 }
 
 fn get_batch() -> ObjectBuilder {

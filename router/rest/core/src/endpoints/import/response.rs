@@ -9,7 +9,7 @@ use utoipa::ToSchema;
 use super::preview::name_of;
 use crate::{
     context::state::ApiState,
-    endpoints::export::schemas::omitted,
+    endpoints::{batch::response::eviction_remark, export::schemas::omitted},
     error::{ApiError, CallKind},
     openapi::schema,
 };
@@ -153,10 +153,7 @@ impl Imported {
         if self.expired > 0 {
             self.message += &format!("; {} had expired since they were exported", self.expired);
         }
-        if let Some(Evicted { count, by, limit }) = evicted {
-            self.message += &format!("; {count} were evicted meanwhile, because the cache is full ({by}");
-            self.message += &limit.map_or_else(|| ")".to_owned(), |limit| format!(" is {limit} for each node)"));
-        }
+        self.message.extend(evicted.map(eviction_remark));
         if let Some(reason) = &self.refused_by {
             self.message += &format!("; not all fit, because {reason}");
         }

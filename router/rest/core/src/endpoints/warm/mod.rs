@@ -6,13 +6,18 @@ pub(super) mod schemas;
 use std::sync::Arc;
 
 use http::Method;
-use ringhold_model::{config::Backend, wire::Ttl};
-use ringhold_router_core::cache::{Permission, Reach, Scope};
+use ringhold_model::{config::Backend, key::NO_NAMESPACE, wire::Ttl};
+use ringhold_router_core::cache::{Caller, Evictions, Permission, Reach, Scope, WarmUp};
+use ringhold_rpc::Deadline;
 use serde::Deserialize;
 use serde_json::json;
 
 use super::{
-    batch::{request::parse_warm, response::Results, store},
+    batch::{
+        request::{SetItem, parse_warm},
+        response::Results,
+        store,
+    },
     items::BATCH,
     set::route::stored,
 };
@@ -32,10 +37,13 @@ use crate::{
     respond::ItemResponse,
 };
 
+/// A node has this part of a request's timeout to report its evictions.
+const COUNTERS_TIMEOUT_DIVISOR: u32 = 5;
+
 pub(super) fn definitions(limits: &Limits) -> [Endpoint; 1] {
     let mut results = Results::new(2);
     ["config:app", "stats:daily"].iter().for_each(|key| results.stored(key, &stored()));
-    let example = body(|out| out.extend(results.into_writes(&COVERAGE)));
+    let example = body(|out| out.extend(results.into_warmed(None, &COVERAGE)));
     let items =
         json!({"config:app": {"version": "1.0.0", "features": ["auth", "api"]}, "stats:daily": {"users": 1000}});
     let about = "Stores the keys and values of one JSON object. Data types are inferred, and whatever no query \
@@ -53,7 +61,7 @@ pub(super) fn definitions(limits: &Limits) -> [Endpoint; 1] {
             )
             .backend_param()
             .required_raw_body("WarmRequest", items)
-            .responds_with(covered("The result for each item.", "SetBatchResponse", example), BATCH);
+            .responds_with(covered("The result for each item.", "WarmResponse", example), BATCH);
     [endpoint]
 }
 
@@ -72,5 +80,23 @@ async fn warm(api: Arc<ApiState>, input: Input<Raw, WarmParams>) -> Result<ItemR
         item.backend = query.backend;
         item.ttl = query.ttl.map_or(Ttl::Default, lifetime);
     }
-    store(&api, admitted_caller(&head.extensions)?, namespace_name(&head.headers)?, &items).await
+    store_warmed(&api, admitted_caller(&head.extensions)?, namespace_name(&head.headers)?, query.backend, &items).await
+}
+
+/// Stores the items, and reports the evictions meanwhile.
+async fn store_warmed(
+    api: &ApiState,
+    caller: &Caller,
+    namespace: &str,
+    backend: Option<Backend>,
+    items: &[SetItem<'_>],
+) -> Result<ItemResponse, ApiError> {
+    // The writes may create the namespace. Until then, its counters are zero.
+    let id = || api.shared.view.load().namespace(namespace).unwrap_or(NO_NAMESPACE);
+    let soon = || Deadline::after(api.deadline().remaining() / COUNTERS_TIMEOUT_DIVISOR);
+    let mut evictions = Evictions::default();
+    evictions.note(&api.cache, (id(), api.backend_now(backend)), soon()).await;
+    let (results, coverage) = store(api, caller, namespace, items, &WarmUp(&items)).await?;
+    let evicted = evictions.since(&api.cache, id(), soon()).await;
+    Ok(ItemResponse::covered(coverage, results.into_warmed(evicted, &coverage)))
 }
