@@ -6,7 +6,7 @@ use ringhold_rpc::fair::Threads;
 
 use super::{
     accounts::Accounts, assignments::Assignments, threads, waiting::HoldWaiters, walks::WalkQueue,
-    writing::PendingWrites,
+    warm_ups::WarmUpReads, writing::PendingWrites,
 };
 use crate::base::Base;
 
@@ -20,6 +20,7 @@ pub(crate) struct Executor {
     /// The permits for expensive work on blocking threads.
     pub(super) threads: Threads,
     pub(crate) walks: Arc<WalkQueue>,
+    pub(crate) warm_up_reads: WarmUpReads,
     pub(crate) writing: PendingWrites,
     /// The requests that wait for held keys.
     pub(crate) waiting: HoldWaiters,
@@ -36,6 +37,7 @@ impl Executor {
             assignments: Arc::default(),
             walks: Arc::new(WalkQueue::new(threads.clone())),
             threads,
+            warm_up_reads: WarmUpReads::default(),
             writing: PendingWrites::default(),
             waiting: HoldWaiters::default(),
             is_single_threaded,

@@ -2,7 +2,7 @@
 //! knows neither the calls of the data channel nor the backends.
 //!
 //! Reading order: `executor` → `job` → `slices`, `threads` → `waiting` → `walks` → `writing`, `accounts`,
-//! `assignments`.
+//! `assignments`, `warm_ups`.
 
 pub(crate) mod accounts;
 pub(crate) mod assignments;
@@ -12,6 +12,7 @@ pub(crate) mod slices;
 pub(crate) mod threads;
 pub(crate) mod waiting;
 mod walks;
+mod warm_ups;
 mod writing;
 
 pub(crate) use executor::Executor;

@@ -56,6 +56,12 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
         if method == Method::Scan && level < FeatureLevel::FIELD_TTLS {
             outcome = outcome.and_then(field_ttls::page_without_deadlines).and_then(|page| for_level(&page, level));
         }
+        if let (Method::Remove | Method::SharedRemove, Ok(response)) = (method, &mut outcome)
+            && level >= FeatureLevel::WARM_UP_NOTICES
+            && let Some(age_ms) = node.executor.warm_up_reads.age_ms(namespace)
+        {
+            response.extend(write(&age_ms)?);
+        }
         if let Some(engine) = node.engine() {
             node.diagnostics.times.note_call(
                 engine,

@@ -39,6 +39,9 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     {
         return Handled::Failed(Fault::Overloaded);
     }
+    if terms.options.is_warm_up && request.ops.iter().any(|op| op.action.is_read()) {
+        node.executor.warm_up_reads.note(request.namespace, &node.base.control.state());
+    }
     if !attribution.is_empty() {
         let Ok(attribution) = decode(attribution) else { return Handled::Failed(Fault::Malformed) };
         node.engine().into_iter().for_each(|engine| engine.attribute(request.router, &attribution));

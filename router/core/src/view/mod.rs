@@ -3,6 +3,7 @@
 
 mod node_troubles;
 mod recent_holds;
+mod warm_ups;
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -21,7 +22,7 @@ use ringhold_model::{
 use ringhold_rpc::{Deadline, Probes};
 use tokio::sync::watch;
 
-use self::{node_troubles::NodeTroubles, recent_holds::RecentHolds};
+use self::{node_troubles::NodeTroubles, recent_holds::RecentHolds, warm_ups::WarmUpReads};
 use crate::identity::Keys;
 
 /// The maximum number of replicas besides the primary that reads are sent to. A range has more only briefly, while it
@@ -223,6 +224,7 @@ pub struct ViewCell {
     pub(crate) recent_holds: Arc<RecentHolds>,
     pub(crate) troubles: Arc<NodeTroubles>,
     probes: Arc<Probes>,
+    warm_up_reads: Arc<WarmUpReads>,
 }
 
 impl Default for ViewCell {
@@ -247,6 +249,7 @@ impl ViewCell {
             recent_holds: Arc::default(),
             troubles: Arc::default(),
             probes: Arc::default(),
+            warm_up_reads: Arc::default(),
         }
     }
 

@@ -18,7 +18,7 @@ use ringhold_model::{FeatureLevel, NamespaceId, config::Backend, pattern::Lookup
 use ringhold_rpc::{Deadline, trace};
 use tokio::{
     sync::{OnceCell, OwnedSemaphorePermit, Semaphore, watch},
-    time::timeout,
+    time::{Instant, timeout},
 };
 
 use super::{
@@ -28,6 +28,7 @@ use super::{
 use crate::{
     cache::{Cache, Failure, Filter, Observer, Reason, dispatch::note_step},
     usage::{self, Reservation},
+    view::View,
 };
 
 /// The most different removals that wait or share a walk in one lane. Further ones are refused.
@@ -161,13 +162,15 @@ impl Cache {
         let is_shared = lane.lookup != Lookup::Scan
             && !removal.backends.is_empty()
             && self.dispatcher.view.load().state.level >= FeatureLevel::SHARED_REMOVALS;
+        // This precedes joining a batch, which another worker may start at once.
+        let start = (Instant::now(), self.dispatcher.view.load_full());
         let place = entry.take_if(|_| is_shared).map(|entry| self.share(entry, patience));
         let (observer, until_turn) = (ticket.observer.clone(), Mutex::new(Some((room, entry))));
         let (cache, job) =
             (self.clone(), Job { lane, removal, observer, patience, place, until_turn, turn: OnceCell::new() });
         self.spawn_removal(Box::pin(async move {
             let _memory = memory;
-            sender.send_replace(Some(job.observer.watch(cache.remove_from_backends(&job)).await));
+            sender.send_replace(Some(job.observer.watch(cache.remove_from_backends(&job, start)).await));
         }));
         Ok((ticket, true))
     }
@@ -187,23 +190,28 @@ impl Cache {
     }
 
     /// Walks the backends concurrently, because each step waits for a round trip to the slowest replica.
-    async fn remove_from_backends(&self, job: &Job) -> Outcome {
-        let walks: Vec<_> = job.removal.backends.iter().map(|backend| self.remove_from(job, *backend)).collect();
-        let (outcomes, mut failure) = (join_all(walks).await, None);
-        let mut all = self.nothing_removed();
-        for outcome in outcomes {
-            match outcome {
-                Ok(removed) => {
-                    (all.count, all.is_done) = (all.count + removed.count, all.is_done && removed.is_done);
-                    all.coverage.join(&removed.coverage);
-                }
-                Err(failed) => (all.count, failure) = (all.count + failed.count, failure.or(Some(failed.failure))),
+    ///
+    /// If a warm-up may have copied an item to a backend that was already walked, all are walked again (rule O4). Several
+    /// warm-ups can pass the item on, so that is repeated while it finds something, once for each other backend at most.
+    async fn remove_from_backends(&self, job: &Job, mut start: (Instant, Arc<View>)) -> Outcome {
+        let (view, backends) = (&self.dispatcher.view, &job.removal.backends);
+        let walks: Vec<_> = backends.iter().map(|backend| self.remove_from(job, *backend)).collect();
+        let mut all = merged(self.nothing_removed(), join_all(walks).await)?;
+        for _ in 1..backends.len() {
+            if !all.is_done || !view.may_have_warmed(job.removal.namespace, (start.0, &start.1)) {
+                break;
+            }
+            let count_before = all.count;
+            start = (Instant::now(), view.load_full());
+            let walks: Vec<_> = backends.iter().map(|backend| self.remove_alone(job, *backend, 0)).collect();
+            // The earlier walks have had their effect, whatever a failure of these says.
+            all = merged(all, join_all(walks).await)
+                .map_err(|failed| FailedRemoval { failure: Failure::unknown(failed.failure.reason), ..failed })?;
+            if all.count == count_before {
+                break;
             }
         }
-        match failure {
-            Some(failure) => Err(FailedRemoval { failure, count: all.count }),
-            None => Ok(all),
-        }
+        Ok(all)
     }
 
     async fn remove_from(&self, job: &Job, backend: Backend) -> Outcome {
@@ -272,6 +280,24 @@ impl Job {
 impl Drop for Waiting {
     fn drop(&mut self) {
         self.0.waiting.lock().remove(&self.1);
+    }
+}
+
+/// Adds the outcomes of walks to `all`.
+fn merged(mut all: Removed, outcomes: Vec<Outcome>) -> Outcome {
+    let mut failure = None;
+    for outcome in outcomes {
+        match outcome {
+            Ok(removed) => {
+                (all.count, all.is_done) = (all.count + removed.count, all.is_done && removed.is_done);
+                all.coverage.join(&removed.coverage);
+            }
+            Err(failed) => (all.count, failure) = (all.count + failed.count, failure.or(Some(failed.failure))),
+        }
+    }
+    match failure {
+        Some(failure) => Err(FailedRemoval { failure, count: all.count }),
+        None => Ok(all),
     }
 }
 

@@ -143,7 +143,7 @@ impl Dispatcher {
     ) -> BoxFuture<'s, Result<Total, Failure>> {
         Box::pin(async move {
             let read = |_, frame: &Bytes| {
-                let RemoveReply { view, removed, done } = decode(frame)?;
+                let RemoveReply { view, removed, done } = self.view.decode_removal(filter.namespace, frame)?;
                 Ok(NodeResult { value: removed, done, view })
             };
             let attribution = self.attribution();

@@ -86,7 +86,8 @@ impl Dispatcher {
             let (id, count) = (fence.as_ref().map(|shared| shared.fence.id()), selectors.len());
             let ask = |selection| SharedRemoveRequest { selection, fence: id, selectors: selectors.clone() };
             let read = |_, frame: &Bytes| {
-                let SharedRemoveReply { view, results, has_lapsed, done } = decode(frame)?;
+                let SharedRemoveReply { view, results, has_lapsed, done } =
+                    self.view.decode_removal(filter.namespace, frame)?;
                 match results.len() == count {
                     true => Ok(NodeResult { value: (results, has_lapsed), done, view }),
                     false => Err(CallError::Fault(Fault::Malformed)),

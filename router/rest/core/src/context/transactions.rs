@@ -1,4 +1,5 @@
-//! Runs each transaction in its own task, so that a client that disconnects does not cut off a commit.
+//! Runs each transaction in its own task, so that a client that disconnects does not cut off a commit. The batches of
+//! a warm-up run here too.
 
 use ringhold_router_core::usage::{self, Reservation};
 use ringhold_rpc::Deadline;
@@ -6,10 +7,7 @@ use tokio_util::task::TaskTracker;
 use tracing::Instrument;
 
 use super::failure::out_of_memory;
-use crate::{
-    error::{ApiError, CallKind},
-    respond::ItemResponse,
-};
+use crate::error::{ApiError, CallKind};
 
 /// The minimum number of bytes that a transaction is charged, which also limits the number of running transactions.
 const TRANSACTION_BYTES_MIN: usize = 32 * 1024;
@@ -26,13 +24,13 @@ impl RunningTransactions {
     }
 
     /// Waits until `bytes`, the size of the request, fit into the router's memory budget, and then runs `transaction` in its own task.
-    pub(crate) async fn run(
+    pub(crate) async fn run<T: Send + 'static>(
         &self,
         bytes: usize,
         deadline: Deadline,
         kind: CallKind,
-        transaction: impl Future<Output = Result<ItemResponse, ApiError>> + Send + 'static,
-    ) -> Result<ItemResponse, ApiError> {
+        transaction: impl Future<Output = Result<T, ApiError>> + Send + 'static,
+    ) -> Result<T, ApiError> {
         let mut room = Reservation::default();
         room.resize_by(bytes.max(TRANSACTION_BYTES_MIN), deadline).await.map_err(|error| out_of_memory(error, kind))?;
         let task = async move {

@@ -2,7 +2,7 @@
 //!
 //! The response streams one line of counts after each page, and ends with a summary like an import's. The job stops
 //! when the client stops reading. Items that the target already has are kept, so nothing newer is overwritten. Clearing
-//! either backend ends the job, which would otherwise bring back cleared items.
+//! either backend ends the job. This file lists the keys, and `copy` copies their items.
 
 use std::{sync::Arc, time::Duration};
 
@@ -11,20 +11,21 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use bytes::Bytes;
-use futures_util::{StreamExt, stream};
+use futures_util::{FutureExt, StreamExt, stream};
 use http::{Method, header::CONTENT_TYPE};
 use ringhold_model::{
-    FeatureLevel, Generation, NamespaceId,
+    Generation, NamespaceId,
     config::Backend,
-    wire::{Action, Condition, Fault, History, ItemRef, NewRecord, ScanContent, Ttl},
+    wire::{Action, ScanContent},
 };
 use ringhold_router_core::cache::{
-    Coverage, Evictions, Filter, One, Outcome, PageRequest, Permission, Reach, Reads, Scope,
+    Coverage, Entry, Evictions, Failure, Filter, Item, One, PageRequest, Permission, Reach, Scope,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::time::{Instant, sleep_until};
 
+use super::copy::Copier;
 use crate::{
     context::state::{ApiState, coverage_counts},
     definition::{Covered, Endpoint, EndpointBuilder, Input, JsonResponse, Nothing, word},
@@ -219,24 +220,13 @@ impl Warming {
         }
         let filter = Filter { namespace, backend: self.source, pattern: self.pattern.as_deref() };
         let records_max = self.pace.unwrap_or(PAGE_ITEMS).min(PAGE_ITEMS) as usize;
-        let has_notes = self.api.shared.view.load().state.level >= FeatureLevel::SCAN_NOTES;
-        let content = if has_notes { ScanContent::Readable } else { ScanContent::Full };
-        let request = PageRequest { filter, from_hash, records_max, content };
+        let request = PageRequest { filter, from_hash, records_max, content: ScanContent::Info };
         let page = self.api.cache.page(request, self.api.deadline()).await;
         let page = page.map_err(|failure| self.api.error(&failure, CallKind::Read))?;
-        let mut items = Vec::with_capacity(page.entries.len());
-        for entry in &page.entries {
-            if let Some(why) = entry.unreadable() {
-                let error = ApiError::Unreadable(Fault::Unreadable(why.to_owned()).to_string());
-                self.summary.fail(self.summary.counts.total() + 1, Some(entry.key()), error);
-            } else {
-                items.push((entry.key(), entry.item.borrow()));
-            }
-        }
-        let mut rest = &items[..];
+        let mut rest = &page.entries[..];
         while !rest.is_empty() {
             let (batch, more) = rest.split_at(batch_of(rest));
-            self.store(namespace, batch).await?;
+            self.copy(namespace, batch).await?;
             rest = more;
         }
         self.coverage.join(&page.coverage);
@@ -244,53 +234,37 @@ impl Warming {
         Ok(())
     }
 
-    async fn store(&mut self, namespace: NamespaceId, items: &[(&str, ItemRef<'_>)]) -> Result<(), ApiError> {
-        let tags: Vec<_> = items.iter().map(|(_, item)| parse::known_tags(item.metadata)).collect();
-        let writes = items.iter().zip(&tags).map(|((key, item), tags)| {
-            let record = record(item, tags.iter().map(AsRef::as_ref).collect());
-            One { key, backend: Some(self.target), action: Action::Set { n: 0, record } }
-        });
-        let writes: Vec<One<'_>> = writes.collect();
-        self.api.to_api_error(self.api.cache.await_operations(namespace, &&writes[..]).await, CallKind::Write)?;
-        if generations(&self.api, Some(namespace), [self.source, self.target]) != self.generations {
+    async fn copy(&mut self, namespace: NamespaceId, entries: &[Entry]) -> Result<(), ApiError> {
+        let (api, source, target) = (&self.api, self.source, self.target);
+        // Each item costs one operation of the namespace's quota.
+        let charged: Vec<_> =
+            entries.iter().map(|entry| One { key: entry.key(), backend: Some(source), action: Action::Peek }).collect();
+        api.to_api_error(api.cache.await_operations(namespace, &&charged[..]).await, CallKind::Write)?;
+        if generations(api, Some(namespace), [source, target]) != self.generations {
             return Err(ApiError::Conflict(format!(
                 "The cache was cleared meanwhile; {} items were stored before",
                 self.summary.counts.stored
             )));
         }
-        self.evictions.note(&self.api.cache, (namespace, self.target), self.api.deadline()).await;
-        let mut on_outcome = |at: usize, outcome: Outcome<'_>| {
-            self.summary.record_outcome(&self.api, (self.summary.counts.total() + 1, writes[at].key), outcome);
-        };
-        let scope = (Reads::Fresh, self.api.deadline());
-        self.api.cache.run_in(namespace, scope, &&writes[..], &mut on_outcome).await;
+        self.evictions.note(&api.cache, (namespace, target), api.deadline()).await;
+        // The batch has a task of its own, so that a client that disconnects leaves no claims behind.
+        let keys = entries.iter().map(|entry| entry.key().to_owned()).collect();
+        let batch = Copier { api: api.clone(), namespace, source, target }.copy(keys).map(Ok);
+        let outcomes = api.transactions.run(BATCH_BYTES, api.deadline(), CallKind::Write, batch).await?;
+        for (key, outcome) in api.to_api_error(outcomes, CallKind::Read)? {
+            let item = (self.summary.counts.total() + 1, key.as_str());
+            self.summary.record_outcome(api, item, outcome.map(Item::borrow, Failure::clone));
+        }
         Ok(())
     }
 }
 
 /// Returns how many of the leading items fit into one batch, which is at least one.
-fn batch_of(items: &[(&str, ItemRef<'_>)]) -> usize {
+fn batch_of(entries: &[Entry]) -> usize {
     let mut bytes = 0;
-    let fits = items.iter().take_while(|(_, item)| {
-        bytes += item.value.len();
-        bytes <= BATCH_BYTES
+    let fits = entries.iter().take_while(|entry| {
+        bytes += entry.item.size;
+        bytes <= BATCH_BYTES as u64
     });
     fits.count().max(1)
-}
-
-/// Returns the record that copies `item` with its access history. It uses the target's strategy, and is stored only if
-/// the key is absent there.
-fn record<'a>(item: &ItemRef<'a>, tags: Vec<&'a str>) -> NewRecord<'a> {
-    NewRecord {
-        metadata: item.metadata,
-        tags,
-        ttl: item.ttl_ms.map_or(Ttl::Never, |ttl| Ttl::Millis(ttl.max(1))),
-        history: Some(History {
-            created_at_ms: item.created_at_ms,
-            accessed_at_ms: item.accessed_at_ms,
-            access_count: item.access_count,
-        }),
-        when: vec![Condition::Absent],
-        ..NewRecord::new(item.value, item.data_type)
-    }
 }

@@ -1,5 +1,6 @@
 //! The `warm` endpoint: stores many keys and values with the same settings.
 
+mod copy;
 pub(super) mod from_backend;
 pub(super) mod schemas;
 
