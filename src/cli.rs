@@ -40,7 +40,8 @@ pub(crate) use self::{
     certs::{CertsCommand, CertsOptions},
     client::{
         AnalyticsArgs, BenchArgs, ClearArgs, Conflict, DeleteArgs, DoctorArgs, ExportArgs, ExportFormat, GetArgs,
-        HealthArgs, ImportArgs, IncrArgs, InvalidateArgs, KeysArgs, SetArgs, StatsArgs, StoreArgs, TouchArgs, WarmArgs,
+        HealthArgs, ImportArgs, IncrArgs, InvalidateArgs, KeysArgs, SetArgs, StatsArgs, StoreArgs, Topic, TouchArgs,
+        WarmArgs,
     },
     cluster::{
         ApplyArgs, ChangeArgs, ClusterCommand, DrainArgs, MaintenanceCommand, NamespacesArgs, QuotaArgs, RecoverArgs,

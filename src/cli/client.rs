@@ -221,6 +221,9 @@ pub(crate) struct AnalyticsArgs {
     /// The report to show
     #[arg(value_enum)]
     pub(crate) topic: Topic,
+    /// Only the keys that match this glob, for memory, ttl and largest-keys
+    #[arg(long)]
+    pub(crate) pattern: Option<String>,
     /// Maximum number of keys or prefixes
     #[arg(short, long)]
     pub(crate) limit: Option<u32>,

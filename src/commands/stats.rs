@@ -4,7 +4,7 @@ use reqwest::Method;
 use serde_json::value::{RawValue, to_raw_value};
 
 use crate::{
-    cli::{AnalyticsArgs, Output, StatsArgs, word},
+    cli::{AnalyticsArgs, Output, StatsArgs, Topic, word},
     client::{Client, Path},
     failure::Failure,
     fields::Fields,
@@ -68,7 +68,11 @@ fn capacity_text(capacity: &Fields<'_>) -> String {
 }
 
 pub(super) async fn analytics(arguments: &AnalyticsArgs, client: &Client) -> Result<(), Failure> {
+    if arguments.pattern.is_some() && !matches!(arguments.topic, Topic::Memory | Topic::Ttl | Topic::LargestKeys) {
+        return Err(Failure::usage("--pattern works only with memory, ttl and largest-keys"));
+    }
     let path = Path::new("/api/cache/analytics").segment(&word(&arguments.topic));
+    let path = path.query("pattern", arguments.pattern.as_deref());
     let path = path.query("limit", arguments.limit).query("backend", arguments.target.backend.as_deref());
     let response = client.call(Method::GET, &path).await?;
     if client.output == Output::Json {

@@ -231,6 +231,7 @@ fn every_other_command_asks_its_endpoint() {
     for (line, request) in [
         (&["stats"][..], "GET /api/cache/stats "),
         (&["analytics", "hot-keys", "--limit", "5"], "GET /api/cache/analytics/hot-keys?limit=5 "),
+        (&["analytics", "memory", "--pattern", "a"], "GET /api/cache/analytics/memory?pattern=a "),
         (&["analytics", "ttl"], "GET /api/cache/analytics/ttl "),
         (&["keys", "--offset", "5"], "GET /api/cache/keys?limit=100&offset=5 "),
         (&["clear", "--all", "-b", "file"], "POST /api/cache/clear?backend=file "),

@@ -31,6 +31,8 @@ pub struct Surveyed {
 /// The totals of the records that a survey has seen, before they are extrapolated to all records.
 #[derive(Default)]
 struct Totals {
+    /// The text that the pattern gives all keys, up to its last `:`. Their prefixes reach to the next one.
+    stem: String,
     seen: Amount,
     types: HashMap<DataType, Amount>,
     prefixes: HashMap<Box<str>, Amount>,
@@ -46,16 +48,31 @@ impl Engine {
     pub fn survey(&self, request: &SurveyRequest<'_>, now: Now, stop: Stop<'_>) -> Result<Surveyed, Fault> {
         let mut selected = self.select(&request.selection, stop)?;
         let (survey, done, commit) = self.repeat_until_stable(&mut selected, |selected| {
-            let (mut totals, mut is_full) = (Totals::default(), false);
+            let (mut totals, mut is_full) = (Totals { stem: stem_of(selected), ..Totals::default() }, false);
             self.walk(selected, 0, now, &mut |shard, _, found, _| {
                 found.iter().for_each(|at| totals.note(&self.shared, shard, *at, now));
                 is_full = totals.seen.items >= request.records_max;
                 if is_full { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
             });
-            let total = if is_full || selected.stopped_at.is_some() { self.led(selected) } else { totals.seen };
+            let total = if is_full || selected.stopped_at.is_some() {
+                self.extrapolated(selected, totals.seen)
+            } else {
+                totals.seen
+            };
             totals.scaled_to(total)
         });
         Ok(Surveyed { survey, done, commit })
+    }
+
+    /// Returns the total of the selected records, of which a walk that ended early has found `seen`.
+    fn extrapolated(&self, selected: &Selected<'_>, seen: Amount) -> Amount {
+        let (led, examined) = (self.led(selected), selected.examined as u64);
+        if !selected.has_pattern() {
+            return led;
+        }
+        let [items, bytes] = [seen.items, seen.bytes].map(|part| scale(part, led.items, examined));
+        // A sample is recognised by a total above the number seen, so it must have one even if nothing has matched.
+        Amount { items: items.max(seen.items + u64::from(examined < led.items)), bytes }
     }
 
     /// Returns the space's totals in the requested ranges, from the per-range counters. They include expired records
@@ -81,7 +98,7 @@ impl Totals {
         self.seen.add(amount);
         self.types.entry(block.data_type().data_type()).or_default().add(amount);
         self.ttl[ttl_bucket(slot.ttl_ms(now.mono_ms))].add(amount);
-        let Some(prefix) = prefix_of(block.key()) else { return self.plain.add(amount) };
+        let Some(prefix) = prefix_below(&self.stem, block.key()) else { return self.plain.add(amount) };
         let is_full = self.prefixes.len() >= ROWS_MAX;
         match self.prefixes.get_mut(prefix) {
             Some(known) => known.add(amount),
@@ -115,6 +132,19 @@ impl Totals {
             other_prefixes: scaled(self.other_prefixes),
             ttl: self.ttl.map(scaled),
         }
+    }
+}
+
+fn stem_of(selected: &Selected<'_>) -> String {
+    let literal = selected.keys.prefixes.last().map_or("", String::as_str);
+    literal.rfind(':').map_or("", |at| &literal[..=at]).to_owned()
+}
+
+/// Returns the prefix of a key, counted from the end of `stem`. Below `shop:`, that of `shop:user:7` is `shop:user`.
+fn prefix_below<'k>(stem: &str, key: &'k str) -> Option<&'k str> {
+    match key.strip_prefix(stem).filter(|_| !stem.is_empty()) {
+        Some(rest) => key.get(..prefix_of(rest).map_or(stem.len() - 1, |own| stem.len() + own.len())),
+        None => prefix_of(key),
     }
 }
 

@@ -110,32 +110,44 @@ function trafficByPrefix({ prefixes }) {
 }
 
 /**
- * @param {{memory: any, ttl: any, largest?: any, compression?: any} | null} reports
+ * @param {{pattern: string, memory: any, ttl: any, largest?: any, compression?: any} | null} reports
  * @param {AbortSignal} signal
+ * @param {string} [typed] The text of the pattern's field.
  * @param {boolean} [isScanning]
  */
-function showSurvey(reports, signal, isScanning = false) {
+function showSurvey(reports, signal, typed = '', isScanning = false) {
   if (signal.aborted) return;
+  const field = h('input', {
+    class: 'code',
+    value: typed,
+    placeholder: 'Pattern, such as shop:*',
+    'aria-label': 'Pattern of the keys to analyse',
+    autocomplete: 'off',
+    disabled: isScanning,
+  });
+  field.addEventListener('keydown', (event) => event.key === 'Enter' && attempt(scan));
   const scan = async () => {
-    showSurvey(reports, signal, true);
+    const pattern = field.value;
+    showSurvey(reports, signal, pattern, true);
     let newest = reports;
     try {
-      const query = { backend: session.backend };
+      const query = { backend: session.backend, pattern };
       const memory = await call('GET', 'cache/analytics/memory', { query: { ...query, limit: USAGE_ROWS }, signal });
-      newest = { memory, ttl: await call('GET', 'cache/analytics/ttl', { query, signal }) };
+      newest = { pattern, memory, ttl: await call('GET', 'cache/analytics/ttl', { query, signal }) };
       const limited = { ...query, limit: USAGE_ROWS };
       newest.largest = await call('GET', 'cache/analytics/largest-keys', { query: limited, signal });
       newest.compression = await call('GET', 'cache/analytics/compression', { query: { estimate: true }, signal });
     } finally {
-      showSurvey(newest, signal);
+      showSurvey(newest, signal, pattern);
     }
   };
   const { total_items: items = 0, total_memory_usage: size = 0, is_sample: isSample = false } = reports?.memory || {};
+  const matching = reports?.pattern ? ` matching ${reports.pattern}` : '';
   const about = reports
-    ? `${many(items, 'item')} in ${bytes(size)}, without replicas${isSample ? ', estimated from a sample' : ''}`
+    ? `${many(items, 'item')}${matching} in ${bytes(size)}, without replicas${isSample ? ', estimated from a sample' : ''}`
     : 'Shows what takes the memory, by key, prefix, type and TTL. The nodes scan all items for this, so it runs only on request.';
   const text = isScanning ? 'Scanning …' : reports ? 'Analyse again' : 'Analyse memory';
-  const tools = button(text, () => isScanning || attempt(scan), { class: reports ? '' : 'main' });
+  const tools = [field, button(text, () => isScanning || attempt(scan), { class: reports ? '' : 'main' })];
   show(
     part('#survey'),
     card({ title: 'Memory', about, tools }),

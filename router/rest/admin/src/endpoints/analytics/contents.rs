@@ -85,7 +85,8 @@ struct OfType {
 #[derive(Serialize, ToSchema)]
 struct OfPrefix {
     /// The part of the key before its first `:`, or for a Django key such as `:1:user:7` before its third. Null stands for all keys
-    /// that have no `:` in their first 32 bytes, or in their first 128 if a `.` is among those 32.
+    /// that have no `:` in their first 32 bytes, or in their first 128 if a `.` is among those 32. With a pattern such as
+    /// `shop:*`, the search for the `:` begins after `shop:`.
     #[schema(required)]
     prefix: Option<String>,
     #[serde(flatten)]

@@ -16,14 +16,14 @@ use std::{collections::BTreeMap, sync::Arc};
 use futures_util::future::join;
 use http::Method;
 use ringhold_model::{
-    NamespaceId,
+    FeatureLevel, NamespaceId,
     config::Backend,
     key::NO_NAMESPACE,
     wire::{AnalyticsRequest, SpaceStats, Survey, Usage},
 };
 use ringhold_rest_core::{
     context::state::{ApiState, coverage_counts, require_any_node},
-    definition::{BackendParam, Covered, Endpoint, EndpointBuilder, Input, Nothing, word},
+    definition::{Covered, Endpoint, EndpointBuilder, Input, Nothing, word},
     error::{ApiError, CallKind},
     openapi::{example::COVERAGE, schema},
     parse::{HOT_KEYS_DEFAULT, HOT_KEYS_MAX, PREFIXES_DEFAULT, PREFIXES_MAX},
@@ -38,9 +38,11 @@ use self::{
     usage::{AccessPatternsResponse, BackendUse, BackendsResponse, HotKeysResponse},
 };
 
+const PATTERN: &str = "Include only the keys that match this glob.";
+
 pub(super) fn definitions() -> [Endpoint; 9] {
     let permission = Permission::Granted(Scope::Read, Reach::Namespace);
-    let errors = &[422, 500, 503, 504];
+    let (errors, survey_errors) = (&[422, 500, 503, 504], &[4093, 422, 500, 503, 504]);
     let hot = "The counts come from a sketch of bounded size: `count` is a lower bound, and `count` + `error` an upper one. Keys that \
         no longer exist are not shown, and a clear resets the counts. If a range has a new primary, the counts of the previous one \
         are missing.";
@@ -78,10 +80,11 @@ pub(super) fn definitions() -> [Endpoint; 9] {
             .in_namespace()
             .query("limit", prefixes(), "The maximum number of prefixes to list.")
             .backend_param()
+            .query("pattern", schema::pattern(), PATTERN)
             .responds(
                 "Memory usage by data type and key prefix.",
                 Covered(Memory::new(Backend::Memory, &survey), COVERAGE),
-                errors,
+                survey_errors,
             ),
         EndpointBuilder::new(Method::GET, "/api/cache/analytics/ttl", permission, ttl)
             .about(
@@ -92,7 +95,8 @@ pub(super) fn definitions() -> [Endpoint; 9] {
             )
             .in_namespace()
             .backend_param()
-            .responds("The TTL distribution.", Covered(Ttl::new(Backend::Memory, &survey), COVERAGE), errors),
+            .query("pattern", schema::pattern(), PATTERN)
+            .responds("The TTL distribution.", Covered(Ttl::new(Backend::Memory, &survey), COVERAGE), survey_errors),
         EndpointBuilder::new(Method::GET, "/api/cache/analytics/backends", permission, backends)
             .about(
                 "backends",
@@ -117,7 +121,9 @@ pub(super) fn definitions() -> [Endpoint; 9] {
 struct Rows {
     #[serde(default, deserialize_with = "word")]
     backend: Option<Backend>,
+    #[serde(default)]
     limit: u32,
+    pattern: Option<String>,
 }
 
 /// A description, for each field of a response, of how the nodes' values were merged.
@@ -165,7 +171,7 @@ async fn memory(api: Arc<ApiState>, input: Input<Nothing, Rows>) -> Result<Cover
     Ok(Covered(Memory::new(backend, &survey), coverage_counts(&coverage)))
 }
 
-async fn ttl(api: Arc<ApiState>, input: Input<Nothing, BackendParam>) -> Result<Covered<Ttl>, ApiError> {
+async fn ttl(api: Arc<ApiState>, input: Input<Nothing, Rows>) -> Result<Covered<Ttl>, ApiError> {
     let backend = api.backend(input.query.backend, input.deadline, CallKind::Read).await?;
     let (survey, coverage) = surveyed(&api, &input, backend).await?;
     Ok(Covered(Ttl::new(backend, &survey), coverage_counts(&coverage)))
@@ -217,15 +223,19 @@ async fn usage_of<Q>(
     Ok((usage, coverage))
 }
 
-async fn surveyed<Q>(
+async fn surveyed(
     api: &ApiState,
-    input: &Input<Nothing, Q>,
+    input: &Input<Nothing, Rows>,
     backend: Backend,
 ) -> Result<(Survey, Coverage), ApiError> {
     let namespace = api.namespace(&input.head.headers, input.deadline, CallKind::Read).await?;
     let Some(namespace) = namespace else { return Ok((Survey::default(), api.full_coverage())) };
-    let filter = Filter { namespace, backend, pattern: None };
+    let filter = Filter { namespace, backend, pattern: input.query.pattern.as_deref() };
     let surveyed = api.cache.survey(filter, input.deadline).await;
     let surveyed = surveyed.map_err(|failure| api.error(&failure, CallKind::Read))?;
+    let is_mixed = api.shared.view.load().state.level < FeatureLevel::SAMPLED_PATTERNS;
+    if is_mixed && filter.pattern.is_some() && surveyed.survey.is_sample() {
+        return Err(ApiError::Conflict("With this many items, a pattern works when all nodes are upgraded".into()));
+    }
     Ok((surveyed.survey, surveyed.coverage))
 }
