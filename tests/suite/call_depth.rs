@@ -151,11 +151,10 @@ fn requests(row: &str) -> Vec<Request> {
             get("get/user:1"),
             Request::Rest(Verb::DELETE, "delete/user:1", Value::Null),
         ],
-        "`set-batch`, `get-batch` and `warm`" => vec![
-            post("set-batch", items()),
-            post("get-batch", json!(["user:1", "user:2"])),
-            post("warm", json!({"user:1": 1, "new": 2})),
-        ],
+        "`warm`, which also counts the evictions" => vec![post("warm", json!({"user:1": 1, "new": 2}))],
+        "`set-batch` and `get-batch`" => {
+            vec![post("set-batch", items()), post("get-batch", json!(["user:1", "user:2"]))]
+        }
         "`invalidate` by tag or prefix, and `clear` by prefix" => vec![
             post("invalidate", json!({"tags": ["user"]})),
             post("invalidate", json!({"pattern": "user:*"})),

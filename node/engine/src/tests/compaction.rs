@@ -24,7 +24,8 @@ fn sparse(strategy: Strategy) -> Rig {
     let mut rig = Rig::with(Options { shards: 1, ..Options::new(2) }, CacheConfig { strategy, ..unlimited() });
     for n in 0..WRITTEN {
         let (key, ttl) = (n.to_string(), Ttl::Millis(1_000 + n * 7 % 5_000));
-        rig.set(&key, &New { tags: vec!["all", &key], ttl, ..New::value(key.as_bytes()) });
+        let write = if n % 3 == 0 { Rig::warm } else { Rig::set };
+        write(&mut rig, &key, &New { tags: vec!["all", &key], ttl, ..New::value(key.as_bytes()) });
         rig.get(&(n * 13 % (n + 7)).to_string());
     }
     for n in (0..WRITTEN).map(|n| n * 7 % WRITTEN).filter(|n| n % 5 != 0) {

@@ -41,4 +41,5 @@ mod stale;
 mod structures;
 mod tiers;
 mod walks;
+mod warming;
 mod writes;

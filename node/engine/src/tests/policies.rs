@@ -305,6 +305,7 @@ enum Step {
         own: Option<usize>,
         ttl: Option<u64>,
         is_other: bool,
+        is_warm_up: bool,
     },
     Get(u64, bool),
     Delete(u64),
@@ -320,8 +321,9 @@ fn step() -> impl proptest::prelude::Strategy<Value = Step> {
     let own = prop::option::weighted(0.3, list.clone());
     let ttl = prop::option::weighted(0.3, 1..300u64);
     proptest::prelude::prop_oneof![
-        10 => (0..KEYS, 1..50usize, own, ttl, any::<bool>())
-            .prop_map(|(key, size, own, ttl, is_other)| Step::Set { key, size, own, ttl, is_other }),
+        10 => (0..KEYS, 1..50usize, own, ttl, any::<[bool; 2]>()).prop_map(
+            |(key, size, own, ttl, [is_other, is_warm_up])| Step::Set { key, size, own, ttl, is_other, is_warm_up }
+        ),
         10 => (0..KEYS, any::<bool>()).prop_map(|(key, is_other)| Step::Get(key, is_other)),
         2 => (0..KEYS).prop_map(Step::Delete),
         2 => (1..50u64).prop_map(Step::Advance),
@@ -343,11 +345,12 @@ proptest! {
         for step in steps {
             rig.namespace = DEFAULT;
             match step {
-                Step::Set { key, size, own, ttl, is_other } => {
+                Step::Set { key, size, own, ttl, is_other, is_warm_up } => {
                     rig.namespace = if is_other { OTHER } else { DEFAULT };
                     let (strategy, ttl) = (own.map(|list| LISTS[list]), ttl.map_or(Ttl::Never, Ttl::Millis));
                     let value = vec![b'1'; size];
-                    let outcome = rig.set(&format!("k{key}"), &New { strategy, ttl, ..New::value(&value) });
+                    let write = if is_warm_up { Rig::warm } else { Rig::set };
+                    let outcome = write(&mut rig, &format!("k{key}"), &New { strategy, ttl, ..New::value(&value) });
                     assert!(matches!(outcome, Outcome::Stored { .. }), "{outcome:?}");
                     assert_eq!(rig.peek(&format!("k{key}")), Some(value));
                 }

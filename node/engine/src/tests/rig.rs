@@ -7,8 +7,8 @@ use ringhold_model::{
     key::{DEFAULT_NAMESPACE, key_hash},
     value::{Form, Kind},
     wire::{
-        Action, Condition, NewRecord, PointOp, PointRequest, RangeRef, RemoveRequest, ScanContent, ScanRequest,
-        Selection, SpaceStats, Ttl,
+        Action, Condition, NewRecord, PointOp, PointOptions, PointRequest, RangeRef, RemoveRequest, ScanContent,
+        ScanRequest, Selection, SpaceStats, Ttl,
     },
 };
 
@@ -251,6 +251,13 @@ impl Rig {
     pub(super) fn set(&mut self, key: &str, new: &New<'_>) -> Outcome {
         self.n += 1;
         self.run(key, Action::Set { n: self.n, record: new.record() })
+    }
+
+    /// Stores a record as a warm-up does.
+    pub(super) fn warm(&mut self, key: &str, new: &New<'_>) -> Outcome {
+        let (n, options) = (self.next(), PointOptions { is_warm_up: true, ..PointOptions::default() });
+        let request = self.request(self.op(key, Action::Set { n, record: new.record() }), false, n);
+        self.engine.execute_with(&request, options, self.now).outcomes.pop().expect("one operation has one outcome")
     }
 
     pub(super) fn put(&mut self, key: &str, value: &[u8]) {

@@ -135,7 +135,9 @@ async fn all_removals_start_again_if_the_fence_lapses_or_a_primary_changes() {
     };
     // The new primary may have used any backend. Only `file` has been walked without a fence.
     let (count, ()) = join!(remove(&cache, Backend::ALL, "a"), failover);
-    assert_eq!(count, 2 * (2 + (Backend::ALL.len() as u64 - 1) * ALONE));
+    // It also does not know whether a warm-up has run, so all backends are walked once more.
+    let backends = Backend::ALL.len() as u64;
+    assert_eq!(count, 2 * (2 + (backends - 1) * ALONE + backends * ALONE));
 }
 
 #[tokio::test(start_paused = true)]
@@ -174,4 +176,20 @@ async fn nodes_below_level_6_get_only_the_calls_that_they_know() {
     let (mock, cache) = start(state);
     assert_eq!(remove_all(&cache, &["a", "b"]).await, [2 * ALONE; 2]);
     assert!(mock.asked(1, Method::SharedFence).is_empty() && shared_walks(&mock).is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_backends_are_walked_again_only_if_a_warm_up_has_read_meanwhile() {
+    let both = [Backend::Memory, Backend::File];
+    for (backends, age_ms, repeated) in [(&both[..], 5_u64, 2), (&both[..], 100, 0), (&both[..1], 5, 0)] {
+        let (mock, cache) = start(led_by(9, [1, 2]));
+        mock.script(2, move |asked| match respond(asked) {
+            Answer::After(latency, body) if asked.method == Method::SharedRemove => {
+                Answer::After(latency, [body, encode(&age_ms).unwrap()].concat())
+            }
+            answer => answer,
+        });
+        let count = remove(&cache, backends, "a").await;
+        assert_eq!(count, 2 * (backends.len() as u64 + repeated * ALONE), "{backends:?}, {age_ms} ms");
+    }
 }
