@@ -244,3 +244,20 @@ async fn relay(mut client: TcpStream, mut server: TcpStream) {
         _ = tokio::io::copy(&mut responses, &mut to_client) => {}
     }
 }
+
+#[tokio::test]
+#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+async fn a_read_counts_by_the_response_of_the_server_and_not_at_all_without_one() {
+    let mut server = Server::redis().await;
+    let cluster = start(1, server.settings.clone()).await;
+    let api = cluster.api();
+    for key in ["kept", "lost"] {
+        set(&api, "redis", json!({"key": key, "value": 1})).await;
+    }
+    assert_eq!(server.ask("DEL ringhold:default:lost\r\n").as_deref(), Some(":1\r\n"));
+    assert!(item(&api, "redis", "kept").await.is_some() && item(&api, "redis", "lost").await.is_none());
+    server.kill();
+    assert!(api.get("/api/cache/get/kept?backend=redis").await.status >= 503);
+    let stats = api.get("/api/cache/stats?backend=redis").await.ok();
+    assert_eq!([&stats["raw_stats"]["hits"], &stats["raw_stats"]["misses"]], [1, 1]);
+}

@@ -90,4 +90,10 @@ async fn waiting_for_a_lease_is_not_slow_in_either_protocol() {
     let top = job.api.get("/api/top?by=command").await.ok();
     let row = top["rows"].as_array().unwrap().iter().find(|row| row["command"] == "ringhold.get").unwrap();
     assert!(row["mean_duration_us"].as_u64() < Some(1_900_000), "{top}");
+    let metrics = site.clients.with_key(crate::access::FIRST_KEY).get("/metrics").await.text;
+    let is_of_reads = |line: &&str| line.contains("/api/cache/get/") || line.contains("_redis_");
+    let sums: Vec<_> =
+        metrics.lines().filter(|line| line.contains("duration_seconds_sum")).filter(is_of_reads).collect();
+    let is_short = |line: &&str| line.rsplit(' ').next().unwrap().parse::<f64>().unwrap() < 1.9;
+    assert!(sums.len() == 2 && sums.iter().all(is_short), "{sums:?}");
 }

@@ -335,6 +335,10 @@ fn without_a_lease_nothing_is_served() {
     }
     assert_eq!(world.get(0, &key), Err(Fault::NoLease));
     assert_eq!(world.get_at_replica(1, &key), Err(Fault::NoLease));
+    for node in [0, 1] {
+        let spaces = world.nodes[node].engine.stats(None, world.now()).spaces;
+        assert_eq!(spaces.iter().map(|space| space.hits + space.misses).max(), Some(0), "refused reads do not count");
+    }
     let refused = settled(world.set(0, &key, "2"));
     assert!(matches!(refused, Outcome::Failed(Fault::NoLease)), "{refused:?}");
     world.nodes[0].set_lease(true);
