@@ -164,6 +164,11 @@ def all_items_are_looked_at_only_when_asked_for(page: Page, api: Api) -> None:
     for place in "#hot", "#prefixes", "#survey .columns > .stack:first-child > .card:first-child", "#largest":
         widths = page.run(f"[...document.querySelectorAll('{place} .bar rect')].map((bar) => parseFloat(bar.getAttribute('width')))")
         assert widths[0] == 100 and widths[-1] < 100 and widths == sorted(widths, reverse=True), (place, widths)
+    api.post("cache/set", {"key": "store:cart:1", "value": 1})
+    page.fill("#survey input", "store:*")
+    page.click("Analyse again")
+    page.wait_text("1 item matching store:*", "#survey")
+    page.wait_text("store:cart:1", "#largest")
     page.click("used:", "#prefixes")
     page.wait_text("used:1", "#found")
 

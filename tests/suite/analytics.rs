@@ -7,7 +7,7 @@ use ringhold_harness::{
 };
 use serde_json::{Value, json};
 
-use crate::shared;
+use crate::{backup::Shell, shared};
 
 async fn analytics(api: &Api, topic: &str) -> Value {
     let response = api.get(&format!("/api/cache/analytics/{topic}")).await;
@@ -123,6 +123,26 @@ async fn memory_and_times_to_live_add_up_to_the_statistics() {
     assert_eq!(row(&ttl["buckets"], "within_seconds", &json!(3_600))["items"], 1, "the default");
     assert_eq!(ttl["never"]["items"], 150);
     assert_eq!(json!(sum(&ttl["buckets"], "bytes") + ttl["never"]["bytes"].as_u64().unwrap()), *bytes);
+}
+
+#[tokio::test]
+async fn a_pattern_tells_the_families_below_one_prefix_apart() {
+    let name = shared::namespace();
+    let api = shared::calm().api().in_namespace(&name);
+    for key in ["shop:user:1", "shop:user:2", "shop:cart:1", "shop:banner", "blog:user:1"] {
+        api.set(key, json!(1)).await;
+    }
+    let memory = analytics(&api, "memory?pattern=shop:*").await;
+    let items =
+        ["shop:user", "shop:cart", "shop"].map(|name| &row(&memory["prefixes"], "prefix", &json!(name))["items"]);
+    assert_eq!(json!([items, memory["total_items"]]), json!([[2, 1, 1], 4]));
+    assert_eq!(analytics(&api, "ttl?pattern=*:user:*").await["total_items"], 3);
+    let largest = api.get("/api/cache/analytics/largest-keys?pattern=shop:cart:*").await.text;
+    assert!(largest.contains("shop:cart:1") && !largest.contains("user"), "{largest}");
+    let said = Shell::new().run(&api, &format!("analytics memory --pattern shop:* -n {name}"), 0).await;
+    assert!(said.contains("shop:cart") && !said.contains("blog"), "{said}");
+    let too_long = format!("/api/cache/analytics/memory?pattern={}", "a".repeat(5_000));
+    api.get(&too_long).await.refused(422, "validation_error");
 }
 
 #[tokio::test]

@@ -218,3 +218,16 @@ fn a_survey_that_stops_early_extrapolates_to_all_records() {
     let found = rig.engine.survey(&request, rig.now, &|| true).expect("the namespace is there").survey;
     assert!(found.looked_at < 256 && found.total.items == 2_000, "time was over at once");
 }
+
+#[test]
+fn a_sample_with_a_pattern_extrapolates_only_to_the_matching_records() {
+    let mut rig = Rig::new(unlimited());
+    for at in 0..4_000 {
+        rig.put(&format!("{}:{at}", ["shop:user", "shop:cart", "blog", "wiki"][at % 4]), b"123");
+    }
+    let request = SurveyRequest { selection: rig.selection(Some("shop:*")), records_max: 600 };
+    let found = rig.engine.survey(&request, rig.now, &|| false).expect("the namespace is there").survey;
+    assert!(found.is_sample() && (1_750..2_250).contains(&found.total.items), "{found:?}");
+    let is_half = |amount: &Amount| (800..1_200).contains(&amount.items);
+    assert!(found.prefixes.len() == 2 && found.prefixes.iter().all(|(_, amount)| is_half(amount)), "{found:?}");
+}
