@@ -12,6 +12,7 @@ mod changes;
 mod cluster;
 mod conformance;
 mod files;
+mod first_use;
 mod hostile;
 mod load;
 mod local;

@@ -12,7 +12,7 @@ use ringhold_node::seal::{Keys, Settings};
 use ringhold_rpc::Deadline;
 use serde_json::{Value, json};
 
-use crate::shared;
+use crate::{shared, small::with_files};
 
 fn keys(text: &str) -> Settings {
     let hex = |byte: &str| byte.repeat(32);
@@ -191,4 +191,18 @@ async fn keys_change_one_node_after_the_other_and_what_was_written_before_stays_
     api.set("before-0-0", json!("again")).await;
     assert_eq!(api.value("before-0-0").await, Some(json!("again")));
     assert_eq!(api.delete("/api/cache/delete/before-0-1").await.ok()["found"], true);
+}
+
+#[tokio::test]
+async fn a_backend_with_unencrypted_items_is_named_only_beside_an_encrypted_one() {
+    let cluster = Cluster::start_with(Options { node: |node| node.sealing = keys("OLD"), ..with_files() }).await;
+    let api = cluster.api();
+    let is_named =
+        async || api.get("/health").await.ok()["warnings"].to_string().contains("backend file holds unencrypted");
+    switch(&api, true).await;
+    assert!(!is_named().await, "it holds nothing");
+    api.post("/api/cache/set", &json!({"key": "k", "value": 1, "backend": "file"})).await.ok();
+    wait::until("the warning", async || is_named().await.then_some(())).await;
+    switch(&api, false).await;
+    wait::until("the warning to end", async || (!is_named().await).then_some(())).await;
 }

@@ -77,6 +77,7 @@ fn a_saved_state_begins_a_cluster_in_an_empty_folder() {
     cluster.wait_healthy();
     let handle = cluster.handle(at);
     assert_eq!(handle.cluster_id(), begun.cluster);
+    assert!(!state.unused_backends.is_empty() && handle.state().unused_backends.is_empty(), "a first use may be lost");
     assert!(handle.state().namespace_id("kept").is_some());
     must_write(&handle, "since");
     cluster.stop(at);

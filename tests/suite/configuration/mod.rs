@@ -2,6 +2,7 @@
 
 mod commands;
 mod conditions;
+mod defaults;
 mod documents;
 mod failures;
 mod fields;
