@@ -212,3 +212,13 @@ async fn rows_of_a_table_are_refused_and_data_is_a_key_like_any_other() {
     import(&api, r#"{"greeting": "hi", "data": {"a": 1}, "z": 3}"#).await.ok();
     assert_eq!((api.value("data").await, api.value("z").await), (Some(json!({"a": 1})), Some(json!(3))));
 }
+
+#[tokio::test]
+async fn the_fields_of_another_tools_dump_are_named_as_ignored() {
+    let dump = json!([
+        {"key": "a", "value": "YQ==", "type": "string", "db": 3, "note": null},
+        {"key": "b", "value": "YWJj".repeat(100_000), "type": "string", "base64": true},
+    ]);
+    let imported = shared::api().post("/api/cache/import", &dump).await.ok();
+    assert_eq!(imported["message"], r#"Imported 2 of 2 items; these fields were ignored: "base64", "db", "type""#);
+}

@@ -46,6 +46,7 @@ mod lookups;
 mod members;
 mod membership;
 mod migrate;
+mod misplaced_options;
 mod names;
 mod names_unknown;
 mod namespaces;

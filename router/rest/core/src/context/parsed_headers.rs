@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     error::ApiError,
-    parse::{condition, namespace, raw_path},
+    parse::{condition, namespace, options::Surroundings, raw_path},
     respond::RequestIds,
 };
 
@@ -66,6 +66,13 @@ impl ParsedHeaders {
     /// Returns the namespace name, or the error for an invalid one.
     pub fn namespace(&self) -> Result<&str, ApiError> {
         self.namespace.as_deref().map_err(ApiError::clone)
+    }
+
+    /// Returns the surroundings of the request's unknown names. The handler reports any invalid header.
+    #[inline]
+    pub(crate) fn surroundings<'r>(&'r self, api: &'r ApiState, query: Option<&'r str>) -> Surroundings<'r> {
+        Surroundings::new(&api.shared, self.namespace.as_deref().unwrap_or_default(), query)
+            .with_conditions(self.conditions.as_deref().unwrap_or_default())
     }
 
     /// Returns the conditions from `If-Match` and `If-None-Match`, or the error for an invalid header.

@@ -127,6 +127,11 @@ impl ApiState {
         }
     }
 
+    /// Reads the body of a read, to search it for misplaced options. A long or broken one counts as empty.
+    pub(crate) async fn ignored_body(&self, body: &mut RequestBody<'_>) -> Bytes {
+        self.unwanted_body(body).await.ok().flatten().unwrap_or_default()
+    }
+
     /// Returns the given backend or the cluster's default one, waiting for the router's first view if necessary.
     pub async fn backend(
         &self,

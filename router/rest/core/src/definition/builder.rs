@@ -30,7 +30,7 @@ use crate::{
         operation,
         schema::{self, AnySchema, derived},
     },
-    parse::{Limits, shape::Shape},
+    parse::{Limits, options::Purpose, shape::Shape},
 };
 
 /// Builds the definition of an endpoint whose handler accepts the body `B` and returns `A`.
@@ -53,13 +53,14 @@ impl<A: IntoResponse, B: FromBody> EndpointBuilder<A, B> {
             Box::pin(async move {
                 let deadline = api.deadline();
                 let (head, body) = request.into_parts();
-                let query = validator.query(head.uri.query())?;
+                let query = validator.query_of(&api, &head)?;
                 let (body, text) = B::read(&validator, &api, &head, body).await?;
                 let response = handler(api, Input { head, query, body, deadline, route: path, text }).await;
                 response.map(IntoResponse::into_response)
             })
         };
-        let validator = Validator { body: B::shape(), is_strict: method != Method::GET, ..Validator::default() };
+        let (is_strict, purpose) = (method != Method::GET, Purpose::of_route(path));
+        let validator = Validator { body: B::shape(), is_strict, purpose, ..Validator::default() };
         Self::begin(method, path, permission, validator, Arc::new(run))
     }
 
@@ -86,7 +87,7 @@ impl<A: IntoResponse, B: FromBody> EndpointBuilder<A, B> {
         self
     }
 
-    /// Makes the endpoint ignore unknown parameters and fields, unless they look like misspellings.
+    /// Makes the endpoint ignore unknown parameters and fields, unless they are misspellings or misplaced options.
     pub(crate) fn lenient(mut self) -> Self {
         self.endpoint.validator.is_strict = false;
         self

@@ -2,7 +2,7 @@
 
 use std::{fmt::Display, str::FromStr};
 
-use axum::body::Body;
+use axum::body::{Body, HttpBody};
 use bytes::Bytes;
 use http::request::Parts;
 use ringhold_model::config::Backend;
@@ -13,9 +13,13 @@ use serde::{
 use utoipa::ToSchema;
 
 use crate::{
-    context::state::ApiState,
+    context::state::{ApiState, namespace_name},
     error::ApiError,
-    parse::{names::Names, shape::Shape},
+    parse::{
+        names::Names,
+        options::{Purpose, Surroundings},
+        shape::Shape,
+    },
 };
 
 /// The schemas against which an endpoint's query parameters and body are validated.
@@ -27,6 +31,8 @@ pub struct Validator {
     pub(super) is_body_optional: bool,
     /// Whether every unknown parameter or field is rejected.
     pub(super) is_strict: bool,
+    /// Selects the misplaced options that a lenient endpoint rejects.
+    pub(super) purpose: Purpose,
 }
 
 /// A request body in the form in which a handler receives it.
@@ -85,6 +91,9 @@ impl<B: DeserializeOwned + ToSchema + Send + 'static> FromBody for B {
         } else if validator.is_strict {
             let unwanted = api.unwanted_body(&mut body).await?;
             validator.names(|names| names.check_no_body(unwanted.as_deref()))?;
+        } else if validator.purpose != Purpose::Other && !body.is_end_stream() {
+            let ignored = api.ignored_body(&mut body).await;
+            validator.names_within(api, head, |names| names.check_ignored_body(&ignored))?;
         }
         let is_optional = validator.is_body_optional || validator.body.is_empty();
         if bytes.is_empty() && is_optional {
@@ -109,12 +118,29 @@ impl Validator {
         self.names(|names| self.query.query(text, names))
     }
 
+    /// Parses the query string of a request, whose headers decide which misplaced options are harmless.
+    pub(super) fn query_of<Q: DeserializeOwned>(&self, api: &ApiState, head: &Parts) -> Result<Q, ApiError> {
+        self.names_within(api, head, |names| self.query.query(head.uri.query(), names))
+    }
+
     pub(super) fn json<B: DeserializeOwned>(&self, bytes: &[u8]) -> Result<B, ApiError> {
         self.names(|names| self.body.body(bytes, names))
     }
 
     fn names<T>(&self, read: impl FnOnce(&Names<'_>) -> T) -> T {
         let (query, body) = (self.query.names(), self.body.names());
-        read(&if self.is_strict { Names::strict(&query, &body) } else { Names::lenient(&query, &body) })
+        read(&if self.is_strict {
+            Names::strict(&query, &body)
+        } else {
+            Names::lenient(&query, &body).of(self.purpose)
+        })
+    }
+
+    fn names_within<T>(&self, api: &ApiState, head: &Parts, read: impl FnOnce(&Names<'_>) -> T) -> T {
+        // A listing of the whole cluster is not in the namespace `default`.
+        let has_namespace = self.purpose != Purpose::ClusterListing || head.headers.contains_key("x-cache-namespace");
+        let namespace = namespace_name(&head.headers).ok().filter(|_| has_namespace).unwrap_or_default();
+        let surroundings = Surroundings::new(&api.shared, namespace, head.uri.query());
+        self.names(|names| read(&names.within(&surroundings)))
     }
 }

@@ -77,12 +77,14 @@ pub(crate) fn object_at<'a, const N: usize>(
     known: &Names<'_>,
     location: &Location<'_>,
 ) -> Result<([Option<&'a str>; N], Vec<FieldFault>), ApiError> {
-    let Fields { values, repeated, others, .. } = members(body, names)?;
+    let Fields { whole, values, repeated, others } = members(body, names)?;
     let values = values.map(|value| value.map(|value| value.raw));
     let all = names.iter().zip(values).zip(repeated);
     let twice = all.filter_map(|((name, raw), is_repeated)| Some((name, raw.filter(|_| is_repeated)?)));
     let mut faults: Vec<_> = twice.map(|(name, raw)| scalar::repeated(raw, location, &[name])).collect();
-    faults.append(&mut known.faults(others, location));
+    if !others.is_empty() {
+        faults.append(&mut known.faults(whole, &others, location));
+    }
     Ok((values, faults))
 }
 

@@ -43,6 +43,19 @@ pub fn in_headers(headers: &HeaderMap) -> Result<Vec<Condition>, ApiError> {
     body::into_result(faults).map(|()| conditions)
 }
 
+/// Rejects the conditional headers of a write to many keys, which cannot apply them. `advice` names the right form.
+pub(crate) fn refuse_in_headers(
+    conditions: &[Condition],
+    is_in_effect: impl Fn(&Condition) -> bool,
+    advice: &str,
+) -> Result<(), ApiError> {
+    if conditions.iter().all(is_in_effect) {
+        return Ok(());
+    }
+    let message = format!("A request for many keys takes no If-Match or If-None-Match; {advice}");
+    Err(ApiError::invalid(FieldFault::new("extra_forbidden", &["header"], message)))
+}
+
 /// Returns whether `If-Match` holds for a resource that always exists and whose entity tag is the number `current`, or
 /// `None` if the header is missing or `*`.
 pub fn matches_number(headers: &HeaderMap, current: u64) -> Result<Option<bool>, ApiError> {

@@ -3,8 +3,8 @@
 //! Nothing here talks to nodes, waits or keeps state. Requests borrow from the body that they were parsed from, and a
 //! parser reports all validation errors of a request, not only the first.
 //!
-//! Reading order: `limits` → `names` (unknown names) → `body`, `query`, `raw_path` → `scalar`, `key`, `value`, `tags`,
-//! `namespace`, `condition` (single fields) → `shape` (validation against a schema).
+//! Reading order: `limits` → `names` (unknown names) → `options` (misplaced ones) → `body`, `query`, `raw_path` →
+//! `scalar`, `key`, `value`, `tags`, `namespace`, `condition` (single fields) → `shape` (validation against a schema).
 
 pub(crate) mod body;
 pub mod condition;
@@ -12,6 +12,7 @@ pub(crate) mod key;
 pub(crate) mod limits;
 pub mod names;
 pub mod namespace;
+pub(crate) mod options;
 pub mod query;
 pub mod raw_path;
 pub(crate) mod scalar;

@@ -4,11 +4,16 @@
 //! that delete, grant, limit or configure are therefore strict, and reject every unknown name.
 //!
 //! Endpoints that read or store are lenient, because clients send extra fields of their own. They reject only a
-//! misspelling of a known name, a known name in the wrong place, or a common synonym.
+//! misspelling of a known name, a known name in the wrong place, a common synonym, or an option of another endpoint. An
+//! option passes if ignoring it changes nothing.
 
 use strsim::osa_distance;
 
-use super::{body, query};
+use super::{
+    body,
+    options::{self, Given, Purpose, Surroundings},
+    query::{self, QUERY},
+};
 use crate::{
     error::{ApiError, FieldFault, Location, field},
     json::{self, Member},
@@ -19,14 +24,16 @@ use crate::{
 pub struct Names<'n> {
     /// The names of the query parameters.
     pub(crate) query: &'n [&'n str],
-    body: &'n [&'n str],
+    pub(super) body: &'n [&'n str],
     is_strict: bool,
+    pub(super) purpose: Purpose,
+    pub(super) surroundings: Option<&'n Surroundings<'n>>,
 }
 
 /// The maximum number of unknown names that one response reports.
 pub(crate) const UNKNOWN_NAMES_MAX: usize = 20;
 /// The length to which names are truncated for matching and in error messages, in characters.
-const CHARS_MAX: usize = 64;
+pub(crate) const CHARS_MAX: usize = 64;
 /// When an unknown name is compared with a known one, one typo is tolerated per this many letters.
 const LETTERS_PER_TYPO: usize = 6;
 
@@ -74,12 +81,22 @@ const LIFETIME_ENDINGS: [&str; 17] = [
 impl<'n> Names<'n> {
     /// Creates the names of an endpoint that rejects all unknown names.
     pub const fn strict(query: &'n [&'n str], body: &'n [&'n str]) -> Self {
-        Self { query, body, is_strict: true }
+        Self { is_strict: true, ..Self::lenient(query, body) }
     }
 
     /// Creates the names of an endpoint that ignores unknown names, unless they resemble a known one.
     pub const fn lenient(query: &'n [&'n str], body: &'n [&'n str]) -> Self {
-        Self { query, body, is_strict: false }
+        Self { query, body, is_strict: false, purpose: Purpose::Other, surroundings: None }
+    }
+
+    /// Makes a lenient endpoint reject the misplaced options that matter for this purpose.
+    pub(crate) const fn of(self, purpose: Purpose) -> Self {
+        Self { purpose, ..self }
+    }
+
+    /// Adds the request against which misplaced options are judged.
+    pub(crate) fn within(self, surroundings: impl Into<Option<&'n Surroundings<'n>>>) -> Self {
+        Self { surroundings: surroundings.into(), ..self }
     }
 
     /// Checks the query string of an endpoint that has no query parameters.
@@ -92,7 +109,7 @@ impl<'n> Names<'n> {
     pub fn check_no_body(&self, bytes: Option<&[u8]>) -> Result<(), ApiError> {
         let text = bytes.map_or("...".into(), String::from_utf8_lossy);
         match json::members(&text, UNKNOWN_NAMES_MAX) {
-            Ok((members, _)) => body::into_result(self.faults(members, &Location::BODY)),
+            Ok((members, _)) => body::into_result(self.faults(&text, &members, &Location::BODY)),
             Err(_) if matches!(text.trim(), "" | "null" | "[]") => Ok(()),
             Err(_) => {
                 let msg = format!("This call takes no body; {}", listed("query", self.query));
@@ -101,61 +118,123 @@ impl<'n> Names<'n> {
         }
     }
 
-    /// Returns the error for the unknown name `given` at `location`, or `None` if the name is ignored.
-    pub(crate) fn fault(&self, given: &str, location: &Location<'_>) -> Option<FieldFault> {
-        let (part, here, there, elsewhere) = match location.part {
-            "query" => ("query", self.query, self.body, "body"),
-            _ => ("body", self.body, self.query, "query"),
-        };
-        let hint = match (suggestion(given, here), suggestion(given, there)) {
-            (Some(name), _) => format!("; did you mean `{name}`?"),
-            (None, Some(name)) => format!("; `{name}` belongs in the {elsewhere}"),
-            (None, None) if self.is_strict => String::new(),
-            (None, None) => return None,
-        };
-        let given = field::shortened(given, CHARS_MAX);
-        let msg = format!("`{given}` is not known in the {part}{hint} ({})", listed(part, here));
-        Some(location.fault("extra_forbidden", &[given], msg))
+    /// Checks the body of a read for misplaced options, and ignores anything else in it.
+    pub(crate) fn check_ignored_body(&self, bytes: &[u8]) -> Result<(), ApiError> {
+        let members = Given::members(json::utf8(bytes).unwrap_or_default());
+        let query = self.surroundings.and_then(|around| around.query);
+        body::into_result(self.judge(&members, &Location::BODY, (query, &[])))
     }
 
-    /// Returns the errors for the unknown members of a body.
-    pub(crate) fn faults<'a>(
-        &self,
-        others: impl IntoIterator<Item = Member<'a>>,
-        location: &Location<'_>,
-    ) -> Vec<FieldFault> {
-        let fault = |(name, value): Member<'_>| {
-            let name = json::unescape(name).unwrap_or_default();
-            Some(self.fault(&name, location)?.with_raw(value.raw))
+    /// Returns the errors for the unknown parameters of a query string.
+    #[cold]
+    pub(super) fn query_faults(&self, query: Option<&str>) -> Vec<FieldFault> {
+        let mut unknown = Given::parameters(query);
+        unknown.retain(|given| !self.query.contains(&&*given.name));
+        self.judge(&unknown, &QUERY, (query, self.surroundings.map_or(&[], |around| around.body)))
+    }
+
+    /// Returns the errors for the unknown members of `object`, of which `others` are the first few.
+    #[cold]
+    pub(crate) fn faults(&self, object: &str, others: &[Member<'_>], location: &Location<'_>) -> Vec<FieldFault> {
+        if !self.is_strict && self.body.is_empty() && self.query.is_empty() {
+            return Vec::new();
+        }
+        let mut unknown: Vec<_> = others.iter().map(Given::member).collect();
+        if !self.is_strict {
+            if others.len() == UNKNOWN_NAMES_MAX {
+                // Many fields of the client's own must not hide an option that follows them.
+                let first = unknown;
+                unknown = Given::members(object);
+                unknown
+                    .retain(|given| first.iter().any(|one| one.name == given.name) || options::is_option(&given.name));
+            }
+            unknown.retain(|given| !self.body.contains(&&*given.name));
+        }
+        self.judge(&unknown, location, (self.surroundings.and_then(|around| around.query), object.as_bytes()))
+    }
+
+    fn judge(&self, unknown: &[Given<'_>], location: &Location<'_>, request: (Option<&str>, &[u8])) -> Vec<FieldFault> {
+        if !self.is_strict && self.purpose != Purpose::Other {
+            return options::faults(self, unknown, location, request);
+        }
+        let fault = |given: &Given<'_>| Some(given.echoed_in(self.fault(&given.name, location)?));
+        unknown.iter().take(UNKNOWN_NAMES_MAX).filter_map(fault).collect()
+    }
+
+    /// Returns whether `name` is one of the endpoint's parameters or fields.
+    pub(super) fn takes(&self, name: &str) -> bool {
+        self.query.contains(&name) || self.body.contains(&name)
+    }
+
+    /// Returns whether a near miss of any known name is an error at `location`. In the items of an import and in the
+    /// body of a read, only options are.
+    pub(super) fn reports_misspellings(&self, location: &Location<'_>) -> bool {
+        location.part == "query" || (self.purpose != Purpose::Import && !self.body.is_empty())
+    }
+
+    /// Returns the error for the unknown name `given` at `location`, whatever its value, or `None` if the name is ignored.
+    pub(crate) fn fault(&self, given: &str, location: &Location<'_>) -> Option<FieldFault> {
+        let hint = self.hint(given, location).or_else(|| self.is_strict.then(String::new))?;
+        Some(self.refusal(given, location, &hint))
+    }
+
+    /// Returns a clause that names the known name which `given` resembles, if there is one.
+    pub(super) fn hint(&self, given: &str, location: &Location<'_>) -> Option<String> {
+        let [(_, here), (elsewhere, there)] = self.parts(location);
+        let misplaced = || suggestion(given, there).map(|name| format!("; `{name}` belongs in the {elsewhere}"));
+        suggestion(given, here).map(|name| format!("; did you mean `{name}`?")).or_else(misplaced)
+    }
+
+    pub(super) fn refusal(&self, given: &str, location: &Location<'_>, hint: &str) -> FieldFault {
+        let ([(part, here), _], given) = (self.parts(location), field::shortened(given, CHARS_MAX));
+        let msg = match self.purpose {
+            // An import repeats the error for many items, and most of its fields are of use only to exports.
+            Purpose::Import => format!("`{given}` is not known in the {part}{hint}"),
+            _ => format!("`{given}` is not known in the {part}{hint} ({})", listed(part, here)),
         };
-        others.into_iter().filter_map(fault).collect()
+        location.fault("extra_forbidden", &[given], msg)
+    }
+
+    /// Returns the part of the request that `location` is in and then the other one, each with its known names.
+    fn parts(&self, location: &Location<'_>) -> [(&'static str, &'n [&'n str]); 2] {
+        let (query, body) = (("query", self.query), ("body", self.body));
+        if location.part == "query" { [query, body] } else { [body, query] }
     }
 }
 
 /// Returns the known name of which `given` is probably a misspelling or a synonym.
 fn suggestion<'n>(given: &str, names: &[&'n str]) -> Option<&'n str> {
     let given = plain(given);
-    let is_spelled = |name: &str| osa_distance(name, &given) <= name.len() / LETTERS_PER_TYPO;
-    let is_called = |name: &str| SYNONYMS.iter().any(|words| words.contains(&name) && words.contains(&&*given));
-    let find = |is_meant: &dyn Fn(&str) -> bool| names.iter().copied().find(|name| is_meant(&plain(name)));
+    let find = |is_meant: fn(&str, &str) -> bool| names.iter().copied().find(|name| is_meant(&plain(name), &given));
     let tags = || (names.contains(&"metadata") && matches!(&*given, "tags" | "tag")).then_some("metadata.tags");
-    let ttl = || (names.contains(&"ttl") && is_compound_lifetime(&given)).then_some("ttl");
-    find(&is_spelled).or_else(|| find(&is_called)).or_else(tags).or_else(ttl)
+    let ttl = || (names.contains(&"ttl") && is_lifetime(&given)).then_some("ttl");
+    find(is_spelled).or_else(|| find(is_synonym)).or_else(tags).or_else(ttl)
 }
 
-/// Returns whether an unknown name probably means `ttl`.
-pub(crate) fn means_ttl(given: &str) -> bool {
-    suggestion(given, &["ttl"]).is_some()
+/// Returns whether `given` is `name` or a misspelling of it. Both must be [`plain`].
+pub(super) fn is_spelled(name: &str, given: &str) -> bool {
+    let typos = name.len() / LETTERS_PER_TYPO;
+    name.len().abs_diff(given.chars().count()) <= typos && osa_distance(name, given) <= typos
+}
+
+/// Returns whether two [`plain`] names mean the same.
+pub(super) fn is_synonym(name: &str, given: &str) -> bool {
+    SYNONYMS.iter().any(|words| words.contains(&name) && words.contains(&given))
+}
+
+/// Returns whether a [`plain`] name is a word for a lifetime, with or without an ending.
+pub(super) fn is_lifetime(given: &str) -> bool {
+    LIFETIMES.iter().filter_map(|word| given.strip_prefix(word)).any(|ending| LIFETIME_ENDINGS.contains(&ending))
 }
 
 /// Returns whether a name resembles a lifetime without being a synonym of `ttl`. Beside `ttl`, it may be the client's own.
-pub(crate) fn is_compound_lifetime(given: &str) -> bool {
+pub(super) fn is_compound_lifetime(given: &str) -> bool {
     let given = plain(given);
-    let mut endings = LIFETIMES.iter().filter_map(|word| given.strip_prefix(word));
-    endings.any(|ending| LIFETIME_ENDINGS.contains(&ending)) && !SYNONYMS.iter().any(|words| words.contains(&&*given))
+    is_lifetime(&given) && !is_synonym("ttl", &given)
 }
 
-fn plain(name: &str) -> String {
+/// Returns a name in lower case and without separators.
+pub(super) fn plain(name: &str) -> String {
     let letters = name.chars().filter(|letter| letter.is_alphanumeric());
     letters.take(CHARS_MAX).flat_map(char::to_lowercase).collect()
 }

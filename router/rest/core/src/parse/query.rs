@@ -11,6 +11,7 @@ use super::names::Names;
 use crate::error::{ApiError, Location};
 
 pub(crate) use self::params::Params;
+pub(super) use self::params::decoded;
 
 /// The parameter names that `delete` and `delete-batch` accept.
 pub const DELETE: Names<'static> = Names::strict(&["backend"], &[]);

@@ -28,10 +28,10 @@ const TOUCH_PATH: &str = "/api/cache/touch/";
 
 pub(crate) async fn incr(api: &ApiState, caller: &Caller, request: ItemRequest<'_>) -> Result<ItemResponse, ApiError> {
     let deadline = request.deadline(api);
-    request::INCR.check_query(request.query)?;
     let key = path_key(api, caller, request.path, INCR_PATH)?;
     let body = api.checked_json_body(&request.parsed.body, request.body).await?;
-    let incr = request::incr(&body, &api.options().limits)?;
+    let incr =
+        request.parse_body(api, &body, &request::INCR, |limits, names| request::incr_with(&body, limits, names))?;
     let action = Action::Increment { n: 0, by: incr.by, initial: incr.initial, record: incr.record() };
     let respond = |outcome: Outcome<'_>, _| {
         let Outcome::Counted { value, version, ttl_ms, copies } = outcome else { return None };
@@ -48,10 +48,11 @@ pub(crate) async fn getset(
     request: ItemRequest<'_>,
 ) -> Result<ItemResponse, ApiError> {
     let deadline = request.deadline(api);
-    set::request::ITEM.check_query(request.query)?;
     let key = path_key(api, caller, request.path, GETSET_PATH)?;
     let body = api.checked_json_body(&request.parsed.body, request.body).await?;
-    let mut set = set::request::parse_keyed(&body, key, &api.options().limits)?;
+    let mut set = request.parse_body(api, &body, &set::request::ITEM, |limits, names| {
+        set::request::parse_with(&body, Some(key), limits, names)
+    })?;
     api.downgrade_stale_ttl(&mut set).await?;
     let action = Action::Swap { n: 0, record: set.record() };
     let respond = |outcome: Outcome<'_>, backend| {
@@ -69,10 +70,10 @@ pub(crate) async fn getset(
 
 pub(crate) async fn touch(api: &ApiState, caller: &Caller, request: ItemRequest<'_>) -> Result<ItemResponse, ApiError> {
     let deadline = request.deadline(api);
-    request::TOUCH.check_query(request.query)?;
     let key = path_key(api, caller, request.path, TOUCH_PATH)?;
     let body = api.checked_json_body(&request.parsed.body, request.body).await?;
-    let touch = request::touch(&body, &api.options().limits)?;
+    let touch =
+        request.parse_body(api, &body, &request::TOUCH, |limits, names| request::touch_with(&body, limits, names))?;
     let action = Action::Touch { n: 0, ttl: touch.ttl, when: Vec::new() };
     let respond = |outcome: Outcome<'_>, _| match outcome {
         Outcome::Touched { version, ttl_ms } => {

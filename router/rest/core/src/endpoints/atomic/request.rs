@@ -16,6 +16,7 @@ use crate::{
         body,
         limits::Limits,
         names::Names,
+        options::Purpose,
         scalar,
         tags::{self, Metadata},
         value,
@@ -25,9 +26,9 @@ use crate::{
 const INCR_NAMES: [&str; 6] = ["by", "initial", "ttl", "backend", "strategy", "metadata"];
 const TOUCH_NAMES: [&str; 2] = ["ttl", "backend"];
 /// The parameter and field names that `incr` accepts.
-pub const INCR: Names<'static> = Names::lenient(&[], &INCR_NAMES);
+pub const INCR: Names<'static> = Names::lenient(&[], &INCR_NAMES).of(Purpose::Incr);
 /// The parameter and field names that `touch` accepts.
-pub const TOUCH: Names<'static> = Names::lenient(&[], &TOUCH_NAMES);
+pub const TOUCH: Names<'static> = Names::lenient(&[], &TOUCH_NAMES).of(Purpose::Touch);
 const BODY: Location<'static> = Location::BODY;
 
 /// A validated `incr` request.
@@ -73,7 +74,11 @@ impl IncrRequest<'_> {
 
 /// Parses the body of an `incr` request.
 pub fn incr<'a>(bytes: &'a [u8], limits: &Limits) -> Result<IncrRequest<'a>, ApiError> {
-    let (fields, mut faults) = body::object(body::given(bytes), &INCR_NAMES, &INCR)?;
+    incr_with(bytes, limits, &INCR)
+}
+
+pub(super) fn incr_with<'a>(bytes: &'a [u8], limits: &Limits, names: &Names<'_>) -> Result<IncrRequest<'a>, ApiError> {
+    let (fields, mut faults) = body::object(body::given(bytes), &INCR_NAMES, names)?;
     incr_fields(fields, &BODY, limits, &mut faults).filter(|_| faults.is_empty()).ok_or(ApiError::Invalid(faults))
 }
 
@@ -96,7 +101,11 @@ pub(crate) fn incr_fields<'a>(
 
 /// Parses the body of a `touch` request.
 pub fn touch(bytes: &[u8], limits: &Limits) -> Result<TouchRequest, ApiError> {
-    let ([ttl, backend], mut faults) = body::object(body::given(bytes), &TOUCH_NAMES, &TOUCH)?;
+    touch_with(bytes, limits, &TOUCH)
+}
+
+pub(super) fn touch_with(bytes: &[u8], limits: &Limits, names: &Names<'_>) -> Result<TouchRequest, ApiError> {
+    let ([ttl, backend], mut faults) = body::object(body::given(bytes), &TOUCH_NAMES, names)?;
     let ttl = collect_error(ttl.map_or(Ok(Ttl::Default), |raw| value::ttl(raw, &BODY, limits)), &mut faults);
     let backend = collect_error(optional_enum(backend, &["backend"], &BODY, scalar::backend), &mut faults);
     match (ttl, backend, faults.is_empty()) {

@@ -36,7 +36,7 @@ use crate::{
     },
     coverage::Coverage,
     error::{ApiError, CallKind},
-    parse,
+    parse::{self, condition::refuse_in_headers},
     respond::ItemResponse,
 };
 
@@ -46,9 +46,14 @@ pub(crate) async fn set_batch(
     caller: &Caller,
     request: ItemRequest<'_>,
 ) -> Result<ItemResponse, ApiError> {
-    set::request::ITEM.check_query(request.query)?;
     let body = api.checked_json_body(&request.parsed.body, request.body).await?;
-    let mut items = request::parse_set(&body, &api.options().limits)?;
+    let mut items = request
+        .parse_body(api, &body, &set::request::ITEM, |limits, names| request::parse_set_with(&body, limits, names))?;
+    refuse_in_headers(
+        request.parsed.conditions()?,
+        |condition| items.iter().flatten().all(|set| set.when.contains(condition)),
+        "give its items `if_version` or `if_absent`",
+    )?;
     for set in items.iter_mut().flatten() {
         api.downgrade_stale_ttl(set).await?;
     }
@@ -87,7 +92,7 @@ pub(crate) async fn get_batch(
     request: ItemRequest<'_>,
 ) -> Result<ItemResponse, ApiError> {
     let deadline = request.deadline(api);
-    let query = api.read_query(request.query).await?;
+    let query = api.read_query(request.query, request.parsed).await?;
     let body = api.checked_json_body(&request.parsed.body, request.body).await?;
     let keys = request::parse_get(&body, &api.options().limits)?;
     let (mut writer, mut backend, sent_ms) = (BatchWriter::new(&keys), None, wall_ms());
@@ -124,6 +129,7 @@ pub(crate) async fn delete_batch(
 ) -> Result<ItemResponse, ApiError> {
     let deadline = request.deadline(api);
     let backend = parse::query::backend_of(request.query, &parse::query::DELETE)?.backend;
+    refuse_in_headers(request.parsed.conditions()?, |_| false, "a transaction deletes keys with `if_version`")?;
     let body = api.checked_json_body(&request.parsed.body, request.body).await?;
     let keys = request::parse_get(&body, &api.options().limits)?;
     let (mut writer, others) = (BatchWriter::new(&keys), OtherBackends::default());

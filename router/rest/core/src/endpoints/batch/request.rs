@@ -11,7 +11,7 @@ use crate::{
     },
     error::{ApiError, Location},
     json,
-    parse::{body, key, limits::Limits, scalar, tags::Metadata, value},
+    parse::{body, key, limits::Limits, names::Names, scalar, tags::Metadata, value},
 };
 
 /// An item to store, or its validation error.
@@ -21,7 +21,15 @@ pub type KeyItem<'a> = Result<Cow<'a, str>, ItemFault<'a>>;
 
 /// Parses the body of `set-batch`, which is a list of `set` requests.
 pub fn parse_set<'a>(bytes: &'a [u8], limits: &Limits) -> Result<Vec<SetItem<'a>>, ApiError> {
-    items(bytes, limits, |reader, n| set::read_item(reader, &Location::item(n), limits))
+    parse_set_with(bytes, limits, &set::ONE)
+}
+
+pub(super) fn parse_set_with<'a>(
+    bytes: &'a [u8],
+    limits: &Limits,
+    names: &Names<'_>,
+) -> Result<Vec<SetItem<'a>>, ApiError> {
+    items(bytes, limits, |reader, n| set::read_item(reader, &Location::item(n), limits, names))
 }
 
 /// Parses the body of `get-batch` or `delete-batch`, which is a list of keys.

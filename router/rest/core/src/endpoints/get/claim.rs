@@ -11,7 +11,7 @@ use super::{
     response::Loader,
 };
 use crate::{
-    context::state::ApiState,
+    context::{parsed_headers::ParsedHeaders, state::ApiState},
     endpoints::set::request::SetRequest,
     error::{ApiError, CallKind},
     respond::ItemResponse,
@@ -20,8 +20,11 @@ use crate::{
 impl ApiState {
     /// Parses the query of a read. `stale` is ignored below feature level 2, where stale items do not exist. Below
     /// level 7, it overrides `peek`.
-    pub(crate) async fn read_query(&self, query: Option<&str>) -> Result<ReadQuery, ApiError> {
-        let query = query::read(query)?;
+    pub(crate) async fn read_query(&self, query: Option<&str>, parsed: &ParsedHeaders) -> Result<ReadQuery, ApiError> {
+        if query.is_none() {
+            return Ok(ReadQuery::default());
+        }
+        let query = query::read_with(query, &query::READ.within(&parsed.surroundings(self, query)))?;
         let takes_stale = query.takes_stale && self.has_stale_items(CallKind::Read).await?;
         let is_peek =
             query.is_peek && (!takes_stale || self.shared.view.load().state.level >= FeatureLevel::STALE_PEEKS);

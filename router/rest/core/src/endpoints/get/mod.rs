@@ -29,9 +29,16 @@ use crate::{
 const GET_PATH: &str = "/api/cache/get/";
 
 /// Handles `get`.
-pub(crate) async fn get(api: &ApiState, caller: &Caller, request: ItemRequest<'_>) -> Result<ItemResponse, ApiError> {
+pub(crate) async fn get(
+    api: &ApiState,
+    caller: &Caller,
+    mut request: ItemRequest<'_>,
+) -> Result<ItemResponse, ApiError> {
     let key = path_key(api, caller, request.path, GET_PATH)?;
-    let query = api.read_query(request.query).await?;
+    let query = api.read_query(request.query, request.parsed).await?;
+    if !request.body.is_end_stream() {
+        Box::pin(request.check_ignored_body(api, &query::READ)).await?;
+    }
     let when = request.parsed.conditions()?;
     let namespace = request.parsed.namespace()?;
     let op = One { key: &key, backend: query.backend, action: query.action() };

@@ -7,13 +7,14 @@ use crate::{
     parse::{
         limits::{LEASE_S_MAX, WAIT_MS_MAX},
         names::Names,
+        options::Purpose,
         query::{FALSE_OR_TRUE, Params, QUERY},
     },
 };
 
 /// The parameter names that `get` and `get-batch` accept.
-const READ: Names<'static> =
-    Names::lenient(&["backend", "consistency", "peek", "lease", "wait", "early", "stale"], &[]);
+pub(super) const READ: Names<'static> =
+    Names::lenient(&["backend", "consistency", "peek", "lease", "wait", "early", "stale"], &[]).of(Purpose::Read);
 
 /// The parsed query parameters of `get` and `get-batch`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -59,10 +60,11 @@ pub enum Consistency {
 
 /// Parses the query string of `get` and `get-batch`.
 pub fn read(query: Option<&str>) -> Result<ReadQuery, ApiError> {
-    if query.is_none() {
-        return Ok(ReadQuery::default());
-    }
-    let mut params = Params::read(query, &READ);
+    read_with(query, &READ)
+}
+
+pub(super) fn read_with(query: Option<&str>, names: &Names<'_>) -> Result<ReadQuery, ApiError> {
+    let mut params = Params::read(query, names);
     let backend = params.backend();
     let consistency = match params.one_of("consistency", ["fresh", "strict"]) {
         Some(1) => Consistency::Strict,

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use ringhold_commands::FIELD_TTLS_NOT_UPGRADED;
 use ringhold_model::{
-    FeatureLevel, Generation, config::Backend, limits::Limits, members::split_deadlines, omitted::Omitted, wire::Action,
+    FeatureLevel, Generation, config::Backend, members::split_deadlines, omitted::Omitted, wire::Action,
 };
 use ringhold_router_core::{
     cache::{One, Outcome, Reads, wall_ms},
@@ -15,7 +15,7 @@ use serde::Deserialize;
 use super::{
     Import, Mode,
     capacity::Prediction,
-    request::{self, ImportItem, ImportPiece, Terms},
+    request::{self, ImportItem, ImportPiece},
 };
 use crate::{
     endpoints::{
@@ -24,7 +24,7 @@ use crate::{
     },
     error::{ApiError, CallKind, FieldFault},
     json::Piece,
-    parse,
+    parse::{self, options::Surroundings},
 };
 
 /// An unparsed item that is buffered until its batch is full.
@@ -83,11 +83,15 @@ impl Import<'_> {
         self.buffered_bytes = 0;
         self.terms.now_ms = wall_ms();
         let mut valid = Vec::with_capacity(buffered.len());
+        let surroundings = Surroundings::new(&self.api.shared, self.namespace_name, self.query);
+        let names = request::ITEM.within(&surroundings);
         for buffered in &mut buffered {
             let (at, limits) = (buffered.at, &self.api.options().limits);
             let parsed = match buffered.bytes() > ON_WORKER_BYTES_MAX {
-                true => parse_off_worker(std::mem::take(buffered), *limits, self.terms).await,
-                false => request::parse(&buffered.piece(), limits, self.terms),
+                true => self.parse_off_worker(std::mem::take(buffered)).await,
+                false => {
+                    request::parse_with(&buffered.piece(), limits, self.terms, &names, &mut self.summary.ignored_fields)
+                }
             };
             let piece = parsed.and_then(|piece| self.accept(piece, at));
             let at = at.saturating_sub(self.prepended_lines);
@@ -118,6 +122,22 @@ impl Import<'_> {
             Mode::Preview => return self.predict(&places, &items).await,
         }
         self.store(&places, &items).await
+    }
+
+    /// Parses a large item on a blocking thread.
+    async fn parse_off_worker(&mut self, item: BufferedItem) -> Result<ImportPiece<'static>, ItemFault<'static>> {
+        let (shared, terms) = (self.api.shared.clone(), self.terms);
+        let (namespace, query) = (self.namespace_name.to_owned(), self.query.map(str::to_owned));
+        let mut ignored = std::mem::take(&mut self.summary.ignored_fields);
+        let parse = move || {
+            let surroundings = Surroundings::new(&shared, &namespace, query.as_deref());
+            let names = request::ITEM.within(&surroundings);
+            let parsed = request::parse_with(&item.piece(), &shared.options.limits, terms, &names, &mut ignored);
+            (into_owned(parsed), ignored)
+        };
+        let (parsed, ignored) = usage::off_worker(parse).await;
+        self.summary.ignored_fields = ignored;
+        parsed
     }
 
     /// Checks a parsed piece. `ringhold import` sends an export's closing line first, so that the export time is
@@ -202,16 +222,11 @@ impl Import<'_> {
     }
 }
 
-/// Parses a large item on a blocking thread.
-async fn parse_off_worker(
-    item: BufferedItem,
-    limits: Limits,
-    terms: Terms,
-) -> Result<ImportPiece<'static>, ItemFault<'static>> {
+fn into_owned(parsed: Result<ImportPiece<'_>, ItemFault<'_>>) -> Result<ImportPiece<'static>, ItemFault<'static>> {
     fn owned<T: ToOwned + ?Sized>(text: Cow<'_, T>) -> Cow<'static, T> {
         Cow::Owned(text.into_owned())
     }
-    let parse = move || match request::parse(&item.piece(), &limits, terms) {
+    match parsed {
         Ok(ImportPiece::Item(item)) => {
             let ImportItem { set, history, is_exported } = *item;
             let SetRequest { key, value, data_type, ttl, backend, strategy, metadata, tags, when } = set;
@@ -223,6 +238,5 @@ async fn parse_off_worker(
         Ok(ImportPiece::Expired) => Ok(ImportPiece::Expired),
         Ok(ImportPiece::Tail { exported_at_ms }) => Ok(ImportPiece::Tail { exported_at_ms }),
         Err(ItemFault { key, error }) => Err(ItemFault { key: key.map(owned), error }),
-    };
-    usage::off_worker(parse).await
+    }
 }

@@ -4,10 +4,11 @@
 //! Memory use is constant, because each bounded batch is stored before more is read. An invalid item is reported and
 //! does not affect the others. A concurrent clear stops the import, which would otherwise bring back cleared items.
 //!
-//! Reading order: this file → `batch` → `request` → `capacity`, `preview` → `response`.
+//! Reading order: this file → `batch` → `request` → `ignored` → `capacity`, `preview` → `response`.
 
 mod batch;
 mod capacity;
+mod ignored;
 mod preview;
 pub mod request;
 pub(super) mod response;
@@ -19,9 +20,9 @@ use std::{
 };
 
 use axum::body::Body;
-use http::{HeaderMap, Method, header::CONTENT_TYPE};
+use http::{HeaderMap, Method, header::CONTENT_TYPE, request::Parts};
 use http_body_util::BodyExt;
-use ringhold_model::{FeatureLevel, Generation, NamespaceId, config::Backend, text::Decoder};
+use ringhold_model::{FeatureLevel, Generation, NamespaceId, config::Backend, text::Decoder, wire::Condition};
 use ringhold_router_core::{
     cache::{self, Evicted, Evictions, Permission, Reach, Scope, wall_ms},
     usage::{self, Reservation},
@@ -38,7 +39,7 @@ use self::{
 };
 use super::export::document;
 use crate::{
-    context::state::{ApiState, check_coding, coverage_counts},
+    context::state::{ApiState, check_coding, coverage_counts, namespace_name},
     definition::{Covered, Endpoint, EndpointBuilder, Input, Raw},
     error::{ApiError, CallKind, FieldFault},
     json::{Format, Layout, Splitter},
@@ -47,7 +48,7 @@ use crate::{
         operation::json_content,
         schema,
     },
-    parse,
+    parse::{self, condition},
 };
 
 const BATCH_ITEMS: usize = 500;
@@ -129,6 +130,8 @@ enum Mode {
 struct Import<'c> {
     api: &'c ApiState,
     namespace: NamespaceId,
+    namespace_name: &'c str,
+    query: Option<&'c str>,
     generations: Vec<(Backend, Generation)>,
     if_absent: bool,
     mode: Mode,
@@ -151,7 +154,7 @@ struct Import<'c> {
 async fn import(api: Arc<ApiState>, input: Input<Raw, ImportParams>) -> Result<Covered<Imported>, ApiError> {
     let format = format_of(&input.head.headers)?;
     let namespace = api.namespace_for_write(&input.head.headers, input.deadline).await?;
-    let mut import = Import::start(&api, namespace, input.query.on_full, input.query.on_conflict).await?;
+    let mut import = Import::start(&api, &input.head, namespace, input.query.on_full, input.query.on_conflict).await?;
     import.read_all(input.body.0, format).await.map_err(|error| error.after(import.summary.counts.stored))?;
     let evicted = import.evictions.since(&api.cache, namespace, api.deadline()).await;
     Ok(Covered(import.summary.finish(evicted), coverage_counts(&import.coverage)))
@@ -165,6 +168,7 @@ fn format_of(headers: &HeaderMap) -> Result<Format, ApiError> {
 impl<'c> Import<'c> {
     async fn start(
         api: &'c ApiState,
+        head: &'c Parts,
         namespace: NamespaceId,
         mode: Mode,
         on_conflict: OnConflict,
@@ -176,10 +180,17 @@ impl<'c> Import<'c> {
             return Err(ApiError::invalid(FieldFault::new("not_available", &["query"], text)));
         }
         let (view, if_absent) = (api.shared.view.load_full(), on_conflict == OnConflict::Skip);
+        condition::refuse_in_headers(
+            &condition::in_headers(&head.headers)?,
+            |condition| if_absent && *condition == Condition::Absent,
+            "`on_conflict=skip` keeps existing items",
+        )?;
         let generation = |backend: &Backend| (*backend, view.state.generation(namespace, *backend));
         Ok(Self {
             api,
             namespace,
+            namespace_name: namespace_name(&head.headers)?,
+            query: head.uri.query(),
             generations: Backend::ALL.iter().map(generation).collect(),
             if_absent,
             mode,

@@ -15,6 +15,7 @@ use ringhold_model::{
 use serde_json::value::RawValue;
 
 use self::value::Form;
+use super::ignored::IgnoredFields;
 use crate::{
     endpoints::{
         batch::request as batch,
@@ -24,11 +25,12 @@ use crate::{
         },
     },
     error::{ApiError, FieldFault, Location},
-    json::{self, Fields, Piece, SplitFault, parse_timestamp},
+    json::{self, Fields, Member, Piece, SplitFault, parse_timestamp},
     parse::{
         body,
         limits::Limits,
-        names::{UNKNOWN_NAMES_MAX, means_ttl},
+        names::{Names, UNKNOWN_NAMES_MAX},
+        options::Purpose,
         scalar,
     },
 };
@@ -56,6 +58,10 @@ const NAMES: [&str; NAMES_LENGTH] = [
     "ttl_jitter",
 ];
 const NAMES_LENGTH: usize = 20;
+/// The names that an import accepts in its query and in its items.
+pub(super) const ITEM: Names<'static> = Names::lenient(&["on_conflict", "on_full"], &NAMES).of(Purpose::Import);
+/// The raw names of the fields that exports have only for their readers.
+const INFORMATIVE: [&str; 3] = ["\"size\"", "\"version\"", "\"key_base64\""];
 
 /// A validated item of an import.
 #[derive(Clone, Debug, PartialEq)]
@@ -104,6 +110,17 @@ pub enum ImportPiece<'a> {
 
 /// Parses one piece of an import. An error affects only this piece.
 pub fn parse<'a>(piece: &Piece<'a>, limits: &Limits, terms: Terms) -> Result<ImportPiece<'a>, ItemFault<'a>> {
+    parse_with(piece, limits, terms, &ITEM, &mut IgnoredFields::default())
+}
+
+/// Parses a piece like [`parse`]. `names` judges its unknown fields, and those of a valid item are added to `ignored`.
+pub(super) fn parse_with<'a>(
+    piece: &Piece<'a>,
+    limits: &Limits,
+    terms: Terms,
+    names: &Names<'_>,
+    ignored: &mut IgnoredFields,
+) -> Result<ImportPiece<'a>, ItemFault<'a>> {
     let without_key = |error| ItemFault { key: None, error };
     let (at, name, text) = match *piece {
         Piece::TooLarge { .. } => return Err(without_key(too_large(limits))),
@@ -115,7 +132,7 @@ pub fn parse<'a>(piece: &Piece<'a>, limits: &Limits, terms: Terms) -> Result<Imp
     let text = std::str::from_utf8(text).map_err(|_| malformed("not UTF-8".into()))?;
     let name = name.map(serde_json::from_slice::<&RawValue>).transpose();
     let name = name.map_err(|fault| malformed(fault.to_string()))?.map(RawValue::get);
-    let fields = json::object(text, &NAMES, UNKNOWN_NAMES_MAX).map_err(|error| match error {
+    let mut fields = json::object(text, &NAMES, UNKNOWN_NAMES_MAX).map_err(|error| match error {
         json::Error::Malformed(what) => malformed(what),
         json::Error::Kind(_) => {
             let fault = location.fault("model_attributes_type", &[], "Input should be a valid object").with_raw(text);
@@ -128,7 +145,12 @@ pub fn parse<'a>(piece: &Piece<'a>, limits: &Limits, terms: Terms) -> Result<Imp
             exported_at_ms: exported_at.as_ref().and_then(|value| exported(value.raw.as_bytes())),
         });
     }
-    build(fields, name, &location, limits, terms)
+    let mut unknown = std::mem::take(&mut fields.others);
+    let is_informative = |(name, _): &Member<'_>| INFORMATIVE.contains(name);
+    let faults =
+        if unknown.iter().all(is_informative) { Vec::new() } else { names.faults(fields.whole, &unknown, &location) };
+    unknown.retain(|member| !is_informative(member));
+    build(fields, name, &location, (limits, terms), faults).inspect(|_| ignored.add(&unknown))
 }
 
 /// Parses an export's `exported_at` from a raw JSON string into Unix milliseconds.
@@ -190,13 +212,12 @@ fn build<'a>(
     fields: Fields<'a, NAMES_LENGTH>,
     name: Option<&'a str>,
     location: &Location<'_>,
-    limits: &Limits,
-    terms: Terms,
+    (limits, terms): (&Limits, Terms),
+    mut faults: Vec<FieldFault>,
 ) -> Result<ImportPiece<'a>, ItemFault<'a>> {
     let raw = fields.values.each_ref().map(|value| value.as_ref().map(|value| value.raw));
     let [own_key, _, _, ttl_s, .., strategy_from, exported_at, _, is_raw, structure, ttl_ms, field_ttls_ms, _, _] = raw;
     let key = own_key.or(name).and_then(set::key_text);
-    let mut faults = Vec::new();
     if let (Some(own), Some(name)) = (own_key, name)
         && set::key_text(own) != set::key_text(name)
     {
@@ -217,9 +238,7 @@ fn build<'a>(
         )
     });
 
-    let Fields { whole, values, repeated: all_repeated, mut others } = fields;
-    // Unknown fields are ignored, except for a lifetime that the default TTL would silently replace.
-    others.retain(|(name, value)| ttl_s.is_none() && ttl_ms.is_none() && body::is_given(value.raw) && means_ttl(name));
+    let Fields { whole, values, repeated: all_repeated, others } = fields;
     let [key_value, value, data_type, ttl, backend, strategy, metadata, .., stale_ttl, jitter] = values;
     let key_value = key_value.or_else(|| name.map(json::Value::of));
     let values = [key_value, value, data_type, ttl, backend, strategy, metadata, None, None, stale_ttl, jitter];
@@ -227,7 +246,7 @@ fn build<'a>(
     repeated[..7].copy_from_slice(&all_repeated[..7]);
     // The size is checked later, on the value as it will be stored.
     let any_size = Limits { value_bytes: usize::MAX, ..*limits };
-    let set = set::build(&mut Fields { whole, values, repeated, others }, location, &any_size, None);
+    let set = set::build(&mut Fields { whole, values, repeated, others }, location, &any_size, None, &ITEM);
     let set = set.and_then(|set| if terms.takes_bytes { form } else { Form::Json }.decode(set, location, limits));
     // An export time in the future, from a clock that is ahead, gives an age of 0.
     let age_ms = exported_at.or(terms.exported_at_ms).map_or(0, |since| terms.now_ms.saturating_sub(since));

@@ -6,7 +6,7 @@ use serde::{Serialize, Serializer, ser::Error};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
-use super::preview::name_of;
+use super::{ignored::IgnoredFields, preview::name_of};
 use crate::{
     context::state::ApiState,
     endpoints::{batch::response::eviction_remark, export::schemas::omitted},
@@ -66,6 +66,8 @@ pub(crate) struct Imported {
     /// The name of the first top-level member that does not belong to an export, as a raw JSON string.
     #[serde(skip)]
     pub(super) ignored: Option<String>,
+    #[serde(skip)]
+    pub(super) ignored_fields: IgnoredFields,
 }
 
 #[derive(Debug, Serialize, ToSchema)]
@@ -149,6 +151,9 @@ impl Imported {
         if let Some(name) = &self.ignored {
             self.message +=
                 &format!("; `data` holds items, so this was read as an export and {name} beside it was ignored");
+        }
+        if !self.ignored_fields.is_empty() {
+            self.message += &format!("; these fields were ignored: {}", self.ignored_fields);
         }
         if self.expired > 0 {
             self.message += &format!("; {} had expired since they were exported", self.expired);

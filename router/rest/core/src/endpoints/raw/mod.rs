@@ -13,7 +13,7 @@ pub(super) mod route;
 use std::{borrow::Cow, sync::Arc};
 
 use axum::{
-    body::Body,
+    body::{Body, HttpBody},
     response::{IntoResponse, Response},
 };
 use bytes::Bytes;
@@ -104,9 +104,14 @@ fn check_namespace_header(headers: &HeaderMap, in_path: &str) -> Result<(), ApiE
 
 /// Handles `GET` and `HEAD`. axum drops the body of the latter, and keeps its length.
 async fn read(api: Arc<ApiState>, request: Request<Body>) -> Result<Response, ApiError> {
-    let (head, _) = request.into_parts();
+    let (head, mut body) = request.into_parts();
     let target = Target::of(&api, &head)?;
-    let backend = parse::query::backend_of(head.uri.query(), &query::READ)?.backend;
+    let surroundings = target.parsed.surroundings(&api, head.uri.query());
+    let names = query::READ.within(&surroundings);
+    let backend = parse::query::backend_of(head.uri.query(), &names)?.backend;
+    if !body.is_end_stream() {
+        names.check_ignored_body(&api.ignored_body(&mut body).await)?;
+    }
     // Build tools check with `HEAD` before they store, which must not count as a second miss.
     let action = if head.method == Method::HEAD { Action::Peek } else { Action::Get };
     let operation = RawOperation::new(One { key: &target.key, backend, action });
@@ -154,7 +159,8 @@ fn miss(when: &[Condition]) -> Result<Response, ApiError> {
 async fn store(api: Arc<ApiState>, request: Request<Body>) -> Result<Response, ApiError> {
     let ((head, mut body), options) = (request.into_parts(), api.options());
     let target = Target::of(&api, &head)?;
-    let query = query::store(head.uri.query(), &options.limits)?;
+    let surroundings = target.parsed.surroundings(&api, head.uri.query());
+    let query = query::store(head.uri.query(), &options.limits, &surroundings)?;
     check_coding(&head.headers)?;
     if head.headers.contains_key(CONTENT_RANGE) {
         // Otherwise a resumed upload would replace the value with its end (RFC 9110, section 14.5).

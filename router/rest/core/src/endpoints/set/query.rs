@@ -3,7 +3,10 @@
 use super::request::ONE;
 use crate::{
     error::ApiError,
-    parse::query::{FALSE_OR_TRUE, Params},
+    parse::{
+        names::Names,
+        query::{FALSE_OR_TRUE, Params},
+    },
 };
 
 /// The query parameters of `set`, which select the properties of an existing item that the write keeps.
@@ -17,7 +20,14 @@ pub struct Keep {
 
 /// Parses the query string of `set`.
 pub fn keep(query: Option<&str>) -> Result<Keep, ApiError> {
-    let mut params = Params::read(query, &ONE);
+    keep_with(query, &ONE)
+}
+
+pub(super) fn keep_with(query: Option<&str>, names: &Names<'_>) -> Result<Keep, ApiError> {
+    if query.is_none() {
+        return Ok(Keep::default());
+    }
+    let mut params = Params::read(query, names);
     let ttl = params.one_of("keep_ttl", FALSE_OR_TRUE) == Some(1);
     let kind = params.one_of("keep_kind", FALSE_OR_TRUE) == Some(1);
     params.done(Keep { ttl, kind })

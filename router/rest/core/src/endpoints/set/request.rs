@@ -10,11 +10,12 @@ use ringhold_model::{
 
 use crate::{
     error::{ApiError, FieldFault, Location},
-    json::{Fields, JsonKind, Member, Reader, Value},
+    json::{Fields, JsonKind, Reader, Value},
     parse::{
         body, condition, key,
         limits::Limits,
-        names::{self, Names, UNKNOWN_NAMES_MAX},
+        names::{Names, UNKNOWN_NAMES_MAX},
+        options::Purpose,
         scalar,
         tags::{self, Metadata},
         value,
@@ -37,9 +38,9 @@ pub(crate) const NAMES: [&str; FIELDS] = [
 pub(crate) const FIELDS: usize = 11;
 
 /// The parameter and field names that `set-batch` and `getset` accept.
-pub const ITEM: Names<'static> = Names::lenient(&[], &NAMES);
+pub const ITEM: Names<'static> = Names::lenient(&[], &NAMES).of(Purpose::Set);
 /// The parameter and field names that `set` accepts.
-pub const ONE: Names<'static> = Names::lenient(&["keep_ttl", "keep_kind"], &NAMES);
+pub const ONE: Names<'static> = Names::lenient(&["keep_ttl", "keep_kind"], &NAMES).of(Purpose::Set);
 
 /// A validated `set` request. It borrows from the body wherever no whitespace or escapes had to be removed.
 #[derive(Clone, Debug, PartialEq)]
@@ -87,16 +88,22 @@ impl SetRequest<'_> {
 
 /// Parses the body of a `set` request.
 pub fn parse<'a>(bytes: &'a [u8], limits: &Limits) -> Result<SetRequest<'a>, ApiError> {
-    parse_body(bytes, None, limits)
+    parse_with(bytes, None, limits, &ONE)
 }
 
 /// Parses the body of a `getset` request. `key` comes from the path, and a key in the body is ignored.
 pub fn parse_keyed<'a>(bytes: &'a [u8], key: Cow<'a, str>, limits: &Limits) -> Result<SetRequest<'a>, ApiError> {
-    parse_body(bytes, Some(key), limits)
+    parse_with(bytes, Some(key), limits, &ONE)
 }
 
-fn parse_body<'a>(bytes: &'a [u8], key: Option<Cow<'a, str>>, limits: &Limits) -> Result<SetRequest<'a>, ApiError> {
-    build(&mut body::members(bytes, &NAMES)?, &Location::BODY, limits, key)
+/// Parses the body of `set`, or with a `key` that of `getset`. `names` judges its unknown fields.
+pub(crate) fn parse_with<'a>(
+    bytes: &'a [u8],
+    key: Option<Cow<'a, str>>,
+    limits: &Limits,
+    names: &Names<'_>,
+) -> Result<SetRequest<'a>, ApiError> {
+    build(&mut body::members(bytes, &NAMES)?, &Location::BODY, limits, key, names)
 }
 
 /// Parses one item of a `set-batch`. Returns `None` if the JSON is malformed.
@@ -104,6 +111,7 @@ pub(crate) fn read_item<'a>(
     reader: &mut Reader<'a>,
     location: &Location<'_>,
     limits: &Limits,
+    names: &Names<'_>,
 ) -> Option<Result<SetRequest<'a>, ItemFault<'a>>> {
     if reader.kind() != JsonKind::Object {
         let fault = location.fault("model_attributes_type", &[], "Input should be a valid object");
@@ -113,7 +121,10 @@ pub(crate) fn read_item<'a>(
     let mut fields = Fields::default();
     reader.object(&NAMES, UNKNOWN_NAMES_MAX, &mut fields)?;
     let key = fields.values[0].as_ref().map(|key| key.raw);
-    Some(build(&mut fields, location, limits, None).map_err(|error| ItemFault { key: key.and_then(key_text), error }))
+    Some(
+        build(&mut fields, location, limits, None, names)
+            .map_err(|error| ItemFault { key: key.and_then(key_text), error }),
+    )
 }
 
 /// The validation error of one item of a batch. It does not affect the other items.
@@ -135,6 +146,7 @@ pub(crate) fn build<'a>(
     location: &Location<'_>,
     limits: &Limits,
     path_key: Option<Cow<'a, str>>,
+    names: &Names<'_>,
 ) -> Result<SetRequest<'a>, ApiError> {
     let Fields { whole, values, repeated, others } = fields;
     let mut faults = Vec::new();
@@ -145,9 +157,7 @@ pub(crate) fn build<'a>(
     }
     let [key, value, data_type, ttl, backend, strategy, metadata, if_absent, if_version, stale_ttl, jitter] = values;
     let raw = |value: &Option<Value<'a>>| value.as_ref().map(|value| value.raw);
-    let (has_ttl, missing) =
-        (ttl.is_some(), |name| location.fault("missing", &[name], "Field required").with_raw(whole));
-    let is_ttl_given = raw(ttl).is_some_and(body::is_given);
+    let missing = |name| location.fault("missing", &[name], "Field required").with_raw(whole);
     let key = match path_key {
         Some(key) => Ok(key),
         None => raw(key).ok_or_else(|| missing("key")).and_then(|raw| key::body_key(raw, location, &["key"], limits)),
@@ -171,12 +181,8 @@ pub(crate) fn build<'a>(
     let backend = collect_error(backend, &mut faults);
     let strategy = collect_error(strategy, &mut faults);
     let value = collect_error(value, &mut faults);
-    // Clients may send back an item that `get` returned, so `expires_at` is tolerated beside the equivalent `ttl`.
-    let is_redundant = |(name, _): &Member<'_>| {
-        (has_ttl && *name == "\"expires_at\"") || (is_ttl_given && names::is_compound_lifetime(name))
-    };
     if !others.is_empty() {
-        faults.append(&mut ONE.faults(others.drain(..).filter(|other| !is_redundant(other)), location));
+        faults.append(&mut names.faults(whole, others, location));
     }
     let (Some(key), Some(data_type), Some(ttl), Some(backend), Some(strategy), Some(value), true) =
         (key, data_type, ttl, backend, strategy, value, faults.is_empty())

@@ -24,7 +24,7 @@ use crate::{
     },
     definition::{Input, Raw},
     error::{ApiError, CallKind, FieldFault},
-    parse::condition,
+    parse::{condition, options::Surroundings},
     respond::ItemResponse,
 };
 
@@ -52,7 +52,7 @@ async fn transaction(api: Arc<ApiState>, input: Input<Raw>) -> Result<ItemRespon
 async fn handle(api: &ApiState, received: &Received) -> Result<ItemResponse, ApiError> {
     let Received { caller, namespace, body, deadline } = received;
     let options = api.options();
-    let operations = request::parse(body, &options.limits)?;
+    let operations = request::parse(body, &options.limits, Some(&Surroundings::new(&api.shared, namespace, None)))?;
     authorize(api, received, &operations)?;
     let terms = Terms {
         caller,

@@ -22,6 +22,7 @@ use crate::{
     parse::{
         Limits, body, condition, key,
         names::{Names, UNKNOWN_NAMES_MAX},
+        options::{Purpose, Surroundings},
         scalar,
     },
 };
@@ -30,6 +31,13 @@ use crate::{
 const KEYED_FIELDS: [&str; 5] = ["op", "key", "if_absent", "if_version", "backend"];
 const INCR_FIELDS: [&str; 10] =
     ["op", "key", "if_absent", "if_version", "by", "initial", "ttl", "backend", "strategy", "metadata"];
+/// The fields of `set`: those of the endpoint, `op` and `keep_ttl`.
+const SET_FIELDS: [&str; set::FIELDS + 2] = {
+    let mut all = ["op"; set::FIELDS + 2];
+    all.split_at_mut(set::FIELDS).0.copy_from_slice(&set::NAMES);
+    all[set::FIELDS] = "keep_ttl";
+    all
+};
 /// The maximum number of validation errors in one response.
 const FAULTS_MAX: usize = 100;
 
@@ -106,7 +114,11 @@ impl Operation<'_> {
 }
 
 /// Parses the body, which is a list of operations.
-pub(super) fn parse<'a>(bytes: &'a [u8], limits: &Limits) -> Result<Vec<Operation<'a>>, ApiError> {
+pub(super) fn parse<'a>(
+    bytes: &'a [u8],
+    limits: &Limits,
+    surroundings: Option<&Surroundings<'_>>,
+) -> Result<Vec<Operation<'a>>, ApiError> {
     let (text, max) = (body::text(bytes)?, limits.batch_items);
     let (items, total) = json::list(text, max)
         .map_err(|error| body::refusal(error, text, "list_type", "Input should be a valid list"))?;
@@ -117,7 +129,7 @@ pub(super) fn parse<'a>(bytes: &'a [u8], limits: &Limits) -> Result<Vec<Operatio
     }
     let (mut operations, mut faults) = (Vec::with_capacity(total), Vec::new());
     for (index, item) in items.iter().enumerate() {
-        match operation(item.raw, &Location::item(index), limits) {
+        match operation(item.raw, &Location::item(index), limits, surroundings) {
             Ok(operation) => operations.push(operation.without_staged_version()),
             Err(ApiError::Invalid(own)) => faults.extend(own.into_iter().take(FAULTS_MAX - faults.len())),
             Err(error) => return Err(error.in_operation(index)),
@@ -126,7 +138,12 @@ pub(super) fn parse<'a>(bytes: &'a [u8], limits: &Limits) -> Result<Vec<Operatio
     if faults.is_empty() { Ok(operations) } else { Err(ApiError::Invalid(faults)) }
 }
 
-fn operation<'a>(raw: &'a str, location: &Location<'_>, limits: &Limits) -> Result<Operation<'a>, ApiError> {
+fn operation<'a>(
+    raw: &'a str,
+    location: &Location<'_>,
+    limits: &Limits,
+    surroundings: Option<&Surroundings<'_>>,
+) -> Result<Operation<'a>, ApiError> {
     if json::kind(raw) != JsonKind::Object {
         let fault = location.fault("model_attributes_type", &[], "Input should be a valid object");
         return Err(ApiError::invalid(fault.with_raw(raw)));
@@ -138,9 +155,11 @@ fn operation<'a>(raw: &'a str, location: &Location<'_>, limits: &Limits) -> Resu
     }
     let op = op.ok_or_else(|| location.fault("missing", &["op"], "Field required").with_raw(raw));
     let op = op.and_then(|op| scalar::string(op, location, &["op"])).map_err(ApiError::invalid)?;
-    let fields = OperationFields { raw, location, limits };
+    let fields = OperationFields { raw, location, limits, surroundings };
     match &*op {
-        "get" => fields.keyed(&Names::lenient(&[], &KEYED_FIELDS)).map(Operation::Get),
+        "get" => {
+            fields.keyed(&Names::lenient(&[], &KEYED_FIELDS).of(Purpose::Read).within(surroundings)).map(Operation::Get)
+        }
         "set" => fields.set(keep_ttl).map(Operation::Set),
         // A delete rejects unknown fields, because ignoring a misspelled condition would delete the item
         // unconditionally.
@@ -158,6 +177,7 @@ struct OperationFields<'a, 'p> {
     raw: &'a str,
     location: &'p Location<'p>,
     limits: &'p Limits,
+    surroundings: Option<&'p Surroundings<'p>>,
 }
 
 impl<'a> OperationFields<'a, '_> {
@@ -175,8 +195,8 @@ impl<'a> OperationFields<'a, '_> {
         let keep_ttl = keep_ttl.map(|raw| scalar::boolean(raw, self.location, &["keep_ttl"])).transpose();
         let mut fields = json::object(self.raw, &set::NAMES, UNKNOWN_NAMES_MAX)
             .map_err(|error| body::refusal(error, self.raw, "dict_type", "Input should be a valid object"))?;
-        fields.others.retain(|(name, _)| *name != "\"keep_ttl\"");
-        let mut set = set::build(&mut fields, self.location, self.limits, None)?;
+        let names = Names::lenient(&[], &SET_FIELDS).of(Purpose::Set).within(self.surroundings);
+        let mut set = set::build(&mut fields, self.location, self.limits, None, &names)?;
         if keep_ttl.map_err(ApiError::invalid)? == Some(true) {
             set.ttl = set.ttl.or_keep();
         }
@@ -184,7 +204,7 @@ impl<'a> OperationFields<'a, '_> {
     }
 
     fn incr(&self) -> Result<Operation<'a>, ApiError> {
-        let names = Names::lenient(&[], &INCR_FIELDS);
+        let names = Names::lenient(&[], &INCR_FIELDS).of(Purpose::Incr).within(self.surroundings);
         let (fields, mut faults) = body::object_at(self.raw.as_bytes(), &INCR_FIELDS, &names, self.location)?;
         let [_, key, if_absent, if_version, rest @ ..] = fields;
         let target = self.target([key, if_absent, if_version], &mut faults);

@@ -36,7 +36,7 @@ fn operations() -> Value {
 
 fn committed() -> Value {
     let text = operations().to_string();
-    let operations = request::parse(text.as_bytes(), &Limits::default()).unwrap_or_default();
+    let operations = request::parse(text.as_bytes(), &Limits::default(), None).unwrap_or_default();
     let outcomes = [
         OwnedOutcome::Counted { value: 42, version: VERSION, ttl_ms: None, copies: 2 },
         OwnedOutcome::Deleted { found: true },

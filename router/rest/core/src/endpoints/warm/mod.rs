@@ -34,7 +34,7 @@ use crate::{
         operation::covered,
         schema,
     },
-    parse::{Limits, lifetime},
+    parse::{Limits, condition, lifetime},
     respond::ItemResponse,
 };
 
@@ -75,6 +75,8 @@ struct WarmParams {
 
 async fn warm(api: Arc<ApiState>, input: Input<Raw, WarmParams>) -> Result<ItemResponse, ApiError> {
     let Input { head, query, mut body, .. } = input;
+    let advice = "`import?on_conflict=skip` keeps existing items";
+    condition::refuse_in_headers(&condition::in_headers(&head.headers)?, |_| false, advice)?;
     let body = api.json_body(&head.headers, &mut body.0).await?;
     let mut items = parse_warm(&body, &api.options().limits)?;
     for item in items.iter_mut().flatten() {

@@ -8,11 +8,7 @@ use ringhold_model::config::Backend;
 use super::QUERY;
 use crate::{
     error::{ApiError, FieldFault},
-    parse::{
-        body,
-        names::{Names, UNKNOWN_NAMES_MAX},
-        scalar,
-    },
+    parse::{body, names::Names, scalar},
 };
 
 /// The known parameters of a query string, and the validation errors found so far.
@@ -29,15 +25,11 @@ impl<'a> Params<'a> {
     /// Like [`Self::read`], but the parameter `list` may be repeated.
     pub(crate) fn read_with_list(query: Option<&'a str>, names: &Names<'a>, list: Option<&str>) -> Self {
         let mut params = Self { given: Vec::new(), faults: Vec::new() };
-        let mut others = 0;
+        let mut has_others = false;
         for pair in query.unwrap_or_default().split('&').filter(|pair| !pair.is_empty()) {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
             let Some(name) = known(name, names.query) else {
-                others += usize::from(!name.is_empty());
-                if (1..=UNKNOWN_NAMES_MAX).contains(&others) {
-                    let fault = names.fault(&decoded(name).unwrap_or(Cow::Borrowed(name)), &QUERY);
-                    params.faults.extend(fault.map(|fault| fault.with_text(value)));
-                }
+                has_others = true;
                 continue;
             };
             match decoded(value) {
@@ -51,6 +43,9 @@ impl<'a> Params<'a> {
                 ),
                 Some(value) => params.given.push((name, value)),
             }
+        }
+        if has_others {
+            params.faults.splice(0..0, names.query_faults(query));
         }
         params
     }
@@ -108,7 +103,7 @@ fn known<'n>(encoded: &str, names: &[&'n str]) -> Option<&'n str> {
     names.iter().find(|known| **known == name).copied()
 }
 
-fn decoded(encoded: &str) -> Option<Cow<'_, str>> {
+pub(in crate::parse) fn decoded(encoded: &str) -> Option<Cow<'_, str>> {
     if memchr::memchr2(b'+', b'%', encoded.as_bytes()).is_none() {
         return Some(Cow::Borrowed(encoded));
     }
