@@ -102,12 +102,14 @@ pub(super) fn convert(text: impl Read, layout: Layout, position: &Position, item
         bail!("the header in line {header_line} has the column {name:?} twice; rename one");
     }
     let width = names.iter().rposition(|name| !name.is_empty()).map_or(0, |last| last + 1);
+    // pandas and R write the index of each row first, in columns without a name.
+    let index_width = names[..width].iter().take_while(|name| name.is_empty()).count();
     let places: Option<Vec<usize>> =
         items.template.columns().iter().map(|column| find_column(&names, column)).collect();
     let places = places.ok_or_else(|| anyhow!("the header in line {header_line} is too long"))?;
     // Hand-written files often have a space after each separator, as in `id, name`.
     let is_spaced = width > 1 && header[1..width].iter().all(|name| name.starts_with(' '));
-    let mut total_line = None;
+    let (mut total_line, mut has_index) = (None, false);
     while let Some((line, mut cells)) = rows.next()? {
         // Skip empty rows, and the repeated headers of concatenated files.
         if filled(&cells) == 0 || cells == header {
@@ -128,6 +130,7 @@ pub(super) fn convert(text: impl Read, layout: Layout, position: &Position, item
             match names.get(at).filter(|name| !name.is_empty()) {
                 Some(name) => fields.push(format!("{}:{}", json!(name), json!(cell))),
                 None if cell.trim().is_empty() => {}
+                None if at < index_width => has_index = true,
                 None => bail!(
                     "line {line} has text in column {}, for which the header in line {header_line} has no name; name the column, or \
                      put quotes around a cell that contains the separator",
@@ -139,9 +142,10 @@ pub(super) fn convert(text: impl Read, layout: Layout, position: &Position, item
         items.add(line, &key_cells, &format!("{{{}}}", fields.join(",")))?;
     }
     let above = if header_line > 1 { "; the lines above it were skipped" } else { "" };
+    let index = if has_index { "; the unnamed index at the start of each row was left out" } else { "" };
     let total = total_line.map(|line| format!(". Line {line} looks like a total, but was stored like any other row"));
-    let (columns, total) = (listed(&names[..width]), total.unwrap_or_default());
-    Ok(format!("line {header_line} was read as the header, with the columns {columns}{above}{total}"))
+    let (columns, total) = (listed(&names[index_width..width]), total.unwrap_or_default());
+    Ok(format!("line {header_line} was read as the header, with the columns {columns}{above}{index}{total}"))
 }
 
 /// Removes the space that follows each separator.

@@ -85,6 +85,17 @@ fn a_space_after_the_separator_is_text_unless_the_header_has_it_too() {
 }
 
 #[test]
+fn unnamed_index_columns_are_left_out() {
+    for text in
+        [",id,name\n0,007,Ada\n", "\"\",\"id\",\"name\"\n\"1\",\"007\",\"Ada\"\n", "\t\tid\tname\na\t0\t007\tAda\n"]
+    {
+        assert_eq!(items(text), ada_and_zoe()[..1], "{text}");
+    }
+    assert!(users(",id,name\n0,1,Lovelace, Ada\n").unwrap_err().contains("line 2 has text in column 4"));
+    assert!(users("id,,name\n1,x,Ada\n").unwrap_err().contains("line 2 has text in column 2"));
+}
+
+#[test]
 fn items_keep_the_lines_of_their_rows() {
     for end in ["\n", "\r\n", "\r"] {
         let lines =
