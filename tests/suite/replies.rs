@@ -1,5 +1,8 @@
 //! The size of a response is limited, however small the request is.
 
+use std::time::Duration;
+
+use reqwest::Method;
 use ringhold_harness::cluster::{Cluster, Options};
 use serde_json::json;
 
@@ -14,4 +17,20 @@ async fn a_batch_of_large_values_is_answered_up_to_the_bound_of_a_reply_and_says
     let refused = &response["results"][39];
     assert_eq!(refused["error"]["code"], "too_large");
     assert!(refused["error"]["detail"].as_str().is_some_and(|detail| detail.contains("fewer keys")), "{refused}");
+}
+
+#[tokio::test]
+async fn one_value_above_the_bound_of_a_reply_can_be_read() {
+    let router = |router: &mut ringhold_router::Options| {
+        (router.limits.value_bytes, router.limits.body_bytes) = (64 << 20, 64 << 20);
+        router.request_timeout = Duration::from_secs(60);
+    };
+    let cluster = Cluster::start_with(Options { nodes: 1, router, ..Options::default() }).await;
+    let (api, path, value) = (cluster.api(), "/api/cache/raw/default/large", "x".repeat(33 << 20));
+    for is_compressed in [true, false] {
+        api.patch("/api/cache/config", &json!({"compression_enabled": is_compressed})).await.ok();
+        assert_eq!(api.send(api.request(Method::PUT, path).body(value.clone())).await.status, 204);
+        let read = api.get(path).await;
+        assert!(read.text == value, "{:.200}", read.text);
+    }
 }

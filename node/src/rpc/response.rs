@@ -8,7 +8,7 @@ use ringhold_model::{
     FeatureLevel,
     wire::{Fault, ItemRef, PointAnswer, PointOptions, PointResult, REPLY_BYTES_MAX, SHARED_BYTES_MIN},
 };
-use ringhold_rpc::ReplyBuffer;
+use ringhold_rpc::{FRAME_BYTES_MAX, ReplyBuffer};
 
 use crate::{
     execution::{Job, threads::off_worker},
@@ -18,6 +18,8 @@ use crate::{
 /// The highest [encoding cost](Item::encoding_cost) of a response that a worker encodes, which takes about a
 /// millisecond.
 const WORKER_COST_MAX: u64 = 4 << 20;
+/// The bytes of a frame that are set aside for each further result, apart from its value.
+const RESULT_BYTES: usize = 256;
 
 /// Drops the members that the client does not want. Returns whether the response is too expensive for a worker.
 #[inline]
@@ -127,7 +129,7 @@ fn downgrade(outcomes: &mut [Outcome], level: FeatureLevel) {
 /// Decompresses and decrypts the values in `outcomes`, and fails those that no longer fit into the response. Values
 /// whose type an older router does not know are converted to JSON.
 fn open(engine: &Engine, job: Job, outcomes: &mut [Outcome]) {
-    let mut room = REPLY_BYTES_MAX as u64;
+    let mut room = Room::new(outcomes.len(), 0);
     for outcome in outcomes {
         let (item, otherwise) = match outcome {
             Outcome::Hit(item) => (item, None),
@@ -140,9 +142,7 @@ fn open(engine: &Engine, job: Job, outcomes: &mut [Outcome]) {
         // result of a `Pick` (a read of selected members).
         let is_picked = otherwise.is_none() && item.data_type().is_structure() && !item.block.is_apart();
         if item.block.is_apart() {
-            let left = room.checked_sub(item.info().size).ok_or(Fault::ReplyFull { max: REPLY_BYTES_MAX as u64 });
-            let opened = left.and_then(|left| {
-                room = left;
+            let opened = room.take(item.info().size as usize).and_then(|()| {
                 match job.level < FeatureLevel::FIELD_TTLS && item.block.has_field_ttls() {
                     true => super::field_ttls::open(engine, job, item),
                     false => engine.open(job.key, item),
@@ -168,7 +168,7 @@ fn bounded(outcomes: &[Outcome]) -> impl Iterator<Item = PointResult<'_>> {
     // size.
     let replies =
         outcomes.iter().map(|outcome| if let Outcome::Ran { replies, .. } = outcome { replies.len() } else { 0 });
-    let mut room = REPLY_BYTES_MAX.saturating_sub(replies.sum());
+    let mut room = Room::new(outcomes.len(), replies.sum());
     // If the engine executed the request in several parts, its programs' replies together can exceed `REPLY_BYTES_MAX`.
     // They must still fit into one RPC frame.
     let mut replies_room = REPLY_BYTES_MAX + REPLY_BYTES_MAX / 2;
@@ -182,18 +182,49 @@ fn bounded(outcomes: &[Outcome]) -> impl Iterator<Item = PointResult<'_>> {
                 replies_room -= replies.len();
                 return result;
             }
-            PointResult::Hit(item) => (item, Fault::ReplyFull { max: REPLY_BYTES_MAX as u64 }),
+            PointResult::Hit(item) => (item, None),
             // The swap has been applied, so if its previous value cannot be returned, the outcome is reported as
             // unknown.
-            PointResult::Swapped { previous: Some(item), .. } => (&**item, Fault::Unknown),
+            PointResult::Swapped { previous: Some(item), .. } => (&**item, Some(Fault::Unknown)),
             _ => return result,
         };
-        match room.checked_sub(item.value.len() + item.metadata.map_or(0, <[u8]>::len)) {
-            Some(left) => {
-                room = left;
-                result
-            }
-            None => PointResult::Failed(otherwise),
+        match room.take(item.value.len() + item.metadata.map_or(0, <[u8]>::len)) {
+            Ok(()) => result,
+            Err(fault) => PointResult::Failed(otherwise.unwrap_or(fault)),
         }
     })
+}
+
+/// The bytes that a response has left for values. They share [`REPLY_BYTES_MAX`], except for a value that is larger than
+/// that by itself and could otherwise never be read. Only the frame limits such a value.
+struct Room {
+    shared: usize,
+    /// The rest of the frame.
+    spare: usize,
+}
+
+impl Room {
+    fn new(results: usize, reserved_bytes: usize) -> Self {
+        Self {
+            shared: REPLY_BYTES_MAX.saturating_sub(reserved_bytes),
+            spare: FRAME_BYTES_MAX
+                .saturating_sub(REPLY_BYTES_MAX.max(reserved_bytes) + results.saturating_sub(1) * RESULT_BYTES),
+        }
+    }
+
+    #[inline]
+    fn take(&mut self, bytes: usize) -> Result<(), Fault> {
+        match self.shared.checked_sub(bytes) {
+            Some(left) => self.shared = left,
+            None => self.take_oversized(bytes)?,
+        }
+        Ok(())
+    }
+
+    #[cold]
+    fn take_oversized(&mut self, bytes: usize) -> Result<(), Fault> {
+        let left = (self.shared + self.spare).checked_sub(bytes).filter(|_| bytes > REPLY_BYTES_MAX);
+        (self.shared, self.spare) = (left.ok_or(Fault::ReplyFull { max: REPLY_BYTES_MAX as u64 })?, 0);
+        Ok(())
+    }
 }
