@@ -202,6 +202,24 @@ fn a_waiting_thread_gets_a_shard_before_a_walk_locks_it_again() {
 }
 
 #[test]
+fn a_record_that_may_need_a_whole_frame_has_a_page_of_its_own() {
+    let mut rig = Rig::new(unlimited());
+    for at in 0..500 {
+        rig.put(&format!("key{at}"), b"1");
+    }
+    rig.put("large", &vec![b'1'; 33 << 20]);
+    let (mut next, mut lengths) = (Some(0), Vec::new());
+    while let Some(from_hash) = next {
+        let (selection, content) = (rig.selection(None), ScanContent::Full);
+        let request = ScanRequest { selection, from_hash, records_max: 1_000, bytes_max: 4 << 20, content };
+        let page = rig.engine.scan(&request, rig.now, &|| false).unwrap();
+        lengths.push(page.items.len());
+        next = page.next_hash;
+    }
+    assert!(matches!(lengths[..], [before, 1, after] if before + after == 500), "{lengths:?}");
+}
+
+#[test]
 fn a_page_stops_at_its_bytes_but_has_at_least_one_record() {
     let mut rig = Rig::new(unlimited());
     for at in 0..50 {

@@ -7,7 +7,7 @@ use ringhold_model::{
     NamespaceId, RangeId,
     config::Backend,
     key::range_of,
-    wire::{Fault, FirstKeysRequest, ScanContent, ScanRequest, Selection, TaggedKeysRequest},
+    wire::{Fault, FirstKeysRequest, REPLY_BYTES_MAX, ScanContent, ScanRequest, Selection, TaggedKeysRequest},
 };
 
 use super::{
@@ -279,10 +279,7 @@ impl PartialPage<'_> {
     /// Adds the next matches in hash order, which are all that lie below `beyond`. Returns `Break` once the page is full.
     fn add_all(&mut self, items: impl Iterator<Item = Item>, beyond: Option<u64>) -> ControlFlow<()> {
         for item in items {
-            if self.items.last().is_some_and(|last| last.hash != item.hash) && self.is_full() {
-                return self.end_at(Some(item.hash));
-            }
-            self.bytes += match self.request.content {
+            let bytes = match self.request.content {
                 ScanContent::Info => item.block.key_bytes().len() as u64,
                 ScanContent::Described => {
                     (item.block.key_bytes().len() + item.block.metadata().map_or(0, <[u8]>::len)) as u64
@@ -292,6 +289,12 @@ impl PartialPage<'_> {
                     item.block.payload_bytes() as u64 + item.hidden_bytes()
                 }
             };
+            // A very large item may need a whole frame, so it starts a page.
+            let needs_new_page = self.is_full() || bytes > REPLY_BYTES_MAX as u64;
+            if needs_new_page && self.items.last().is_some_and(|last| last.hash != item.hash) {
+                return self.end_at(Some(item.hash));
+            }
+            self.bytes += bytes;
             self.items.push(item);
         }
         if self.is_full() { self.end_at(beyond) } else { ControlFlow::Continue(()) }
