@@ -9,6 +9,7 @@ use ringhold_model::{
     FeatureLevel,
     cluster::{ClusterState, Field, NodeState, Owner, Quota, Reservation, Section, SettingsPatch},
     config::{Backend, CacheConfig},
+    events::NotifyFlags,
     key::DEFAULT_NAMESPACE,
 };
 use ringhold_router::Estimator;
@@ -79,6 +80,7 @@ pub(super) fn plan(backup: &Contents, target: &Target, allows_eviction: bool) ->
     }
     planner.settings(planner.state.settings.min_in_sync.min(backup.state.settings.min_in_sync))?;
     planner.api_keys()?;
+    planner.built_in_choices()?;
     planner.choices(Field::CompressionMethod)?;
     let before = std::mem::take(&mut planner.steps);
 
@@ -325,6 +327,24 @@ impl Planner<'_> {
         } else {
             self.push(Step::Settings(patch))
         }
+    }
+
+    /// Resets the fields of a namespace that had their built-in values in the backup, which does not list those.
+    fn built_in_choices(&mut self) -> Result<(), Failure> {
+        let (backup, target) = (&self.backup.state, &self.target.state);
+        for (name, ..) in namespaces(backup) {
+            for field in [Field::ReadFrom, Field::WriteBehindAck, Field::CompressionMethod, Field::Notifications] {
+                let value = |state: &ClusterState| state.own_value(Owner::Namespace(state.namespace_id(name)?), field);
+                if value(backup).is_none() && value(target).is_some() {
+                    let namespace = name.to_owned();
+                    self.push(match field {
+                        Field::Notifications => Step::Notifications { namespace, flags: NotifyFlags::default() },
+                        _ => Step::Choice { namespace, field, value: field.built_in() },
+                    })?;
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Sets a field in each namespace of the backup that does not have the default.

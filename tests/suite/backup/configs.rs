@@ -143,3 +143,26 @@ async fn write_behind_ack_and_all_128_tags_come_back() {
     assert_eq!(api.in_namespace("other").get("/api/cache/config").await.ok()["write_behind_ack"], "disk");
     assert_eq!(api.post("/api/cache/invalidate", &json!({"tags": [tags[127]]})).await.ok()["deleted_count"], 1);
 }
+
+#[tokio::test]
+async fn settings_that_had_their_built_in_values_in_the_backup_are_restored() {
+    let (cluster, shell) = (Cluster::start_with(one_node()).await, Shell::new());
+    let api = cluster.api();
+    let document = async || api.get("/api/config?format=json").await.ok()["document"].clone();
+    let change = async |name: &str| {
+        let fields = json!({"read_from": "nearest", "write_behind_ack": "memory", "compression_method": "dictionary"});
+        api.in_namespace(name).patch("/api/cache/config", &fields).await.ok();
+        let request = api.request(reqwest::Method::PUT, &format!("/api/namespaces/{name}/notifications"));
+        api.send(request.json(&json!({"flags": "Egx"}))).await.ok();
+    };
+    fill(&api.in_namespace("shop"), 1).await;
+    shell.run(&api, "backup all", 0).await;
+    change("not-in-the-backup").await;
+    let expected = document().await;
+    assert!(expected.to_string().contains("nearest"), "{expected}");
+
+    change("default").await;
+    change("shop").await;
+    shell.run(&api, "restore all --on-conflict replace", 0).await;
+    assert_eq!(document().await, expected);
+}
