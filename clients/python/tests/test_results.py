@@ -5,6 +5,7 @@ import decimal
 import enum
 import json
 import pickle
+import random
 import uuid
 import zoneinfo
 from collections import Counter, OrderedDict, defaultdict
@@ -251,3 +252,16 @@ def test_a_value_that_json_would_lose_is_refused_at_any_depth(cache: Client) -> 
 def test_json_that_the_cache_refuses_reaches_the_caller(cache: Client, namespace: str, value: object) -> None:
     assert cache.get_or_load("k", lambda: value, ttl=60) == value
     assert api("GET", "cache/get/k?lease=1", namespace=namespace)["token"]
+
+
+@pytest.mark.parametrize(("count", "tags"), [(800, 0), (1200, 60), (3000, 0)])
+def test_any_number_of_models_keep_their_unset_fields(blocking: Client, count: int, tags: int) -> None:
+    fields: dict[str, Any] = {f"field_{number}": (int | None, None) for number in range(16)}
+    model: Any = pydantic.create_model("Product", **fields)
+    dice = random.Random(1)
+    models = [model(**{name: 1 for name in fields if dice.random() < 0.5}) for _ in range(count)]
+    for loader in (lambda: models, fail):
+        result = cached(blocking, list[model], loader, tags=[f"{number:0128}" for number in range(tags)])()
+        assert result == models and [one.model_fields_set for one in result] == [one.model_fields_set for one in models]
+    # Like an earlier release, these calls cannot restore the models, and must not take the item for their result.
+    assert cached(blocking, list[int], lambda: [1], serializer=json if tags else None)() == [1]

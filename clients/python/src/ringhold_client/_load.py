@@ -9,10 +9,14 @@ from typing import Any, NamedTuple
 from ._encoding import decode_json, decode_value, encode_json, encode_value, given, item_options
 from ._obstacles import Obstacle, response_states
 from ._results.codecs import Codec, Misfit
-from ._results.unset_fields import restore_unset
+from ._results.unset_fields import pack, restore_unset, unpack
 from ._variants import Variant
 
 _FORMAT, _UNSET = "ringhold_format", "ringhold_unset"
+_PACKED = {_FORMAT: "serializer", _UNSET: True}
+"""Marks a value that holds its own record of unset fields. With this format, earlier clients of both languages take it for a miss."""
+_METADATA_BYTES_MAX = 16_000
+"""Leaves room below the routers' limit for the mark of a failed refresh."""
 _enclosing = contextvars.ContextVar[tuple["Load", ...]]("ringhold_loads", default=())
 """The loads whose loaders have led to the code that is running."""
 
@@ -111,14 +115,20 @@ class Load:
             marks |= self.variant.metadata()
         if marks:
             item["metadata"] = item.get("metadata", {}) | marks
+        if _UNSET in marks and len(encode_json(item["metadata"], errors="backslashreplace")) > _METADATA_BYTES_MAX:
+            item |= encode_value(pack(data, marks[_UNSET]))
+            marks = item["metadata"] = item["metadata"] | _PACKED
         # The cache refuses a lone surrogate, but the caller still gets the result.
         content = encode_json(item, errors="backslashreplace")
         return Loaded(self._decode(decode_json(content), marks), content)
 
     def _decode(self, item: Mapping[str, Any], marks: Mapping[str, Any]) -> Any:
-        value = self.settings.codec.decode(decode_value(item), marks.get(_FORMAT))
-        if _UNSET in marks:
-            restore_unset(value, marks[_UNSET])
+        data, form, unset = decode_value(item), marks.get(_FORMAT), marks.get(_UNSET)
+        if unset is True:
+            (data, unset), form = unpack(data), "model"
+        value = self.settings.codec.decode(data, form)
+        if unset:
+            restore_unset(value, unset)
         return value
 
     def result(self, item: Mapping[str, Any]) -> Any:

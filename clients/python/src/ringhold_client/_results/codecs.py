@@ -19,9 +19,6 @@ from .dictionary_keys import KeyRestorer
 from .unset_fields import describe_unset
 from .values import difference, dump
 
-_UNSET_BYTES_MAX = 7000
-"""Leaves room for the tags in an item's metadata."""
-
 
 class Serializer(Protocol):
     """Converts the results that JSON cannot hold. The module `pickle` is one."""
@@ -94,10 +91,7 @@ class _ModelCodec(Codec):
         return self._convert(data) if form == "model" else data
 
     def unset_fields(self, value: object, form: str | None) -> str | None:
-        text = describe_unset(value) if form == "model" else None
-        if text and len(text) > _UNSET_BYTES_MAX:
-            raise Misfit("its models differ too much in which of their fields are set")
-        return text
+        return describe_unset(value) if form == "model" else None
 
     def _best_format(self, value: object, *forms: str | None) -> str | None:
         """Returns the first format in which a JSON value comes back equal, or else one that keeps as many of its keys as is safe."""

@@ -2,6 +2,8 @@
 
 The item's value has all fields, so its metadata holds a *plan* that mirrors the result. The plan of a record is `[unset names, {field:
 plan}]`. That of a collection is `[distinct plans, the number of each element's plan]`. A part without unset fields has the plan `None`.
+
+A plan that is too large for the metadata is *packed* into the value.
 """
 
 import base64
@@ -21,6 +23,16 @@ def describe_unset(value: object) -> str | None:
 
 def restore_unset(value: object, text: str) -> None:
     _apply(value, decode_json(zlib.decompress(base64.b64decode(text))))
+
+
+def pack(data: object, text: str) -> bytes:
+    """Joins a result's data and its plan. They are compressed, so that the plan does not push a result over the size limit."""
+    return zlib.compress(encode_json([data, text], errors="backslashreplace"))
+
+
+def unpack(content: bytes) -> tuple[Any, str]:
+    data, text = decode_json(zlib.decompress(content))
+    return data, text
 
 
 def _plan(value: Any) -> Any:
