@@ -26,6 +26,10 @@ declare module 'node:child_process' {
   export function execFileSync(command: string, args: string[], options: object): void;
 }
 
+declare module 'node:crypto' {
+  export const webcrypto: Crypto;
+}
+
 declare module 'node:fs' {
   export function readFileSync(path: string, encoding: 'utf8'): string;
   export function mkdtempSync(prefix: string): string;

@@ -1,6 +1,7 @@
 /** A function in `apiKey` returns the current token. */
 
 import { deepEqual, equal, ok, rejects } from 'node:assert/strict';
+import { webcrypto as crypto } from 'node:crypto';
 import { clusterTest, type Fixture, fail, until } from './harness.js';
 
 const SECRET = 'a secret that only these tests sign with';
