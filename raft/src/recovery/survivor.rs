@@ -1,11 +1,17 @@
 //! Reads the cluster state from the data folder of a surviving node.
 
-use std::{path::Path, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    iter,
+    path::Path,
+    sync::Arc,
+    time::Duration,
+};
 
-use openraft::EntryPayload;
+use openraft::{CommittedLeaderId, EntryPayload, Membership};
 use ringhold_model::{
     ClusterId, FeatureLevel, NodeId,
-    cluster::{ClusterState, NodeState},
+    cluster::{ClusterState, Command, NodeState, Proposal, RequestId},
     wire::{AnnounceReply, AnnounceRequest, Channel, Method},
 };
 use ringhold_rpc::{Caller, CallerOptions, Deadline, Hello, TcpConnector, names, tls::speaks_only_tls};
@@ -17,6 +23,7 @@ use crate::{
     identity::{Identity, IdentityError},
     snapshot::{SnapshotStore as _, Snapshots},
     store::{self, StoreError, StoreKind},
+    types::{Entry, LogId, Peer, Vote},
 };
 
 /// The timeout for checking whether another member is still running.
@@ -32,6 +39,8 @@ pub struct Survivor {
     kind: StoreKind,
     node: NodeId,
     term: u64,
+    last: LogId,
+    membership: Membership<u64, Peer>,
     state: ClusterState,
 }
 
@@ -55,12 +64,17 @@ impl Survivor {
             Some(stored) => ClusterState::from_bytes(&stored.state).map_err(StoreError::of_snapshot)?,
             None => ClusterState::default(),
         };
-        let covered = snapshot.and_then(|stored| stored.meta.last_log_id);
+        let meta = snapshot.map(|stored| stored.meta).unwrap_or_default();
+        let covered = meta.last_log_id;
+        let (mut last, mut membership) = (covered.unwrap_or_default(), meta.last_membership.membership().clone());
         let mut term =
             log.vote()?.map_or(0, |vote| vote.leader_id().term).max(covered.map_or(0, |id| id.leader_id.term));
         for entry in log.entries_from(covered.map_or(0, |id| id.index + 1))? {
             term = term.max(entry.log_id.leader_id.term);
-            if let EntryPayload::Normal(proposal) = entry.payload {
+            last = entry.log_id;
+            if let EntryPayload::Membership(newer) = entry.payload {
+                membership = newer;
+            } else if let EntryPayload::Normal(proposal) = entry.payload {
                 // Ignore a rejected command. The state machine is deterministic, so the running cluster rejected it
                 // too.
                 let _ = state.apply(entry.log_id.index, &proposal);
@@ -69,7 +83,7 @@ impl Survivor {
         if !state.is_formed() {
             return Err(not_a_member());
         }
-        Ok(Self { folder, identity, kind, node, term, state })
+        Ok(Self { folder, identity, kind, node, term, last, membership, state })
     }
 
     /// Returns the id of the node that owns the folder.
@@ -85,6 +99,17 @@ impl Survivor {
     /// Returns the newest cluster state in the folder.
     pub const fn state(&self) -> &ClusterState {
         &self.state
+    }
+
+    /// Returns the term and index of the last log entry. Of two folders, the one with the greater pair is newer.
+    pub const fn log_end(&self) -> (u64, u64) {
+        (self.last.leader_id.term, self.last.index)
+    }
+
+    /// Returns whether these nodes have enough votes to elect a leader.
+    pub fn is_majority(&self, nodes: &BTreeSet<NodeId>) -> bool {
+        let votes = |voters: &BTreeSet<u64>| nodes.iter().filter(|node| voters.contains(&node.0)).count();
+        self.membership.get_joint_config().iter().all(|voters| 2 * votes(voters) > voters.len())
     }
 
     /// Returns the other members that respond at their last known addresses, with those addresses.
@@ -122,9 +147,28 @@ impl Survivor {
         answering
     }
 
+    /// Appends `commands` to the log, and makes this node the only voter. `others` are the folders of the nodes that stay
+    /// with it, none of which may have a newer log. Blocking.
+    ///
+    /// Unlike [`Self::go_on_alone`], this keeps the cluster's id, and with it the stored items. Nothing keeps a majority of
+    /// the former voters from returning and electing a second leader, so it is only for development clusters.
+    #[doc(hidden)]
+    pub fn take_all_votes(self, others: &[Self], commands: Vec<Command>) -> Result<(), RecoveryError> {
+        let term = others.iter().map(|other| other.term).fold(self.term, u64::max) + 1;
+        let is_staying = |id: u64| iter::once(&self).chain(others).any(|folder| folder.node.0 == id);
+        let peers = self.membership.nodes().filter(|(id, _)| is_staying(**id)).map(|(id, peer)| (*id, peer.clone()));
+        let membership = Membership::new(vec![[self.node.0].into()], peers.collect::<BTreeMap<_, _>>());
+        let proposals = commands.into_iter().map(|command| Proposal { request: RequestId::default(), command });
+        let payloads = proposals.map(EntryPayload::Normal).chain([EntryPayload::Membership(membership)]);
+        let log_ids = (self.last.index + 1..).map(|index| LogId::new(CommittedLeaderId::new(term, self.node.0), index));
+        let entries: Vec<_> = log_ids.zip(payloads).map(|(log_id, payload)| Entry { log_id, payload }).collect();
+        let log = store::open(self.kind, &self.folder.log(self.cluster(), self.kind), Arc::new(|_| {}))?;
+        Ok(log.force(Vote::new(term, self.node.0), &entries)?)
+    }
+
     /// Makes this node the only member of a new cluster with the same configuration, namespaces and API keys. Blocking.
     pub fn go_on_alone(self) -> Result<Begun, RecoveryError> {
-        let Self { folder, mut identity, kind, node, term, state } = self;
+        let Self { folder, mut identity, kind, node, term, state, .. } = self;
         identity.boot += 1;
         begin(&folder, identity, kind, node, state, term + 1)
     }

@@ -81,6 +81,13 @@ impl LogStore {
         self.disk.sync()
     }
 
+    /// Stores a vote and appends entries durably. Blocking; the store must not be in use by Raft.
+    pub(crate) fn force(&self, vote: Vote, entries: &[Entry]) -> Result<(), StoreError> {
+        self.disk.put_meta(Meta::Vote, seal_value(Meta::Vote, &vote)?)?;
+        self.disk.append(entries.iter().map(record).collect::<Result<_, _>>()?)?;
+        self.disk.sync()
+    }
+
     /// Returns the last log id that the log had before it was [rewound](Self::rewind).
     pub(crate) fn vote_floor(&self) -> Result<Option<LogId>, StoreError> {
         self.value(Meta::VoteFloor)
