@@ -44,7 +44,10 @@ pub(super) fn authentication(reader: &mut Reader<'_>, warnings: &mut Vec<String>
                 .to_owned(),
         );
     }
-    let audiences = |text: &str| parse::list(text, parse::plain);
+    let audiences = |text: &str| {
+        // An audience may be any text, but the brackets of a JSON array are no part of it.
+        parse::list(text, |one| parse::plain(one).filter(|_| !one.starts_with('[') || !text.ends_with(']')))
+    };
     let jwt_audiences = reader.optional("CACHE_JWT_AUDIENCE", audiences).unwrap_or_default();
     if !jwt_audiences.is_empty() && !accepts_tokens {
         reader.refuse(
@@ -70,7 +73,7 @@ pub(super) fn trust(reader: &mut Reader<'_>, warnings: &mut Vec<String>) -> Trus
     trust
 }
 
-/// Reads a secret, and warns if it has no effect or is shorter than `bytes_min`.
+/// Reads a secret, and warns if it has no effect, is a placeholder or is shorter than `bytes_min`.
 fn secret(
     reader: &mut Reader<'_>,
     (name, bytes_min): (&'static str, usize),
@@ -79,10 +82,22 @@ fn secret(
     let text = reader.optional(name, parse::plain)?;
     if !reader.boolean("CACHE_AUTH_ENABLED") {
         warnings.push(unused(name));
+    } else if is_placeholder(&text) {
+        warnings.push(format!(
+            "{name} is a placeholder from an example, which anyone can guess; replace it with the output of `openssl rand -hex 32`"
+        ));
     } else if text.len() < bytes_min {
         warnings.push(format!("{name} is shorter than {bytes_min} bytes; it may be guessed"));
     }
     Some(Secret(text))
+}
+
+/// Recognises the texts that templates have in place of a secret, such as `your_cache_api_key` or `change-me-in-production`.
+fn is_placeholder(secret: &str) -> bool {
+    let words = secret.trim_start_matches('<').to_ascii_lowercase().replace(['-', ' '], "_");
+    ["your_", "changeme", "change_me", "changethis", "change_this", "replace_"]
+        .iter()
+        .any(|start| words.starts_with(start))
 }
 
 fn unused(name: &str) -> String {

@@ -57,7 +57,16 @@ fn servers(text: &str) -> Option<Vec<String>> {
 }
 
 /// Parses a database server's URL, or `sqlite:///` followed by a path. An absolute path therefore has four slashes.
+///
+/// SQLAlchemy's URLs also name a Python driver, as in `postgresql+asyncpg://`, which is ignored.
 fn database(text: &str) -> Option<DatabaseSettings> {
+    let (scheme, rest) = text.split_once("://")?;
+    let (dialect, driver) = scheme.split_once('+').unwrap_or((scheme, ""));
+    // These ask for encryption, which must not be dropped silently.
+    if ["ssl", "tls", "cipher"].iter().any(|word| driver.to_ascii_lowercase().contains(word)) {
+        return None;
+    }
+    let text = &format!("{dialect}://{rest}");
     if let Some(path) = text.strip_prefix("sqlite:///") {
         let is_file = !path.is_empty() && !path.ends_with('/') && path != ":memory:" && !path.contains('?');
         return parse::plain(path).filter(|_| is_file).map(|path| DatabaseSettings::Sqlite(path.into()));

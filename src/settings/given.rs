@@ -150,11 +150,16 @@ impl Given {
         }
     }
 
-    /// Warns about a `RINGHOLD_` variable whose name is nearly that of a setting. Other names with that prefix belong to the client
-    /// commands, to Compose or to Kubernetes.
+    /// Warns about a setting's name in the wrong case, and about a `RINGHOLD_` variable whose name is nearly that of a setting.
+    /// Other names with that prefix belong to the client commands, to Compose or to Kubernetes.
     fn warn_if_misspelt(&mut self, name: &str, origin: &Origin) {
-        if name.starts_with("RINGHOLD_")
-            && let Some(other) = nearest(name, 1)
+        let upper = name.to_ascii_uppercase();
+        // Scripts export words such as `host` and `port` for their own use.
+        if Variable::named(&upper).is_some() && (*origin != Origin::Environment || name.contains('_')) {
+            let place = origin.place();
+            self.warnings.push(format!("{name} ({place}) is ignored, because names are case-sensitive; write {upper}"));
+        } else if (upper.starts_with("RINGHOLD_") || is_ours(&upper))
+            && let Some(other) = nearest(&upper, 1)
         {
             self.warnings.push(format!("{name} ({}) is no setting of ringhold; did you mean {other}?", origin.place()));
         }

@@ -21,6 +21,9 @@ mod compose;
 mod documented;
 mod env_file;
 mod error;
+#[cfg(test)]
+#[path = "tests/fastapi.rs"]
+mod fastapi;
 mod given;
 mod initial;
 mod internal_tls;

@@ -39,9 +39,15 @@ pub(crate) fn host_port(text: &str) -> Option<String> {
     is_fit.then(|| text.to_owned())
 }
 
-/// Parses a list separated by commas or newlines, ignoring whitespace around each element.
+/// Parses a list separated by commas or newlines, ignoring whitespace around each element. It may also be a JSON array.
 pub(crate) fn list<T>(text: &str, one: impl Fn(&str) -> Option<T>) -> Option<Vec<T>> {
-    text.split([',', '\n']).map(str::trim).filter(|part| !part.is_empty()).map(one).collect()
+    let parse = |text: &str, quotes: &[char]| -> Option<Vec<T>> {
+        let parts = text.split([',', '\n']).map(str::trim).filter(|part| !part.is_empty());
+        parts.map(|part| one(part.trim_matches(quotes))).collect()
+    };
+    // Pydantic's settings write lists as JSON, whose quotes a shell or an `.env` file may have removed. The plain form comes
+    // first, because an IPv6 address has brackets too.
+    parse(text, &[]).or_else(|| parse(text.trim().strip_prefix('[')?.strip_suffix(']')?, &['"', '\'']))
 }
 
 /// Parses a CORS origin (scheme, host and optional port, without a path), or `*`.
