@@ -1,23 +1,25 @@
 //! `ringhold dev`: runs a whole cluster in this process, with several nodes on loopback and a router in front of them.
 
 use std::{
-    ffi::OsStr,
     io,
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener},
     path::{Path, PathBuf},
     sync::Arc,
     thread,
+    time::{Duration, Instant},
 };
 
 use anyhow::Context;
-use ringhold_node::{Formation, Node};
+use ringhold_node::{Formation, Handle, Node};
 use ringhold_router::{BuildError, Options, Router};
 use tokio_util::sync::CancellationToken;
 
 use super::{
+    local_disks,
     parts::{self, NodeLocation},
     port,
     private_router::with_router,
+    regroup::Regrouping,
     snapshot::Snapshot,
 };
 use crate::{
@@ -42,6 +44,10 @@ const HEALTH_PORT_OFFSET: u16 = 80;
 /// The seconds that `--config` waits for the nodes, which first read the items on their disks.
 const CONFIG_WAIT_SECONDS: u64 = 600;
 
+/// How long a restart waits for its nodes before the router serves. After that, the router tells clients what is missing.
+const READY_WAIT_MAX: Duration = Duration::from_secs(10);
+const READY_CHECK_INTERVAL: Duration = Duration::from_millis(20);
+
 /// Starts the nodes and the router, prints their addresses, and runs them until `cancel` is triggered.
 ///
 /// The router drains before the nodes stop, so that requests in flight complete.
@@ -52,7 +58,10 @@ pub(super) fn run(settings: &Settings, cancel: &CancellationToken) -> anyhow::Re
     let config =
         settings.dev.config.as_ref().map(read).transpose().map_err(|failure| anyhow::anyhow!(failure.text()))?;
     memory::purge_while_quiet()?;
-    let nodes = build_nodes(settings)?;
+    let folders: Vec<_> = (1..=settings.dev.nodes).map(|at| settings.dev.data.join(format!("node-{at}"))).collect();
+    let is_restart = folders.iter().any(|folder| folder.exists());
+    let Some(regrouping) = Regrouping::prepare(&folders, &settings.node, cancel)? else { return Ok(()) };
+    let nodes = build_nodes(settings, &folders, regrouping.join.as_deref())?;
     let files = settings.router.options.open_files_max;
     let options = Options {
         address,
@@ -82,8 +91,12 @@ pub(super) fn run(settings: &Settings, cancel: &CancellationToken) -> anyhow::Re
     let snapshot = Snapshot::new(&settings.dev.data, options.clone(), !settings.node.sealing.keys.is_empty());
     let handles: Vec<_> = nodes.iter().map(|(_, node)| node.handle()).collect();
     let serve = || {
+        regrouping.finish(&handles, cancel)?;
         if !snapshot.consume(settings.dev.persist, &handles, cancel)? {
             return Ok(());
+        }
+        if is_restart {
+            wait_until_ready(&handles, cancel);
         }
         // Apply the document after the snapshot, which brings the configuration of the last run with it.
         let served = config.map_or(Ok(()), |config| configure(config, &options, cancel)).and_then(|()| {
@@ -101,15 +114,11 @@ pub(super) fn run(settings: &Settings, cancel: &CancellationToken) -> anyhow::Re
     thread::scope(|scope| {
         let nodes: Vec<_> = nodes
             .into_iter()
-            .enumerate()
-            .map(|(number, (address, node))| {
-                let folder = node_folder(settings, number);
+            .zip(&folders)
+            .map(|((address, node), folder)| {
                 let (stop, cancel) = (stop_nodes.clone(), cancel.clone());
                 scope.spawn(move || {
-                    // All nodes stop together, so skip the handover of ranges.
-                    let ended = node.run_until(CancellationToken::new(), stop).with_context(|| {
-                        format!("the node at {address} with the data folder {} failed", folder.display())
-                    });
+                    let ended = run_node(node, address, folder, stop);
                     // If one node fails, stop the whole cluster instead of running it degraded.
                     cancel.cancel();
                     ended
@@ -125,6 +134,14 @@ pub(super) fn run(settings: &Settings, cancel: &CancellationToken) -> anyhow::Re
     })
 }
 
+/// Waits for restarted nodes, because the router fails the writes to a primary that takes long to get its lease back.
+fn wait_until_ready(nodes: &[Handle], cancel: &CancellationToken) {
+    let start = Instant::now();
+    while !nodes.iter().all(Handle::is_ready) && !cancel.is_cancelled() && start.elapsed() < READY_WAIT_MAX {
+        thread::sleep(READY_CHECK_INTERVAL);
+    }
+}
+
 /// Applies the document of `--config`, unless `cancel` is triggered first.
 fn configure(config: Change, router: &Options, cancel: &CancellationToken) -> anyhow::Result<()> {
     let arguments = RevisionArgs { message: Some("ringhold dev --config".into()), revision: None, yes: true };
@@ -138,16 +155,26 @@ fn configure(config: Change, router: &Options, cancel: &CancellationToken) -> an
     }
 }
 
-/// Returns the data folder of a node. `number` counts from 0.
-fn node_folder(settings: &Settings, number: usize) -> PathBuf {
-    settings.dev.data.join(format!("node-{}", number + 1))
+/// Runs a node until `stop` is triggered. All nodes stop together, so it skips the handover of ranges.
+fn run_node(node: Node, address: SocketAddr, folder: &Path, stop: CancellationToken) -> anyhow::Result<()> {
+    let control = node.handle();
+    let ended = node.run_until(CancellationToken::new(), stop);
+    // The local folders do not show a removal that the added nodes have decided among themselves.
+    if let Some(id) = control.confirmed_removal() {
+        ringhold_raft::set_aside(folder, control.cluster_id(), id)?;
+        anyhow::bail!("node {id} was removed while it was stopped; start again, and a new node takes its place");
+    }
+    ended.with_context(|| format!("the node at {address} with the data folder {} failed", folder.display()))
 }
 
-/// Builds the nodes on loopback, each with its own data folder and all with the same seed list.
-fn build_nodes(settings: &Settings) -> anyhow::Result<Vec<(SocketAddr, Node)>> {
+/// Builds a node on loopback for each folder. Unless they `join` other nodes, all have the same seed list.
+fn build_nodes(
+    settings: &Settings,
+    folders: &[PathBuf],
+    join: Option<&[String]>,
+) -> anyhow::Result<Vec<(SocketAddr, Node)>> {
     let mut locations = Vec::new();
-    for number in 0..settings.dev.nodes {
-        let folder = node_folder(settings, number);
+    for (number, folder) in folders.iter().cloned().enumerate() {
         let ports = settings.dev.first_port;
         locations.push((folder, bind(ports, number as u16)?, bind(ports, number as u16 + HEALTH_PORT_OFFSET)?));
     }
@@ -156,11 +183,8 @@ fn build_nodes(settings: &Settings) -> anyhow::Result<Vec<(SocketAddr, Node)>> {
     let memory = parts::process_memory(settings.dev.nodes);
     let build = |(number, (folder, listen, health)): (usize, (PathBuf, TcpListener, TcpListener))| {
         let address = listen.local_addr()?;
-        let mut node = settings.node.clone();
-        if let Some(name) = folder.file_name().and_then(OsStr::to_str) {
-            node.backends = node.backends.apart(name);
-        }
-        let formation = Formation::Seeds(seeds.clone());
+        let node = local_disks::settings_of(&folder, &settings.node);
+        let formation = join.map_or_else(|| Formation::Seeds(seeds.clone()), |join| Formation::Join(join.to_vec()));
         let location = NodeLocation { nodes_here: settings.dev.nodes, folder, listen, health, formation };
         let mut options = parts::node_options(&node, location, &memory);
         // One worker each, because the nodes share the machine's cores with each other and with the router.
@@ -172,21 +196,7 @@ fn build_nodes(settings: &Settings) -> anyhow::Result<Vec<(SocketAddr, Node)>> {
         let node = Node::build(options)?.discarding_unreadable(settings.node.discards_unreadable);
         Ok((address, node.with_adviser(settings.node.has_adviser).with_memory(memory.clone())))
     };
-    warn_of_unstarted_nodes(&settings.dev.data, settings.dev.nodes);
     locations.into_iter().enumerate().map(build).collect()
-}
-
-/// Warns if the data folder holds more nodes than are started. A lower `--nodes` does not shrink an existing cluster,
-/// which may then wait for a majority forever.
-fn warn_of_unstarted_nodes(data: &Path, started: usize) {
-    let existing = (1..).take_while(|number| data.join(format!("node-{number}")).is_dir()).count();
-    if existing > started {
-        tracing::warn!(
-            "{} holds a cluster of {existing} nodes, of which --nodes (RINGHOLD_DEV_NODES) starts only {started}. The others count as \
-             down, and nothing is served without a majority. Start it with --nodes {existing}, or choose another folder with --data",
-            data.display()
-        );
-    }
 }
 
 /// Binds a node's port. An explicitly requested port must be free. Otherwise the default port is preferred, so that

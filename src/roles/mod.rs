@@ -1,14 +1,16 @@
 //! The server roles of this binary: `node`, `router` and `dev`. Each takes its settings and runs until the cancellation
 //! token is triggered.
 //!
-//! Reading order: this file → `node` → `router` → `dev` → `snapshot`. `parts` and `port` hold shared helpers.
+//! Reading order: this file → `node` → `router` → `dev` → `regroup` → `snapshot`. `parts` and `port` hold shared helpers.
 
 mod dev;
 mod inside;
+mod local_disks;
 mod node;
 mod parts;
 mod port;
 mod private_router;
+mod regroup;
 mod router;
 mod snapshot;
 mod systemd;

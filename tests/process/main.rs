@@ -12,6 +12,7 @@ mod console;
 mod crashes;
 mod dev;
 mod effects;
+mod experiments;
 mod formation;
 mod full_replicas;
 mod interrupted_writes;

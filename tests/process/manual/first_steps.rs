@@ -88,6 +88,8 @@ async fn the_commands_of_the_readme_work_and_print_what_it_shows() {
     assert!(of_fourth > Some(150), "the killed node was the primary of many items: {printed}");
     assert!(printed.lines().any(|line| line.trim() == "1000"), "{printed}");
     assert!(printed.contains("no range lost its last replica"), "{printed}");
+    let repeated = terminal.run(&failover);
+    assert!(repeated.lines().any(|line| line.trim() == "1000") && repeated.contains("no range lost"), "{repeated}");
 
     let quoted = README.split("```").step_by(2).flat_map(|text| text.split('`').skip(1).step_by(2));
     let commands: Vec<_> = quoted.filter(|text| text.starts_with("ringhold ")).collect();
