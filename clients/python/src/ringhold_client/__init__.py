@@ -2,27 +2,42 @@
 
 from ._client import AsyncClient, Client
 from ._decorator import Cached
-from ._encoding import Item, Key
+from ._encoding import Backend, Item, Key, Metadata, Strategy
 from ._errors import BatchError, ConflictError, RingholdError, UnavailableError
 from ._events import Event
 from ._local import LocalCache
+from ._management import Config, ConfigChanges
 from ._raw import RawItem
 from ._results.codecs import Serializer
+from ._stats import BackendConfig, NodeStats, RawStats, Statistics, Stats
 from ._transaction import Transaction
+from ._transfer import ExportedItem, WarmResult
 
 __all__ = [
     "AsyncClient",
+    "Backend",
+    "BackendConfig",
     "BatchError",
     "Cached",
     "Client",
+    "Config",
+    "ConfigChanges",
     "ConflictError",
     "Event",
+    "ExportedItem",
     "Item",
     "Key",
     "LocalCache",
+    "Metadata",
+    "NodeStats",
     "RawItem",
+    "RawStats",
     "RingholdError",
     "Serializer",
+    "Statistics",
+    "Stats",
+    "Strategy",
     "Transaction",
     "UnavailableError",
+    "WarmResult",
 ]

@@ -8,17 +8,19 @@ import httpx
 
 from ._credential import ApiKey, Credential
 from ._decorator import Cached, Tags, decorator
-from ._encoding import Key, encode_key, tag_list
+from ._encoding import Backend, Key, Metadata, Strategy, encode_key, tag_list
 from ._http.choice import asyncio_http, blocking_http
 from ._load import Load, Settings
 from ._loading import Loading
 from ._local import LocalCache, LocalStore
+from ._management import Management
 from ._obstacles import Obstacle, in_key
 from ._process import PerProcess
 from ._raw import Raw
 from ._results.codecs import PLAIN, Codec, Serializer, SerializerCodec
 from ._runtime import AsyncioRuntime, BlockingRuntime, iterate, run
 from ._structures import Structures
+from ._transfer import Transfer
 from ._transport import Transport
 from ._variants import Variant, variant_of
 
@@ -43,7 +45,7 @@ class Options(TypedDict, total=False):
     """Arguments for an httpx client, such as `verify` or `limits`. With them, requests go through httpx, which costs more CPU time."""
 
 
-class _Core(Structures, Raw, Loading):
+class _Core(Structures, Raw, Loading, Management, Transfer):
     def __init__(self, is_async: bool, urls: str | Sequence[str], options: Options) -> None:
         super().__init__()
         self._is_async = is_async
@@ -112,9 +114,14 @@ class AsyncClient(_Core):
         tags: Iterable[str] = (),
         lease: int = 30,
         serializer: Serializer | None = None,
+        backend: Backend | None = None,
+        strategy: Strategy | None = None,
+        metadata: Metadata | None = None,
     ) -> T:
         """Works like `Client.get_or_load`. A stale value is refreshed in a background task."""
-        value: T = await self._load(key, loader, Settings(ttl, stale_ttl, lease, _codec(serializer)), tag_list(tags))
+        value: T = await self._load(
+            key, loader, Settings(ttl, stale_ttl, lease, _codec(serializer), backend, strategy, metadata), tag_list(tags)
+        )
         return value
 
     def cached(
@@ -126,9 +133,13 @@ class AsyncClient(_Core):
         key: Callable[..., Key] | None = None,
         lease: int = 30,
         serializer: Serializer | None = None,
+        backend: Backend | None = None,
+        strategy: Strategy | None = None,
+        metadata: Metadata | None = None,
     ) -> _AsyncDecorator:
         """Works like `Client.cached`, for async functions."""
-        return decorator(self, True, key, tags, serializer, ttl=ttl, stale_ttl=stale_ttl, lease=lease)
+        storage = {"backend": backend, "strategy": strategy, "metadata": metadata}
+        return decorator(self, True, key, tags, serializer, ttl=ttl, stale_ttl=stale_ttl, lease=lease, **storage)
 
     async def aclose(self) -> None:
         """Waits up to `timeout` for background refreshes, releases their leases, and closes the connections."""
@@ -175,6 +186,9 @@ class Client:
         tags: Iterable[str] = (),
         lease: int = 30,
         serializer: Serializer | None = None,
+        backend: Backend | None = None,
+        strategy: Strategy | None = None,
+        metadata: Metadata | None = None,
     ) -> T:
         """Returns the cached value. On a miss, one caller in all processes runs `loader` while the others wait for up to `lease` seconds.
 
@@ -182,7 +196,7 @@ class Client:
         down, the loader's result is returned. Bytes and JSON values are cached, and are returned as JSON would restore them. Other
         results need a `serializer`. A result whose type, size, key or tags cannot be stored is returned uncached, with one warning.
         """
-        value: T = self._load(key, loader, Settings(ttl, stale_ttl, lease, _codec(serializer)), tag_list(tags))
+        value: T = self._load(key, loader, Settings(ttl, stale_ttl, lease, _codec(serializer), backend, strategy, metadata), tag_list(tags))
         return value
 
     def _load(
@@ -202,13 +216,17 @@ class Client:
         key: Callable[..., Key] | None = None,
         lease: int = 30,
         serializer: Serializer | None = None,
+        backend: Backend | None = None,
+        strategy: Strategy | None = None,
+        metadata: Metadata | None = None,
     ) -> _Decorator:
         """Caches the results of a function with `get_or_load`.
 
         The default key is the function's full name and a hash of its object and arguments. `key`, and `tags` if it is a function, are
         called with the function's arguments. Dataclasses and Pydantic models are restored from the return annotation.
         """
-        return decorator(self, False, key, tags, serializer, ttl=ttl, stale_ttl=stale_ttl, lease=lease)
+        storage = {"backend": backend, "strategy": strategy, "metadata": metadata}
+        return decorator(self, False, key, tags, serializer, ttl=ttl, stale_ttl=stale_ttl, lease=lease, **storage)
 
     def close(self) -> None:
         """Waits up to `timeout` for background refreshes, and closes the connections."""
@@ -236,6 +254,12 @@ class Client:
     clear = _blocking(_Core.clear)
     keys = _iterating(_Core.keys)
     events = _iterating(_Core.events)
+    stats = _blocking(_Core.stats)
+    get_config = _blocking(_Core.get_config)
+    update_config = _blocking(_Core.update_config)
+    warm = _blocking(_Core.warm)
+    warm_from = _blocking(_Core.warm_from)
+    export = _iterating(_Core.export)
     hset = _blocking(_Core.hset)
     hget = _blocking(_Core.hget)
     hgetall = _blocking(_Core.hgetall)

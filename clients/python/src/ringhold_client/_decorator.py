@@ -6,7 +6,7 @@ import inspect
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, ParamSpec, Protocol, TypeAlias, TypeVar
 
-from ._encoding import Key, tag_list
+from ._encoding import Key, given, tag_list
 from ._errors import RingholdError
 from ._keys.default import DefaultKey, NoKey
 from ._load import Settings
@@ -37,7 +37,7 @@ class Cached(Protocol[P, R_co, D_co]):
 
 
 def decorator(
-    client: Any, is_async: bool, key: Callable[..., Key] | None, tags: Tags, serializer: Serializer | None, **options: int
+    client: Any, is_async: bool, key: Callable[..., Key] | None, tags: Tags, serializer: Serializer | None, **options: Any
 ) -> Callable[[Any], Any]:
     if key is not None and not callable(key):
         raise TypeError(f"key must be a function of the arguments, not a {type(key).__name__}")
@@ -89,7 +89,8 @@ def decorator(
                 name = getattr(function, "__qualname__", "a function")
                 client._warn((name, "invalidate"), f"No result of {name} can be invalidated, because {found[0][0]!s}")
             earlier_keys = {name for _, names in found for name in names}.difference(keys)
-            return (_delete_async if is_async else _delete)(client, [name for name in keys if not in_key(name)], earlier_keys)
+            delete_one = functools.partial(client.delete, **given(backend=options["backend"]))
+            return (_delete_async if is_async else _delete)(delete_one, [name for name in keys if not in_key(name)], earlier_keys)
 
         wrapper: Any = functools.wraps(function)(call_async if is_async else call)
         wrapper.key = checked_key
@@ -100,19 +101,19 @@ def decorator(
     return decorate
 
 
-def _delete(client: Any, keys: list[Key], earlier_keys: set[str]) -> bool:
+def _delete(delete: Callable[[Key], Any], keys: list[Key], earlier_keys: set[str]) -> bool:
     found = False
     for key in (*keys, *earlier_keys):
         with _unless_unusable(key in earlier_keys):
-            found |= client.delete(key)
+            found |= delete(key)
     return found
 
 
-async def _delete_async(client: Any, keys: list[Key], earlier_keys: set[str]) -> bool:
+async def _delete_async(delete: Callable[[Key], Any], keys: list[Key], earlier_keys: set[str]) -> bool:
     found = False
     for key in (*keys, *earlier_keys):
         with _unless_unusable(key in earlier_keys):
-            found |= await client.delete(key)
+            found |= await delete(key)
     return found
 
 

@@ -4,12 +4,20 @@ import base64
 import json
 import re
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
-from typing import Any, TypeAlias
+from dataclasses import dataclass, field
+from typing import Any, Literal, TypeAlias
 from urllib.parse import quote, unquote_to_bytes
 
 Key: TypeAlias = str | bytes
 """A key, field or member. It comes back as `str` if it is valid UTF-8, and as `bytes` otherwise."""
+Backend: TypeAlias = Literal["memory", "redis", "memcached", "database", "file"]
+"""Where an item is stored. Each backend has its own items, and a call that names none uses the cluster's default backend."""
+Strategy: TypeAlias = Literal["lru", "lfu", "fifo", "ttl", "s3fifo", "w_tinylfu", "sieve", "gdsf", "auto", "write_through", "write_behind"]
+"""An item's eviction policy, or how it is written to its backend."""
+Metadata: TypeAlias = Mapping[str, Any]
+"""Your own JSON data about an item. Its `tags` are tags of the item, and names that start with `ringhold_` belong to the client."""
+Slot: TypeAlias = tuple[str, Backend | None]
+"""An encoded key, with the backend that the call has named."""
 
 _ESCAPE = "\x10"
 _CONTROL = re.compile("[\x00-\x1f\x7f-\x9f]")
@@ -21,7 +29,7 @@ _encoder = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(","
 
 @dataclass(frozen=True)
 class Item:
-    """A cached value with its properties."""
+    """A cached value with its properties. `metadata`, `backend` and `strategy` take no part in comparisons."""
 
     value: Any
     version: str
@@ -29,6 +37,9 @@ class Item:
     ttl: int | None
     """The remaining seconds, rounded up, or None if the item never expires."""
     tags: list[str]
+    metadata: dict[str, Any] = field(default_factory=dict, compare=False, kw_only=True)
+    backend: Backend = field(default="memory", compare=False, kw_only=True)
+    strategy: Strategy = field(default="lru", compare=False, kw_only=True)
 
 
 def _text_if_valid(data: Key) -> Key:
@@ -106,10 +117,13 @@ def decode_value(fields: Mapping[str, Any]) -> Any:
 
 def decode_item(response: Mapping[str, Any]) -> Item | None:
     """Decodes the response of `get`."""
-    if not response["found"]:
-        return None
-    item = response["cache_item"]
-    return Item(decode_value(item), item["version"], item["ttl"], (item["metadata"] or {}).get("tags", []))
+    return Item(**item_fields(response["cache_item"])) if response["found"] else None
+
+
+def item_fields(item: Mapping[str, Any]) -> dict[str, Any]:
+    """Returns the arguments of `Item` for an item of the API."""
+    metadata, copied = item["metadata"] or {}, {name: item[name] for name in ("version", "ttl", "backend", "strategy")}
+    return copied | {"value": decode_value(item), "tags": metadata.get("tags", []), "metadata": metadata}
 
 
 def tag_list(tags: Iterable[str]) -> list[str]:
@@ -121,9 +135,13 @@ def tag_list(tags: Iterable[str]) -> list[str]:
         return names
 
 
-def item_options(ttl: int | None, stale_ttl: int, tags: Iterable[str]) -> dict[str, Any]:
-    names = tag_list(tags)
-    return given(ttl=ttl, stale_ttl=stale_ttl or None, metadata={"tags": names} if names else None)
+def item_options(
+    ttl: int | None, stale_ttl: int, tags: Iterable[str], backend: Backend | None, strategy: Strategy | None, metadata: Metadata | None
+) -> dict[str, Any]:
+    own = {} if metadata is None else encode_value({**metadata})["value"]
+    if names := tag_list([*tag_list(own.get("tags") or ()), *tag_list(tags)] if own else tags):
+        own["tags"] = names
+    return given(ttl=ttl, stale_ttl=stale_ttl or None, backend=backend, strategy=strategy, metadata=own or None)
 
 
 def given(**fields: Any) -> dict[str, Any]:

@@ -57,6 +57,13 @@ def api_error(body: Mapping[str, Any], status: int | None = None, retry_after: f
     return error
 
 
+def batch_error(errors: Mapping[Key, RingholdError], failed: int, total: int) -> BatchError:
+    key, cause = next(iter(errors.items()))
+    failure = BatchError(f"{failed} of {total} keys have failed; {key!r}: {cause}")
+    failure.errors = errors
+    return failure
+
+
 def may_retry(error: RingholdError, repeatable: bool) -> bool:
     """Whether a retry may help, and cannot apply a write twice."""
     return isinstance(error, UnavailableError) and (repeatable or error.outcome == "not_applied")

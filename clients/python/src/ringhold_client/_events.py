@@ -3,9 +3,9 @@
 import json
 from collections.abc import AsyncGenerator, Mapping
 from contextlib import aclosing
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
-from ._encoding import Key, decode_text
+from ._encoding import Backend, Key, decode_text
 from ._errors import RingholdError, UnavailableError, api_error
 from ._transport import Transport
 
@@ -24,6 +24,7 @@ class Event:
     """`set`, `delete`, `expire` or `evict` for one key, and `clear` for all. After `ready` every change is reported, until a `reset`."""
     key: Key | None = None
     version: str | None = None
+    backend: Backend | None = field(default=None, compare=False, kw_only=True)
 
 
 async def read_stream(
@@ -49,7 +50,7 @@ async def read_stream(
                 elif not line.strip() and "event" in fields:
                     data = json.loads(fields.get("data") or "{}")
                     key = None if data.get("key") is None else decode_text(data["key"])
-                    yield Event(fields["event"], key, data.get("version")), fields.get("id")
+                    yield Event(fields["event"], key, data.get("version"), backend=data.get("backend")), fields.get("id")
                     fields = {}
     finally:
         await stream.close()

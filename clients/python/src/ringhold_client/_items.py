@@ -8,8 +8,11 @@ from contextlib import contextmanager
 from typing import Any, TypeVar
 
 from ._encoding import (
+    Backend,
     Item,
     Key,
+    Metadata,
+    Strategy,
     decode_item,
     decode_json,
     decode_text,
@@ -22,10 +25,11 @@ from ._encoding import (
     key_path,
     tag_list,
 )
-from ._errors import BatchError, RingholdError, api_error, may_retry
+from ._errors import RingholdError, api_error, batch_error, may_retry
 from ._events import Event, follow
-from ._http.messages import PROGRESS
+from ._http.messages import PROGRESS, Response
 from ._local import LocalStore
+from ._lookup import Lookup
 from ._parts import TAGS_MAX, chunks, in_parts, is_impossible
 from ._process import PerProcess
 from ._transaction import Transaction
@@ -50,14 +54,14 @@ class Items:
     def _local(self) -> LocalStore | None:
         return self._connection.get()[1]
 
-    async def get(self, key: Key, default: Any = None) -> Any:
+    async def get(self, key: Key, default: Any = None, *, backend: Backend | None = None) -> Any:
         """Returns the value of a key, or `default` if it is missing."""
-        _, response = await self._find(key, self._read)
+        _, response = await self._find(key, self._read, Lookup(backend))
         return decode_value(response["cache_item"]) if response["found"] else default
 
-    async def get_item(self, key: Key) -> Item | None:
-        """Returns a value with its version, TTL and tags. It never comes from the in-process cache."""
-        return decode_item((await self._find(key, self._read_remote))[1])
+    async def get_item(self, key: Key, *, backend: Backend | None = None) -> Item | None:
+        """Returns a value with its version, TTL, tags and metadata. It never comes from the in-process cache."""
+        return decode_item((await self._find(key, self._read_remote, Lookup(backend)))[1])
 
     async def set(
         self,
@@ -69,69 +73,91 @@ class Items:
         tags: Iterable[str] = (),
         if_absent: bool = False,
         if_version: str | None = None,
+        backend: Backend | None = None,
+        strategy: Strategy | None = None,
+        metadata: Metadata | None = None,
     ) -> str:
         """Stores bytes or a JSON value, and returns its version. Raises `ConflictError` if a condition does not hold.
 
         `ttl` is in seconds. None means the cluster's default, and 0 means that the item never expires.
         """
-        item, variant = encode_value(value) | item_options(ttl, stale_ttl, tags), variant_of(key)
+        item, variant = encode_value(value) | item_options(ttl, stale_ttl, tags, backend, strategy, metadata), variant_of(key)
         # Variants that differ only in a folder or a connection are probably all outdated, so the write takes the place of them all.
         is_one_of_many = variant and (variant.depends_on == "attributes" or if_absent or if_version is not None)
-        name = await self._name_of_result(key) if is_one_of_many else encode_key(key)
+        name = await self._name_of_result(key, backend) if is_one_of_many else encode_key(key)
         body = given(key=name, if_absent=if_absent or None, if_version=if_version) | (
             marked(item, key) if name == encode_key(key) else item
         )
-        with self._writing([name]):
+        with self._writing([name], backend):
             return str((await self._transport.call("POST", "set", body))["version"])
 
-    async def delete(self, key: Key, *, if_version: str | None = None) -> bool:
+    async def delete(self, key: Key, *, if_version: str | None = None, backend: Backend | None = None) -> bool:
         """Deletes a key, and returns whether it existed."""
-        name = encode_key(key) if if_version is None else await self._name_of_result(key)
+        name = encode_key(key) if if_version is None else await self._name_of_result(key, backend)
         headers = {} if if_version is None else {"If-Match": f'"{if_version}"'}
-        with self._writing([name]):
-            response = await self._transport.call("DELETE", key_path("delete", name), headers=headers)
+        with self._writing([name], backend):
+            response = await self._transport.call("DELETE", key_path("delete", name), params=given(backend=backend), headers=headers)
         self._warn_of_other_backends("delete", [response])
         return bool(response["found"])
 
-    async def touch(self, key: Key, ttl: int) -> bool:
+    async def touch(self, key: Key, ttl: int, *, backend: Backend | None = None) -> bool:
         """Gives a key a new TTL, and returns whether it exists."""
-        name = await self._name_of_result(key)
-        with self._writing([name]):
-            return bool((await self._transport.call("POST", key_path("touch", name), {"ttl": ttl}))["found"])
+        name = await self._name_of_result(key, backend)
+        with self._writing([name], backend):
+            return bool((await self._transport.call("POST", key_path("touch", name), {"ttl": ttl} | given(backend=backend)))["found"])
 
-    async def incr(self, key: Key, by: int = 1, *, ttl: int | None = None) -> int:
-        """Adds to a counter that starts at 0, and returns the sum. `ttl` applies only when the counter is created."""
-        name = encode_key(key)
-        with self._writing([name]):
-            return int((await self._transport.call("POST", key_path("incr", name), given(by=by, ttl=ttl)))["value"])
+    async def incr(
+        self,
+        key: Key,
+        by: int = 1,
+        *,
+        ttl: int | None = None,
+        backend: Backend | None = None,
+        strategy: Strategy | None = None,
+        metadata: Metadata | None = None,
+    ) -> int:
+        """Adds to a counter that starts at 0, and returns the sum. `ttl`, `strategy` and `metadata` apply only to a new counter."""
+        name, body = encode_key(key), given(by=by) | item_options(ttl, 0, (), backend, strategy, metadata)
+        with self._writing([name], backend):
+            return int((await self._transport.call("POST", key_path("incr", name), body))["value"])
 
-    async def get_many(self, keys: Iterable[K]) -> dict[K, Any]:
+    async def get_many(self, keys: Iterable[K], *, backend: Backend | None = None) -> dict[K, Any]:
         """Returns the values of the keys that exist. Raises `BatchError` if some keys fail."""
         keys = list(_key_list(keys))
-        results = await self._batch("get-batch", {key: encode_key(key) for key in keys})
+        results = await self._batch("get-batch", {key: encode_key(key) for key in keys}, given(backend=backend))
         variants = {key: variant for key in keys if (variant := variant_of(key))}
         # A dictionary has one entry for equal keys, which must not be the result of only one of their variants.
         for key in {key for key in keys if key in variants and variant_of(key) != variants[key]}:
             results[key] = _MISS
         for key, variant in variants.items():
             if results[key]["found"] and not variant.owns(results[key]["cache_item"]):
-                results[key] = (await self._find(key, self._read_remote))[1]
+                results[key] = (await self._find(key, self._read_remote, Lookup(backend, is_counted=True)))[1]
         return {key: item.value for key, result in results.items() if (item := decode_item(result))}
 
-    async def set_many(self, values: Mapping[K, object], *, ttl: int | None = None, stale_ttl: int = 0, tags: Iterable[str] = ()) -> None:
+    async def set_many(
+        self,
+        values: Mapping[K, object],
+        *,
+        ttl: int | None = None,
+        stale_ttl: int = 0,
+        tags: Iterable[str] = (),
+        backend: Backend | None = None,
+        strategy: Strategy | None = None,
+        metadata: Metadata | None = None,
+    ) -> None:
         """Stores many values, each on its own. Raises `BatchError` if some keys fail."""
-        options = item_options(ttl, stale_ttl, tags)
+        options = item_options(ttl, stale_ttl, tags, backend, strategy, metadata)
         entries = {
             key: self._marked_in_batch({"key": encode_key(key)} | encode_value(value) | options, key) for key, value in values.items()
         }
-        with self._writing([entry["key"] for entry in entries.values()]):
-            await self._batch("set-batch", entries)
+        with self._writing([entry["key"] for entry in entries.values()], backend):
+            await self._batch("set-batch", entries, {})
 
-    async def delete_many(self, keys: Iterable[Key]) -> int:
+    async def delete_many(self, keys: Iterable[Key], *, backend: Backend | None = None) -> int:
         """Deletes many keys, and returns how many existed. Raises `BatchError` if some keys fail."""
         entries = {key: encode_key(key) for key in _key_list(keys)}
-        with self._writing(entries.values()):
-            results = (await self._batch("delete-batch", entries)).values()
+        with self._writing(entries.values(), backend):
+            results = (await self._batch("delete-batch", entries, given(backend=backend))).values()
         self._warn_of_other_backends("delete_many", results)
         return sum(result["found"] for result in results)
 
@@ -147,8 +173,8 @@ class Items:
                 results[at] = ("get", _MISS)
         return [decode_item(result) if op == "get" else result[_RESULT_FIELDS[op]] for op, result in results]
 
-    async def invalidate(self, *, tags: Iterable[str] = (), pattern: str | None = None) -> int:
-        """Deletes the items that have any of the tags or match the glob, and returns their number."""
+    async def invalidate(self, *, tags: Iterable[str] = (), pattern: str | None = None, backend: Backend | None = None) -> int:
+        """Deletes the items that have any of the tags or match the glob, in one backend or else in all, and returns their number."""
         names = tag_list(tags)
         possible = [name for name in names if not is_impossible(name)]
         if names and not possible and pattern is None:
@@ -156,19 +182,22 @@ class Items:
 
         async def send(part: Sequence[str]) -> list[int]:
             is_first = not part or part[0] is possible[0]
-            return [await self._delete_all("invalidate", given(tags=part or None, pattern=pattern if is_first else None))]
+            body = given(tags=part or None, pattern=pattern if is_first else None, backend=backend)
+            return [await self._delete_all("invalidate", body)]
 
         return sum(await in_parts(possible, send, TAGS_MAX))
 
-    async def clear(self) -> int:
-        """Deletes all items of the namespace in the default backend, and returns about how many there were."""
-        return await self._delete_all("clear", None)
+    async def clear(self, *, pattern: str | None = None, backend: Backend | None = None) -> int:
+        """Deletes the namespace's items in one backend, or those that match the glob, and returns about how many there were."""
+        return await self._delete_all("clear", None, **given(pattern=pattern, backend=backend))
 
-    async def keys(self, pattern: str | None = None, *, tag: str | None = None) -> AsyncGenerator[Key, None]:
+    async def keys(
+        self, pattern: str | None = None, *, tag: str | None = None, backend: Backend | None = None
+    ) -> AsyncGenerator[Key, None]:
         """Yields the keys that match the glob and have the tag. Each key that exists throughout comes exactly once."""
         cursor = ""
         while cursor is not None:
-            params = {**given(pattern=pattern, tag=tag, limit=PAGE_SIZE, cursor=cursor), "include_total": False}
+            params = {**given(pattern=pattern, tag=tag, backend=backend, limit=PAGE_SIZE, cursor=cursor), "include_total": False}
             page = await self._transport.call("GET", "keys", params=params)
             if not page["complete"]:
                 raise api_error({"code": "incomplete", "detail": "Some nodes did not contribute to the list of keys"})
@@ -176,26 +205,28 @@ class Items:
                 yield decode_text(entry["key"])
             cursor = page["next_cursor"]
 
-    def events(self, pattern: str | None = None, *, kinds: Iterable[str] = (), reconnect: bool = False) -> AsyncGenerator[Event, None]:
-        """Yields `ready`, and then the changes of the keys that match the glob. An event may come twice.
+    def events(
+        self, pattern: str | None = None, *, kinds: Iterable[str] = (), reconnect: bool = False, backend: Backend | None = None
+    ) -> AsyncGenerator[Event, None]:
+        """Yields `ready`, and then the changes of the keys that match the glob, in one backend or else in all. An event may come twice.
 
         The stream moves to another router if its own fails. `reset` means that events were lost; another `ready` follows it.
         If no router can serve the stream, it raises `UnavailableError`, or with `reconnect` keeps trying.
         """
-        return follow(self._transport, given(pattern=pattern, kinds=",".join(tag_list(kinds)) or None), reconnect)
+        return follow(self._transport, given(pattern=pattern, kinds=",".join(tag_list(kinds)) or None, backend=backend), reconnect)
 
-    async def _find(self, key: Key, read: Callable[[str], Awaitable[Any]]) -> tuple[str, Any]:
+    async def _find(self, key: Key, read: Callable[[str, Lookup], Awaitable[Any]], lookup: Lookup) -> tuple[str, Any]:
         """Returns the name under which a key's value belongs, and the response of `get`. The result of another variant is a miss."""
-        response = await read(name := encode_key(key))
+        response = await read(name := encode_key(key), lookup)
         if not (variant := variant_of(key)) or not response["found"] or variant.owns(response["cache_item"]):
             return name, response
         second_key = variant.second_key(name, response["cache_item"])
-        return (second_key, await read(second_key)) if second_key else (name, _MISS)
+        return (second_key, await read(second_key, lookup)) if second_key else (name, _MISS)
 
-    async def _name_of_result(self, key: Key) -> str:
+    async def _name_of_result(self, key: Key, backend: Backend | None) -> str:
         """Costs a read only for a key with a variant. A credential that may not read takes the first item's place."""
         try:
-            return (await self._find(key, self._read_remote))[0] if variant_of(key) else encode_key(key)
+            return (await self._find(key, self._read_remote, Lookup(backend, is_counted=True)))[0] if variant_of(key) else encode_key(key)
         except RingholdError as error:
             if error.status != 403:
                 raise
@@ -210,18 +241,23 @@ class Items:
             return item
         return marked(item, key)
 
-    async def _read_remote(self, name: str) -> Any:
-        return await self._transport.call("GET", key_path("get", name))
+    async def _send_read(self, name: str, lookup: Lookup, *, stale: bool | None = None, fail_fast: bool = False) -> Response:
+        response = await self._transport.send("GET", key_path("get", name), params=lookup.params(stale=stale), fail_fast=fail_fast)
+        lookup.is_counted = True
+        return response
 
-    async def _read(self, name: str, **options: Any) -> Any:
+    async def _read_remote(self, name: str, lookup: Lookup) -> Any:
+        return decode_response(await self._send_read(name, lookup))
+
+    async def _read(self, name: str, lookup: Lookup, **options: Any) -> Any:
         """Returns the response of `get`, from the in-process cache if it is there."""
         if (local := self._local) is None:
-            return decode_response(await self._transport.send("GET", key_path("get", name), **options))
-        if content := local.get(name):
+            return decode_response(await self._send_read(name, lookup, **options))
+        if content := local.get(slot := (name, lookup.backend)):
             return decode_json(content)
-        ticket, started_at, expires_at = local.begin_read(name), time.monotonic(), 0.0
+        ticket, started_at, expires_at = local.begin_read(slot), time.monotonic(), 0.0
         try:
-            received = await self._transport.send("GET", key_path("get", name), **options)
+            received = await self._send_read(name, lookup, **options)
             response = decode_response(received)
             if response["found"] and not response.get("stale"):
                 # The TTL was rounded up.
@@ -229,22 +265,22 @@ class Items:
                 content, expires_at = received.content, math.inf if ttl is None else started_at + ttl - 1
             return response
         finally:
-            local.end_read(name, ticket, content, expires_at)
+            local.end_read(slot, ticket, content, expires_at)
 
     @contextmanager
-    def _writing(self, names: Iterable[str]) -> Iterator[None]:
+    def _writing(self, names: Iterable[str], backend: Backend | None = None) -> Iterator[None]:
         """Makes the next read see this client's write, whose event may take longer. A write that fails may have been applied too."""
         try:
             yield
         finally:
             if self._local:
                 for name in names:
-                    self._local.invalidate(name)
+                    self._local.invalidate(name, backend)
 
-    async def _delete_all(self, path: str, body: object) -> int:
+    async def _delete_all(self, path: str, body: object, **params: str) -> int:
         headers = {"Accept": f"application/json, {PROGRESS}"}
         try:
-            response = await self._transport.call("POST", path, body, headers=headers, repeatable=True)
+            response = await self._transport.call("POST", path, body, params=params, headers=headers, repeatable=True)
             self._warn_of_other_backends(path, [response])
             return int(response["deleted_count"])
         finally:
@@ -256,14 +292,20 @@ class Items:
             message = f"{method} covers only the default backend, and has left items in: {backends}. invalidate covers all backends"
             self._transport.warn((method, backends), message)
 
-    async def _batch(self, path: str, entries: Mapping[K, object]) -> dict[K, Any]:
+    async def _batch(
+        self, path: str, entries: Mapping[K, object], params: Mapping[str, object], on_response: Callable[[Any], None] = lambda _: None
+    ) -> dict[K, Any]:
         """Returns the result of each key. Keys that fail alone are retried under the same rules as requests."""
         pending, is_read = {key: encode_json(entry) for key, entry in entries.items()}, path == "get-batch"
         results, errors = dict[K, Any](), dict[Key, RingholdError]()
 
         async def send(keys: Sequence[K]) -> list[Any]:
-            content = b"[" + b",".join(pending[key] for key in keys) + b"]"
-            return list(decode_response(await self._transport.send("POST", path, content, repeatable=is_read))["results"])
+            # A warm-up's entries are objects with one member each, which are merged.
+            frame, inner = (b"{%b}", slice(1, -1)) if path == "warm" else (b"[%b]", slice(None))
+            content = frame % b",".join(pending[key][inner] for key in keys)
+            response = decode_response(await self._transport.send("POST", path, content, params=params, repeatable=is_read))
+            on_response(response)
+            return list(response["results"])
 
         for attempt in itertools.count():
             for keys in chunks(pending):
@@ -285,10 +327,7 @@ class Items:
                 break
             await self._transport.pause(attempt, 0)
         if errors:
-            failed, cause = next(iter(errors.items()))
-            failure = BatchError(f"{len(errors)} of {len(entries)} keys have failed; {failed!r}: {cause}")
-            failure.errors = errors
-            raise failure
+            raise batch_error(errors, len(errors), len(entries))
         return results
 
 

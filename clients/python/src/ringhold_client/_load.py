@@ -6,7 +6,7 @@ from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
-from ._encoding import decode_json, decode_value, encode_json, encode_value, given, item_options
+from ._encoding import Backend, Metadata, Slot, Strategy, decode_json, decode_value, encode_json, encode_value, given, item_options
 from ._obstacles import Obstacle, response_states
 from ._results.codecs import Codec, Misfit
 from ._results.unset_fields import pack, restore_unset, unpack
@@ -46,11 +46,18 @@ class Settings:
     stale_ttl: int
     lease: int
     codec: Codec
+    backend: Backend | None
+    strategy: Strategy | None
+    metadata: Metadata | None
 
     def __post_init__(self) -> None:
         are_whole = isinstance(self.ttl, int) and isinstance(self.stale_ttl, int) and isinstance(self.lease, int)
         if not are_whole or self.ttl < 0 or self.stale_ttl < 0 or not 1 <= self.lease <= 3600:
             raise ValueError("ttl and stale_ttl must be whole seconds from 0, and lease from 1 to 3600")
+        if self.metadata is not None:
+            # The marks of another item, whose metadata the caller may have copied, would describe this result wrongly.
+            own = decode_json(encode_json({**self.metadata}, errors="backslashreplace"))
+            self.metadata = {name: value for name, value in own.items() if not name.startswith("ringhold_")}
 
 
 class Loaded(NamedTuple):
@@ -81,10 +88,21 @@ class Load:
         name = getattr(function, "__qualname__", type(function).__name__)
         return f"{getattr(function, '__module__', None)}.{name}", getattr(function, "__code__", None)
 
+    @property
+    def slot(self) -> Slot:
+        return self.name, self.settings.backend
+
     def is_nested(self) -> bool:
-        """Whether the call comes from a loader of its own key, whose lease it would wait for in vain."""
+        """Whether the call comes from a loader of its own item, whose lease it would wait for in vain."""
+        return bool(_enclosing.get()) and self.settings.backend in self._enclosing_backends()
+
+    def may_be_nested(self) -> bool:
+        """Whether that depends on which backend is the default one, which only the cluster knows."""
+        return any(None in (backend, self.settings.backend) for backend in self._enclosing_backends())
+
+    def _enclosing_backends(self) -> list[Backend | None]:
         loads = _enclosing.get()
-        return bool(loads) and any(one.is_running and one.name == self.name and one.keyspace == self.keyspace for one in loads)
+        return [one.settings.backend for one in loads if one.is_running and one.name == self.name and one.keyspace == self.keyspace]
 
     async def run(self) -> Loaded:
         """Calls the loader, and encodes its result. Only the loader's own errors are raised."""
@@ -108,9 +126,11 @@ class Load:
             return Loaded(value, obstacle=Obstacle("type", _cause(value, error)))
 
     def _encode(self, value: object) -> Loaded:
-        data, form = self.settings.codec.encode(value)
-        item: dict[str, Any] = {"key": self.name} | encode_value(data) | item_options(self.settings.ttl, self.settings.stale_ttl, self.tags)
-        marks = given(**{_FORMAT: form, _UNSET: self.settings.codec.unset_fields(value, form)})
+        settings = self.settings
+        data, form = settings.codec.encode(value)
+        options = item_options(settings.ttl, settings.stale_ttl, self.tags, settings.backend, settings.strategy, settings.metadata)
+        item: dict[str, Any] = {"key": self.name} | encode_value(data) | options
+        marks = given(**{_FORMAT: form, _UNSET: settings.codec.unset_fields(value, form)})
         if self.variant:
             marks |= self.variant.metadata()
         if marks:

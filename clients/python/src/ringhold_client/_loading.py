@@ -11,10 +11,11 @@ from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from ._encoding import decode_json, encode_json, key_path
+from ._encoding import Slot, decode_json, encode_json, given, key_path
 from ._errors import ConflictError, RingholdError, UnavailableError
 from ._items import Items
 from ._load import ForeignItem, Load, Loaded, OtherVariant
+from ._lookup import Lookup
 from ._obstacles import Obstacle, in_refusal
 from ._outage import log
 from ._process import PerProcess
@@ -51,8 +52,9 @@ class _Lease:
         self._asked_at = 0.0
 
     async def acquire(self, wait: float) -> Any:
-        """Reads the key, and takes the lease if the key is missing or stale and nobody else has it."""
-        params = {"lease": self._load.settings.lease, "wait": int(wait * 1000), "stale": self._load.settings.stale_ttl > 0}
+        """Reads the key, and takes the lease if the key is missing or stale and nobody else has it. It always follows another read."""
+        settings = self._load.settings
+        params = Lookup(settings.backend, is_counted=True).params(lease=settings.lease, wait=int(wait * 1000), stale=settings.stale_ttl > 0)
         path, self._asked_at = key_path("get", self._load.name), time.monotonic()
         response = await self._transport.send("GET", path, params=params, fail_fast=True, timeout=self._transport.timeout + wait)
         body = decode_response(response)
@@ -74,7 +76,9 @@ class _Lease:
         lifetime = metadata.get("ringhold_lifetime", settings.ttl + settings.stale_ttl)
         lifetime -= self._age + int(time.monotonic() - self._asked_at) + 1
         if lifetime > 1:
-            item = {name: stale[name] for name in ("key", "value", "data_type")}
+            item = {name: stale[name] for name in ("key", "value", "data_type")} | given(
+                backend=settings.backend, strategy=settings.strategy
+            )
             await self.store(
                 encode_json(item | {"ttl": 1, "stale_ttl": lifetime - 1, "metadata": metadata | {"ringhold_lifetime": lifetime}})
             )
@@ -85,9 +89,8 @@ class _Lease:
             await self._delete(token, is_first=True)
 
     async def _delete(self, token: str, *, is_first: bool) -> None:
-        path, headers = key_path("delete", self._load.name), {"If-Match": f'"{token}"'}
         try:
-            await self._transport.send("DELETE", path, headers=headers, repeatable=True, fail_fast=is_first)
+            await _delete_version(self._transport, self._load, token, fail_fast=is_first)
         except ConflictError:
             pass  # The lease has ended already.
         except RingholdError as error:
@@ -103,22 +106,27 @@ class _Lease:
             await self._delete(token, is_first=False)
 
 
+async def _delete_version(transport: Transport, load: Load, version: str, *, fail_fast: bool) -> None:
+    params, headers = given(backend=load.settings.backend), {"If-Match": f'"{version}"'}
+    await transport.send("DELETE", key_path("delete", load.name), params=params, headers=headers, repeatable=True, fail_fast=fail_fast)
+
+
 class _RunningLoads:
     def __init__(self) -> None:
         self.lock = threading.Lock()
         self.flights: dict[Hashable, _Flight] = {}
-        self.refreshes: dict[str, Callable[[], bool]] = {}
+        self.refreshes: dict[Slot, Callable[[], bool]] = {}
         """For each key, the function that says whether its refresh still runs."""
-        self.unencodable: set[str] = set()
+        self.unencodable: set[Slot] = set()
         """The keys whose last result could not be encoded. Their callers wait for nobody, because they would have to load anyway."""
 
-    def record(self, name: str, *, is_encoded: bool) -> None:
+    def record(self, slot: Slot, *, is_encoded: bool) -> None:
         if is_encoded:
-            self.unencodable.discard(name)
+            self.unencodable.discard(slot)
             return
         if len(self.unencodable) >= _UNENCODABLE_MAX:
             self.unencodable.clear()
-        self.unencodable.add(name)
+        self.unencodable.add(slot)
 
 
 class Loading(Items):
@@ -126,13 +134,14 @@ class Loading(Items):
         self._running = PerProcess(_RunningLoads)
 
     async def _get_or_load(self, load: Load) -> Any:
+        lookup = Lookup(load.settings.backend)
         for _ in range(_LOOKUPS_MAX):
             if load.obstacle or load.is_nested():
                 break
             try:
-                if (local := self._local) and (content := local.get(load.name)):
+                if (local := self._local) and (content := local.get(load.slot)):
                     return load.result(decode_json(content)["cache_item"])
-                return await self._find_or_load(load)
+                return await self._find_or_load(load, lookup)
             except OtherVariant as other:
                 load = other.load
             except ForeignItem as foreign:
@@ -141,7 +150,7 @@ class Loading(Items):
 
     async def _run(self, load: Load) -> Loaded:
         loaded = await load.run()
-        self._running.get().record(load.name, is_encoded=not loaded.obstacle)
+        self._running.get().record(load.slot, is_encoded=not loaded.obstacle)
         if loaded.obstacle:
             self._warn_uncached(load, loaded.obstacle)
         return loaded
@@ -157,10 +166,8 @@ class Loading(Items):
         log.info("The item %r is loaded again, because %s", load.name, foreign)
         lease, shield = _Lease(self._transport, load), self._transport.runtime.shield
         try:
-            with self._writing([load.name]):
-                await self._transport.send(
-                    "DELETE", key_path("delete", load.name), headers={"If-Match": f'"{foreign.version}"'}, repeatable=True, fail_fast=True
-                )
+            with self._writing([load.name], load.settings.backend):
+                await _delete_version(self._transport, load, foreign.version, fail_fast=True)
         except ConflictError:
             # A stale item matches no version. Releasing its lease deletes it.
             with contextlib.suppress(RingholdError):
@@ -170,21 +177,21 @@ class Loading(Items):
         finally:
             await shield(lease.release())
 
-    async def _find_or_load(self, load: Load) -> Any:
+    async def _find_or_load(self, load: Load, lookup: Lookup) -> Any:
         # A little longer than a lease, so that this caller can take over from a process that has died.
-        deadline, params = time.monotonic() + load.settings.lease + 1, {"stale": load.settings.stale_ttl > 0}
+        deadline = time.monotonic() + load.settings.lease + 1
         while (remaining := deadline - time.monotonic()) > 0:
             try:
-                response = await self._read(load.name, params=params, fail_fast=True)
+                response = await self._read(load.name, lookup, stale=load.settings.stale_ttl > 0, fail_fast=True)
             except RingholdError as error:
                 self._tolerate(error, load)
                 response = None
             if response and response["found"]:
                 return self._serve(load, response)
             running = self._running.get()
-            if load.name in running.unencodable:
+            if load.slot in running.unencodable or load.may_be_nested():
                 return await self._lead(load, _Flight(None), deadline if response else 0, may_wait=False)
-            own, place = _Flight(self._transport.runtime.signal()), (self._transport.runtime.scope(), load.name, load.variant)
+            own, place = _Flight(self._transport.runtime.signal()), (self._transport.runtime.scope(), load.slot, load.variant)
             with running.lock:
                 flight = running.flights.setdefault(place, own)
             if flight is own:
@@ -229,7 +236,7 @@ class Loading(Items):
     async def _store(self, load: Load, lease: _Lease, content: bytes) -> bool:
         """Returns false if the cache is down or refuses the value."""
         try:
-            with self._writing([load.name]):
+            with self._writing([load.name], load.settings.backend):
                 await lease.store(content)
         except ConflictError:
             pass  # The key was written or invalidated during the load, so the value may be outdated.
@@ -249,9 +256,9 @@ class Loading(Items):
         if response.get("stale"):
             running = self._running.get()
             with running.lock:
-                running.refreshes = {name: is_running for name, is_running in running.refreshes.items() if is_running()}
-                if load.name not in running.refreshes and len(running.refreshes) < REFRESHES_MAX:
-                    running.refreshes[load.name] = self._transport.runtime.spawn(self._refresh(load), daemon=False)
+                running.refreshes = {slot: is_running for slot, is_running in running.refreshes.items() if is_running()}
+                if load.slot not in running.refreshes and len(running.refreshes) < REFRESHES_MAX:
+                    running.refreshes[load.slot] = self._transport.runtime.spawn(self._refresh(load), daemon=False)
         return value
 
     async def _refresh(self, load: Load) -> None:
@@ -281,6 +288,7 @@ class Loading(Items):
             return
         detail = error.body.get("detail")
         is_upgrading = isinstance(detail, list) and all(fault["type"] == "not_available" for fault in detail)
-        if error.status in (401, 403, 422) and not is_upgrading:
+        # A backend that is not configured has the same type of error.
+        if error.status in (401, 403, 422) and (load.settings.backend or not is_upgrading):
             raise error
         self._transport.report(f"Loading {load.name!r} without the cache", error)

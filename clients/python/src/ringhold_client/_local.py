@@ -7,11 +7,14 @@ from collections import OrderedDict
 from collections.abc import Callable
 from contextlib import aclosing
 from dataclasses import dataclass
+from typing import get_args
 
 from . import _events
-from ._encoding import encode_key
+from ._encoding import Backend, Slot, encode_key
 from ._errors import RingholdError
 from ._transport import Transport
+
+_BACKENDS: tuple[Backend, ...] = get_args(Backend)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -32,53 +35,55 @@ class LocalStore:
     def __init__(self, settings: LocalCache, transport: Transport) -> None:
         self._settings, self._transport = settings, transport
         self._lock = threading.RLock()
-        self._entries = OrderedDict[str, tuple[bytes, float, bool]]()
-        """For each key, the response, its expiry, and whether it is that of `get_raw`. A key has only the form that was read last."""
+        self._entries = OrderedDict[Slot, tuple[bytes, float, bool]]()
+        """For each slot, the response, its expiry, and whether it is that of `get_raw`. A slot has only the form that was read last."""
         self._bytes = 0
-        self._tickets: dict[str, object] = {}
+        self._tickets: dict[Slot, object] = {}
         self._trusted_until = 0.0
         self._listener: object = None
         """Identifies the current listener. A new one takes over if the event loop of the last one has stopped."""
         self._is_listening: Callable[[], bool] = lambda: False
         self._is_closed = False
 
-    def get(self, key: str, *, is_raw: bool = False) -> bytes | None:
+    def get(self, slot: Slot, *, is_raw: bool = False) -> bytes | None:
         with self._lock:
             if not self._is_listening() and not self._is_closed:
                 self._distrust()
                 self._listener = listener = object()
                 self._is_listening = self._transport.runtime.spawn(self._listen(listener), daemon=True)
-            content, expires_at, was_raw = self._entries.get(key, (None, 0, is_raw))
+            content, expires_at, was_raw = self._entries.get(slot, (None, 0, is_raw))
             # The listener's own timeout is not enough, because the listener may not get to run.
             if was_raw != is_raw or time.monotonic() >= min(expires_at, self._trusted_until):
-                self._remove(key)
+                self._remove(slot)
                 return None
-            self._entries.move_to_end(key)
+            self._entries.move_to_end(slot)
             return content
 
-    def begin_read(self, key: str) -> object:
+    def begin_read(self, slot: Slot) -> object:
         """Returns a ticket for `end_read`. An invalidation voids it, because the response may have been made before the change."""
         with self._lock:
-            is_kept = time.monotonic() < self._trusted_until and key.startswith(self._settings.prefix)
-            return self._tickets.setdefault(key, object()) if is_kept else object()
+            is_kept = time.monotonic() < self._trusted_until and slot[0].startswith(self._settings.prefix)
+            return self._tickets.setdefault(slot, object()) if is_kept else object()
 
-    def end_read(self, key: str, ticket: object, content: bytes | None, expires_at: float, *, is_raw: bool = False) -> None:
+    def end_read(self, slot: Slot, ticket: object, content: bytes | None, expires_at: float, *, is_raw: bool = False) -> None:
         with self._lock:
-            if self._tickets.get(key) is not ticket:
+            if self._tickets.get(slot) is not ticket:
                 return
-            del self._tickets[key]
-            self._remove(key)
+            del self._tickets[slot]
+            self._remove(slot)
             if content is None or len(content) > self._settings.max_bytes:
                 return
-            self._entries[key] = (content, min(expires_at, time.monotonic() + self._settings.max_age), is_raw)
+            self._entries[slot] = (content, min(expires_at, time.monotonic() + self._settings.max_age), is_raw)
             self._bytes += len(content)
             while len(self._entries) > self._settings.max_items or self._bytes > self._settings.max_bytes:
                 self._remove(next(iter(self._entries)))
 
-    def invalidate(self, key: str) -> None:
+    def invalidate(self, key: str, backend: Backend | None) -> None:
+        """Any backend may be the default one, or become it, so a read or a change without a backend matches all of them."""
         with self._lock:
-            self._tickets.pop(key, None)
-            self._remove(key)
+            for one in (None, backend) if backend else (None, *_BACKENDS):
+                self._tickets.pop((key, one), None)
+                self._remove((key, one))
 
     def clear(self) -> None:
         with self._lock:
@@ -90,8 +95,8 @@ class LocalStore:
         self._is_closed, self._listener = True, None
         self._distrust()
 
-    def _remove(self, key: str) -> None:
-        self._bytes -= len(self._entries.pop(key, (b"", 0))[0])
+    def _remove(self, slot: Slot) -> None:
+        self._bytes -= len(self._entries.pop(slot, (b"", 0))[0])
 
     def _distrust(self) -> None:
         self._trusted_until = 0
@@ -119,7 +124,7 @@ class LocalStore:
                     if self._listener is not listener or (is_ready and time.monotonic() >= self._trusted_until):
                         return
                     if event.key is not None:
-                        self.invalidate(encode_key(event.key))
+                        self.invalidate(encode_key(event.key), event.backend)
                     elif event.kind != "heartbeat":
                         is_ready = event.kind == "ready" or (is_ready and event.kind != "reset")
                         self._distrust()

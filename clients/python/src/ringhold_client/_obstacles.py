@@ -13,7 +13,7 @@ _REMEDIES = {
     "size": "Return less, pass a serializer= that compresses, or raise the limit",
     "key": "Use a shorter key of valid text, such as a hash, or raise CACHE_MAX_KEY_LENGTH",
     "arguments": "Give @cached a key= function that returns text, or give the argument's class a __cache_key__ method",
-    "tags": "Use up to 128 tags, each a string of 1 to 128 bytes, with 8,000 bytes in all",
+    "tags": "Use up to 128 tags, each a string of 1 to 128 bytes, with 8,000 bytes in all, and up to 16 KiB of metadata",
     "response": "Set the status, headers and cookies in a dependency, or cache a function that the route calls",
 }
 

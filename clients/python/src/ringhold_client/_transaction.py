@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from typing import Any, Self
 
-from ._encoding import Key, encode_key, encode_value, given, item_options
+from ._encoding import Backend, Key, Metadata, Strategy, encode_key, encode_value, given, item_options
 from ._variants import Variant, marked, variant_of
 
 
@@ -14,11 +14,11 @@ class Transaction:
         self.operations: list[dict[str, Any]] = []
         self._variants: dict[int, Variant] = {}
 
-    def get(self, key: Key, *, if_absent: bool = False, if_version: str | None = None) -> Self:
+    def get(self, key: Key, *, if_absent: bool = False, if_version: str | None = None, backend: Backend | None = None) -> Self:
         """Reads an item, or guards the transaction with a condition. The result is an `Item` or None."""
         if variant := variant_of(key):
             self._variants[len(self.operations)] = variant
-        return self._add("get", key, if_absent, if_version, {})
+        return self._add("get", key, if_absent, if_version, given(backend=backend))
 
     def set(
         self,
@@ -30,17 +30,36 @@ class Transaction:
         tags: Iterable[str] = (),
         if_absent: bool = False,
         if_version: str | None = None,
+        backend: Backend | None = None,
+        strategy: Strategy | None = None,
+        metadata: Metadata | None = None,
     ) -> Self:
         """Stores a value. The result is its version."""
-        return self._add("set", key, if_absent, if_version, marked(encode_value(value) | item_options(ttl, stale_ttl, tags), key))
+        return self._add(
+            "set",
+            key,
+            if_absent,
+            if_version,
+            marked(encode_value(value) | item_options(ttl, stale_ttl, tags, backend, strategy, metadata), key),
+        )
 
-    def delete(self, key: Key, *, if_version: str | None = None) -> Self:
+    def delete(self, key: Key, *, if_version: str | None = None, backend: Backend | None = None) -> Self:
         """Deletes an item. The result says whether it existed."""
-        return self._add("delete", key, False, if_version, {})
+        return self._add("delete", key, False, if_version, given(backend=backend))
 
-    def incr(self, key: Key, by: int = 1, *, ttl: int | None = None, if_version: str | None = None) -> Self:
+    def incr(
+        self,
+        key: Key,
+        by: int = 1,
+        *,
+        ttl: int | None = None,
+        if_version: str | None = None,
+        backend: Backend | None = None,
+        strategy: Strategy | None = None,
+        metadata: Metadata | None = None,
+    ) -> Self:
         """Adds to a counter. The result is the sum."""
-        return self._add("incr", key, False, if_version, given(by=by, ttl=ttl))
+        return self._add("incr", key, False, if_version, given(by=by) | item_options(ttl, 0, (), backend, strategy, metadata))
 
     def _add(self, op: str, key: Key, if_absent: bool, if_version: str | None, fields: dict[str, Any]) -> Self:
         self.operations.append(given(op=op, key=encode_key(key), if_absent=if_absent or None, if_version=if_version) | fields)

@@ -1,0 +1,99 @@
+"""The calls that warm the cache and export its items."""
+
+from collections.abc import AsyncGenerator, Mapping
+from contextlib import aclosing
+from dataclasses import dataclass, field
+from typing import Any
+
+from ._encoding import Backend, Item, Key, decode_json, decode_text, encode_key, encode_value, given, item_fields, key_path
+from ._errors import api_error, batch_error
+from ._http.messages import Response
+from ._items import Items, K
+
+_LINE_BYTES_MAX = 1 << 28
+"""Allows for the largest readable value with every byte escaped."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class WarmResult:
+    """What a warm-up has done."""
+
+    stored: int
+    skipped: int
+    """The items that `warm_from` has left out, such as those that the target already had."""
+    evicted: int | None
+    """The items that were evicted meanwhile, which may include warmed ones. It is None if the router does not say."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ExportedItem(Item):
+    """An item of an export."""
+
+    key: Key
+    record: dict[str, Any] = field(compare=False, repr=False)
+    """The item with all its fields as JSON, in the form that an import reads."""
+
+
+class Transfer(Items):
+    async def warm(self, values: Mapping[K, object], *, ttl: int | None = None, backend: Backend | None = None) -> WarmResult:
+        """Stores JSON values ahead of their first use. Raises `BatchError` if some keys fail."""
+        keys, evictions = {encode_key(key): key for key in values}, list[Any]()
+        if any("data_type" in encode_value(value) for value in values.values()):
+            raise TypeError("warm takes JSON values; store bytes with set_many")
+        entries = {key: {name: values[key]} for name, key in keys.items()}
+        with self._writing(keys, backend):
+            await self._batch(
+                "warm", entries, given(ttl=ttl, backend=backend), lambda response: evictions.append(response.get("evicted_count"))
+            )
+        return WarmResult(stored=len(entries), skipped=0, evicted=None if None in evictions else sum(evictions))
+
+    async def warm_from(
+        self, source: Backend, *, backend: Backend | None = None, pattern: str | None = None, items_per_second: int | None = None
+    ) -> WarmResult:
+        """Copies the items that `backend` lacks from `source`. Raises `BatchError`, with up to 100 keys, if some fail."""
+        params = given(backend=backend, pattern=pattern, items_per_second=items_per_second)
+        # A paced copy pauses for a second between two lines.
+        timeout = self._transport.timeout + 1
+        response = await self._transport.send(
+            "POST", key_path("warm", source), params=params, repeatable=True, stream=True, timeout=timeout
+        )
+        (summary,) = [line async for line in _lines(response) if "success" in line]
+        if errors := {decode_text(one["key"]): api_error(one["error"]) for one in summary["errors"]}:
+            raise batch_error(errors, summary["failed_count"], summary["total_items"])
+        return WarmResult(stored=summary["successful_count"], skipped=summary["skipped_count"], evicted=summary.get("evicted_count"))
+
+    async def export(self, pattern: str | None = None, *, backend: Backend | None = None) -> AsyncGenerator[ExportedItem, None]:
+        """Yields the items of one backend that match the glob. If some are missing, it raises `UnavailableError` after the others."""
+        response = await self._transport.send("GET", "export", params=given(format="ndjson", pattern=pattern, backend=backend), stream=True)
+        if others := response.headers.get("X-Cache-Other-Backends", ""):
+            self._transport.warn(("export", others), f"export covers only the default backend, and leaves out the items in: {others}")
+        async with aclosing(_lines(response)) as lines:
+            async for line in lines:
+                if "success" not in line:
+                    yield ExportedItem(key=decode_text(line["key"]), record=line, **item_fields(line))
+
+
+async def _lines(response: Response) -> AsyncGenerator[Any, None]:
+    """Yields the lines of an NDJSON response up to its summary, which has the field `success`. Raises unless that is complete."""
+    rest, stream = bytearray(), response.stream
+    try:
+        if not stream or not response.headers.get("Content-Type", "").startswith("application/x-ndjson"):
+            raise api_error({"code": "http_error", "detail": "The response is not NDJSON, so the URL may not be that of a router"})
+        while len(rest) <= _LINE_BYTES_MAX and (chunk := await stream.read()):
+            rest += chunk
+            if b"\n" not in chunk:
+                continue
+            *texts, rest = rest.split(b"\n")
+            for line in (decode_json(bytes(text)) for text in texts if text):
+                if line.get("success") is False:
+                    # "Not applied" would hold only for the last page.
+                    raise api_error(line["error"] | {"outcome": "unknown"})
+                if line.get("complete") is False:
+                    raise api_error(line | {"code": "incomplete", "detail": "Some items are unreadable, or their nodes did not respond"})
+                yield line
+                if "success" in line:
+                    return
+        raise api_error({"code": "incomplete", "detail": "The response has ended or stalled before its last line"})
+    finally:
+        if stream:
+            await stream.close()
