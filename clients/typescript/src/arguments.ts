@@ -55,14 +55,23 @@ const setting: Check = (value, name) => {
   return typeof amount === 'number' && amount >= 0 ? amount : refuse(name, 'a number from 0', value);
 };
 
+const isRecord = (value: unknown) => isObject(value) && !(Symbol.iterator in value) && typeof value.then !== 'function';
+
+/** An application's own settings may use these names for other things. With a value of another type, the option is unknown. */
+const COMMON_NAMES = new Map<string, (value: unknown) => boolean>([
+  ['backend', isText],
+  ['strategy', isText],
+  ['metadata', isRecord],
+]);
+
 /** An object with these properties, and those that `rule` ignores. One that is null or undefined counts as absent, unless it is `required`. */
 function options(checks: Record<string, Check>, rule: Rule, ...required: string[]): Check {
-  const names = Object.keys(checks);
+  const all = Object.keys(checks);
   return (value, name, context) => {
     const given: Record<string, unknown> = Object(value);
-    const isRecord = isObject(value) && !(Symbol.iterator in value) && typeof given.then !== 'function';
+    const names = all.filter((field) => given[field] == null || (COMMON_NAMES.get(field)?.(given[field]) ?? true));
     const hasStaticOptions = typeof value === 'function' && names.some((field) => field in value);
-    if (!isRecord && !hasStaticOptions)
+    if (!isRecord(value) && !hasStaticOptions)
       return refuse(name, `an object such as { ${names.slice(0, 2).join(', ')} }`, value);
     for (const field of Object.keys(given)) {
       if (names.includes(field) || given[field] === undefined) continue;
@@ -104,12 +113,15 @@ const serializer = is(
   (value) => typeof Object(value).stringify === 'function' && typeof Object(value).parse === 'function',
 );
 
+const storage = { backend: text, strategy: text, metadata: any };
+const inBackend = some({ backend: text }, forOneKey);
+const selection = { pattern: text, backend: text };
 const conditions = { ifAbsent: flag, ifVersion: text };
 // The options of `getOrLoad` extend those of an item, so a program may pass one object to both.
-const item = { ttl: finite, staleTtl: finite, tags, lease: any };
+const item = { ttl: finite, staleTtl: finite, tags, lease: any, ...storage };
 // The tags of a load often come from data, so one that is not a string only keeps its result from being cached.
 const loadTags = is('an array of strings', (value) => isText(value) || Array.isArray(value));
-const load = { ttl: any, staleTtl: any, tags: loadTags, lease: any, serializer };
+const load = { ttl: any, staleTtl: any, tags: loadTags, lease: any, serializer, ...storage };
 const change = some({ ttl: finite });
 const range = some({ limit: number, reverse: flag }, forOneKey);
 const amount = optional(number);
@@ -119,10 +131,15 @@ const OPERATIONS = new Map<unknown, Check>(
     get: {},
     delete: {},
     set: { value: any, ...item },
-    incr: { by: any, ttl: finite },
+    incr: { by: any, ttl: finite, ...storage },
   }).map(([op, own]) => [
     op,
-    options({ op: any, key, ...conditions, ...own }, op === 'delete' ? forOneKey : forWrites, 'key', 'value'),
+    options(
+      { op: any, key, backend: text, ...conditions, ...own },
+      op === 'delete' ? forOneKey : forWrites,
+      'key',
+      'value',
+    ),
   ]),
 );
 
@@ -151,20 +168,30 @@ export const clientOptions = some(
 
 /** The parameters of the methods that return a promise. */
 const ASYNC_METHODS: Record<string, Check[]> = {
-  get: [key],
-  getItem: [key],
+  get: [key, inBackend],
+  getItem: [key, inBackend],
   set: [key, any, some({ ...item, ...conditions })],
-  getRaw: [key],
-  setRaw: [key, bytes, some({ contentType, ttl: finite, tags: queryTags, ...conditions })],
-  delete: [key, some({ ifVersion: text }, forOneKey)],
-  touch: [key, optional(finite)],
-  incr: [key, any, change],
-  getMany: [keys],
+  getRaw: [key, inBackend],
+  setRaw: [
+    key,
+    bytes,
+    some({ contentType, ttl: finite, tags: queryTags, backend: text, strategy: text, ...conditions }),
+  ],
+  delete: [key, some({ ifVersion: text, backend: text }, forOneKey)],
+  touch: [key, optional(finite), inBackend],
+  incr: [key, any, some({ ttl: finite, ...storage })],
+  getMany: [keys, inBackend],
   setMany: [entries, some(item)],
-  deleteMany: [keys],
+  deleteMany: [keys, inBackend],
   transact: [operations],
-  invalidate: [options({ tags, pattern: text }, forSelections)],
-  clear: [],
+  invalidate: [options({ tags, ...selection }, forSelections)],
+  clear: [some(selection, forSelections)],
+  stats: [inBackend],
+  getConfig: [inBackend],
+  // The router refuses the fields that it does not know.
+  updateConfig: [is('an object such as { defaultTtl }', isRecord)],
+  warm: [fields, some({ ttl: finite, backend: text }, () => 'a warm-up cannot apply')],
+  warmFrom: [text, some({ ...selection, itemsPerSecond: finite }, () => 'a warm-up cannot apply')],
   getOrLoad: [key, callable, options(load, forWrites)],
   hset: [key, fields, change],
   hget: [key, key],
@@ -190,8 +217,9 @@ const signal = is('an AbortSignal', (value) => typeof Object(value).addEventList
 const tagsOf = is('an array of strings, or a function', (value) => isTags(value) || typeof value === 'function');
 
 const OTHER_METHODS: Record<string, Check[]> = {
-  keys: [some({ pattern: text, tag: text }, forSelections)],
-  events: [some({ pattern: text, kinds: is('an array of strings', isTexts), signal, reconnect: flag }, forSelections)],
+  export: [some(selection, forSelections)],
+  keys: [some({ ...selection, tag: text }, forSelections)],
+  events: [some({ ...selection, kinds: is('an array of strings', isTexts), signal, reconnect: flag }, forSelections)],
   cached: [callable, options({ key: callable, ...load, tags: tagsOf }, forWrites, 'key')],
 };
 

@@ -106,7 +106,7 @@ export class Client extends Loading {
         );
       // No call has stored a result under a key that cannot be sent, or that the cache refuses.
       if (obstacle) return false;
-      return client.delete(ownKey).catch((error) => {
+      return client.delete(ownKey, { backend: options.backend }).catch((error) => {
         if (error.status === 422 && inRefusal(error)) return false;
         throw error;
       });

@@ -5,7 +5,26 @@ import { checkJson, type OnConversion } from './json.js';
 /** A key, field or member. It comes back as a string if it is valid UTF-8, and as bytes otherwise. */
 export type Key = string | Uint8Array;
 
-/** A cached value with its properties. */
+export const BACKENDS = ['memory', 'redis', 'memcached', 'database', 'file'] as const;
+
+/** Where an item is stored. Each backend has its own items. */
+export type Backend = (typeof BACKENDS)[number];
+
+/** An item's eviction policy, or how it is written to its backend. */
+export type Strategy =
+  | 'lru'
+  | 'lfu'
+  | 'fifo'
+  | 'ttl'
+  | 's3fifo'
+  | 'w_tinylfu'
+  | 'sieve'
+  | 'gdsf'
+  | 'auto'
+  | 'write_through'
+  | 'write_behind';
+
+/** A cached value with its properties. The client always sets the optional ones, but they are not enumerable. */
 export interface Item<T = unknown> {
   value: T;
   /** Changes with every write. Pass it as `ifVersion` to write only if nobody else has. */
@@ -13,6 +32,9 @@ export interface Item<T = unknown> {
   /** The remaining seconds, rounded up, or null if the item never expires. */
   ttl: number | null;
   tags: string[];
+  metadata?: Record<string, unknown>;
+  backend?: Backend;
+  strategy?: Strategy;
 }
 
 /** A value as bytes, with its properties. */
@@ -23,7 +45,19 @@ export interface RawItem {
   version: string;
 }
 
-export interface ItemOptions {
+export interface BackendOptions {
+  /** The default is the cluster's. */
+  backend?: Backend;
+}
+
+export interface StorageOptions extends BackendOptions {
+  /** The default is the backend's. */
+  strategy?: Strategy;
+  /** Your own JSON data about the item. Its `tags` are tags of the item, and names that start with `ringhold_` belong to the client. */
+  metadata?: object;
+}
+
+export interface ItemOptions extends StorageOptions {
   /** In seconds; 0 means that the item never expires. The default is the cluster's. */
   ttl?: number;
   /** The seconds after the TTL for which `getOrLoad` may still serve the item. */
@@ -40,6 +74,8 @@ export interface EncodedItem extends EncodedValue {
   key: string;
   version: string;
   ttl: number | null;
+  backend: Backend;
+  strategy: Strategy;
   metadata: { tags?: string[]; ringhold_lifetime?: number; ringhold_format?: string } | null;
 }
 
@@ -109,19 +145,31 @@ export function decodeValue<T>({ value, data_type }: EncodedValue): T {
 
 export function decodeItem<T>(response: GetResponse): Item<T> | undefined {
   if (!response.found) return undefined;
-  const { version, ttl, metadata } = response.cache_item;
-  return { value: decodeValue<T>(response.cache_item), version, ttl, tags: metadata?.tags ?? [] };
+  const { version, ttl, metadata, backend, strategy } = response.cache_item;
+  const item = { value: decodeValue<T>(response.cache_item), version, ttl, tags: metadata?.tags ?? [] };
+  return withHidden(item, { metadata: metadata ?? {}, backend, strategy });
 }
 
+/** Adds properties that are not enumerable, so that programs which compare or serialize a whole result are not affected. */
+export function withHidden<T extends object>(target: T, hidden: object): T {
+  for (const [name, value] of Object.entries(hidden))
+    Object.defineProperty(target, name, { value, writable: true, configurable: true });
+  return target;
+}
+
+/** Identifies an encoded key together with the backend that the call has named. */
+export const slotOf = (name: string, backend: Backend | undefined) => `${backend ?? ''}\n${name}`;
+
 /** The body of `set`. JSON.stringify leaves out the fields that are undefined. */
-export function encodeItem(
-  encodedKey: string,
-  value: unknown,
-  { ttl, staleTtl, tags }: ItemOptions,
-  onConversion?: OnConversion,
-) {
-  const metadata = tags?.length ? { tags: distinctTags(tags) } : undefined;
-  return { key: encodedKey, ...encodeValue(value, onConversion), ttl, stale_ttl: staleTtl || undefined, metadata };
+export function encodeItem(encodedKey: string, value: unknown, options: ItemOptions, onConversion?: OnConversion) {
+  return { key: encodedKey, ...encodeValue(value, onConversion), ...encodeOptions(options) };
+}
+
+export function encodeOptions({ ttl, staleTtl, tags, backend, strategy, metadata: own }: ItemOptions) {
+  if (own) checkJson({ metadata: own });
+  const names = distinctTags([Object(own).tags ?? [], tags?.length ? tags : []].flat());
+  const metadata = names.length > 0 ? { ...own, tags: names } : own;
+  return { ttl, stale_ttl: staleTtl || undefined, backend, strategy, metadata };
 }
 
 /** A single string, which untyped callers may pass, is one tag and not a sequence of letters. */

@@ -1,6 +1,6 @@
 /** Reads the stream of changes. */
 
-import { decodeText, type Key } from './encoding.js';
+import { type Backend, decodeText, type Key, withHidden } from './encoding.js';
 import { apiError, UnavailableError } from './errors.js';
 import type { Transport } from './transport.js';
 
@@ -12,13 +12,17 @@ const LINE_LENGTH_MAX = 1 << 20;
 
 type KeyEventKind = 'set' | 'delete' | 'expire' | 'evict';
 
-/** A change of one key, or `clear` for all. After `ready` every change is reported, until a `reset`. */
-export type CacheEvent = { kind: KeyEventKind; key: Key; version?: string } | { kind: 'clear' | 'ready' | 'reset' };
+/** A change of one key, or `clear` for all. After `ready` every change is reported, until a `reset`. `backend` is not enumerable. */
+export type CacheEvent =
+  | { kind: KeyEventKind; key: Key; version?: string; backend?: Backend }
+  | { kind: 'clear' | 'ready' | 'reset'; backend?: Backend };
 
 export interface EventOptions {
   /** A glob that the keys must match. */
   pattern?: string;
   kinds?: readonly (KeyEventKind | 'clear')[];
+  /** By default, all backends are reported. */
+  backend?: Backend;
   /** Ends the iteration. */
   signal?: AbortSignal;
   /** Keeps trying while no router can serve the stream, instead of throwing an `UnavailableError`. */
@@ -30,16 +34,17 @@ interface Message {
   id?: string;
   /** The key as the API writes it. */
   name?: string;
+  backend?: Backend;
 }
 
 /** Yields the messages of one connection. It ends when the connection does. */
 export async function* readStream(
   transport: Transport,
-  { pattern, kinds, signal }: EventOptions,
+  { pattern, kinds, backend, signal }: EventOptions,
   lastId?: string,
 ): AsyncGenerator<Message> {
   const options = {
-    params: { pattern, kinds: kinds?.join(',') || undefined },
+    params: { pattern, backend, kinds: kinds?.join(',') || undefined },
     headers: lastId ? { 'Last-Event-ID': lastId } : undefined,
     signal,
     isStream: true,
@@ -65,9 +70,9 @@ export async function* readStream(
         const field = /^(event|data|id): ?(.*)$/s.exec(line);
         if (field) fields.set(field[1], field[2]);
         if (line !== '' || !fields.has('event')) continue;
-        const { key: name, version } = JSON.parse(fields.get('data') || '{}');
+        const { key: name, version, backend } = JSON.parse(fields.get('data') || '{}');
         const event = { kind: fields.get('event'), ...(name && { key: decodeText(name), version }) };
-        yield { event, id: fields.get('id'), name };
+        yield { event: withHidden(event, { backend }), id: fields.get('id'), name, backend };
         fields = new Map();
       }
     }

@@ -1,16 +1,20 @@
 /** The calls for items, batches, transactions, invalidation, keys and events. */
 
 import {
+  type Backend,
+  type BackendOptions,
   decodeItem,
   decodeText,
   distinctTags,
   encodeItem,
   encodeKey,
+  encodeOptions,
   type GetResponse,
   type Item,
   type ItemOptions,
   type Key,
   keyPath,
+  type StorageOptions,
 } from './encoding.js';
 import { apiError, BatchError, type ErrorBody, mayRetry, RingholdError } from './errors.js';
 import { type CacheEvent, type EventOptions, follow } from './events.js';
@@ -28,13 +32,19 @@ export interface Conditions {
   ifVersion?: string;
 }
 
+export interface KeySelection extends BackendOptions {
+  /** A glob that the keys must match. */
+  pattern?: string;
+}
+
 /** One operation of a transaction. A `get` with a condition guards the others. */
 export type Operation = { key: Key } & Conditions &
+  BackendOptions &
   (
     | { op: 'get' }
     | { op: 'delete' }
     | ({ op: 'set'; value: unknown } & ItemOptions)
-    | { op: 'incr'; by?: number; ttl?: number }
+    | ({ op: 'incr'; by?: number; ttl?: number } & StorageOptions)
   );
 
 /** The item for `get`, the version for `set`, whether the key existed for `delete`, and the sum for `incr`. */
@@ -44,9 +54,16 @@ export type OperationResult<O> = O extends Operation
 
 type Removal = { other_backends?: string[] };
 type Result = GetResponse & Removal & { version: string; value: number };
-type Results = { results: { result: Result; error?: ErrorBody }[] };
+type Results = { results: { result: Result; error?: ErrorBody }[]; evicted_count?: number };
 type KeysPage = { keys: { key: string }[]; next_cursor: string | null; complete: boolean };
 
+/** Makes the reads of one call count as one hit or one miss. */
+export interface Lookup extends BackendOptions {
+  /** Is set once a read has got a response. The cluster leaves all later ones out of its statistics. */
+  repeat?: true;
+}
+
+// The overloads without options let a method be the callback of `map`, whose second argument is a number.
 export class Items {
   constructor(
     protected readonly transport: Transport,
@@ -54,44 +71,56 @@ export class Items {
   ) {}
 
   /** Returns the value of a key, or undefined if it is missing. */
-  async get<T = unknown>(key: Key): Promise<T | undefined> {
-    return decodeItem<T>(await this.read(encodeKey(key)))?.value;
+  get<T = unknown>(key: Key, options?: BackendOptions): Promise<T | undefined>;
+  get<T = unknown>(key: Key): Promise<T | undefined>;
+  async get<T = unknown>(key: Key, { backend }: BackendOptions = {}): Promise<T | undefined> {
+    return decodeItem<T>(await this.read(encodeKey(key), {}, { backend }))?.value;
   }
 
-  /** Returns a value with its version, TTL and tags. It never comes from the in-process cache. */
-  async getItem<T = unknown>(key: Key): Promise<Item<T> | undefined> {
-    return decodeItem(await this.transport.call('GET', keyPath('get', encodeKey(key))));
+  /** Returns a value with its version, TTL, tags and metadata. It never comes from the in-process cache. */
+  getItem<T = unknown>(key: Key, options?: BackendOptions): Promise<Item<T> | undefined>;
+  getItem<T = unknown>(key: Key): Promise<Item<T> | undefined>;
+  async getItem<T = unknown>(key: Key, { backend }: BackendOptions = {}): Promise<Item<T> | undefined> {
+    return decodeItem(
+      await this.transport.call('GET', keyPath('get', encodeKey(key)), undefined, { params: { backend } }),
+    );
   }
 
   /** Stores a Uint8Array or a JSON value, and returns its version. */
   async set(key: Key, value: unknown, options: ItemOptions & Conditions = {}): Promise<string> {
     const body = { ...encodeItem(encodeKey(key), value, options), ...encodeConditions(options) };
-    return (await this.writing([body.key], this.transport.call<Result>('POST', 'set', body))).version;
+    return (await this.writing([body.key], this.transport.call<Result>('POST', 'set', body), body.backend)).version;
   }
 
   /** Deletes a key, and returns whether it existed. */
-  async delete(key: Key, { ifVersion }: { ifVersion?: string } = {}): Promise<boolean> {
+  async delete(key: Key, { ifVersion, backend }: { ifVersion?: string } & BackendOptions = {}): Promise<boolean> {
     const name = encodeKey(key);
     const headers = ifVersion === undefined ? undefined : { 'If-Match': `"${ifVersion}"` };
-    const request = this.transport.call<Result>('DELETE', keyPath('delete', name), undefined, { headers });
-    const result = await this.writing([name], request);
+    const request = this.transport.call<Result>('DELETE', keyPath('delete', name), undefined, {
+      headers,
+      params: { backend },
+    });
+    const result = await this.writing([name], request, backend);
     this.#warnOfOtherBackends('delete', [result]);
     return result.found;
   }
 
   /** Gives a key a new TTL, and returns whether it exists. */
-  async touch(key: Key, ttl: number): Promise<boolean> {
-    return (await this.post<Result>('touch', key, { ttl })).found;
+  async touch(key: Key, ttl: number, { backend }: BackendOptions = {}): Promise<boolean> {
+    return (await this.post<Result>('touch', key, { ttl, backend })).found;
   }
 
-  /** Adds to a counter that starts at 0, and returns the sum. `ttl` applies only when the counter is created. */
-  async incr(key: Key, by = 1, { ttl }: { ttl?: number } = {}): Promise<number> {
-    return (await this.post<Result>('incr', key, { by: checkedAmount(by), ttl })).value;
+  /** Adds to a counter that starts at 0, and returns the sum. `ttl`, `strategy` and `metadata` apply only to a new counter. */
+  async incr(key: Key, by = 1, options: { ttl?: number } & StorageOptions = {}): Promise<number> {
+    return (await this.post<Result>('incr', key, { by: checkedAmount(by), ...encodeOptions(options) })).value;
   }
 
   /** Returns the values in the order of the keys. Throws a `BatchError` if some keys fail. */
-  async getMany<T = unknown>(keys: readonly Key[]): Promise<(T | undefined)[]> {
-    return (await this.#batch('get-batch', keys, keys.map(encodeKey))).map((result) => decodeItem<T>(result)?.value);
+  getMany<T = unknown>(keys: readonly Key[], options?: BackendOptions): Promise<(T | undefined)[]>;
+  getMany<T = unknown>(keys: readonly Key[]): Promise<(T | undefined)[]>;
+  async getMany<T = unknown>(keys: readonly Key[], { backend }: BackendOptions = {}): Promise<(T | undefined)[]> {
+    const results = await this.sendBatch('get-batch', keys, keys.map(encodeKey), { backend });
+    return results.map((result) => decodeItem<T>(result)?.value);
   }
 
   /** Stores many values, each on its own. Throws a `BatchError` if some keys fail. */
@@ -99,13 +128,15 @@ export class Items {
     const pairs = [...entries];
     const keys = pairs.map(([key]) => key);
     const items = pairs.map(([key, value]) => encodeItem(encodeKey(key), value, options));
-    await this.writing(keys.map(encodeKey), this.#batch('set-batch', keys, items));
+    await this.writing(keys.map(encodeKey), this.sendBatch('set-batch', keys, items), options.backend);
   }
 
   /** Deletes many keys, and returns how many existed. Throws a `BatchError` if some keys fail. */
-  async deleteMany(keys: readonly Key[]): Promise<number> {
+  deleteMany(keys: readonly Key[], options?: BackendOptions): Promise<number>;
+  deleteMany(keys: readonly Key[]): Promise<number>;
+  async deleteMany(keys: readonly Key[], { backend }: BackendOptions = {}): Promise<number> {
     const names = keys.map(encodeKey);
-    const results = await this.writing(names, this.#batch('delete-batch', keys, names));
+    const results = await this.writing(names, this.sendBatch('delete-batch', keys, names, { backend }), backend);
     this.#warnOfOtherBackends('deleteMany', results);
     return results.filter(({ found }) => found).length;
   }
@@ -124,28 +155,36 @@ export class Items {
     return results as { [I in keyof O]: OperationResult<O[I]> };
   }
 
-  /** Deletes the items that have any of the tags or match the glob, and returns their number. */
-  async invalidate({ tags, pattern }: { tags?: readonly string[]; pattern?: string }): Promise<number> {
+  /** Deletes the items that have any of the tags or match the glob, in one backend or else in all, and returns their number. */
+  async invalidate({
+    tags,
+    pattern,
+    backend,
+  }: {
+    tags?: readonly string[];
+    pattern?: string;
+    backend?: Backend;
+  }): Promise<number> {
     const names = tags?.length ? distinctTags(tags) : [];
     const possible = names.filter((name) => !isImpossible(name));
     if (names.length > 0 && possible.length === 0 && pattern === undefined) return 0;
     const send = async (part: string[]) => {
       const body = { tags: part.length > 0 ? part : undefined, pattern: part[0] === possible[0] ? pattern : undefined };
-      return [await this.#deleteAll('invalidate', body)];
+      return [await this.#deleteAll('invalidate', { ...body, backend })];
     };
     return (await inParts(possible, send, TAGS_MAX)).reduce((sum, count) => sum + count);
   }
 
-  /** Deletes all items of the namespace in the default backend, and returns about how many there were. */
-  async clear(): Promise<number> {
-    return this.#deleteAll('clear', undefined);
+  /** Deletes the namespace's items in one backend, or those that match the glob, and returns about how many there were. */
+  async clear({ pattern, backend }: KeySelection = {}): Promise<number> {
+    return this.#deleteAll('clear', undefined, { pattern, backend });
   }
 
   /** Yields the keys that match the glob and have the tag. Each key that exists throughout comes exactly once. */
-  async *keys({ pattern, tag }: { pattern?: string; tag?: string } = {}): AsyncGenerator<Key, void, undefined> {
+  async *keys({ pattern, tag, backend }: KeySelection & { tag?: string } = {}): AsyncGenerator<Key, void, undefined> {
     for (let cursor: string | null = ''; cursor !== null; ) {
       const page: KeysPage = await this.transport.call('GET', 'keys', undefined, {
-        params: { pattern, tag, cursor, limit: PAGE_SIZE, include_total: false },
+        params: { pattern, tag, backend, cursor, limit: PAGE_SIZE, include_total: false },
       });
       if (!page.complete)
         throw apiError({ code: 'incomplete', detail: 'Some nodes did not contribute to the list of keys' });
@@ -164,16 +203,17 @@ export class Items {
   }
 
   /** Returns the response of `get`, from the in-process cache if it is there. */
-  protected async read(name: string, options: RequestOptions = {}): Promise<GetResponse> {
+  protected async read(name: string, options: RequestOptions = {}, lookup: Lookup = {}): Promise<GetResponse> {
     const { local } = this;
-    if (!local) return this.transport.call('GET', keyPath('get', name), undefined, options);
-    const content = local.get(name);
+    const content = local?.get(name, lookup.backend);
     if (typeof content === 'string') return JSON.parse(content);
     let kept: string | undefined;
-    const ticket = local.beginRead(name);
+    const ticket = local?.beginRead(name, lookup.backend);
     let expiresAt = now();
     try {
-      const reply = await this.transport.send('GET', keyPath('get', name), options);
+      const params = { ...options.params, ...lookup };
+      const reply = await this.transport.send('GET', keyPath('get', name), { ...options, params });
+      lookup.repeat = true;
       const response = decodeReply<GetResponse>(reply);
       if (response.found && !response.stale) {
         kept = reply.text;
@@ -182,25 +222,26 @@ export class Items {
       }
       return response;
     } finally {
-      local.endRead(name, ticket, kept, expiresAt);
+      if (ticket) local?.endRead(ticket, kept, expiresAt);
     }
   }
 
   protected post<T>(endpoint: string, key: Key, body: object): Promise<T> {
     const name = encodeKey(key);
-    return this.writing([name], this.transport.call<T>('POST', keyPath(endpoint, name), body));
+    return this.writing([name], this.transport.call<T>('POST', keyPath(endpoint, name), body), Object(body).backend);
   }
 
   /** Makes the next read see this client's write, whose event may take longer. A write that fails may have been applied too. */
-  protected writing<T>(names: readonly string[], write: Promise<T>): Promise<T> {
+  protected writing<T>(names: readonly string[], write: Promise<T>, backend?: Backend): Promise<T> {
     return write.finally(() => {
-      for (const name of names) this.local?.invalidate(name);
+      for (const name of names) this.local?.invalidate(name, backend);
     });
   }
 
-  async #deleteAll(path: string, body: unknown): Promise<number> {
+  async #deleteAll(path: string, body: unknown, params?: RequestOptions['params']): Promise<number> {
     const headers = { Accept: `application/json, ${PROGRESS}` };
     const request = this.transport.call<Removal & { deleted_count: number }>('POST', path, body, {
+      params,
       headers,
       repeatable: true,
     });
@@ -217,14 +258,24 @@ export class Items {
   }
 
   /** Returns the result of each key. Keys that fail alone are retried under the same rules as requests. */
-  async #batch(path: string, keys: readonly Key[], entries: readonly unknown[]): Promise<Result[]> {
+  protected async sendBatch(
+    path: string,
+    keys: readonly Key[],
+    entries: readonly unknown[],
+    params?: RequestOptions['params'],
+    onResponse?: (response: Results) => void,
+  ): Promise<Result[]> {
     const texts = entries.map((entry) => JSON.stringify(entry));
     const repeatable = path === 'get-batch';
     const results: Result[] = [];
     const errors = new Map<number, RingholdError>();
     const send = async (part: number[]) => {
-      const body = `[${part.map((at) => texts[at]).join(',')}]`;
-      return decodeReply<Results>(await this.transport.send('POST', path, { body, repeatable })).results;
+      // A warm-up's entries are objects with one member each, which are merged.
+      const body =
+        path === 'warm' ? `{${part.map((at) => texts[at].slice(1, -1))}}` : `[${part.map((at) => texts[at])}]`;
+      const response = decodeReply<Results>(await this.transport.send('POST', path, { body, params, repeatable }));
+      onResponse?.(response);
+      return response.results;
     };
     let pending = [...texts.keys()];
     for (let attempt = 0; ; attempt++) {
@@ -259,7 +310,14 @@ function checkedAmount(by: number): number {
 const encodeConditions = ({ ifAbsent, ifVersion }: Conditions) => ({ if_absent: ifAbsent, if_version: ifVersion });
 
 function encodeOperation(operation: Operation) {
-  const head = { op: operation.op, key: encodeKey(operation.key), ...encodeConditions(operation) };
+  const head = {
+    op: operation.op,
+    key: encodeKey(operation.key),
+    backend: operation.backend,
+    ...encodeConditions(operation),
+  };
   if (operation.op === 'set') return { ...head, ...encodeItem(head.key, operation.value, operation) };
-  return operation.op === 'incr' ? { ...head, by: checkedAmount(operation.by ?? 1), ttl: operation.ttl } : head;
+  return operation.op === 'incr'
+    ? { ...head, by: checkedAmount(operation.by ?? 1), ...encodeOptions(operation) }
+    : head;
 }

@@ -5,8 +5,17 @@
  * items under the same keys, and must not take them for results.
  */
 
-import { decodeValue, type EncodedItem, encodeItem, encodeKey, type ItemOptions, type Key } from './encoding.js';
-import { NotJson } from './json.js';
+import {
+  type Backend,
+  decodeValue,
+  type EncodedItem,
+  encodeItem,
+  encodeKey,
+  type ItemOptions,
+  type Key,
+  slotOf,
+} from './encoding.js';
+import { checkJson, NotJson } from './json.js';
 import { inKey, type Obstacle, warnUncached } from './obstacles.js';
 import type { Warn } from './warnings.js';
 
@@ -64,6 +73,8 @@ export class Load {
   readonly name: string;
   /** Why the call has no usable key, and therefore no name. */
   readonly obstacle: Obstacle | undefined;
+  readonly backend: Backend | undefined;
+  readonly slot: string;
   readonly ttl: number;
   readonly staleTtl: number;
   readonly lease: number;
@@ -73,7 +84,7 @@ export class Load {
     readonly keyspace: string,
     private readonly key: Key,
     private readonly loader: Loader,
-    private readonly options: LoadOptions,
+    readonly options: LoadOptions,
     private readonly warn: Warn,
   ) {
     const { ttl, staleTtl = 0, lease = 30 } = options;
@@ -83,12 +94,29 @@ export class Load {
     [this.ttl, this.staleTtl, this.lease] = [ttl, staleTtl, lease];
     this.obstacle = inKey(key);
     this.name = this.obstacle ? '' : encodeKey(key);
+    this.backend = options.backend;
+    this.slot = slotOf(this.name, this.backend);
+    if (options.metadata) {
+      checkJson({ metadata: options.metadata });
+      // The marks of another item, whose metadata the caller may have copied, would describe this result wrongly.
+      const own = Object.entries(options.metadata).filter(([name]) => !name.startsWith('ringhold_'));
+      this.options = { ...options, metadata: Object.fromEntries(own) };
+    }
   }
 
-  /** Whether the call comes from a loader of its own key, whose lease it would wait for in vain. */
+  /** Whether the call comes from a loader of its own item, whose lease it would wait for in vain. */
   isNested(): boolean {
+    return this.#enclosingLoads().some(({ backend }) => backend === this.backend);
+  }
+
+  /** Whether that depends on which backend is the default one, which only the cluster knows. */
+  mayBeNested(): boolean {
+    return this.#enclosingLoads().some(({ backend }) => !backend || !this.backend);
+  }
+
+  #enclosingLoads(): Load[] {
     const loads = enclosing?.getStore() ?? [];
-    return loads.some((load) => load.#isRunning && load.name === this.name && load.keyspace === this.keyspace);
+    return loads.filter((load) => load.#isRunning && load.name === this.name && load.keyspace === this.keyspace);
   }
 
   /** Calls the loader, and encodes its result. Only the loader's own errors are thrown. */

@@ -8,10 +8,11 @@
 
 import { type EncodedItem, type GetResponse, type Key, keyPath } from './encoding.js';
 import { ConflictError, RingholdError, UnavailableError } from './errors.js';
+import type { Lookup } from './items.js';
 import { ForeignItem, Load, type Loaded, type LoadOptions } from './load.js';
 import { inRefusal } from './obstacles.js';
-import { Structures } from './structures.js';
 import { now, within } from './time.js';
+import { Transfer } from './transfer.js';
 import { decodeReply, type Transport } from './transport.js';
 
 /** The most background refreshes at a time. Other stale values are served as they are. */
@@ -36,10 +37,10 @@ class Lease {
     private readonly load: Load,
   ) {}
 
-  /** Reads the key, and takes the lease if the key is missing or stale and nobody else has it. */
+  /** Reads the key, and takes the lease if the key is missing or stale and nobody else has it. It always follows another read. */
   async acquire(wait: number): Promise<GetResponse> {
-    const { name, lease, staleTtl } = this.load;
-    const params = { lease, wait: Math.floor(wait * 1000), stale: staleTtl > 0 };
+    const { name, lease, staleTtl, backend } = this.load;
+    const params = { lease, wait: Math.floor(wait * 1000), stale: staleTtl > 0, backend, repeat: true };
     const askedAt = now();
     const reply = await this.transport.send('GET', keyPath('get', name), { params, wait, failFast: true });
     const response = decodeReply<GetResponse>(reply);
@@ -69,6 +70,8 @@ class Lease {
       key,
       value,
       data_type,
+      backend: this.load.backend,
+      strategy: this.load.options.strategy,
       ttl: 1,
       stale_ttl: lifetime - 1,
       metadata: { ...metadata, ringhold_lifetime: lifetime },
@@ -78,15 +81,19 @@ class Lease {
 
   async release(failFast: boolean): Promise<void> {
     if (!this.token) return;
-    const options = { headers: { 'If-Match': `"${this.token}"` }, repeatable: true, failFast };
-    await this.transport.send('DELETE', keyPath('delete', this.load.name), options).catch((error) => {
+    await deleteVersion(this.transport, this.load, this.token, failFast).catch((error) => {
       // After a conflict, the lease has ended already.
       if (!(error instanceof ConflictError)) throw error;
     });
   }
 }
 
-export class Loading extends Structures {
+function deleteVersion(transport: Transport, { name, backend }: Load, version: string, failFast: boolean) {
+  const options = { params: { backend }, headers: { 'If-Match': `"${version}"` }, repeatable: true, failFast };
+  return transport.send('DELETE', keyPath('delete', name), options);
+}
+
+export class Loading extends Transfer {
   readonly #flights = new Map<string, Promise<Landing>>();
   readonly #refreshes = new Set<string>();
   /** The keys whose last result could not be encoded. Their callers wait for nobody, because they would have to load anyway. */
@@ -103,9 +110,10 @@ export class Loading extends Structures {
    */
   async getOrLoad<T>(key: Key, loader: () => T | Promise<T>, options: LoadOptions): Promise<T> {
     const load = new Load(this.transport.keyspace, key, loader, options, this.transport.warn);
+    const lookup = { backend: load.backend };
     for (let attempt = 0; attempt < 2 && !load.obstacle && !load.isNested(); attempt++) {
       try {
-        return await this.#findOrLoad(load);
+        return await this.#findOrLoad(load, lookup);
       } catch (error) {
         if (!(error instanceof ForeignItem)) throw error;
         if (error.version) await this.#discard(load, error.version);
@@ -116,9 +124,8 @@ export class Loading extends Structures {
 
   /** Makes room for this call's result, unless the item has been replaced meanwhile. */
   async #discard(load: Load, version: string): Promise<void> {
-    const options = { headers: { 'If-Match': `"${version}"` }, repeatable: true, failFast: true };
     try {
-      await this.writing([load.name], this.transport.send('DELETE', keyPath('delete', load.name), options));
+      await this.writing([load.name], deleteVersion(this.transport, load, version, true), load.backend);
     } catch (error) {
       if (!(error instanceof ConflictError)) return this.#tolerate(error, load);
       // A stale item matches no version. Releasing its lease deletes it.
@@ -128,26 +135,26 @@ export class Loading extends Structures {
     }
   }
 
-  async #findOrLoad<T>(load: Load): Promise<T> {
-    const { name, staleTtl, lease } = load;
+  async #findOrLoad<T>(load: Load, lookup: Lookup): Promise<T> {
+    const { name, slot, staleTtl, lease } = load;
     // A little longer than a lease, so that this caller can take over from a process that has died.
     const deadline = now() + lease + 1;
     while (now() < deadline) {
-      const response = await this.read(name, { params: { stale: staleTtl > 0 }, failFast: true }).catch((error) =>
-        this.#tolerate(error, load),
+      const response = await this.read(name, { params: { stale: staleTtl > 0 }, failFast: true }, lookup).catch(
+        (error) => this.#tolerate(error, load),
       );
       if (response?.found) {
         const value = load.result<T>(response.cache_item);
         if (response.stale) this.#startRefresh(load);
         return value;
       }
-      const running = this.#flights.get(name);
-      const mayWait = !this.#unencodable.has(name);
+      const running = this.#flights.get(slot);
+      const mayWait = !this.#unencodable.has(slot) && !load.mayBeNested();
       if (!running || !mayWait) {
         let flight = this.#lead(load, response ? deadline : 0, mayWait);
         if (mayWait) {
-          flight = flight.finally(() => this.#flights.delete(name));
-          this.#flights.set(name, flight);
+          flight = flight.finally(() => this.#flights.delete(slot));
+          this.#flights.set(slot, flight);
         }
         const landing = await flight;
         return 'found' in landing ? load.result(landing.found) : (landing.result as T);
@@ -174,8 +181,8 @@ export class Loading extends Structures {
       }
       const { result, text } = await load.run();
       if (this.#unencodable.size >= UNENCODABLE_MAX) this.#unencodable.clear();
-      if (text === undefined) this.#unencodable.add(load.name);
-      else this.#unencodable.delete(load.name);
+      if (text === undefined) this.#unencodable.add(load.slot);
+      else this.#unencodable.delete(load.slot);
       return { result, text, isShared: text === undefined || !lease.token || !(await this.#store(load, lease, text)) };
     } finally {
       await this.#release(lease);
@@ -185,7 +192,7 @@ export class Loading extends Structures {
   /** Returns false if the cache is down or refuses the value. */
   async #store(load: Load, lease: Lease, body: string): Promise<boolean> {
     try {
-      await this.writing([load.name], lease.store(body));
+      await this.writing([load.name], lease.store(body), load.backend);
     } catch (error) {
       // A conflict means that the key was written or invalidated during the load, so the value may be outdated.
       if (error instanceof ConflictError) return true;
@@ -214,9 +221,9 @@ export class Loading extends Structures {
   }
 
   #startRefresh(load: Load): void {
-    if (this.#refreshes.has(load.name) || this.#refreshes.size >= REFRESHES_MAX) return;
-    this.#refreshes.add(load.name);
-    this.#spawn(this.#refresh(load).finally(() => this.#refreshes.delete(load.name)));
+    if (this.#refreshes.has(load.slot) || this.#refreshes.size >= REFRESHES_MAX) return;
+    this.#refreshes.add(load.slot);
+    this.#spawn(this.#refresh(load).finally(() => this.#refreshes.delete(load.slot)));
   }
 
   async #refresh(load: Load): Promise<void> {
@@ -245,7 +252,8 @@ export class Loading extends Structures {
     if (error instanceof RingholdError && [401, 403, 422].includes(error.status ?? 0)) {
       const { detail } = error.body;
       const isUpgrading = Array.isArray(detail) && detail.every(({ type }) => type === 'not_available');
-      if (!isUpgrading) throw error;
+      // A backend that is not configured has the same type of error.
+      if (load.backend || !isUpgrading) throw error;
     }
     this.transport.report(error);
     return undefined;

@@ -1,6 +1,6 @@
 /** The in-process cache. It holds items only while the event stream reports every change of them. */
 
-import type { RawItem } from './encoding.js';
+import { BACKENDS, type Backend, type RawItem, slotOf } from './encoding.js';
 import { RingholdError } from './errors.js';
 import { pauseStream, readStream, silence } from './events.js';
 import { now } from './time.js';
@@ -21,13 +21,15 @@ export interface LocalCacheOptions {
 /** The text of a response of `get`, or the result of `getRaw`. A key has only the form that was read last. */
 type Content = string | RawItem;
 
+type Ticket = { slot: string };
+
 const sizeOf = (content: Content) => (typeof content === 'string' ? 2 * content.length : content.content.length);
 
 /** An LRU cache of encoded responses. Each hit is decoded anew, so callers never share a mutable value. */
 export class LocalStore {
   readonly #settings: Required<LocalCacheOptions>;
   readonly #entries = new Map<string, { content: Content; expiresAt: number }>();
-  readonly #tickets = new Map<string, object>();
+  readonly #tickets = new Map<string, Ticket>();
   readonly #closing = new AbortController();
   #listener?: Promise<void>;
   #bytes = 0;
@@ -40,32 +42,35 @@ export class LocalStore {
     this.#settings = { maxItems, maxBytes, maxAge, prefix };
   }
 
-  get(key: string): Content | undefined {
+  get(key: string, backend?: Backend): Content | undefined {
+    const slot = slotOf(key, backend);
     this.#listener ??= this.#listen();
-    const entry = this.#entries.get(key);
+    const entry = this.#entries.get(slot);
     // The listener's own timeout is not enough, because the listener may not get to run.
     if (!entry || now() >= Math.min(entry.expiresAt, this.#trustedUntil)) {
-      this.#remove(key);
+      this.#remove(slot);
       return undefined;
     }
-    this.#entries.delete(key);
-    this.#entries.set(key, entry);
+    this.#entries.delete(slot);
+    this.#entries.set(slot, entry);
     return entry.content;
   }
 
   /** Returns a ticket for `endRead`. An invalidation voids it, because the response may have been made before the change. */
-  beginRead(key: string): object {
-    const ticket = this.#tickets.get(key) ?? {};
-    if (now() < this.#trustedUntil && key.startsWith(this.#settings.prefix)) this.#tickets.set(key, ticket);
+  beginRead(key: string, backend?: Backend): Ticket {
+    const slot = slotOf(key, backend);
+    const ticket = this.#tickets.get(slot) ?? { slot };
+    if (now() < this.#trustedUntil && key.startsWith(this.#settings.prefix)) this.#tickets.set(slot, ticket);
     return ticket;
   }
 
-  endRead(key: string, ticket: object, content: Content | undefined, expiresAt: number): void {
-    if (this.#tickets.get(key) !== ticket) return;
-    this.invalidate(key);
+  endRead(ticket: Ticket, content: Content | undefined, expiresAt: number): void {
+    const { slot } = ticket;
+    if (this.#tickets.get(slot) !== ticket) return;
+    this.#forget(slot);
     const { maxItems, maxBytes, maxAge } = this.#settings;
     if (content === undefined || sizeOf(content) > maxBytes) return;
-    this.#entries.set(key, { content, expiresAt: Math.min(expiresAt, now() + maxAge) });
+    this.#entries.set(slot, { content, expiresAt: Math.min(expiresAt, now() + maxAge) });
     this.#bytes += sizeOf(content);
     for (const oldest of this.#entries.keys()) {
       if (this.#entries.size <= maxItems && this.#bytes <= maxBytes) break;
@@ -73,9 +78,14 @@ export class LocalStore {
     }
   }
 
-  invalidate(key: string): void {
-    this.#tickets.delete(key);
-    this.#remove(key);
+  /** Any backend may be the default one, or become it, so a read or a change without a backend matches all of them. */
+  invalidate(key: string, backend?: Backend): void {
+    for (const one of [undefined, ...(backend ? [backend] : BACKENDS)]) this.#forget(slotOf(key, one));
+  }
+
+  #forget(slot: string): void {
+    this.#tickets.delete(slot);
+    this.#remove(slot);
   }
 
   clear(): void {
@@ -89,9 +99,9 @@ export class LocalStore {
     await this.#listener;
   }
 
-  #remove(key: string): void {
-    this.#bytes -= sizeOf(this.#entries.get(key)?.content ?? '');
-    this.#entries.delete(key);
+  #remove(slot: string): void {
+    this.#bytes -= sizeOf(this.#entries.get(slot)?.content ?? '');
+    this.#entries.delete(slot);
   }
 
   #distrust(): void {
@@ -119,11 +129,11 @@ export class LocalStore {
     const pattern = prefix ? `${prefix.replace(/[*?[]/g, '[$&]')}*` : undefined;
     let isReady = false as boolean;
     try {
-      for await (const { event, name } of readStream(this.transport, { pattern, signal })) {
+      for await (const { event, name, backend } of readStream(this.transport, { pattern, signal })) {
         // After a pause of this process, the stream's buffer may hold a backlog of any age.
         if (isReady && now() >= this.#trustedUntil) return;
         if (name !== undefined) {
-          this.invalidate(name);
+          this.invalidate(name, backend);
         } else if (event.kind !== 'heartbeat') {
           isReady = event.kind === 'ready' || (isReady && event.kind !== 'reset');
           this.#distrust();

@@ -11,7 +11,7 @@ const REMEDIES = {
   size: 'Return less, give a serializer that compresses, or raise the limit',
   key: 'Use a shorter key of valid text, such as a hash, or raise CACHE_MAX_KEY_LENGTH',
   keyType: 'Make the option key return a string',
-  tags: 'Use up to 128 tags, each a string of 1 to 128 bytes, with 8,000 bytes in all',
+  tags: 'Use up to 128 tags, each a string of 1 to 128 bytes, with 8,000 bytes in all, and up to 16 KiB of metadata',
 };
 
 export interface Obstacle {

@@ -20,12 +20,12 @@ export interface RangeOptions {
 }
 
 // Without the array among them, older compilers do not take `[['a', 1]]` for a list of pairs.
-type Pairs<V> = Readonly<Record<string, V>> | readonly (readonly [Key, V])[] | Iterable<readonly [Key, V]>;
+export type Pairs<V> = Readonly<Record<string, V>> | readonly (readonly [Key, V])[] | Iterable<readonly [Key, V]>;
 type Score = number | 'inf' | '-inf';
 type Member = { field: string; value: string; member: string; score: Score };
 type Page = { type: string | null; size: number; members: Member[]; next_cursor: string | null };
 
-const pairs = <V>(given: Pairs<V>): (readonly [Key, V])[] =>
+export const pairs = <V>(given: Pairs<V>): (readonly [Key, V])[] =>
   Symbol.iterator in given ? [...(given as Iterable<readonly [Key, V]>)] : Object.entries(given);
 const encodeScore = (score: number) => (score === Infinity ? 'inf' : score === -Infinity ? '-inf' : score);
 const decodeScore = (score: Score) => (score === 'inf' ? Infinity : score === '-inf' ? -Infinity : score);
@@ -170,7 +170,8 @@ export class Structures extends Raw {
     const name = only === undefined ? undefined : encodeMember(only);
     const members: Member[] = [];
     for (let cursor: string | null = ''; cursor !== null && members.length < limit; ) {
-      const params = { cursor, reverse, name, limit: Math.min(PAGE_SIZE, limit - members.length) };
+      const repeat: true | undefined = cursor ? true : undefined;
+      const params = { cursor, reverse, name, repeat, limit: Math.min(PAGE_SIZE, limit - members.length) };
       const page: Page = await this.transport.call('GET', path, undefined, { params });
       if (page.type !== null && page.type !== type) {
         throw apiError({ code: 'wrong_type', detail: `The key holds a ${page.type}, not a ${type}` });

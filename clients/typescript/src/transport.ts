@@ -64,11 +64,12 @@ export class Transport {
     const repeatable = isHarmless || method === 'GET';
     const target = API + path + query(params);
     const timeout = this.options.timeout + wait;
+    const probe = failFast && method === 'GET' ? `${API}${path}?repeat=true` : undefined;
     let error: RingholdError | undefined;
     let isRepeat = false;
     for (let attempt = 0; ; attempt++) {
       let retryAfter = 0;
-      for (const router of await this.routers.order(failFast, failFast && method === 'GET' ? API + path : undefined)) {
+      for (const router of await this.routers.order(failFast, probe)) {
         const isFutile = failFast && !wait ? () => this.routers.isFutile(router) : undefined;
         try {
           const reply = await this.#sendWithCredential(

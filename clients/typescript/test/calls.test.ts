@@ -2,7 +2,7 @@
 
 import { deepEqual, equal, ok, rejects, throws } from 'node:assert/strict';
 import { BatchError, Client, type Key } from '../src/index.js';
-import { clusterTest, URL } from './harness.js';
+import { clusterTest, collect, URL } from './harness.js';
 
 const BYTES = Uint8Array.of(255, 0, 37);
 const KEYS: Key[] = [
@@ -18,12 +18,6 @@ const KEYS: Key[] = [
   '__proto__',
   BYTES,
 ];
-
-async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {
-  const all = [];
-  for await (const item of items) all.push(item);
-  return all.sort();
-}
 
 clusterTest('values come back as they were stored', async ({ cache }) => {
   const large = Uint8Array.from({ length: 300_000 }, (_, at) => at);

@@ -20,6 +20,12 @@ export async function until<T>(condition: () => T | Promise<T>): Promise<T> {
   }
 }
 
+export async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {
+  const all = [];
+  for await (const item of items) all.push(item);
+  return all.sort();
+}
+
 export function fail(): never {
   throw new RangeError('The loader has failed');
 }
