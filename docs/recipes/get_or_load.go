@@ -45,8 +45,8 @@ func GetOrLoad[T any](key string, ttl int, load func() (T, error)) (value T, err
 		Item  struct{ Value json.RawMessage } `json:"cache_item"`
 	}
 	name := url.PathEscape(key)
-	for !answer.Found && answer.Token == "" {
-		if err = call("GET", "/get/"+name+"?stale=true&lease=30&wait=20000", "", nil, &answer); err != nil {
+	for repeat := ""; !answer.Found && answer.Token == ""; repeat = "&repeat=true" {
+		if err = call("GET", "/get/"+name+"?stale=true&lease=30&wait=20000"+repeat, "", nil, &answer); err != nil {
 			return value, err
 		}
 	}

@@ -13,9 +13,10 @@ const call = async (method, path, token, body) => {
 /** @type {<T>(key: string, ttl: number, load: () => Promise<T>) => Promise<T>} */
 export async function getOrLoad(key, ttl, load) {
     const name = encodeURIComponent(key);
+    /** @type {any} */
     let answer;
     do {
-        answer = await call('GET', `/get/${name}?stale=true&lease=30&wait=20000`);
+        answer = await call('GET', `/get/${name}?stale=true&lease=30&wait=20000&repeat=${Boolean(answer)}`);
     } while (!answer.found && !answer.token);
     const { token } = answer;
     if (!token) return answer.cache_item.value;

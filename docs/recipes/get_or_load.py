@@ -24,9 +24,10 @@ def release(name: str, token: str) -> None:
 
 def get_or_load(key: str, ttl: int, load: Callable[[], Any]) -> Any:
     name = quote(key, safe="")
-    answer: Any = {"found": False, "token": None}
+    path = f"/get/{name}?stale=true&lease=30&wait=20000"
+    answer = call("GET", path)
     while not answer["found"] and not answer["token"]:
-        answer = call("GET", f"/get/{name}?stale=true&lease=30&wait=20000")
+        answer = call("GET", path + "&repeat=true")
     token = answer.get("token")
     if not token:
         return answer["cache_item"]["value"]
