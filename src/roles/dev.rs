@@ -58,9 +58,10 @@ pub(super) fn run(settings: &Settings, cancel: &CancellationToken) -> anyhow::Re
     let config =
         settings.dev.config.as_ref().map(read).transpose().map_err(|failure| anyhow::anyhow!(failure.text()))?;
     memory::purge_while_quiet()?;
-    let folders: Vec<_> = (1..=settings.dev.nodes).map(|at| settings.dev.data.join(format!("node-{at}"))).collect();
+    let folders: Vec<_> = node_folders(&settings.dev.data).take(settings.dev.nodes).collect();
+    let unstarted = unstarted_folders(&settings.dev.data, settings.dev.nodes);
     let is_restart = folders.iter().any(|folder| folder.exists());
-    let Some(regrouping) = Regrouping::prepare(&folders, &settings.node, cancel)? else { return Ok(()) };
+    let Some(regrouping) = Regrouping::prepare(&folders, &unstarted, &settings.node, cancel)? else { return Ok(()) };
     let nodes = build_nodes(settings, &folders, regrouping.join.as_deref())?;
     let files = settings.router.options.open_files_max;
     let options = Options {
@@ -197,6 +198,25 @@ fn build_nodes(
         Ok((address, node.with_adviser(settings.node.has_adviser).with_memory(memory.clone())))
     };
     locations.into_iter().enumerate().map(build).collect()
+}
+
+/// Returns the folders of the nodes that a lower `--nodes` leaves out, and warns of them. They stay members, so the cluster
+/// may wait for a majority forever.
+fn unstarted_folders(data: &Path, started: usize) -> Vec<PathBuf> {
+    let folders: Vec<_> = node_folders(data).take_while(|folder| folder.is_dir()).skip(started).collect();
+    let existing = started + folders.len();
+    if existing > started {
+        tracing::warn!(
+            "{} holds a cluster of {existing} nodes, of which --nodes (RINGHOLD_DEV_NODES) starts only {started}. The others count as \
+             down, and nothing is served without a majority. Start it with --nodes {existing}, or choose another folder with --data",
+            data.display()
+        );
+    }
+    folders
+}
+
+fn node_folders(data: &Path) -> impl Iterator<Item = PathBuf> {
+    (1_usize..).map(move |number| data.join(format!("node-{number}")))
 }
 
 /// Binds a node's port. An explicitly requested port must be free. Otherwise the default port is preferred, so that

@@ -41,15 +41,19 @@ pub(super) struct Regrouping {
 
 impl Regrouping {
     /// Prepares the folders of the local nodes, which must not have bound their ports yet. Returns `None` if `cancel` has
-    /// interrupted it, which leaves the folders unchanged.
+    /// interrupted it, which leaves the folders unchanged. Nothing is repaired while a member is among the `unstarted`.
     pub(super) fn prepare(
         folders: &[PathBuf],
+        unstarted: &[PathBuf],
         settings: &NodeSettings,
         cancel: &CancellationToken,
     ) -> anyhow::Result<Option<Self>> {
         let opened = open(folders).unwrap_or_default();
         let Some((_, newest)) = opened.last() else { return Ok(Some(Self::default())) };
         let state = newest.state().clone();
+        if unstarted.iter().any(|folder| Survivor::open(folder).is_ok_and(|own| !is_gone(&state, own.node()))) {
+            return Ok(Some(Self::default()));
+        }
         let local: BTreeSet<_> = opened.iter().map(|(_, own)| own.node()).filter(|id| !is_gone(&state, *id)).collect();
         let probing = running_members(newest, &local, has_items(folders, settings));
         let Some(running) = runtime()?.block_on(cancel.run_until_cancelled(probing)) else { return Ok(None) };
