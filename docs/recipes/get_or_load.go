@@ -45,8 +45,8 @@ func GetOrLoad[T any](key string, ttl int, load func() (T, error)) (value T, err
 		Item  struct{ Value json.RawMessage } `json:"cache_item"`
 	}
 	name := url.PathEscape(key)
-	for repeat := ""; !answer.Found && answer.Token == ""; repeat = "&repeat=true" {
-		if err = call("GET", "/get/"+name+"?stale=true&lease=30&wait=20000"+repeat, "", nil, &answer); err != nil {
+	for peek := ""; !answer.Found && answer.Token == ""; peek = "&peek=true" {
+		if err = call("GET", "/get/"+name+"?stale=true&lease=30&wait=20000"+peek, "", nil, &answer); err != nil {
 			return value, err
 		}
 	}

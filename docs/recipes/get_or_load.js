@@ -16,7 +16,7 @@ export async function getOrLoad(key, ttl, load) {
     /** @type {any} */
     let answer;
     do {
-        answer = await call('GET', `/get/${name}?stale=true&lease=30&wait=20000&repeat=${Boolean(answer)}`);
+        answer = await call('GET', `/get/${name}?stale=true&lease=30&wait=20000&peek=${Boolean(answer)}`);
     } while (!answer.found && !answer.token);
     const { token } = answer;
     if (!token) return answer.cache_item.value;

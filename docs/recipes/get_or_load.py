@@ -27,7 +27,7 @@ def get_or_load(key: str, ttl: int, load: Callable[[], Any]) -> Any:
     path = f"/get/{name}?stale=true&lease=30&wait=20000"
     answer = call("GET", path)
     while not answer["found"] and not answer["token"]:
-        answer = call("GET", path + "&repeat=true")
+        answer = call("GET", path + "&peek=true")
     token = answer.get("token")
     if not token:
         return answer["cache_item"]["value"]

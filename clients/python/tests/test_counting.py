@@ -91,4 +91,5 @@ def test_the_second_variant_of_a_key(blocking: Client, namespace: str) -> None:
     key = function.key(Shop("b"))
     blocking.set(key, "c")
     assert blocking.get(key) == blocking.get_many([key])[key] == "c"
-    assert_counted(namespace, None, hits=4, misses=1, sets=3, total_items=2)
+    # Each of the second variant's four reads finds the first item, and then looks up its own.
+    assert_counted(namespace, None, hits=4 + 3, misses=2, sets=3, total_items=2)

@@ -60,7 +60,7 @@ type KeysPage = { keys: { key: string }[]; next_cursor: string | null; complete:
 /** Makes the reads of one call count as one hit or one miss. */
 export interface Lookup extends BackendOptions {
   /** Is set once a read has got a response. The cluster leaves all later ones out of its statistics. */
-  repeat?: true;
+  peek?: true;
 }
 
 // The overloads without options let a method be the callback of `map`, whose second argument is a number.
@@ -213,7 +213,7 @@ export class Items {
     try {
       const params = { ...options.params, ...lookup };
       const reply = await this.transport.send('GET', keyPath('get', name), { ...options, params });
-      lookup.repeat = true;
+      lookup.peek = true;
       const response = decodeReply<GetResponse>(reply);
       if (response.found && !response.stale) {
         kept = reply.text;

@@ -40,7 +40,7 @@ class Lease {
   /** Reads the key, and takes the lease if the key is missing or stale and nobody else has it. It always follows another read. */
   async acquire(wait: number): Promise<GetResponse> {
     const { name, lease, staleTtl, backend } = this.load;
-    const params = { lease, wait: Math.floor(wait * 1000), stale: staleTtl > 0, backend, repeat: true };
+    const params = { lease, wait: Math.floor(wait * 1000), stale: staleTtl > 0, backend, peek: true };
     const askedAt = now();
     const reply = await this.transport.send('GET', keyPath('get', name), { params, wait, failFast: true });
     const response = decodeReply<GetResponse>(reply);

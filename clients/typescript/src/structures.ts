@@ -170,8 +170,7 @@ export class Structures extends Raw {
     const name = only === undefined ? undefined : encodeMember(only);
     const members: Member[] = [];
     for (let cursor: string | null = ''; cursor !== null && members.length < limit; ) {
-      const repeat: true | undefined = cursor ? true : undefined;
-      const params = { cursor, reverse, name, repeat, limit: Math.min(PAGE_SIZE, limit - members.length) };
+      const params = { cursor, reverse, name, limit: Math.min(PAGE_SIZE, limit - members.length) };
       const page: Page = await this.transport.call('GET', path, undefined, { params });
       if (page.type !== null && page.type !== type) {
         throw apiError({ code: 'wrong_type', detail: `The key holds a ${page.type}, not a ${type}` });

@@ -64,7 +64,7 @@ export class Transport {
     const repeatable = isHarmless || method === 'GET';
     const target = API + path + query(params);
     const timeout = this.options.timeout + wait;
-    const probe = failFast && method === 'GET' ? `${API}${path}?repeat=true` : undefined;
+    const probe = failFast && method === 'GET' ? `${API}${path}?peek=true` : undefined;
     let error: RingholdError | undefined;
     let isRepeat = false;
     for (let attempt = 0; ; attempt++) {

@@ -131,7 +131,8 @@ class Items:
             results[key] = _MISS
         for key, variant in variants.items():
             if results[key]["found"] and not variant.owns(results[key]["cache_item"]):
-                results[key] = (await self._find(key, self._read_remote, Lookup(backend, is_counted=True)))[1]
+                second_key = variant.second_key(encode_key(key), results[key]["cache_item"])
+                results[key] = await self._read_remote(second_key, Lookup(backend)) if second_key else _MISS
         return {key: item.value for key, result in results.items() if (item := decode_item(result))}
 
     async def set_many(
@@ -217,11 +218,12 @@ class Items:
 
     async def _find(self, key: Key, read: Callable[[str, Lookup], Awaitable[Any]], lookup: Lookup) -> tuple[str, Any]:
         """Returns the name under which a key's value belongs, and the response of `get`. The result of another variant is a miss."""
+        second_lookup = Lookup(lookup.backend, lookup.is_counted)
         response = await read(name := encode_key(key), lookup)
         if not (variant := variant_of(key)) or not response["found"] or variant.owns(response["cache_item"]):
             return name, response
         second_key = variant.second_key(name, response["cache_item"])
-        return (second_key, await read(second_key, lookup)) if second_key else (name, _MISS)
+        return (second_key, await read(second_key, second_lookup)) if second_key else (name, _MISS)
 
     async def _name_of_result(self, key: Key, backend: Backend | None) -> str:
         """Costs a read only for a key with a variant. A credential that may not read takes the first item's place."""

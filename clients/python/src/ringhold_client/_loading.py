@@ -143,7 +143,8 @@ class Loading(Items):
                     return load.result(decode_json(content)["cache_item"])
                 return await self._find_or_load(load, lookup)
             except OtherVariant as other:
-                load = other.load
+                # The variant has an item of its own, which only a counted read protects from eviction.
+                load, lookup = other.load, Lookup(lookup.backend)
             except ForeignItem as foreign:
                 await self._discard(load, foreign)
         return (await self._run(load)).result

@@ -14,4 +14,4 @@ class Lookup:
 
     def params(self, **others: object) -> dict[str, Any]:
         """Returns the query of the next read."""
-        return given(**others, backend=self.backend, repeat=self.is_counted or None)
+        return given(**others, backend=self.backend, peek=self.is_counted or None)

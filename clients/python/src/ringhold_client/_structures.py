@@ -112,7 +112,7 @@ class Structures(Items):
         path, members, cursor = key_path("members", encode_key(key)), list[Any](), ""
         while cursor is not None and (limit is None or len(members) < limit):
             count = PAGE_SIZE if limit is None else min(PAGE_SIZE, limit - len(members))
-            page = await self._transport.call("GET", path, params=params | given(cursor=cursor, limit=count, repeat=bool(cursor) or None))
+            page = await self._transport.call("GET", path, params=params | given(cursor=cursor, limit=count))
             if page["type"] not in (kind, None):
                 raise api_error({"code": "wrong_type", "detail": f"The key holds a {page['type']}, not a {kind}"})
             members += page["members"]

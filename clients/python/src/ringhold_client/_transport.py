@@ -62,7 +62,7 @@ class Transport:
         error, is_repeat = None, False
         for attempt in itertools.count():
             retry_after = 0.0
-            for router in await self._routers.order(fail_fast, f"{_API}{path}?repeat=true" if fail_fast and method == "GET" else None):
+            for router in await self._routers.order(fail_fast, f"{_API}{path}?peek=true" if fail_fast and method == "GET" else None):
                 request = Request(method, router.origin, router.root + target, headers, timeout or self.timeout, content, stream)
                 if fail_fast and not timeout:
                     request.is_futile = functools.partial(self._routers.is_futile, router)
