@@ -73,6 +73,15 @@ async fn each_lookup_counts_once_in_every_report() {
             Store::new(api.clone(), "default").call(Method::GET, key, &[], b"").await;
             expect(&api, &mut truth, lookups, "a raw read").await;
         }
+        for (key, lookups) in [("k:hash", [1, 0]), ("k:absent", [0, 1])] {
+            api.get(&format!("/api/cache/members/{key}")).await.ok();
+            expect(&api, &mut truth, lookups, "a page of members").await;
+        }
+        for ttl in [None, Some(900)] {
+            let change = json!({"type": "set", "changes": [{"op": "set", "member": "a"}], "ttl": ttl});
+            api.post("/api/cache/members/k:set", &change).await.ok();
+            expect(&api, &mut truth, [0, 0], "a change of members").await;
+        }
         // The other commands include writes that need an item without a row.
         for (commands, lookups) in if strategy == "lru" { COMMANDS } else { &COMMANDS[..3] } {
             let replies = redis.pipeline(commands).await;

@@ -36,7 +36,7 @@ impl Stage<'_> {
             seed: program.seed,
             value_bytes_max: usize::try_from(program.value_bytes_max).unwrap_or(usize::MAX),
         };
-        let mut keyspace = OneKey { stage: self, opened: None, fault: None };
+        let mut keyspace = OneKey { stage: self, opened: None, fault: None, lookups_left: usize::MAX };
         match &program.code {
             Code::Commands(packed) => keyspace.run_commands(packed, environment, &mut reply)?,
             Code::Script(code) => keyspace.run_script(code, environment, &mut reply)?,
@@ -52,6 +52,8 @@ pub(super) struct OneKey<'a> {
     opened: Option<Block>,
     /// The fault that aborted the current command. The command itself sees only [`Error::INTERRUPTED`].
     fault: Option<Fault>,
+    /// The number of further commands that may count as lookups.
+    lookups_left: usize,
 }
 
 impl OneKey<'_> {
@@ -61,9 +63,15 @@ impl OneKey<'_> {
         mut environment: Environment,
         reply: &mut Reply,
     ) -> Result<(), Fault> {
-        let mut args = Vec::new();
-        for _ in 0..PROGRAM_COMMANDS_MAX {
+        let (mut args, mut previous) = (Vec::new(), &b""[..]);
+        for at in 0..PROGRAM_COMMANDS_MAX {
             let name = take_command(&mut packed, &mut args).ok_or(Fault::Malformed)?;
+            // The REST endpoints for members describe a structure this way. A read then tries the commands of all four
+            // types, which is one lookup. After a change, it is none.
+            if previous == b"type" && matches!(name, b"hlen" | b"scard" | b"zcard" | b"llen") {
+                self.lookups_left = usize::from(at == 1);
+            }
+            previous = name;
             self.run_command(name, &args, environment, reply)?;
             if packed.is_empty() {
                 return Ok(());
@@ -89,7 +97,8 @@ impl OneKey<'_> {
         if let Some(reason) = spec.refusal(self.stage.context.level) {
             return Err(Fault::Unsupported(reason.into()));
         }
-        if spec.is_lookup(args) {
+        if self.lookups_left > 0 && spec.is_lookup(args) {
+            self.lookups_left -= 1;
             let is_hit = self.stage.staged.record.is_some();
             self.stage.context.lookups.update(|lookups| spec.keys.of(args).fold(lookups, |sum, _| sum.and(is_hit)));
         }

@@ -142,7 +142,7 @@ async fn on_older_nodes_a_command_runs_again_when_somebody_was_faster() {
         Answer::Now(each(asked, |op| if is_refused { unmet.clone() } else { stored(op) }))
     });
     assert_eq!(replies_to(&mock, "APPEND a xy\r\n").await, ":3\r\n");
-    assert_eq!(requests(&mock), ["Geta Picka", "Seta", "Geta Picka", "Seta"]);
+    assert_eq!(requests(&mock), ["Peeka Picka", "Seta", "Peeka Picka", "Seta"]);
     let asked = mock.asked(1, Method::Point);
     let last = asked[3].point();
     let Action::Set { record, .. } = &last.ops[0].action else { panic!("it is stored") };
@@ -159,7 +159,7 @@ async fn on_older_nodes_a_conflict_on_one_key_does_not_write_the_others_twice() 
     });
     let replies = replies_to(&mock, "MULTI\r\nDEL h\r\nHSET h a 1\r\nINCR c\r\nEXEC\r\n").await;
     assert!(replies.ends_with("*3\r\n:1\r\n:1\r\n:2\r\n"), "{replies}");
-    assert_eq!(requests(&mock)[1..], ["Setc Seth", "Getc Pickc", "Setc"]);
+    assert_eq!(requests(&mock)[1..], ["Setc Seth", "Peekc Pickc", "Setc"]);
 }
 
 #[tokio::test(start_paused = true)]
