@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use ringhold_model::{cluster::ClusterState, config::Strategy};
+use ringhold_model::{
+    cluster::ClusterState,
+    config::{Backend, Strategy},
+};
 use serde::{Deserialize, de::IgnoredAny};
 use time::{Duration, OffsetDateTime, format_description::well_known::Rfc3339};
 
@@ -18,6 +21,16 @@ pub(super) struct Contents {
     pub(super) state: ClusterState,
     pub(super) spaces: BTreeMap<Space, Demand>,
     pub(super) omissions: Vec<Omission>,
+}
+
+impl Contents {
+    /// Returns whether restoring a namespace writes no rows to a backend.
+    pub(super) fn is_only_in_memory(&self, namespace: &str) -> bool {
+        let id = self.state.namespace_id(namespace).unwrap_or_default();
+        let mut spaces = self.spaces.iter().filter(|(space, _)| space.namespace == namespace);
+        !self.state.config_of(id, Backend::Memory).0.strategy.is_in_tiers()
+            && spaces.all(|(space, demand)| space.backend == Backend::Memory && demand.tiered == 0)
+    }
 }
 
 /// The capacity that the items of one space need.

@@ -119,3 +119,16 @@ async fn a_backend_that_holds_another_clusters_items_is_refused() {
     assert_eq!(target.state().default_backend, source.state().default_backend);
     assert_eq!(target.api().in_namespace("shop").value("k").await, Some(json!(1)));
 }
+
+#[tokio::test]
+#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+async fn a_backend_that_is_down_does_not_hold_up_a_restore_into_memory() {
+    let (source, shell) = (Cluster::start_with(one_node()).await, Shell::new());
+    source.api().set("k", json!(1)).await;
+    shell.run(&source.api(), "backup saved", 0).await;
+    let mut server = Server::redis().await;
+    let target = Cluster::start_with(Options { backends: server.settings.clone(), ..one_node() }).await;
+    server.kill();
+    shell.run(&target.api(), "restore saved", 0).await;
+    assert_eq!(target.api().value("k").await, Some(json!(1)));
+}
