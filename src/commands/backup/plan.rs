@@ -115,6 +115,12 @@ fn own_config(state: &ClusterState, space: &Space) -> Option<CacheConfig> {
     is_own.then(|| state.config_of(id, space.backend).0)
 }
 
+/// Returns whether a configuration has only fields that a new cluster sets even for the backends that its nodes lack.
+fn is_from_founding(space: &Space, config: &CacheConfig) -> bool {
+    let is_founded = |field: Field| field.is_founded_for_all_backends() || field.in_config(config) == field.built_in();
+    space.namespace == DEFAULT_NAMESPACE && Section::Cache.fields().all(is_founded)
+}
+
 /// Returns the value that a space has set for a field, or `None` if it is unset.
 fn own_value(state: &ClusterState, space: &Space, field: Field) -> Option<u64> {
     state.own_value(Owner::Space(state.namespace_id(&space.namespace)?, space.backend), field)
@@ -160,7 +166,7 @@ impl Planner<'_> {
                 let saved = if is_saved { own_config(backup, &space) } else { self.inherited_config(&space) };
                 match saved {
                     Some(saved) if self.target.backends.contains(&backend) => self.config(space, saved)?,
-                    Some(_) if is_saved => {
+                    Some(saved) if is_saved && !is_from_founding(&space, &saved) => {
                         self.warnings
                             .push(format!("the configuration of {space} is left out: the nodes lack that backend"));
                     }
