@@ -128,7 +128,7 @@ impl Effect {
             }
             Kind::StaleTtl | Kind::TtlJitter => self.value(Kind::Ttl) == Some("0"),
             // A write that only creates an item has nothing to keep.
-            Kind::KeepTtl | Kind::KeepKind => self.value(Kind::IfAbsent).is_some(),
+            Kind::KeepTtl | Kind::KeepType => self.value(Kind::IfAbsent).is_some(),
             _ => false,
         }
     }

@@ -59,7 +59,7 @@ impl Purpose {
             Kind::IfAbsent | Kind::IfVersion => is_write || names.takes("if_version"),
             // An increment keeps the TTL anyway, a raw value is raw anyway, and `touch` needs no room.
             Kind::KeepTtl => is_write && self != Self::Incr,
-            Kind::KeepKind => matches!(self, Self::Set | Self::Warm | Self::Import),
+            Kind::KeepType => matches!(self, Self::Set | Self::Warm | Self::Import),
             Kind::OnFull => is_write && self != Self::Touch,
         }
     }
@@ -88,7 +88,7 @@ impl Purpose {
             (Kind::StaleTtl, _) => "`set` and `set-batch` take `stale_ttl` in the body",
             (Kind::TtlJitter, _) => "`set` and `set-batch` take `ttl_jitter` in the body",
             (Kind::KeepTtl, _) => "`set?keep_ttl=true` keeps an item's TTL",
-            (Kind::KeepKind, _) => "`set?keep_kind=true` keeps an item's raw form",
+            (Kind::KeepType, _) => "`set?keep_kind=true` keeps an item's raw form",
             (Kind::IfAbsent, Self::RawPut | Self::Touch) => "send the header `If-None-Match: *`",
             (Kind::IfAbsent, Self::Incr) => "send the header `If-None-Match: *`, or `if_absent` in a transaction",
             (Kind::IfAbsent, Self::Warm | Self::Import) => {
