@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use ringhold_model::config::{Backend, CacheConfig, Strategy};
+use ringhold_model::config::{Backend, CacheConfig, LfuAging, Strategy};
 use ringhold_node::backend::{DatabaseSettings, Format};
 
 use super::*;
@@ -184,7 +184,7 @@ fn every_variable_has_an_effect() {
 #[test]
 fn nothing_given_means_the_defaults_and_no_warning() {
     let settings = built(&[]);
-    assert_eq!(settings.node.founding.config, CacheConfig::default());
+    assert_eq!(settings.node.founding.config, CacheConfig { lfu_aging: LfuAging::Dynamic, ..CacheConfig::default() });
     assert_eq!(settings.router.listen_addr().unwrap().to_string(), "127.0.0.1:8000");
     assert_eq!(settings.router.options.nodes, std::slice::from_ref(&settings.node.listen));
     assert!(settings.node.workers > 0);

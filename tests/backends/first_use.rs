@@ -23,8 +23,8 @@ async fn restart_all(cluster: &mut Cluster) {
 #[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
 async fn a_server_that_has_never_taken_a_write_fails_nothing_after_a_restart() {
     let mut server = Server::redis().await;
-    server.kill();
     let mut cluster = start(3, through(server.settings.clone(), Backend::Redis)).await;
+    server.kill();
     let api = cluster.api();
     let refused = api.post("/api/cache/set", &json!({"key": "k", "value": 1, "backend": "redis"})).await;
     assert_eq!(refused.status, 503, "{}", refused.text);

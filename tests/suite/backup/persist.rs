@@ -77,7 +77,9 @@ async fn a_backend_that_is_down_costs_no_items_in_memory() {
     // The socket reserves the port without listening, so connections are refused.
     let socket = tokio::net::TcpSocket::new_v4().unwrap();
     socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
-    let flags = format!("--persist --redis-url redis://{}", socket.local_addr().unwrap());
+    // Below level 7, every configured backend counts as used.
+    fs::write(shell.path("old.env"), "RINGHOLD_FEATURE_LEVEL=6\n").unwrap();
+    let flags = format!("--persist --env-file old.env --redis-url redis://{}", socket.local_addr().unwrap());
     let (mut dev, api) = start(&shell, &flags).await;
     api.set("k", json!(1)).await;
     assert!(dev.terminate().success());
