@@ -44,6 +44,10 @@ async fn the_settings_of_a_new_cluster_cover_other_backends_and_tenants_except_f
     for api in [&api, &tenant] {
         assert_eq!(fields_of(api, Backend::File).await, json!([77, true, "dynamic", 10_000]));
     }
+    for (is_on, status) in [(false, 200), (false, 200), (true, 422)] {
+        let change = json!({"backend": "redis", "compression_enabled": is_on});
+        assert_eq!(api.patch(CONFIG, &change).await.status, status, "only undoing needs no server");
+    }
     // The document names backends that the nodes lack, and still applies elsewhere.
     let other = Cluster::start_with(with_files()).await;
     apply(&other.api(), &export(&api).await).await.ok();

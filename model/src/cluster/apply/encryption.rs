@@ -11,6 +11,7 @@ use crate::{
     },
     config::{Backend, CacheConfig},
     ids::{NamespaceId, NodeId},
+    key::DEFAULT_NAMESPACE,
 };
 
 const REMEDY: &str = "CACHE_ENCRYPTION_KEY has to hold the same keys on every node";
@@ -42,7 +43,22 @@ impl ClusterState {
         let others = self.serving_keys().filter(|(other, _)| *other != id);
         let mismatch = others.chain([(id, mine)]).find_map(|theirs| key_mismatch((id, mine), theirs));
         mismatch.map_or(Ok(()), |mismatch| {
-            Err(Rejection::BadNode(format!("values are encrypted, and {mismatch}; {REMEDY}")))
+            let advice = self.advice_on_other_backends().unwrap_or_default();
+            Err(Rejection::BadNode(format!("values are encrypted, and {mismatch}; {REMEDY}{advice}")))
+        })
+    }
+
+    /// Names the backends that still encrypt because the cluster was founded that way, although its default backend no longer does.
+    fn advice_on_other_backends(&self) -> Option<String> {
+        let namespace = self.namespace_id(DEFAULT_NAMESPACE).filter(|_| self.default_lfu_aging.is_some())?;
+        let is_on = |backend: Backend| self.config_of(namespace, backend).0.encryption_enabled;
+        let names: Vec<_> =
+            Backend::ALL.iter().filter(|backend| is_on(**backend)).map(|backend| backend.as_str()).collect();
+        (!names.is_empty() && !is_on(self.default_backend.unwrap_or(Backend::Memory))).then(|| {
+            format!(
+                ". To do without keys, first run `ringhold config set encryption_enabled=false --backend NAME` for {}",
+                names.join(", ")
+            )
         })
     }
 

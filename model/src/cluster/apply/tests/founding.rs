@@ -55,3 +55,12 @@ fn an_upgraded_cluster_keeps_its_configuration_and_counts_every_backend_as_used(
     assert_eq!((&world.state.configs, world.state.unused_backends.len()), (&configs, 0));
     assert_eq!(world.state.default_of(Field::LfuAging), LfuAging::None as u64);
 }
+
+#[test]
+fn a_node_without_a_key_is_told_which_backends_still_encrypt() {
+    let mut world = formed(CacheConfig { encryption_enabled: true, ..for_all() });
+    raise(&mut world, FeatureLevel::V7);
+    world.apply(Command::PutConfig { namespace: DEFAULT, config: for_all() }).unwrap();
+    let refusal = world.start(1, 1).unwrap_err().to_string();
+    assert!(refusal.ends_with("--backend NAME` for redis, memcached, database, file"), "{refusal}");
+}

@@ -40,7 +40,8 @@ fn unencrypted(state: &ClusterState, space: &SpaceStats, configured: &BTreeSet<B
     let other = configured.iter().find(|other| is_encrypted(**other))?;
     Some(format!(
         "backend {backend} holds unencrypted items of a namespace that encrypts those in {other}. To encrypt its new values, run \
-         `ringhold config set encryption_enabled=true --backend {backend}`, with -n for a namespace that has its own setting"
+         `ringhold config set encryption_enabled=true --backend {backend}`, with -n for a namespace that has its own setting. \
+         Existing items stay unencrypted until they are written again"
     ))
 }
 

@@ -307,8 +307,11 @@ async fn patch(api: Arc<ApiState>, input: Input<Change, BackendParam>) -> Change
     let view = api.shared.view.load_full();
     let is_default = view.state.namespace_id(DEFAULT_NAMESPACE) == Some(namespace);
     // A new cluster also sets some fields for the backends that its nodes lack, and it must be possible to undo that.
-    let is_founded = |(field, _): &(Setting, _)| {
-        field.is_founded_for_all_backends() && view.state.own_value(Owner::Space(namespace, backend), *field).is_some()
+    let is_founded = |(field, value): &(Setting, Option<u64>)| {
+        let is_set = view.state.own_value(Owner::Space(namespace, backend), *field).is_some();
+        let is_undone = view.state.configs.contains_key(&(namespace, backend))
+            && value.is_none_or(|value| value == field.built_in());
+        field.is_founded_for_all_backends() && (is_set || is_undone)
     };
     if !(is_default && values.iter().all(is_founded)) {
         api.check_configured(backend, &["body", "backend"], deadline).await?;
