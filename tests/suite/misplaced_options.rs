@@ -107,7 +107,7 @@ fn options() -> Value {
     json!({
         "namespace": "other", "X-Cache-Namespace": "other", "backend": "file", "Backend": "file", "strategy": "lfu",
         "tag": "news", "tags": ["news"], "metadata": {"tags": ["news"]}, "ttl": 5, "expire": 5, "ttl_minutes": 5,
-        "expiry_date": "2040-01-01", "stale_ttl": 5, "ttl_jitter": 5, "keep_ttl": true, "if_absent": true, "nx": true,
+        "ttl_days": 1, "expiry_date": "2040-01-01", "stale_ttl": 5, "ttl_jitter": 5, "keep_ttl": true, "if_absent": true, "nx": true,
         "if_version": "1-1", "if_match": "1-1", "if_none_match": "*", "on_conflict": "skip", "on_full": "refuse",
     })
 }
@@ -122,6 +122,9 @@ async fn every_write_refuses_an_option_that_it_would_drop() {
     }
     assert_refused(&tenant.write("warm", "pattern=a*", json!({})).await, "pattern", "a filter");
     assert_refused(&tenant.write("raw", "if_absent", json!({})).await, "if_absent", "a bare flag");
+    assert_refused(&tenant.write("set", "", json!({"nx": "NX"})).await, "nx", "the word of Redis");
+    let audit = tenant.api.get(&format!("/api/audit?namespace={}", tenant.namespace)).await;
+    assert_refused(&audit, "namespace", "the header does not filter this listing");
     assert_refused(&tenant.write("set", "ttl=5", json!({"ttl": 60})).await, "ttl", "a contradiction");
     assert_refused(&tenant.write("getset/k", "keep_kind=true", json!({})).await, "keep_kind", "only of set");
     assert_refused(&tenant.write("op get", "", json!({"namespace": "other"})).await, "namespace", "a read");
@@ -146,7 +149,7 @@ async fn every_write_accepts_nulls_other_types_defaults_and_other_fields() {
     responses.extend(tenant.misplace("tags", &json!([]), &[Part::Body]).await);
     responses.extend(tenant.misplace("pattern", &json!("striped"), &[Part::Body]).await);
     let harmless = json!({
-        "namespace": tenant.namespace, "backend": "memory", "strategy": "lru", "ttl": 3600, "ttl_minutes": 60,
+        "namespace": tenant.namespace, "backend": "memory", "strategy": "lru", "ttl": 3600, "ttl_minutes": 60, "ttl_hours": 1,
         "stale_ttl": 0, "ttl_jitter": 0, "keep_ttl": false, "if_absent": false, "on_conflict": "replace",
         "on_full": "evict", "expiry_date": "of the offer", "tenant": "other", "version": "1-1", "_": 17,
     });
@@ -196,7 +199,9 @@ async fn responses_and_exports_can_be_sent_back() {
             assert_accepted(&tenant.write(route, "", echo.clone()).await, &format!("{route} {echo}"));
         }
     }
-    assert_accepted(&tenant.write("touch/k", "", row).await, "a row of a listing");
+    for route in ["touch/k", "import"] {
+        assert_accepted(&tenant.write(route, "", row.clone()).await, "a row of a listing");
+    }
     assert_eq!(other.api.post("/api/cache/import", &export).await.ok()["message"], "Imported 1 of 1 items");
 }
 

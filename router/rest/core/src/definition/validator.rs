@@ -137,8 +137,8 @@ impl Validator {
     }
 
     fn names_within<T>(&self, api: &ApiState, head: &Parts, read: impl FnOnce(&Names<'_>) -> T) -> T {
-        // A listing of the whole cluster is not in the namespace `default`.
-        let has_namespace = self.purpose != Purpose::ClusterListing || head.headers.contains_key("x-cache-namespace");
+        // A listing of the whole cluster is in no namespace, whatever the header says.
+        let has_namespace = self.purpose != Purpose::ClusterListing;
         let namespace = namespace_name(&head.headers).ok().filter(|_| has_namespace).unwrap_or_default();
         let surroundings = Surroundings::new(&api.shared, namespace, head.uri.query());
         self.names(|names| read(&names.within(&surroundings)))

@@ -58,7 +58,7 @@ const SYNONYMS: &[&[&str]] = &[
 /// The words for a lifetime, and the endings with which other APIs combine them, as in `expiration_ttl`.
 const LIFETIMES: [&str; 9] =
     ["ttl", "expire", "expires", "expiry", "expiration", "lifetime", "lifespan", "timetolive", "maxage"];
-const LIFETIME_ENDINGS: [&str; 17] = [
+const LIFETIME_ENDINGS: [&str; 19] = [
     "",
     "ttl",
     "time",
@@ -76,6 +76,8 @@ const LIFETIME_ENDINGS: [&str; 17] = [
     "millis",
     "ms",
     "minutes",
+    "hours",
+    "days",
 ];
 
 impl<'n> Names<'n> {

@@ -126,6 +126,8 @@ impl Effect {
             {
                 true
             }
+            // The rows of a key listing have `tags`.
+            Kind::Tag => self.is_echo && self.purpose == Purpose::Import && name == "tags",
             Kind::StaleTtl | Kind::TtlJitter => self.value(Kind::Ttl) == Some("0"),
             // A write that only creates an item has nothing to keep.
             Kind::KeepTtl | Kind::KeepType => self.value(Kind::IfAbsent).is_some(),

@@ -138,7 +138,7 @@ impl Row {
             Type::Metadata => None,
             Type::Lifetime => lifetime(name, word),
             Type::Seconds => lifetime("", word).filter(|seconds| seconds != "0"),
-            Type::Flag => matches!(&*word, "true" | "1" | "yes" | "on").then(|| ON.to_owned()),
+            Type::Flag => (word == name || matches!(&*word, "true" | "1" | "yes" | "on")).then(|| ON.to_owned()),
             Type::Choice(choice) => (word == choice).then(|| ON.to_owned()),
             Type::Version => {
                 let version = text.trim_start_matches("W/").trim_matches('"');
@@ -180,6 +180,8 @@ fn lifetime(name: &str, text: String) -> Option<String> {
     let seconds = match name {
         _ if name == "px" || name.ends_with("ms") || name.contains("milli") => number / 1_000.0,
         _ if name.ends_with("minutes") => number * 60.0,
+        _ if name.ends_with("hours") => number * 3_600.0,
+        _ if name.ends_with("days") => number * 86_400.0,
         _ => number,
     };
     Some(seconds.ceil().to_string())
