@@ -21,6 +21,7 @@ const COMMANDS: &[(&str, [u64; 2])] = &[
     ("HGET k:hash field\nHGETALL k:absent", [1, 1]),
     ("MULTI\nGET k:here\nGET k:absent\nEXEC", [1, 1]),
     ("MULTI\nGET k:here\nSET k:here 1\nGET k:here\nEXEC", [2, 0]),
+    ("MULTI\nTYPE k:hash\nHLEN k:hash\nHGET k:hash field\nTYPE k:hash\nHLEN k:hash\nEXEC", [3, 0]),
     ("RINGHOLD.GET k:here LEASE 60\nRINGHOLD.GET k:leased LEASE 60", [1, 1]),
     ("RINGHOLD.GET k:leased LEASE 60 WAIT 300", [0, 1]),
     ("EXISTS k:here k:absent\nTTL k:here\nTYPE k:absent", [0, 0]),

@@ -12,7 +12,10 @@ use ringhold_model::{
     },
 };
 
-use super::{lookups::Lookups, stage::Stage};
+use super::{
+    lookups::{Lookups, of_members_request},
+    stage::Stage,
+};
 use crate::records::Block;
 
 /// The maximum number of members that one read in a program may select. A larger read would hold the shard's lock for
@@ -66,10 +69,8 @@ impl OneKey<'_> {
         let (mut args, mut previous) = (Vec::new(), &b""[..]);
         for at in 0..PROGRAM_COMMANDS_MAX {
             let name = take_command(&mut packed, &mut args).ok_or(Fault::Malformed)?;
-            // The REST endpoints for members describe a structure this way. A read then tries the commands of all four
-            // types, which is one lookup. After a change, it is none.
-            if previous == b"type" && matches!(name, b"hlen" | b"scard" | b"zcard" | b"llen") {
-                self.lookups_left = usize::from(at == 1);
+            if previous == b"type" && self.stage.context.lookups.get() == Lookups::NONE {
+                self.lookups_left = of_members_request(at, name, packed).unwrap_or(self.lookups_left);
             }
             previous = name;
             self.run_command(name, &args, environment, reply)?;

@@ -5,7 +5,7 @@
 
 use std::iter;
 
-use ringhold_model::wire::{Action, PointOp, PointRequest};
+use ringhold_model::wire::{Action, PointOp, PointRequest, take_command};
 
 use crate::{
     records::Block,
@@ -37,6 +37,20 @@ pub(super) fn is_counted_later(action: &Action<'_>, block: Option<&Block>) -> bo
         Action::Query(_) => true,
         _ => false,
     }
+}
+
+/// Recognises the programs of the REST endpoints for members, as the routers of all releases send them, and returns their
+/// number of lookups. `name` is the command at position `at`, which follows `TYPE` and precedes `rest`.
+///
+/// A read tries the size and a page of each structure in turn. A change ends with the new size.
+#[cold]
+pub(super) fn of_members_request(at: usize, name: &[u8], mut rest: &[u8]) -> Option<usize> {
+    let is_size = |name: &[u8]| matches!(name, b"hlen" | b"scard" | b"zcard" | b"llen");
+    if at > 1 {
+        return (is_size(name) && rest.is_empty()).then_some(0);
+    }
+    let next_size = iter::from_fn(|| take_command(&mut rest, &mut Vec::new())).nth(1)?;
+    (is_size(name) && is_size(next_size) && name != next_size).then_some(1)
 }
 
 impl Engine {
