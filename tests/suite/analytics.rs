@@ -137,6 +137,7 @@ async fn a_pattern_tells_the_families_below_one_prefix_apart() {
         ["shop:user", "shop:cart", "shop"].map(|name| &row(&memory["prefixes"], "prefix", &json!(name))["items"]);
     assert_eq!(json!([items, memory["total_items"]]), json!([[2, 1, 1], 4]));
     assert_eq!(analytics(&api, "ttl?pattern=*:user:*").await["total_items"], 3);
+    assert_eq!(analytics(&api, "ttl?pattern=").await["total_items"], 5);
     let largest = api.get("/api/cache/analytics/largest-keys?pattern=shop:cart:*").await.text;
     assert!(largest.contains("shop:cart:1") && !largest.contains("user"), "{largest}");
     let said = Shell::new().run(&api, &format!("analytics memory --pattern shop:* -n {name}"), 0).await;

@@ -21,7 +21,7 @@ use ringhold_router_core::cache::{Filter, Permission, Reach, Scope};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::{PATTERN, Rows};
+use super::{PATTERN, Rows, optional_pattern};
 use crate::endpoints::diagnostics::require_upgraded;
 
 pub(super) fn definition() -> Endpoint {
@@ -39,7 +39,7 @@ pub(super) fn definition() -> Endpoint {
     .in_namespace()
     .query("limit", schema::rows(1_000, 20), "The maximum number of keys to list.")
     .backend_param()
-    .query("pattern", schema::pattern(), PATTERN)
+    .query("pattern", optional_pattern(), PATTERN)
     .responds(
         "The largest keys, in descending order of size.",
         Covered(example, COVERAGE),
@@ -94,7 +94,7 @@ async fn largest(api: Arc<ApiState>, input: Input<Nothing, Rows>) -> Result<Cove
     let (found, coverage) = match api.namespace(&input.head.headers, input.deadline, CallKind::Read).await? {
         None => (LargestKeysReply::default(), api.full_coverage()),
         Some(namespace) => {
-            let filter = Filter { namespace, backend, pattern: input.query.pattern.as_deref() };
+            let filter = Filter { namespace, backend, pattern: input.query.pattern() };
             let found = api.cache.largest_keys(filter, input.query.limit, input.deadline);
             api.to_api_error(found.await, CallKind::Read)?
         }

@@ -80,7 +80,7 @@ pub(super) fn definitions() -> [Endpoint; 9] {
             .in_namespace()
             .query("limit", prefixes(), "The maximum number of prefixes to list.")
             .backend_param()
-            .query("pattern", schema::pattern(), PATTERN)
+            .query("pattern", optional_pattern(), PATTERN)
             .responds(
                 "Memory usage by data type and key prefix.",
                 Covered(Memory::new(Backend::Memory, &survey), COVERAGE),
@@ -95,7 +95,7 @@ pub(super) fn definitions() -> [Endpoint; 9] {
             )
             .in_namespace()
             .backend_param()
-            .query("pattern", schema::pattern(), PATTERN)
+            .query("pattern", optional_pattern(), PATTERN)
             .responds("The TTL distribution.", Covered(Ttl::new(Backend::Memory, &survey), COVERAGE), survey_errors),
         EndpointBuilder::new(Method::GET, "/api/cache/analytics/backends", permission, backends)
             .about(
@@ -124,6 +124,17 @@ struct Rows {
     #[serde(default)]
     limit: u32,
     pattern: Option<String>,
+}
+
+impl Rows {
+    fn pattern(&self) -> Option<&str> {
+        self.pattern.as_deref().filter(|pattern| !pattern.is_empty())
+    }
+}
+
+/// An empty pattern selects all keys, as it did when these endpoints ignored the parameter.
+fn optional_pattern() -> utoipa::openapi::ObjectBuilder {
+    schema::pattern().min_length(None)
 }
 
 /// A description, for each field of a response, of how the nodes' values were merged.
@@ -230,7 +241,7 @@ async fn surveyed(
 ) -> Result<(Survey, Coverage), ApiError> {
     let namespace = api.namespace(&input.head.headers, input.deadline, CallKind::Read).await?;
     let Some(namespace) = namespace else { return Ok((Survey::default(), api.full_coverage())) };
-    let filter = Filter { namespace, backend, pattern: input.query.pattern.as_deref() };
+    let filter = Filter { namespace, backend, pattern: input.query.pattern() };
     let surveyed = api.cache.survey(filter, input.deadline).await;
     let surveyed = surveyed.map_err(|failure| api.error(&failure, CallKind::Read))?;
     let is_mixed = api.shared.view.load().state.level < FeatureLevel::SAMPLED_PATTERNS;
