@@ -72,15 +72,16 @@ async fn items_survive_a_clean_stop_and_every_start_consumes_the_snapshot() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
 async fn a_backend_that_is_down_costs_no_items_in_memory() {
     let shell = Shell { api_key: KEY.into(), ..Shell::new() };
-    // The socket reserves the port without listening, so connections are refused.
-    let socket = tokio::net::TcpSocket::new_v4().unwrap();
-    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
-    // Below level 7, every configured backend counts as used.
-    fs::write(shell.path("old.env"), "RINGHOLD_FEATURE_LEVEL=6\n").unwrap();
-    let flags = format!("--persist --env-file old.env --redis-url redis://{}", socket.local_addr().unwrap());
+    let mut server = Server::redis().await;
+    let flags = format!("--persist --redis-url redis://{}", server.address);
     let (mut dev, api) = start(&shell, &flags).await;
+    // A backend that was never used would not be asked at all.
+    api.post("/api/cache/set", &json!({"key": "used", "value": 1, "backend": "redis"})).await.ok();
+    api.delete("/api/cache/delete/used?backend=redis").await.ok();
+    server.kill();
     api.set("k", json!(1)).await;
     assert!(dev.terminate().success());
 
