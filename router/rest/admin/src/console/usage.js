@@ -124,10 +124,13 @@ function showSurvey(reports, signal, typed = '', isScanning = false) {
     'aria-label': 'Pattern of the keys to analyse',
     autocomplete: 'off',
     disabled: isScanning,
+    onkeydown: (/** @type {KeyboardEvent} */ event) => {
+      if (event.key === 'Enter') attempt(scan);
+    },
   });
-  field.addEventListener('keydown', (event) => event.key === 'Enter' && attempt(scan));
   const scan = async () => {
-    const pattern = field.value;
+    // A redraw keeps the page's earlier field, so `field` may be detached.
+    const pattern = part('#survey').querySelector('input')?.value ?? '';
     showSurvey(reports, signal, pattern, true);
     let newest = reports;
     try {
