@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ringhold_model::cluster::{Field, Owner};
+use ringhold_model::cluster::{ClusterState, Field, Owner};
 use ringhold_rpc::Backoff;
 use tokio::{
     sync::Notify,
@@ -44,14 +44,15 @@ async fn sweep_when_due(tiering: &Tiering, deleted: &Notify) {
     let all: Vec<&Store> = stores.filter(|store| store.outlives_nodes()).collect();
     // The node's own disks are swept soon after startup, because it may have missed deletions while it was down.
     let mut unfinished: Vec<&Store> = tiering.stores.disks().collect();
-    let (mut routine_at, mut follow_up_at) = (Instant::now() + interval(tiering), Instant::now() + FOLLOW_UP_MIN);
+    let (mut routine_at, mut follow_up_at) =
+        (Instant::now() + interval(&tiering.base.control.state()), Instant::now() + FOLLOW_UP_MIN);
     let mut backoff = Backoff::new(FOLLOW_UP_MIN, FOLLOW_UP_MAX);
     loop {
         sleep(PAUSE).await;
         tokio::select! {
             () = sleep_until(routine_at) => {
                 sweep(tiering, &all, Cause::Routine).await;
-                routine_at = Instant::now() + interval(tiering);
+                routine_at = Instant::now() + interval(&tiering.base.control.state());
             }
             () = tiering.stores.sweep.notified() => drop(sweep(tiering, &all, Cause::Routine).await),
             () = deleted.notified() => {
@@ -68,16 +69,16 @@ async fn sweep_when_due(tiering: &Tiering, deleted: &Notify) {
             // A shorter interval takes effect without waiting for the end of the longer one.
             () = sleep(FOLLOW_UP_MIN) => {}
         }
-        routine_at = routine_at.min(Instant::now() + interval(tiering));
+        routine_at = routine_at.min(Instant::now() + interval(&tiering.base.control.state()));
     }
 }
 
 /// Returns the pause between two routine sweeps.
-fn interval(tiering: &Tiering) -> Duration {
-    let state = tiering.base.control.state();
-    // A new cluster has a configuration for every backend. Their built-in interval must not override a longer one.
+fn interval(state: &ClusterState) -> Duration {
+    // A new cluster has a configuration even for unused backends. Their built-in interval must not override a longer one.
     let is_chosen = |&(id, backend): &(_, _)| {
-        Some(backend) == state.default_backend
+        !state.unused_backends.contains(&backend)
+            || Some(backend) == state.default_backend
             || state.own_value(Owner::Space(id, backend), Field::CleanupInterval).is_some()
     };
     let chosen = state.configs.iter().filter(|(space, _)| is_chosen(space));
@@ -98,4 +99,31 @@ async fn sweep<'a>(tiering: &Tiering, stores: &[&'a Store], cause: Cause) -> Vec
         tracing::info!(removed, elapsed_ms, "removed orphaned rows from the backend");
     }
     unfinished
+}
+
+#[cfg(test)]
+mod tests {
+    use ringhold_model::{
+        NamespaceId,
+        cluster::{ConfigRecord, Namespace},
+        config::{Backend, CacheConfig},
+        key::DEFAULT_NAMESPACE,
+    };
+
+    use super::*;
+
+    #[test]
+    fn only_the_built_in_interval_of_an_unused_backend_is_ignored() {
+        for (is_unused, of_redis, expected) in [(false, 300, 300), (true, 300, 9_000), (true, 60, 60)] {
+            let (mut state, id) = (ClusterState::default(), NamespaceId(1));
+            let (generations, silent, quota) = Default::default();
+            state.namespaces.insert(id, Namespace { name: DEFAULT_NAMESPACE.into(), generations, silent, quota });
+            for (backend, cleanup_interval) in [(Backend::Memory, 9_000), (Backend::Redis, of_redis)] {
+                let config = CacheConfig { backend, cleanup_interval, ..CacheConfig::default() };
+                state.configs.insert((id, backend), ConfigRecord { config, version: 1 });
+            }
+            state.unused_backends.extend(is_unused.then_some(Backend::Redis));
+            assert_eq!(interval(&state).as_secs(), expected, "unused: {is_unused}");
+        }
+    }
 }
