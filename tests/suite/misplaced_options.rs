@@ -172,6 +172,8 @@ async fn an_option_may_repeat_what_the_request_or_the_configuration_says() {
         ("set", "keep_ttl=true", json!({"keep_ttl": true})),
         ("set-batch", "tag=b", tagged.clone()),
         ("import", "", tagged),
+        ("import", "", json!({"is_absent": true})),
+        ("incr/k", "", json!({"isAbsent": true})),
         ("import", "on_conflict=skip", json!({"if_absent": true})),
         ("incr/k", "keep_ttl=true", json!({"ttl": 60, "ttl_minutes": 5})),
         ("touch/k", "ttl_minutes=5", json!({"ttl": 60, "expiry_date": "2040-01-01"})),

@@ -96,6 +96,10 @@ pub(crate) fn is_option(name: &str) -> bool {
 impl Row {
     pub(super) fn of(name: &str) -> Option<&'static Self> {
         let name = plain(name);
+        // A field such as `is_absent` is the client's own, although only one letter tells it from `if_absent`.
+        if name.starts_with("is") {
+            return None;
+        }
         let name = if is_lifetime(&name) { "ttl" } else { &name };
         // `keys` is a synonym only of the patterns of an API key.
         let synonym = || OPTIONS.iter().find(|row| name != "keys" && is_synonym(row.name, name));
