@@ -44,7 +44,7 @@ const HEALTH_PORT_OFFSET: u16 = 80;
 /// The seconds that `--config` waits for the nodes, which first read the items on their disks.
 const CONFIG_WAIT_SECONDS: u64 = 600;
 
-/// How long a restart waits for its nodes before the router serves. After that, the router tells clients what is missing.
+/// The timeout of a restart's wait for its nodes before the router serves. After that, the router tells clients what is missing.
 const READY_WAIT_MAX: Duration = Duration::from_secs(10);
 const READY_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 

@@ -29,7 +29,7 @@ use crate::{settings::NodeSettings, terminal::print_note};
 const REMOVALS_MAX: Duration = Duration::from_secs(600);
 const PROBE_INTERVAL: Duration = Duration::from_millis(250);
 
-/// What remains to be done after the data folders have been prepared.
+/// The membership changes that remain after the data folders have been prepared.
 #[derive(Default)]
 pub(super) struct Regrouping {
     /// The addresses through which the local nodes must join, if none of them is a member any more.

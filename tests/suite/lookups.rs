@@ -28,7 +28,7 @@ const COMMANDS: &[(&str, [u64; 2])] = &[
     ("SET k:here 1 NX\nINCR k:here\nAPPEND k:here 0\nDEL k:absent\nMSETNX k:here 1 k:absent 1", [0, 0]),
 ];
 
-/// The same for the paths below `/api/cache/get/`.
+/// Paths below `/api/cache/get/`, with the hits and misses that they must add.
 const READS: &[(&str, [u64; 2])] = &[
     ("k:here", [1, 0]),
     ("k:absent", [0, 1]),

@@ -59,7 +59,7 @@ type KeysPage = { keys: { key: string }[]; next_cursor: string | null; complete:
 
 /** Makes the reads of one call count as one hit or one miss. */
 export interface Lookup extends BackendOptions {
-  /** Is set once a read has got a response. The cluster leaves all later ones out of its statistics. */
+  /** Whether a read has got a response. The cluster leaves all later reads out of its statistics. */
   peek?: true;
 }
 

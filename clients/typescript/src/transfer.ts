@@ -30,7 +30,7 @@ export interface WarmFromOptions extends KeySelection {
   itemsPerSecond?: number;
 }
 
-/** What a warm-up has done. */
+/** The item counts of a finished warm-up. */
 export interface WarmResult {
   stored: number;
   /** The items that `warmFrom` has left out, such as those that the target already had. */

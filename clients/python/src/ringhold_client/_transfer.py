@@ -16,7 +16,7 @@ _LINE_BYTES_MAX = 1 << 28
 
 @dataclass(frozen=True, kw_only=True)
 class WarmResult:
-    """What a warm-up has done."""
+    """The item counts of a finished warm-up."""
 
     stored: int
     skipped: int

@@ -1,4 +1,4 @@
-//! What only a cluster that is formed at feature level 7 or later has: defaults for all backends, and a record of the
+//! The initial state of a cluster that is formed at feature level 7 or later: defaults for all backends, and a record of the
 //! backends that it has never written to.
 //!
 //! `Form` cannot set these up, because its effect must stay the same for the logs of earlier releases.

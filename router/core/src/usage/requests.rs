@@ -46,7 +46,7 @@ pub(super) struct CurrentRequest {
     bytes: (u64, u64),
     /// The time that the request has waited for other clients, as it asked to.
     waited: Option<Duration>,
-    /// The same for a request that has finished, until its latency is recorded.
+    /// The waiting time of the last finished request, kept until its latency is recorded.
     finished_wait: Option<Duration>,
 }
 

@@ -1,9 +1,9 @@
-//! Which options matter to which lenient endpoints, and the right form of each.
+//! The options that matter to each lenient endpoint, and the right form of each option.
 
 use super::Kind;
 use crate::parse::names::Names;
 
-/// What a lenient endpoint does, which decides the options that could change its outcome.
+/// The operation of a lenient endpoint, which decides the options that could change its outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Purpose {
     /// `set`, `set-batch`, `getset`, and the `set` of a transaction.
