@@ -103,11 +103,11 @@ class Counts:
         latencies = sorted(self.latencies_ms.elements())
         return latencies[int(share * (len(latencies) - 1))] if latencies else None
 
-    def generator_fault(self, cores: float) -> str | None:
+    def generator_fault(self, cores: float, late_max: float = LATE_MAX) -> str | None:
         """Says how the generator has limited these counts, given its CPU use."""
         if self.local_errors:
             return f"the generator could not open {self.local_errors:,} connections"
-        if self.late > LATE_MAX * self.offered:
+        if self.late > late_max * self.offered:
             return f"the generator started {self.late / self.offered:.1%} of the requests late"
         return f"the generator used {cores:.0%} of a core" if cores > CORES_MAX else None
 
