@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use ringhold_model::cluster::{ClusterState, Field, Owner};
+use ringhold_model::{
+    cluster::{ClusterState, Field, Owner},
+    config::Backend,
+};
 use ringhold_rpc::Backoff;
 use tokio::{
     sync::Notify,
@@ -75,10 +78,11 @@ async fn sweep_when_due(tiering: &Tiering, deleted: &Notify) {
 
 /// Returns the pause between two routine sweeps.
 fn interval(state: &ClusterState) -> Duration {
-    // A new cluster has a configuration even for unused backends. Their built-in interval must not override a longer one.
+    // A cluster that tracks unused backends was formed with a configuration for each backend. The built-in interval of
+    // those must not override a longer one of the default backend.
     let is_chosen = |&(id, backend): &(_, _)| {
-        !state.unused_backends.contains(&backend)
-            || Some(backend) == state.default_backend
+        state.unused_backends.is_empty()
+            || backend == state.default_backend.unwrap_or(Backend::Memory)
             || state.own_value(Owner::Space(id, backend), Field::CleanupInterval).is_some()
     };
     let chosen = state.configs.iter().filter(|(space, _)| is_chosen(space));
@@ -106,15 +110,15 @@ mod tests {
     use ringhold_model::{
         NamespaceId,
         cluster::{ConfigRecord, Namespace},
-        config::{Backend, CacheConfig},
+        config::CacheConfig,
         key::DEFAULT_NAMESPACE,
     };
 
     use super::*;
 
     #[test]
-    fn only_the_built_in_interval_of_an_unused_backend_is_ignored() {
-        for (is_unused, of_redis, expected) in [(false, 300, 300), (true, 300, 9_000), (true, 60, 60)] {
+    fn a_new_cluster_ignores_the_built_in_interval_of_its_other_backends() {
+        for (is_new, of_redis, expected) in [(false, 300, 300), (true, 300, 9_000), (true, 60, 60)] {
             let (mut state, id) = (ClusterState::default(), NamespaceId(1));
             let (generations, silent, quota) = Default::default();
             state.namespaces.insert(id, Namespace { name: DEFAULT_NAMESPACE.into(), generations, silent, quota });
@@ -122,8 +126,8 @@ mod tests {
                 let config = CacheConfig { backend, cleanup_interval, ..CacheConfig::default() };
                 state.configs.insert((id, backend), ConfigRecord { config, version: 1 });
             }
-            state.unused_backends.extend(is_unused.then_some(Backend::Redis));
-            assert_eq!(interval(&state).as_secs(), expected, "unused: {is_unused}");
+            state.unused_backends.extend(is_new.then_some(Backend::File));
+            assert_eq!(interval(&state).as_secs(), expected, "new: {is_new}");
         }
     }
 }
