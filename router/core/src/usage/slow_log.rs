@@ -103,6 +103,8 @@ struct Log {
     settings: SlowLogSettings,
     /// The entries, newest first, each with the pipeline that it was part of.
     entries: VecDeque<(Pipeline, Arc<SlowEntry>)>,
+    /// The number of entries of each caller. Under overload every request is slow, so an entry must be cheap to replace.
+    counts: HashMap<String, usize>,
 }
 
 /// Identifies the commands that were executed together: the id of their connection, and their start.
@@ -133,8 +135,8 @@ impl SlowLogs {
 
     /// Empties a credential's log, or with `None` all logs.
     pub(super) fn reset(&mut self, owner: Option<&str>) {
-        self.log(owner).entries.clear();
-        self.own.values_mut().filter(|_| owner.is_none()).for_each(|(_, log)| log.entries.clear());
+        self.log(owner).truncate(0);
+        self.own.values_mut().filter(|_| owner.is_none()).for_each(|(_, log)| log.truncate(0));
     }
 
     pub(super) fn configure(&mut self, owner: Option<&str>, patch: SlowLogPatch) {
@@ -145,7 +147,7 @@ impl SlowLogs {
             larger_than: patch.larger_than.unwrap_or(log.settings.larger_than),
             entries_max: patch.entries_max.unwrap_or(log.settings.entries_max).min(entries_max),
         };
-        log.entries.truncate(log.settings.entries_max as usize);
+        log.truncate(log.settings.entries_max as usize);
     }
 
     /// Adds an entry to the administrators' log and, if its caller has a credential, to that credential's log.
@@ -187,9 +189,24 @@ impl Log {
             return;
         }
         self.entries.push_front((pipeline, entry.clone()));
+        *self.counts.entry(entry.caller.clone()).or_default() += 1;
         if self.entries.len() as u64 > self.settings.entries_max {
-            let dropped = oldest_of_busiest_caller(self.entries.iter().map(|(_, entry)| &**entry));
-            self.entries.remove(dropped);
+            // This is the entry that `oldest_of_busiest_caller` would choose.
+            let most = self.counts.values().max();
+            let oldest = self.entries.iter().rposition(|(_, entry)| self.counts.get(&entry.caller) == most);
+            oldest.into_iter().for_each(|at| self.remove(at));
+        }
+    }
+
+    fn truncate(&mut self, len: usize) {
+        (len..self.entries.len()).rev().for_each(|at| self.remove(at));
+    }
+
+    fn remove(&mut self, at: usize) {
+        let Some((_, entry)) = self.entries.remove(at) else { return };
+        match self.counts.get_mut(&entry.caller) {
+            Some(count @ 2..) => *count -= 1,
+            _ => drop(self.counts.remove(&entry.caller)),
         }
     }
 }
