@@ -11,7 +11,7 @@ use std::{
 use ringhold_engine::Engine;
 use ringhold_model::wire::{Fault, ProgressReply};
 use ringhold_raft::Handle;
-use ringhold_rpc::{Connector, Deadline, Pace};
+use ringhold_rpc::{Connector, Deadline, Pace, overload::Report};
 use tokio::sync::watch;
 
 use crate::clock::Clock;
@@ -35,6 +35,7 @@ pub(crate) struct Base {
     pub(crate) clock: Clock,
     /// The timers of the background tasks, which slow down while the node is idle.
     pub(crate) pace: Pace,
+    pub(crate) overload: Report,
     /// The connector for calls to other nodes. It is set once, when replication starts.
     pub(crate) connector: OnceLock<Arc<dyn Connector>>,
     /// Whether the node has been asked to stop. It is never cleared.
@@ -51,6 +52,7 @@ impl Base {
             clock: Clock::new(control.agreed_time()),
             control,
             pace: Pace::new(IDLE_AFTER, IDLE_PERIOD),
+            overload: Report::default(),
             connector: OnceLock::new(),
             leaving: AtomicBool::new(false),
             filled: AtomicBool::new(false),

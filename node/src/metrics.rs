@@ -105,6 +105,7 @@ pub(crate) fn render(node: &Node, holders: Option<&BTreeSet<NodeId>>) -> Result<
     cluster::register_release(&mut registry, node.settings.release);
     register_replication(&mut registry, node);
     register_workers(&mut registry, node);
+    node.base.overload.register(&mut registry);
     ringhold_rpc::metrics::register(&mut registry, node.base.control.probes());
     backends::register(&mut registry, &node.tiering);
     let busy = Family::<[(&str, String); 1], Counter<f64, AtomicU64>>::default();

@@ -187,7 +187,8 @@ impl Node {
         self
     }
 
-    /// Sets how long a namespace must overload a worker before its REST requests are refused. The default is one second.
+    /// Sets how long a namespace's requests must have been queueing for a worker before any is refused. The default is one
+    /// second.
     #[must_use]
     pub const fn shedding_after(mut self, overload: Duration) -> Self {
         self.shed_after = overload;
@@ -261,6 +262,7 @@ impl Node {
             (&node.executor.accounts, &node.executor.assignments),
             &cancel,
         )?;
+        workers.runtimes().iter().for_each(|runtime| node.base.overload.add_worker(runtime));
         let replication = ReplicationTasks::spawn(node.replication.clone(), self.tls.clone(), workers.runtimes());
         let keeper_cancel = CancellationToken::new();
         let keeping = {

@@ -124,7 +124,8 @@ impl Router {
         })
     }
 
-    /// Sets how long a namespace must overload a worker before its REST requests are refused. The default is one second.
+    /// Sets how long a namespace's requests must have been queueing for a worker before any is refused. The default is one
+    /// second.
     #[must_use]
     pub const fn shedding_after(mut self, overload: Duration) -> Self {
         self.shed_after = overload;
@@ -242,6 +243,7 @@ fn run_worker(
 ) -> io::Result<()> {
     let shared = common.shared;
     let runtime = fair::worker_runtime_with(runtime::Builder::new_current_thread().enable_all(), common.shed_after)?;
+    shared.usage.overload().add_worker(runtime.handle());
     runtime.block_on(async {
         let [rest, redis] = [listeners.rest, listeners.redis]
             .map(|listeners| listeners.into_iter().map(TcpListener::from_std).collect::<io::Result<Vec<_>>>());

@@ -12,6 +12,7 @@ use crate::{
     error::CallError,
     hello::{Hello, Welcome},
     link::{Link, PendingCall},
+    overload::Queueing,
     splice::Splices,
     transport::Connector,
 };
@@ -122,7 +123,18 @@ impl Caller {
         (deadline, slow_at): (Deadline, Option<Instant>),
         write: impl FnOnce(&mut Vec<u8>, &mut Splices) -> Result<(), WireError>,
     ) -> Result<PendingCall, CallError> {
-        Link::start(&self.0.link, method, (deadline, slow_at), write)
+        Link::start(&self.0.link, (method, None), (deadline, slow_at), write)
+    }
+
+    /// Like [`Caller::start_spliced`], for a call that waits for a full link in its tenant's queue.
+    #[doc(hidden)]
+    pub fn start_queued(
+        &self,
+        (method, queueing): (Method, Queueing),
+        (deadline, slow_at): (Deadline, Option<Instant>),
+        write: impl FnOnce(&mut Vec<u8>, &mut Splices) -> Result<(), WireError>,
+    ) -> Result<PendingCall, CallError> {
+        Link::start(&self.0.link, (method, Some(queueing)), (deadline, slow_at), write)
     }
 
     /// Like [`Caller::call`], but encodes `request` directly into the send buffer.

@@ -19,7 +19,6 @@ use crate::{
     frame::{self, PROBE, RequestHead},
     link::{End, Link, LinkStatus},
     pipe::{Pipe, ReadOutcome},
-    shedding::Shedding,
     silence::{Silence, Verdict},
     transport::Stream,
 };
@@ -99,7 +98,6 @@ struct Connection<'a, S> {
     link: &'a Link,
     pipe: Pipe<S>,
     silence: Silence,
-    shedding: Shedding,
     alarm: Alarm,
     is_draining: bool,
     was_heard: bool,
@@ -117,7 +115,6 @@ impl<'a, S: Stream> Connection<'a, S> {
             pipe: Pipe::new(stream),
             alarm: Alarm::new(silence.next_check()),
             silence,
-            shedding: Shedding::new(Instant::now()),
             is_draining: false,
             was_heard: false,
             has_yielded: false,
@@ -156,7 +153,7 @@ impl<'a, S: Stream> Connection<'a, S> {
     fn step(&mut self, cx: &mut Context<'_>) -> io::Result<Step> {
         let may_take = !self.is_draining && self.pipe.unsent() < UNSENT_BYTES_MAX;
         let outbox = may_take.then_some(self.pipe.outbox_and_splices());
-        let status = self.link.poll_requests(cx, outbox, &mut self.shedding, &mut self.wakers);
+        let status = self.link.poll_requests(cx, outbox, &mut self.wakers);
         if status.is_closed {
             return Err(io::Error::other("the caller was closed"));
         }
@@ -165,7 +162,7 @@ impl<'a, S: Stream> Connection<'a, S> {
         }
         let has_capacity_again = self.write(cx)? && status.has_queued;
         if has_capacity_again {
-            self.shedding.note_progress(Instant::now());
+            self.link.note_progress();
         }
         if let Poll::Ready(moved) = self.pipe.poll_read(cx)? {
             self.handle_read(moved)?;

@@ -8,8 +8,8 @@
 //! ```
 //!
 //! - A request with timeout 0 is not executed.
-//! - If such a request has the id of a long-running call, it cancels that call. A peer that cannot cancel calls rejects
-//!   it like any expired request.
+//! - If such a request has the id of a long-running call, or of one that waits for a full link, it cancels that call. A
+//!   peer that cannot cancel calls rejects it like any expired request.
 //! - Method 0 is a liveness probe, which gets an empty response at once.
 //! - If the method's highest bit is set, the body begins with a trace context. Only peers with feature level 1 or
 //!   higher understand that.

@@ -15,7 +15,7 @@
 //!   whether a failed call may have been executed.
 //! - The meaning of each call is defined elsewhere, in `ringhold_model::wire`.
 //!
-//! Reading order: `deadline` → `error` → `frame` → `hello` → `names` → `transport` → `caller` → `link` → `shedding` →
+//! Reading order: `deadline` → `error` → `frame` → `hello` → `names` → `transport` → `caller` → `link` → `overload` →
 //! `connection` → `pool` → `probes` → `serve` → `opening` → `session` → `later` → `listen` → `tls` → `trace` →
 //! `memory` → `fair`.
 
@@ -39,13 +39,14 @@ pub mod memory;
 pub mod metrics;
 pub mod names;
 mod opening;
+#[doc(hidden)]
+pub mod overload;
 mod pace;
 mod pipe;
 mod pool;
 mod probes;
 mod serve;
 mod session;
-mod shedding;
 mod silence;
 mod splice;
 mod ticks;
@@ -64,13 +65,13 @@ pub use link::{PendingCall, Progress};
 pub use listen::{Listener, ServeOptions, serve_listener};
 pub use lock::Lock;
 pub use opening::Opening;
+pub use overload::SMALL_REQUEST_BYTES;
 pub use pace::Pace;
 pub use pool::{Callers, CallersOptions};
 pub use probes::Probes;
 pub use serve::{
     Call, Handled, LaterReply, ReplyBuffer, ServeLimits, Service, for_role, not_for_routers, serve_connection,
 };
-pub use shedding::SMALL_REQUEST_BYTES;
 pub use splice::Splices;
 pub use ticks::Ticks;
 pub use transport::{BoxedStream, Connector, Stream, TcpConnector, configure_socket};

@@ -1,10 +1,9 @@
 //! The state that callers share with their connection's task: the pending calls, the queue of requests to send, and the
 //! connection's phase. Every method is short, and holds the lock without awaiting.
 //!
-//! Reading order: `state` → `queue` → `throttle` → this file → `response_rate`.
+//! Reading order: `state` → `queue` → `throttle` → this file.
 
 mod queue;
-mod response_rate;
 mod state;
 mod throttle;
 
@@ -33,8 +32,8 @@ use crate::{
     error::CallError,
     frame::{self, FrameError, Status},
     hello::Welcome,
+    overload::Queueing,
     pipe::Pipe,
-    shedding::Shedding,
     splice::Splices,
     transport::{Connector, Stream},
 };
@@ -61,7 +60,7 @@ pub(crate) enum End {
 /// A snapshot of the shared [`Link`] state, from which the connection's task decides what to do next.
 pub(crate) struct LinkStatus {
     pub(crate) is_closed: bool,
-    /// The earliest instant at which a call times out or becomes slow.
+    /// The earliest instant at which a call times out or becomes slow, or a held request may leave.
     pub(crate) earliest: Option<Instant>,
     /// The instant at which queued requests were moved to the send buffer, if any were.
     pub(crate) dequeued_at: Option<Instant>,
@@ -112,14 +111,17 @@ impl Link {
     /// Queues a call whose body `write` appends. It wakes the connection's task, or spawns one if there is none.
     pub(crate) fn start(
         link: &Arc<Self>,
-        method: Method,
+        (method, queueing): (Method, Option<Queueing>),
         (deadline, slow_at): (Deadline, Option<Instant>),
         write: impl FnOnce(&mut Vec<u8>, &mut Splices) -> Result<(), WireError>,
     ) -> Result<PendingCall, CallError> {
         let (id, must_connect, waker) = {
             let mut state = link.state.lock();
-            let must_connect = state.admit(&link.options, deadline)?;
-            let id = state.enqueue(method, (deadline, slow_at), write)?;
+            let must_connect = state.admit(&link.options, queueing)?;
+            if state.calls.ahead() >= link.options.shed_calls_min && queueing.is_none_or(|queueing| queueing.may_shed) {
+                state.check_forecast(deadline)?;
+            }
+            let id = state.enqueue((method, queueing.unwrap_or(Queueing::INTERNAL)), (deadline, slow_at), write)?;
             if must_connect {
                 state.phase = Phase::Connecting;
             }
@@ -143,21 +145,27 @@ impl Link {
         &self,
         cx: &Context<'_>,
         outbox: Option<Outbox<'_>>,
-        shedding: &mut Shedding,
         wakers: &mut Vec<Waker>,
     ) -> LinkStatus {
         let mut state = self.state.lock();
         let State { queue, calls, .. } = &mut *state;
-        let dequeued_at = outbox.and_then(|outbox| queue.take(outbox, calls, shedding, wakers));
-        let status = status(&mut state, cx, dequeued_at);
+        let dequeued_at = outbox.and_then(|outbox| queue.take(outbox, calls, wakers));
+        let mut status = status(&mut state, cx, dequeued_at);
         if status.has_queued {
-            state.queue.note_waiting();
+            let State { queue, calls, .. } = &mut *state;
+            queue.note_waiting(calls);
+            status.earliest = status.earliest.into_iter().chain(queue.retry_at()).min();
         }
         drop(state);
         if !wakers.is_empty() {
             wake(wakers);
         }
         status
+    }
+
+    /// Records that the connection has written bytes while requests wait in the queue.
+    pub(crate) fn note_progress(&self) {
+        self.state.lock().queue.waiting.note_progress(Instant::now());
     }
 
     /// Fails the calls whose deadline has passed, and notifies the callers of slow calls.
@@ -207,6 +215,9 @@ impl Link {
                 }
                 Err(error) => break Err(error),
             };
+            if matches!(outcome, Err(CallError::Fault(Fault::Overloaded))) {
+                state.note_refusal(id);
+            }
             state.queue.throttle.on_response(id, outcome.is_ok());
             wakers.extend(state.calls.finish(id, outcome));
         };

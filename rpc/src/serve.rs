@@ -8,8 +8,8 @@ use serde::Serialize;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    deadline::Deadline, hello::Hello, session::Session, splice::Splices, tls::Role, trace::TraceContext,
-    transport::Stream,
+    deadline::Deadline, hello::Hello, overload::Queueing, session::Session, splice::Splices, tls::Role,
+    trace::TraceContext, transport::Stream,
 };
 
 /// A handler of calls.
@@ -26,6 +26,16 @@ pub trait Service: Send + Sync + 'static {
     fn may_shed(&self, _method: Method, _body: &[u8]) -> bool {
         false
     }
+
+    /// Returns how a call waits while earlier responses fill the link.
+    #[doc(hidden)]
+    fn queueing(&self, method: Method, body: &[u8]) -> Queueing {
+        Queueing { may_shed: self.may_shed(method, body), ..Queueing::INTERNAL }
+    }
+
+    /// Learns that a call was shed in that queue.
+    #[doc(hidden)]
+    fn note_shed(&self, _method: Method, _body: &[u8]) {}
 }
 
 /// One incoming call.
@@ -110,6 +120,14 @@ impl Service for ForRouters {
 
     fn may_shed(&self, method: Method, body: &[u8]) -> bool {
         self.0.may_shed(method, body)
+    }
+
+    fn queueing(&self, method: Method, body: &[u8]) -> Queueing {
+        self.0.queueing(method, body)
+    }
+
+    fn note_shed(&self, method: Method, body: &[u8]) {
+        self.0.note_shed(method, body);
     }
 }
 

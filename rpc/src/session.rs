@@ -1,7 +1,6 @@
 //! The task that owns a served connection. It reads requests, passes them to the service, and writes the responses.
 
 use std::{
-    collections::VecDeque,
     future::poll_fn,
     io,
     pin::{Pin, pin},
@@ -15,7 +14,7 @@ use ringhold_model::{
     FeatureLevel,
     wire::{Fault, Method, encode_onto},
 };
-use tokio::time::Instant;
+use tokio::{task::yield_now, time::Instant};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFuture};
 
 use crate::{
@@ -24,9 +23,9 @@ use crate::{
     frame::{self, FrameError, PROBE, RequestHead, Status},
     hello::Hello,
     later::DeferredResponses,
+    overload::{LinkQueue, Next, Queueing, Waiter},
     pipe::{Pipe, ReadOutcome},
     serve::{Call, Handled, ReplyBuffer, ServeLimits, Service},
-    shedding::Shedding,
     trace::TraceContext,
     transport::Stream,
 };
@@ -42,6 +41,11 @@ const RECEIPT_INTERVAL: Duration = Duration::from_millis(200);
 /// While the link is full, a request waits until fewer bytes of responses than this are unsent.
 const BLOCKED_BYTES_MAX: usize = 64 << 10;
 
+/// The time after which a connection that still has requests lets the worker's other tasks run, such as replication.
+const SLICE: Duration = Duration::from_micros(500);
+/// The number of requests between two readings of the clock.
+const SLICE_CHECK_REQUESTS: u32 = 16;
+
 /// A request, and the instant at which it was read. Its timeout counts from then.
 type Request = (RequestHead, Bytes, Instant);
 
@@ -52,9 +56,9 @@ pub(crate) struct Session<S> {
     limits: ServeLimits,
     deferred: DeferredResponses,
     /// The requests that wait because earlier responses fill the link. In the socket's buffer, their age would be unknown.
-    waiting: VecDeque<Request>,
+    waiting: LinkQueue<Request>,
     waiting_bytes: usize,
-    shedding: Shedding,
+    slice: Slice,
     next_receipt: Instant,
     alarm: Alarm,
     next_check: Instant,
@@ -66,6 +70,18 @@ pub(crate) struct Session<S> {
     drain_deadline: Option<Instant>,
 }
 
+/// The state of the connection's turn on its worker.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Slice {
+    /// No request has been handled since the task was woken.
+    New,
+    Running(Instant),
+    /// The time is used up, and the inbox may still hold requests.
+    Over,
+    /// The task has yielded, and must look into the inbox before it reads.
+    Resumed,
+}
+
 impl<S: Stream> Session<S> {
     pub(crate) fn new(stream: S, hello: Hello, service: Arc<dyn Service>, limits: ServeLimits) -> Self {
         let now = Instant::now();
@@ -75,9 +91,9 @@ impl<S: Stream> Session<S> {
             service,
             limits,
             deferred: DeferredResponses::default(),
-            waiting: VecDeque::new(),
+            waiting: LinkQueue::default(),
             waiting_bytes: 0,
-            shedding: Shedding::new(now),
+            slice: Slice::New,
             next_receipt: now + RECEIPT_INTERVAL,
             alarm: Alarm::new(now + CHECK_INTERVAL),
             next_check: now + CHECK_INTERVAL,
@@ -114,7 +130,16 @@ impl<S: Stream> Session<S> {
         loop {
             match self.step(cx) {
                 Ok(Step::Again) => {}
-                Ok(Step::Wait) => return Poll::Pending,
+                Ok(Step::Wait) => {
+                    self.slice = Slice::New;
+                    return Poll::Pending;
+                }
+                Ok(Step::Yield) => {
+                    self.slice = Slice::Resumed;
+                    // Polling `yield_now` once reschedules this task for after the runtime has polled its sockets.
+                    let _ = pin!(yield_now()).poll(cx);
+                    return Poll::Pending;
+                }
                 Ok(Step::Done) => return Poll::Ready(Ok(())),
                 Err(error) => return Poll::Ready(Err(error)),
             }
@@ -129,6 +154,11 @@ impl<S: Stream> Session<S> {
             return Ok(Step::Again);
         }
         let has_resumed = !self.waiting.is_empty() && self.resume_waiting()?;
+        match self.slice {
+            Slice::Over => return Ok(Step::Yield),
+            Slice::Resumed => return self.handle_arrived().map(|()| Step::Again),
+            Slice::New | Slice::Running(_) => {}
+        }
         if self.waiting_bytes <= self.limits.reply_bytes_max
             && let Poll::Ready(moved) = self.pipe.poll_read(cx)?
         {
@@ -152,20 +182,44 @@ impl<S: Stream> Session<S> {
         !self.is_full() && (self.stalled_since.is_none() || self.pipe.unsent() < BLOCKED_BYTES_MAX)
     }
 
+    /// Lets a request wait in its tenant's queue until the link has room for its response. A cancellation removes the
+    /// request that it names instead.
+    #[cold]
+    fn enqueue(&mut self, head: RequestHead, body: Bytes) {
+        if head.timeout_ms == 0
+            && let Some((_, cancelled, _)) = self.waiting.cancel(|(waiting, ..)| waiting.id == head.id)
+        {
+            self.waiting_bytes -= size_of::<Request>() + cancelled.len();
+            return;
+        }
+        let method = Method::from_u8(head.method).filter(|_| head.timeout_ms > 0);
+        let queueing = method.map_or(Queueing::INTERNAL, |method| self.service.queueing(method, &body));
+        let since = self.received_at;
+        let sheds_before = queueing.may_shed.then(|| deadline_of(head, since));
+        self.waiting_bytes += size_of::<Request>() + body.len();
+        self.waiting.push(queueing, Waiter { request: (head, body, since), since, sheds_before, bytes: 0 });
+    }
+
     /// Handles or sheds waiting requests until the link is busy again. Returns whether there was room for any.
     #[cold]
     fn resume_waiting(&mut self) -> io::Result<bool> {
         let (now, before) = (Instant::now(), self.waiting.len());
         while self.pipe.unsent() <= BLOCKED_BYTES_MAX.min(self.limits.reply_bytes_max)
-            && let Some((head, body, since)) = self.waiting.pop_front()
+            && let Some(next) = self.waiting.pop(now, |_| false)
         {
-            self.waiting_bytes -= size_of::<Request>() + body.len();
-            let is_late = head.timeout_ms > 0 && self.shedding.is_too_late(since, deadline_of(head, since), false, now);
-            if is_late && Method::from_u8(head.method).is_some_and(|method| self.service.may_shed(method, &body)) {
-                self.shedding.note_shed(since, now);
-                self.fail(head.id, &Fault::Overloaded)?;
-            } else {
-                self.handle((head, body, since), now)?;
+            let (Next::Serve(_, Waiter { request: (_, body, _), .. }) | Next::Shed((_, body, _))) = &next;
+            let (held, unsent) = (size_of::<Request>() + body.len(), self.pipe.unsent());
+            self.waiting_bytes -= held;
+            match next {
+                Next::Shed((head, body, _)) => {
+                    Method::from_u8(head.method).into_iter().for_each(|method| self.service.note_shed(method, &body));
+                    self.fail(head.id, &Fault::Overloaded)?;
+                }
+                Next::Serve(share, waiter) => {
+                    self.handle(waiter.request, now)?;
+                    // A deferred response has no size yet, but its request must not be free.
+                    self.waiting.charge(share, (self.pipe.unsent() - unsent).max(held), now);
+                }
             }
         }
         Ok(self.waiting.len() < before)
@@ -174,7 +228,7 @@ impl<S: Stream> Session<S> {
     fn write(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
         let moved = self.pipe.poll_write(cx)?;
         if moved > 0 && !self.waiting.is_empty() {
-            self.shedding.note_progress(Instant::now());
+            self.waiting.note_progress(Instant::now());
         }
         if self.pipe.unsent() == 0 {
             self.stalled_since = None;
@@ -197,24 +251,37 @@ impl<S: Stream> Session<S> {
         Ok(())
     }
 
-    /// Handles the complete requests in the inbox, or lets them wait if the link is full.
+    /// Handles the complete requests in the inbox, or lets them wait if the link is full. It stops when the slice is over.
     fn handle_arrived(&mut self) -> io::Result<()> {
         let now = Instant::now();
         // Deadlines are checked here too, because a connection that always has data to read never polls its timer.
         if let Some(passed) = now.checked_sub(TIMERS_LATE_MAX) {
             self.deferred.expire(passed);
         }
-        if frame::peek_requests(self.pipe.inbox()).nth(1).is_some() {
+        let (start, is_resumed) = match self.slice {
+            Slice::Running(start) => (start, false),
+            slice => (now, slice == Slice::Resumed),
+        };
+        self.slice = Slice::Running(start);
+        if !is_resumed && frame::peek_requests(self.pipe.inbox()).nth(1).is_some() {
             self.service.prefetch(&mut frame::peek_requests(self.pipe.inbox()));
         }
+        let mut count = 0;
         while let Some(payload) = self.pipe.next_payload().map_err(protocol_error)? {
             let (head, body) = frame::split_request(payload).map_err(protocol_error)?;
             if self.waiting.is_empty() && self.has_room() {
                 self.handle((head, body, self.received_at), now)?;
             } else {
-                self.waiting_bytes += size_of::<Request>() + body.len();
-                self.waiting.push_back((head, body, self.received_at));
+                self.enqueue(head, body);
             }
+            count += 1;
+            if count % SLICE_CHECK_REQUESTS == 0 && start.elapsed() >= SLICE {
+                self.slice = Slice::Over;
+                return Ok(());
+            }
+        }
+        if start != now && now - start >= SLICE {
+            self.slice = Slice::Over;
         }
         if let Some(id) = frame::peek_id(self.pipe.inbox())
             && now >= self.next_receipt
@@ -343,6 +410,8 @@ impl<S: Stream> Session<S> {
 enum Step {
     Again,
     Wait,
+    /// There is more to do, after the worker's other tasks have run.
+    Yield,
     Done,
 }
 

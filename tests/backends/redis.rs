@@ -10,9 +10,11 @@ use ringhold_harness::{
         Network,
         rule::{Party, Rule},
     },
+    resp::Client,
     server::{Server, redis_at},
     wait,
 };
+use ringhold_model::config::Backend;
 use ringhold_node::backend::{Driver, Error, Put, RedisSettings, redis::Redis};
 use serde_json::json;
 
@@ -21,6 +23,7 @@ use crate::{
     conformance::{Lists, conforms, key, row, stamp},
     losses::walks_on_after_a_restart,
     outages::degraded,
+    tiers::{configure, through},
 };
 
 /// The timeout of a node's calls to the backend.
@@ -321,6 +324,20 @@ async fn a_server_that_is_slow_to_connect_to_is_used() {
     let ringhold = start(1, redis_at(&format!("redis://{address}"))).await;
     let (api, item) = (ringhold.api(), json!({"key": "k", "value": 1, "backend": "redis"}));
     wait::until("a write", async || (api.post("/api/cache/set", &item).await.status == 200).then_some(())).await;
+}
+
+#[tokio::test]
+#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+async fn a_pipeline_that_makes_progress_may_outlast_the_request_timeout() {
+    let server = Server::redis().await;
+    let (_network, address) = far_away(&server, 15);
+    let ringhold = start(1, through(redis_at(&format!("redis://{address}")), Backend::Redis)).await;
+    configure(&ringhold.api(), "memory", json!({})).await;
+    let mut client = Client::connect(ringhold.redis_addresses()[0]).await;
+    wait::until("a write", async || (client.call("SET ready 1").await == "OK").then_some(())).await;
+    // Each increment needs a round trip of 30 ms, so together they take more than the timeout of 5 s.
+    let replies = client.pipeline("INCR counter\n".repeat(200).trim_end()).await;
+    assert_eq!(replies, (1..=200).map(|count| count.to_string()).collect::<Vec<_>>());
 }
 
 /// Returns a proxy for a server that adds `delay_ms` in each direction, and its address.

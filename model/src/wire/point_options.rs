@@ -15,6 +15,12 @@ pub struct PointOptions {
     /// The operations belong to a warm-up. Every eviction policy admits the items that they store, and their reads are
     /// reported to invalidations (rule O4). Nodes before release 0.6.0 ignore it.
     pub is_warm_up: bool,
+    /// Most of the namespace's clients have been hanging up before their responses, so a long queue is an overload well
+    /// before the deadline. Nodes before release 0.6.0 ignore it.
+    pub clients_hang_up: bool,
+    /// A hit of at least [`SHARED_BYTES_MIN`](super::SHARED_BYTES_MIN) is returned with an empty value, and with its real
+    /// size. Nodes before release 0.6.0 ignore it.
+    pub omits_large_values: bool,
 }
 
 impl PointOptions {
@@ -26,6 +32,8 @@ impl PointOptions {
             | (self.omits_members as u8) << 2
             | (self.yields_to_full_links as u8) << 3
             | (self.is_warm_up as u8) << 4
+            | (self.clients_hang_up as u8) << 5
+            | (self.omits_large_values as u8) << 6
     }
 
     /// Decodes the options. Unknown bits are ignored, because no option changes what an operation does to its key.
@@ -37,6 +45,8 @@ impl PointOptions {
             omits_members: byte & 4 != 0,
             yields_to_full_links: byte & 8 != 0,
             is_warm_up: byte & 16 != 0,
+            clients_hang_up: byte & 32 != 0,
+            omits_large_values: byte & 64 != 0,
         }
     }
 }

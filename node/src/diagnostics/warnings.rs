@@ -40,6 +40,7 @@ impl Warnings {
         let settings = self.about_settings(base).unwrap_or_default();
         let mut machine = (self.machine)(max_memory(&control.state()));
         machine.extend(self.memory.as_deref().and_then(resident::warning));
+        machine.extend(base.overload.warnings());
         machine.extend(control.clock_warning());
         machine.extend(control.leader_warnings());
         machine.extend(control.probes().dns_warning());

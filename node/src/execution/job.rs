@@ -18,11 +18,13 @@ pub(crate) struct Job {
     pub(crate) level: FeatureLevel,
     /// Whether a router below feature level 4 fetches records for a transaction.
     pub(crate) is_older_fetch: bool,
+    /// See [`PointOptions::omits_large_values`].
+    pub(crate) omits_large_values: bool,
 }
 
 impl Job {
     /// Describes a point request that arrived at `start`.
-    pub(crate) fn of(request: &PointRequest<'_>, level: FeatureLevel, start: Instant) -> Self {
+    pub(crate) fn of(request: &PointRequest<'_>, Terms { level, options, .. }: Terms, start: Instant) -> Self {
         let operation = match &*request.ops {
             [op] => match op.action {
                 Action::Get
@@ -42,7 +44,8 @@ impl Job {
             _ => Operation::Batch,
         };
         let is_older_fetch = level < FeatureLevel::FIELD_TTLS && is_fetch(&request.ops);
-        Self { start, key: (request.namespace, request.backend), operation, level, is_older_fetch }
+        let (key, omits_large_values) = ((request.namespace, request.backend), options.omits_large_values);
+        Self { start, key, operation, level, is_older_fetch, omits_large_values }
     }
 }
 
@@ -56,6 +59,15 @@ pub(crate) struct Terms {
     /// holds.
     pub(crate) waits: bool,
     pub(crate) options: PointOptions,
+}
+
+impl Terms {
+    /// Returns the instant from which a pipeline's operations that have not begun are declined, so that the router sends
+    /// them again with a new deadline. A retry is never declined, because an earlier attempt may have executed them.
+    pub(crate) fn decline_at(&self, request: &PointRequest<'_>, start: Instant) -> Option<Instant> {
+        let may_decline = self.options.is_pipeline && !request.retry;
+        may_decline.then(|| start + self.deadline.instant().saturating_duration_since(start) / 2)
+    }
 }
 
 /// Returns whether these operations fetch whole records for a router's transaction. Without holds, such a fetch is a read

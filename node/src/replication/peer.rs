@@ -288,7 +288,7 @@ impl Peer {
                     let in_flight = self.requests.iter().filter(|sent| sent.fill_work.is_none()).map(|sent| sent.bytes);
                     let remaining = || in_flight.sum::<usize>() + engine.unsent_bytes(self.id);
                     self.backlog.on_response(bytes, sent_at + round_trip, remaining);
-                    self.shared.replication.full_links.set(self.id, self.backlog.sheds_from);
+                    self.shared.replication.full_links.set(self.id, self.backlog.wait());
                 }
             }
             Ok(())

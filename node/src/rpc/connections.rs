@@ -4,7 +4,7 @@ use std::{io, sync::Arc};
 
 use ringhold_model::wire::Method;
 use ringhold_raft::DataConnection;
-use ringhold_rpc::{Call, Handled, Opening, ServeLimits, Service, for_role};
+use ringhold_rpc::{Call, Handled, Opening, ServeLimits, Service, for_role, overload::Queueing};
 use tokio::{
     runtime,
     sync::{Mutex, mpsc},
@@ -80,7 +80,11 @@ impl Service for Counted {
         self.service.prefetch(calls);
     }
 
-    fn may_shed(&self, method: Method, body: &[u8]) -> bool {
-        self.service.may_shed(method, body)
+    fn queueing(&self, method: Method, body: &[u8]) -> Queueing {
+        self.service.queueing(method, body)
+    }
+
+    fn note_shed(&self, method: Method, body: &[u8]) {
+        self.service.note_shed(method, body);
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use ringhold_model::wire::{Fault, Glimpse, Method};
 use ringhold_rpc::{
     Call, Handled, LaterReply, Service,
+    overload::Queueing,
     trace::{Kind, Span, TraceContext},
 };
 
@@ -12,6 +13,7 @@ use super::{
     backup, behind, changes, claims, compression, diagnosis, fence, key_wait, many, other_backends, point,
     relay::{self, Relay},
     replicate::{self, Lanes},
+    shedding,
 };
 use crate::{node::Node, pubsub};
 
@@ -47,8 +49,12 @@ impl Service for DataService {
         }
     }
 
-    fn may_shed(&self, method: Method, body: &[u8]) -> bool {
-        point::may_shed(method, body)
+    fn queueing(&self, method: Method, body: &[u8]) -> Queueing {
+        shedding::queueing(method, body)
+    }
+
+    fn note_shed(&self, method: Method, body: &[u8]) {
+        shedding::count_for_link(&self.node, method, body);
     }
 }
 

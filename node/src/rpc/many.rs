@@ -65,7 +65,7 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
         if let Some(engine) = node.engine() {
             node.diagnostics.times.note_call(
                 engine,
-                Job { start, key, operation, level, is_older_fetch: false },
+                Job { start, key, operation, level, is_older_fetch: false, omits_large_values: false },
                 outcome.as_ref().err(),
             );
         }

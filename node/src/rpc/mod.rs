@@ -27,6 +27,7 @@ mod point;
 mod relay;
 mod replicate;
 mod response;
+mod shedding;
 mod walk_result;
 mod worker;
 

@@ -14,7 +14,7 @@ use ringhold_model::{
 use ringhold_rpc::{Call, Handled, fair::Share};
 use tokio::time::Instant;
 
-use super::response;
+use super::{response, shedding};
 use crate::{
     execution::{
         Job, Terms,
@@ -35,7 +35,7 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     let Ok((request, attribution)) = PointRequest::read_next(&body) else { return Handled::Failed(Fault::Malformed) };
     if node.replication.full_links.has_any()
         && terms.options.yields_to_full_links
-        && is_shed(node, &request, body.len())
+        && shedding::sheds_for_replica(node, (&request, body.len()), terms)
     {
         return Handled::Failed(Fault::Overloaded);
     }
@@ -46,7 +46,7 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
         let Ok(attribution) = decode(attribution) else { return Handled::Failed(Fault::Malformed) };
         node.engine().into_iter().for_each(|engine| engine.attribute(request.router, &attribution));
     }
-    let (share, job) = (Share::from(request.namespace), Job::of(&request, hello.level, start));
+    let (share, job) = (Share::from(request.namespace), Job::of(&request, terms, start));
     if !share.may_start() && !request.ops.iter().all(continues_hold) {
         share.charge(start.elapsed());
         return Handled::delayed(queued(node.clone(), body.clone(), job, terms));
@@ -74,28 +74,6 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     handled
 }
 
-/// Returns whether a call is a client's request that a full link may shed.
-pub(super) fn may_shed(method: Method, body: &[u8]) -> bool {
-    let (Method::PointWith | Method::PointAndBackends, [options, request @ ..]) = (method, body) else { return false };
-    PointOptions::from_byte(*options).yields_to_full_links
-        && PointRequest::read_next(request).is_ok_and(|(request, _)| is_new(&request))
-}
-
-/// Returns whether a request of `bytes` is shed, because one of its writes would wait too long for the link to a replica.
-#[cold]
-fn is_shed(node: &Node, request: &PointRequest<'_>, bytes: usize) -> bool {
-    let state = node.base.control.state();
-    let written =
-        request.ops.iter().filter(|op| !op.action.is_read()).filter_map(|op| state.range(state.range_of(op.hash)));
-    is_new(request)
-        && written.flat_map(|range| &range.in_sync).any(|member| node.replication.full_links.sheds(member.node, bytes))
-}
-
-/// Returns whether no part of a request can have been ordered yet.
-fn is_new(request: &PointRequest<'_>) -> bool {
-    !request.retry && !request.ops.iter().any(|op| op.action.continues_transaction())
-}
-
 /// Returns whether an operation commits, renews or releases a hold. Other requests may be waiting for that hold, so the
 /// operation never waits for a turn.
 fn continues_hold(op: &PointOp<'_>) -> bool {
@@ -120,15 +98,13 @@ fn lacks_values(outcomes: &[Outcome]) -> bool {
 async fn queued(node: Arc<Node>, body: Bytes, job: Job, terms: Terms) -> Result<Vec<u8>, Fault> {
     let share = Share::from(job.key.0);
     // Give up shortly before the deadline, so that the router still learns that nothing was applied.
-    match tokio::time::timeout(
-        terms.deadline.remaining().saturating_sub(RESPONSE_TIME),
-        share.turn(terms.options.may_shed),
-    )
-    .await
-    {
-        Ok(Ok(())) => share.measure(serve(node, body, job, terms)).await,
-        Ok(Err(_)) | Err(_) => Err(Fault::Overloaded),
+    let (remaining, options) = (terms.deadline.remaining(), terms.options);
+    let turn = if options.may_shed { share.turn_within(remaining, options.clients_hang_up) } else { share.turn(false) };
+    if tokio::time::timeout(remaining.saturating_sub(RESPONSE_TIME), turn).await == Ok(Ok(())) {
+        return share.measure(serve(node, body, job, terms)).await;
     }
+    shedding::count_for_worker(&node, &body);
+    Err(Fault::Overloaded)
 }
 
 /// Serves a request that could not start on the fast path. It may have to wait until this node has caught up with the
@@ -141,7 +117,7 @@ async fn serve(node: Arc<Node>, body: Bytes, job: Job, terms: Terms) -> Result<V
     };
     if needs_backend(&node, engine, &request) {
         let _written = node.executor.writing.begin();
-        let outcomes = requests::call(&node.tiering, engine, request, terms).await;
+        let outcomes = requests::call(&node.tiering, engine, request, (terms, job.start)).await;
         return response::encode(&node, job, outcomes, terms.options).await;
     }
     let start = Instant::now();
@@ -173,9 +149,7 @@ async fn finish_request(
     terms: Terms,
 ) -> Result<Vec<u8>, Fault> {
     let _written = node.executor.writing.begin();
-    // A retry must not be declined, because an earlier attempt may have executed its operations.
-    let may_decline = terms.options.is_pipeline && !request.retry;
-    let decline_at = may_decline.then(|| job.start + terms.deadline.instant().saturating_duration_since(job.start) / 2);
+    let decline_at = terms.decline_at(request, job.start);
     let executed = slices.finish((&node.executor, engine), (request, Some(body.clone())), decline_at).await;
     let mut outcomes = node.executor.waiting.finish(&node.executor, engine, request, executed, terms).await;
     if lacks_values(&outcomes) {

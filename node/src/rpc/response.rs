@@ -79,6 +79,10 @@ pub(super) fn put(
     reply.write(&head).map_err(|_| Fault::Malformed)?;
     for (outcome, result) in outcomes.iter().zip(bounded(outcomes)) {
         match (outcome, &result) {
+            (_, PointResult::Hit(hit)) if hit.value.len() >= SHARED_BYTES_MIN && job.omits_large_values => {
+                let described = PointResult::Hit(ItemRef { value: &[], ..hit.clone() });
+                described.write(reply.end()).map_err(|_| Fault::Malformed)?;
+            }
             (Outcome::Hit(item), PointResult::Hit(hit)) if hit.value.len() >= SHARED_BYTES_MIN => {
                 put_shared(item, hit, reply);
             }

@@ -10,12 +10,12 @@
 //! - Work is charged after it has run, so nobody has to predict its cost.
 //! - Only work that asks for a turn can be delayed. Replication and commits never ask, and are only charged.
 //! - A share that is alone gets every round, so it may use the whole thread.
+//! - A share's queue sheds work only by the [rule for overload](crate::overload).
 //! - A thread schedules only if its runtime comes from [`worker_runtime`]. Elsewhere, such as in a simulation, every
 //!   turn is granted at once.
 //!
-//! Reading order: `share` → `scheduler` → `congestion` → `threads`.
+//! Reading order: `share` → `scheduler` → `threads`.
 
-mod congestion;
 mod scheduler;
 mod share;
 #[cfg(test)]
@@ -32,10 +32,10 @@ use tokio::{
 
 use self::scheduler::Scheduler;
 pub use self::{
-    congestion::SHED_AFTER,
     share::{Share, Shed, Turn},
     threads::{ThreadPermit, Threads},
 };
+pub use crate::overload::SHED_AFTER;
 
 thread_local! {
     static SCHEDULER: RefCell<Option<Scheduler>> = const { RefCell::new(None) };
@@ -62,7 +62,7 @@ pub fn worker_runtime(builder: &mut Builder) -> io::Result<Runtime> {
     worker_runtime_with(builder, SHED_AFTER)
 }
 
-/// Like [`worker_runtime`], but a share's work is shed once its queueing delay has stayed high for `shed_after`.
+/// Like [`worker_runtime`], but a share sheds no work until its queue has been in use for `shed_after` without a break.
 ///
 /// # Errors
 /// The runtime could not be created.

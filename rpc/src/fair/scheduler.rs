@@ -5,7 +5,7 @@
 //! share that has used the least, so a share that overshot sits out until the others have caught up.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     mem,
     task::{Context, Poll, Waker},
     time::Duration,
@@ -13,7 +13,8 @@ use std::{
 
 use tokio::time::Instant;
 
-use super::{Share, Shed, congestion::Congestion};
+use super::{Share, Shed};
+use crate::overload::Gauge;
 
 /// The time, in nanoseconds, that one round divides among the waiting shares. It bounds how long a request of another
 /// tenant stays unread.
@@ -24,6 +25,8 @@ const LONE_ROUND_NS: u64 = 4_000_000;
 const SHARED_FOR: Duration = Duration::from_secs(1);
 /// The time, in nanoseconds, that a share which was idle may use at once in addition to a round.
 const IDLE_CREDIT_NS: u64 = 1_000_000;
+/// The factor by which the virtual clock of an [overhead share](Share::is_overhead) runs faster than a tenant's.
+const OVERHEAD_FACTOR: u64 = 7;
 /// The interval at which the queues are searched for work to shed.
 const SWEEP_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -34,10 +37,18 @@ pub(super) struct Ticket {
     since: Instant,
 }
 
+/// How long the clients of work that may be shed will wait for it.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Patience {
+    pub(super) timeout: Duration,
+    pub(super) clients_hang_up: bool,
+}
+
 #[derive(Debug)]
 struct Waiter {
     waker: Waker,
-    may_shed: bool,
+    /// The work's timeout, or `None` if it is never shed.
+    timeout: Option<Duration>,
 }
 
 #[derive(Debug, Default)]
@@ -53,22 +64,38 @@ struct Queue {
     woken: usize,
     /// The number of waiters that have got a turn in this round.
     granted: usize,
-    congestion: Congestion,
+    /// The waiters that have been shed and woken, and have not been polled yet.
+    shed: BTreeSet<Ticket>,
+    gauge: Gauge,
 }
 
 impl Queue {
+    fn new(shed_after: Duration) -> Self {
+        Self { gauge: Gauge::new(shed_after), ..Self::default() }
+    }
+
     /// Wakes the first `count` waiters. Waking several at once lets their messages share a write.
     fn wake(&mut self, count: usize, wakers: &mut Vec<Waker>) {
         self.woken = count.min(self.waiters.len());
         wakers.extend((0..self.woken).filter_map(|_| self.waiters.pop_first()).map(|(_, waiter)| waiter.waker));
     }
 
-    /// Wakes the waiters that are to be shed.
-    fn wake_late(&mut self, now: Instant, wakers: &mut Vec<Waker>) {
-        let is_late = |(ticket, _): &(&Ticket, &Waiter)| self.congestion.is_too_late(now - ticket.since);
-        let late = self.waiters.iter().take_while(is_late).filter(|(_, waiter)| waiter.may_shed);
-        let late: Vec<Ticket> = late.map(|(ticket, _)| *ticket).collect();
-        wakers.extend(late.iter().filter_map(|ticket| self.waiters.remove(ticket)).map(|waiter| waiter.waker));
+    /// Sheds and wakes the waiters that have waited too long, if the queue is overloaded.
+    fn trim(&mut self, now: Instant, wakers: &mut Vec<Waker>) {
+        let oldest = self.waiters.iter().find_map(|(ticket, waiter)| Some((now - ticket.since, waiter.timeout?)));
+        let Some(wait_max) = oldest.and_then(|(wait, timeout)| self.gauge.judge(wait, timeout, now)) else { return };
+        let late = || self.waiters.iter().take_while(|(ticket, _)| now - ticket.since > wait_max);
+        let shed: Vec<Ticket> =
+            late().filter(|(_, waiter)| waiter.timeout.is_some()).map(|(ticket, _)| *ticket).collect();
+        // If mostly work that is never shed makes the queue long, refusals do not shorten it, and must not go on for ever.
+        let is_effective = 2 * shed.len() >= late().count();
+        for ticket in shed {
+            wakers.extend(self.waiters.remove(&ticket).map(|waiter| waiter.waker));
+            self.shed.insert(ticket);
+            if is_effective {
+                self.gauge.note_refused();
+            }
+        }
     }
 }
 
@@ -95,11 +122,13 @@ pub(super) struct Scheduler {
     /// The waker of the task that starts the rounds, while that task is idle.
     driver: Option<Waker>,
     recent: Recent,
-    /// Whether more than one share has been charged since the previous round.
+    /// The tenant that was charged last.
+    last_tenant: Share,
+    /// Whether more than one tenant has been charged since the previous round.
     has_switched: bool,
     shared_until: Instant,
     swept_at: Instant,
-    /// How long a queue's delay must stay high before any of its work is shed.
+    /// How long a queue must be in use without a break before any of its work is shed.
     shed_after: Duration,
 }
 
@@ -114,6 +143,7 @@ impl Scheduler {
             tickets: 0,
             driver: None,
             recent: Recent { share: Share::NO_NAMESPACE, used_ns: 0, unreported_ns: 0 },
+            last_tenant: Share::NO_NAMESPACE,
             has_switched: false,
             shared_until: now,
             swept_at: now,
@@ -136,8 +166,7 @@ impl Scheduler {
     #[inline]
     pub(super) fn charge(&mut self, share: Share, time_ns: u64) {
         if self.recent.share != share {
-            self.book();
-            (self.recent.share, self.has_switched) = (share, true);
+            self.switch_to(share);
         }
         self.recent.used_ns += time_ns;
         self.recent.unreported_ns += time_ns;
@@ -145,14 +174,24 @@ impl Scheduler {
         self.charged_ns += time_ns;
     }
 
+    #[inline(never)]
+    fn switch_to(&mut self, share: Share) {
+        self.book();
+        self.recent.share = share;
+        if !share.is_overhead() {
+            self.has_switched |= mem::replace(&mut self.last_tenant, share) != share;
+        }
+    }
+
     /// Moves the recent charges to their share's queue.
     #[inline(never)]
     fn book(&mut self) {
         if self.recent.unreported_ns > 0 {
             let floor_ns = self.floor_ns();
-            let queue = self.queues.entry(self.recent.share).or_default();
+            let queue = self.queues.entry(self.recent.share).or_insert_with(|| Queue::new(self.shed_after));
             let used_ns = mem::take(&mut self.recent.used_ns);
-            queue.used_ns = queue.used_ns.max(floor_ns) + used_ns;
+            let factor = if self.recent.share.is_overhead() { OVERHEAD_FACTOR } else { 1 };
+            queue.used_ns = queue.used_ns.max(floor_ns) + used_ns * factor;
             queue.unreported_ns += mem::take(&mut self.recent.unreported_ns);
             self.most_used_ns = (self.most_used_ns - used_ns).max(queue.used_ns);
         }
@@ -179,7 +218,7 @@ impl Scheduler {
     pub(super) fn poll_turn(
         &mut self,
         share: Share,
-        may_shed: bool,
+        patience: Option<Patience>,
         ticket: &mut Option<Ticket>,
         cx: &Context<'_>,
         wakers: &mut Vec<Waker>,
@@ -188,24 +227,21 @@ impl Scheduler {
             return Poll::Ready(Ok(()));
         }
         self.book();
-        let queue = self.queues.entry(share).or_default();
-        let now = Instant::now();
-        if ticket.is_none() && queue.waiters.is_empty() {
-            // No round has looked at this queue while nothing was waiting.
-            queue.congestion.observe(Duration::ZERO, 0, now, self.shed_after);
-        }
-        let is_shed = may_shed
-            && match *ticket {
-                None => queue.congestion.is_full(queue.waiters.len()),
-                Some(place) => !queue.waiters.contains_key(&place) && queue.congestion.is_too_late(now - place.since),
-            };
-        if is_shed {
-            queue.congestion.note_shed(now);
-            *ticket = None;
+        let queue = self.queues.entry(share).or_insert_with(|| Queue::new(self.shed_after));
+        if ticket.take_if(|place| queue.shed.remove(place)).is_some() {
             return Poll::Ready(Err(Shed));
         }
+        let timeout = patience.map(|patience| patience.timeout);
         let place = match *ticket {
             None => {
+                let now = Instant::now();
+                if queue.waiters.is_empty() && queue.woken == 0 {
+                    queue.gauge.note_empty();
+                }
+                queue.gauge.note_waiting(now);
+                if patience.is_some_and(|patience| patience.clients_hang_up) {
+                    queue.gauge.note_hang_ups(now);
+                }
                 self.tickets += 1;
                 Ticket { number: self.tickets, since: now }
             }
@@ -213,7 +249,7 @@ impl Scheduler {
             Some(place) if queue.used_ns > self.horizon_ns => place,
             Some(_) => {
                 *ticket = None;
-                queue.congestion.note_turn();
+                queue.gauge.note_served();
                 (queue.granted, queue.woken) = (queue.granted + 1, queue.woken.saturating_sub(1));
                 if queue.woken == 0 {
                     queue.wake(queue.granted.div_ceil(2), wakers);
@@ -223,14 +259,19 @@ impl Scheduler {
         };
         *ticket = Some(place);
         // The waker that this replaces belongs to the running task, so dropping it here drops no task.
-        queue.waiters.insert(place, Waiter { waker: cx.waker().clone(), may_shed });
+        queue.waiters.insert(place, Waiter { waker: cx.waker().clone(), timeout });
         wakers.extend(self.driver.take());
         Poll::Pending
     }
 
     /// Removes work from its queue. Returns its waker, which must be dropped after the scheduler has been released.
     pub(super) fn leave(&mut self, share: Share, ticket: Ticket) -> Option<Waker> {
-        Some(self.queues.get_mut(&share)?.waiters.remove(&ticket)?.waker)
+        let queue = self.queues.get_mut(&share)?;
+        let waiter = queue.waiters.remove(&ticket);
+        if waiter.is_none() && !queue.shed.remove(&ticket) {
+            queue.woken = queue.woken.saturating_sub(1);
+        }
+        waiter.map(|waiter| waiter.waker)
     }
 
     /// Becomes ready when some work waits for the next round.
@@ -250,9 +291,6 @@ impl Scheduler {
         }
         self.round_ns = if now < self.shared_until { ROUND_NS } else { LONE_ROUND_NS };
         let mut wakers = Vec::new();
-        if now - self.swept_at >= SWEEP_INTERVAL {
-            self.sweep(now, &mut wakers);
-        }
         let waiting = || self.queues.values().filter(|queue| !queue.waiters.is_empty());
         if let Some(least_ns) = waiting().map(|queue| queue.used_ns).min() {
             self.horizon_ns = self.horizon_ns.max(least_ns + self.round_ns / waiting().count() as u64);
@@ -263,24 +301,21 @@ impl Scheduler {
             let expected = mem::take(&mut queue.granted).max(1);
             queue.wake(expected, &mut wakers);
         }
-        wakers
-    }
-
-    fn sweep(&mut self, now: Instant, wakers: &mut Vec<Waker>) {
-        self.swept_at = now;
-        for queue in self.queues.values_mut() {
-            let delay = queue.waiters.first_key_value().map_or(Duration::ZERO, |(ticket, _)| now - ticket.since);
-            queue.congestion.observe(delay, queue.waiters.len(), now, self.shed_after);
-            queue.wake_late(now, wakers);
+        // Trimming comes after waking, so that it never leaves a round without work.
+        if now - self.swept_at >= SWEEP_INTERVAL {
+            self.swept_at = now;
+            self.queues.values_mut().for_each(|queue| queue.trim(now, &mut wakers));
         }
+        wakers
     }
 
     /// Returns the time that each share has used since the last call, and forgets the shares that have been idle.
     pub(super) fn take_usage(&mut self) -> Vec<(Share, Duration)> {
         self.book();
         let horizon_ns = self.horizon_ns;
-        self.queues
-            .retain(|_, queue| queue.unreported_ns > 0 || !queue.waiters.is_empty() || queue.used_ns > horizon_ns);
+        self.queues.retain(|_, queue| {
+            queue.unreported_ns > 0 || !queue.waiters.is_empty() || !queue.shed.is_empty() || queue.used_ns > horizon_ns
+        });
         let usage = self.queues.iter_mut().map(|(share, queue)| (*share, mem::take(&mut queue.unreported_ns)));
         usage.map(|(share, time_ns)| (share, Duration::from_nanos(time_ns))).collect()
     }

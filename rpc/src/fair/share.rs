@@ -10,13 +10,17 @@ use std::{
 use ringhold_model::NamespaceId;
 use tokio::time::Instant;
 
-use super::{scheduler::Ticket, with_scheduler};
+use super::{
+    scheduler::{Patience, Ticket},
+    with_scheduler,
+};
+use crate::overload::DEFAULT_TIMEOUT;
 
 /// Names a tenant's share of the current thread. The work of one share takes its turns in the order of its arrival.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Share(pub u64);
 
-/// The work was refused before it began, because its share has been overloaded for a while.
+/// The work was refused before it began, because its share is overloaded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shed;
 
@@ -30,6 +34,17 @@ impl From<NamespaceId> for Share {
 impl Share {
     /// The share of work that belongs to no existing namespace.
     pub const NO_NAMESPACE: Self = Self(u64::MAX);
+    /// The share in which a router accepts connections.
+    #[doc(hidden)]
+    pub const ACCEPTS: Self = Self(u64::MAX - 1);
+    /// The share in which a router sends its refusals.
+    #[doc(hidden)]
+    pub const REFUSALS: Self = Self(u64::MAX - 2);
+
+    /// Returns whether the share's work serves no request. Beside a busy tenant, it gets only a small part of the time.
+    pub(super) fn is_overhead(self) -> bool {
+        self == Self::ACCEPTS || self == Self::REFUSALS
+    }
 
     /// Returns whether new work may start at once, without waiting for a [turn](Self::turn).
     #[inline]
@@ -51,7 +66,16 @@ impl Share {
 
     /// Waits until new work may start. It fails only if `may_shed` is set and the share is overloaded.
     pub const fn turn(self, may_shed: bool) -> Turn {
-        Turn { share: self, may_shed, ticket: None }
+        let patience =
+            if may_shed { Some(Patience { timeout: DEFAULT_TIMEOUT, clients_hang_up: false }) } else { None };
+        Turn { share: self, patience, ticket: None }
+    }
+
+    /// Like [`Share::turn`], for work that may be shed and has this `timeout`. `clients_hang_up` says that the tenant's
+    /// clients do not wait that long.
+    #[doc(hidden)]
+    pub const fn turn_within(self, timeout: Duration, clients_hang_up: bool) -> Turn {
+        Turn { share: self, patience: Some(Patience { timeout, clients_hang_up }), ticket: None }
     }
 
     /// Runs a future and charges the time of each poll, apart from what the future has charged itself.
@@ -73,7 +97,8 @@ impl Share {
 #[must_use = "a turn is taken only when the future is awaited"]
 pub struct Turn {
     share: Share,
-    may_shed: bool,
+    /// `None` if the work is never shed.
+    patience: Option<Patience>,
     /// The place in the share's queue, once the work has had to wait.
     ticket: Option<Ticket>,
 }
@@ -82,9 +107,9 @@ impl Future for Turn {
     type Output = Result<(), Shed>;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let Self { share, may_shed, ticket } = self.get_mut();
+        let Self { share, patience, ticket } = self.get_mut();
         let mut wakers = Vec::new();
-        let polled = with_scheduler(|scheduler| scheduler.poll_turn(*share, *may_shed, ticket, cx, &mut wakers));
+        let polled = with_scheduler(|scheduler| scheduler.poll_turn(*share, *patience, ticket, cx, &mut wakers));
         wakers.into_iter().for_each(Waker::wake);
         polled.unwrap_or(Poll::Ready(Ok(())))
     }

@@ -1,16 +1,14 @@
 use std::sync::Arc;
 
-use futures_util::future::join_all;
+use futures_util::{FutureExt, future::join_all};
 use parking_lot::Mutex;
 use tokio::{
     task::JoinSet,
-    time::{advance, sleep, timeout},
+    time::{advance, sleep, sleep_until, timeout},
 };
 
-use super::{
-    congestion::{DELAY_MAX, SHED_AFTER},
-    *,
-};
+use super::*;
+use crate::overload::DEFAULT_TIMEOUT;
 
 const NOISY: Share = Share(1);
 const QUIET: Share = Share(2);
@@ -75,47 +73,98 @@ fn a_turn_that_is_no_longer_polled_blocks_nobody() {
     });
 }
 
-/// Offers `per_ms` jobs of 5 ms each millisecond. Returns for each whether it was served, and how long it waited.
-async fn overload(jobs: u32, per_ms: u128, may_shed: bool) -> Vec<(bool, Duration)> {
-    let job = move || async move {
-        let start = Instant::now();
-        let is_served = NOISY.turn(may_shed).await.is_ok();
-        let waited = start.elapsed();
-        if is_served {
-            NOISY.charge(5 * MS);
-            // Move the clock without yielding, as real work would.
-            let _ = futures_util::poll!(std::pin::pin!(advance(5 * MS)));
+/// Charges a share for some work, and moves the clock without yielding, as real work would.
+fn spend(share: Share, time: Duration) {
+    share.charge(time);
+    let _ = advance(time).now_or_never();
+}
+
+/// Offers jobs of 5 ms at the given instants. Returns for each whether it was served, and how long it waited.
+fn offer(schedule: impl IntoIterator<Item = Duration>, turn: fn(usize) -> Turn) -> Vec<(bool, Duration)> {
+    let schedule: Vec<_> = schedule.into_iter().collect();
+    on_worker(async move {
+        let (start, mut tasks) = (Instant::now(), JoinSet::new());
+        for (number, at) in schedule.into_iter().enumerate() {
+            if start.elapsed() < at {
+                sleep_until(start + at).await;
+            }
+            tasks.spawn(async move {
+                let is_served = turn(number).await.is_ok();
+                let waited = start.elapsed() - at;
+                if is_served {
+                    spend(NOISY, 5 * MS);
+                }
+                (number, (is_served, waited))
+            });
         }
-        (is_served, waited)
-    };
-    let (start, mut tasks) = (Instant::now(), JoinSet::new());
-    while tasks.len() < jobs as usize {
-        while tasks.len() < jobs as usize && tasks.len() as u128 / per_ms <= start.elapsed().as_millis() {
-            let (number, job) = (tasks.len(), job());
-            tasks.spawn(async move { (number, job.await) });
-        }
-        yield_now().await;
-    }
-    let mut results = tasks.join_all().await;
-    results.sort_unstable();
-    results.into_iter().map(|(_, result)| result).collect()
+        let mut results = tasks.join_all().await;
+        results.sort_unstable();
+        results.into_iter().map(|(_, result)| result).collect()
+    })
+}
+
+/// Returns the instants of five times as many jobs as the worker can serve, for ten seconds.
+fn surge() -> impl Iterator<Item = Duration> {
+    (0..10_000).map(|n| n * MS)
+}
+
+/// Returns the instants of half as many jobs as the worker can serve, for five seconds after the surge.
+fn calm() -> impl Iterator<Item = Duration> {
+    (0..500).map(|n| (10_000 + 10 * n) * MS)
+}
+
+fn served(results: &[(bool, Duration)], within: Duration) -> usize {
+    results.iter().filter(|(is_served, waited)| *is_served && *waited <= within).count()
 }
 
 #[test]
-fn lasting_overload_is_shed_and_the_rest_is_served_promptly() {
-    let results = on_worker(overload(6_000, 1, true));
-    let settled = &results[(DELAY_MAX * 2 + SHED_AFTER).as_millis() as usize..];
-    let served: Vec<_> = settled.iter().filter(|(is_served, _)| *is_served).collect();
-    assert!(served.len() >= settled.len() / 5 * 9 / 10, "the worker stays busy: {}", served.len());
-    assert!(served.iter().all(|(_, waited)| *waited <= DELAY_MAX + 20 * MS));
-    let at_once = settled.iter().filter(|(is_served, waited)| !is_served && waited.is_zero()).count();
-    assert!(at_once > settled.len() / 2, "most refusals come without a wait: {at_once}");
+fn a_surge_is_served_at_capacity_and_service_is_normal_right_after_it() {
+    let results = offer(surge().chain(calm()), |_| NOISY.turn(true));
+    let (during, after) = results.split_at(10_000);
+    assert!(served(during, DEFAULT_TIMEOUT) >= 1_950, "{}", served(during, DEFAULT_TIMEOUT));
+    assert!(served(&during[6_000..], 300 * MS) >= 780, "the queue is short once it is trimmed");
+    assert_eq!(served(&after[100..], 20 * MS), 400);
 }
 
 #[test]
-fn neither_a_burst_nor_patient_work_is_shed() {
-    assert!(on_worker(overload(1_000, 1_000, true)).iter().all(|(is_served, _)| *is_served));
-    assert!(on_worker(overload(3_000, 1, false)).iter().all(|(is_served, _)| *is_served));
+fn clients_that_hang_up_are_served_before_they_would() {
+    let results = offer(surge(), |_| NOISY.turn_within(DEFAULT_TIMEOUT, true));
+    assert!(served(&results[1_200..], 100 * MS) >= 1_700, "{}", served(&results[1_200..], 100 * MS));
+}
+
+#[test]
+fn neither_a_burst_that_fits_its_timeout_nor_patient_work_is_shed() {
+    assert_eq!(served(&offer([Duration::ZERO; 750], |_| NOISY.turn(true)), DEFAULT_TIMEOUT), 750);
+    assert_eq!(served(&offer(surge(), |_| NOISY.turn(false)), Duration::MAX), 10_000);
+}
+
+#[test]
+fn a_long_queue_that_meets_its_deadlines_is_never_shed() {
+    let steady = (0..4_000).map(|n| 5 * n * MS);
+    let results = offer([Duration::ZERO; 600].into_iter().chain(steady), |_| NOISY.turn(true));
+    assert_eq!(served(&results, DEFAULT_TIMEOUT), 4_600);
+}
+
+#[test]
+fn work_that_is_never_shed_does_not_keep_the_rest_refused() {
+    // Patient work makes the queue five seconds long, and keeps it at two seconds after the first five.
+    let steady = (0..4_000).map(|n| (3_000 + 5 * n) * MS);
+    let turn = |number: usize| NOISY.turn(number >= 950 && number.is_multiple_of(5));
+    let results = offer([Duration::ZERO; 1_000].into_iter().chain(steady), turn);
+    assert!(served(&results[..1_000], Duration::MAX) < 1_000, "the queue was overloaded");
+    assert_eq!(served(&results[3_000..], DEFAULT_TIMEOUT), 2_000);
+}
+
+#[test]
+fn accepting_gets_an_eighth_beside_a_busy_tenant_and_never_stops() {
+    let order = on_worker(async {
+        let order = Arc::<Mutex<Vec<Share>>>::default();
+        let jobs = [NOISY, Share::ACCEPTS].map(|share| work(share, 7_000, MS / 10, order.clone()));
+        JoinSet::from_iter(jobs).join_all().await;
+        std::mem::take(&mut *order.lock())
+    });
+    let accepts = order[..8_000].iter().filter(|share| **share == Share::ACCEPTS).count();
+    assert!((950..=1_050).contains(&accepts), "{accepts}");
 }
 
 #[test]

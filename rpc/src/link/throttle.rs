@@ -14,9 +14,12 @@ use crate::calls::Calls;
 
 /// While the throttle is on, only as many bytes may await a response as have succeeded within this time. By Little's law,
 /// responses then take about as long.
-const RESPONSE_TIME: Duration = Duration::from_millis(800);
+const RESPONSE_TIME: Duration = Duration::from_millis(400);
 
-/// The throttle turns off when it has refused nothing for this long.
+/// The number of successes that one error cancels. So at most a third of the link goes to requests that fail.
+const ERROR_WEIGHT: isize = 2;
+
+/// The throttle turns off when it has held nothing back for this long.
 const LINGER: Duration = Duration::from_secs(2);
 
 /// The time after which only a link that is still full turns it on again, because responses can be slow for other reasons.
@@ -24,7 +27,7 @@ const DURATION_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 pub(super) struct Throttle {
-    /// The instants at which the link was last found full, and at which a request was last shed.
+    /// The instants at which the link was last found full, and at which a request was last held back.
     on: Option<(Instant, Instant)>,
     /// The sizes of the large requests that were sent behind a full link and have no response yet, by call.
     in_flight: BTreeMap<u64, usize>,
@@ -38,30 +41,35 @@ pub(super) struct Throttle {
 impl Throttle {
     #[inline]
     pub(super) fn is_on(&self, now: Instant) -> bool {
-        self.on.is_some_and(|(full_at, shed_at)| now < (full_at + DURATION_MAX).min(shed_at + LINGER))
+        self.on.is_some_and(|(full_at, held_at)| now < (full_at + DURATION_MAX).min(held_at + LINGER))
     }
 
-    /// Records that a request has waited too long for the link.
+    /// Records that a request was shed for a full link, here or by the peer.
     pub(super) const fn turn_on(&mut self, now: Instant) {
         self.on = Some((now, now));
     }
 
-    /// Returns whether a large request may be sent, and if so watches its call.
-    pub(super) fn admits(&mut self, (id, bytes): (u64, usize), calls: &mut Calls, now: Instant) -> bool {
+    /// Returns whether large requests must wait for the responses to earlier ones.
+    pub(super) fn is_closed(&mut self, calls: &mut Calls, now: Instant) -> bool {
         self.forget_old(calls, now);
-        if self.credit < 0 && self.is_on(now) {
-            self.on = self.on.map(|(full_at, _)| (full_at, now));
-            return false;
-        }
+        self.credit < 0 && self.is_on(now)
+    }
+
+    /// Records that a request waits because the throttle is closed.
+    pub(super) fn note_held(&mut self, now: Instant) {
+        self.on = self.on.map(|(full_at, _)| (full_at, now));
+    }
+
+    /// Watches the call of a large request that is being sent.
+    pub(super) fn watch(&mut self, id: u64, bytes: usize) {
         self.in_flight.insert(id, bytes);
         self.credit -= bytes as isize;
-        true
     }
 
     #[inline]
     pub(super) fn on_response(&mut self, id: u64, is_success: bool) {
         if let Some(bytes) = self.in_flight.remove(&id) {
-            let earned = if is_success { bytes as isize } else { -(bytes as isize) };
+            let earned = if is_success { bytes as isize } else { -(bytes as isize) * ERROR_WEIGHT };
             self.credit += bytes as isize + earned;
             self.recent.push_back((Instant::now(), earned));
         }
@@ -91,9 +99,14 @@ mod tests {
     /// Offers ten requests of the same size, and returns the calls of those that are admitted.
     fn offer(throttle: &mut Throttle, calls: &mut Calls) -> Vec<u64> {
         let send = |_| {
+            if throttle.is_closed(calls, Instant::now()) {
+                throttle.note_held(Instant::now());
+                return None;
+            }
             let id = calls.open(Deadline::after(DURATION_MAX), None);
             calls.mark_sent(id);
-            throttle.admits((id, 5_000), calls, Instant::now()).then_some(id)
+            throttle.watch(id, 5_000);
+            Some(id)
         };
         (0..10).filter_map(send).collect()
     }

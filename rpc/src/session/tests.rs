@@ -206,3 +206,30 @@ async fn requests_that_arrive_in_pieces_are_put_together() {
     assert_eq!(peer.next().await.0, 1);
     assert_eq!(peer.next().await.0, 2);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_flood_of_requests_lets_other_tasks_run() {
+    /// A service whose calls each take 100 µs.
+    #[derive(Default)]
+    struct Slow(AtomicUsize);
+
+    impl Service for Slow {
+        fn call(&self, _: Call<'_>) -> Handled {
+            self.0.fetch_add(1, Ordering::SeqCst);
+            let _ = futures_util::FutureExt::now_or_never(tokio::time::advance(Duration::from_micros(100)));
+            Handled::Replied
+        }
+    }
+
+    let ((mut near, far), service) = (duplex(1 << 20), Arc::new(Slow::default()));
+    near.write_all(&(0..1_000).flat_map(|id| request(id, ECHO, 60_000)).collect::<Vec<_>>()).await.unwrap();
+    let serving = serve_connection(far, HELLO, service.clone(), ServeLimits::default(), CancellationToken::new());
+    let (mut serving, mut before) = (pin!(serving), 0);
+    while before < 1_000 {
+        assert!(futures_util::poll!(&mut serving).is_pending());
+        let handled = service.0.load(Ordering::SeqCst);
+        assert!((1..=SLICE_CHECK_REQUESTS as usize).contains(&(handled - before)), "{before} to {handled}");
+        before = handled;
+        yield_now().await;
+    }
+}

@@ -12,14 +12,17 @@ use std::{
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, join_all};
 use ringhold_model::wire::{Fault, Method};
-use ringhold_rpc::{BoxedStream, CallError, Caller, CallerOptions, Connector, Deadline, PendingCall, Probes};
+use ringhold_rpc::{
+    BoxedStream, CallError, Caller, CallerOptions, Connector, Deadline, PendingCall, Probes, fair::Share,
+    overload::Queueing,
+};
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, duplex, split},
-    time::sleep,
+    time::{Instant, sleep},
 };
 use tokio_util::task::TaskTracker;
 
-use crate::support::{ECHO, NODE, Net, SHEDDABLE_ZEROS, Server, TestService, hello};
+use crate::support::{ECHO, NODE, Net, SHEDDABLE_ZEROS, Server, TestService, ZEROS, hello};
 
 const BYTES: usize = 100_000;
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -89,21 +92,84 @@ impl Fixture {
         })
         .unwrap()
     }
+
+    /// Makes a call that may be shed, after a delay. Either its request or its response has `bytes`, and calls of the same
+    /// size belong to one tenant. Returns how long it took.
+    async fn transfer(&self, direction: Direction, bytes: usize, delay_ms: u64) -> Result<Duration, CallError> {
+        sleep(Duration::from_millis(delay_ms)).await;
+        let (method, body) = match direction {
+            Direction::Up => (ZEROS, vec![0; bytes]),
+            Direction::Down => (SHEDDABLE_ZEROS, (bytes as u64).to_le_bytes().to_vec()),
+        };
+        let queueing = Queueing { share: Share(bytes as u64), may_shed: true, clients_hang_up: false };
+        let (start, times) = (Instant::now(), (Deadline::after(TIMEOUT), None));
+        let call = self.caller.start_queued((method, queueing), times, |out, _| {
+            out.extend_from_slice(&body);
+            Ok(())
+        })?;
+        call.allow_shedding();
+        call.await.map(|_| start.elapsed())
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Direction {
+    Up,
+    Down,
 }
 
 #[tokio::test(start_paused = true)]
 async fn only_requests_that_allow_it_are_shed_and_none_of_those_is_executed() {
     let fixture = Fixture::start().await;
-    let outcomes = join_all((0..100).map(|n| fixture.call(ECHO, &vec![n; BYTES], n % 10 != 0))).await;
+    let outcomes = join_all((0..80).map(|n| fixture.call(ECHO, &vec![n; BYTES], n % 10 != 0))).await;
     for (n, outcome) in (0..).zip(outcomes) {
         let body = Bytes::from(vec![n; BYTES]);
         match outcome {
-            Ok(response) => assert!(response == body && (n < 14 || n % 10 == 0), "{n}"),
+            Ok(response) => assert!(response == body && (n < 44 || n % 10 == 0), "{n}"),
             Err(error) => {
                 assert_eq!(error, CallError::Overloaded);
-                assert!(n > 8 && n % 10 != 0 && !fixture.service.seen.lock().contains(&body), "{n}");
+                assert!(n > 38 && n % 10 != 0 && !fixture.service.seen.lock().contains(&body), "{n}");
             }
         }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_burst_that_fits_its_timeout_is_served() {
+    for direction in [Direction::Up, Direction::Down] {
+        let fixture = Fixture::start().await;
+        let outcomes = join_all((0..35).map(|n| fixture.transfer(direction, BYTES, 5 * n))).await;
+        assert_eq!(outcomes.into_iter().find(Result::is_err), None, "{direction:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_fixed_number_of_large_transfers_fails_nothing() {
+    for direction in [Direction::Up, Direction::Down] {
+        let fixture = Fixture::start().await;
+        let job = async |number: u64| {
+            for file in 0..10 {
+                let delay_ms = if file == 0 { 50 * number } else { 0 };
+                fixture.transfer(direction, 4 * BYTES, delay_ms).await.unwrap();
+            }
+        };
+        join_all((0..8).map(job)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_surge_fills_the_link_spares_a_quiet_tenant_and_ends_at_once() {
+    for direction in [Direction::Up, Direction::Down] {
+        let fixture = Fixture::start().await;
+        let surge = join_all((0..500).map(|n| fixture.transfer(direction, BYTES, 20 * n)));
+        let quiet = join_all((0..200).map(|n| fixture.transfer(direction, 100, 50 * n)));
+        let after = join_all((0..20).map(|n| fixture.transfer(direction, BYTES, 11_000 + 200 * n)));
+        let (surge, quiet, after) = tokio::join!(surge, quiet, after);
+        let errors: Vec<_> = surge.into_iter().filter_map(Result::err).collect();
+        let is_shed = |error: &CallError| matches!(error, CallError::Overloaded | CallError::Fault(Fault::Overloaded));
+        assert!(errors.len() <= 410 && errors.iter().all(is_shed), "{direction:?}: {} {errors:?}", errors.len());
+        let is_late = |outcome: &Result<Duration, _>| !outcome.as_ref().is_ok_and(|time| time.as_millis() < 500);
+        assert_eq!(quiet.into_iter().chain(after).find(is_late), None, "{direction:?}");
     }
 }
 
@@ -117,6 +183,17 @@ async fn expired_and_cancelled_requests_are_not_sent() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn reads_that_are_cancelled_while_they_wait_at_the_server_leave_the_link_free() {
+    let (fixture, mut calls) = (Fixture::start().await, Vec::new());
+    for _ in 0..30 {
+        calls.push(fixture.call(SHEDDABLE_ZEROS, &(BYTES as u64).to_le_bytes(), true));
+        sleep(Duration::from_millis(10)).await;
+    }
+    drop(calls);
+    assert!(fixture.transfer(Direction::Down, BYTES, 0).await.unwrap() < Duration::from_secs(1));
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_interruption_sheds_nothing() {
     let fixture = Fixture::start().await;
     let (network, mut calls) = (fixture.net.memory.as_ref().unwrap(), Vec::new());
@@ -127,20 +204,6 @@ async fn an_interruption_sheds_nothing() {
     }
     network.heal("client", "server");
     assert!(join_all(calls).await.iter().all(Result::is_ok));
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_server_sheds_requests_whose_responses_would_come_too_late() {
-    let (fixture, mut calls) = (Fixture::start().await, Vec::new());
-    for _ in 0..500 {
-        calls.push(fixture.call(SHEDDABLE_ZEROS, &(BYTES as u64).to_le_bytes(), false));
-        sleep(Duration::from_millis(20)).await;
-    }
-    let errors: Vec<_> = join_all(calls).await.into_iter().filter_map(Result::err).collect();
-    assert!(
-        errors.len() < 410 && errors.iter().all(|error| *error == CallError::Fault(Fault::Overloaded)),
-        "{errors:?}"
-    );
 }
 
 #[tokio::test(start_paused = true)]

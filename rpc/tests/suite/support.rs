@@ -20,7 +20,9 @@ use ringhold_model::{
 use ringhold_rpc::{
     BoxedStream, Call, CallError, Caller, CallerOptions, Connector, Deadline, Handled, Hello, Listener, ServeOptions,
     Service, Welcome,
+    fair::Share,
     memory::MemoryNetwork,
+    overload::Queueing,
     serve_listener,
     tls::{Tls, connector, greet},
 };
@@ -56,7 +58,7 @@ pub(crate) fn hello() -> Hello {
 }
 
 pub(crate) fn number(bytes: &[u8]) -> u64 {
-    u64::from_le_bytes(bytes.try_into().unwrap())
+    u64::from_le_bytes(*bytes.first_chunk().unwrap())
 }
 
 /// The service that the tests call. It records the calls that it receives.
@@ -94,6 +96,12 @@ impl Service for TestService {
 
     fn may_shed(&self, method: Method, _: &[u8]) -> bool {
         method == SHEDDABLE_ZEROS
+    }
+
+    /// Calls that may be shed belong to one tenant for each length of their responses.
+    fn queueing(&self, method: Method, body: &[u8]) -> Queueing {
+        let may_shed = self.may_shed(method, body);
+        Queueing { share: Share(if may_shed { number(body) } else { 0 }), may_shed, clients_hang_up: false }
     }
 
     fn call(&self, call: Call<'_>) -> Handled {

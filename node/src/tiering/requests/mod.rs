@@ -22,10 +22,10 @@ use ringhold_engine::{Deferred, Engine, Executed, Execution, Outcome};
 use ringhold_model::{
     ClusterId, Version,
     config::{Backend, Strategy},
-    wire::{Action, Fault, PointOp, PointRequest},
+    wire::{Action, Fault, PointOp, PointRequest, REPLY_BYTES_MAX},
 };
 use ringhold_rpc::Deadline;
-use tokio::sync::MutexGuard;
+use tokio::{sync::MutexGuard, time::Instant};
 
 mod change;
 mod fate;
@@ -94,7 +94,7 @@ pub(crate) async fn call(
     tiering: &Tiering,
     engine: &Engine,
     mut request: PointRequest<'_>,
-    terms: Terms,
+    (terms, start): (Terms, Instant),
 ) -> Vec<Outcome> {
     // The strategy is stored with each item, so that a write-through or write-behind item keeps it when the config
     // changes.
@@ -103,7 +103,7 @@ pub(crate) async fn call(
         request.ops.iter_mut().for_each(|op| name_strategy(&mut op.action, strategy));
     }
     match serving(tiering, engine, &request, terms) {
-        Ok(serving) => serving.run().await,
+        Ok(serving) => serving.run(terms.decline_at(&request, start)).await,
         Err(fault) => request.ops.iter().map(|_| Outcome::Failed(fault.clone())).collect(),
     }
 }
@@ -150,8 +150,9 @@ fn serving<'a>(
 }
 
 impl Serving<'_> {
-    /// Executes the operations in order, batching adjacent operations of the same class.
-    async fn run(&self) -> Vec<Outcome> {
+    /// Executes the operations in order, batching adjacent operations of the same class. Those that have not begun by
+    /// `decline_at` are declined.
+    async fn run(&self, decline_at: Option<Instant>) -> Vec<Outcome> {
         let unsure = match self.complete_index().await {
             Ok(unsure) => unsure,
             Err(fault) => return self.request.ops.iter().map(|_| Outcome::Failed(fault.clone())).collect(),
@@ -159,7 +160,7 @@ impl Serving<'_> {
         let mut outcomes: Vec<Outcome> = Vec::with_capacity(self.request.ops.len());
         // The keys on which an operation has failed and will be retried. Later operations on those keys fail too, so
         // that the retry applies them in order.
-        let mut blocked = HashMap::new();
+        let mut blocked: HashMap<u64, Fault> = HashMap::new();
         // The indexes of writes that must be durable before the response. They are synced together at the end of the
         // request.
         let (mut late, mut any_leaves_row) = (Vec::new(), false);
@@ -170,6 +171,12 @@ impl Serving<'_> {
                 outcomes.push(outcome);
                 rest = &rest[1..];
                 continue;
+            }
+            if !outcomes.is_empty() && decline_at.is_some_and(|at| at <= Instant::now()) {
+                let declined = Fault::ReplyFull { max: REPLY_BYTES_MAX as u64 };
+                outcomes
+                    .extend(rest.iter().map(|op| Outcome::Failed(blocked.get(&op.hash).unwrap_or(&declined).clone())));
+                break;
             }
             let write_path = self.write_path(first);
             let is_alone = blocked.contains_key(&first.hash) || !superseded.is_empty();

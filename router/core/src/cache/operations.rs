@@ -95,6 +95,12 @@ pub trait Operations: Sync {
         false
     }
 
+    /// Returns whether the namespace's quota has been charged for these operations already.
+    #[doc(hidden)]
+    fn are_paid(&self) -> bool {
+        false
+    }
+
     /// Returns how the operations react when a transaction holds their key.
     fn when_held(&self) -> WhenHeld {
         WhenHeld::Wait
@@ -318,6 +324,10 @@ impl Operations for Selected<'_> {
 
     fn are_independent(&self) -> bool {
         self.ops.are_independent()
+    }
+
+    fn are_paid(&self) -> bool {
+        self.ops.are_paid()
     }
 
     fn options(&self) -> PointOptions {

@@ -3,11 +3,12 @@
 use std::{future::poll_fn, net::SocketAddr, sync::Arc, task::Poll, time::Duration};
 
 use futures_util::FutureExt;
+use ringhold_rpc::fair::Share;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::{TcpListener, TcpStream},
-    task::{JoinSet, unconstrained},
+    task::{JoinSet, unconstrained, yield_now},
     time::Instant,
 };
 use tokio_util::sync::CancellationToken;
@@ -16,6 +17,8 @@ use super::{
     activity::{Activity, Phase},
     connection_limiter::{ConnectionLimiter, CountedConnection},
     listen::BACKLOG,
+    listen_queue::ListenQueue,
+    socket::{ClientSocket, has_hung_up},
     timed_io::TimedIo,
     tls::Tls,
 };
@@ -67,26 +70,31 @@ pub async fn serve<F: Front>(
     limiter: ConnectionLimiter,
     cancel: CancellationToken,
 ) {
-    let mut connections = JoinSet::new();
+    let (mut connections, queue) = (JoinSet::new(), Arc::<ListenQueue>::default());
     let mut spawn_connection = |(stream, peer, counted): Accepted| {
         // Reap the tasks of closed connections.
         while connections.try_join_next().is_some() {}
-        let (front, tls) = (front.clone(), tls.clone());
+        let (front, tls, busy_queue) = (front.clone(), tls.clone(), queue.adjust(&listener).then(|| queue.clone()));
         let activity = counted.activity.clone();
         activity.runs_in(connections.spawn(async move {
-            serve_connection((stream, peer), &*front, tls, options, &counted.activity).await;
+            let activity = &counted.activity;
+            // Boxed, so that the state of a handshake does not enlarge the task for its whole life.
+            let opening =
+                Box::pin(Share::ACCEPTS.measure(open(stream, (tls, busy_queue), options.head_timeout, activity)));
+            if let Some(stream) = opening.await {
+                activity.enter(Phase::New(Instant::now()));
+                activity.wakes_with(poll_fn(|context| Poll::Ready(context.waker().clone())).await);
+                front.serve(TimedIo::new(stream, activity.clone(), options), peer).await;
+            }
             drop(counted);
         }));
     };
-    loop {
-        let accepted = tokio::select! {
-            () = cancel.cancelled() => break,
-            accepted = accept(&listener, &limiter, &cancel) => accepted,
-        };
-        if let Some(accepted) = accepted {
-            spawn_connection(accepted);
+    let accepting = async {
+        loop {
+            queue.in_turn(async { accept(&listener, &limiter, &cancel).await.map(&mut spawn_connection) }).await;
         }
-    }
+    };
+    cancel.run_until_cancelled(accepting).await;
     // Drain the listen backlog: the kernel has completed these connections, and they may already carry requests.
     for _ in 0..BACKLOG {
         let Some(accepted) = unconstrained(accept(&listener, &limiter, &cancel)).now_or_never() else { break };
@@ -125,27 +133,34 @@ async fn accept(listener: &TcpListener, limiter: &ConnectionLimiter, cancel: &Ca
     }
 }
 
-async fn serve_connection<F: Front>(
-    (stream, peer): (TcpStream, SocketAddr),
-    front: &F,
-    tls: Option<Arc<Tls>>,
-    options: ServeOptions,
-    activity: &Arc<Activity>,
-) {
+/// Prepares an accepted connection for its front end. `busy_queue` is its listen queue, if it may have waited there.
+/// Returns `None` if it cannot be served.
+async fn open(
+    stream: TcpStream,
+    (tls, busy_queue): (Option<Arc<Tls>>, Option<Arc<ListenQueue>>),
+    timeout: Duration,
+    activity: &Activity,
+) -> Option<Box<dyn Stream>> {
+    if let Some(queue) = busy_queue {
+        // The runtime learns the state of a new socket when it next polls them all.
+        yield_now().await;
+        if tls.is_some() {
+            let _ = Share::ACCEPTS.turn(false).await;
+        }
+        let has_hung_up = has_hung_up(&stream);
+        queue.sample(has_hung_up);
+        // A plain client may have sent a request before it closed its side, but no handshake can finish.
+        if has_hung_up && tls.is_some() {
+            return None;
+        }
+    }
     let _ = stream.set_nodelay(true);
     let _ = SockRef::from(&stream).set_tcp_keepalive(&KEEPALIVE);
     // One type for both kinds of stream, so that each front end is compiled once.
-    let stream: Box<dyn Stream> = match tls {
-        None => Box::new(stream),
-        // The handshake is boxed, so that its state does not enlarge the tasks of plain connections.
-        Some(tls) => match Box::pin(handshake(stream, tls, options.head_timeout, activity)).await {
-            Some(stream) => stream,
-            None => return,
-        },
-    };
-    activity.enter(Phase::New(Instant::now()));
-    activity.wakes_with(poll_fn(|context| Poll::Ready(context.waker().clone())).await);
-    front.serve(TimedIo::new(stream, activity.clone(), options), peer).await;
+    match tls {
+        None => Some(Box::new(ClientSocket(stream, |stream| stream))),
+        Some(tls) => Box::pin(handshake(stream, tls, timeout, activity)).await,
+    }
 }
 
 /// Performs the TLS handshake. Returns `None` if it fails or times out, or if the router stops.
@@ -160,7 +175,7 @@ async fn handshake(
         handshake = tokio::time::timeout(timeout, tls.accept(stream)) => handshake,
     };
     match handshake {
-        Ok(Ok(stream)) => return Some(Box::new(stream)),
+        Ok(Ok(stream)) => return Some(Box::new(ClientSocket(stream, |stream| stream.get_ref().0))),
         Ok(Err(error)) => tracing::debug!(%error, "the TLS handshake with a client failed"),
         Err(_) => tracing::debug!("the TLS handshake with a client timed out"),
     }

@@ -1,8 +1,8 @@
 //! Client connection handling that all front ends share: listeners, TLS, connection limits, timeouts, graceful shutdown
 //! and the access log.
 //!
-//! Reading order: `listen` → `accept` → `connection_limiter`, `table`, `census` and `activity` → `timed_io` → `tls` →
-//! `proxies` → `access_log`.
+//! Reading order: `listen` → `accept` → `listen_queue` → `connection_limiter`, `table`, `census` and `activity` →
+//! `socket` → `timed_io` → `tls` → `proxies` → `access_log`.
 
 mod accept;
 mod access_log;
@@ -10,8 +10,10 @@ mod activity;
 mod census;
 mod connection_limiter;
 mod listen;
+mod listen_queue;
 mod open_files;
 mod proxies;
+mod socket;
 mod table;
 mod timed_io;
 mod tls;

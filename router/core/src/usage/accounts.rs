@@ -3,18 +3,23 @@
 use std::{
     collections::{BTreeMap, HashMap},
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed},
     },
     time::Duration,
 };
 
 use parking_lot::Mutex;
-use ringhold_rpc::fair::{Share, Threads};
+use ringhold_rpc::{
+    fair::{Share, Threads},
+    overload::{DEFAULT_TIMEOUT, Report},
+};
 
 use super::{
     budget::Budget,
     clients::Clients,
+    memory_queue::MemoryQueue,
+    patience::Patience,
     slow_log::{SlowLogPatch, SlowLogSettings, SlowLogs},
     traffic::Traffic,
 };
@@ -34,6 +39,8 @@ pub struct Usage {
     pub(super) view: ViewCell,
     pub(super) budget: Budget,
     pub(super) threads: Threads,
+    overload: Report,
+    request_timeout: OnceLock<Duration>,
     pub(super) tenants: Mutex<BTreeMap<Share, Arc<Tenant>>>,
     pub(super) accounts: Mutex<HashMap<AccountKey, Arc<Account>>>,
     /// The open client connections.
@@ -56,6 +63,8 @@ pub(super) struct Tenant {
     pub(super) shed: AtomicU64,
     /// The number of times that memory was refused.
     pub(super) refused: AtomicU64,
+    pub(super) patience: Patience,
+    pub(super) memory_queue: MemoryQueue,
 }
 
 /// The account of one caller in one namespace.
@@ -113,8 +122,23 @@ impl Usage {
     /// Creates the accounts of a router whose clients may make it hold `memory_bytes`. 0 means unlimited.
     pub fn new(view: ViewCell, memory_bytes: usize) -> Arc<Self> {
         let (budget, threads) = (Budget::new(memory_bytes), Threads::new(THREADS.0, THREADS.1));
-        let (tenants, accounts, clients, slow_logs) = Default::default();
-        Arc::new(Self { view, budget, threads, tenants, accounts, clients, slow_logs })
+        let (overload, request_timeout, tenants, accounts, clients, slow_logs) = Default::default();
+        Arc::new(Self { view, budget, threads, overload, request_timeout, tenants, accounts, clients, slow_logs })
+    }
+
+    /// Returns the router's overload figures.
+    #[doc(hidden)]
+    pub const fn overload(&self) -> &Report {
+        &self.overload
+    }
+
+    /// Sets the timeout by which the queues for time and memory are judged, at the start of the router.
+    pub(crate) fn set_request_timeout(&self, timeout: Duration) {
+        let _ = self.request_timeout.set(timeout);
+    }
+
+    pub(super) fn request_timeout(&self) -> Duration {
+        self.request_timeout.get().copied().unwrap_or(DEFAULT_TIMEOUT)
     }
 
     /// Sets the slow log's settings at the start of the router.
@@ -165,8 +189,9 @@ impl Usage {
         }
         tenants.retain(|_, tenant| self.exists(tenant) || tenant.totals.bytes.load(Relaxed) > 0);
         let name = if share == Share::NO_NAMESPACE { String::new() } else { name.to_owned() };
-        let (totals, turns, reserved, shed, refused) = Default::default();
-        tenants.entry(share).or_insert(Arc::new(Tenant { share, name, totals, turns, reserved, shed, refused })).clone()
+        let (totals, turns, reserved, shed, refused, patience, memory_queue) = Default::default();
+        let tenant = Tenant { share, name, totals, turns, reserved, shed, refused, patience, memory_queue };
+        tenants.entry(share).or_insert(Arc::new(tenant)).clone()
     }
 
     /// Returns whether a tenant's namespace has not been removed.

@@ -5,26 +5,43 @@
 //! | up to two thirds of the budget | everyone |
 //! | up to fifteen sixteenths | everyone but the namespace that holds the most, and a connection that is nearly alone |
 //! | up to the budget | namespaces that hold little, and the replies of writes that have been applied |
+//!
+//! Open connections cannot be refused memory, so theirs is deducted from the budget of which requests get two thirds.
 
-use std::sync::atomic::{
-    AtomicUsize,
-    Ordering::{Relaxed, SeqCst},
+use std::sync::{
+    Arc,
+    atomic::{
+        AtomicUsize,
+        Ordering::{Relaxed, SeqCst},
+    },
 };
 
 use tokio::sync::Notify;
 
-use super::accounts::{Tenant, Usage};
+use super::{
+    accounts::{Tenant, Usage},
+    reservation::UNIT_BYTES,
+};
 
 /// A namespace holds little if it has at most the budget divided by this.
 const LITTLE_DIVISOR: usize = 64;
 /// The part of the budget that is kept for namespaces that hold little, as a divisor.
 const RESERVE_DIVISOR: usize = 16;
 
+/// The memory of an open connection: its task, its small buffers and the allocator's overhead for them.
+const CONNECTION_BYTES: usize = 24 << 10;
+/// The part of the budget that connections always leave to requests, as a divisor.
+const REQUESTS_DIVISOR: usize = 8;
+
 #[derive(Debug)]
 pub(super) struct Budget {
     /// The limit in bytes, or `usize::MAX` if there is none.
     pub(super) limit: usize,
     pub(super) used: AtomicUsize,
+    /// The number of reservations in `used`. The first unit of each stands for a connection's small buffers.
+    pub(super) reservations: AtomicUsize,
+    /// The number of open client connections.
+    connections: AtomicUsize,
     /// The number of tasks that wait for `released`.
     pub(super) waiters: AtomicUsize,
     pub(super) released: Notify,
@@ -46,18 +63,44 @@ impl Drop for Waiter<'_> {
     }
 }
 
+/// Counts a connection against the budget, until it is dropped.
+#[derive(Debug)]
+pub(super) struct OpenConnection(Arc<Usage>);
+
+impl OpenConnection {
+    pub(super) fn count(usage: Arc<Usage>) -> Self {
+        usage.budget.connections.fetch_add(1, Relaxed);
+        Self(usage)
+    }
+}
+
+impl Drop for OpenConnection {
+    fn drop(&mut self) {
+        self.0.budget.connections.fetch_sub(1, Relaxed);
+    }
+}
+
 impl Budget {
     pub(super) fn new(limit: usize) -> Self {
         Self {
             limit: if limit == 0 { usize::MAX } else { limit },
             used: AtomicUsize::new(0),
+            reservations: AtomicUsize::new(0),
+            connections: AtomicUsize::new(0),
             waiters: AtomicUsize::new(0),
             released: Notify::new(),
         }
     }
 
-    const fn is_short(&self, used: usize) -> bool {
-        used > self.limit / 3 * 2
+    /// Returns whether a connection could hold this much if it were alone.
+    pub(super) const fn can_fit(&self, bytes: usize) -> bool {
+        bytes <= self.limit - self.limit / RESERVE_DIVISOR
+    }
+
+    fn is_short(&self, used: usize) -> bool {
+        let of_requests = used.saturating_sub(self.reservations.load(Relaxed) * UNIT_BYTES);
+        let room = self.limit.saturating_sub(self.connections.load(Relaxed) * CONNECTION_BYTES);
+        used > self.limit / 3 * 2 || of_requests > room.max(self.limit / REQUESTS_DIVISOR) / 3 * 2
     }
 }
 

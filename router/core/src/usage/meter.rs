@@ -11,10 +11,12 @@ use std::{
 use ringhold_rpc::{
     cpu_part_ns,
     fair::{Share, now_ns},
+    overload::Limit,
 };
 
 use super::{
     Reservation, Usage,
+    budget::OpenConnection,
     clients::{Client, Registration},
     requests::CurrentRequest,
     reservation::Holder,
@@ -40,7 +42,7 @@ pub(super) struct Meter {
     pub(super) holder: Arc<Holder>,
     pub(super) share: Share,
     /// The memory of the current request, including the values that it has received from the nodes.
-    request: Reservation,
+    pub(super) request: Reservation,
     /// The start of the time that has not been charged yet, as a reading of [`now_ns`].
     pub(super) since_ns: u64,
     /// The reading of [`now_ns`] from which on the namespace must be looked up again.
@@ -50,10 +52,16 @@ pub(super) struct Meter {
     /// Whether the current poll has asked for a turn or a pause already.
     pub(super) has_asked: bool,
     pub(super) shedding: Shedding,
+    /// The reading of [`now_ns`] at which the current request asked for its turn, or `u64::MAX` once its response has begun.
+    pub(super) asked_ns: u64,
+    /// Whether the client was found to have closed its side of the connection.
+    pub(super) has_hung_up: bool,
     /// Whether the current request has started a round trip to the nodes.
     pub(super) has_begun: bool,
     /// The connection, or `None` for work that has no client.
     pub(super) client: Option<Arc<Client>>,
+    /// `None` for the further tasks of a connection too.
+    _connection: Option<OpenConnection>,
     pub(super) current: CurrentRequest,
     pub(super) tally: Tally,
 }
@@ -70,8 +78,11 @@ impl Meter {
             since_turn_ns: 0,
             has_asked: false,
             shedding: Shedding::Never,
+            asked_ns: u64::MAX,
+            has_hung_up: false,
             has_begun: false,
             client,
+            _connection: None,
             current: CurrentRequest::new(command),
             tally: Tally::default(),
         })
@@ -169,7 +180,9 @@ impl Usage {
         connection: F,
     ) -> impl Future<Output = F::Output> + use<F> {
         let holder = Holder::new(self.clone(), self.account((Share::NO_NAMESPACE, ""), None));
-        run(Some(Meter::new(holder, client.map(|own| own.client.clone()), CommandName::OTHER)), connection)
+        let mut meter = Meter::new(holder, client.map(|own| own.client.clone()), CommandName::OTHER);
+        meter._connection = client.map(|_| OpenConnection::count(self.clone()));
+        run(Some(meter), connection)
     }
 }
 
@@ -242,10 +255,16 @@ pub(crate) enum Shedding {
     FullLinksAndBusyNodes,
 }
 
-/// Returns the overloads for which the current round trip may be refused.
+/// Returns the overloads for which the current round trip may be refused, and whether the tenant's clients hang up.
 #[inline]
-pub(crate) fn shedding() -> Shedding {
-    with_meter(|meter| meter.shedding).unwrap_or(Shedding::Never)
+pub(crate) fn shedding() -> (Shedding, bool) {
+    with_meter(|meter| (meter.shedding, meter.clients_hang_up())).unwrap_or((Shedding::Never, false))
+}
+
+/// Counts operations of the current request that the router has shed.
+#[cold]
+pub(crate) fn count_shed(limit: Limit, operations: usize) {
+    with_meter(|meter| meter.holder.usage.overload().count(limit, operations));
 }
 
 /// A step of a long request. Dropping it releases what the step has [held](hold).

@@ -26,6 +26,7 @@ impl Usage {
             shed.get_or_create(&labels).inc_by(tenant.shed.load(Relaxed));
             refused.get_or_create(&labels).inc_by(tenant.refused.load(Relaxed));
         }
+        self.overload().register(registry);
         let (budget, used): (Gauge, Gauge) = Default::default();
         budget.set(i64::try_from(self.budget.limit).unwrap_or(0));
         used.set(self.budget.used.load(Relaxed) as i64);

@@ -13,14 +13,16 @@
 //!
 //! The meter also records the per-command traffic statistics, the slow log and the list of client connections.
 //!
-//! Reading order: `accounts` → `budget` → `reservation` → `meter` → `turns` → `metrics`, and then `traffic` → `tally` →
-//! `requests` → `slow_log`, `clients` → `reports`.
+//! Reading order: `accounts` → `budget` → `reservation` → `meter` → `turns` → `patience` → `memory_queue` → `metrics`, and
+//! then `traffic` → `tally` → `requests` → `slow_log`, `clients` → `reports`.
 
 mod accounts;
 mod budget;
 mod clients;
+mod memory_queue;
 mod meter;
 mod metrics;
+mod patience;
 mod reports;
 mod requests;
 mod reservation;
@@ -33,8 +35,12 @@ mod turns;
 
 pub use accounts::{Usage, Used};
 pub use clients::{ClientFilter, ClientProtocol, ClientReport, Clients, Connection, Registration};
+pub(crate) use memory_queue::has_room;
+#[doc(hidden)]
+pub use memory_queue::{hold_in_turn, release};
 pub use meter::{Scope, assign, end_request, hold, hold_anyway, inherit, scope};
-pub(crate) use meter::{Shedding, hold_applied, shedding};
+pub(crate) use meter::{Shedding, count_shed, hold_applied, shedding};
+pub(crate) use patience::before_response;
 pub use reports::{CommandTotals, RateRow};
 pub use requests::{
     Finished, Stopwatch, as_command, begin_http_request, begin_request, client_id, count_error, describe_client,
@@ -49,3 +55,6 @@ pub(crate) use turns::begin_round_trip;
 pub use turns::{admit, off_worker, pause, turn};
 
 pub use crate::failure::OutOfMemory;
+
+/// A value is held twice: in the node's response, and in the reply that the front end builds from it.
+pub(crate) const VALUE_COPIES: usize = 2;

@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 
-use ringhold_rpc::Deadline;
+use ringhold_rpc::{Deadline, overload::Limit};
 use tokio::time::timeout_at;
 
 use super::{Usage, accounts::Account, budget::Waiter, meter::with_meter};
@@ -38,7 +38,8 @@ impl Holder {
         self.usage.allows(&self.account.tenant, self.bytes.load(Relaxed), more)
     }
 
-    fn refuse(&self) -> OutOfMemory {
+    pub(super) fn refuse(&self) -> OutOfMemory {
+        self.usage.overload().count(Limit::RouterMemory, 1);
         self.account.tenant.refused.fetch_add(1, Relaxed);
         OutOfMemory { limit: self.usage.budget.limit }
     }
@@ -52,6 +53,9 @@ impl Holder {
         self.account.tenant.reserved.fetch_add(to.saturating_sub(from) as u64, Relaxed);
         let budget = &self.usage.budget;
         add(&budget.used);
+        if from == 0 || to == 0 {
+            budget.reservations.fetch_add(usize::from(from == 0).wrapping_sub(usize::from(to == 0)), Relaxed);
+        }
         if to < from && budget.waiters.load(SeqCst) > 0 {
             budget.released.notify_waiters();
         }
@@ -97,6 +101,22 @@ impl Reservation {
         }
         self.resize_anyway(bytes);
         Ok(())
+    }
+
+    /// Returns whether the budget has room for `more` bytes.
+    #[inline]
+    pub(super) fn can_grow(&self, more: usize) -> bool {
+        self.refusing(self.bytes + more).is_none()
+    }
+
+    /// Grows the reservation by `more` bytes if the budget has room. Unlike a failed resize, false is no refusal.
+    #[inline]
+    pub(super) fn try_grow(&mut self, more: usize) -> bool {
+        let has_room = self.can_grow(more);
+        if has_room {
+            self.resize_anyway(self.bytes + more);
+        }
+        has_room
     }
 
     /// Grows the reservation to at least `bytes`, for memory that only makes a request faster. Returns false if more than a

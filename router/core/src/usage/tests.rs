@@ -1,5 +1,6 @@
 use std::{sync::Arc, time::Duration};
 
+use futures_util::future::join_all;
 use ringhold_rpc::{Deadline, fair::Share, thread_cpu_time};
 
 use super::{reservation::Holder, *};
@@ -110,4 +111,87 @@ async fn a_thread_that_does_not_run_uses_no_cpu_time() {
         meter::with_meter(|meter| meter.tally.busy_ns)
     };
     assert!(usage().meter(None, command).await.unwrap() < STALL.as_nanos() as u64 / 2);
+}
+
+/// Waits for memory in a new connection, keeps it for a second, and returns how long it waited.
+async fn upload(usage: &Arc<Usage>, mebibytes: usize) -> Result<u64, OutOfMemory> {
+    let request = async {
+        let start = tokio::time::Instant::now();
+        hold_in_turn(mebibytes * MIB).await?;
+        let waited = start.elapsed().as_secs();
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        Ok(waited)
+    };
+    usage.meter(None, request).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn requests_wait_for_memory_and_a_large_one_does_not_block_the_small() {
+    let usage = usage();
+    let waits = join_all([30, 30, 60, 1, 30].map(|mebibytes| upload(&usage, mebibytes))).await;
+    assert_eq!(waits, [0, 0, 1, 0, 2].map(Ok));
+    assert_eq!(usage.overload().warnings(), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn requests_that_hold_memory_do_not_wait_for_each_other() {
+    let (usage, start) = (usage(), tokio::time::Instant::now());
+    let grow = async || {
+        hold_in_turn(30 * MIB).await?;
+        tokio::task::yield_now().await;
+        hold_in_turn(10 * MIB).await
+    };
+    let grown = join_all([(); 2].map(|()| usage.meter(None, grow()))).await;
+    assert!(grown[0].is_ok() && grown[1].is_err() && start.elapsed().is_zero(), "{grown:?}");
+}
+
+#[test]
+fn open_connections_take_their_memory_off_the_budget() {
+    let usage = usage();
+    let _held = connection(&usage, 1, 30).unwrap();
+    let open: Vec<_> = (0..2_000).map(|_| budget::OpenConnection::count(usage.clone())).collect();
+    assert!(connection(&usage, 1, 10).is_err());
+    drop(open);
+    assert!(connection(&usage, 1, 10).is_ok());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_that_can_never_fit_is_refused_at_once() {
+    let (usage, start) = (usage(), tokio::time::Instant::now());
+    assert!(upload(&usage, 91).await.is_err());
+    assert_eq!(start.elapsed(), Duration::ZERO);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_queue_for_memory_that_misses_its_deadlines_is_trimmed() {
+    let usage = usage();
+    // Two requests fit at a time, and ten arrive each second.
+    let arrive = async |n: u32| {
+        tokio::time::sleep(n * Duration::from_millis(100)).await;
+        upload(&usage, 30).await
+    };
+    let waits = join_all((0..200).map(arrive)).await;
+    let late: Vec<_> = waits[100..].iter().flatten().collect();
+    assert!(late.len() >= 19 && late.iter().all(|waited| **waited <= 1), "{late:?}");
+    assert!(usage.overload().warnings()[0].contains("RINGHOLD_ROUTER_MEMORY"));
+}
+
+#[tokio::test]
+async fn clients_count_as_hanging_up_only_if_most_slow_requests_were_given_up() {
+    /// Returns the verdict after each of some connections has answered some requests that took `took_ms`.
+    async fn verdict(connections: usize, requests: usize, took_ms: u64, has_hung_up: bool) -> bool {
+        let usage = usage();
+        let connection = async || {
+            for _ in 0..requests {
+                meter::with_meter(|meter| meter.asked_ns = meter.since_ns - took_ms * 1_000_000);
+                before_response(|| has_hung_up);
+            }
+        };
+        join_all((0..connections).map(|_| usage.meter(None, connection()))).await;
+        usage.meter(None, async { shedding().1 }).await
+    }
+    assert!(verdict(20, 1, 100, true).await);
+    assert!(!verdict(20, 1, 100, false).await, "they wait");
+    assert!(!verdict(20, 1, 10, true).await, "they only close their side after the request");
+    assert!(!verdict(1, 100, 100, true).await, "one pipeline is one client");
 }

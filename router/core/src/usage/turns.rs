@@ -4,10 +4,11 @@ use std::{mem, sync::atomic::Ordering::Relaxed};
 
 use ringhold_rpc::{
     cpu_part_ns,
-    fair::{Share, Shed, now_ns},
+    fair::{Share, now_ns},
+    overload::Limit,
 };
 
-use super::meter::{Shedding, with_meter};
+use super::meter::{Shedding, count_shed, with_meter};
 use crate::failure::{Failure, Reason};
 
 /// The time, in nanoseconds, that a request may use before a [`pause`] sends it to the back of its namespace's queue.
@@ -23,6 +24,7 @@ fn queue(shedding: Shedding) -> Option<Share> {
         }
         meter.holder.account.tenant.turns.fetch_add(1, Relaxed);
         (meter.since_turn_ns, meter.shedding, meter.has_begun) = (0, shedding, false);
+        meter.asked_ns = meter.since_ns;
         Some(meter.share).filter(|share| !share.may_start())
     })?
 }
@@ -38,14 +40,30 @@ pub async fn turn() {
 /// its operations too.
 ///
 /// # Errors
-/// The namespace has been overloading this worker for a while.
+/// The namespace overloads this worker.
 pub async fn admit(nodes_may_shed: bool) -> Result<(), Failure> {
     let shedding = if nodes_may_shed { Shedding::FullLinksAndBusyNodes } else { Shedding::Never };
     let Some(share) = queue(shedding) else { return Ok(()) };
-    share.turn(true).await.map_err(|Shed| {
-        with_meter(|meter| meter.holder.account.tenant.shed.fetch_add(1, Relaxed));
-        Failure::not_applied(Reason::Shed)
-    })
+    let patience = with_meter(|meter| (meter.holder.usage.request_timeout(), meter.clients_hang_up()));
+    let (timeout, clients_hang_up) = patience.unwrap_or_default();
+    if share.turn_within(timeout, clients_hang_up).await.is_ok() {
+        return Ok(());
+    }
+    Err(Box::pin(refuse()).await)
+}
+
+/// Waits until the worker has time for a refusal. Each refusal frees its client to send the next request, so unlimited
+/// refusals would leave no time to serve any.
+async fn refuse() -> Failure {
+    count_shed(Limit::RouterCpu, 1);
+    let reading_ns = with_meter(|meter| {
+        meter.holder.account.tenant.shed.fetch_add(1, Relaxed);
+        meter.since_turn_ns
+    });
+    let _ = Share::REFUSALS.turn(false).await;
+    // Writing the response costs about as much as reading the request did.
+    Share::REFUSALS.charge_ns(2 * reading_ns.unwrap_or(0));
+    Failure::not_applied(Reason::Shed)
 }
 
 /// Notes that the current request starts a round trip to the nodes. They may shed only its first one.

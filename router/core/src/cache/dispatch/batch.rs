@@ -5,7 +5,7 @@ use ringhold_model::{
     config::Backend,
     wire::{Method, PointFrame, PointOp, PointOptions, SHARED_BYTES_MIN, parts::append},
 };
-use ringhold_rpc::{CallError, PendingCall};
+use ringhold_rpc::{CallError, PendingCall, overload::Queueing};
 use tokio::time::Instant;
 
 use super::{
@@ -71,10 +71,11 @@ impl Batch<'_> {
             any_copy,
             ops: count,
         };
-        let shedding = if retry { Shedding::Never } else { usage::shedding() };
+        let (shedding, clients_hang_up) = if retry { (Shedding::Never, false) } else { usage::shedding() };
         let (may_shed, yields_to_full_links) =
             (shedding == Shedding::FullLinksAndBusyNodes, shedding != Shedding::Never);
-        let options = PointOptions { may_shed, yields_to_full_links, ..self.ops.options() }.to_byte();
+        let options = PointOptions { may_shed, yields_to_full_links, clients_hang_up, ..self.ops.options() }.to_byte();
+        let queueing = Queueing { share: self.scope.namespace.into(), may_shed: yields_to_full_links, clients_hang_up };
         let method = match waits {
             true => Method::PointWait,
             false if self.ops.other_backends().is_some() && view.state.level >= FeatureLevel::OTHER_BACKENDS => {
@@ -84,7 +85,8 @@ impl Batch<'_> {
             false => Method::Point,
         };
         let mut is_new = true;
-        let call = connection.data.start_spliced(method, (self.scope.deadline, Some(slow_at)), |out, splices| {
+        let times = (self.scope.deadline, Some(slow_at));
+        let call = connection.data.start_queued((method, queueing), times, |out, splices| {
             if matches!(method, Method::PointWith | Method::PointAndBackends) {
                 out.push(options);
             }

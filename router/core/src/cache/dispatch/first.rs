@@ -28,6 +28,7 @@ use super::{
 };
 use crate::{
     cache::operations::{Access, Operations, Sink, WhenHeld},
+    usage::{self, VALUE_COPIES},
     view::View,
 };
 
@@ -190,7 +191,9 @@ impl FirstAttempt {
             };
             match outcome.and_then(|frame| Response::open(frame, sub_batch.operations)) {
                 Ok(response) => {
-                    if response.frame().len() >= SHARED_BYTES_MIN && self.routes.len() == 1 {
+                    // A response that does not fit must not be kept while its request waits for memory.
+                    let bytes = response.frame().len();
+                    if bytes >= SHARED_BYTES_MIN && self.routes.len() == 1 && usage::has_room(VALUE_COPIES * bytes) {
                         batch.ops.share_response(response.frame());
                     }
                     response.note_other_backends(sub_batch.operations, batch.ops);

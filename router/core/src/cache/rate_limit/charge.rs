@@ -160,7 +160,8 @@ impl Cache {
         ops: &dyn Operations,
         caller: Option<&Caller>,
     ) -> Result<Option<(usize, Failure)>, Failure> {
-        let Some(limit) = self.dispatcher.view.load().operations_per_second(namespace) else { return Ok(None) };
+        let limit = self.dispatcher.view.load().operations_per_second(namespace);
+        let Some(limit) = limit.filter(|_| !ops.are_paid()) else { return Ok(None) };
         let places = || (0..ops.places()).filter(|at| ops.subject(*at).is_some());
         let is_prepaid = caller.is_some_and(|caller| caller.prepaid.strong_count() > 0);
         if is_prepaid || !ops.are_independent() {

@@ -178,23 +178,42 @@ impl Cache {
         }
         let has_users_key = || ops.places() > 0 && namespace != OWN_NAMESPACE;
         usage::note_key(|| has_users_key().then(|| ops.subject(0)).flatten().map(|subject| subject.key));
-        let mut lost = Vec::new();
-        let mut deliver = |at: usize, outcome: Outcome<'_>| {
+        let (mut lost, mut lacking) = (Vec::new(), None);
+        let mut deliver = |at: usize, outcome: Outcome<'_>, held: usize| {
             if matches!(&outcome, Outcome::Failed(failure) if !matches!(failure.reason, Reason::Refused(_))) {
                 lost.push(at);
             }
-            match memory::hold(ops, at, &outcome) {
+            match memory::hold(ops, at, &outcome, held) {
                 Ok(()) => on_outcome(at, outcome),
                 Err(failure) => on_outcome(at, Outcome::Failed(failure)),
             }
         };
-        self.dispatcher.execute(Scope { namespace, reads, deadline }, ops, &mut deliver).await;
+        let mut deliver_or_drop = |at: usize, outcome: Outcome<'_>| match memory::lacking(ops, &outcome) {
+            None => deliver(at, outcome, 0),
+            bytes => lacking = bytes,
+        };
+        let scope = Scope { namespace, reads, deadline };
+        self.dispatcher.execute(scope, ops, &mut deliver_or_drop).await;
+        if let Some(bytes) = lacking {
+            Box::pin(self.fetch_again(scope, ops, bytes, &mut |at, outcome| deliver(at, outcome, bytes))).await;
+        }
         if lost.is_empty() {
             return self.whole();
         }
         let view = self.dispatcher.view.load();
         let lost = lost.iter().filter_map(|at| ops.subject(*at));
         Coverage::without(&view, lost.map(|subject| view.hash(namespace, subject.key)))
+    }
+
+    /// Waits until the router has `bytes` of memory for the result of a read, and repeats the read. That wait is not taken
+    /// from its deadline.
+    async fn fetch_again(&self, scope: Scope, read: &dyn Operations, bytes: usize, deliver: &mut Sink<'_>) {
+        let remaining = scope.deadline.remaining();
+        if let Err(error) = usage::hold_in_turn(bytes).await {
+            return deliver(0, Outcome::Failed(error.into()));
+        }
+        let again = memory::FetchedAgain { read, level: self.dispatcher.view.load().state.level };
+        self.dispatcher.execute(Scope { deadline: Deadline::after(remaining), ..scope }, &again, deliver).await;
     }
 
     /// Retries the operations that were rejected because their namespace no longer exists. This happens when another

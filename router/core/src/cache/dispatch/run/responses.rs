@@ -7,7 +7,7 @@ use ringhold_model::{
     NodeId,
     wire::{Fault, Outcome},
 };
-use ringhold_rpc::CallError;
+use ringhold_rpc::{CallError, overload::Limit};
 use tokio::time::Instant;
 
 use super::{RetryLoop, is_in_flight_to};
@@ -21,6 +21,7 @@ use crate::cache::{
         verdict::{Next, Verdict},
     },
 };
+use crate::usage;
 
 /// How long an operation is retried when its range has no other replica that could take over. This is long enough to
 /// bridge a node's restart, and short enough for the client to fall back to its data source if the machine is dead.
@@ -141,8 +142,10 @@ impl RetryLoop<'_> {
     /// Handles a call that failed as a whole.
     pub(super) fn fail(&mut self, connection: &NodeConnection, ops: &[usize], error: &CallError, is_retry: bool) {
         let verdict = Verdict::of_error(error, is_retry);
-        if matches!(error, CallError::Fault(_)) {
-            connection.health.responded();
+        match error {
+            CallError::Fault(_) => connection.health.responded(),
+            CallError::Overloaded => usage::count_shed(Limit::Link, ops.len()),
+            _ => {}
         }
         if verdict.is_failure() {
             connection.health.failed(Instant::now());

@@ -1,0 +1,170 @@
+//! The queue in which a tenant's requests wait for the router's memory, in the order of their arrival.
+//!
+//! Few requests watch the budget at a time, so a release wakes few tasks. A request that already holds memory never queues
+//! behind others, which may be waiting for just that memory.
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use parking_lot::Mutex;
+use ringhold_rpc::{fair::now_ns, overload::Gauge};
+use tokio::time::{Instant, timeout};
+
+use super::{
+    budget::Waiter,
+    meter::{Meter, with_meter},
+    reservation::{Holder, UNIT_BYTES},
+};
+use crate::failure::OutOfMemory;
+
+/// The time for which the first request keeps later ones waiting, although they may be smaller and fit.
+const FIRST_FOR: Duration = Duration::from_millis(250);
+
+#[derive(Debug, Default)]
+pub(super) struct MemoryQueue {
+    /// The number of requests that wait.
+    len: AtomicUsize,
+    /// The first request holds this lock, which is granted in order.
+    first: tokio::sync::Mutex<()>,
+    /// The one request that waits while it holds memory has this lock. Several could wait for each other.
+    holder: tokio::sync::Mutex<()>,
+    gauge: Mutex<Gauge>,
+}
+
+/// Counts a request in its queue until it is dropped.
+struct Place<'q>(&'q MemoryQueue);
+
+impl Drop for Place<'_> {
+    fn drop(&mut self) {
+        if self.0.len.fetch_sub(1, Relaxed) == 1 {
+            self.0.gauge.lock().note_empty();
+        }
+    }
+}
+
+/// Like [`hold`](super::hold), but waits while the budget is short, as long as the request can still meet its timeout.
+///
+/// # Errors
+/// The budget has stayed short, or can never have that much room, or the queue is overloaded.
+#[inline]
+pub async fn hold_in_turn(bytes: usize) -> Result<(), OutOfMemory> {
+    let must_wait = |meter: &mut Meter| {
+        let is_new = meter.request.bytes() == 0;
+        let is_behind = is_new && bytes > UNIT_BYTES && meter.holder.account.tenant.memory_queue.len.load(Relaxed) > 0;
+        (is_behind || !meter.request.try_grow(bytes)).then(|| Request::of(meter, bytes))
+    };
+    match with_meter(must_wait).flatten() {
+        None => Ok(()),
+        Some(request) => Box::pin(request.wait()).await,
+    }
+}
+
+/// The current request, while it waits for memory.
+struct Request {
+    holder: Arc<Holder>,
+    held: usize,
+    more: usize,
+    /// The time since it asked for its turn on the worker.
+    age: Duration,
+    clients_hang_up: bool,
+}
+
+impl Request {
+    #[cold]
+    fn of(meter: &Meter, more: usize) -> Self {
+        let (held, age) = (meter.request.bytes(), Duration::from_nanos(now_ns().saturating_sub(meter.asked_ns)));
+        Self { holder: meter.holder.clone(), held, more, age, clients_hang_up: meter.clients_hang_up() }
+    }
+
+    async fn wait(self) -> Result<(), OutOfMemory> {
+        let (usage, queue) = (&self.holder.usage, &self.holder.account.tenant.memory_queue);
+        let wait_max = Gauge::wait_limit(usage.request_timeout());
+        let has_memory = match self.held {
+            _ if !usage.budget.can_fit(self.held + self.more) => false,
+            0 => self.wait_in(queue, wait_max.saturating_sub(self.age).max(FIRST_FOR)).await,
+            _ => match queue.holder.try_lock() {
+                Ok(_only) => timeout(wait_max, self.grow()).await.is_ok(),
+                Err(_) => false,
+            },
+        };
+        if has_memory { Ok(()) } else { Err(self.holder.refuse()) }
+    }
+
+    /// Returns whether the request has got its memory within `wait_max`.
+    async fn wait_in(&self, queue: &MemoryQueue, wait_max: Duration) -> bool {
+        let (since, request_timeout) = (Instant::now(), self.holder.usage.request_timeout());
+        let _place = queue.enter(self.clients_hang_up, since);
+        let waiting = async {
+            let first = queue.first.lock().await;
+            if queue.sheds(since.elapsed(), request_timeout) {
+                return false;
+            }
+            if timeout(FIRST_FOR, self.grow()).await.is_ok() {
+                return true;
+            }
+            drop(first);
+            if queue.sheds(since.elapsed(), request_timeout) {
+                return false;
+            }
+            self.grow().await;
+            true
+        };
+        let waited = timeout(wait_max, waiting).await;
+        match waited {
+            Ok(true) => queue.gauge.lock().note_served(),
+            Ok(false) => {}
+            // The request has used up its whole timeout, by which the gauge judges the queue.
+            Err(_) => _ = queue.sheds(request_timeout, request_timeout),
+        }
+        waited == Ok(true)
+    }
+
+    async fn grow(&self) {
+        let budget = &self.holder.usage.budget;
+        loop {
+            let (_waiter, released) = (Waiter::enter(budget), budget.released.notified());
+            if with_meter(|meter| meter.request.try_grow(self.more)).unwrap_or(true) {
+                return;
+            }
+            released.await;
+        }
+    }
+}
+
+impl MemoryQueue {
+    fn enter(&self, clients_hang_up: bool, now: Instant) -> Place<'_> {
+        self.len.fetch_add(1, Relaxed);
+        let mut gauge = self.gauge.lock();
+        gauge.note_waiting(now);
+        if clients_hang_up {
+            gauge.note_hang_ups(now);
+        }
+        Place(self)
+    }
+
+    /// Returns whether a request is shed after this `wait`. One that waits alone says nothing about an overload.
+    fn sheds(&self, wait: Duration, timeout: Duration) -> bool {
+        let mut gauge = self.gauge.lock();
+        let is_shed =
+            self.len.load(Relaxed) > 1 && gauge.judge(wait, timeout, Instant::now()).is_some_and(|max| wait > max);
+        if is_shed {
+            gauge.note_refused();
+        }
+        is_shed
+    }
+}
+
+/// Returns whether the current request could [hold](super::hold) this much more at once.
+pub(crate) fn has_room(bytes: usize) -> bool {
+    with_meter(|meter| meter.request.can_grow(bytes)).unwrap_or(true)
+}
+
+/// Releases memory that the current request has held and not used.
+pub fn release(bytes: usize) {
+    with_meter(|meter| meter.request.resize_anyway(meter.request.bytes().saturating_sub(bytes)));
+}

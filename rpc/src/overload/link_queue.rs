@@ -1,0 +1,199 @@
+//! The requests that wait for a full link, at either end of a connection.
+//!
+//! This is start-time fair queueing by bytes: the tenant that has used the link least goes next. Each tenant has its own
+//! gauge, so only one that exceeds its share is trimmed.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    time::Duration,
+};
+
+use tokio::time::Instant;
+
+use super::{Gauge, Throughput};
+use crate::{deadline::Deadline, fair::Share};
+
+/// A link that carries nothing for this long is interrupted, not full. That wait does not count.
+const STALL: Duration = Duration::from_secs(1);
+
+/// How a call waits for a full link.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Queueing {
+    /// The tenant in whose queue the call waits.
+    pub share: Share,
+    /// Whether the call may fail with `Overloaded`. That is only for a client's request of which nothing has been executed.
+    pub may_shed: bool,
+    /// Whether most of the tenant's clients have been hanging up before their responses.
+    pub clients_hang_up: bool,
+}
+
+impl Queueing {
+    /// The terms of a call that belongs to no tenant and is never shed.
+    pub const INTERNAL: Self = Self { share: Share::NO_NAMESPACE, may_shed: false, clients_hang_up: false };
+}
+
+/// A waiting request.
+pub(crate) struct Waiter<T> {
+    pub(crate) request: T,
+    pub(crate) since: Instant,
+    /// The deadline, if the request may be shed.
+    pub(crate) sheds_before: Option<Deadline>,
+    /// The bytes that the request will put on the link, or 0 if that is unknown.
+    pub(crate) bytes: usize,
+}
+
+/// A request that leaves the queue.
+pub(crate) enum Next<T> {
+    /// It is the request's turn. The caller [charges](LinkQueue::charge) the share for the bytes that result.
+    Serve(Share, Waiter<T>),
+    Shed(T),
+}
+
+pub(crate) struct LinkQueue<T> {
+    lanes: BTreeMap<Share, Lane<T>>,
+    len: usize,
+    bytes: usize,
+    /// The virtual clock of the lane that was served last. It keeps an idle tenant from saving up bytes.
+    floor: u64,
+    /// The instants at which the link last took bytes, and since which it has done so without an interruption.
+    moved: Option<(Instant, Instant)>,
+}
+
+/// The queue of one tenant.
+struct Lane<T> {
+    waiters: VecDeque<Waiter<T>>,
+    bytes: usize,
+    /// The tenant's virtual clock, in bytes.
+    used: u64,
+    gauge: Gauge,
+    throughput: Throughput,
+}
+
+impl<T> Default for LinkQueue<T> {
+    fn default() -> Self {
+        Self { lanes: BTreeMap::new(), len: 0, bytes: 0, floor: 0, moved: None }
+    }
+}
+
+impl<T> LinkQueue<T> {
+    pub(crate) const fn len(&self) -> usize {
+        self.len
+    }
+
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.len == 0
+    }
+
+    pub(crate) const fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Returns the bytes of one tenant's requests.
+    pub(crate) fn bytes_of(&self, share: Share) -> usize {
+        self.lanes.get(&share).map_or(0, |lane| lane.bytes)
+    }
+
+    pub(crate) fn push(&mut self, queueing: Queueing, waiter: Waiter<T>) {
+        let new = || {
+            let (waiters, gauge, throughput) = Default::default();
+            Lane { waiters, bytes: 0, used: 0, gauge, throughput }
+        };
+        let lane = self.lanes.entry(queueing.share).or_insert_with(new);
+        lane.used = lane.used.max(self.floor);
+        lane.gauge.note_waiting(waiter.since);
+        if queueing.clients_hang_up {
+            lane.gauge.note_hang_ups(waiter.since);
+        }
+        (self.len, self.bytes, lane.bytes) = (self.len + 1, self.bytes + waiter.bytes, lane.bytes + waiter.bytes);
+        lane.waiters.push_back(waiter);
+    }
+
+    /// Records that the link has taken bytes while requests wait for it.
+    pub(crate) fn note_progress(&mut self, now: Instant) {
+        let since = self.moved.filter(|(at, _)| now - *at < STALL).map(|(_, since)| since);
+        if since.is_none() {
+            self.lanes.values_mut().for_each(|lane| lane.throughput = Throughput::default());
+        }
+        self.moved = Some((now, since.unwrap_or(now)));
+    }
+
+    /// Removes a request that is shed, or else the one whose turn it is. Others overtake a request that `is_held`, which
+    /// may be waiting for them.
+    pub(crate) fn pop(&mut self, now: Instant, is_held: impl Fn(&Waiter<T>) -> bool) -> Option<Next<T>> {
+        self.lanes.retain(|_, lane| !lane.waiters.is_empty() || lane.gauge.is_overloaded(now));
+        let moving_since = self.moved.filter(|(at, _)| now - *at < STALL).map_or(now, |(_, since)| since);
+        let late = self.lanes.values_mut().find_map(|lane| lane.sheds_first(moving_since, now).then_some(lane));
+        if let Some(lane) = late {
+            let waiter = lane.remove(0)?;
+            lane.gauge.note_refused();
+            (self.len, self.bytes) = (self.len - 1, self.bytes - waiter.bytes);
+            return Some(Next::Shed(waiter.request));
+        }
+        let ready = self
+            .lanes
+            .iter_mut()
+            .filter_map(|(share, lane)| Some((lane.waiters.iter().position(|waiter| !is_held(waiter))?, share, lane)));
+        let (at, share, lane) = ready.min_by_key(|(_, _, lane)| lane.used)?;
+        let waiter = lane.remove(at)?;
+        lane.gauge.note_served();
+        (self.len, self.bytes, self.floor) = (self.len - 1, self.bytes - waiter.bytes, self.floor.max(lane.used));
+        Some(Next::Serve(*share, waiter))
+    }
+
+    /// Removes the first request that `is_cancelled`.
+    pub(crate) fn cancel(&mut self, is_cancelled: impl Fn(&T) -> bool) -> Option<T> {
+        let remove =
+            |lane: &mut Lane<T>| lane.remove(lane.waiters.iter().position(|waiter| is_cancelled(&waiter.request))?);
+        let waiter = self.lanes.values_mut().find_map(remove)?;
+        (self.len, self.bytes) = (self.len - 1, self.bytes - waiter.bytes);
+        Some(waiter.request)
+    }
+
+    /// Charges a tenant for the bytes that its request has put on the link.
+    pub(crate) fn charge(&mut self, share: Share, bytes: usize, now: Instant) {
+        if let Some(lane) = self.lanes.get_mut(&share) {
+            lane.used += bytes as u64;
+            lane.throughput.record(bytes, lane.bytes, now);
+        }
+    }
+}
+
+impl<T> Lane<T> {
+    fn remove(&mut self, at: usize) -> Option<Waiter<T>> {
+        let waiter = self.waiters.remove(at)?;
+        self.bytes -= waiter.bytes;
+        if self.waiters.is_empty() {
+            self.gauge.note_empty();
+            self.throughput = Throughput::default();
+        }
+        Some(waiter)
+    }
+
+    /// Returns whether the first request is to be shed. The last one is only if it is too late itself, so that trimming
+    /// never leaves the link idle.
+    fn sheds_first(&mut self, moving_since: Instant, now: Instant) -> bool {
+        let Some(&Waiter { since, sheds_before: Some(deadline), .. }) = self.waiters.front() else { return false };
+        let (waited, timeout) = (now - since.max(moving_since), deadline.instant() - since);
+        // The rate of one connection varies with those beside it. So the forecast counts only in a surge, where it is
+        // known seconds before the age.
+        let forecast = self.throughput.time_for(self.bytes).filter(|_| self.throughput.is_surging());
+        let wait_max = self.gauge.judge(waited.max(forecast.unwrap_or_default()), timeout, now);
+        wait_max.is_some_and(|max| waited > max && (self.waiters.len() > 1 || Gauge::is_too_long(waited, timeout)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_held_request_does_not_hold_those_behind_it() {
+        let (mut queue, now) = (LinkQueue::default(), Instant::now());
+        for request in ["large write", "commit"] {
+            queue.push(Queueing::INTERNAL, Waiter { request, since: now, sheds_before: None, bytes: 1 });
+        }
+        let mut pop = || queue.pop(now, |waiter| waiter.request == "large write");
+        assert!(matches!(pop(), Some(Next::Serve(_, Waiter { request: "commit", .. }))));
+        assert!(pop().is_none());
+    }
+}
