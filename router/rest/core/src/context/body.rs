@@ -1,11 +1,16 @@
 //! Reads request bodies, with a size limit and a timeout.
+//!
+//! A body waits for the memory of its whole declared length before it is read. If many took theirs piece by piece, they
+//! could use up the budget with none of them complete.
+
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
 use http_body_util::BodyExt;
-use hyper::body::Body;
-use ringhold_router_core::{ClientTimeouts, usage};
-use tokio::time::Instant;
+use hyper::body::{Body, Frame};
+use ringhold_router_core::{ClientTimeouts, connections::BUFFER_BYTES, usage};
+use tokio::time::{Instant, timeout_at};
 
 use super::failure::out_of_memory;
 use crate::{
@@ -20,6 +25,10 @@ const RESERVE_MAX: usize = 256 * 1024;
 /// The maximum number of bytes to preallocate for a raw value. It covers the default limit of a value, so that the
 /// buffer is not copied as it grows.
 const VALUE_RESERVE_MAX: usize = 1024 * 1024;
+
+/// The time in which an upload must deliver one buffer to keep the memory for its rest, so that a slow or silent client
+/// holds only what it has sent.
+const STEP_TIME: Duration = Duration::from_millis(500);
 
 /// A request body that may still be arriving, from either the fast path or hyper.
 pub type RequestBody<'b> = dyn Body<Data = Bytes, Error = axum::Error> + Send + Unpin + 'b;
@@ -70,11 +79,11 @@ async fn read_within(
     if declared.is_some_and(|length| length > bytes_max as u64) {
         return Err(too_large());
     }
-    let mut timeout = BodyTimeout { duration: timeouts.for_body(declared.unwrap_or(bytes_max as u64)), end: None };
-    let Some(first) = timeout.next_chunk(body).await? else { return Ok(Bytes::new()) };
-    let hold = |bytes: &Bytes| usage::hold(COPIES * bytes.len()).map_err(|error| out_of_memory(error, CallKind::Write));
+    let duration = timeouts.for_body(declared.unwrap_or(bytes_max as u64));
+    let mut upload = Upload { duration, end: None, missing: declared.unwrap_or(0) as usize, reserved: 0, step: None };
+    upload.reserve_rest().await?;
+    let Some(first) = upload.next_chunk(body).await? else { return Ok(Bytes::new()) };
     if declared == Some(first.len() as u64) {
-        hold(&first)?;
         return Ok(first);
     }
     let mut whole = BytesMut::with_capacity(declared.map_or(first.len(), |length| length as usize).min(reserve_max));
@@ -83,43 +92,77 @@ async fn read_within(
         if whole.len() + bytes.len() > bytes_max {
             return Err(too_large());
         }
-        hold(&bytes)?;
         whole.extend_from_slice(&bytes);
-        chunk = timeout.next_chunk(body).await?;
+        chunk = upload.next_chunk(body).await?;
     }
     Ok(whole.freeze())
 }
 
-/// The timeout for reading one body.
-struct BodyTimeout {
-    duration: std::time::Duration,
+/// The timeout and the memory of one body that is being read.
+struct Upload {
+    duration: Duration,
     /// The deadline, which is set when the reader first has to wait. Most bodies have already arrived, so they need no
     /// clock read.
     end: Option<Instant>,
+    /// The declared bytes that have not arrived, and how many of them have memory.
+    missing: usize,
+    reserved: usize,
+    /// The end of the current step, and the bytes that have arrived in it.
+    step: Option<(Instant, usize)>,
 }
 
-impl BodyTimeout {
+impl Upload {
+    async fn reserve_rest(&mut self) -> Result<(), ApiError> {
+        hold(self.missing - self.reserved).await?;
+        self.reserved = self.missing;
+        Ok(())
+    }
+
+    /// Returns the next piece of the body, once it has memory.
     async fn next_chunk(&mut self, body: &mut RequestBody<'_>) -> Result<Option<Bytes>, ApiError> {
         loop {
             let frame = match body.frame().now_or_never() {
                 Some(frame) => frame,
-                None => {
-                    let end = *self.end.get_or_insert_with(|| Instant::now() + self.duration);
-                    let waited = tokio::time::timeout_at(end, body.frame()).await;
-                    waited.map_err(|_| ApiError::RequestTimeout)?
-                }
+                None => Box::pin(self.wait_for_frame(body)).await?,
             };
-            match frame {
-                None => return Ok(None),
-                Some(Err(_)) => {
-                    return Err(ApiError::Malformed("The body ended early or is not framed correctly".into()));
-                }
-                Some(Ok(frame)) => {
-                    if let Ok(data) = frame.into_data() {
-                        return Ok(Some(data));
-                    }
-                }
+            let Some(frame) = frame else { return Ok(None) };
+            let frame =
+                frame.map_err(|_| ApiError::Malformed("The body ended early or is not framed correctly".into()))?;
+            let Ok(data) = frame.into_data() else { continue };
+            if data.len() > self.reserved || self.step.is_some() {
+                Box::pin(self.note_step(data.len())).await?;
             }
+            self.missing = self.missing.saturating_sub(data.len());
+            self.reserved = self.reserved.saturating_sub(data.len());
+            return Ok(Some(data));
         }
     }
+
+    /// Waits for the next frame, and releases the memory for the rest of the body whenever a step ends incomplete.
+    async fn wait_for_frame(&mut self, body: &mut RequestBody<'_>) -> Result<NextFrame, ApiError> {
+        let now = Instant::now();
+        let end = *self.end.get_or_insert(now + self.duration);
+        let (step_end, _) = *self.step.get_or_insert((now + STEP_TIME, 0));
+        if let Ok(frame) = timeout_at(step_end.min(end), body.frame()).await {
+            return Ok(frame);
+        }
+        usage::release(COPIES * std::mem::take(&mut self.reserved));
+        self.step = None;
+        timeout_at(end, body.frame()).await.map_err(|_| ApiError::RequestTimeout)
+    }
+
+    /// Finds memory for `bytes` that have arrived. If they complete a step in time, the whole rest gets memory again.
+    async fn note_step(&mut self, bytes: usize) -> Result<(), ApiError> {
+        self.step.iter_mut().for_each(|(_, arrived)| *arrived += bytes);
+        if self.step.take_if(|(_, arrived)| *arrived >= BUFFER_BYTES).is_some() {
+            self.reserve_rest().await?;
+        }
+        hold(bytes.saturating_sub(self.reserved)).await
+    }
+}
+
+type NextFrame = Option<Result<Frame<Bytes>, axum::Error>>;
+
+async fn hold(body_bytes: usize) -> Result<(), ApiError> {
+    usage::hold_in_turn(COPIES * body_bytes).await.map_err(|error| out_of_memory(error, CallKind::Write))
 }

@@ -25,7 +25,7 @@ use ringhold_rest_core::{
 };
 use ringhold_router_core::{
     connections::{BUFFER_BYTES, Peer, Phase, REFUSAL_PAUSE, TimedIo},
-    usage,
+    usage::{self, Reservation},
 };
 use tokio::{
     io::{AsyncRead, AsyncWrite, AsyncWriteExt},
@@ -42,6 +42,9 @@ use crate::routing::Api;
 /// write.
 const COPIED_BYTES_MAX: usize = 16 * 1024;
 
+/// The capacity in bytes of a connection's buffers that is kept between requests without counting against the budget.
+const KEPT_BYTES_MAX: usize = 12 * 1024;
+
 /// The state that the fast path keeps between the requests of a connection.
 #[derive(Default)]
 pub(super) struct FastPath {
@@ -52,6 +55,8 @@ pub(super) struct FastPath {
     /// one read.
     expected: usize,
     out: Vec<u8>,
+    /// The memory of larger buffers that are kept for the next request.
+    kept: Option<Reservation>,
 }
 
 /// The reason why the fast path stopped serving a connection.
@@ -107,6 +112,22 @@ impl FastPath {
             }
             io.tidy();
             usage::end_request();
+            let kept_bytes = io.inbox.capacity().max(self.expected) + self.out.capacity();
+            if kept_bytes > KEPT_BYTES_MAX {
+                self.keep_or_free(io, kept_bytes);
+            }
+        }
+    }
+
+    /// Keeps large buffers only while the router's memory is plentiful. Without them, the next body stays in the kernel
+    /// until it has memory.
+    #[inline(never)]
+    fn keep_or_free<S>(&mut self, io: &mut TimedIo<S>, bytes: usize) {
+        let kept = self.kept.get_or_insert_default();
+        kept.reassign();
+        if !kept.grow_if_plentiful(bytes) {
+            (self.kept, self.expected, self.out) = (None, 0, Vec::new());
+            io.inbox = io.inbox[..].into();
         }
     }
 
