@@ -4,6 +4,7 @@ mod charging;
 mod memory;
 mod overload;
 mod time;
+mod transfers;
 
 use ringhold_harness::{
     client::Api,

@@ -19,7 +19,9 @@ use axum::{
 use bytes::Bytes;
 use http::{
     HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode,
-    header::{CONTENT_RANGE, CONTENT_SECURITY_POLICY, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS},
+    header::{
+        CONTENT_LENGTH, CONTENT_RANGE, CONTENT_SECURITY_POLICY, CONTENT_TYPE, IF_NONE_MATCH, X_CONTENT_TYPE_OPTIONS,
+    },
     request::Parts,
 };
 use ringhold_commands::Value;
@@ -30,7 +32,7 @@ use ringhold_model::{
 };
 use ringhold_router_core::cache::{Call, Caller, One, Outcome, Reads, wall_ms};
 
-use self::operation::RawOperation;
+use self::operation::{Fetch, RawOperation};
 use super::{
     delete::Deletion,
     get::{status_of, unmet},
@@ -113,25 +115,44 @@ async fn read(api: Arc<ApiState>, request: Request<Body>) -> Result<Response, Ap
         names.check_ignored_body(&api.ignored_body(&mut body).await)?;
     }
     // Build tools check with `HEAD` before they store, which must not count as a second miss.
-    let action = if head.method == Method::HEAD { Action::Peek } else { Action::Get };
-    let operation = RawOperation::new(One { key: &target.key, backend, action });
-    let (when, sent_ms) = (target.parsed.conditions()?, wall_ms());
-    let respond = |outcome: Outcome<'_>| match outcome {
-        Outcome::Hit(item) => hit(&item, when, sent_ms, &operation),
-        Outcome::Miss => miss(when),
-        outcome => Err(api.unexpected(Some(outcome), CallKind::Read)),
-    };
-    operation.run(&api, target.call(&api)?, CallKind::Read, respond).await
+    let (is_head, when) = (head.method == Method::HEAD, target.parsed.conditions()?);
+    let mut action = if is_head { Action::Peek } else { Action::Get };
+    // The value stays on its node until the response is known to need it.
+    let mut fetch = if is_head || head.headers.contains_key(IF_NONE_MATCH) { Fetch::UnlessLarge } else { Fetch::Whole };
+    loop {
+        let operation = RawOperation::new(One { key: &target.key, backend, action }).fetching(fetch);
+        let sent_ms = wall_ms();
+        let respond = |outcome: Outcome<'_>| match outcome {
+            Outcome::Hit(item) => hit(&item, (when, is_head), sent_ms, &operation),
+            Outcome::Miss => miss(when).map(Some),
+            outcome => Err(api.unexpected(Some(outcome), CallKind::Read)),
+        };
+        if let Some(response) = operation.run(&api, target.call(&api)?, CallKind::Read, respond).await? {
+            return Ok(response);
+        }
+        (action, fetch) = (Action::Peek, Fetch::Again);
+    }
 }
 
-fn hit(item: &ItemRef<'_>, when: &[Condition], sent_ms: u64, read: &RawOperation<'_>) -> Result<Response, ApiError> {
+/// Returns the response to a hit, or `None` if it needs the value and the node has omitted that.
+fn hit(
+    item: &ItemRef<'_>,
+    (when, is_head): (&[Condition], bool),
+    sent_ms: u64,
+    read: &RawOperation<'_>,
+) -> Result<Option<Response>, ApiError> {
     if let Some(structure) = item.data_type.structure() {
         let detail = format!("The key holds a {structure}, which has no bytes; read it at /api/cache/members");
         return Err(ApiError::Structure { what: StructureError::WrongType, detail, index: None });
     }
     let (status, _) = status_of(item, sent_ms);
     if let Some(at) = Condition::first_unmet(when, Some(item.version)) {
-        return Ok(unmet(when, at, (item.version, item.version.into()))?.with_status(status).into_response());
+        return Ok(Some(unmet(when, at, (item.version, item.version.into()))?.with_status(status).into_response()));
+    }
+    let is_omitted = read.has_omitted(item);
+    // The length and the type of a JSON value depend on its text.
+    if is_omitted && !(is_head && matches!(item.data_type, Kind::Text | Kind::Bytes)) {
+        return Ok(None);
     }
     let body = match (Value { kind: item.data_type, stored: item.value }).bytes() {
         Cow::Borrowed(bytes) => read.keep(bytes),
@@ -139,10 +160,13 @@ fn hit(item: &ItemRef<'_>, when: &[Condition], sent_ms: u64, read: &RawOperation
     };
     let mut response = Response::new(Body::from(body));
     let headers = response.headers_mut();
+    if is_omitted {
+        headers.insert(CONTENT_LENGTH, item.size.into());
+    }
     headers.put(CONTENT_TYPE, media_type::served(item).as_bytes());
     respond::put_etag(item.version.into(), headers);
     respond::put_cache_status(status, headers);
-    Ok(response)
+    Ok(Some(response))
 }
 
 fn miss(when: &[Condition]) -> Result<Response, ApiError> {

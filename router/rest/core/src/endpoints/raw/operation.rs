@@ -2,15 +2,24 @@
 
 use std::sync::OnceLock;
 
-use axum::response::Response;
 use bytes::Bytes;
-use ringhold_model::wire::{Action, PointOptions};
+use ringhold_model::wire::{Action, ItemRef, PointOptions};
 use ringhold_router_core::cache::{Call, One, Operation, Operations, Outcome, Subject};
 
 use crate::{
     context::state::ApiState,
     error::{ApiError, CallKind},
 };
+
+/// How a read fetches its value.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Fetch {
+    Whole,
+    /// The node leaves out a large value.
+    UnlessLarge,
+    /// The same request has found that it needs a value which the node left out.
+    Again,
+}
 
 /// An operation, with the buffers that hold its value.
 pub(super) struct RawOperation<'a> {
@@ -19,16 +28,26 @@ pub(super) struct RawOperation<'a> {
     body: Option<&'a Bytes>,
     /// The node's response, if it is large.
     response: OnceLock<Bytes>,
+    fetch: Fetch,
 }
 
 impl<'a> RawOperation<'a> {
     pub(super) const fn new(one: One<'a>) -> Self {
-        Self { one, body: None, response: OnceLock::new() }
+        Self { one, body: None, response: OnceLock::new(), fetch: Fetch::Whole }
+    }
+
+    pub(super) fn fetching(self, fetch: Fetch) -> Self {
+        Self { fetch, ..self }
     }
 
     /// Lets the call to the node share `body`, which must be the value that the action stores.
     pub(super) fn sharing(self, body: &'a Bytes) -> Self {
         Self { body: Some(body), ..self }
+    }
+
+    /// Returns whether the node has left out the value of a hit.
+    pub(super) const fn has_omitted(&self, item: &ItemRef<'_>) -> bool {
+        matches!(self.fetch, Fetch::UnlessLarge) && item.value.is_empty() && item.size > 0
     }
 
     /// Returns bytes of the outcome in a form that outlives it. They are copied only if the response is not shared.
@@ -40,13 +59,13 @@ impl<'a> RawOperation<'a> {
     }
 
     /// Executes the operation, and lets `respond` build the response from its outcome.
-    pub(super) async fn run(
+    pub(super) async fn run<R: Send>(
         &self,
         api: &ApiState,
         call: Call<'_>,
         kind: CallKind,
-        respond: impl Fn(Outcome<'_>) -> Result<Response, ApiError> + Send + Sync,
-    ) -> Result<Response, ApiError> {
+        respond: impl Fn(Outcome<'_>) -> Result<R, ApiError> + Send + Sync,
+    ) -> Result<R, ApiError> {
         let mut response = None;
         let done = api.cache.run(call, self, &mut |_, outcome| response = Some(respond(outcome))).await;
         api.to_api_error(done, kind)?;
@@ -68,7 +87,15 @@ impl Operations for RawOperation<'_> {
     }
 
     fn options(&self) -> PointOptions {
-        PointOptions { omits_members: true, ..PointOptions::default() }
+        PointOptions {
+            omits_members: true,
+            omits_large_values: self.fetch == Fetch::UnlessLarge,
+            ..PointOptions::default()
+        }
+    }
+
+    fn are_paid(&self) -> bool {
+        self.fetch == Fetch::Again
     }
 
     fn shared_value(&self, _: usize) -> Option<Bytes> {
