@@ -99,6 +99,15 @@ groups:
           summary: A node is full
           description: "{{ $labels.instance }} evicts items. If the hit rate falls, add nodes or raise max_memory."
 
+      - alert: RingholdOverloaded
+        expr: sum by (instance, limit) (rate(ringhold_shed_operations_total[1m])) > 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          runbook: docs/operate/runbook.md#ringholdoverloaded
+          summary: Operations are refused under overload
+          description: "{{ $labels.instance }} refuses {{ $value | humanize }} operations per second. The limit is {{ $labels.limit }}."
+
       - alert: RingholdRequestsFail
         expr: >-
           sum(rate(ringhold_router_requests_total{status="5xx", route=~"/api/.*"}[1m]))

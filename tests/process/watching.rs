@@ -33,6 +33,7 @@ const REFUSES_WRITES: &str = "RingholdBackendRefusesWrites";
 const BEHIND: &str = "RingholdWriteBehindLag";
 const CERTIFICATE: &str = "RingholdCertificateEnds";
 const MEMORY: &str = "RingholdMemoryNearLimit";
+const OVERLOADED: &str = "RingholdOverloaded";
 const FAILING: &str = "RingholdRequestsFail";
 const COMMANDS_FAIL: &str = "RingholdRedisCommandsFail";
 
@@ -66,7 +67,8 @@ async fn every_panel_has_data_and_every_alert_fires_on_its_fault() {
     let redis = [free_address(), free_address()];
     for port in redis.map(|address| address.port().to_string()) {
         // The short timeout makes requests that cannot be served fail soon enough for the alerts.
-        fleet.add_router(&["--cache-request-timeout-ms", "500", "--redis-port", &port], &of_routers).await;
+        let flags = ["--cache-request-timeout-ms", "500", "--redis-port", &port, "--router-memory", "12MiB"];
+        fleet.add_router(&flags, &of_routers).await;
     }
     fleet.wait_healthy().await;
     let prometheus = Prometheus::start(&fleet);
@@ -91,6 +93,18 @@ async fn every_panel_has_data_and_every_alert_fires_on_its_fault() {
 
     fleet.router().process.kill();
     prometheus.wait_for_alert(&traffic, ROUTER_DOWN).await;
+
+    // The router has no room for these bodies. It may close the connection before one is sent completely.
+    let oversized = async {
+        loop {
+            let request = api.request(reqwest::Method::POST, "/api/cache/set-batch");
+            let _ = api.try_send(request.header("content-type", "application/json").body(vec![b' '; 7 << 20])).await;
+        }
+    };
+    tokio::select! {
+        () = oversized => {}
+        () = prometheus.wait_for_alert(&traffic, OVERLOADED) => {}
+    }
 
     store.ask("CONFIG SET maxmemory 1\r\n");
     prometheus.wait_for_alert(&traffic, REFUSES_WRITES).await;

@@ -35,6 +35,7 @@ const WARNING_TITLES = [
   [/^authentication is off/, 'Authentication is off'],
   [/^items were lost/, 'Items were lost'],
   [/^the certificate/, 'A TLS certificate needs renewing'],
+  [/^overloaded/, 'This router is refusing requests'],
   [/^reserved/, 'Reservations are at risk'],
   [/max_items/, 'The item limit is causing evictions'],
   [/open \d+ files/, 'The limit on open files is too low'],
@@ -75,7 +76,8 @@ export function findAlerts(health, cluster, stats) {
     alerts.push({ severity, title: title || 'The router reports a problem', detail: sentence(warning) });
   }
   for (const { node, text } of health.node_warnings || []) {
-    alerts.push({ severity: 'warning', title: `Node ${node} reports a problem`, detail: sentence(text) });
+    const title = `Node ${node} ${text.startsWith('overloaded') ? 'is refusing requests' : 'reports a problem'}`;
+    alerts.push({ severity: 'warning', title, detail: sentence(text) });
   }
   for (const note of health.notes || []) {
     const title = note.includes('hit ratio') ? 'The hit rate has dropped' : 'Note';

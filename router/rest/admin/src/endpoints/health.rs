@@ -198,6 +198,7 @@ async fn health(api: Arc<ApiState>, input: Input) -> Result<Response, ApiError> 
     let silent = silent.map(|(node, _)| format!("node {node} does not answer")).collect();
     let (room, reservations) = (api.cache.warnings(&nodes, None), api.cache.reservation_warnings(&nodes));
     let mut warnings = [api.options().warnings(), tls_warnings(&api), silent, room, reservations].concat();
+    warnings.extend(api.shared.usage.overload().warnings());
     warnings.extend(api.shared.admission.warning());
     warnings.extend(api.shared.view.probes().dns_warning());
     warnings.extend(
