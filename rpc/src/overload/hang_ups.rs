@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The number of samples that make one verdict.
-const SAMPLES: u32 = 16;
+/// The fewest samples that make a verdict, and the shortest time that they span. A few dead connections that are served in a
+/// row are no majority.
+const SAMPLES_MIN: u32 = 16;
+const SPAN_MIN: Duration = Duration::from_millis(250);
 /// The pause after which the earlier samples no longer describe the load.
 const STALE: Duration = Duration::from_secs(2);
 
@@ -14,18 +16,25 @@ const STALE: Duration = Duration::from_secs(2);
 pub struct HangUps {
     samples: u32,
     hang_ups: u32,
-    last_at: Option<Instant>,
+    /// The instants of the first and the last sample.
+    span: Option<(Instant, Instant)>,
 }
 
 impl HangUps {
     /// Adds a sample. Returns true if it completes a set of samples in which most clients had hung up.
     pub fn record(&mut self, has_hung_up: bool, now: Instant) -> bool {
-        if self.last_at.replace(now).is_none_or(|at| now - at >= STALE) || self.samples == SAMPLES {
-            (self.samples, self.hang_ups) = (0, 0);
+        if self.span.is_some_and(|(_, last)| now - last >= STALE) {
+            *self = Self::default();
         }
+        let first = self.span.map_or(now, |(first, _)| first);
+        self.span = Some((first, now));
         self.samples += 1;
         self.hang_ups += u32::from(has_hung_up);
-        self.samples == SAMPLES && self.hang_ups > SAMPLES / 2
+        if self.samples < SAMPLES_MIN || now - first < SPAN_MIN {
+            return false;
+        }
+        let Self { samples, hang_ups, .. } = std::mem::take(self);
+        hang_ups > samples / 2
     }
 }
 
@@ -35,12 +44,13 @@ mod tests {
 
     #[test]
     fn only_a_recent_majority_counts() {
-        let verdicts = |has_hung_up: fn(u32) -> bool, pause: Duration| {
-            let (mut hang_ups, start) = (HangUps::default(), Instant::now());
-            (0..3 * SAMPLES).filter(|n| hang_ups.record(has_hung_up(*n), start + pause * *n)).count()
+        let verdicts = |has_hung_up: fn(u32) -> bool, pause_ms: u64| {
+            let (mut hang_ups, start, pause) = (HangUps::default(), Instant::now(), Duration::from_millis(pause_ms));
+            (0..800).filter(|n| hang_ups.record(has_hung_up(*n), start + pause * *n)).count()
         };
-        assert_eq!(verdicts(|n| n % 4 != 0, Duration::ZERO), 3);
-        assert_eq!(verdicts(|n| n % 2 == 0, Duration::ZERO), 0);
-        assert_eq!(verdicts(|_| true, STALE), 0);
+        assert_eq!(verdicts(|n| n % 4 != 0, 1), 3);
+        assert_eq!(verdicts(|n| n % 4 == 0, 1), 0);
+        assert_eq!(verdicts(|n| (100..200).contains(&n), 1), 0, "they come in a row");
+        assert_eq!(verdicts(|_| true, 2_000), 0);
     }
 }

@@ -18,14 +18,15 @@ use super::listen::BACKLOG;
 /// The length of a trimmed listen queue.
 const TRIMMED_BACKLOG: i32 = 16;
 /// The time for which a busy worker's queue stays short after its connections were last found dead.
-const TRIMMED_FOR: Duration = Duration::from_secs(10);
+const TRIMMED_FOR: Duration = Duration::from_secs(30);
 /// The worker counts as busy once the queue has not been empty for this long.
 const BUSY_AFTER: Duration = Duration::from_millis(100);
 /// The time for which it then goes on counting as busy.
 const BUSY_FOR: Duration = Duration::from_secs(1);
 
 /// What a connection costs in all, as a multiple of accepting it. The rest is spread over its task and the kernel, where it
-/// cannot be told from its requests.
+/// cannot be told from its requests. It is charged only while connections go stale, because a pool that is opened once
+/// should not have to wait for it.
 const COST_FACTOR: u64 = 5;
 
 /// The state of one listener's queue, which its connections' tasks share.
@@ -51,9 +52,10 @@ impl ListenQueue {
         let mut accepting = pin!(accepting);
         poll_fn(|context| {
             let (start_ns, polled) = (now_ns(), accepting.as_mut().poll(context));
-            Share::ACCEPTS.charge_ns(COST_FACTOR * (now_ns() - start_ns));
+            let mut state = self.0.lock();
+            Share::ACCEPTS.charge_ns(if state.is_trimmed { COST_FACTOR } else { 1 } * (now_ns() - start_ns));
             if polled.is_pending() {
-                self.0.lock().waiting_since = None;
+                state.waiting_since = None;
             }
             polled
         })
@@ -105,7 +107,10 @@ mod tests {
         let (listener, queue) = (TcpListener::from_std(listeners.remove(0)).unwrap(), ListenQueue::default());
         queue.adjust(&listener);
         tokio::time::advance(BUSY_AFTER).await;
-        (0..100).for_each(|_| queue.sample(has_hung_up));
+        for _ in 0..30 {
+            tokio::time::advance(Duration::from_millis(10)).await;
+            queue.sample(has_hung_up);
+        }
         queue.adjust(&listener);
         assert!(queue.in_turn(listener.accept()).now_or_never().is_none(), "the queue is empty");
         tokio::time::advance(pause).await;

@@ -176,18 +176,19 @@ async fn a_queue_for_memory_that_misses_its_deadlines_is_trimmed() {
     assert!(usage.overload().warnings()[0].contains("RINGHOLD_ROUTER_MEMORY"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn clients_count_as_hanging_up_only_if_most_slow_requests_were_given_up() {
     /// Returns the verdict after each of some connections has answered some requests that took `took_ms`.
     async fn verdict(connections: usize, requests: usize, took_ms: u64, has_hung_up: bool) -> bool {
         let usage = usage();
-        let connection = async || {
+        let connection = async |number: usize| {
             for _ in 0..requests {
+                tokio::time::sleep(Duration::from_millis(20 * (number as u64 + 1))).await;
                 meter::with_meter(|meter| meter.asked_ns = meter.since_ns - took_ms * 1_000_000);
                 before_response(|| has_hung_up);
             }
         };
-        join_all((0..connections).map(|_| usage.meter(None, connection()))).await;
+        join_all((0..connections).map(|number| usage.meter(None, connection(number)))).await;
         usage.meter(None, async { shedding().1 }).await
     }
     assert!(verdict(20, 1, 100, true).await);
