@@ -333,10 +333,10 @@ async fn a_pipeline_that_makes_progress_may_outlast_the_request_timeout() {
     let (_network, address) = far_away(&server, 15);
     let ringhold = start(1, through(redis_at(&format!("redis://{address}")), Backend::Redis)).await;
     configure(&ringhold.api(), "memory", json!({})).await;
-    let mut client = Client::connect(ringhold.redis_addresses()[0]).await;
-    wait::until("a write", async || (client.call("SET ready 1").await == "OK").then_some(())).await;
+    let connect = async || Client::connect(ringhold.redis_addresses()[0]).await;
+    wait::until("a write", async || (connect().await.call("SET ready 1").await == "OK").then_some(())).await;
     // Each increment needs a round trip of 30 ms, so together they take more than the timeout of 5 s.
-    let replies = client.pipeline("INCR counter\n".repeat(200).trim_end()).await;
+    let replies = connect().await.pipeline("INCR counter\n".repeat(200).trim_end()).await;
     assert_eq!(replies, (1..=200).map(|count| count.to_string()).collect::<Vec<_>>());
 }
 

@@ -94,15 +94,8 @@ async fn every_panel_has_data_and_every_alert_fires_on_its_fault() {
     fleet.router().process.kill();
     prometheus.wait_for_alert(&traffic, ROUTER_DOWN).await;
 
-    // The router has no room for these bodies. It may close the connection before one is sent completely.
-    let oversized = async {
-        loop {
-            let request = api.request(reqwest::Method::POST, "/api/cache/set-batch");
-            let _ = api.try_send(request.header("content-type", "application/json").body(vec![b' '; 7 << 20])).await;
-        }
-    };
     tokio::select! {
-        () = oversized => {}
+        () = send_oversized_bodies(&api) => {}
         () = prometheus.wait_for_alert(&traffic, OVERLOADED) => {}
     }
 
@@ -153,6 +146,14 @@ async fn every_panel_has_data_and_every_alert_fires_on_its_fault() {
     prometheus.wait_for(&traffic, "ringhold_node_ready == 1", |found| found.len() == 3).await;
     prometheus.wait_for(&traffic, "ringhold_cluster_range_resets_total", |found| found.len() == 3).await;
     assert_eq!(prometheus.fallen("ringhold_cluster_", node).await, BTreeSet::new(), "its totals are the cluster's");
+}
+
+/// Keeps sending bodies for which the router has no memory. It may close a connection before its body is complete.
+async fn send_oversized_bodies(api: &Api) {
+    loop {
+        let request = api.request(reqwest::Method::POST, "/api/cache/set-batch");
+        let _ = api.try_send(request.header("content-type", "application/json").body(vec![b' '; 7 << 20])).await;
+    }
 }
 
 /// Requests of all kinds, which are sent while the test waits for Prometheus.

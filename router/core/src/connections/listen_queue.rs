@@ -91,7 +91,8 @@ impl ListenQueue {
     }
 }
 
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(test)]
+#[cfg(target_os = "linux")]
 mod tests {
     use std::net::SocketAddr;
 
