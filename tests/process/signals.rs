@@ -55,7 +55,8 @@ async fn an_export_that_is_being_read_comes_to_its_end_while_the_process_drains(
     reader.read_to_string(&mut text).expect("the rest of the export");
     let last: Value = serde_json::from_str(text.trim_end().rsplit('\n').next().unwrap_or_default()).expect("JSON");
     assert_eq!(last["complete"], true, "{last}");
-    assert_eq!(text.lines().filter(|line| line.starts_with("{\"key\"")).count(), 40);
+    // A slow export sends spaces before a line, to show that it has not stalled.
+    assert_eq!(text.lines().filter(|line| line.trim_start().starts_with("{\"key\"")).count(), 40);
     assert_eq!(dev.process.wait().code(), Some(0));
     assert_eq!(errors_in(&dev.process.logged()), [""; 0]);
 }
