@@ -1,4 +1,4 @@
-//! What the generator reports.
+//! The reports that the generator prints.
 
 use std::{collections::BTreeMap, time::Duration};
 

@@ -11,7 +11,7 @@ use rustls::{
 
 const USAGE: &str = "usage: generator REQUESTS_FILE ADDRESS[,ADDRESS…] POOL TIMEOUT_MS RETRIES [CA_FILE]";
 
-/// What the clients send, and how they behave.
+/// The clients' requests and their behaviour.
 pub struct Options {
     /// Never empty.
     pub requests: Vec<Vec<u8>>,

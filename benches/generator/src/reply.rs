@@ -9,7 +9,7 @@ pub struct Reply {
     pub is_reusable: bool,
 }
 
-/// What a reply says. A failure comes with the server's words.
+/// The outcome of a reply. A failure comes with the server's words.
 pub enum Outcome {
     Succeeded,
     /// The status 429 or 503, a batch with a failed item, or a Redis error.

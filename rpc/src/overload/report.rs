@@ -1,4 +1,4 @@
-//! What a process tells its operator about overload: the operations that it has shed, and how busy its workers are.
+//! A process's overload figures for its operator: the operations that it has shed, and how busy its workers are.
 
 use std::sync::atomic::AtomicU64;
 

@@ -24,7 +24,7 @@ const BUSY_AFTER: Duration = Duration::from_millis(100);
 /// The time for which it then goes on counting as busy.
 const BUSY_FOR: Duration = Duration::from_secs(1);
 
-/// What a connection costs in all, as a multiple of accepting it. The rest is spread over its task and the kernel, where it
+/// The whole cost of a connection, as a multiple of accepting it. The rest is spread over its task and the kernel, where it
 /// cannot be told from its requests. It is charged only while connections go stale, because a pool that is opened once
 /// should not have to wait for it.
 const COST_FACTOR: u64 = 5;

@@ -17,7 +17,7 @@ pub(super) enum Fetch {
     Whole,
     /// The node leaves out a large value.
     UnlessLarge,
-    /// The same request has found that it needs a value which the node left out.
+    /// A second read, for a value that the node left out and the response needs.
     Again,
 }
 
