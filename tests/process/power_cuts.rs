@@ -87,7 +87,12 @@ async fn a_removal_in_maintenance_mode_excludes_an_absent_member_only_if_it_has_
     store(&plain, "memory", 1).await;
     set_maintenance(&api, true).await;
     assert_eq!(fleet.terminate(2).code(), Some(0));
-    let placement = async || fleet.cluster().await["placement"].take();
+    // The other fields of a group also change when the stopped node's lease ends.
+    let placement = async || {
+        let groups = fleet.cluster().await["placement"].take();
+        let members = |group: &Value| json!([group["primary"], group["copies"], group["ranges"]]);
+        groups.as_array().unwrap().iter().map(members).collect::<Vec<_>>()
+    };
     let before = placement().await;
     for backend in ["memory", "file"] {
         plain.post("/api/cache/invalidate", &json!({"tags": ["none"], "backend": backend})).await.ok();
