@@ -111,13 +111,14 @@ class Testbed(ExitStack):
             self.quotas.admit(pid)
         self.limit({"router": [router], "nodes": nodes.pids, "links": []}[self.limits.bottleneck])
         of_nodes = [Probe(host, port) for host, port in zip(hosts, nodes.health_ports, strict=True)]
-        return Server(LOOPBACK, ports, router, [Probe(self.network.home, ports["rest"], ca_file=self.ca_file), *of_nodes])
+        return Server(LOOPBACK, ports, router, [Probe(self.network.home, ports["probes"], ca_file=self.ca_file), *of_nodes])
 
     def start_router(self, nodes: System, more: dict[str, str]) -> tuple[int, dict[str, int]]:
         """Returns the id and the ports of a new router, without waiting for it."""
-        ports = {"rest": self.machine.free_port(), "redis": self.machine.free_port()}
+        ports = {"rest": self.machine.free_port(), "redis": self.machine.free_port(), "probes": self.machine.free_port()}
         flags: list[str | int] = ["--nodes", nodes.seeds, "--port", ports["rest"], "--redis-port", ports["redis"]]
-        return self.machine.spawn(self.binary, "router", *flags, settings=nodes.settings | more), ports
+        settings = nodes.settings | more | {"RINGHOLD_PROBE_PORT": str(ports["probes"])}
+        return self.machine.spawn(self.binary, "router", *flags, settings=settings), ports
 
     def fill(self, nodes: System, items: list[bytes]) -> None:
         """Waits for the cluster and stores the items, through a temporary router that has no TLS."""

@@ -97,17 +97,9 @@ impl Router {
         let tls = options.tls.as_ref().map(Tls::load).transpose()?.map(Arc::new);
         options.workers = options.workers.max(1);
         let mut listeners: Vec<Listeners> = (0..options.workers).map(|_| Listeners::default()).collect();
-        let mut bind = |address, of: fn(&mut Listeners) -> &mut Vec<std::net::TcpListener>| {
-            let (bound, bound_to) =
-                listen(address, options.workers).map_err(|source| BuildError::Listen { address, source })?;
-            let beside = if options.is_localhost { listen_beside(bound_to, options.workers) } else { Vec::new() };
-            for bound in [bound, beside] {
-                listeners.iter_mut().zip(bound).for_each(|(all, listener)| of(all).push(listener));
-            }
-            Ok::<_, BuildError>(bound_to)
-        };
-        let address = bind(options.address, |all| &mut all.rest)?;
-        let redis_address = options.redis.map(|address| bind(address, |all| &mut all.redis)).transpose()?;
+        let address = bind(&mut listeners, options.address, options.is_localhost, |all| &mut all.rest)?;
+        let bind_redis = |address| bind(&mut listeners, address, options.is_localhost, |all| &mut all.redis);
+        let redis_address = options.redis.map(bind_redis).transpose()?;
         // If the system has chosen the port, the router is still named after it.
         options.address.set_port(address.port());
         let view = ViewCell::in_zone(&options.zone);
@@ -142,6 +134,14 @@ impl Router {
     /// Sets the proxies and the issuers of tokens that the router trusts, and checks the files that they name.
     pub fn trusting(self, trust: Trust) -> Result<Self, TrustError> {
         Ok(Self { trusted: Trusted::load(trust, &self.options)?, ..self })
+    }
+
+    /// Serves the REST API on a second port too. A surge of new connections fills only its own port's listen queue, so
+    /// probes and operators still get through on the other.
+    pub fn with_probe_port(mut self, port: u16) -> Result<Self, BuildError> {
+        let address = SocketAddr::new(self.address.ip(), port);
+        bind(&mut self.listeners, address, self.options.is_localhost, |all| &mut all.rest)?;
+        Ok(self)
     }
 
     /// Returns the bound address of the REST API.
@@ -231,6 +231,21 @@ impl Router {
         }
         ran
     }
+}
+
+/// Binds one listener for each worker, and adds it to the list that `of` selects. Returns the bound address.
+fn bind(
+    workers: &mut [Listeners],
+    address: SocketAddr,
+    is_localhost: bool,
+    of: fn(&mut Listeners) -> &mut Vec<std::net::TcpListener>,
+) -> Result<SocketAddr, BuildError> {
+    let (bound, bound_to) = listen(address, workers.len()).map_err(|source| BuildError::Listen { address, source })?;
+    let beside = if is_localhost { listen_beside(bound_to, workers.len()) } else { Vec::new() };
+    for bound in [bound, beside] {
+        workers.iter_mut().zip(bound).for_each(|(all, listener)| of(all).push(listener));
+    }
+    Ok(bound_to)
 }
 
 /// Runs one worker, with its own runtime, listeners, node connections and operation ids.

@@ -10,7 +10,7 @@ use crate::{memory, settings::RouterSettings};
 
 /// Builds the router, logs its addresses, and runs it until `cancel` is triggered. The router then drains.
 pub(super) fn run(settings: &RouterSettings, cancel: &CancellationToken) -> anyhow::Result<()> {
-    let router = Router::build(Options {
+    let mut router = Router::build(Options {
         address: port::check_free(settings.listen_addr()?, "ringhold router", "--port")?,
         redis: settings.redis_port.map(|port| free_redis_port(settings, port)).transpose()?,
         inside: Inside::of_router(settings.internal_tls.as_ref())?.tls,
@@ -18,6 +18,10 @@ pub(super) fn run(settings: &RouterSettings, cancel: &CancellationToken) -> anyh
     })?
     .purging_with(memory::purge)
     .trusting(settings.trust.clone())?;
+    if let Some(port) = settings.probe_port {
+        port::check_free(settings.address_of(port)?, "ringhold router", "--probe-port")?;
+        router = router.with_probe_port(port)?;
+    }
     tracing::info!(address = %router.address(), "the router serves the REST API");
     if let Some(address) = router.redis_address() {
         tracing::info!(%address, "clients of Redis are served");

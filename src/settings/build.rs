@@ -249,11 +249,13 @@ fn router(reader: &mut Reader<'_>, machine: Machine, limits: Limits, warnings: &
     };
     let (host, port) = (everywhere(host, has_ipv6), reader.parsed("PORT", port));
     let redis_port = redis_port(reader).flatten();
+    let probe_port = reader.optional("RINGHOLD_PROBE_PORT", |text| self::port(text).filter(|port| *port > 0));
     let mistaken_for_nodes = ["RINGHOLD_SEEDS", "RINGHOLD_JOIN"]
         .into_iter()
         .find(|name| reader.is_given(name) && !reader.is_given("RINGHOLD_NODES"));
     let trust = trust(reader, warnings);
-    RouterSettings { mistaken_for_nodes, host, port, redis_port, internal_tls: internal_tls(reader), trust, options }
+    let internal_tls = internal_tls(reader);
+    RouterSettings { mistaken_for_nodes, host, port, redis_port, probe_port, internal_tls, trust, options }
 }
 
 fn zone(reader: &mut Reader<'_>) -> String {

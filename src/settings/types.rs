@@ -167,6 +167,8 @@ pub(crate) struct RouterSettings {
     pub(crate) port: u16,
     /// The Redis port, or `None` if it is off. 0 means any free port.
     pub(crate) redis_port: Option<u16>,
+    /// A second port of the REST API, for probes.
+    pub(crate) probe_port: Option<u16>,
     /// The TLS settings of connections to nodes, or `None` if they are unencrypted.
     pub(crate) internal_tls: Option<InternalTls>,
     /// The proxies and the identity provider that the router trusts.

@@ -164,6 +164,7 @@ pub(crate) const VARIABLES: &[Variable] = &[
     open(["CACHE_PERFORMANCE_TRACKING", "cache-performance-tracking", "true"], ALL, "Keep latency histograms; false: percentiles are null", BOOLEAN),
     open(["HOST", "host", "127.0.0.1"], ROUTER_ROLES, "Address of the API; containers need ::, which includes IPv4", "an IP address or a host name"),
     open(["PORT", "port", "8000"], ROUTER_ROLES, "Port of the API; 0: any free one", "a port from 0 to 65535"),
+    open(["RINGHOLD_PROBE_PORT", "probe-port", ""], ROUTER, "A second port of the API for probes, which a surge of clients cannot crowd out", "a port from 1 to 65535"),
     open(["RINGHOLD_REDIS_PORT", "redis-port", ""], ROUTER_ROLES, "Port for Redis clients, or off; if unset there is none, except that dev uses 6379", "a port from 0 to 65535, or off"),
     hidden(open(["REDIS_URL", "redis-url", ""], NODE_ROLES, "Server, cluster nodes or sentinels of the redis backend", "a URL such as redis://localhost:6379, rediss://a,b,c or redis+sentinel://a,b,c/service"), Secrecy::Url),
     open(["REDIS_DB", "redis-db", "0"], NODE_ROLES, "Number of the Redis database", "a whole number from 0 to 65535"),

@@ -33,6 +33,7 @@ mod neighbours;
 mod outdated_folders;
 mod outside;
 mod power_cuts;
+mod probe_port;
 mod proxies;
 mod recovery;
 mod redis_clients;
