@@ -6,7 +6,12 @@ use ringhold_harness::{resp::Client, wait};
 use serde_json::json;
 
 use super::{cluster, figures, tenant};
-use crate::{access::admin, raw::Raw, raw_values::Store, redis::login::Login};
+use crate::{
+    access::admin,
+    raw::{Raw, status},
+    raw_values::Store,
+    redis::login::Login,
+};
 
 const VALUE_BYTES: usize = 1_000_000;
 /// The router holds each value twice, so this has room for four.
@@ -30,6 +35,50 @@ async fn parallel_uploads_and_downloads_wait_for_memory() {
     assert_eq!(figures(&cluster, ["memory_refusals_total"]).await, [0]);
     let stats = admin(&cluster).in_namespace("team").get("/api/cache/stats").await.ok();
     assert_eq!(stats["raw_stats"]["hits"], 48, "a value that is fetched again counts once");
+}
+
+#[tokio::test]
+async fn parallel_batches_of_reads_wait_for_memory() {
+    let cluster = cluster::<BUDGET>().await;
+    let (team, value) = (tenant(&cluster, "team").await, "v".repeat(VALUE_BYTES / 20));
+    team.api.set("part", json!(value)).await;
+    let keys = [vec!["part"; 10], vec!["missing"]].concat();
+
+    let read = async |command: &str| Client::logged_in(&cluster, &team.key).await.pipeline(command).await.concat();
+    let commands = [format!("MGET {}", keys.join(" ")), format!("GET {}", keys.join("\nGET "))];
+    let over_redis = join_all((0..40).map(|n| read(&commands[n % 2])));
+    let body = json!(keys);
+    let over_rest = join_all((0..20).map(async |_| team.api.post("/api/cache/get-batch", &body).await.text));
+    let (over_redis, over_rest) = tokio::join!(over_redis, over_rest);
+
+    assert_eq!(over_redis.iter().map(|read| read.matches(&value).count()).collect::<Vec<_>>(), [10; 40]);
+    over_rest.iter().for_each(|read| assert!(read.contains(&value) && !read.contains("ROUTER_MEMORY"), "{read:.200}"));
+}
+
+#[tokio::test]
+async fn parallel_uploads_of_unknown_length_wait_for_memory() {
+    let cluster = cluster::<BUDGET>().await;
+    let team = tenant(&cluster, "team").await;
+    let head = format!(
+        "PUT /api/cache/raw/team/chunked HTTP/1.1\r\nHost: localhost\r\nX-API-Key: {}\r\nTransfer-Encoding: chunked\r\n\r\n",
+        team.key
+    );
+    let chunk = format!("4000\r\n{}\r\n", "v".repeat(0x4000));
+    let mut uploads = join_all((0..24).map(|_| Raw::connect(cluster.router_address()))).await;
+    // The first parts take all the memory that requests may have, and no upload is complete.
+    let first_part = head + &chunk.repeat(12);
+    join_all(uploads.iter_mut().map(|upload| upload.send(&first_part))).await;
+    wait::until("the budget to be short", async || {
+        (figures(&cluster, ["memory_bytes"]).await[0] > BUDGET / 5 * 3).then_some(())
+    })
+    .await;
+
+    let rest = chunk.repeat(24) + "0\r\n\r\n";
+    let finish = async |upload: &mut Raw| {
+        upload.send(&rest).await;
+        status(&upload.until(|text| text.contains("\r\n\r\n")).await)
+    };
+    assert_eq!(join_all(uploads.iter_mut().map(finish)).await, [204; 24]);
 }
 
 #[tokio::test]

@@ -137,6 +137,11 @@ impl Usage {
         let _ = self.request_timeout.set(timeout);
     }
 
+    /// Sets whether clients connect with TLS, before the first connection.
+    pub(crate) fn set_tls(&self, has_tls: bool) {
+        self.budget.has_tls.store(has_tls, Relaxed);
+    }
+
     pub(super) fn request_timeout(&self) -> Duration {
         self.request_timeout.get().copied().unwrap_or(DEFAULT_TIMEOUT)
     }

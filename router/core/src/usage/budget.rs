@@ -6,12 +6,15 @@
 //! | up to fifteen sixteenths | everyone but the namespace that holds the most, and a connection that is nearly alone |
 //! | up to the budget | namespaces that hold little, and the replies of writes that have been applied |
 //!
+//! Requests that wait for more memory while they hold some can use up the two thirds, and would then wait for each other. So
+//! the first of them may go on up to five sixths.
+//!
 //! Open connections cannot be refused memory, so theirs is deducted from the budget of which requests get two thirds.
 
 use std::sync::{
     Arc,
     atomic::{
-        AtomicUsize,
+        AtomicBool, AtomicUsize,
         Ordering::{Relaxed, SeqCst},
     },
 };
@@ -23,6 +26,9 @@ use super::{
     reservation::UNIT_BYTES,
 };
 
+/// The sixths of the budget from which it is short, and up to which a request may go on that others wait for.
+const SHORT_SIXTHS: usize = 4;
+const BLOCKED_SIXTHS: usize = 5;
 /// A namespace holds little if it has at most the budget divided by this.
 const LITTLE_DIVISOR: usize = 64;
 /// The part of the budget that is kept for namespaces that hold little, as a divisor.
@@ -30,6 +36,8 @@ const RESERVE_DIVISOR: usize = 16;
 
 /// The memory of an open connection: its task, its small buffers and the allocator's overhead for them.
 const CONNECTION_BYTES: usize = 24 << 10;
+/// The further memory of a connection with TLS: its keys, and a record in each direction.
+const TLS_BYTES: usize = 16 << 10;
 /// The part of the budget that connections always leave to requests, as a divisor.
 const REQUESTS_DIVISOR: usize = 8;
 
@@ -40,8 +48,10 @@ pub(super) struct Budget {
     pub(super) used: AtomicUsize,
     /// The number of reservations in `used`. The first unit of each stands for a connection's small buffers.
     pub(super) reservations: AtomicUsize,
-    /// The number of open client connections.
-    connections: AtomicUsize,
+    /// Whether clients connect with TLS.
+    pub(super) has_tls: AtomicBool,
+    /// The memory of the open client connections, in bytes.
+    of_connections: AtomicUsize,
     /// The number of tasks that wait for `released`.
     pub(super) waiters: AtomicUsize,
     pub(super) released: Notify,
@@ -69,14 +79,14 @@ pub(super) struct OpenConnection(Arc<Usage>);
 
 impl OpenConnection {
     pub(super) fn count(usage: Arc<Usage>) -> Self {
-        usage.budget.connections.fetch_add(1, Relaxed);
+        usage.budget.of_connections.fetch_add(usage.budget.connection_bytes(), Relaxed);
         Self(usage)
     }
 }
 
 impl Drop for OpenConnection {
     fn drop(&mut self) {
-        self.0.budget.connections.fetch_sub(1, Relaxed);
+        self.0.budget.of_connections.fetch_sub(self.0.budget.connection_bytes(), Relaxed);
     }
 }
 
@@ -86,10 +96,15 @@ impl Budget {
             limit: if limit == 0 { usize::MAX } else { limit },
             used: AtomicUsize::new(0),
             reservations: AtomicUsize::new(0),
-            connections: AtomicUsize::new(0),
+            has_tls: AtomicBool::new(false),
+            of_connections: AtomicUsize::new(0),
             waiters: AtomicUsize::new(0),
             released: Notify::new(),
         }
+    }
+
+    fn connection_bytes(&self) -> usize {
+        CONNECTION_BYTES + if self.has_tls.load(Relaxed) { TLS_BYTES } else { 0 }
     }
 
     /// Returns whether a connection could hold this much if it were alone.
@@ -97,10 +112,25 @@ impl Budget {
         bytes <= self.limit - self.limit / RESERVE_DIVISOR
     }
 
-    fn is_short(&self, used: usize) -> bool {
-        let of_requests = used.saturating_sub(self.reservations.load(Relaxed) * UNIT_BYTES);
-        let room = self.limit.saturating_sub(self.connections.load(Relaxed) * CONNECTION_BYTES);
-        used > self.limit / 3 * 2 || of_requests > room.max(self.limit / REQUESTS_DIVISOR) / 3 * 2
+    /// Returns the most that a request should reserve beyond what it needs at present. It fits between two thirds and five
+    /// sixths of the budget.
+    pub(super) const fn ahead_max(&self) -> usize {
+        self.limit / REQUESTS_DIVISOR
+    }
+
+    /// Returns whether `more` bytes should be granted only because requests that wait hold most of the memory in use.
+    pub(super) fn is_blocked_by(&self, waiting: usize, more: usize) -> bool {
+        let used = self.used.load(SeqCst);
+        waiting >= self.of_requests(used) / 2 && !self.exceeds(used.saturating_add(more), BLOCKED_SIXTHS)
+    }
+
+    fn exceeds(&self, used: usize, sixths: usize) -> bool {
+        let room = self.limit.saturating_sub(self.of_connections.load(Relaxed)).max(self.limit / REQUESTS_DIVISOR);
+        used > self.limit / 6 * sixths || self.of_requests(used) > room / 6 * sixths
+    }
+
+    fn of_requests(&self, used: usize) -> usize {
+        used.saturating_sub(self.reservations.load(Relaxed) * UNIT_BYTES)
     }
 }
 
@@ -110,7 +140,7 @@ impl Usage {
         let Budget { limit, used, .. } = &self.budget;
         let (used, held) =
             (used.load(SeqCst).saturating_add(more), tenant.totals.bytes.load(Relaxed).saturating_add(more));
-        if !self.budget.is_short(used) {
+        if !self.budget.exceeds(used, SHORT_SIXTHS) {
             return true;
         }
         if held <= limit / LITTLE_DIVISOR {

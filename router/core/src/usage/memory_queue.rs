@@ -1,12 +1,15 @@
 //! The queue in which a tenant's requests wait for the router's memory, in the order of their arrival.
 //!
-//! Few requests watch the budget at a time, so a release wakes few tasks. A request that already holds memory never queues
-//! behind others, which may be waiting for just that memory.
+//! Few requests watch the budget at a time, so a release wakes few tasks. Requests that already hold memory have a queue of
+//! their own, because the others may be waiting for just that memory.
 
 use std::{
     sync::{
         Arc,
-        atomic::{AtomicUsize, Ordering::Relaxed},
+        atomic::{
+            AtomicUsize,
+            Ordering::{Relaxed, SeqCst},
+        },
     },
     time::Duration,
 };
@@ -17,7 +20,7 @@ use tokio::time::{Instant, timeout};
 
 use super::{
     budget::Waiter,
-    meter::{Meter, with_meter},
+    meter::{Meter, hold_anyway, with_meter},
     reservation::{Holder, UNIT_BYTES},
 };
 use crate::failure::OutOfMemory;
@@ -31,8 +34,10 @@ pub(super) struct MemoryQueue {
     len: AtomicUsize,
     /// The first request holds this lock, which is granted in order.
     first: tokio::sync::Mutex<()>,
-    /// The one request that waits while it holds memory has this lock. Several could wait for each other.
-    holder: tokio::sync::Mutex<()>,
+    /// The first of the requests that wait while they hold memory has this lock.
+    first_holder: tokio::sync::Mutex<()>,
+    /// The bytes that those requests hold.
+    held: AtomicUsize,
     gauge: Mutex<Gauge>,
 }
 
@@ -47,6 +52,15 @@ impl Drop for Place<'_> {
     }
 }
 
+/// Counts the memory of a waiting request in its queue until it is dropped.
+struct Held<'q>(&'q MemoryQueue, usize);
+
+impl Drop for Held<'_> {
+    fn drop(&mut self) {
+        self.0.held.fetch_sub(self.1, SeqCst);
+    }
+}
+
 /// Like [`hold`](super::hold), but waits while the budget is short, as long as the request can still meet its timeout.
 ///
 /// # Errors
@@ -54,7 +68,7 @@ impl Drop for Place<'_> {
 #[inline]
 pub async fn hold_in_turn(bytes: usize) -> Result<(), OutOfMemory> {
     let must_wait = |meter: &mut Meter| {
-        let is_new = meter.request.bytes() == 0;
+        let is_new = meter.request.bytes() <= UNIT_BYTES;
         let is_behind = is_new && bytes > UNIT_BYTES && meter.holder.account.tenant.memory_queue.len.load(Relaxed) > 0;
         (is_behind || !meter.request.try_grow(bytes)).then(|| Request::of(meter, bytes))
     };
@@ -86,11 +100,8 @@ impl Request {
         let wait_max = Gauge::wait_limit(usage.request_timeout());
         let has_memory = match self.held {
             _ if !usage.budget.can_fit(self.held + self.more) => false,
-            0 => self.wait_in(queue, wait_max.saturating_sub(self.age).max(FIRST_FOR)).await,
-            _ => match queue.holder.try_lock() {
-                Ok(_only) => timeout(wait_max, self.grow()).await.is_ok(),
-                Err(_) => false,
-            },
+            ..=UNIT_BYTES => self.wait_in(queue, wait_max.saturating_sub(self.age).max(FIRST_FOR)).await,
+            _ => timeout(wait_max, self.wait_among_holders(queue)).await.is_ok(),
         };
         if has_memory { Ok(()) } else { Err(self.holder.refuse()) }
     }
@@ -104,14 +115,14 @@ impl Request {
             if queue.sheds(since.elapsed(), request_timeout) {
                 return false;
             }
-            if timeout(FIRST_FOR, self.grow()).await.is_ok() {
+            if timeout(FIRST_FOR, self.grow(|| false)).await.is_ok() {
                 return true;
             }
             drop(first);
             if queue.sheds(since.elapsed(), request_timeout) {
                 return false;
             }
-            self.grow().await;
+            self.grow(|| false).await;
             true
         };
         let waited = timeout(wait_max, waiting).await;
@@ -124,12 +135,30 @@ impl Request {
         waited == Ok(true)
     }
 
-    async fn grow(&self) {
+    async fn wait_among_holders(&self, queue: &MemoryQueue) {
+        let Holder { usage, account, .. } = &*self.holder;
+        queue.held.fetch_add(self.held, SeqCst);
+        let _held = Held(queue, self.held);
+        // The first request may have counted on this one to release its memory.
+        usage.budget.released.notify_waiters();
+        let _first = queue.first_holder.lock().await;
+        let is_blocked = || {
+            let waiting = queue.held.load(SeqCst);
+            usage.budget.is_blocked_by(waiting, self.more) || usage.allows(&account.tenant, waiting, self.more)
+        };
+        self.grow(is_blocked).await;
+    }
+
+    /// Takes the memory as soon as the budget has room, or `may_exceed` returns true.
+    async fn grow(&self, may_exceed: impl Fn() -> bool) {
         let budget = &self.holder.usage.budget;
         loop {
             let (_waiter, released) = (Waiter::enter(budget), budget.released.notified());
             if with_meter(|meter| meter.request.try_grow(self.more)).unwrap_or(true) {
                 return;
+            }
+            if may_exceed() {
+                return hold_anyway(self.more);
             }
             released.await;
         }
@@ -157,6 +186,27 @@ impl MemoryQueue {
         }
         is_shed
     }
+}
+
+/// Like [`hold_in_turn`], for a request that does not know how much it will need, up to `bytes_max` more. If it must wait, it
+/// takes enough to finish, so that it does not wait again with a part. Returns the bytes that it has taken beyond `bytes`.
+///
+/// # Errors
+/// See [`hold_in_turn`].
+pub async fn hold_ahead(bytes: usize, bytes_max: usize) -> Result<usize, OutOfMemory> {
+    let ahead = |meter: &mut Meter| {
+        let budget = &meter.holder.usage.budget;
+        let all = bytes_max.min(budget.ahead_max()).max(bytes);
+        if meter.request.can_grow(bytes) || !budget.can_fit(meter.request.bytes() + all) { 0 } else { all - bytes }
+    };
+    let ahead = with_meter(ahead).unwrap_or(0);
+    hold_in_turn(bytes + ahead).await.map(|()| ahead)
+}
+
+/// Like [`hold`](super::hold), but a short budget does not count as a refusal. Returns whether it had room.
+#[inline]
+pub(crate) fn try_hold(bytes: usize) -> bool {
+    with_meter(|meter| meter.request.try_grow(bytes)).unwrap_or(true)
 }
 
 /// Returns whether the current request could [hold](super::hold) this much more at once.

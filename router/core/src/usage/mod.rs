@@ -35,9 +35,9 @@ mod turns;
 
 pub use accounts::{Usage, Used};
 pub use clients::{ClientFilter, ClientProtocol, ClientReport, Clients, Connection, Registration};
-pub(crate) use memory_queue::has_room;
+pub(crate) use memory_queue::{has_room, try_hold};
 #[doc(hidden)]
-pub use memory_queue::{hold_in_turn, release};
+pub use memory_queue::{hold_ahead, hold_in_turn, release};
 pub use meter::{Scope, assign, end_request, hold, hold_anyway, inherit, scope};
 pub(crate) use meter::{Shedding, count_shed, hold_applied, shedding};
 pub(crate) use patience::before_response;

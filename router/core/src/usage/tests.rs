@@ -1,4 +1,7 @@
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
 
 use futures_util::future::join_all;
 use ringhold_rpc::{Deadline, fair::Share, thread_cpu_time};
@@ -135,14 +138,27 @@ async fn requests_wait_for_memory_and_a_large_one_does_not_block_the_small() {
 
 #[tokio::test(start_paused = true)]
 async fn requests_that_hold_memory_do_not_wait_for_each_other() {
-    let (usage, start) = (usage(), tokio::time::Instant::now());
+    let usage = usage();
     let grow = async || {
-        hold_in_turn(30 * MIB).await?;
+        hold_in_turn(4 * MIB).await?;
         tokio::task::yield_now().await;
-        hold_in_turn(10 * MIB).await
+        hold_in_turn(10 * MIB).await?;
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        Ok(usage.budget.used.load(Relaxed))
     };
-    let grown = join_all([(); 2].map(|()| usage.meter(None, grow()))).await;
-    assert!(grown[0].is_ok() && grown[1].is_err() && start.elapsed().is_zero(), "{grown:?}");
+    let used: Result<Vec<_>, OutOfMemory> =
+        join_all([(); 16].map(|()| usage.meter(None, grow()))).await.into_iter().collect();
+    assert!(used.unwrap().into_iter().all(|used| used <= 80 * MIB), "the last sixth is left to other namespaces");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_that_holds_memory_waits_for_those_that_are_running() {
+    let (usage, start) = (usage(), tokio::time::Instant::now());
+    let grow = async {
+        hold_in_turn(4 * MIB).await?;
+        hold_in_turn(10 * MIB).await.map(|()| start.elapsed().as_secs())
+    };
+    assert_eq!(tokio::join!(biased; upload(&usage, 55), usage.meter(None, grow)), (Ok(0), Ok(1)));
 }
 
 #[test]

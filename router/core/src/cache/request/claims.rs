@@ -11,6 +11,7 @@ use ringhold_rpc::Deadline;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::uncounted::Uncounted;
 use crate::{
     cache::{
         Access, Cache, Call, Coverage, Failure, Item, Operations, Outcome, OwnedOutcome, Reason, Subject,
@@ -55,19 +56,12 @@ impl Loading<'_> {
 /// Receives the outcome of each read, with the claim's token if this caller must load the item.
 pub(crate) type ClaimSink<'s> = dyn FnMut(usize, Outcome<'_>, Option<Version>) + Send + 's;
 
-/// One round of a batch's reads. Only the first round counts them, however often they are repeated.
+/// The reads of a batch that may claim its keys.
 struct Round<'a> {
     reads: &'a dyn Operations,
-    counting: Counting,
-}
-
-#[derive(Clone, Copy)]
-enum Counting {
-    AsRequested,
-    /// The reads create their namespace, and count even if they are peeks. A client peeks when it asks for the claim after a
-    /// miss, and that miss had no namespace to be counted in.
-    InNewNamespace,
-    Never(FeatureLevel),
+    /// Whether the reads have created their namespace, and so count even if they are peeks. A client peeks when it asks for the
+    /// claim after a miss, and that miss had no namespace to be counted in.
+    is_namespace_new: bool,
 }
 
 impl Operations for Round<'_> {
@@ -80,14 +74,11 @@ impl Operations for Round<'_> {
     }
 
     fn action(&self, at: usize) -> Option<Action<'_>> {
-        let mut action = self.reads.action(at)?;
-        match (self.counting, &action) {
-            (Counting::InNewNamespace, Action::Peek) => action = Action::Get,
-            (Counting::InNewNamespace, Action::PeekLatest) => action = Action::Latest,
-            (Counting::Never(level), _) => action.omit_access(level),
-            _ => {}
-        }
-        Some(action)
+        Some(match self.reads.action(at)? {
+            Action::Peek if self.is_namespace_new => Action::Get,
+            Action::PeekLatest if self.is_namespace_new => Action::Latest,
+            action => action,
+        })
     }
 }
 
@@ -144,13 +135,15 @@ impl Cache {
             (0..reads.places()).map(|_| (OwnedOutcome::Miss, None)).collect();
         let mut open: Vec<usize> = (0..reads.places()).filter(|at| reads.subject(*at).is_some()).collect();
         let places = open.clone();
-        let mut counting = self.prepare_namespace(call, reads).await?;
+        let first = Round { reads, is_namespace_new: self.prepare_namespace(call, reads).await? };
+        let mut later: Option<Uncounted<'_>> = None;
         let coverage = loop {
             let call = Call { deadline: Deadline::after(timeout), reads: call.reads.primary_first(), ..call };
             let is_open = |at: usize, _: &str| open.binary_search(&at).is_ok();
-            let ops = Selected { ops: &Round { reads, counting }, has: &is_open };
-            counting = Counting::Never(self.dispatcher.view.load().state.level);
+            let ops =
+                Selected { ops: later.as_ref().map_or::<&dyn Operations, _>(&first, |later| later), has: &is_open };
             let coverage = self.run(call, &ops, &mut |at, outcome| found[at].0 = held(&outcome)).await?;
+            later = Some(Uncounted { reads: &first, level: self.dispatcher.view.load().state.level });
             let wanted = open.iter().filter_map(|at| Some((*at, loading.wants(&found[*at].0)?)));
             let wanted: Vec<(usize, Option<Version>)> = wanted.collect();
             if wanted.is_empty() {
@@ -183,14 +176,15 @@ impl Cache {
         Ok(coverage)
     }
 
-    /// Creates a missing namespace before the reads instead of before the claims, so that the misses are counted.
-    async fn prepare_namespace(&self, call: Call<'_>, reads: &dyn Operations) -> Result<Counting, Failure> {
+    /// Creates a missing namespace before the reads instead of before the claims, so that the misses are counted. Returns
+    /// whether it was missing.
+    async fn prepare_namespace(&self, call: Call<'_>, reads: &dyn Operations) -> Result<bool, Failure> {
         let may_claim = |at| reads.subject(at).is_some_and(|subject| call.caller.check_key(subject.key).is_ok());
         if !(0..reads.places()).any(may_claim) || self.find_namespace(call.namespace, call.deadline).await?.is_some() {
-            return Ok(Counting::AsRequested);
+            return Ok(false);
         }
         self.confirm(call.caller)?;
-        Box::pin(self.make_namespace(call.namespace, call.deadline)).await.map(|_| Counting::InNewNamespace)
+        Box::pin(self.make_namespace(call.namespace, call.deadline)).await.map(|_| true)
     }
 
     /// Waits until the other callers' claims have ended. Returns `false` on timeout or cancellation.

@@ -1,72 +1,74 @@
 //! Counts the values that the nodes return against the router's memory budget. Every single-key operation passes here,
 //! so no command has to count them itself.
 
-use ringhold_model::{
-    FeatureLevel,
-    wire::{Action, PointOptions, SHARED_BYTES_MIN},
-};
+use ringhold_model::wire::Action;
 
 use crate::{
-    cache::operations::{Operations, Outcome, Subject},
+    cache::operations::{Operations, Outcome},
     failure::{Failure, OutOfMemory, Reason},
     usage::{self, VALUE_COPIES},
 };
 
-/// Counts an outcome until its request ends. `held` bytes have been reserved for it already.
-///
-/// # Errors
-/// The budget is short, and the operation gets this failure instead of its outcome.
-#[inline]
-pub(super) fn hold(ops: &dyn Operations, at: usize, outcome: &Outcome<'_>, held: usize) -> Result<(), Failure> {
-    let bytes = match outcome {
-        Outcome::Hit(item) => item.value.len(),
-        Outcome::Ran { replies, .. } => replies.len(),
-        Outcome::Swapped { previous: Some(item), .. } => item.value.len(),
-        _ => return Ok(()),
-    };
-    let more = (VALUE_COPIES * bytes).saturating_sub(held);
-    usage::hold(more).or_else(|error| refused(ops, at, outcome, (more, error)))
+/// The memory of one round trip's outcomes. Reads that do not fit are dropped, and fetched again when there is room.
+#[derive(Debug, Default)]
+pub(super) struct Outcomes {
+    /// The index of the first outcome that was dropped, and the memory that the dropped ones need.
+    pub(super) dropped: Option<(usize, usize)>,
+    /// The memory that the request has waited for and not used yet. Once it has waited, nothing more is dropped.
+    pub(super) granted: Option<usize>,
 }
 
-/// Returns the memory that a large hit lacks, if it is the only operation of its request. It can then be dropped, and
-/// [fetched again](FetchedAgain) when there is room.
-#[inline]
-pub(super) fn lacking(ops: &dyn Operations, outcome: &Outcome<'_>) -> Option<usize> {
-    let Outcome::Hit(item) = outcome else { return None };
-    let bytes = VALUE_COPIES * item.value.len();
-    let is_plain_read =
-        || matches!(ops.action(0), Some(Action::Get | Action::Peek | Action::Latest | Action::PeekLatest));
-    (item.value.len() >= SHARED_BYTES_MIN && ops.places() == 1 && !usage::has_room(bytes) && is_plain_read())
-        .then_some(bytes)
+impl Outcomes {
+    /// Counts an outcome until its request ends. Returns false if it must be dropped.
+    ///
+    /// # Errors
+    /// The budget is short, and the operation gets this failure instead of its outcome.
+    #[inline]
+    pub(super) fn hold(&mut self, ops: &dyn Operations, at: usize, outcome: &Outcome<'_>) -> Result<bool, Failure> {
+        let bytes = match outcome {
+            Outcome::Hit(item) => item.value.len(),
+            Outcome::Ran { replies, .. } => replies.len(),
+            Outcome::Swapped { previous: Some(item), .. } => item.value.len(),
+            _ => return Ok(self.dropped.is_none()),
+        };
+        if self.dropped.is_none() && self.granted.is_none() && usage::try_hold(VALUE_COPIES * bytes) {
+            return Ok(true);
+        }
+        self.hold_while_short(ops, at, outcome, VALUE_COPIES * bytes)
+    }
+
+    #[cold]
+    fn hold_while_short(
+        &mut self,
+        ops: &dyn Operations,
+        at: usize,
+        outcome: &Outcome<'_>,
+        bytes: usize,
+    ) -> Result<bool, Failure> {
+        // All later reads are dropped too, so that none returns an older value than an earlier one. A pipeline waits only for
+        // its first command, because it frees memory for the others by sending replies.
+        if let Some((_, needed)) = &mut self.dropped {
+            *needed += if ops.are_independent() { 0 } else { bytes };
+            return Ok(false);
+        }
+        if self.granted.is_none() && (at == 0 || !ops.are_independent()) && are_plain_reads(ops, at) {
+            self.dropped = Some((at, bytes));
+            return Ok(false);
+        }
+        let granted = self.granted.get_or_insert(0);
+        let more = bytes.saturating_sub(*granted);
+        *granted -= bytes - more;
+        usage::hold(more).or_else(|error| refused(ops, at, outcome, (more, error))).map(|()| true)
+    }
 }
 
-/// A read that has been counted as an access already.
-pub(super) struct FetchedAgain<'a> {
-    pub(super) read: &'a dyn Operations,
-    pub(super) level: FeatureLevel,
+/// Returns whether the operations from index `from` on can be repeated without any effect.
+fn are_plain_reads(ops: &dyn Operations, from: usize) -> bool {
+    (from..ops.places())
+        .filter(|at| ops.subject(*at).is_some())
+        .all(|at| matches!(ops.action(at), Some(Action::Get | Action::Peek | Action::Latest | Action::PeekLatest)))
 }
 
-impl Operations for FetchedAgain<'_> {
-    fn places(&self) -> usize {
-        self.read.places()
-    }
-
-    fn subject(&self, at: usize) -> Option<Subject<'_>> {
-        self.read.subject(at)
-    }
-
-    fn action(&self, at: usize) -> Option<Action<'_>> {
-        let mut action = self.read.action(at)?;
-        action.omit_access(self.level);
-        Some(action)
-    }
-
-    fn options(&self) -> PointOptions {
-        self.read.options()
-    }
-}
-
-#[cold]
 fn refused(
     ops: &dyn Operations,
     at: usize,

@@ -11,7 +11,7 @@ use ringhold_model::{
 use ringhold_rpc::{Callers, Deadline};
 use tokio_util::task::TaskTracker;
 
-use super::memory;
+use super::{memory, uncounted::Uncounted};
 use crate::{
     cache::{
         Failure, Reason,
@@ -178,24 +178,23 @@ impl Cache {
         }
         let has_users_key = || ops.places() > 0 && namespace != OWN_NAMESPACE;
         usage::note_key(|| has_users_key().then(|| ops.subject(0)).flatten().map(|subject| subject.key));
-        let (mut lost, mut lacking) = (Vec::new(), None);
-        let mut deliver = |at: usize, outcome: Outcome<'_>, held: usize| {
-            if matches!(&outcome, Outcome::Failed(failure) if !matches!(failure.reason, Reason::Refused(_))) {
-                lost.push(at);
-            }
-            match memory::hold(ops, at, &outcome, held) {
-                Ok(()) => on_outcome(at, outcome),
+        let (mut lost, mut memory) = (Vec::new(), memory::Outcomes::default());
+        let mut deliver =
+            |memory: &mut memory::Outcomes, at: usize, outcome: Outcome<'_>| match memory.hold(ops, at, &outcome) {
+                Ok(false) => {}
+                Ok(true) => {
+                    if matches!(&outcome, Outcome::Failed(failure) if !matches!(failure.reason, Reason::Refused(_))) {
+                        lost.push(at);
+                    }
+                    on_outcome(at, outcome);
+                }
                 Err(failure) => on_outcome(at, Outcome::Failed(failure)),
-            }
-        };
-        let mut deliver_or_drop = |at: usize, outcome: Outcome<'_>| match memory::lacking(ops, &outcome) {
-            None => deliver(at, outcome, 0),
-            bytes => lacking = bytes,
-        };
+            };
         let scope = Scope { namespace, reads, deadline };
-        self.dispatcher.execute(scope, ops, &mut deliver_or_drop).await;
-        if let Some(bytes) = lacking {
-            Box::pin(self.fetch_again(scope, ops, bytes, &mut |at, outcome| deliver(at, outcome, bytes))).await;
+        self.dispatcher.execute(scope, ops, &mut |at, outcome| deliver(&mut memory, at, outcome)).await;
+        if let Some(dropped @ (_, bytes)) = memory.dropped.take() {
+            memory.granted = Some(bytes);
+            Box::pin(self.fetch_again(scope, ops, dropped, &mut |at, outcome| deliver(&mut memory, at, outcome))).await;
         }
         if lost.is_empty() {
             return self.whole();
@@ -205,14 +204,21 @@ impl Cache {
         Coverage::without(&view, lost.map(|subject| view.hash(namespace, subject.key)))
     }
 
-    /// Waits until the router has `bytes` of memory for the result of a read, and repeats the read. That wait is not taken
-    /// from its deadline.
-    async fn fetch_again(&self, scope: Scope, read: &dyn Operations, bytes: usize, deliver: &mut Sink<'_>) {
-        let remaining = scope.deadline.remaining();
+    /// Waits until the router has `bytes` of memory, and repeats the reads from index `from` on. That wait is not taken from
+    /// their deadline.
+    async fn fetch_again(
+        &self,
+        scope: Scope,
+        ops: &dyn Operations,
+        (from, bytes): (usize, usize),
+        deliver: &mut Sink<'_>,
+    ) {
+        let (remaining, rest) = (scope.deadline.remaining(), Selected { ops, has: &|at, _| at >= from });
         if let Err(error) = usage::hold_in_turn(bytes).await {
-            return deliver(0, Outcome::Failed(error.into()));
+            let places = (from..ops.places()).filter(|at| ops.subject(*at).is_some());
+            return places.for_each(|at| deliver(at, Outcome::Failed(error.into())));
         }
-        let again = memory::FetchedAgain { read, level: self.dispatcher.view.load().state.level };
+        let again = Uncounted { reads: &rest, level: self.dispatcher.view.load().state.level };
         self.dispatcher.execute(Scope { deadline: Deadline::after(remaining), ..scope }, &again, deliver).await;
     }
 

@@ -1,7 +1,8 @@
 //! Reads request bodies, with a size limit and a timeout.
 //!
 //! A body waits for the memory of its whole declared length before it is read. If many took theirs piece by piece, they
-//! could use up the budget with none of them complete.
+//! could use up the budget with none of them complete. A body of unknown length does so until memory is short, and then waits
+//! for enough to reach its limit.
 
 use std::time::Duration;
 
@@ -80,7 +81,8 @@ async fn read_within(
         return Err(too_large());
     }
     let duration = timeouts.for_body(declared.unwrap_or(bytes_max as u64));
-    let mut upload = Upload { duration, end: None, missing: declared.unwrap_or(0) as usize, reserved: 0, step: None };
+    let missing = declared.map_or(bytes_max, |length| length as usize);
+    let mut upload = Upload { duration, end: None, is_declared: declared.is_some(), missing, reserved: 0, step: None };
     upload.reserve_rest().await?;
     let Some(first) = upload.next_chunk(body).await? else { return Ok(Bytes::new()) };
     if declared == Some(first.len() as u64) {
@@ -104,7 +106,8 @@ struct Upload {
     /// The deadline, which is set when the reader first has to wait. Most bodies have already arrived, so they need no
     /// clock read.
     end: Option<Instant>,
-    /// The declared bytes that have not arrived, and how many of them have memory.
+    is_declared: bool,
+    /// The bytes that may still arrive, and how many of them have memory.
     missing: usize,
     reserved: usize,
     /// The end of the current step, and the bytes that have arrived in it.
@@ -113,9 +116,15 @@ struct Upload {
 
 impl Upload {
     async fn reserve_rest(&mut self) -> Result<(), ApiError> {
-        hold(self.missing - self.reserved).await?;
-        self.reserved = self.missing;
+        if self.is_declared {
+            usage::hold_in_turn(COPIES * (self.missing - self.reserved)).await.map_err(refusal)?;
+            self.reserved = self.missing;
+        }
         Ok(())
+    }
+
+    fn release_rest(&mut self) {
+        usage::release(COPIES * std::mem::take(&mut self.reserved));
     }
 
     /// Returns the next piece of the body, once it has memory.
@@ -125,7 +134,10 @@ impl Upload {
                 Some(frame) => frame,
                 None => Box::pin(self.wait_for_frame(body)).await?,
             };
-            let Some(frame) = frame else { return Ok(None) };
+            let Some(frame) = frame else {
+                self.release_rest();
+                return Ok(None);
+            };
             let frame =
                 frame.map_err(|_| ApiError::Malformed("The body ended early or is not framed correctly".into()))?;
             let Ok(data) = frame.into_data() else { continue };
@@ -146,7 +158,7 @@ impl Upload {
         if let Ok(frame) = timeout_at(step_end.min(end), body.frame()).await {
             return Ok(frame);
         }
-        usage::release(COPIES * std::mem::take(&mut self.reserved));
+        self.release_rest();
         self.step = None;
         timeout_at(end, body.frame()).await.map_err(|_| ApiError::RequestTimeout)
     }
@@ -157,12 +169,17 @@ impl Upload {
         if self.step.take_if(|(_, arrived)| *arrived >= BUFFER_BYTES).is_some() {
             self.reserve_rest().await?;
         }
-        hold(bytes.saturating_sub(self.reserved)).await
+        if bytes > self.reserved {
+            let (needed, most) = (bytes - self.reserved, self.missing.saturating_sub(self.reserved));
+            let ahead = usage::hold_ahead(COPIES * needed, COPIES.saturating_mul(most)).await.map_err(refusal)?;
+            self.reserved = bytes + ahead / COPIES;
+        }
+        Ok(())
     }
 }
 
 type NextFrame = Option<Result<Frame<Bytes>, axum::Error>>;
 
-async fn hold(body_bytes: usize) -> Result<(), ApiError> {
-    usage::hold_in_turn(COPIES * body_bytes).await.map_err(|error| out_of_memory(error, CallKind::Write))
+fn refusal(error: usage::OutOfMemory) -> ApiError {
+    out_of_memory(error, CallKind::Write)
 }

@@ -1,0 +1,38 @@
+//! Repeats reads without counting them as accesses again.
+
+use ringhold_model::{
+    FeatureLevel,
+    wire::{Action, PointOptions},
+};
+
+use crate::cache::operations::{Operations, Subject};
+
+/// Reads that have been counted already.
+pub(super) struct Uncounted<'a> {
+    pub(super) reads: &'a dyn Operations,
+    pub(super) level: FeatureLevel,
+}
+
+impl Operations for Uncounted<'_> {
+    fn places(&self) -> usize {
+        self.reads.places()
+    }
+
+    fn subject(&self, at: usize) -> Option<Subject<'_>> {
+        self.reads.subject(at)
+    }
+
+    fn action(&self, at: usize) -> Option<Action<'_>> {
+        let mut action = self.reads.action(at)?;
+        action.omit_access(self.level);
+        Some(action)
+    }
+
+    fn are_independent(&self) -> bool {
+        self.reads.are_independent()
+    }
+
+    fn options(&self) -> PointOptions {
+        self.reads.options()
+    }
+}
