@@ -12,4 +12,5 @@ mod churn;
 mod confined;
 mod idle;
 mod resident;
+mod router;
 mod shifts;
