@@ -37,8 +37,8 @@ pub(crate) async fn launch(
 /// openraft would resume the term. On an outdated copy, the node would then reuse the ids of entries that it has
 /// forgotten, its followers would acknowledge them as duplicates, and it would pass its own check.
 ///
-/// A sole voter resumes, because an election would prove nothing. So does a leader whose log has taken its vote away,
-/// because it cannot stand, and the others may need that entry from it.
+/// A sole voter resumes, because an election would prove nothing. So does a leader that loses its vote by an entry that
+/// is not committed yet, because it cannot stand, and the others may need that entry from it.
 async fn end_leadership(
     node: NodeId,
     log: &mut impl RaftLogStorage<TypeConfig>,
@@ -48,7 +48,11 @@ async fn end_leadership(
     let Some(vote) = led else { return Ok(()) };
     let membership = StorageHelper::new(log, machine).get_membership().await?;
     let voters: Vec<u64> = membership.effective().voter_ids().collect();
-    if voters.len() > 1 && voters.contains(&node.0) {
+    let can_others_elect = match voters.contains(&node.0) {
+        true => voters.len() > 1,
+        false => log.read_committed().await? >= *membership.effective().log_id(),
+    };
+    if can_others_elect {
         log.save_vote(&Vote::new(vote.leader_id().term, node.0)).await?;
     }
     Ok(())
