@@ -5,13 +5,13 @@ use std::{collections::BTreeSet, sync::Arc};
 use ringhold_model::{
     ClusterId, FeatureLevel, Incarnation, NodeId, RangeId,
     cluster::{Addresses, Change, ClusterState, Command, Proposal, Rejection, Reply, SavedRanges},
-    wire::NodeStatus,
+    wire::{LeasesReply, NodeStatus},
 };
 use ringhold_rpc::{Deadline, Probes};
 use thiserror::Error;
 use tokio::sync::watch;
 
-use crate::{agreed_time::AgreedTime, closing, leasing::Lease, shared::Shared, token_renewal};
+use crate::{agreed_time::AgreedTime, closing, leader, leasing::Lease, shared::Shared, token_renewal};
 
 /// A handle for reading the cluster state and proposing changes. It is cheap to clone, and usable from any thread or
 /// runtime, even after the node has stopped.
@@ -251,6 +251,12 @@ impl Handle {
     /// Waits until a membership in which this node has no vote is committed. Returns false if the deadline passes first.
     pub async fn loses_vote(&self, deadline: Deadline) -> bool {
         self.shared.loses_vote(self.node_id().unwrap_or_default(), deadline).await
+    }
+
+    /// Returns whether the voters are changing, or are about to change given the leader's list of `leases`.
+    #[doc(hidden)]
+    pub fn are_votes_moving(&self, leases: &LeasesReply) -> bool {
+        leader::are_votes_moving(&self.shared, leases)
     }
 
     /// If this node was removed from the cluster, waits up to a few seconds for it to lose its vote. Returns false if

@@ -13,7 +13,7 @@ use openraft::{ChangeMembers, RaftMetrics, ServerState};
 use ringhold_model::{
     ClusterId, NodeId,
     cluster::{Addresses, ClusterState, Command, Rejection, Seed},
-    wire::{BarrierReply, BarrierRequest, Method},
+    wire::{BarrierReply, BarrierRequest, LeasesReply, Method},
 };
 use ringhold_rpc::Deadline;
 use tokio::task::JoinSet;
@@ -37,6 +37,9 @@ const TICK: Duration = Duration::from_millis(100);
 const STEP_MAX: Duration = Duration::from_secs(5);
 /// The most log entries by which a learner may lag and still become a voter.
 const LAG_MAX: u64 = 100;
+/// The milliseconds without a lease after which a voter gives its vote to a learner. A node that has only missed a few
+/// renewals has its lease back sooner.
+const FAILED_AFTER_MS: u64 = 1_000;
 
 /// Maintains the Raft membership whenever this node is the leader, until cancelled.
 pub(crate) async fn run(shared: Arc<Shared>) {
@@ -66,11 +69,38 @@ fn leads(shared: &Shared, metrics: &RaftMetrics<u64, Peer>) -> Option<Leases> {
     leads.then(|| shared.leases()).flatten().map(|(_, leases)| leases)
 }
 
-fn members(metrics: &RaftMetrics<u64, Peer>, leases: &Leases, state: &ClusterState) -> Members {
+/// Returns whether the voters are changing, or the leader is about to change them. Any member can tell that from the
+/// leader's list of `leases`.
+pub(crate) fn are_votes_moving(shared: &Shared, leases: &LeasesReply) -> bool {
+    let Some(metrics) = shared.raft().map(|raft| raft.metrics().borrow().clone()) else { return false };
+    let (state, roles) = (shared.view.state(), roles(&metrics));
+    let listed = || leases.nodes.iter();
+    let down = &roles.voters - &listed().filter(|lease| lease.is_held).map(|lease| lease.node).collect();
+    let members = Members {
+        caught_up: listed().filter(|lease| lease.is_held && !lease.is_stopping).map(|lease| lease.node).collect(),
+        absent: state.plan.as_ref().map(|plan| &down & &plan.absent).unwrap_or_default(),
+        stopping: &roles.voters & &listed().filter(|lease| lease.is_stopping).map(|lease| lease.node).collect(),
+        failed: down.clone(),
+        down,
+        leader: shared.leader().unwrap_or_default(),
+        ..roles
+    };
+    *metrics.membership_config.log_id() > metrics.last_applied
+        || matches!(next_step(&state, &members), Some(Step::AddLearner(_) | Step::Voters(_)))
+}
+
+/// Returns the voters and the learners, without anything that depends on their leases.
+fn roles(metrics: &RaftMetrics<u64, Peer>) -> Members {
     let membership = metrics.membership_config.membership();
     let configs = membership.get_joint_config();
     let voters: BTreeSet<NodeId> = configs.last().into_iter().flatten().copied().map(NodeId).collect();
-    let all = membership.nodes().map(|(id, _)| NodeId(*id));
+    let learners = membership.nodes().map(|(id, _)| NodeId(*id)).filter(|id| !voters.contains(id)).collect();
+    Members { voters, learners, is_joint: configs.len() > 1, ..Members::default() }
+}
+
+fn members(metrics: &RaftMetrics<u64, Peer>, leases: &Leases, state: &ClusterState) -> Members {
+    let roles = roles(metrics);
+    let voters = || roles.voters.iter().copied();
     let matched: BTreeMap<u64, Option<u64>> =
         metrics.replication.iter().flatten().map(|(id, matched)| (*id, matched.as_ref().map(|id| id.index))).collect();
     let mut caught_up = caught_up(&matched, metrics.last_log_index.unwrap_or(0), LAG_MAX);
@@ -83,14 +113,13 @@ fn members(metrics: &RaftMetrics<u64, Peer>, leases: &Leases, state: &ClusterSta
     let is_left_out = |id: &NodeId| state.plan.as_ref().is_some_and(|plan| plan.absent.contains(id));
     let is_absent = |id: &NodeId| leases.down_ms(*id).is_some_and(|down| down >= rehome_after_ms || is_left_out(id));
     Members {
-        absent: voters.iter().copied().filter(is_absent).collect(),
-        stopping: voters.iter().copied().filter(|id| leases.is_stopping(*id)).collect(),
-        down: voters.iter().copied().filter(|id| !leases.may_hold(*id)).collect(),
-        learners: all.filter(|id| !voters.contains(id)).collect(),
-        voters,
-        is_joint: configs.len() > 1,
+        absent: voters().filter(is_absent).collect(),
+        stopping: voters().filter(|id| leases.is_stopping(*id)).collect(),
+        down: voters().filter(|id| !leases.may_hold(*id)).collect(),
+        failed: voters().filter(|id| leases.down_ms(*id).is_some_and(|down| down >= FAILED_AFTER_MS)).collect(),
         caught_up,
         leader: NodeId(metrics.id),
+        ..roles
     }
 }
 

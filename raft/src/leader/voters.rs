@@ -25,6 +25,8 @@ pub(super) struct Members {
     pub(super) stopping: BTreeSet<NodeId>,
     /// The voters that certainly hold no lease.
     pub(super) down: BTreeSet<NodeId>,
+    /// The voters that have been down for long enough to give their votes to learners.
+    pub(super) failed: BTreeSet<NodeId>,
     /// The current leader.
     pub(super) leader: NodeId,
 }
@@ -58,8 +60,8 @@ pub(super) fn next_step(state: &ClusterState, members: &Members) -> Option<Step>
     if let Some(id) = state.nodes.keys().find(|id| living(id) && !is_known(id)) {
         return Some(Step::AddLearner(*id));
     }
-    let voters = staying_voters(state, members).or_else(|| better_voters(state, members));
-    if let Some(voters) = voters.or_else(|| spread_voters(state, members)) {
+    let rules = [staying_voters, living_voters, better_voters, spread_voters];
+    if let Some(voters) = rules.iter().find_map(|rule| rule(state, members)) {
         return Some(Step::Voters(voters));
     }
     let gone: BTreeSet<NodeId> = members.learners.iter().filter(|id| !living(id)).copied().collect();
@@ -80,6 +82,33 @@ fn staying_voters(state: &ClusterState, members: &Members) -> Option<BTreeSet<No
     let leader = staying.extract_if(.., |id| *id == members.leader).collect();
     staying.sort_by_key(|id| !members.voters.contains(id));
     Some(choose(state, leader, staying, Vec::new(), size))
+}
+
+/// Gives the vote of one stopping or failed voter to an active learner that has caught up, in the zone with the fewest
+/// living voters. In maintenance mode all nodes are expected back, so no vote moves.
+///
+/// The number of voters stays the same, so the cluster survives the failure of one more node. But if it survives one
+/// anyway, no zone is given a majority: the loss of that zone would end the cluster even after the voter has returned.
+fn living_voters(state: &ClusterState, members: &Members) -> Option<BTreeSet<NodeId>> {
+    if state.maintenance.is_some() {
+        return None;
+    }
+    let living = &(&members.voters - &members.stopping) - &members.down;
+    let minority = members.voters.len() / 2;
+    let has_ruling_zone =
+        |voters: &BTreeSet<NodeId>| voters.iter().any(|id| votes_in_zone_of(state, voters, *id) > minority);
+    let keeps_spread = living.len() > minority + 1 && !has_ruling_zone(&members.voters);
+    let is_active = |id: &&NodeId| state.nodes.get(id).is_some_and(|node| node.state == NodeState::Active);
+    let swaps = members.stopping.union(&members.failed).flat_map(|from| {
+        members.learners.intersection(&members.caught_up).filter(is_active).map(move |to| {
+            let others = members.voters.iter().filter(|id| *id != from);
+            (*to, others.chain([to]).copied().collect::<BTreeSet<NodeId>>())
+        })
+    });
+    swaps
+        .filter(|(_, voters)| !keeps_spread || !has_ruling_zone(voters))
+        .min_by_key(|(to, voters)| (votes_in_zone_of(state, &living, *to), votes_in_zone_of(state, voters, *to)))
+        .map(|(_, voters)| voters)
 }
 
 /// Returns a better set of 1, 3 or 5 voters, if there is one. There are never two voters, which would be less available
@@ -103,15 +132,16 @@ fn better_voters(state: &ClusterState, members: &Members) -> Option<BTreeSet<Nod
     let learners = members.learners.iter().filter(|id| members.caught_up.contains(id) && is(id, NodeState::Active));
     let mut candidates: Vec<NodeId> = learners.copied().collect();
     let now = members.voters.len();
-    let wanted = match active {
+    let available = staying.len() + leaving.len() + candidates.len();
+    // Machines that were replaced still count as active, and must not keep the living ones from growing to three voters.
+    let wanted = match active.min(available) {
         0..=2 => 1,
         3..=4 => 3,
         _ => 5,
     };
-    let available = staying.len() + leaving.len() + candidates.len();
     let has_gone = staying.len() + leaving.len() + absent.len() < now;
     let living = staying.iter().chain(&candidates).filter(|id| members.caught_up.contains(id)).count();
-    let size = if wanted > now && available >= wanted {
+    let size = if wanted > now {
         wanted
     } else if available >= now {
         now

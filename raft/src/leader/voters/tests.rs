@@ -46,9 +46,9 @@ fn members(voters: &str, learners: &str) -> Members {
 }
 
 #[test]
-fn votes_leave_stopping_nodes_only_if_two_voters_are_missing_and_three_nodes_stay() {
+fn all_votes_move_at_once_only_if_two_voters_are_missing_and_three_nodes_stay() {
     let table = [
-        ("one stops", "6", "5", "", None),
+        ("one stops", "", "5", "", None),
         ("two have crashed", "6", "", "4 5", None),
         ("two stop", "", "4 5", "", Some("1 2 3")),
         ("one stops, and one is down", "", "1", "3", Some("2 4 5")),
@@ -207,4 +207,50 @@ fn no_zone_keeps_a_majority_in_any_order_of_joining() {
 #[test]
 fn an_unformed_state_is_formed_first() {
     assert_eq!(next_step(&ClusterState::default(), &members("1 2 3", "")), Some(Step::Form));
+}
+
+/// Returns the members after the voters in `stopping` have begun to stop, and those in `failed` have been down for a while.
+fn missing(members: Members, stopping: &str, failed: &str) -> Members {
+    let (stopping, failed) = (ids(stopping), ids(failed));
+    let caught_up = &(&members.caught_up - &stopping) - &failed;
+    Members { caught_up, stopping, down: failed.clone(), failed, ..members }
+}
+
+#[test]
+fn a_voter_that_stops_or_has_failed_gives_its_vote_to_a_learner() {
+    // The columns are: the zones of all nodes, voters, learners, stopping voters, failed voters, and the expected voters.
+    for (name, [zones, voters, learners, stopping, failed, expected]) in [
+        ("it stops", ["aaaa", "1 2 3", "4", "2", "", "1 3 4"]),
+        ("it has failed", ["aaaa", "1 2 3", "4", "", "2", "1 3 4"]),
+        ("the leader stops", ["aaaa", "1 2 3", "4", "1", "", "2 3 4"]),
+        ("the only voter stops", ["aa", "1", "2", "1", "", "2"]),
+        ("one of five", ["aaaaaa", "1 2 3 4 5", "6", "", "5", "1 2 3 4 6"]),
+        ("its zone has a learner", ["abcac", "1 2 3", "4 5", "3", "", "1 2 5"]),
+        ("the learner replaces the voter of its zone", ["abcabc", "1 2 3 4 5", "6", "", "2 3", "1 2 4 5 6"]),
+        ("any failure would end the majority", ["abca", "1 2 3", "4", "3", "", "1 2 4"]),
+        ("two of five are missing", ["abcaba", "1 2 3 4 5", "6", "", "2 3", "1 3 4 5 6"]),
+    ] {
+        let (mut state, members) = (zoned(zones), missing(members(voters, learners), stopping, failed));
+        assert_eq!(next_step(&state, &members), Some(Step::Voters(ids(expected))), "{name}");
+        state.maintenance = Some(ringhold_model::cluster::Maintenance::default());
+        assert_eq!(living_voters(&state, &members), None, "{name}, in maintenance");
+    }
+}
+
+#[test]
+fn a_missing_voter_keeps_its_vote_if_no_move_makes_the_cluster_safer() {
+    let five = |learners| missing(members("1 2 3 4 5", learners), "3", "");
+    assert_eq!(next_step(&zoned("abcab"), &five("")), None, "five voters do not shrink for a restart");
+    assert_eq!(next_step(&zoned("abcaba"), &five("6")), None, "zone a would have the majority");
+    assert_eq!(next_step(&leaving(zoned("abcabc"), "6"), &five("6")), None, "the learner is draining");
+    let lagging = Members { caught_up: ids("1 2 4 5"), ..five("6") };
+    assert_eq!(next_step(&zoned("abcabc"), &lagging), None, "the learner has not caught up");
+    let late = Members { failed: ids(""), ..missing(members("1 2 3", "4"), "", "3") };
+    assert_eq!(next_step(&zoned("aaaa"), &late), None, "its lease has only just ended");
+}
+
+#[test]
+fn replaced_machines_do_not_keep_three_living_nodes_at_one_voter() {
+    let members = Members { caught_up: ids("3 4 5"), ..members("3", "1 2 4 5") };
+    assert_eq!(next_step(&zoned("aaaaa"), &members), Some(Step::Voters(ids("3 4 5"))));
 }
