@@ -8,8 +8,8 @@ use ringhold_model::{
 };
 
 use super::{
-    bursts::Bursts, contact::Contact, countdowns::Countdowns, evacuation, facts::Facts, flapping::Flapping, loss, plan,
-    primaries, replicas, silences::Silences,
+    bursts::Bursts, contact::Contact, countdowns::Countdowns, evacuation, facts::Facts, flapping::Flapping, loss,
+    plan::Planner, primaries, replicas, silences::Silences,
 };
 use crate::lease::LeaseBook;
 
@@ -35,6 +35,7 @@ pub struct Duties {
     bursts: Bursts,
     countdowns: Countdowns,
     flapping: Flapping,
+    planner: Planner,
 }
 
 impl Duties {
@@ -72,7 +73,7 @@ impl Duties {
             changes,
         }));
         commands.extend(batches(&evacuation::additions(facts), |moves| Command::AddPending { moves }));
-        match plan::new_plan(facts) {
+        match self.planner.new_plan(facts) {
             // Moves towards a new plan are not proposed together with it, but at a later check, once it is applied.
             Some(plan) => commands.push(plan),
             None => {

@@ -86,7 +86,7 @@ impl<'a> Facts<'a> {
 
     /// Returns whether every lease holder has renewed its lease since that of `node` ended. Until then, they could have died
     /// together with it, so no range should be left to them without need.
-    fn is_outlived(&self, node: NodeId) -> bool {
+    pub(super) fn is_outlived(&self, node: NodeId) -> bool {
         let mut holders = self.leases.nodes.values().filter(|standing| standing.holds);
         self.leases.down_ms(node).is_some_and(|down_ms| holders.all(|standing| standing.since_ms <= down_ms))
     }

@@ -20,6 +20,7 @@
 //!   wait for it (rule L9).
 //! - A range is reset to empty only after all its members have been down for `reset_after_s` (rule C6), and none of them
 //!   has returned with its rows (rule C10). A member that still responds gets ten times as long.
+//! - One of the `newcomers` takes over the replicas of a node that is down, without any wait for its return.
 //! - A node that is `flapping` stays away until it is steady or needed.
 //! - In maintenance mode, no time limit applies to the absence of a node.
 //!
@@ -37,6 +38,7 @@ mod handovers;
 mod level;
 mod loss;
 mod members;
+mod newcomers;
 mod plan;
 mod primaries;
 mod replicas;

@@ -1,22 +1,45 @@
 //! Decides when the leader makes a new plan, and which nodes the plan leaves out.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ringhold_model::{
     NodeId,
     cluster::{ClusterState, Command, NodeState, Plan},
 };
 
-use super::facts::{Facts, absence_timeout_ms};
+use super::{
+    facts::{Facts, absence_timeout_ms},
+    newcomers::Newcomers,
+};
+
+/// The timers on which the plans of one leadership depend.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Planner {
+    newcomers: Newcomers,
+}
+
+impl Planner {
+    /// Returns a new plan if one is due. It must be called at every check of the duties.
+    pub(super) fn new_plan(&mut self, facts: &Facts<'_>) -> Option<Command> {
+        self.newcomers.observe(facts);
+        if self.newcomers.delay_plan(facts) {
+            return None;
+        }
+        new_plan(facts, self.newcomers.choose_heirs(facts))
+    }
+}
 
 /// Returns a new plan if one is due and at least one node can take ranges. A plan is due if:
 ///
 /// - there is none yet, or the nodes have changed since it was made;
 /// - the set of absent nodes has changed;
 /// - it relies on a draining node that cannot provide its replicas, which can happen after `CancelMoves`.
-pub(super) fn new_plan(facts: &Facts<'_>) -> Option<Command> {
+///
+/// `heirs` maps missing nodes to the new nodes that replace them.
+fn new_plan(facts: &Facts<'_>, heirs: &BTreeMap<NodeId, NodeId>) -> Option<Command> {
     let state = facts.state;
-    let absent = absent(facts);
+    let mut absent = absent(facts);
+    absent.extend(heirs.keys());
     let is_due = match &state.plan {
         None => facts.may_plan,
         // A node that has lost its disk is about to start under a new id. A plan without it would make full nodes evict.
@@ -28,27 +51,24 @@ pub(super) fn new_plan(facts: &Facts<'_>) -> Option<Command> {
     };
     let is_eligible = state.candidates_without(&absent).iter().any(|candidate| candidate.weight > 0);
     (is_due && is_eligible).then(|| Command::SetPlan {
-        owners: with_heirs(state).target_without(&absent).owners,
+        owners: with_heirs(state, heirs).target_without(&absent).owners,
         computed_at: state.applied,
         absent,
     })
 }
 
-/// Returns the state with each removed node's place in the plan given to the new node at its address. The new plan then
-/// moves nothing between the other nodes, which would make full ones evict.
-fn with_heirs(state: &ClusterState) -> ClusterState {
+/// Returns the state with each replaced node's place in the plan given to its heir. The heir of a removed node is the new
+/// node at its address. The new plan then moves nothing between the other nodes, which would make full ones evict.
+fn with_heirs(state: &ClusterState, heirs: &BTreeMap<NodeId, NodeId>) -> ClusterState {
     let mut next = state.without_memory();
     let Some(plan) = &mut next.plan else { return next };
     let mut planned: BTreeSet<NodeId> = plan.owners.iter().flatten().copied().collect();
-    for (id, gone) in state.nodes.iter().filter(|(_, node)| node.state == NodeState::Gone) {
-        let heir = state
-            .nodes
-            .iter()
-            .find(|(_, node)| node.state == NodeState::Active && node.addresses.rpc == gone.addresses.rpc);
-        if let Some((heir, _)) = heir
-            && planned.contains(id)
-            && planned.insert(*heir)
-        {
+    let wiped = state.nodes.iter().filter(|(_, node)| node.state == NodeState::Gone).filter_map(|(id, gone)| {
+        let mut active = state.nodes.iter().filter(|(_, node)| node.state == NodeState::Active);
+        Some((id, active.find(|(_, node)| node.addresses.rpc == gone.addresses.rpc)?.0))
+    });
+    for (id, heir) in wiped.chain(heirs) {
+        if planned.contains(id) && planned.insert(*heir) {
             plan.owners.iter_mut().flatten().filter(|owner| *owner == id).for_each(|owner| *owner = *heir);
         }
     }
@@ -56,11 +76,11 @@ fn with_heirs(state: &ClusterState) -> ClusterState {
 }
 
 /// Returns the active nodes that the plan should leave out, so that their replicas are restored elsewhere: those
-/// without a lease for `rehome_after_s`. A node that is already left out remains so until it holds a lease, because a
-/// new leader does not know how long it has been down.
+/// without a lease for `rehome_after_s`. A node that is already left out remains so until it holds a lease and is
+/// not stopping, because a new leader knows neither how long it has been down nor whether it was replaced.
 fn absent(facts: &Facts<'_>) -> BTreeSet<NodeId> {
     let left_out = |id: &NodeId| facts.state.plan.as_ref().is_some_and(|plan| plan.absent.contains(id));
-    let is_absent = |id: &NodeId| (left_out(id) && !facts.leases.holds(*id)) || is_down_too_long(facts, *id);
+    let is_absent = |id: &NodeId| (left_out(id) && !facts.leases.stays(*id)) || is_down_too_long(facts, *id);
     in_state(facts, NodeState::Active).filter(is_absent).collect()
 }
 

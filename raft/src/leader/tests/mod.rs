@@ -5,6 +5,7 @@ mod flapping;
 mod handovers;
 mod loss;
 mod maintenance;
+mod newcomers;
 mod plan;
 mod primaries;
 mod replacement;

@@ -3,11 +3,11 @@
 use ringhold_model::{NodeId, cluster::Command};
 
 use super::world::{PLANNED, World};
-use crate::leader::plan::new_plan;
+use crate::leader::plan::Planner;
 
 /// Returns the nodes that the new plan leaves out, or `None` if no new plan is due.
 fn left_out(world: &World) -> Option<Vec<u64>> {
-    match new_plan(&world.facts()) {
+    match Planner::default().new_plan(&world.facts()) {
         None => None,
         Some(Command::SetPlan { owners, computed_at, absent }) => {
             assert_eq!(computed_at, world.state.applied);
