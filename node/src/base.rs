@@ -9,9 +9,9 @@ use std::{
 };
 
 use ringhold_engine::Engine;
-use ringhold_model::wire::{Fault, ProgressReply};
+use ringhold_model::wire::{Channel, Fault, LeasesReply, Method, ProgressReply};
 use ringhold_raft::Handle;
-use ringhold_rpc::{Connector, Deadline, Pace, overload::Report};
+use ringhold_rpc::{Callers, CallersOptions, Connector, Deadline, Pace, overload::Report};
 use tokio::sync::watch;
 
 use crate::clock::Clock;
@@ -23,6 +23,8 @@ const CATCH_UP_WAIT: Duration = Duration::from_millis(50);
 const IDLE_AFTER: Duration = Duration::from_secs(5);
 /// The interval at which background tasks, such as the expiry sweep, run on an idle node.
 const IDLE_PERIOD: Duration = Duration::from_millis(400);
+/// Timeout of a call to the leader, which must confirm its leadership with a possibly distant majority.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The state on which all parts of a node build. It knows none of them.
 pub(crate) struct Base {
@@ -42,6 +44,9 @@ pub(crate) struct Base {
     leaving: AtomicBool,
     /// Whether all planned replicas have been in sync at some point since startup. It is never cleared.
     filled: AtomicBool,
+    /// Whether the node has just joined, and may still have to take over from a missing one. Only the housekeeping thread
+    /// writes it.
+    newcomer: AtomicBool,
 }
 
 impl Base {
@@ -56,6 +61,7 @@ impl Base {
             connector: OnceLock::new(),
             leaving: AtomicBool::new(false),
             filled: AtomicBool::new(false),
+            newcomer: AtomicBool::new(false),
         }
     }
 
@@ -120,6 +126,26 @@ impl Base {
     /// Returns whether all planned replicas have been in sync at some point since startup.
     pub(crate) fn is_filled(&self) -> bool {
         self.filled.load(Relaxed)
+    }
+
+    pub(crate) fn set_newcomer(&self, is_newcomer: bool) {
+        self.newcomer.store(is_newcomer, Relaxed);
+    }
+
+    /// Returns whether the node has just joined, and may still have to take over from a missing one.
+    pub(crate) fn is_newcomer(&self) -> bool {
+        self.newcomer.load(Relaxed)
+    }
+
+    /// Asks the leader for the leases of all nodes. Returns `None` if it does not respond in time.
+    pub(crate) async fn leases(&self) -> Option<LeasesReply> {
+        let (state, leader) = (self.control.state(), self.control.status().leader?);
+        let options = CallersOptions { cluster: state.cluster, from: self.control.node_id() };
+        let callers = Callers::new(options, self.connector.get()?.clone());
+        let caller = callers.to(&state.nodes.get(&leader)?.addresses.rpc, Channel::Control, Some(leader));
+        let response = caller.call_typed(Method::Leases, &(), Deadline::after(LEADER_TIMEOUT)).await;
+        callers.close().await;
+        response.ok()
     }
 
     /// Returns the status of the node's replicas and fills, or `None` before it has joined a cluster.

@@ -170,6 +170,10 @@ fn lease(base: &Base) -> Check {
 
 fn filled(base: &Base) -> Check {
     let ok = base.is_filled();
+    if ok && base.is_newcomer() {
+        let detail = "this new node waits until votes have moved and missing replicas are restored".into();
+        return Check { name: "filled", ok: false, detail };
+    }
     let missing = base.control.node_id().map_or(0, |id| filled::missing(&base.control.state(), id));
     let detail = match (ok, missing) {
         (true, 0) => "all replicas of this node are in sync".into(),

@@ -22,7 +22,7 @@ use crate::{
     execution::threads::{END_MAX, blocking},
     filled,
     node::Node,
-    proposals,
+    proposals, replacement,
     tiering::{clean, local::Disks},
 };
 
@@ -66,6 +66,7 @@ pub(crate) async fn run_tasks(node: &Arc<Node>, cancel: &CancellationToken) {
             clean(&node.tiering),
             node.tiering.keep_renewing_token(),
             close_for_handovers(node),
+            replacement::take_over(&node.base),
             node.base.pace.watch()
         )
     };
@@ -113,6 +114,9 @@ async fn apply_state(node: &Node, state: &Arc<ClusterState>, disks: &mut Disks) 
     let is_mine = state.nodes.get(&id).is_some_and(|record| mine.is_some() && record.incarnation == mine);
     if !is_mine {
         return;
+    }
+    if node.engine().is_none() {
+        node.base.set_newcomer(node.base.control.boot() == 1 && state.plan.is_some());
     }
     let engine = node.engine_for(state, id);
     node.tiering.stores.apply_state(state, id, engine.applied_index());

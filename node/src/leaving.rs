@@ -78,6 +78,7 @@ pub(crate) async fn leave(node: &Arc<Node>, end: &CancellationToken) {
             "this node was removed but still has a vote; if the cluster has no leader without it, start it again with its data folder"
         );
     }
+    end.run_until_cancelled(crate::replacement::wait_for_votes(&node.base)).await;
     let released = timeout(STALL_MAX, release_listeners(node));
     if let Some(Err(_)) = end.run_until_cancelled(released).await {
         tracing::warn!(

@@ -28,6 +28,7 @@ mod options;
 mod persist;
 mod proposals;
 mod pubsub;
+mod replacement;
 mod replication;
 mod rpc;
 mod service;

@@ -29,7 +29,7 @@ const NODE: Layers = &[
     &["base"],
     &["execution"],
     &["memory", "persist", "pubsub", "replication", "tiering"],
-    &["backend", "proposals"],
+    &["backend", "proposals", "replacement"],
     &["options"],
     &["diagnostics"],
     &["node"],

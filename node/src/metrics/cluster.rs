@@ -1,7 +1,7 @@
 //! Cluster-wide metrics, taken from this node's view of the replicated state. Every node exports them, so they are
 //! available as long as any node is scraped.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::collections::BTreeSet;
 
 use prometheus_client::{
     metrics::{counter::Counter, family::Family, gauge::Gauge},
@@ -10,25 +10,15 @@ use prometheus_client::{
 use ringhold_model::{
     NodeId,
     cluster::{ClusterState, Lack, Member, NodeState, Sample},
-    wire::{Channel, LeasesReply, Method, NodeStatus},
+    wire::NodeStatus,
 };
-use ringhold_rpc::{Callers, CallersOptions, Deadline};
 
 use super::gauge;
 use crate::base::Base;
 
-/// Timeout of the call to the leader, which must confirm its leadership with a possibly distant majority.
-const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
-
 /// Asks the leader which nodes hold a lease. Returns `None` if it does not respond in time.
 pub(crate) async fn lease_holders(base: &Base) -> Option<BTreeSet<NodeId>> {
-    let (state, leader) = (base.control.state(), base.control.status().leader?);
-    let options = CallersOptions { cluster: state.cluster, from: base.control.node_id() };
-    let callers = Callers::new(options, base.connector.get()?.clone());
-    let caller = callers.to(&state.nodes.get(&leader)?.addresses.rpc, Channel::Control, Some(leader));
-    let response = caller.call_typed::<_, LeasesReply>(Method::Leases, &(), Deadline::after(LEADER_TIMEOUT)).await;
-    callers.close().await;
-    Some(response.ok()?.nodes.into_iter().filter(|lease| lease.is_held).map(|lease| lease.node).collect())
+    Some(base.leases().await?.nodes.into_iter().filter(|lease| lease.is_held).map(|lease| lease.node).collect())
 }
 
 /// Registers the Raft and cluster metrics. A member without a lease does not count as a live replica.
