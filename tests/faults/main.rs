@@ -26,6 +26,7 @@ mod links;
 mod mirrors;
 mod names;
 mod nearest;
+mod orchestrator;
 mod partitions;
 mod pauses;
 mod recipes;

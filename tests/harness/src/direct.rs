@@ -63,13 +63,18 @@ impl Direct {
 
     /// Returns the node's view of the cluster state.
     pub async fn state(&self) -> ClusterState {
+        self.state_and_voters().await.0
+    }
+
+    /// Returns the node's view of the cluster state, and the voters that it knows.
+    pub async fn state_and_voters(&self) -> (ClusterState, Vec<NodeId>) {
         let request = WatchRequest { since: 0, timeout_ms: 1_000 };
         let reply: WatchReply = self
             .control
             .call_typed(Method::Watch, &request, Deadline::after(TIMEOUT))
             .await
             .expect("the node tells its state");
-        *reply.state.expect("there is a state")
+        (*reply.state.expect("there is a state"), reply.status.voters)
     }
 
     /// Proposes a command, and returns its result.

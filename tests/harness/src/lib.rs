@@ -11,6 +11,7 @@
 //! - [`proxy`] injects network faults, [`disk`] injects disk faults, and [`clock`] sets a wall clock wrong.
 //! - [`oracle`] generates load and checks every response against the acknowledged writes. [`linear`] checks
 //!   linearizability.
+//! - [`seeds`] chooses the seeds of a random test.
 //! - [`server`] starts real Redis, memcached and database servers, and [`migration`] copies test data from Redis.
 
 pub mod client;
@@ -33,6 +34,7 @@ pub mod proxy;
 pub mod redis_library;
 pub mod resp;
 mod running;
+pub mod seeds;
 pub mod server;
 pub mod status;
 pub mod wait;
