@@ -17,5 +17,6 @@ mod place;
 mod quota;
 mod table;
 
+pub(crate) use place::place_across_zones;
 pub use place::{Candidate, Placement, place};
 pub use quota::{Quota, quotas};

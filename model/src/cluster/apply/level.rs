@@ -20,6 +20,10 @@ impl ClusterState {
         if level >= FeatureLevel::FOUNDING_DEFAULTS && self.is_new() {
             self.complete_founding(index);
         }
+        let gains_safe_plans = self.level < FeatureLevel::ZONE_SAFE_PLANS && level >= FeatureLevel::ZONE_SAFE_PLANS;
+        if gains_safe_plans && self.is_plan_less_safe_than_two_replicas() {
+            self.nodes_changed_at = index;
+        }
         self.level = level;
         Reply::Moved(1)
     }

@@ -242,6 +242,9 @@ impl FeatureLevel {
     pub const BACKEND_USES: Self = Self::V7;
     /// The cluster state has format version 7, if version 6 cannot hold it.
     pub const STATE_FORMAT_7: Self = Self::V7;
+    /// Plans keep each range in two zones if they can, and add no replica by evicting while a zone is down and the range
+    /// spans two others.
+    pub const ZONE_SAFE_PLANS: Self = Self::V7;
     /// A stale item can be read without counting an access.
     pub const STALE_PEEKS: Self = Self::V7;
     /// A survey by pattern that ends early is extrapolated to the matching records.

@@ -8,14 +8,15 @@
 //! These steps run first for the primaries and then for the other replicas. So a join moves little more than the new
 //! node's share, a leave moves only the leaving node's replicas, and placing again with the same nodes moves nothing.
 //!
-//! Reading order: `inputs` → `primaries` → `replicas` → `augment`.
+//! Reading order: `inputs` → `primaries` → `replicas` → `augment` → `confined`.
 
 mod augment;
+mod confined;
 mod inputs;
 mod primaries;
 mod replicas;
 
-use self::inputs::Inputs;
+use self::{inputs::Inputs, replicas::ReplicaAssignment};
 use super::{quota::quotas, table::Table};
 use crate::ids::NodeId;
 
@@ -53,6 +54,28 @@ pub fn place(
     seed: u64,
     previous: Option<&[Vec<NodeId>]>,
 ) -> Placement {
+    place_with(nodes, range_bits, replicas, seed, previous, |_| {})
+}
+
+/// Like [`place`], but leaves as few ranges with all their replicas in one zone as the quotas allow.
+pub(crate) fn place_across_zones(
+    nodes: &[Candidate],
+    range_bits: u8,
+    replicas: usize,
+    seed: u64,
+    previous: Option<&[Vec<NodeId>]>,
+) -> Placement {
+    place_with(nodes, range_bits, replicas, seed, previous, confined::release)
+}
+
+fn place_with(
+    nodes: &[Candidate],
+    range_bits: u8,
+    replicas: usize,
+    seed: u64,
+    previous: Option<&[Vec<NodeId>]>,
+    last_step: fn(&mut ReplicaAssignment<'_>),
+) -> Placement {
     let ranges = 1_usize << range_bits;
     let nodes = eligible(nodes);
     let replicas = replicas.clamp(1, nodes.len().max(1));
@@ -76,7 +99,9 @@ pub fn place(
         replicas,
         previous: previous.filter(|owners| owners.len() == ranges).map(|owners| indexed(owners, &ids)),
     };
-    let owners = replicas::assign(&inputs, &primaries::assign(&inputs));
+    let mut assignment = replicas::assign(&inputs, &primaries::assign(&inputs));
+    last_step(&mut assignment);
+    let owners = assignment.owners;
     let zone_rule_relaxed = owners.iter().any(|owners| !inputs.is_spread(owners));
     let owners = owners.into_iter().map(|owners| owners.into_iter().map(|at| ids[at]).collect()).collect();
     Placement { owners, zone_rule_relaxed }

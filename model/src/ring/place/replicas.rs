@@ -11,7 +11,7 @@ use crate::ring::quota::Quota;
 const ZONE_SEARCHES_MAX: usize = 64;
 
 /// Returns the replicas of each range, starting with its given primary. No node exceeds its `members_cap`.
-pub(super) fn assign(inputs: &Inputs, primaries: &[usize]) -> Vec<Vec<usize>> {
+pub(super) fn assign<'a>(inputs: &'a Inputs, primaries: &[usize]) -> ReplicaAssignment<'a> {
     let owners = primaries.iter().map(|primary| vec![*primary]).collect();
     let mut assignment = ReplicaAssignment { inputs, owners, load: vec![0; inputs.nodes()], failed_zone_searches: 0 };
     for primary in primaries {
@@ -24,7 +24,7 @@ pub(super) fn assign(inputs: &Inputs, primaries: &[usize]) -> Vec<Vec<usize>> {
         assignment.fill();
         assignment.settle();
     }
-    assignment.owners
+    assignment
 }
 
 /// An assignment in progress: the replicas of each range, and the number of replicas on each node.
@@ -178,7 +178,7 @@ impl ReplicaAssignment<'_> {
         self.load[node] += 1;
     }
 
-    fn remove(&mut self, range: usize, at: usize) {
+    pub(super) fn remove(&mut self, range: usize, at: usize) {
         let node = self.owners[range].remove(at);
         self.load[node] -= 1;
     }

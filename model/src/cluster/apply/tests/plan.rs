@@ -139,3 +139,18 @@ fn without_a_plan_there_is_nothing_to_cancel() {
 fn register_third(world: &mut World) {
     world.apply(register(900, "n9")).unwrap();
 }
+
+#[test]
+fn the_rise_to_level_7_outdates_only_a_plan_that_is_less_safe_than_two_replicas() {
+    // The ranges are on the nodes 1 to 3, 2 to 4, 3 to 5, and 4 to 6.
+    for (zones, is_outdated) in
+        [("aaabbc", true), ("abcabc", false), ("aaaaaa", false), ("aaaaab", true), ("aabaab", false)]
+    {
+        let mut world = World::replicated(6, 3);
+        world.state.nodes.values_mut().zip(zones.chars()).for_each(|(node, zone)| node.zone = zone.into());
+        (world.state.settings.replication_factor, world.state.level) = (3, crate::FeatureLevel::V6);
+        let nodes = world.state.nodes.iter().map(|(id, node)| (*id, node.incarnation.unwrap())).collect();
+        assert_eq!(world.apply(Command::RaiseLevel { level: crate::FeatureLevel::V7, nodes }), Ok(Reply::Moved(1)));
+        assert_eq!(world.state.nodes_changed_at == world.state.applied, is_outdated, "{zones}");
+    }
+}

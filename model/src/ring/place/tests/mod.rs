@@ -4,6 +4,7 @@ mod figures;
 mod golden;
 mod properties;
 mod rules;
+mod zones;
 
 use super::{Candidate, Placement, place};
 use crate::{
