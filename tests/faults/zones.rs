@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use ringhold_harness::{process::command, wait};
-use serde_json::Value;
+use ringhold_harness::{oracle::options::Options, process::command, wait};
+use serde_json::{Value, json};
 
 use crate::ground::{Ground, Plan, options, while_nothing_happens};
 
@@ -84,4 +84,40 @@ async fn each_zone_can_be_killed_once_the_others_have_enough_nodes() {
     println!("each zone killed in turn:\n{report}");
     report.assert_consistent();
     report.assert_no_read_failed();
+}
+
+#[tokio::test]
+async fn a_lost_zone_evicts_nothing_for_third_replicas_and_holds_up_no_restart() {
+    let plan = Plan { nodes: 6, routers: 1, replicas: 3, proxies: false };
+    let mut ground = Ground::start_sharing_prepared(plan, |fleet| {
+        fleet.members.iter_mut().enumerate().for_each(|(number, member)| member.environment = in_zone(number % 3));
+    })
+    .await;
+    let api = ground.fleet.api();
+    // Each node holds half of the items. Without a zone, it would hold three quarters.
+    api.patch("/api/cache/config", &json!({"max_items": 5_000})).await.ok();
+    let load = ground.load(Options { registers: 8_000, ..options() }).await;
+    ground.fleet.kill_together(&[0, 3]);
+    ground.settings_when_possible(&json!({"rehome_after_s": 3})).await;
+    let planned_replicas = async |ground: &Ground| {
+        let cluster = ground.cluster().await?;
+        let is_reached = cluster["plan"]["absent"].as_array()?.len() == 2 && cluster["plan"]["is_reached"] == true;
+        let nodes = cluster["nodes"].as_array().filter(|_| is_reached)?;
+        Some(nodes.iter().filter_map(|node| node["planned_ranges"].as_u64()).sum::<u64>())
+    };
+    let replicas = wait::until("the repair to end", async || planned_replicas(&ground).await).await;
+    assert!((2 * 64 + 1..3 * 64).contains(&replicas), "{replicas} replicas");
+    load.read_back().await;
+    load.report().assert_consistent();
+
+    ground.settings(&json!({"rehome_after_s": 60})).await;
+    ground.fleet.terminate_together(&[5]);
+    ground.fleet.start_nodes(&[5]);
+    ground.fleet.wait_ready(5).await;
+
+    api.patch("/api/cache/config", &json!({"max_items": 0})).await.ok();
+    wait::until("third replicas to fill the new room", async || {
+        planned_replicas(&ground).await.filter(|all| *all == 3 * 64)
+    })
+    .await;
 }

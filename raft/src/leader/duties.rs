@@ -35,7 +35,7 @@ pub struct Duties {
     bursts: Bursts,
     countdowns: Countdowns,
     flapping: Flapping,
-    planner: Planner,
+    pub(super) planner: Planner,
 }
 
 impl Duties {

@@ -22,6 +22,7 @@
 //!   has returned with its rows (rule C10). A member that still responds gets ten times as long.
 //! - One of the `newcomers` takes over the replicas of a node that is down, without any wait for its return.
 //! - A node that is `flapping` stays away until it is steady or needed.
+//! - During a `zone_outage`, a range that is safe in the other zones gets further replicas only where there is `room`.
 //! - In maintenance mode, no time limit applies to the absence of a node.
 //!
 //! Reading order: `facts` → `duties` → `loss` → `primaries` → `plan` → `replicas` → `evacuation` → `work`, `urgent` →
@@ -42,12 +43,14 @@ mod newcomers;
 mod plan;
 mod primaries;
 mod replicas;
+mod room;
 mod silences;
 #[cfg(test)]
 mod tests;
 mod urgent;
 mod voters;
 mod work;
+mod zone_outage;
 
 pub(crate) use contact::Contact;
 pub use duties::{Duties, urgent};

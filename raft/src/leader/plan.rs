@@ -10,51 +10,59 @@ use ringhold_model::{
 use super::{
     facts::{Facts, absence_timeout_ms},
     newcomers::Newcomers,
+    zone_outage::{ZoneOutage, omits_replicas},
 };
 
-/// The timers on which the plans of one leadership depend.
+/// The timers and measurements on which the plans of one leadership depend.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Planner {
     newcomers: Newcomers,
+    pub(super) outage: ZoneOutage,
 }
 
 impl Planner {
-    /// Returns a new plan if one is due. It must be called at every check of the duties.
+    /// Returns a new plan if one is due and at least one node can take ranges. It must be called at every check of the
+    /// duties. Apart from the cases of [`is_due`], a plan that omits replicas is replaced when more of them fit, and when
+    /// the outage of the zone is over.
     pub(super) fn new_plan(&mut self, facts: &Facts<'_>) -> Option<Command> {
+        let state = facts.state;
         self.newcomers.observe(facts);
         if self.newcomers.delay_plan(facts) {
             return None;
         }
-        new_plan(facts, self.newcomers.choose_heirs(facts))
+        let (mut absent, heirs) = (absent(facts), self.newcomers.choose_heirs(facts));
+        absent.extend(heirs.keys());
+        let (is_due, is_limited) = (is_due(facts, &absent), self.outage.observe(facts, &absent));
+        let may_grow = (self.outage.take_news() || !is_limited) && state.maintenance.is_none() && omits_replicas(state);
+        if !(is_due || may_grow) || state.candidates_without(&absent).iter().all(|node| node.weight == 0) {
+            return None;
+        }
+        let mut owners = with_heirs(state, heirs).target_without(&absent).owners;
+        if is_limited {
+            self.outage.limit(facts, &absent, &mut owners);
+        }
+        let replicas = |owners: &[Vec<NodeId>]| owners.iter().map(Vec::len).sum::<usize>();
+        let grows = state.plan.as_ref().is_some_and(|plan| replicas(&owners) > replicas(&plan.owners));
+        (is_due || grows).then_some(Command::SetPlan { owners, computed_at: state.applied, absent })
     }
 }
 
-/// Returns a new plan if one is due and at least one node can take ranges. A plan is due if:
+/// Returns whether a plan that leaves out `absent` is due. That is so if:
 ///
 /// - there is none yet, or the nodes have changed since it was made;
 /// - the set of absent nodes has changed;
 /// - it relies on a draining node that cannot provide its replicas, which can happen after `CancelMoves`.
-///
-/// `heirs` maps missing nodes to the new nodes that replace them.
-fn new_plan(facts: &Facts<'_>, heirs: &BTreeMap<NodeId, NodeId>) -> Option<Command> {
+fn is_due(facts: &Facts<'_>, absent: &BTreeSet<NodeId>) -> bool {
     let state = facts.state;
-    let mut absent = absent(facts);
-    absent.extend(heirs.keys());
-    let is_due = match &state.plan {
+    match &state.plan {
         None => facts.may_plan,
         // A node that has lost its disk is about to start under a new id. A plan without it would make full nodes evict.
         Some(_) if state.maintenance.is_some() && in_state(facts, NodeState::Joining).next().is_some() => false,
         Some(plan) => {
             let left_out: BTreeSet<NodeId> = plan.absent.iter().filter(|id| facts.is_active(**id)).copied().collect();
-            plan.id < state.nodes_changed_at || left_out != absent || relies_on_draining_node(facts, plan)
+            plan.id < state.nodes_changed_at || left_out != *absent || relies_on_draining_node(facts, plan)
         }
-    };
-    let is_eligible = state.candidates_without(&absent).iter().any(|candidate| candidate.weight > 0);
-    (is_due && is_eligible).then(|| Command::SetPlan {
-        owners: with_heirs(state, heirs).target_without(&absent).owners,
-        computed_at: state.applied,
-        absent,
-    })
+    }
 }
 
 /// Returns the state with each replaced node's place in the plan given to its heir. The heir of a removed node is the new

@@ -12,7 +12,7 @@ use ringhold_model::{
     wire,
 };
 
-use super::{Contact, Duties, Facts, Handovers, level};
+use super::{Contact, Duties, Facts, Handovers, level, room};
 use crate::{
     handle::ProposeError,
     leasing::{LeadershipId, now_ms},
@@ -74,6 +74,13 @@ async fn propose_due(shared: &Shared, work: &mut Option<WorkState>, handovers: &
     }
     let work = work.get_or_insert_with(|| WorkState::new(lead));
     let may_plan = may_plan(shared, &state, work.began);
+    let (facts, outage) =
+        (Facts { state: &state, leases: &leases, now_ms: now_ms(), may_plan }, &mut work.duties.planner.outage);
+    if outage.needs_room(&facts) {
+        // The facts are old by the end of the measurement, so the next check decides.
+        outage.set_room(&facts, room::measure(shared, &state, &facts.eligible_nodes()).await);
+        return shared.leasing.duties_due.notify_one();
+    }
     let mut duties = std::mem::take(&mut work.duties);
     // Decide the commands on a blocking thread. Planning for a thousand nodes takes seconds, and the control thread
     // must keep sending heartbeats meanwhile.

@@ -13,3 +13,4 @@ mod replicas;
 mod silences;
 mod together;
 mod world;
+mod zone_outage;

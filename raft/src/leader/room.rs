@@ -1,0 +1,81 @@
+//! Estimates how many ranges each node can hold without evicting, from the statistics of the nodes.
+
+use std::collections::BTreeMap;
+
+use ringhold_model::{
+    NamespaceId, NodeId,
+    cluster::ClusterState,
+    config::Backend,
+    wire::{Channel, Method, NodeStats, StatsReply, StatsRequest},
+};
+use ringhold_rpc::Deadline;
+use tokio::task::JoinSet;
+
+use crate::{runtime::CALL_MAX, shared::Shared};
+
+/// The percentage of a limit that counts as usable. The rest allows for ranges that are larger than the average.
+const USABLE_PERCENT: u128 = 95;
+
+/// The number of ranges that each node can hold. A node that is not listed has no known room.
+pub(super) type Capacities = BTreeMap<NodeId, usize>;
+
+/// Identifies a limit: that of one space or, without one, of the whole node, and whether it counts bytes or items.
+type Limit = (Option<(NamespaceId, Backend)>, bool);
+
+/// Asks `nodes` for their statistics, and returns the capacities of those that respond.
+pub(super) async fn measure(shared: &Shared, state: &ClusterState, nodes: &[NodeId]) -> Capacities {
+    let (mut calls, deadline) = (JoinSet::new(), Deadline::after(CALL_MAX));
+    for (id, address) in nodes.iter().filter_map(|id| Some((*id, shared.address_of(*id)?))) {
+        let (caller, request) = (shared.peers.to(&address, Channel::Data, Some(id)), StatsRequest { namespace: None });
+        calls.spawn(async move { caller.call_typed::<_, StatsReply>(Method::Stats, &request, deadline).await });
+    }
+    let reports: Vec<NodeStats> = calls.join_all().await.into_iter().flatten().map(|reply| reply.stats).collect();
+    capacities(state, &reports)
+}
+
+/// Returns the number of ranges with which each node would reach the first of its limits. Keys spread evenly, so every
+/// further range is taken to have the average size.
+pub(super) fn capacities(state: &ClusterState, reports: &[NodeStats]) -> Capacities {
+    let held = held_ranges(state);
+    let held_by = |report: &NodeStats| held.get(&report.node).copied().unwrap_or(0);
+    let ranges = reports.iter().map(held_by).sum::<usize>() as u128;
+    let mut totals = BTreeMap::<Limit, u128>::new();
+    for (limit, used, _) in reports.iter().flat_map(|report| usage(state, report)) {
+        *totals.entry(limit).or_default() += u128::from(used);
+    }
+    let capacity = |report: &NodeStats| {
+        let further = usage(state, report).filter(|(_, _, max)| *max > 0).filter_map(|(limit, used, max)| {
+            let free = (u128::from(max) * USABLE_PERCENT / 100).saturating_sub(used.into());
+            (free * ranges).checked_div(totals[&limit])
+        });
+        (report.node, held_by(report) + further.fold(state.ranges.len() as u128, u128::min) as usize)
+    };
+    reports.iter().map(capacity).collect()
+}
+
+/// Counts each node's in-sync replicas.
+pub(super) fn held_ranges(state: &ClusterState) -> BTreeMap<NodeId, usize> {
+    let mut held = BTreeMap::new();
+    for member in state.ranges.iter().flat_map(|record| &record.in_sync) {
+        *held.entry(member.node).or_default() += 1;
+    }
+    held
+}
+
+/// Lists a node's limits, each with the amount in use and its maximum, which is 0 if there is none.
+fn usage<'a>(state: &ClusterState, report: &'a NodeStats) -> impl Iterator<Item = (Limit, u64, u64)> + use<'a> {
+    // The namespace `default` limits the whole node. The node's own figures also reflect the size of its container.
+    let whole = (NamespaceId::default(), Backend::Memory);
+    let (config, _) = state.config_of(whole.0, whole.1);
+    let own = report.spaces.iter().find(|space| (space.namespace, space.backend) == whole);
+    let (max_items, max_memory) =
+        own.map_or((config.max_items, config.max_memory), |own| (own.max_items, own.max_memory));
+    let spaces = report.spaces.iter().flat_map(|space| {
+        let id = Some((space.namespace, space.backend));
+        [
+            ((id, false), space.items + space.copy_items, space.max_items),
+            ((id, true), space.bytes + space.copy_bytes, space.max_memory),
+        ]
+    });
+    spaces.chain([((None, false), report.total_records, max_items), ((None, true), report.total_bytes, max_memory)])
+}
