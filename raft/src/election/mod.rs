@@ -190,6 +190,11 @@ impl RaftRole {
         self.voters.iter().any(|set| set.contains(&self.me))
     }
 
+    /// Returns whether this node and the other voters that are up form a majority of each voter set.
+    fn has_majority(&self, is_up: impl Fn(NodeId) -> bool) -> bool {
+        self.voters.iter().all(|set| set.iter().filter(|id| **id == self.me || is_up(**id)).count() > set.len() / 2)
+    }
+
     fn others(&self) -> BTreeSet<NodeId> {
         self.voters.iter().flatten().copied().filter(|id| *id != self.me).collect()
     }

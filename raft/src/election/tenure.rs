@@ -35,7 +35,7 @@ const FAR_FOR_MS: u64 = 500;
 /// The shortest interval between two requests for a faster successor, in milliseconds.
 const SEARCH_EVERY_MS: u64 = 500;
 /// The milliseconds for which a leader sends no appends or heartbeats after stepping down, so that the others elect a
-/// successor. If they do not, it resumes.
+/// successor. If they do not, it resumes as soon as a majority responds to its probes.
 const RESIGNED_MS: u64 = 2_000;
 
 /// The timers of the checks during one leadership.
@@ -88,7 +88,8 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         let begun =
             Tenure { term: role.term, since_ms: now, checked_ms: now, searched_ms: 0, far: None, heartbeat_ms: 0 };
         let tenure = tenure.insert(known.unwrap_or(begun));
-        if now > tenure.checked_ms + PAUSE_MIN_MS || shared.election.resume_if_due(now) {
+        let is_up = |voter| !shared.probes.is_failing(voter);
+        if now > tenure.checked_ms + PAUSE_MIN_MS || shared.election.resume_if_due(now, || role.has_majority(is_up)) {
             tenure.since_ms = now;
         }
         tenure.checked_ms = now;
@@ -128,9 +129,12 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 
 impl super::Election {
     /// Ends the step-down if no successor has taken over in time. Returns whether this node resumes leading now.
-    fn resume_if_due(&self, now: u64) -> bool {
+    ///
+    /// Without a majority, resuming would achieve nothing, but its heartbeats would make the remaining nodes and the routers
+    /// report a leader.
+    fn resume_if_due(&self, now: u64, has_majority: impl FnOnce() -> bool) -> bool {
         let mut resigned = self.resigned.lock();
-        let is_over = resigned.is_some_and(|(_, until)| now >= until);
+        let is_over = resigned.is_some_and(|(_, until)| now >= until) && has_majority();
         if is_over {
             *resigned = None;
         }
