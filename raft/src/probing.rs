@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use ringhold_model::wire::{ProbeReply, RouterReach};
+use ringhold_model::{
+    NodeId,
+    wire::{ProbeReply, RouterReach, decode},
+};
 use ringhold_rpc::Probes;
 
 use crate::{leasing::now_ms, shared::Shared};
@@ -14,7 +17,10 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             if let Some(me) = shared.me().node.filter(|_| shared.is_member()) {
                 let others = shared.book.list().into_iter().map(|known| known.node).filter(|node| *node != me);
                 let callers = others.filter_map(|node| Some((node, shared.control_channel(node)?))).collect();
-                shared.probes.round(&callers, None).await;
+                let responses = shared.probes.round(&callers, None).await;
+                let replies = responses.iter().filter_map(|(_, bytes)| decode::<ProbeReply>(bytes).ok());
+                let routers = replies.flat_map(|reply| reply.cut_off).collect();
+                shared.routers.lock().record_missing_me(routers, now_ms());
             }
             tokio::time::sleep_until(shared.pace.next_multiple(Probes::INTERVAL)).await;
         }
@@ -22,9 +28,16 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     shared.cancel.run_until_cancelled(probing).await;
 }
 
-pub(crate) fn respond(shared: &Shared, router: Option<RouterReach>) -> ProbeReply {
+/// Responds to the probe of a `router`, or of the node `from`.
+pub(crate) fn respond(shared: &Shared, from: Option<NodeId>, router: Option<RouterReach>) -> ProbeReply {
     let state = shared.view.state();
     let is_primary = |node| state.primaries_of(node).next().is_some();
-    let verdict = router.map(|router| shared.routers.lock().judge(router, now_ms(), is_primary));
-    ProbeReply { has_lease: shared.leasing.lease.holds_now(), ..verdict.unwrap_or_default() }
+    let verdict = match (router, from) {
+        (Some(router), _) => shared.routers.lock().judge(router, now_ms(), is_primary),
+        (None, Some(node)) => {
+            ProbeReply { cut_off: shared.routers.lock().routers_missing(node, now_ms()), ..ProbeReply::default() }
+        }
+        (None, None) => ProbeReply::default(),
+    };
+    ProbeReply { has_lease: shared.leasing.lease.holds_now(), ..verdict }
 }

@@ -85,7 +85,7 @@ impl Service for Control {
                 self.about_start(call.method, call.hello, &body)
             }
             Method::LevelReport => Handled::later(async move { encode(&shared.level_report()) }),
-            Method::Probe => later(&body, async move |router| Ok(probing::respond(&shared, router))),
+            Method::Probe => self.probe(call.hello.from, &body),
             Method::Links => Handled::later(async move { encode(&shared.probes.links()) }),
             Method::Announce => match wire::decode::<AnnounceRequest>(&body) {
                 Ok(request) => match call.reply.write(&announce::respond(&shared, request, call.hello.level)) {
@@ -173,6 +173,11 @@ impl Control {
             }
             encode(&reply)
         })
+    }
+
+    fn probe(&self, from: Option<NodeId>, body: &[u8]) -> Handled {
+        let shared = Arc::clone(&self.shared);
+        later(body, async move |router| Ok(probing::respond(&shared, from, router)))
     }
 
     /// Handles the calls between a starting node and the other members.

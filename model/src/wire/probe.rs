@@ -26,7 +26,7 @@ pub struct RouterReach {
 pub struct ProbeReply {
     /// Whether the node holds a lease.
     pub has_lease: bool,
-    /// The routers that reach this node, but not every serving one.
+    /// The routers that reach this node, but not every serving one. A calling node gets those that do not reach it.
     pub cut_off: BTreeSet<u64>,
     /// Whether the calling router should turn unready, as far as this node knows.
     pub may_step_aside: bool,

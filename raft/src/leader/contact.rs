@@ -12,7 +12,7 @@ use ringhold_model::{
 };
 
 use super::facts::{Facts, absence_timeout_ms};
-use crate::shared::Shared;
+use crate::{leasing::now_ms, shared::Shared};
 
 /// A node that responds but gets no lease counts as lost after this many times `reset_after_s`.
 const PATIENCE_FACTOR: u64 = 10;
@@ -32,6 +32,8 @@ pub(crate) struct Contact {
     pub(crate) silences: BTreeMap<NodeId, Duration>,
     /// The nodes that hear the leader and keep asking it for a lease, whether or not they get one.
     pub(crate) asking: BTreeSet<NodeId>,
+    /// The nodes that have just started at an address which the routers may not reach yet.
+    pub(crate) new_to_routers: BTreeSet<NodeId>,
 }
 
 impl Contact {
@@ -41,6 +43,7 @@ impl Contact {
             returned: returned.unwrap_or_default(),
             silences: shared.probes.silences(),
             asking: shared.asking_nodes(),
+            new_to_routers: shared.routers.lock().awaited(state, shared.me().node, now_ms()),
         }
     }
 

@@ -79,7 +79,7 @@ impl Duties {
             None => {
                 commands.extend(batches(&replicas::additions(facts, &flapping), |moves| Command::AddPending { moves }));
                 let mut wanted = primaries::balancing_handovers(facts);
-                wanted.retain(|step| !flapping.contains(&step.to));
+                wanted.retain(|step| !flapping.contains(&step.to) && !contact.new_to_routers.contains(&step.to));
                 let balancing_handovers: Vec<Move> = self.bursts.admit(wanted, facts.now_ms);
                 commands.extend(batches(&balancing_handovers, |moves| Command::Handover { moves }));
             }
