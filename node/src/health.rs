@@ -157,7 +157,7 @@ fn checks(base: &Base) -> Vec<Check> {
         Check { name: "member", ok: base.control.incarnation().is_some(), detail: member },
         lease(base),
         filled(base),
-        Check { name: "staying", ok: !base.is_leaving(), detail: staying(base).into() },
+        Check { name: "staying", ok: !base.control.has_stop_signal(), detail: staying(base).into() },
     ]
 }
 
@@ -187,7 +187,11 @@ fn filled(base: &Base) -> Check {
 }
 
 fn staying(base: &Base) -> &'static str {
-    if base.is_leaving() { "shutting down, and handing over its ranges" } else { "not shutting down" }
+    match (base.is_leaving(), base.control.has_stop_signal()) {
+        (true, _) => "shutting down, and handing over its ranges",
+        (false, true) => "shutting down, after a drain or a wait for other nodes",
+        (false, false) => "not shutting down",
+    }
 }
 
 async fn metrics_text(State(node): State<Arc<Node>>) -> Response {

@@ -5,9 +5,14 @@
 //! waits for as long as that makes progress, and logs an error if it has to exit with data that no other node has. A
 //! node that saves its ranges (`persist`) keeps that data instead, and evicts nothing to hand it over. In maintenance
 //! mode it hands over only its primary roles, and saves every replica.
+//!
+//! Two optional steps come first, during which the node serves as usual: a `self_drain`, and a `peer_wait` (decision 51).
+//! Both take their time from that of the handover.
 
 mod burden;
+mod peer_wait;
 mod peers;
+mod self_drain;
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -23,6 +28,7 @@ use tokio_util::sync::CancellationToken;
 use self::{
     burden::{Burden, last_replicas},
     peers::{Peers, Status, Vote},
+    self_drain::SelfDrain,
 };
 use crate::{node::Node, proposals, tiering::behind::drain};
 
@@ -49,12 +55,21 @@ enum Obstacle {
     TimedOut(Duration),
 }
 
+/// The moment at which the node was told to stop.
+#[derive(Clone, Copy, Debug)]
+struct Signal {
+    /// All timeouts of the stop count from here.
+    at: Instant,
+    /// The Unix time, which orders the nodes that wait to stop.
+    wall_ms: u64,
+}
+
 /// The handover of one stopping node.
 struct Handover<'a> {
     node: &'a Arc<Node>,
     me: NodeId,
     peers: Peers<'a>,
-    began: Instant,
+    signal: Signal,
     /// Whether the node saves the ranges that it cannot hand over.
     saves: bool,
     /// Whether the node stays a member of all its ranges, and saves them.
@@ -63,13 +78,16 @@ struct Handover<'a> {
 
 /// Hands over as many ranges as other nodes can take. Returns early if `end` is cancelled.
 pub(crate) async fn leave(node: &Arc<Node>, end: &CancellationToken) {
+    let signal = Signal { at: Instant::now(), wall_ms: node.base.clock.now().wall_ms };
+    node.base.control.record_stop_signal(signal.wall_ms);
+    let Some(drained) = end.run_until_cancelled(prepare(node, signal)).await else { return };
     if let Some(engine) = node.engine().filter(|_| node.persistence.is_enabled()) {
         engine.fill_without_evicting();
     }
     node.base.set_leaving();
     // Flush write-behind items while the ranges are handed over. Unflushed items move with their ranges, but the last
     // node has no successor and must flush them before it stops.
-    let relieved = async { tokio::join!(hand_over(node), drain(&node.tiering)) };
+    let relieved = async { tokio::join!(hand_over(node, signal), drain(&node.tiering)) };
     if end.run_until_cancelled(relieved).await.is_none() {
         return;
     }
@@ -85,6 +103,23 @@ pub(crate) async fn leave(node: &Arc<Node>, end: &CancellationToken) {
             "routers still listen to this node; their listeners will be reset and their subscribers disconnected"
         );
     }
+    if let Some(drained) = drained {
+        end.run_until_cancelled(drained.remove_node()).await;
+    }
+}
+
+/// Drains the node or waits for missing peers, as its settings say. Returns the drain if it is complete.
+async fn prepare(node: &Node, signal: Signal) -> Option<SelfDrain<'_>> {
+    let me = node.engine().and(node.base.control.node_id())?;
+    if node.settings.drains_on_stop
+        && let Some(drained) = SelfDrain::run(node, me, signal).await
+    {
+        return Some(drained);
+    }
+    if node.settings.waits_for_peers {
+        peer_wait::run(node, me, signal).await;
+    }
+    None
 }
 
 /// Tells the leader that this node is stopping, and returns whether it keeps all its replicas.
@@ -105,15 +140,15 @@ async fn announce_stop(node: &Node) -> Result<bool, Obstacle> {
     Ok(keeps_replicas)
 }
 
-async fn hand_over(node: &Arc<Node>) {
+async fn hand_over(node: &Arc<Node>, signal: Signal) {
     let announced = announce_stop(node).await;
     // Without an engine, this process has never held data and has nothing to hand over, even if the cluster state
     // assigns ranges to its node id.
     let (Some(me), Some(engine)) = (node.base.control.node_id(), node.engine()) else { return };
     let (saves, keeps_replicas) = (node.persistence.is_enabled(), announced.unwrap_or(true));
     let peers = Peers::new(&node.base, &node.replication.reach, me);
-    let mut handover = Handover { node, me, peers, began: Instant::now(), saves, keeps_replicas };
-    let before = node.base.control.state();
+    let mut handover = Handover { node, me, peers, signal, saves, keeps_replicas };
+    let (before, began) = (node.base.control.state(), Instant::now());
     let ended = match announced {
         Ok(_) => handover.run().await,
         Err(obstacle) => Err(obstacle),
@@ -124,7 +159,7 @@ async fn hand_over(node: &Arc<Node>) {
             // Log a successful handover only if no range was reset to empty meanwhile. A reset also leaves this node
             // without the range, but it loses the data instead of moving it.
             if before.primaries_of(me).next().is_some() && resets(&before) == resets(&node.base.control.state()) {
-                let elapsed_ms = handover.began.elapsed().as_millis() as u64;
+                let elapsed_ms = began.elapsed().as_millis() as u64;
                 tracing::info!(elapsed_ms, "all ranges were handed over to other nodes");
             }
             handover.keep_majority().await;
@@ -141,7 +176,7 @@ impl Handover<'_> {
     /// one of its primary roles.
     async fn run(&mut self) -> Result<(), Obstacle> {
         let mut states = self.node.base.control.watch();
-        let (mut before, mut filled, mut moved_at) = (Burden::NONE, 0, self.began);
+        let (mut before, mut filled, mut moved_at) = (Burden::NONE, 0, Instant::now());
         loop {
             self.peers.refresh().await;
             let state = Arc::clone(&states.borrow_and_update());
@@ -162,7 +197,7 @@ impl Handover<'_> {
             if (burden, filled_now) != (before, filled) || waits_for_others {
                 (before, filled, moved_at) = (burden, filled_now, Instant::now());
             }
-            if self.began.elapsed() >= self.timeout() {
+            if self.signal.at.elapsed() >= self.timeout() {
                 return Err(Obstacle::TimedOut(self.timeout()));
             }
             if moved_at.elapsed() >= STALL_MAX {
@@ -219,7 +254,7 @@ impl Handover<'_> {
     /// Delays this node's exit while other stopping nodes need its Raft vote to commit their own handovers.
     async fn keep_majority(&mut self) {
         // This node has handed everything over, so it has nothing that it must save.
-        let deadline = self.began + self.node.settings.stop_timeout.handover(false);
+        let deadline = self.signal.at + self.node.settings.stop_timeout.handover(false);
         let waiting = async {
             let mut needed_at = Instant::now();
             loop {

@@ -60,6 +60,10 @@ pub(crate) struct Settings {
     /// The memory of the process, if the node manages it.
     pub(crate) memory: Option<Arc<ProcessMemory>>,
     pub(crate) stop_timeout: StopTimeout,
+    /// Whether a stop waits for missing peers while the cluster needs this node.
+    pub(crate) waits_for_peers: bool,
+    /// Whether a stop drains this node and removes it from the cluster.
+    pub(crate) drains_on_stop: bool,
 }
 
 impl Default for Settings {
@@ -76,6 +80,8 @@ impl Default for Settings {
             chunk_bytes: CHUNK_BYTES,
             memory: None,
             stop_timeout: StopTimeout::default(),
+            waits_for_peers: false,
+            drains_on_stop: false,
         }
     }
 }

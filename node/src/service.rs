@@ -180,6 +180,21 @@ impl Node {
         self
     }
 
+    /// Makes a stopping node keep serving while the cluster needs it in place of a missing peer, for up to a part of its
+    /// [stop timeout](Self::stopping_within).
+    #[must_use]
+    pub const fn waiting_for_peers(mut self, waits: bool) -> Self {
+        self.settings.waits_for_peers = waits;
+        self
+    }
+
+    /// Makes a stopping node drain itself and leave the cluster for good, provided that three nodes stay.
+    #[must_use]
+    pub const fn draining_on_stop(mut self, drains: bool) -> Self {
+        self.settings.drains_on_stop = drains;
+        self
+    }
+
     /// Adds findings that may need no action to the notes of `/health`.
     #[must_use]
     pub fn with_notes(mut self, notes: Vec<String>) -> Self {

@@ -11,7 +11,13 @@ use ringhold_rpc::{Deadline, Probes};
 use thiserror::Error;
 use tokio::sync::watch;
 
-use crate::{agreed_time::AgreedTime, closing, leader, leasing::Lease, shared::Shared, token_renewal};
+use crate::{
+    agreed_time::AgreedTime,
+    closing, leader,
+    leasing::{Lease, now_ms},
+    shared::Shared,
+    token_renewal,
+};
 
 /// A handle for reading the cluster state and proposing changes. It is cheap to clone, and usable from any thread or
 /// runtime, even after the node has stopped.
@@ -235,6 +241,24 @@ impl Handle {
     /// ranges once they certainly hold no lease (rule L9).
     pub fn set_waits_for(&self, members: Vec<Change>) {
         self.shared.leasing.set_waits_for(members);
+    }
+
+    /// Records the Unix time at which this node was told to stop. Peers can ask for it, but the leader does not act on it.
+    #[doc(hidden)]
+    pub fn record_stop_signal(&self, at_ms: u64) {
+        self.shared.stop_signal_ms.get_or_init(|| at_ms);
+    }
+
+    /// Returns whether this node was told to stop.
+    #[doc(hidden)]
+    pub fn has_stop_signal(&self) -> bool {
+        self.shared.stop_signal_ms.get().is_some()
+    }
+
+    /// Returns the nodes that some router has just failed to reach.
+    #[doc(hidden)]
+    pub fn unreached_by_routers(&self) -> BTreeSet<NodeId> {
+        self.shared.routers.lock().unreached(self.node_id(), now_ms())
     }
 
     /// Reports to the leader at once that this node is shutting down. The leader then hands over the ranges that the

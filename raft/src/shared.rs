@@ -146,6 +146,8 @@ pub(crate) struct Shared {
     pub(crate) restore_failure: OnceLock<String>,
     /// The reason why this member delays its start. Only the start task writes it.
     pub(crate) start_obstacle: Mutex<Option<String>>,
+    /// The Unix time at which this node was told to stop. Its handover may begin later.
+    pub(crate) stop_signal_ms: OnceLock<u64>,
     pub(crate) returns: Returns,
     pub(crate) probes: Probes,
     pub(crate) routers: Mutex<RouterBoard>,
@@ -199,6 +201,7 @@ impl Shared {
             restore_check: OnceLock::new(),
             restore_failure: OnceLock::new(),
             start_obstacle: Mutex::default(),
+            stop_signal_ms: OnceLock::new(),
             returns: Returns::default(),
             probes: Probes::default(),
             routers: Mutex::default(),

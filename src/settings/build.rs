@@ -167,6 +167,8 @@ fn node(
         }),
         persists: reader.boolean("RINGHOLD_PERSIST"),
         stop_timeout: Duration::from_secs(reader.seconds("RINGHOLD_STOP_TIMEOUT", 20..=u32::MAX.into())),
+        waits_for_peers: reader.boolean("RINGHOLD_WAIT_FOR_PEERS"),
+        drains_on_stop: reader.boolean("RINGHOLD_DRAIN_ON_STOP"),
         zone: zone(reader),
         weight,
         store: reader.parsed("RINGHOLD_STORE", |text| StoreKind::named(&text.to_ascii_lowercase())),

@@ -100,6 +100,10 @@ pub(crate) struct NodeSettings {
     pub(crate) persists: bool,
     /// The time that a clean stop may take.
     pub(crate) stop_timeout: Duration,
+    /// Whether a stop waits for missing peers while the cluster needs the node.
+    pub(crate) waits_for_peers: bool,
+    /// Whether a stop drains the node and removes it from the cluster.
+    pub(crate) drains_on_stop: bool,
     /// The failure zone, or empty if none is set.
     pub(crate) zone: String,
     /// The node's share of the ranges relative to other nodes. The default is 100.

@@ -241,6 +241,8 @@ pub(crate) const VARIABLES: &[Variable] = &[
     open(["RINGHOLD_FEATURE_LEVEL", "feature-level", ""], NODE, "Keep the cluster at this feature level, so that an upgrade can be rolled back", "a whole number from 1 to 255"),
     open(["RINGHOLD_PERSIST", "persist", "false"], NODE, "Save the items that no other node can take on a clean stop, and load them at the next start", BOOLEAN),
     open(["RINGHOLD_STOP_TIMEOUT", "stop-timeout", "70s"], NODE, "How long a clean stop may take to hand over and save the items", "seconds, or a time such as 5m, at least 20s"),
+    open(["RINGHOLD_WAIT_FOR_PEERS", "wait-for-peers", "false"], NODE, "Keep serving after the signal to stop while the cluster needs this node in place of a missing one", BOOLEAN),
+    open(["RINGHOLD_DRAIN_ON_STOP", "drain-on-stop", "false"], NODE, "Drain this node at the signal to stop, and remove it from the cluster if three nodes stay", BOOLEAN),
     open(["RINGHOLD_ZONE", "zone", ""], NODE_AND_ROUTER, "Failure zone; replicas are spread across zones, and routers can read in their own", "1 to 64 letters, digits, dots, dashes or underscores"),
     open(["RINGHOLD_WEIGHT", "weight", "100"], NODE, "Share of the data relative to other nodes", "a whole number from 1 to 10000"),
     open(["RINGHOLD_NODES", "nodes", "127.0.0.1:7400"], ROUTER, "Internal addresses of any nodes of the cluster", HOST_PORTS),

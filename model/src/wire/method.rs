@@ -165,6 +165,9 @@ methods! {
     Probe = 24,
     /// Returns a node's [`LinkReport`](super::LinkReport)s (control channel). Older nodes reject it.
     Links = 25,
+    /// Returns the Unix time in milliseconds at which the node was told to stop, as an `Option<u64>`. Needs feature level
+    /// 7 (control channel).
+    StopSignal = 26,
     /// Raises one fence for several removals by tag or pattern. Needs feature level 6 (data channel).
     SharedFence = 66,
     /// Removes the records of several selectors, and lifts their fence. Needs feature level 6 (data channel).
@@ -226,6 +229,7 @@ impl Method {
             | Self::SystemTime
             | Self::Presence
             | Self::CheckTokens
+            | Self::StopSignal
             | Self::RenewLease
             | Self::PrepareHandover
             | Self::Replicate

@@ -7,13 +7,16 @@ use std::{
 
 use futures_util::future::join_all;
 use ringhold_model::{
-    NodeId,
+    FeatureLevel, NodeId,
     cluster::{ClusterState, NodeState},
     wire::{BarrierReply, BarrierRequest, Channel, LeasesReply, Method, NodeLease},
 };
 use ringhold_rpc::{Caller, Callers, CallersOptions, Deadline};
 
-use super::burden::{holds_replicas, replicas};
+use super::{
+    Signal,
+    burden::{holds_replicas, replicas},
+};
 use crate::{base::Base, replication::Reach};
 
 /// Timeout of a call to another node. It allows for a distant leader, which must also confirm its leadership with a
@@ -48,6 +51,16 @@ pub(super) enum Vote {
     /// after a single slow heartbeat, during an election, and while that node is paused.
     MaybeNeeded,
     NotNeeded,
+}
+
+/// The other nodes that are running and have not begun a handover.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Running {
+    /// The nodes that serve, and that were not told to stop before this one. Those that were told later count this node as
+    /// gone, so it may rely on them.
+    pub(super) serving: BTreeSet<NodeId>,
+    /// The nodes that were not told to stop. They need not serve yet.
+    pub(super) staying: BTreeSet<NodeId>,
 }
 
 /// The status of the other nodes, according to the leader's leases and this node's own connections.
@@ -114,6 +127,31 @@ impl<'a> Peers<'a> {
             matches!(node.state, NodeState::Active | NodeState::Leaving)
                 && matches!(self.status(*id), Status::Staying | Status::WithoutLease)
         })
+    }
+
+    /// Calls the other members to find out which are running. Below feature level 7, a node's stop is known only once its
+    /// handover has begun.
+    pub(super) async fn running(&mut self, own: Signal) -> Running {
+        self.refresh().await;
+        let (peers, state) = (&*self, self.base.control.state());
+        let ask = async |id: NodeId| {
+            let is_stopping = peers.leases.get(&id).is_some_and(|lease| lease.is_stopping);
+            let is_probed = !peers.base.control.probes().is_failing(id);
+            // A node that is known to be down is not called, because each call would take its whole timeout.
+            if is_stopping || (!is_probed && peers.status(id) != Status::Staying) {
+                return None;
+            }
+            let (serves, signal_ms) = tokio::join!(peers.stays(&state, id), peers.stop_signal_ms(&state, id));
+            (serves || is_probed).then_some((id, serves, signal_ms))
+        };
+        let others = state.nodes.iter().filter(|(id, node)| **id != self.me && node.state != NodeState::Gone);
+        let mut running = Running::default();
+        for (id, serves, signal_ms) in join_all(others.map(|(id, _)| ask(*id))).await.into_iter().flatten() {
+            let is_later = signal_ms.is_none_or(|at_ms| (at_ms, id) > (own.wall_ms, self.me));
+            running.serving.extend((serves && is_later).then_some(id));
+            running.staying.extend(signal_ms.is_none().then_some(id));
+        }
+        running
     }
 
     /// Returns whether this node must stay up to keep a Raft majority. That is so if another stopping node still has
@@ -191,6 +229,12 @@ impl<'a> Peers<'a> {
     /// has ended, and because a new leader presumes that every node has one.
     async fn stays(&self, state: &ClusterState, id: NodeId) -> bool {
         self.status(id) == Status::Staying && self.barrier(state, id).await.is_some()
+    }
+
+    /// Returns the Unix time at which a node was told to stop, if it reports one.
+    async fn stop_signal_ms(&self, state: &ClusterState, id: NodeId) -> Option<u64> {
+        let caller = self.caller(state, id).filter(|_| state.level >= FeatureLevel::STOP_SIGNALS)?;
+        caller.call_typed(Method::StopSignal, &(), Deadline::after(CALL_TIMEOUT)).await.ok()?
     }
 
     async fn ask_leader(&self) -> Option<LeasesReply> {

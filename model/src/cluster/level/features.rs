@@ -240,6 +240,8 @@ impl FeatureLevel {
     pub const FOUNDING_DEFAULTS: Self = Self::V7;
     /// Nodes record the first use of a shared backend (rule C11).
     pub const BACKEND_USES: Self = Self::V7;
+    /// A node tells its peers that it was told to stop, before it begins its handover.
+    pub const STOP_SIGNALS: Self = Self::V7;
     /// The cluster state has format version 7, if version 6 cannot hold it.
     pub const STATE_FORMAT_7: Self = Self::V7;
     /// Plans keep each range in two zones if they can, and add no replica by evicting while a zone is down and the range
