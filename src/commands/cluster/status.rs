@@ -26,6 +26,8 @@ use crate::{
 const FILLS_SHOWN_MAX: usize = 20;
 /// The timeout for `/readyz`. It is short because a router responds without asking any node.
 const READINESS_TIMEOUT: Duration = Duration::from_secs(1);
+/// The line about replicas in one zone. It is a problem only if the loss of a zone would leave too few.
+const SHARED_ZONE: &str = "plan    some replicas share a zone, because the other zones have no room";
 
 pub(in crate::commands) fn path() -> Path {
     Path::new("/api/cluster")
@@ -104,9 +106,13 @@ pub(in crate::commands) fn problems(status: &Status) -> Vec<String> {
         Some(_) if membership == "joining" => format!(
             "down    node {id} is joining and does not respond yet; if that lasts, start it again, or `ringhold cluster remove {id}`"
         ),
-        Some(_) => {
-            format!("down    node {id}; start it again, or `ringhold cluster remove {id}` if it will never return")
-        }
+        Some(_) => match last_replicas(status, *id) {
+            0 => format!("down    node {id}; start it again, or `ringhold cluster remove {id}` if it will never return"),
+            ranges => format!(
+                "down    node {id}; start it again, or `ringhold cluster remove {id} --force` if it will never return, which \
+                 empties the {ranges} ranges that only it holds"
+            ),
+        },
         None => format!("down    node {id}; start it again"),
     }));
     if status.leader.is_none() {
@@ -122,11 +128,23 @@ pub(in crate::commands) fn problems(status: &Status) -> Vec<String> {
         let absent: Vec<_> = status.plan.absent.iter().map(ToString::to_string).collect();
         lines.push(format!("plan    leaves out node {}, which has been down for too long", absent.join(", ")));
     }
-    if status.plan.zone_rule_relaxed {
-        lines.push("plan    some replicas share a zone, because the other zones have no room".to_owned());
+    if status.plan.zone_rule_relaxed && !keeps_replicas_without_any_zone(status) {
+        lines.push(SHARED_ZONE.to_owned());
     }
     lines.extend(zone_shortfalls(status, |lack| lack != Lack::Memory.as_str()));
     lines
+}
+
+/// Counts the ranges that have no other member than `node`. The cluster refuses to remove such a node unless forced.
+fn last_replicas(status: &Status, node: u64) -> usize {
+    let groups = status.placement.iter().filter(|group| group.primary == Some(node) && group.copies.is_empty());
+    groups.map(|group| group.ranges).sum()
+}
+
+/// Returns whether every range is known to keep enough replicas, whichever zone is lost.
+fn keeps_replicas_without_any_zone(status: &Status) -> bool {
+    let mut shortfalls = status.zones.iter().flat_map(|zone| &zone.shortfalls);
+    !status.zones.is_empty() && shortfalls.all(|shortfall| shortfall.lack != Lack::Replicas.as_str())
 }
 
 /// Returns a line for each finding that needs no change.
@@ -150,6 +168,9 @@ span(status.maintenance.seconds_left.into())));
             nodes.join(", "),
             FeatureLevel(status.feature_level).missing_features()
         ));
+    }
+    if status.plan.zone_rule_relaxed && keeps_replicas_without_any_zone(status) {
+        lines.push(SHARED_ZONE.to_owned());
     }
     [lines, zone_notes(status)].concat()
 }

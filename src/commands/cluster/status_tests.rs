@@ -45,6 +45,32 @@ fn a_lack_of_votes_is_a_problem_and_a_lack_of_memory_is_a_note() {
 }
 
 #[test]
+fn replicas_in_one_zone_are_a_problem_only_if_its_loss_leaves_too_few() {
+    let lack = serde_json::json!([{"lack": "replicas", "detail": "R"}]);
+    for (shortfalls, is_problem) in [(serde_json::json!([]), false), (lack, true)] {
+        let mut sample: serde_json::Value = serde_json::from_str(STATUS).unwrap();
+        sample["plan"]["zone_rule_relaxed"] = true.into();
+        sample["zones"] = serde_json::json!([{"zone": "a", "is_loss_survived": !is_problem, "shortfalls": shortfalls}]);
+        let status = serde_json::from_value(sample).unwrap();
+        let is_named = [problems(&status), notes(&status)].map(|lines| lines.iter().any(|line| line == SHARED_ZONE));
+        assert_eq!(is_named, [is_problem, !is_problem]);
+    }
+}
+
+#[test]
+fn the_removal_of_a_last_replica_is_advised_with_force_and_its_price() {
+    let with_copies = |copies: &[u64]| {
+        shown(|status| {
+            status["placement"] = serde_json::json!([{"primary": 2, "copies": copies, "pending": null, "planned": [2],
+                "is_serving": false, "is_under_replicated": true, "ranges": 3}]);
+        })
+    };
+    let text = with_copies(&[]);
+    assert!(text.contains("remove 2 --force`") && text.contains("empties the 3 ranges"), "{text}");
+    assert!(!with_copies(&[1]).contains("--force"));
+}
+
+#[test]
 fn what_is_out_of_the_ordinary_is_said() {
     let text = shown(|status| {
         status["plan"] = serde_json::json!(
