@@ -192,7 +192,8 @@ fn check_cluster(cluster: Result<Status, Failure>, places: &[CheckResult]) -> Ch
             let running =
                 status.links.iter().filter(|link| status.nodes.iter().any(|node| node.id == link.to && node.is_alive));
             let links = links::notes(running.filter_map(|link| Some((link.from?, link.to, link.round_trip_ms))));
-            (problems.map(unpadded).collect(), status::notes(&status).into_iter().map(unpadded).chain(links).collect())
+            let notes = status::notes(&status).into_iter().map(unpadded).chain(restarts::interruptions(&status));
+            (problems.map(unpadded).collect(), notes.chain(links).collect())
         }
         Err(failure) => (vec![failure.text()], Vec::new()),
     };

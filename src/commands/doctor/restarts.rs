@@ -1,7 +1,7 @@
-//! Tells how to follow advice that needs a restart. A plain `docker compose up` would restart all nodes at once, and so
-//! empty the cache.
+//! Tells how to follow advice that needs a restart, and whether even a rolling restart would fail requests. A plain
+//! `docker compose up` would restart all nodes at once, and so empty the cache.
 
-use super::CheckResult;
+use super::{CheckResult, Status};
 use crate::settings::VARIABLES;
 
 const NOTE: &str = "to change a variable or a release, restart one node at a time, because items can be lost if all stop at once. \
@@ -16,6 +16,25 @@ pub(super) fn add_note(places: &mut [CheckResult]) {
     }
 }
 
+/// Returns a note for each property of the cluster that makes a planned restart fail requests.
+pub(super) fn interruptions(status: &Status) -> Vec<String> {
+    let mut notes = Vec::new();
+    let (nodes, needed) = (status.nodes.len(), usize::from(status.settings.min_in_sync));
+    if nodes == 2 {
+        let note = "only one of two nodes can vote, so all requests fail while that one restarts or is down; a third node avoids that";
+        notes.push(note.to_owned());
+    }
+    let replicas = usize::from(status.settings.replication_factor).min(nodes);
+    if needed > 1 && needed >= replicas {
+        notes.push(format!(
+            "min_in_sync is {needed} and each range has {replicas} replicas, so writes fail while any node restarts or is down; \
+             {} replicas, or a lower min_in_sync, avoid that",
+            needed + 1
+        ));
+    }
+    notes
+}
+
 /// Returns whether a finding names a variable, which is read only at the start, or asks for a restart or an upgrade.
 fn may_restart(finding: &str) -> bool {
     let mut words = finding.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
@@ -26,6 +45,27 @@ fn may_restart(finding: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::commands::cluster::samples::STATUS;
+
+    #[test]
+    fn two_nodes_and_writes_that_need_every_replica_are_noted() {
+        for (nodes, replicas, min_in_sync, expected) in [
+            (2, 2, 1, Some("a third node")),
+            (3, 2, 2, Some("3 replicas, or a lower min_in_sync")),
+            (3, 5, 3, Some("each range has 3 replicas")),
+            (1, 2, 1, None),
+            (3, 1, 1, None),
+            (3, 2, 1, None),
+            (3, 3, 2, None),
+        ] {
+            let mut status: Status = serde_json::from_str(STATUS).unwrap();
+            status.nodes.resize(nodes, status.nodes[0].clone());
+            (status.settings.replication_factor, status.settings.min_in_sync) = (replicas, min_in_sync);
+            let notes = interruptions(&status);
+            assert_eq!(notes.len(), usize::from(expected.is_some()), "{notes:?}");
+            assert!(expected.is_none_or(|words| notes[0].contains(words)), "{notes:?}");
+        }
+    }
 
     #[test]
     fn only_findings_that_may_lead_to_a_restart_get_the_note() {
