@@ -27,9 +27,13 @@ pub(super) fn loss_warning(
     let count = losses.len().max(recorded.map_or(0, |loss| ranges.min(loss.resets as usize)));
     let minutes = losses.iter().max().map(|at_ms| now_ms.saturating_sub(*at_ms) / 60_000);
     let when = minutes.map(|minutes| format!(", most recently {minutes} min ago")).unwrap_or_default();
-    (count > 0).then(|| format!(
-"items were lost: {count} of {ranges} ranges had no replica left and were reset to empty{when}. \
-             Items in a backend are kept. See docs/operate/troubleshooting.md, \"Items were lost\"; this warning ends after 15 minutes"))
+    (count > 0).then(|| {
+        format!(
+            "items were lost: {count} of {ranges} ranges had no replica left and were reset to empty{when}. \
+             Items in Redis or a database server are kept, but not those on the disk of a lost node (`file`, SQLite). \
+             See docs/operate/troubleshooting.md, \"Items were lost\"; this warning ends after 15 minutes"
+        )
+    })
 }
 
 /// Returns a note if the hit ratio has dropped sharply in any namespace. It describes the one with the most recent misses.
@@ -82,6 +86,7 @@ mod tests {
         let findings = Findings(vec![node(&[(1, 2), (2, 10), (3, 12)]), node(&[(3, 12)])]);
         let warning = loss_warning(&findings, None, 8, 20 * 60_000).unwrap();
         assert!(warning.contains("2 of 8 ranges") && warning.contains("8 min ago"), "{warning}");
+        assert!(warning.contains("but not those on the disk of a lost node"), "{warning}");
         assert_eq!(loss_warning(&findings, None, 8, 27 * 60_000), None);
     }
 
