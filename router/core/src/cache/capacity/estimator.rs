@@ -102,6 +102,21 @@ impl Estimator {
     }
 }
 
+impl Estimate {
+    /// Lowers the estimate to what `node` allows with the `max_memory` that it really has, which its container may have
+    /// lowered. Items that do not fit there are evicted from all their replicas. A limit of 0 means unlimited.
+    #[must_use]
+    pub fn within_node(self, state: &ClusterState, node: NodeId, max_memory: u64, stored: &SpaceStats) -> Self {
+        let held = state.ranges.iter().flat_map(holders).filter(|holder| *holder == node).count() as u64;
+        let memory = scale(usable(max_memory), state.ranges.len() as u64, held);
+        if max_memory == 0 || held == 0 || self.memory.is_some_and(|known| known <= memory) {
+            return self;
+        }
+        let by_size = (stored.items > 0).then(|| scale(memory, stored.items, stored.bytes));
+        Self { items: self.items.into_iter().chain(by_size).min(), memory: Some(memory) }
+    }
+}
+
 /// Returns the limits that apply to a space, each as `[max_items, max_memory]`. A setting of 0 means unlimited.
 pub(super) fn limits(
     state: &ClusterState,
@@ -190,6 +205,16 @@ mod tests {
 
         state.ranges[1].pending = state.ranges[0].in_sync.first().cloned();
         assert_eq!(items_that_fit(&state, DEFAULT, Backend::Memory), Some(98));
+    }
+
+    #[test]
+    fn a_node_with_a_lower_memory_limit_lowers_the_estimate_by_its_share() {
+        let state = state(9, &[(3, &[1]), (3, &[2])]);
+        let stored = SpaceStats { items: 10, bytes: 100, ..SpaceStats::empty(DEFAULT, Backend::Memory) };
+        let configured = Estimate { items: Some(980), memory: Some(9_800) };
+        let within = |node, max_memory| configured.within_node(&state, NodeId(node), max_memory, &stored);
+        assert_eq!(within(1, 1_000), Estimate { items: Some(196), memory: Some(1_960) });
+        assert_eq!([within(1, 5_000), within(1, 0), within(3, 1_000)], [configured; 3]);
     }
 
     #[test]

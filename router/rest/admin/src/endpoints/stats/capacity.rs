@@ -1,6 +1,11 @@
 //! The `capacity` field of the statistics: how much a namespace can store in the whole cluster.
 
-use ringhold_model::{NamespaceId, cluster::ClusterState, config::Backend, wire::SpaceStats};
+use ringhold_model::{
+    NamespaceId, NodeId,
+    cluster::ClusterState,
+    config::Backend,
+    wire::{NodeStats, SpaceStats},
+};
 use ringhold_router_core::cache::{Estimate, Estimator};
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -21,16 +26,30 @@ pub(super) struct Capacity {
 }
 
 impl Capacity {
-    /// Estimates the capacity of a space. `stored` is its usage, summed over the nodes.
+    /// Estimates the capacity of a space. `stored` is its usage, summed over the nodes, and `node_limits` come from
+    /// [`memory_limits`].
     pub(super) fn estimate(
         state: &ClusterState,
         namespace: NamespaceId,
         backend: Backend,
         stored: &SpaceStats,
+        node_limits: &[(NodeId, u64)],
     ) -> Self {
-        let Estimate { items, memory } = Estimator::of_layout(state).estimate(state, namespace, backend, stored);
+        let configured = Estimator::of_layout(state).estimate(state, namespace, backend, stored);
+        let within =
+            |estimate: Estimate, &(node, max_memory): &_| estimate.within_node(state, node, max_memory, stored);
+        let Estimate { items, memory } =
+            node_limits.iter().filter(|_| backend == Backend::Memory).fold(configured, within);
         let (ranges, in_sync) =
             (state.ranges.len(), state.ranges.iter().map(|range| range.in_sync.len()).sum::<usize>());
         Self { items, memory, replicas: ((in_sync + ranges / 2) / ranges.max(1)) as u64 }
     }
+}
+
+/// Returns the memory limits that the nodes report. They are below the configured ones where a container is too small.
+pub(super) fn memory_limits(nodes: &[(NodeId, Option<NodeStats>)]) -> Vec<(NodeId, u64)> {
+    let of_node = |(node, stats): &(NodeId, Option<NodeStats>)| {
+        Some((*node, stats.as_ref()?.spaces.iter().find(|space| space.backend == Backend::Memory)?.max_memory))
+    };
+    nodes.iter().filter_map(of_node).collect()
 }

@@ -7,7 +7,7 @@ pub(super) mod reads;
 
 use std::sync::Arc;
 
-use futures_util::future::join3;
+use futures_util::future::join4;
 use http::Method;
 use ringhold_model::{
     NamespaceId, NodeId,
@@ -28,7 +28,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use self::{
-    capacity::Capacity,
+    capacity::{Capacity, memory_limits},
     figures::Figures,
     reads::{MissesByCause, RecentReads, drop_sentence},
 };
@@ -329,8 +329,14 @@ async fn stats(api: Arc<ApiState>, input: Input<Nothing, BackendParam>) -> Resul
         wire::DiagnosisRequest { with_spaces: true, namespace: Some(wanted), with_warnings: false },
         deadline,
     );
-    let (nodes, simulations, findings) =
-        join3(api.cache.node_stats(Some(wanted), deadline), simulations, findings).await;
+    // A namespace with its own configuration reports its own limits, and `default` those of the whole node.
+    let has_own_limits = backend == Backend::Memory && view.state.configs.contains_key(&(wanted, backend));
+    let default = view.namespace(DEFAULT_NAMESPACE).filter(|default| has_own_limits && *default != wanted);
+    let whole_nodes =
+        async { if default.is_some() { api.cache.node_stats(default, deadline).await } else { Vec::new() } };
+    let (nodes, whole_nodes, simulations, findings) =
+        join4(api.cache.node_stats(Some(wanted), deadline), whole_nodes, simulations, findings).await;
+    let node_limits = [memory_limits(&nodes), memory_limits(&whole_nodes)].concat();
     let reads = (!findings.0.is_empty()).then(|| findings.reads().remove(&(wanted, backend)).unwrap_or_default());
     let coverage = coverage_counts(&require_any_node(Cache::contributors_by(&view, &nodes))?);
     let mut warnings = api.cache.warnings(&nodes, namespace);
@@ -354,6 +360,6 @@ async fn stats(api: Arc<ApiState>, input: Input<Nothing, BackendParam>) -> Resul
             simulations: simulations.iter().find(|(node, _)| *node == id).and_then(|(_, reply)| *reply),
         }
     });
-    let capacity = |stored: &SpaceStats| Capacity::estimate(&view.state, wanted, backend, stored);
+    let capacity = |stored: &SpaceStats| Capacity::estimate(&view.state, wanted, backend, stored, &node_limits);
     Ok(Covered(Stats::new(&config, rows.collect(), (warnings, reads), capacity), coverage))
 }
