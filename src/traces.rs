@@ -62,9 +62,14 @@ pub(crate) fn start(settings: &TraceSettings, role: Role) -> anyhow::Result<Opti
     Ok(Some(Traces { spans: sender, thread: Some(thread) }))
 }
 
-/// Returns the resource attributes: the configured ones, plus defaults for the service name and version.
+/// Returns the resource attributes: the configured ones, plus defaults that name the service, this run of it, and its host.
 fn resource(given: &[(String, String)], role: Role) -> Vec<(String, String)> {
-    let known = [("service.name", format!("ringhold-{role}")), ("service.version", build_info::VERSION.to_owned())];
+    let known = [
+        ("service.name", format!("ringhold-{role}")),
+        ("service.version", build_info::VERSION.to_owned()),
+        ("service.instance.id", format!("{:032x}", rand::random::<u128>())),
+        ("host.name", rustix::system::uname().nodename().to_string_lossy().into_owned()),
+    ];
     let is_given = |name: &str| given.iter().any(|(other, _)| other == name);
     let known = known.into_iter().filter(|(name, _)| !is_given(name)).map(|(name, value)| (name.to_owned(), value));
     known.chain(given.iter().cloned()).collect()
@@ -168,8 +173,16 @@ mod tests {
     fn a_process_says_who_it_is_unless_it_was_told() {
         let pair = |name: &str, value: &str| (name.to_owned(), value.to_owned());
         let version = pair("service.version", build_info::VERSION);
-        assert_eq!(resource(&[], Role::Node), [pair("service.name", "ringhold-node"), version.clone()]);
-        let given = [pair("service.name", "eu"), pair("region", "west")];
-        assert_eq!(resource(&given, Role::Node), [version, given[0].clone(), given[1].clone()]);
+        let (one, other) = (resource(&[], Role::Node), resource(&[], Role::Node));
+        assert_eq!(one[..2], [pair("service.name", "ringhold-node"), version.clone()]);
+        assert!(one[2].0 == "service.instance.id" && one[2] != other[2], "{one:?}");
+        assert!(one[3].0 == "host.name" && !one[3].1.is_empty(), "{one:?}");
+        let given = [
+            pair("service.name", "eu"),
+            pair("region", "west"),
+            pair("host.name", "a"),
+            pair("service.instance.id", "b"),
+        ];
+        assert_eq!(resource(&given, Role::Node), [&[version][..], &given].concat());
     }
 }
