@@ -96,6 +96,9 @@ struct Health {
     version: &'static str,
     /// The machine's Unix time.
     time_ms: u64,
+    /// The name of the node's machine, if it is known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    machine: Option<String>,
     node: Option<u64>,
     leader: Option<u64>,
     term: u64,
@@ -123,6 +126,7 @@ async fn health(State(node): State<Arc<Node>>, Extension(warnings): Extension<Wa
         status: if checks.iter().all(|check| check.ok) { "healthy" } else { "unhealthy" },
         version: node.settings.release,
         time_ms: UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64,
+        machine: node.settings.machine.clone(),
         node: status.node.map(|node| node.0),
         leader: status.leader.map(|leader| leader.0),
         term: status.term,

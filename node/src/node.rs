@@ -64,6 +64,8 @@ pub(crate) struct Settings {
     pub(crate) waits_for_peers: bool,
     /// Whether a stop drains this node and removes it from the cluster.
     pub(crate) drains_on_stop: bool,
+    /// The name of the node's machine, if it is known.
+    pub(crate) machine: Option<String>,
 }
 
 impl Default for Settings {
@@ -82,6 +84,7 @@ impl Default for Settings {
             stop_timeout: StopTimeout::default(),
             waits_for_peers: false,
             drains_on_stop: false,
+            machine: None,
         }
     }
 }

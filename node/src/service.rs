@@ -195,6 +195,13 @@ impl Node {
         self
     }
 
+    /// Sets the name of the node's machine, which `/health` reports.
+    #[must_use]
+    pub fn on_machine(mut self, machine: Option<String>) -> Self {
+        self.settings.machine = machine;
+        self
+    }
+
     /// Adds findings that may need no action to the notes of `/health`.
     #[must_use]
     pub fn with_notes(mut self, notes: Vec<String>) -> Self {

@@ -1,9 +1,10 @@
 //! The `doctor` command, which checks the health of the routers and nodes, compares them, and suggests fixes.
 //!
 //! Each process reports its own problems in `/health`. This module adds the checks that work only from outside:
-//! reachability, clock skew and mixed versions.
+//! reachability, clock skew, mixed versions and shared machines.
 
 mod links;
+mod machines;
 mod restarts;
 mod settings_file;
 
@@ -51,6 +52,9 @@ struct CheckResult {
     knows_cluster: bool,
     #[serde(skip)]
     node_warnings: Vec<NodeWarning>,
+    /// The id of a node that knows its machine, and the name of that machine.
+    #[serde(skip)]
+    machine: Option<(u64, String)>,
 }
 
 /// The `/health` response of a router or node.
@@ -63,6 +67,8 @@ struct Health {
     timestamp: Option<String>,
     /// A node's Unix time. Older releases have none.
     time_ms: Option<u64>,
+    /// The name of a node's machine, if it was given one.
+    machine: Option<String>,
     #[serde(default)]
     checks: Vec<Check>,
     #[serde(default)]
@@ -189,11 +195,12 @@ fn check_cluster(cluster: Result<Status, Failure>, places: &[CheckResult]) -> Ch
             let is_full = status.ranges.full == status.ranges.total;
             let ranges = (!is_full).then(|| format!("ranges  {}", status::ranges(&status.ranges)));
             let problems = ranges.into_iter().chain(status::problems(&status));
+            let shared = machines::problems(&status, places.iter().filter_map(|result| result.machine.as_ref()));
             let running =
                 status.links.iter().filter(|link| status.nodes.iter().any(|node| node.id == link.to && node.is_alive));
             let links = links::notes(running.filter_map(|link| Some((link.from?, link.to, link.round_trip_ms))));
             let notes = status::notes(&status).into_iter().map(unpadded).chain(restarts::interruptions(&status));
-            (problems.map(unpadded).collect(), notes.chain(links).collect())
+            (problems.map(unpadded).chain(shared).collect(), notes.chain(links).collect())
         }
         Err(failure) => (vec![failure.text()], Vec::new()),
     };
@@ -260,6 +267,7 @@ impl CheckResult {
             notes: health.notes,
             knows_cluster,
             node_warnings: health.node_warnings,
+            machine: health.node.zip(health.machine),
         }
     }
 

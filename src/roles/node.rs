@@ -61,6 +61,7 @@ fn build(settings: &NodeSettings) -> anyhow::Result<Node> {
         .with_adviser(settings.has_adviser)
         .with_memory(memory)
         .with_notes(inside.notes)
+        .on_machine(settings.machine.clone())
         .waiting_for_peers(settings.waits_for_peers)
         .draining_on_stop(settings.drains_on_stop)
         .stopping_within(settings.stop_timeout);

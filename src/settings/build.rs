@@ -170,6 +170,7 @@ fn node(
         waits_for_peers: reader.boolean("RINGHOLD_WAIT_FOR_PEERS"),
         drains_on_stop: reader.boolean("RINGHOLD_DRAIN_ON_STOP"),
         zone: zone(reader),
+        machine: reader.optional("RINGHOLD_MACHINE", |text| parse::plain(text).filter(|name| name.len() <= 253)),
         weight,
         store: reader.parsed("RINGHOLD_STORE", |text| StoreKind::named(&text.to_ascii_lowercase())),
         workers: workers(reader).unwrap_or_else(|| machine.node_workers()),

@@ -149,6 +149,7 @@ const EFFECTS: &[(&str, &str, Effect)] = &[
     ("RINGHOLD_WAIT_FOR_PEERS", "true", Sets(|s| s.node.waits_for_peers)),
     ("RINGHOLD_DRAIN_ON_STOP", "true", Sets(|s| s.node.drains_on_stop)),
     ("RINGHOLD_ZONE", "eu-1", Sets(|s| s.node.zone == "eu-1" && s.router.options.zone == "eu-1")),
+    ("RINGHOLD_MACHINE", "ip-10-0-0-1.ec2.internal", Sets(|s| s.node.machine.as_deref() == Some("ip-10-0-0-1.ec2.internal"))),
     ("RINGHOLD_WEIGHT", "200", Sets(|s| s.node.weight == 200)),
     ("RINGHOLD_NODES", "a:1, b:2", Sets(|s| s.router.options.nodes == ["a:1", "b:2"])),
 ];
@@ -246,7 +247,7 @@ const WRONG: &[(&str, &str)] = &[
     ("RINGHOLD_RANGES", "1000"), ("RINGHOLD_DEV_NODES", "0"), ("RINGHOLD_DEV_NODE_PORT", "65500"), ("RINGHOLD_LISTEN", "7400"),
     ("RINGHOLD_ADVERTISE", "0.0.0.0:7400"), ("RINGHOLD_ADVERTISE_HEALTH", "[::]:7480"), ("RINGHOLD_HEALTH_LISTEN", "x"), ("RINGHOLD_SEEDS", "a"),
     ("RINGHOLD_FEATURE_LEVEL", "0.3.0"), ("RINGHOLD_STOP_TIMEOUT", "19"), ("RINGHOLD_WAIT_FOR_PEERS", "x"), ("RINGHOLD_DRAIN_ON_STOP", "x"),
-    ("RINGHOLD_JOIN", "a"), ("RINGHOLD_REJOIN", "x"), ("RINGHOLD_PERSIST", "x"), ("RINGHOLD_ZONE", "a b"), ("RINGHOLD_WEIGHT", "0"), ("RINGHOLD_NODES", ","),
+    ("RINGHOLD_JOIN", "a"), ("RINGHOLD_REJOIN", "x"), ("RINGHOLD_PERSIST", "x"), ("RINGHOLD_ZONE", "a b"), ("RINGHOLD_MACHINE", "a\tb"), ("RINGHOLD_WEIGHT", "0"), ("RINGHOLD_NODES", ","),
 ];
 
 #[test]

@@ -106,6 +106,8 @@ pub(crate) struct NodeSettings {
     pub(crate) drains_on_stop: bool,
     /// The failure zone, or empty if none is set.
     pub(crate) zone: String,
+    /// The name of the machine on which the node runs.
+    pub(crate) machine: Option<String>,
     /// The node's share of the ranges relative to other nodes. The default is 100.
     pub(crate) weight: u32,
     pub(crate) store: StoreKind,

@@ -244,6 +244,7 @@ pub(crate) const VARIABLES: &[Variable] = &[
     open(["RINGHOLD_WAIT_FOR_PEERS", "wait-for-peers", "false"], NODE, "Keep serving after the signal to stop while the cluster needs this node in place of a missing one", BOOLEAN),
     open(["RINGHOLD_DRAIN_ON_STOP", "drain-on-stop", "false"], NODE, "Drain this node at the signal to stop, and remove it from the cluster if three nodes stay", BOOLEAN),
     open(["RINGHOLD_ZONE", "zone", ""], NODE_AND_ROUTER, "Failure zone; replicas are spread across zones, and routers can read in their own", "1 to 64 letters, digits, dots, dashes or underscores"),
+    open(["RINGHOLD_MACHINE", "machine", ""], NODE, "Name of the machine, so that doctor can warn about nodes that share one", "a name of up to 253 characters"),
     open(["RINGHOLD_WEIGHT", "weight", "100"], NODE, "Share of the data relative to other nodes", "a whole number from 1 to 10000"),
     open(["RINGHOLD_NODES", "nodes", "127.0.0.1:7400"], ROUTER, "Internal addresses of any nodes of the cluster", HOST_PORTS),
 ];

@@ -4,9 +4,9 @@ use super::variables::{Role, VARIABLES};
 
 const FILE: &str = include_str!("../../../docker-compose.cluster.yml");
 
-/// The settings for addresses, zones and the data folder. The Compose file or the image sets them to fixed values,
+/// The settings for addresses, places and the data folder. The Compose file or the image sets them to fixed values,
 /// because the containers depend on them.
-const FIXED: [&str; 11] = [
+const FIXED: [&str; 12] = [
     "HOST",
     "PORT",
     "RINGHOLD_DATA",
@@ -17,6 +17,7 @@ const FIXED: [&str; 11] = [
     "RINGHOLD_SEEDS",
     "RINGHOLD_JOIN",
     "RINGHOLD_ZONE",
+    "RINGHOLD_MACHINE",
     "RINGHOLD_NODES",
 ];
 
