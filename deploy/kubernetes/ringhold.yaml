@@ -265,7 +265,7 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: node
   annotations:
-    checksum/pod: bc621e9ea76c728e7550bfba51947645eb4a5afc38db32577d51495e6da141f6
+    checksum/pod: efe85e6d042513853dd3daa3140eb31cb27b53954a562193458abc6817324176
     ringhold/chart: ringhold
 spec:
   serviceName: ringhold-node
@@ -340,6 +340,10 @@ spec:
             # After a scale-in, a pod finds the files of a removed node on its volume.
             - {name: RINGHOLD_REJOIN, value: "true"}
             - {name: RINGHOLD_STOP_TIMEOUT, value: "90"} # stop timeout
+            # A rollout can stop this pod while another one is not ready.
+            - {name: RINGHOLD_WAIT_FOR_PEERS, value: "true"}
+            - name: RINGHOLD_MACHINE
+              valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
           ports:
             - {name: internal, containerPort: 7400}
             - {name: health, containerPort: 7480}

@@ -164,6 +164,7 @@ class Pods:
                 secret = self.plane.call("GET", f"{NAMESPACE}/secrets/{source['secretRef']['name']}")["data"]
                 values |= {name: base64.b64decode(value).decode() for name, value in secret.items()}
         fields = {"metadata.name": metadata["name"]} | {f"metadata.labels['{name}']": value for name, value in metadata["labels"].items()}
+        fields["spec.nodeName"] = pod["spec"]["nodeName"]
         for variable in container.get("env", []):
             if "valueFrom" in variable:
                 values[variable["name"]] = fields.get(variable["valueFrom"]["fieldRef"]["fieldPath"], "")

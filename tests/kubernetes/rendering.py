@@ -26,14 +26,15 @@ OPTIONAL: Object = {
 EVERYTHING: Object = OPTIONAL | {"config": {"cluster": {"replication_factor": 2}}, "router": {"autoscaling": {"enabled": True}}}
 
 
-def template(values: Object, chart: Path = CHART, kubernetes: str = "1.35.0") -> subprocess.CompletedProcess[str]:
+def template(values: Object, chart: Path = CHART, kubernetes: str = "1.35.0", api: str = "v1") -> subprocess.CompletedProcess[str]:
     command = ["helm", "template", "shop", str(chart), "--namespace=default", f"--kube-version={kubernetes}", "--values=-"]
+    command.append(f"--api-versions={api}")
     return subprocess.run(command, input=json.dumps(values), capture_output=True, text=True, check=False)
 
 
-def render(values: Object, chart: Path = CHART, kubernetes: str = "1.35.0") -> Objects:
+def render(values: Object, chart: Path = CHART, kubernetes: str = "1.35.0", api: str = "v1") -> Objects:
     """Returns the objects by kind and name, which must be unique."""
-    result = template(values, chart, kubernetes)
+    result = template(values, chart, kubernetes, api)
     assert result.returncode == 0, result.stderr
     objects: Objects = {}
     for one in filter(None, yaml.safe_load_all(result.stdout)):
@@ -122,6 +123,40 @@ class Chart(unittest.TestCase):
     def test_an_anti_affinity_replaces_that_of_the_chart(self) -> None:
         affinity = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "rack"}]}}
         self.assertEqual(find(render({"node": {"affinity": affinity}})["StatefulSet", "shop-node"], "affinity"), [affinity])
+
+    def test_separate_machines_are_required_of_nodes_beside_the_rules_of_the_user(self) -> None:
+        required = "requiredDuringSchedulingIgnoredDuringExecution"
+        self.assertEqual(find(list(render({}).values()), required), [])
+        for own in ([], [{"topologyKey": "rack"}]):
+            affinity = {"podAntiAffinity": {required: own}} if own else {}
+            objects = render({"node": {"requireSeparateMachines": True, "affinity": affinity}})
+            nodes = objects["StatefulSet", "shop-node"]
+            term = {"topologyKey": "kubernetes.io/hostname", "labelSelector": nodes["spec"]["selector"]}
+            self.assertEqual(find(list(objects.values()), required), [[*own, term]])
+            kubernetes_validate.validate(nodes, "1.30", strict=True)
+
+    def test_nodes_know_their_machine_and_wait_for_peers_unless_the_settings_decide(self) -> None:
+        def environment(values: Object) -> Object:
+            [variables] = find(render(values)["StatefulSet", "shop-node"], "env")
+            return {one["name"]: one.get("value") or one["valueFrom"]["fieldRef"]["fieldPath"] for one in variables}
+
+        self.assertTrue(keeps(environment({}), {"RINGHOLD_MACHINE": "spec.nodeName", "RINGHOLD_WAIT_FOR_PEERS": "true"}))
+        self.assertNotIn("RINGHOLD_WAIT_FOR_PEERS", environment({"settings": {"RINGHOLD_WAIT_FOR_PEERS": "false"}}))
+
+    def test_user_ids_are_left_to_a_platform_that_assigns_them(self) -> None:
+        image = {"runAsUser": 10001, "runAsGroup": 10001, "fsGroup": 10001}
+        cases: list[tuple[Object, str, Object]] = [
+            ({}, "v1", image),
+            ({}, "security.openshift.io/v1", {}),
+            ({"fsGroup": 1000680000}, "security.openshift.io/v1", {"fsGroup": 1000680000}),
+            ({"runAsUser": None, "fsGroup": None}, "v1", {"runAsGroup": 10001}),
+            ({"runAsGroup": 0}, "v1", image | {"runAsGroup": 0}),
+        ]
+        for given, api, expected in cases:
+            for _, pod in pods(render(EVERYTHING | {"podSecurityContext": given}, api=api)):
+                context = pod["spec"]["securityContext"]
+                self.assertEqual({field: context[field] for field in image if field in context}, expected, (given, api))
+                self.assertTrue(context["runAsNonRoot"])
 
     def test_labels_and_annotations_reach_all_objects_but_no_selector_or_claim_template(self) -> None:
         plain = render(EVERYTHING)
@@ -217,6 +252,8 @@ class Chart(unittest.TestCase):
                 shutil.copy(old / file, reused)
             before, after = render(OPTIONAL, old), render(OPTIONAL, reused)
             for key, one in before.items():
+                # This annotation changes with anything that is added to the pod.
+                one["metadata"].get("annotations", {}).pop("checksum/pod", None)
                 if key[0] != "Job":
                     self.assertEqual([fixed_parts(after[key]), fixed_parts(fresh[key])], 2 * [fixed_parts(one)], (commit, key))
                     self.assertTrue(commit != RELEASED[-1] or keeps(after[key], one), f"{key} has lost or changed a field:\n{after[key]}")

@@ -18,6 +18,10 @@ imagePullSecrets: []
 # Internal DNS domain of the cluster.
 clusterDomain: cluster.local
 
+# runAsUser, runAsGroup and fsGroup of all pods. Each is 10001 by default, and null leaves it to the platform. On OpenShift, which assigns
+# them, they are left out by default.
+podSecurityContext: {}
+
 node:
   # The first three form the cluster and stay; more join it. Never below three. When you lower it, a hook first moves the data off the
   # nodes that go: docs/operate/kubernetes.md, "Scaling".
@@ -40,10 +44,13 @@ node:
   resources:
     requests: {cpu: 500m, memory: 1Gi}
     limits: {memory: 1Gi}
-  # How long a stopping pod may take to hand over its data and, with RINGHOLD_PERSIST, to save the rest. It sets RINGHOLD_STOP_TIMEOUT.
+  # How long a stopping pod may take to wait for a missing pod, to hand over its data and, with RINGHOLD_PERSIST, to save the rest.
+  # It sets RINGHOLD_STOP_TIMEOUT.
   terminationGracePeriodSeconds: 90
   nodeSelector: {}
   tolerations: []
+  # Never puts two nodes on one machine. A pod then stays pending until there is a machine for it, which makes an autoscaler add one.
+  requireSeparateMachines: false
   # The pods prefer different machines, unless this has a podAntiAffinity of its own.
   affinity: {}
   priorityClassName: ""
@@ -127,6 +134,7 @@ redis:
   enabled: false
   port: 6379
 
+# For the Gateway API, see docs/operate/kubernetes.md, "Access from outside".
 ingress:
   enabled: false
   className: ""

@@ -82,11 +82,29 @@ annotations:
 {{- get .Values.networkPolicy "monitoring" | default (dict "kubernetes.io/metadata.name" "monitoring") | toYaml -}}
 {{- end -}}
 
+{{- /*
+The security context of all pods. The ids are those of the image, unless podSecurityContext changes or unsets them.
+
+OpenShift assigns ids itself, and refuses others. A release whose pods it has admitted with the image's ids keeps them, because they own its files.
+*/ -}}
 {{- define "ringhold.podSecurity" -}}
+{{- $ids := dict "runAsUser" 10001 "runAsGroup" 10001 "fsGroup" 10001 }}
+{{- if .Capabilities.APIVersions.Has "security.openshift.io/v1" }}
+{{- $nodes := lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-node" (include "ringhold.name" .)) }}
+{{- $isRefused := and (dig "spec" "replicas" 0 $nodes) (not (dig "status" "replicas" 0 $nodes)) }}
+{{- if or $isRefused (ne (dig "spec" "template" "spec" "securityContext" "runAsUser" 0 $nodes | int) 10001) }}
+{{- $ids = dict }}
+{{- end }}
+{{- end }}
+{{- range $field, $id := .Values.podSecurityContext }}
+{{- $_ := set $ids $field $id }}
+{{- end -}}
 runAsNonRoot: true
-runAsUser: 10001
-runAsGroup: 10001
-fsGroup: 10001
+{{- range $field := list "runAsUser" "runAsGroup" "fsGroup" }}
+{{- if and (hasKey $ids $field) (not (kindIs "invalid" (index $ids $field))) }}
+{{ $field }}: {{ index $ids $field | int64 }}
+{{- end }}
+{{- end }}
 seccompProfile: {type: RuntimeDefault}
 {{- end -}}
 
@@ -134,10 +152,17 @@ capabilities: {drop: [ALL]}
 {{- end }}
 {{- end -}}
 
-{{- /* The same for nodes and routers, which also prefer one pod a machine and spread over zones. The arguments are `root` and `component`. */ -}}
+{{- /* The same for nodes and routers, which also prefer or require one pod a machine and spread over zones. The arguments are `root` and `component`. */ -}}
 {{- define "ringhold.spread" -}}
 {{- $values := get .root.Values .component -}}
-{{- $affinity := $values.affinity | default dict -}}
+{{- $affinity := $values.affinity | default dict | deepCopy -}}
+{{- if get $values "requireSeparateMachines" -}}
+{{- $labels := set (include "ringhold.selector" .root | fromYaml) "app.kubernetes.io/component" .component -}}
+{{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" $labels) -}}
+{{- $rules := $affinity.podAntiAffinity | default dict -}}
+{{- $required := append ($rules.requiredDuringSchedulingIgnoredDuringExecution | default list) $term -}}
+{{- $_ := set $affinity "podAntiAffinity" (set $rules "requiredDuringSchedulingIgnoredDuringExecution" $required) -}}
+{{- end -}}
 affinity:
   {{- with $affinity }}
   {{- toYaml . | nindent 2 }}

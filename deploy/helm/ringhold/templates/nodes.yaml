@@ -89,6 +89,12 @@ spec:
         # After a scale-in, a pod finds the files of a removed node on its volume.
         - {name: RINGHOLD_REJOIN, value: "true"}
         - {name: RINGHOLD_STOP_TIMEOUT, value: "{{ .Values.node.terminationGracePeriodSeconds }}"} # stop timeout
+        {{- if not (hasKey .Values.settings "RINGHOLD_WAIT_FOR_PEERS") }}
+        # A rollout can stop this pod while another one is not ready.
+        - {name: RINGHOLD_WAIT_FOR_PEERS, value: "true"}
+        {{- end }}
+        - name: RINGHOLD_MACHINE
+          valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
         {{- with include "ringhold.zoneEnv" . }}
         {{- . | trim | nindent 8 }}
         {{- end }}
