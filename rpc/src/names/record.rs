@@ -53,9 +53,7 @@ struct Finished {
 impl Record {
     pub(super) fn addresses(&self, accept: Accept) -> &[SocketAddr] {
         let is_current = |last: &Finished| last.error.is_none() && last.ended.elapsed() < CURRENT_AGE_MAX;
-        let is_deleted = |last: &Finished| {
-            last.error.as_ref().is_some_and(|error| NO_SUCH_NAME.iter().any(|words| error.contains(words)))
-        };
+        let is_deleted = |last: &Finished| last.error.as_deref().is_some_and(is_no_such_name);
         let is_usable = match accept {
             Accept::LastGood => true,
             Accept::UnlessDeleted => !self.last.as_ref().is_some_and(is_deleted),
@@ -122,6 +120,11 @@ impl Record {
             _ => is_overdue.then(|| slow(address)),
         }
     }
+}
+
+/// Returns whether a lookup's error says that the name does not exist.
+pub(super) fn is_no_such_name(error: &str) -> bool {
+    NO_SUCH_NAME.iter().any(|words| error.contains(words))
 }
 
 pub(super) fn slow(address: &str) -> String {
