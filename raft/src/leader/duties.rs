@@ -65,7 +65,7 @@ impl Duties {
     /// Like [`Self::due`], with the leader's other contacts with the nodes.
     pub(crate) fn due_with(&mut self, facts: &Facts<'_>, contact: &Contact) -> Vec<Command> {
         self.flapping.observe(facts, &contact.asking);
-        let flapping = self.flapping.nodes();
+        let flapping = self.flapping.without_fills();
         let (mut commands, resets) = (loss::downs(facts), loss::resets(facts, contact));
         commands.extend(loss::late_members(facts, contact));
         commands.extend(batches(&resets, |restarts| Command::Reset { restarts }));
@@ -79,7 +79,8 @@ impl Duties {
             None => {
                 commands.extend(batches(&replicas::additions(facts, &flapping), |moves| Command::AddPending { moves }));
                 let mut wanted = primaries::balancing_handovers(facts);
-                wanted.retain(|step| !flapping.contains(&step.to) && !contact.new_to_routers.contains(&step.to));
+                let not_yet = &self.flapping.nodes() | &contact.new_to_routers;
+                wanted.retain(|step| !not_yet.contains(&step.to));
                 let balancing_handovers: Vec<Move> = self.bursts.admit(wanted, facts.now_ms);
                 commands.extend(batches(&balancing_handovers, |moves| Command::Handover { moves }));
             }

@@ -1,6 +1,7 @@
 //! Sets aside a node that loses its lease again and again, because every lapse pauses the writes to its ranges (decision 45).
 //!
 //! Such a node gets no lease, and so keeps only the ranges that get no writes (rule L9).
+//! A node that has restarted since its last lapse has nothing to keep. It is filled again, and only gets no primaries.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,6 +34,8 @@ struct Lapses {
     last_ms: u64,
     /// The incarnation that serves or waits for its lease and has not announced a stop, and the time since which it does.
     steady: Option<(Incarnation, u64)>,
+    /// The incarnation that had the last lapse, for as long as no other one has started.
+    lapsed: Option<Incarnation>,
     aside_since_ms: Option<u64>,
     exempt_until_ms: u64,
 }
@@ -54,9 +57,15 @@ impl Flapping {
         if aside.len() <= others.count() { aside } else { BTreeSet::new() }
     }
 
-    /// Returns the nodes that are set aside, and that no range needs to serve or to accept writes.
+    /// Returns the nodes that are set aside and still have their replicas. If one that has restarted were not filled either,
+    /// its ranges would depend on a single other node even without any write.
+    pub(super) fn without_fills(&self) -> BTreeSet<NodeId> {
+        self.nodes().into_iter().filter(|node| self.0[node].lapsed.is_some()).collect()
+    }
+
+    /// Returns the nodes that get no fills, and that no range needs to serve or to accept writes.
     pub(super) fn kept_away(&self, facts: &Facts<'_>) -> BTreeSet<NodeId> {
-        let aside = self.nodes();
+        let aside = self.without_fills();
         let is_spare = |node: &NodeId| {
             let mut own = facts.assignments().filter(|range| range.has_replica(*node) || range.wanted.contains(node));
             !facts.leases.is_stopping(*node) && own.all(|range| facts.can_do_without(range.record, &aside))
@@ -67,7 +76,7 @@ impl Flapping {
     pub(super) fn warnings(&self) -> Vec<String> {
         let warning = |node| {
             format!(
-                "node {node} keeps losing its lease, so it serves again only after it has been steady for up to {} s; check \
+                "node {node} keeps losing its lease, so it becomes a primary again only after it has been steady for up to {} s; check \
              its network and its machine, or `ringhold cluster drain {node}`",
                 STEADY_MAX_MS / 1_000
             )
@@ -89,7 +98,10 @@ impl Lapses {
         }
         let is_waiting = is_asking && self.aside_since_ms.is_some();
         let is_absent = !standing.may_hold && !is_waiting;
-        if self.steady.take_if(|(incarnation, _)| is_absent || *incarnation != standing.incarnation).is_some() {
+        let ended = self.steady.take_if(|(incarnation, _)| is_absent || *incarnation != standing.incarnation);
+        self.lapsed =
+            ended.map(|(incarnation, _)| incarnation).or(self.lapsed).filter(|of| *of == standing.incarnation);
+        if ended.is_some() {
             self.count = if now_ms < self.last_ms + MEMORY_MS { self.count + 1 } else { 1 };
             self.last_ms = now_ms;
             if self.count > FREE_LAPSES && now_ms >= self.exempt_until_ms {

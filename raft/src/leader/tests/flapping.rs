@@ -63,13 +63,23 @@ fn the_third_lapse_sets_a_node_aside_until_it_is_steady() {
 }
 
 #[test]
-fn planned_restarts_cost_no_wait_but_a_crash_loop_does() {
+fn planned_restarts_cost_no_wait_but_a_crash_loop_costs_the_primaries() {
     let mut watched = Watched::new();
     (0..5).for_each(|_| assert_eq!(watched.lapse(3, true), [NOTHING, BACK]));
-    for expected in [BACK, BACK, NOTHING] {
+    for expected in [BACK, BACK, &["fill"]] {
         watched.world.standing(3).incarnation.0 += 1;
         assert_eq!(watched.after(1_000), expected);
     }
+}
+
+#[test]
+fn a_waiting_node_that_has_lost_its_replicas_gets_a_lease_and_is_filled() {
+    let mut watched = Watched::with_lapses(3);
+    assert_eq!(watched.duties.kept_away(&watched.world.facts()), [NodeId(3)].into());
+    watched.world.standing(3).incarnation.0 += 1;
+    assert_eq!(watched.after(100), ["fill"]);
+    assert!(watched.duties.kept_away(&watched.world.facts()).is_empty());
+    assert_eq!(watched.lapse(3, false), [NOTHING, NOTHING], "it has replicas to keep again");
 }
 
 #[test]
